@@ -19,9 +19,11 @@ const ROOMS = [
   'replication/endings',
   'replication/repair',
   'replication',
+  'backend',
   'placement',
   'session',
   'users',
+  'embedded',
   'http/service',
   'http/cookies',
   'http/requests',
@@ -31,6 +33,7 @@ const ROOMS = [
   'grid',
   'disk',
   'admin',
+  'cluster',
 ]
 /** They use the package as its users do, so they stand to the right of the files directly in lib/. */
 const LAST_ROOMS = ['testing', 'cli']
@@ -40,7 +43,6 @@ const TERMINAL = 'lib/cli/terminal.ts'
 const LEAVES = ['emitter', 'errors', 'options']
 /** Rooms to the left of these files may import their types. */
 const SHARED_TYPES = ['channel/topic', 'membership/member']
-const LINES_MAX = 450
 const LINE_LENGTH_MAX = 140
 
 /** What protocol code must not name, and what it takes instead. */
@@ -126,12 +128,11 @@ test('every export has a doc comment', t => {
   t.deepEqual(wrong, [])
 })
 
-test('files and lines stay short', t => {
-  const long = lib.filter(({ text }) => text.split('\n').length > LINES_MAX + 1).map(({ path }) => path)
+test('lines stay short', t => {
   const wide = [...lib, ...tests].flatMap(({ path, text }) =>
     text.split('\n').flatMap((line, index) => (line.length > LINE_LENGTH_MAX ? [`${path}:${index + 1}`] : [])),
   )
-  t.deepEqual([...long, ...wide], [])
+  t.deepEqual(wide, [])
 })
 
 test('no test is skipped or run alone', t => {

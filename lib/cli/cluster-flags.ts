@@ -1,4 +1,4 @@
-import type { ClusterOptions } from '../cluster-options.js'
+import type { ClusterOptions } from '../cluster/cluster-options.js'
 import { InvalidOptionError } from '../errors.js'
 import { parseAddress } from '../membership/address-text.js'
 import { type AnyValues, type Flags, UsageError, type Values } from './command.js'

@@ -1,4 +1,5 @@
 import type { Buffer } from 'node:buffer'
+import type { LoadOutcome } from '../backend/session-backend.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import type {
   AttributeWrites,
@@ -8,7 +9,6 @@ import type {
   WriteOptions,
 } from '../replication/model/record-store.js'
 import type { Dot, Stamp } from '../replication/model/stamp.js'
-import type { LoadOutcome } from '../replication/record-home.js'
 import type { Clock } from '../runtime/runtime.js'
 import { LOGIN, PRINCIPAL } from '../session/principal.js'
 import { CREATED, PUBLIC_ID } from '../session/session.js'
@@ -128,7 +128,7 @@ export class GridStore implements RecordStore {
     return this.#cache.get(key)?.id
   }
 
-  /** Brings a session here; see `RecordHome.load`. A current copy needs no question to the grid. */
+  /** Brings a session here; see `SessionBackend.load`. A current copy needs no question to the grid. */
   load(id: string, seen: readonly Dot[]): Promise<LoadOutcome> | undefined {
     const record = this.#cache.find(id)
     if (record?.isCurrent(this.link.epoch) && record.id === id && this.#parts.clock.monotonic() < record.expiresAtMs) {

@@ -1,7 +1,7 @@
 import { InvalidOptionError } from '../errors.js'
 import { flag, type RulesOf, resolve, text, wholeNumber } from '../options.js'
 import type { FormerLayout } from './connect-redis.js'
-import { GridHome, type GridSettings } from './grid-home.js'
+import { GridBackend, type GridSettings } from './grid-backend.js'
 import { GridLayout } from './layout.js'
 import { type AnyRedisClient, gridClientOf } from './redis-client.js'
 
@@ -29,12 +29,12 @@ export interface RedisHomeOptions {
 }
 
 /** What a home gets from its cluster. */
-type HomeParts = ConstructorParameters<typeof GridHome> extends [...infer Parts, GridSettings] ? Parts : never
+type HomeParts = ConstructorParameters<typeof GridBackend> extends [...infer Parts, GridSettings] ? Parts : never
 
 /** Where the sessions lie if they do not lie on the members. Pass it as `sessions.home`. */
 export interface SessionHome {
   /** For `createCluster`. */
-  open(...parts: HomeParts): GridHome
+  open(...parts: HomeParts): GridBackend
 }
 
 const RULES: RulesOf<Omit<Required<RedisHomeOptions>, 'client' | 'reads'>> = {
@@ -62,5 +62,5 @@ export function redisHome(options: RedisHomeOptions): SessionHome {
   }
   const { prefix, ...settings } = resolve(RULES, rest)
   const layout = new GridLayout(prefix)
-  return { open: (...parts) => new GridHome(...parts, { ...settings, client, layout, reads }) }
+  return { open: (...parts) => new GridBackend(...parts, { ...settings, client, layout, reads }) }
 }

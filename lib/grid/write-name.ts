@@ -5,7 +5,7 @@ import type { Dot } from '../replication/model/stamp.js'
 const TIME_DIGITS = 12
 const WRITER_DIGITS = 16
 const ID_DIGITS = 12
-/** The last digits of the ids under which placed records are written. So `JointStore` knows that the write is one of those. */
+/** The last digits of the ids under which placed records are written. So `CompositeStore` knows that the write is one of those. */
 const PLACED = 'ffff'
 
 /** The part of a member's id that names it as the writer of a session. */

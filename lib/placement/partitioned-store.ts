@@ -1,4 +1,5 @@
 import { LRUCache } from 'lru-cache'
+import type { LoadOutcome } from '../backend/session-backend.js'
 import type { RpcChannel, RpcHandler } from '../channel/rpc-channel.js'
 import type { Topic, TopicListener } from '../channel/topic.js'
 import { ProtocolError } from '../errors.js'
@@ -16,7 +17,6 @@ import type {
 } from '../replication/model/record-store.js'
 import { type Dot, dotText, type Stamp } from '../replication/model/stamp.js'
 import type { Outbox } from '../replication/outbox.js'
-import type { LoadOutcome } from '../replication/record-home.js'
 import type { MemberStorage } from '../replication/record-keeper.js'
 import type { Replica } from '../replication/replica.js'
 import type { Clock, Random } from '../runtime/runtime.js'

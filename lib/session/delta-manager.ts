@@ -1,10 +1,10 @@
 import { Buffer } from 'node:buffer'
 import { LRUCache } from 'lru-cache'
+import type { SessionBackend } from '../backend/session-backend.js'
 import type { SendReceipt } from '../channel/topic.js'
 import { InvalidOptionError, InvalidStateError, SessionUnavailableError } from '../errors.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import type { RecordChange } from '../replication/model/record-store.js'
-import type { RecordHome } from '../replication/record-home.js'
 import type { Freshness } from '../replication/repair/stall-fence.js'
 import { AttributeScope } from './attribute-scope.js'
 import type { CommitOptions } from './delta-manager-options.js'
@@ -40,7 +40,7 @@ export interface DeltaManagerParts extends SessionEnvironment {
   /** Tells whether the store is up to date. Default: it always is. */
   readonly freshness?: Freshness
   /** Knows where sessions lie. Default: all are here. */
-  readonly home?: Pick<RecordHome, 'load' | 'placedId' | 'watch' | 'stored'>
+  readonly home?: Pick<SessionBackend, 'load' | 'placedId' | 'watch' | 'stored'>
   /** Called with the digest of a session id that this member has replaced. Other members pass it to `noteFormer`. */
   readonly replaced?: (digest: string) => void
   /** The highest value of the option `copies`. Default: there is none. */

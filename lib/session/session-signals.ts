@@ -1,7 +1,7 @@
+import type { OnChange } from '../backend/session-backend.js'
 import { SessionEndedError } from '../errors.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import type { RecordChange } from '../replication/model/record-store.js'
-import type { OnChange } from '../replication/record-home.js'
 import { whyOf } from './session-ending.js'
 
 /** The abort signals behind `Session.signal`. It listens to the store only while there is one. */

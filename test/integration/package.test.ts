@@ -185,7 +185,7 @@ const INTERNAL: readonly string[] = [
   'UsersParts',
   'BalanceHost',
   'HomeParts',
-  'GridHome',
+  'GridBackend',
   'MemberStorage',
   'AjpContext',
   'GroupSecurity',

@@ -1,5 +1,5 @@
 import type { Channel } from '../../lib/channel/channel.js'
-import { createChannel } from '../../lib/cluster.js'
+import { createChannel } from '../../lib/cluster/cluster.js'
 import type { MemberId } from '../../lib/membership/member.js'
 import type { Replica } from '../../lib/replication/replica.js'
 import { ReplicaScope } from '../../lib/replication/replica-scope.js'

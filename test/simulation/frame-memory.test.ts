@@ -1,7 +1,7 @@
 import test from 'ava'
 import type { Channel } from '../../lib/channel/channel.js'
 import type { AckMode, Topic } from '../../lib/channel/topic.js'
-import { createChannel } from '../../lib/cluster.js'
+import { createChannel } from '../../lib/cluster/cluster.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { ackNumber } from '../../lib/transport/types.js'
 import { frames } from '../../lib/wire/frame-space.js'

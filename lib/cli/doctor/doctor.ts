@@ -1,4 +1,4 @@
-import { resolveClusterOptions } from '../../cluster-options.js'
+import { resolveClusterOptions } from '../../cluster/cluster-options.js'
 import { addressText } from '../../membership/address-text.js'
 import { clusterOptionsOf, explained, GROUP_FLAGS, RECEIVER_FLAGS } from '../cluster-flags.js'
 import { type Call, type Command, ExitCode, type Values } from '../command.js'

@@ -1,6 +1,6 @@
 import type { Channel } from '../../../lib/channel/channel.js'
 import type { TopicListener } from '../../../lib/channel/topic.js'
-import { createChannel } from '../../../lib/cluster.js'
+import { createChannel } from '../../../lib/cluster/cluster.js'
 import type { MemberId } from '../../../lib/membership/member.js'
 import { bodyOf, TO_REPLICA } from '../../../lib/placement/partition-topic.js'
 import { PartitionedStore } from '../../../lib/placement/partitioned-store.js'

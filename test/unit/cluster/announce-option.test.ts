@@ -1,6 +1,6 @@
 import test from 'ava'
 import type { ReceiverOptions } from '../../../lib/channel/channel-options.js'
-import { resolveClusterOptions } from '../../../lib/cluster-options.js'
+import { resolveClusterOptions } from '../../../lib/cluster/cluster-options.js'
 import { InvalidOptionError } from '../../../lib/errors.js'
 
 const resolved = (receiver: Partial<ReceiverOptions>): ReceiverOptions =>

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { resolveClusterOptions } from '../../../lib/cluster-options.js'
+import { resolveClusterOptions } from '../../../lib/cluster/cluster-options.js'
 import { workerName } from '../../../lib/membership/worker-name.js'
 
 test('the number of a process is that of PM2, or the place of its port', t => {

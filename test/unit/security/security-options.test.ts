@@ -1,6 +1,6 @@
 import { inspect } from 'node:util'
 import test from 'ava'
-import { createChannel } from '../../../lib/cluster.js'
+import { createChannel } from '../../../lib/cluster/cluster.js'
 import { InvalidOptionError } from '../../../lib/errors.js'
 import { resolveSecurity, type SecurityOptions } from '../../../lib/security/security-options.js'
 

@@ -1,6 +1,6 @@
 import test from 'ava'
+import type { LoadOutcome } from '../../../lib/backend/session-backend.js'
 import { SessionUnavailableError } from '../../../lib/errors.js'
-import type { LoadOutcome } from '../../../lib/replication/record-home.js'
 import { DeltaManager } from '../../../lib/session/delta-manager.js'
 import { CountingRandom, MemoryRecordStore } from '../../helpers/memory-record-store.js'
 import { clockOfNow } from '../../helpers/session-managers.js'

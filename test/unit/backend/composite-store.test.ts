@@ -1,5 +1,5 @@
 import test from 'ava'
-import { JointStore } from '../../../lib/placement/joint-store.js'
+import { CompositeStore } from '../../../lib/backend/composite-store.js'
 import type { RecordStore } from '../../../lib/replication/model/record-store.js'
 
 test('a record on every member is found, also if the id of its writer looks like that of a partition', t => {
@@ -12,7 +12,7 @@ test('a record on every member is found, also if the id of its writer looks like
       present: (origin: string) => keys.some(one => one.startsWith(origin)),
     }) as unknown as RecordStore
   const find = (everywhere: readonly string[], placed: readonly string[]): [boolean, boolean] => {
-    const store = new JointStore(
+    const store = new CompositeStore(
       storeOf(everywhere),
       storeOf(placed),
       () => true,

@@ -1,10 +1,10 @@
-import type { RecordKey } from './model/record-key.js'
-import type { RecordChange, RecordStore } from './model/record-store.js'
-import type { Dot } from './model/stamp.js'
-import type { HandOverReport } from './repair/hand-over.js'
-import type { Freshness } from './repair/stall-fence.js'
-import type { ScopeStats } from './replica-scope.js'
-import type { StoredReceipt } from './stored-writes.js'
+import type { RecordKey } from '../replication/model/record-key.js'
+import type { RecordChange, RecordStore } from '../replication/model/record-store.js'
+import type { Dot } from '../replication/model/stamp.js'
+import type { HandOverReport } from '../replication/repair/hand-over.js'
+import type { Freshness } from '../replication/repair/stall-fence.js'
+import type { ScopeStats } from '../replication/replica-scope.js'
+import type { StoredReceipt } from '../replication/stored-writes.js'
 
 /**
  * The result of bringing a record here. `here`: it is in the store. `gone`, `none`: there is no such record. `stale`: no
@@ -17,7 +17,7 @@ export type LoadOutcome = 'here' | 'gone' | 'none' | 'stale' | 'old' | 'busy'
 export type OnChange = (listener: (change: RecordChange) => void) => () => void
 
 /** Where a member keeps its records: as a copy of all of them, or only of some. */
-export interface RecordHome {
+export interface SessionBackend {
   readonly store: RecordStore
   readonly freshness: Freshness
   /**

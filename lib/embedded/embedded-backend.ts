@@ -1,28 +1,28 @@
+import { CompositeStore } from '../backend/composite-store.js'
+import { ChangeListeners, type LoadOutcome, type OnChange, type SessionBackend } from '../backend/session-backend.js'
 import type { RpcChannel, RpcHandler } from '../channel/rpc-channel.js'
 import type { Topic, TopicListener } from '../channel/topic.js'
 import type { InvalidOptionError } from '../errors.js'
 import type { Member, MemberId } from '../membership/member.js'
+import { encodeNote, optionsOf } from '../placement/notes.js'
+import { isOfPartition, isPlaced, partitionOfOrigin } from '../placement/opening-id.js'
+import type { PartitionCopy } from '../placement/partition-copy.js'
+import { type Holding, PartitionedStore } from '../placement/partitioned-store.js'
+import type { Place, PlacementOptions } from '../placement/placement.js'
+import { PAUSES, sumOf } from '../placement/placement-stats.js'
 import { HybridClock } from '../replication/model/hybrid-clock.js'
 import type { ReplicaOptionsInput } from '../replication/model/options.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import type { AttributeWrites, RecordStore } from '../replication/model/record-store.js'
 import type { Dot } from '../replication/model/stamp.js'
 import type { Outbox } from '../replication/outbox.js'
-import { ChangeListeners, type LoadOutcome, type OnChange, type RecordHome } from '../replication/record-home.js'
 import type { MemberStorage } from '../replication/record-keeper.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
 import type { Freshness } from '../replication/repair/stall-fence.js'
 import { ReplicaScope, type ScopeStats } from '../replication/replica-scope.js'
 import { type StoredReceipt, StoredWrites } from '../replication/stored-writes.js'
 import type { Clock, Random } from '../runtime/runtime.js'
-import { JointFreshness } from './joint-freshness.js'
-import { JointStore } from './joint-store.js'
-import { encodeNote, optionsOf } from './notes.js'
-import { isOfPartition, isPlaced, partitionOfOrigin } from './opening-id.js'
-import type { PartitionCopy } from './partition-copy.js'
-import { type Holding, PartitionedStore } from './partitioned-store.js'
-import type { Place, PlacementOptions } from './placement.js'
-import { PAUSES, sumOf } from './placement-stats.js'
+import { CompositeFreshness } from './composite-freshness.js'
 
 /** How often the home looks whether it has all its partitions, or has given all away. */
 const LOOK_MS = 50
@@ -44,7 +44,7 @@ export interface PlacementStats {
 }
 
 /** What the home needs from outside. */
-export interface PlacedHomeParts {
+export interface EmbeddedBackendDeps {
   readonly clock: Clock
   readonly random: Random
   /** Opens the topic of the records that lie on every member. */
@@ -85,7 +85,7 @@ export interface PlacedHomeParts {
  * not place records holds all partitions. When only such members are left, and no placed record, they close the partitions.
  * Records that lie on every member stay there until they end.
  */
-export class PlacedHome implements RecordHome {
+export class EmbeddedBackend implements SessionBackend {
   readonly freshness: Freshness
   /** Resolves when all partitions have as many copies as they should, so that another member may stop. */
   readonly ready: Promise<void>
@@ -93,8 +93,8 @@ export class PlacedHome implements RecordHome {
   /** The records that lie on every member. */
   readonly everywhere: ReplicaScope
   readonly stored: StoredReceipt | undefined
-  readonly #parts: PlacedHomeParts
-  readonly #store: JointStore
+  readonly #parts: EmbeddedBackendDeps
+  readonly #store: CompositeStore
   readonly #hybridClock = new HybridClock()
   readonly #listeners = new ChangeListeners()
   /** Undefined while no member places records, and none are left. */
@@ -104,7 +104,7 @@ export class PlacedHome implements RecordHome {
   #isServing = false
   #isClosed = false
 
-  constructor(parts: PlacedHomeParts) {
+  constructor(parts: EmbeddedBackendDeps) {
     const { clock, random, replication, options } = parts
     this.#parts = parts
     this.onChange = this.#listeners.add
@@ -120,13 +120,13 @@ export class PlacedHome implements RecordHome {
       const openRpc = (handler: RpcHandler): RpcChannel => parts.openStored(handler)
       this.stored = new StoredWrites({ clock, keeper, copy: this.everywhere.replica.kept, openRpc }).receipt
     }
-    this.#store = new JointStore(
+    this.#store = new CompositeStore(
       this.everywhere.replica,
       undefined,
       writes => parts.textOf(writes) !== undefined && this.#isPlacing,
       key => parts.usedWith(key),
     )
-    this.freshness = new JointFreshness({
+    this.freshness = new CompositeFreshness({
       everywhere: this.everywhere,
       hasPartitions: () => this.#placed !== undefined,
       stalls: () => this.everywhere.replica.stalls,
@@ -146,7 +146,7 @@ export class PlacedHome implements RecordHome {
     return this.#store
   }
 
-  get load(): RecordHome['load'] {
+  get load(): SessionBackend['load'] {
     return this.#placed === undefined ? undefined : this.#load
   }
 

@@ -1,10 +1,10 @@
+import { CompositeStore } from '../backend/composite-store.js'
+import { ChangeListeners, type LoadOutcome, type OnChange, type SessionBackend } from '../backend/session-backend.js'
 import type { Channel } from '../channel/channel.js'
-import { JointStore } from '../placement/joint-store.js'
 import type { ReplicaOptionsInput } from '../replication/model/options.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import type { RecordChange, RecordStore } from '../replication/model/record-store.js'
 import type { Dot } from '../replication/model/stamp.js'
-import { ChangeListeners, type LoadOutcome, type OnChange, type RecordHome } from '../replication/record-home.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
 import type { Freshness } from '../replication/repair/stall-fence.js'
 import { ReplicaScope, type ScopeEnvironment, type ScopeStats } from '../replication/replica-scope.js'
@@ -37,7 +37,7 @@ export interface GridSettings
 }
 
 /** A home whose sessions lie in a data grid. Records without a session id, such as sign-ons, lie on every member. */
-export class GridHome implements RecordHome {
+export class GridBackend implements SessionBackend {
   readonly store: RecordStore
   readonly freshness: Freshness
   readonly ready: Promise<void>
@@ -85,7 +85,7 @@ export class GridHome implements RecordHome {
     })
     this.users = new GridUsers(this.sessions)
     this.search = new GridSearch(this.sessions, settings.layout, clock, settings.client.feed !== undefined)
-    this.store = new JointStore(this.everywhere.replica, this.sessions, writes => writes.has(PUBLIC_ID), usedWith)
+    this.store = new CompositeStore(this.everywhere.replica, this.sessions, writes => writes.has(PUBLIC_ID), usedWith)
     this.freshness = this.everywhere
     this.ready = Promise.all([this.everywhere.ready, this.#until(() => this.sessions.link.isOpen, CONNECT_MS)]).then()
   }

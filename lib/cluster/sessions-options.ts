@@ -1,20 +1,20 @@
-import { InvalidOptionError } from './errors.js'
-import type { SessionHome } from './grid/redis-home.js'
-import { checkNames, isBlock, type RulesOf, resolve, wholeNumber } from './options.js'
+import { InvalidOptionError } from '../errors.js'
+import type { SessionHome } from '../grid/redis-home.js'
+import { checkNames, isBlock, type RulesOf, resolve, wholeNumber } from '../options.js'
 import {
   PLACEMENT_NAMES,
   resolvePlacement,
   type SessionPlacement,
   type SessionPlacementOptions,
-} from './placement/placement-options.js'
-import type { OutboxOptions } from './replication/outbox.js'
-import type { SessionStorage } from './replication/record-keeper.js'
+} from '../placement/placement-options.js'
+import type { OutboxOptions } from '../replication/outbox.js'
+import type { SessionStorage } from '../replication/record-keeper.js'
 import {
   type DeltaManagerOptions,
   MANAGER_NAMES,
   resolveDeltaManagerOptions,
   type StoredAckOptions,
-} from './session/delta-manager-options.js'
+} from '../session/delta-manager-options.js'
 
 /** When the other members get changes. */
 export interface BackupTimeOptions {

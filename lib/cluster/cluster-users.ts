@@ -1,11 +1,11 @@
-import type { Channel } from './channel/channel.js'
-import type { PlacedHome } from './placement/placed-home.js'
-import type { UserGroup } from './users/user-directory.js'
+import type { Channel } from '../channel/channel.js'
+import type { EmbeddedBackend } from '../embedded/embedded-backend.js'
+import type { UserGroup } from '../users/user-directory.js'
 
 const USERS_TOPIC = '~users'
 
 /** How `Users` finds the sessions of other members, if each member holds only some. */
-export function userGroupOf(channel: Channel, home: PlacedHome): UserGroup {
+export function userGroupOf(channel: Channel, home: EmbeddedBackend): UserGroup {
   return {
     holding: key => home.holding(key),
     watch: key => home.watch(key),

@@ -1,8 +1,8 @@
-import { InvalidOptionError } from './errors.js'
-import { type EndableServer, ServerEnd } from './http/service/server-end.js'
-import { checkNames, type RulesOf, resolve, wholeNumber } from './options.js'
-import type { HandOverReport } from './replication/repair/hand-over.js'
-import type { Clock } from './runtime/runtime.js'
+import { InvalidOptionError } from '../errors.js'
+import { type EndableServer, ServerEnd } from '../http/service/server-end.js'
+import { checkNames, type RulesOf, resolve, wholeNumber } from '../options.js'
+import type { HandOverReport } from '../replication/repair/hand-over.js'
+import type { Clock } from '../runtime/runtime.js'
 
 /** Options of `Cluster.drain`. Times are in milliseconds. */
 export interface DrainOptions {

@@ -1,11 +1,11 @@
-import type { Member } from './membership/member.js'
-import type { Clock } from './runtime/runtime.js'
+import type { Member } from '../membership/member.js'
+import type { Clock } from '../runtime/runtime.js'
 
 /** For this long, an equal name is no mistake: at a restart, the new process may run beside the old one. */
 const OVERLAP_MS = 60_000
 
-/** What {@link Namesakes} asks its cluster. */
-export interface NamesakesParts {
+/** What {@link DuplicateNames} asks its cluster. */
+export interface DuplicateNamesDeps {
   readonly clock: Clock
   local(): Member
   members(): readonly Member[]
@@ -17,11 +17,11 @@ export interface NamesakesParts {
  * Emits one process warning if another member has the same name as this one and both stay in service. Only the one that
  * started first warns, because at a restart it would leave.
  */
-export class Namesakes {
-  readonly #parts: NamesakesParts
+export class DuplicateNames {
+  readonly #parts: DuplicateNamesDeps
   #isTold = false
 
-  constructor(parts: NamesakesParts) {
+  constructor(parts: DuplicateNamesDeps) {
     this.#parts = parts
     for (const member of parts.members()) this.added(member)
   }

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { Namesakes } from '../../../lib/cluster-namesakes.js'
+import { DuplicateNames } from '../../../lib/cluster/duplicate-names.js'
 import type { Member } from '../../../lib/membership/member.js'
 import { VirtualClock } from '../../helpers/virtual-clock.js'
 
@@ -23,11 +23,11 @@ class Group {
   readonly clock = new VirtualClock()
   members: Member[] = []
   staying = true
-  readonly namesakes: Namesakes
+  readonly namesakes: DuplicateNames
 
   constructor(...members: Member[]) {
     this.members = members
-    this.namesakes = new Namesakes({
+    this.namesakes = new DuplicateNames({
       clock: this.clock,
       local: () => LOCAL,
       members: () => this.members,

@@ -1,15 +1,27 @@
 import { Buffer } from 'node:buffer'
-import { AdminService } from './admin/admin-service.js'
-import { Rebalancer } from './balance/rebalancer.js'
-import { Channel } from './channel/channel.js'
-import {
-  type DrainOptions,
-  type DrainReport,
-  drain,
-  type ResolvedDrainOptions,
-  resolveDrainOptions,
-} from './cluster-drain.js'
-import { Namesakes } from './cluster-namesakes.js'
+import { AdminService } from '../admin/admin-service.js'
+import { Rebalancer } from '../balance/rebalancer.js'
+import { Channel } from '../channel/channel.js'
+import { EmbeddedBackend, type PlacementStats } from '../embedded/embedded-backend.js'
+import { Emitter } from '../emitter.js'
+import { InvalidOptionError, InvalidStateError } from '../errors.js'
+import type { GridBackend } from '../grid/grid-backend.js'
+import type { SessionHost } from '../http/requests/session-host.js'
+import type { ClusterState } from '../http/service/readiness.js'
+import type { AloneReport } from '../membership/discovery/solitude.js'
+import type { Member } from '../membership/member.js'
+import { checkWeight } from '../placement/placement-options.js'
+import type { RecordKey } from '../replication/model/record-key.js'
+import { Outbox } from '../replication/outbox.js'
+import type { ReplicaScope, ScopeEnvironment, ScopeStats } from '../replication/replica-scope.js'
+import { ReplicatedMap } from '../replication/replicated-map.js'
+import { createNodeRuntime } from '../runtime/node-runtime.js'
+import type { Runtime } from '../runtime/runtime.js'
+import { DeltaManager } from '../session/delta-manager.js'
+import { PUBLIC_ID } from '../session/session.js'
+import type { SessionStats } from '../session/session-manager.js'
+import { Users } from '../users/users.js'
+import { decodeText, encodeText } from '../wire/text.js'
 import {
   type ClusterOptions,
   checkClusterOptions,
@@ -17,26 +29,8 @@ import {
   resolveClusterOptions,
 } from './cluster-options.js'
 import { userGroupOf } from './cluster-users.js'
-import { Emitter } from './emitter.js'
-import { InvalidOptionError, InvalidStateError } from './errors.js'
-import type { GridHome } from './grid/grid-home.js'
-import type { SessionHost } from './http/requests/session-host.js'
-import type { ClusterState } from './http/service/readiness.js'
-import type { AloneReport } from './membership/discovery/solitude.js'
-import type { Member } from './membership/member.js'
-import { PlacedHome, type PlacementStats } from './placement/placed-home.js'
-import { checkWeight } from './placement/placement-options.js'
-import type { RecordKey } from './replication/model/record-key.js'
-import { Outbox } from './replication/outbox.js'
-import type { ReplicaScope, ScopeEnvironment, ScopeStats } from './replication/replica-scope.js'
-import { ReplicatedMap } from './replication/replicated-map.js'
-import { createNodeRuntime } from './runtime/node-runtime.js'
-import type { Runtime } from './runtime/runtime.js'
-import { DeltaManager } from './session/delta-manager.js'
-import { PUBLIC_ID } from './session/session.js'
-import type { SessionStats } from './session/session-manager.js'
-import { Users } from './users/users.js'
-import { decodeText, encodeText } from './wire/text.js'
+import { type DrainOptions, type DrainReport, drain, type ResolvedDrainOptions, resolveDrainOptions } from './drain.js'
+import { DuplicateNames } from './duplicate-names.js'
 
 const SESSIONS_TOPIC = '~sessions'
 const PARTITIONS_TOPIC = '~partitions'
@@ -91,9 +85,9 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   readonly #maps = new Map<string, ReplicatedMap<unknown>>()
   /** Undefined if changes are sent at once. */
   readonly #outbox: Outbox | undefined
-  readonly #home: PlacedHome | GridHome
+  readonly #home: EmbeddedBackend | GridBackend
   /** The same home, if the members keep the sessions themselves. */
-  readonly #placed: PlacedHome | undefined
+  readonly #placed: EmbeddedBackend | undefined
   /** Names the member to which a session's clients should go. Only if not every member holds every session. */
   readonly routeOf: ((id: string) => string | undefined) | undefined
   /** Moves clients to members that have too few. Undefined without the option `rebalance`. */
@@ -112,7 +106,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     this.#runtime = runtime
     this.#options = options
     this.channel = channel
-    const namesakes = new Namesakes({
+    const namesakes = new DuplicateNames({
       clock: runtime.clock,
       local: () => channel.local,
       members: () => channel.members,
@@ -133,7 +127,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     const signOnOf = (key: RecordKey): RecordKey | undefined => this.#users.signOnKey(key)
     const home =
       options.home?.open(this.#environment(SESSIONS_TOPIC), channel, options, signOnOf) ?? this.#createHome(signOnOf)
-    const placed = home instanceof PlacedHome ? home : undefined
+    const placed = home instanceof EmbeddedBackend ? home : undefined
     this.#home = home
     this.#placed = placed
     const parts = {
@@ -158,7 +152,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
       options.sessions,
     )
     this.routeOf = copiesMax === undefined ? undefined : id => placed?.routeOf(id)
-    const group = holdsAll ? undefined : home instanceof PlacedHome ? userGroupOf(channel, home) : home.users
+    const group = holdsAll ? undefined : home instanceof EmbeddedBackend ? userGroupOf(channel, home) : home.users
     this.rebalancer = options.rebalance && new Rebalancer(this, runtime, options.rebalance)
     this.#users = new Users({ ...parts, sessions: this.#sessions, receipts: options.sessions, group }, options.users)
     // The users start first, so that a listener of a session event finds `users` up to date.
@@ -362,10 +356,10 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     return new Promise<void>(resolve => void this.#runtime.clock.setTimer(LAST_CHANGES_MS, resolve))
   }
 
-  #createHome(usedWith: (key: RecordKey) => RecordKey | undefined): PlacedHome {
+  #createHome(usedWith: (key: RecordKey) => RecordKey | undefined): EmbeddedBackend {
     const { channel } = this
     const { place, options, cachedSessions } = this.#options.placement
-    return new PlacedHome({
+    return new EmbeddedBackend({
       ...this.#environment(SESSIONS_TOPIC),
       outbox: this.#outbox,
       openPlaced: listener => channel.topic(PARTITIONS_TOPIC, listener, false),

@@ -1,7 +1,7 @@
 import type { Freshness } from '../replication/repair/stall-fence.js'
 
-/** What {@link JointFreshness} asks. */
-export interface JointFreshnessParts {
+/** What {@link CompositeFreshness} asks. */
+export interface CompositeFreshnessDeps {
   /** The scope that every member has. */
   readonly everywhere: Freshness
   /** While there are none, only that scope counts. */
@@ -15,13 +15,13 @@ export interface JointFreshnessParts {
 }
 
 /** Tells whether all copies are up to date after a pause of the process. Without a pause it asks none of them. */
-export class JointFreshness implements Freshness {
-  readonly #parts: JointFreshnessParts
+export class CompositeFreshness implements Freshness {
+  readonly #parts: CompositeFreshnessDeps
   #stalls = 0
   /** Whether some copies may still lack changes. */
   #isBehind = false
 
-  constructor(parts: JointFreshnessParts) {
+  constructor(parts: CompositeFreshnessDeps) {
     this.#parts = parts
   }
 

@@ -1,13 +1,13 @@
+import { isOfPartition, isPlaced } from '../placement/opening-id.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import type { AttributeWrites, IssuedDelta, RecordStore, WriteOptions } from '../replication/model/record-store.js'
 import type { Dot, Stamp } from '../replication/model/stamp.js'
-import { isOfPartition, isPlaced } from './opening-id.js'
 
 /**
  * Joins two stores: one whose records lie on every member, and one whose records are placed on some. The key of a record
  * tells in which of them it is. If no member places records, there is only the first one.
  */
-export class JointStore implements RecordStore {
+export class CompositeStore implements RecordStore {
   /** Undefined: all records lie on every member. */
   placed: RecordStore | undefined
   readonly #everywhere: RecordStore
