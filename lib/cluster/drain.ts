@@ -41,7 +41,7 @@ export interface DrainReport {
   readonly leaveMs: number
   /** Connections that were still open after `requestTimeoutMs`, including upgraded ones such as WebSockets. */
   readonly connectionsCut: number
-  /** Sessions and map entries, removed ones included, whose latest state may exist on no other member. */
+  /** Sessions and map entries, removed ones included, whose latest state may exist on no member that stays. */
   readonly undelivered: number
   /** Names of the members that may not have everything this member wrote. They get the rest from the other members. */
   readonly behind: readonly string[]
@@ -63,6 +63,8 @@ export interface DrainParts {
   readonly clock: Clock
   /** Aborts when the member leaves, for any reason. */
   readonly left: AbortSignal
+  /** Tells the others that this member leaves, and starts to move its data. Resolves when it knows which of them stay. */
+  beginHandOver?(timeoutMs: number, signal: AbortSignal): Promise<void>
   /** Ends the connections that would never end by themselves. */
   endConnections(): void
   handOver(timeoutMs: number, signal: AbortSignal): Promise<readonly HandOverReport[]>
@@ -96,6 +98,7 @@ export async function drain(parts: DrainParts, options: ResolvedDrainOptions): P
   const { clock } = parts
   const cut = AbortSignal.any([parts.left, ...(options.signal === undefined ? [] : [options.signal])])
   const ends = options.servers.map(server => new ServerEnd(server, clock))
+  const begun = parts.beginHandOver?.(options.graceMs + options.handOverTimeoutMs, cut)
   const graceMs = await timed(clock, () => pause(clock, options.graceMs, cut))
   parts.endConnections()
   let connectionsCut = 0
@@ -105,7 +108,8 @@ export async function drain(parts: DrainParts, options: ResolvedDrainOptions): P
   })
   let reports: readonly HandOverReport[] = []
   const handOverMs = await timed(clock, async () => {
-    reports = await parts.handOver(options.handOverTimeoutMs, cut)
+    const waitedMs = await timed(clock, async () => await begun)
+    reports = await parts.handOver(Math.max(0, options.handOverTimeoutMs - waitedMs), cut)
   })
   const aborted = cut.aborted
   const leaveMs = await timed(clock, () => parts.leave())

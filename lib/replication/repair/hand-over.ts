@@ -10,22 +10,28 @@ const ASK_AGAIN_MS = 200
 
 /** What the other members have when a member is about to leave. */
 export interface HandOverReport {
-  /** Number of records and removals whose newest state is not known to be at any other member. */
+  /** Number of records and removals whose newest state is not known to be at any member that stays. */
   readonly undelivered: number
   /** Names of the members that are not known to have all writes of this one. */
   readonly behind: readonly string[]
 }
+
+/** Whether another member is about to leave, too. */
+type IsLeaving = (id: MemberId) => boolean
+
+const ALL_STAY: IsLeaving = () => false
 
 interface Waiting {
   /** What this member had seen when the wait began. Later writes of other members need not wait for this one. */
   readonly target: Digest
   readonly sinceMs: number
   readonly untilMs: number
+  readonly isLeaving: IsLeaving
   readonly done: (report: HandOverReport) => void
 }
 
 /**
- * Prepares a member to leave. Waits until all other members have this member's writes, and at least one of them has
+ * Prepares a member to leave. Waits until all other members have this member's writes, and at least one that stays has
  * everything else that is here. Their digests prove it.
  */
 export class HandOver {
@@ -34,7 +40,7 @@ export class HandOver {
   readonly #digestExchange: DigestExchange
   readonly #touches: Touches
   readonly #waiting = new Set<Waiting>()
-  #askedAtMs = 0
+  #askedAtMs = -Infinity
 
   constructor(copy: LocalCopy, peers: Peers, digestExchange: DigestExchange, touches: Touches) {
     this.#copy = copy
@@ -44,9 +50,9 @@ export class HandOver {
   }
 
   /** Calls `done` once, after `timeoutMs` at the latest. Returns a function that ends the wait at once. */
-  start(timeoutMs: number, done: (report: HandOverReport) => void): () => void {
+  start(timeoutMs: number, done: (report: HandOverReport) => void, isLeaving: IsLeaving = ALL_STAY): () => void {
     const sinceMs = this.#copy.now()
-    const waiting = { target: this.#copy.seen.digest(), sinceMs, untilMs: sinceMs + timeoutMs, done }
+    const waiting = { target: this.#copy.seen.digest(), sinceMs, untilMs: sinceMs + timeoutMs, isLeaving, done }
     this.#waiting.add(waiting)
     this.#touches.flush()
     this.#ask()
@@ -62,15 +68,22 @@ export class HandOver {
     const present = this.#peers.present()
     const isAlone = !present.some(peer => peer.heard)
     const isBehind = this.#behind().length > 0
-    const held = this.#held()
     for (const waiting of this.#waiting) {
-      const isDone = present.length === 0 || (!isBehind && held.covers(waiting.target))
+      const { isLeaving, target } = waiting
+      const isDone = !isBehind && (present.every(({ id }) => isLeaving(id)) || this.#held(isLeaving).covers(target))
       const isVain = isAlone && now - waiting.sinceMs >= HEARD_WITHIN_MS
       if (!isDone && !isVain && now < waiting.untilMs) continue
       this.#waiting.delete(waiting)
       waiting.done(this.#report(waiting))
     }
     if (this.#waiting.size > 0 && now - this.#askedAtMs >= ASK_AGAIN_MS) this.#ask()
+  }
+
+  /** Whether no write of this member still has to reach its first other member. If one has, asks the others again. */
+  flush(): boolean {
+    if (this.#peers.ready().length === 0 || this.#held(ALL_STAY).covers(this.#written())) return true
+    if (this.#copy.now() - this.#askedAtMs >= ASK_AGAIN_MS) this.#ask()
+    return false
   }
 
   /** Ends all waits, because no more messages arrive. */
@@ -87,10 +100,10 @@ export class HandOver {
     this.#copy.env.send('all', { kind: 'askDigest' })
   }
 
-  #report({ target }: Waiting): HandOverReport {
+  #report({ target, isLeaving }: Waiting): HandOverReport {
     const behind = this.#behind()
-    const held = this.#held()
-    if (behind.length === 0 && held.covers(target)) return { undelivered: 0, behind }
+    const held = this.#held(isLeaving)
+    if (held.covers(target) && held.covers(this.#written())) return { undelivered: 0, behind }
     const { records, tombstones, expired, origin: own } = this.#copy
     const handed = SeenSet.from(target)
     const isMissing = (origin: MemberId, seq: number): boolean =>
@@ -104,17 +117,22 @@ export class HandOver {
     return { undelivered, behind }
   }
 
-  #behind(): string[] {
+  #written(): Digest {
     const { origin, seen } = this.#copy
-    const written: Digest = [{ origin, base: seen.base(origin), ranges: [] }]
+    return [{ origin, base: seen.base(origin), ranges: [] }]
+  }
+
+  #behind(): string[] {
+    const written = this.#written()
     const lacks = this.#peers.present().filter(peer => peer.heard && peer.seen?.covers(written) !== true)
     return lacks.map(peer => peer.name)
   }
 
-  /** All deltas that at least one other member has. Members that are still joining do not count. */
-  #held(): SeenSet {
+  /** All deltas that at least one other member has. Members that are still joining, or leave, do not count. */
+  #held(isLeaving: IsLeaving): SeenSet {
     const held = new SeenSet()
-    for (const peer of this.#peers.ready()) if (peer.digest !== undefined) held.claim(peer.digest)
+    for (const peer of this.#peers.ready())
+      if (peer.digest !== undefined && !isLeaving(peer.id)) held.claim(peer.digest)
     return held
   }
 }

@@ -1,0 +1,45 @@
+import type { RpcChannel, RpcHandler } from '../channel/rpc-channel.js'
+import type { Member, MemberId } from '../membership/member.js'
+
+/** A member that has not responded after this counts as one that stays. */
+const RESPONSE_MS = 1_000
+
+/** What {@link Departures} needs of the channel. */
+export interface DeparturesChannel {
+  readonly members: readonly Member[]
+  rpc(name: string, handler: RpcHandler): RpcChannel
+}
+
+/**
+ * Knows which other members drain, because a hand-over to them saves nothing. A request says that its sender leaves, and the
+ * response says whether the receiver does. So two members that begin at the same moment still learn of each other.
+ */
+export class Departures {
+  readonly #channel: DeparturesChannel
+  readonly #rpc: RpcChannel
+  #others: ReadonlySet<MemberId> = new Set()
+  #isAnnounced = false
+
+  constructor(channel: DeparturesChannel) {
+    this.#channel = channel
+    this.#rpc = channel.rpc('~departures', (_request, from) => {
+      this.#add(from.id)
+      return this.#isAnnounced
+    })
+  }
+
+  readonly isLeaving = (id: MemberId): boolean => this.#others.has(id)
+
+  /** Tells the others that this member leaves. Resolves when they have responded, or the time is up. Never rejects. */
+  async announce(timeoutMs: number, signal: AbortSignal): Promise<void> {
+    this.#isAnnounced = true
+    const request = this.#rpc.request('leaving', { timeoutMs: Math.min(timeoutMs, RESPONSE_MS), signal })
+    // It rejects if the drain was aborted, or this member has left.
+    const { replies } = await request.catch(() => ({ replies: [] }))
+    for (const { member, value } of replies) if (value === true) this.#add(member.id)
+  }
+
+  #add(id: MemberId): void {
+    this.#others = new Set([id, ...this.#channel.members.map(member => member.id).filter(this.isLeaving)])
+  }
+}
