@@ -87,6 +87,7 @@ export class Channel extends Emitter<ChannelEvents> {
       members: () => this.members,
       silent: () => this.#coordinator.silent,
       clusterTime: () => this.clusterTime(),
+      pollDiscovery: () => this.#coordinator.pollDiscovery(),
       running: () => this.#state === 'running' || this.#state === 'starting',
       send: message => this.#chain.send(message),
       failed: error => this.#report(error),

@@ -123,6 +123,10 @@ export class ChannelCoordinator {
     return this.#table?.hasEnded(id) ?? false
   }
 
+  pollDiscovery(): string[] {
+    return this.#search.poll(this.#table?.pendingDials ?? [])
+  }
+
   get silent(): ReadonlyMap<MemberId, number> {
     return this.#transport.silent
   }
@@ -346,6 +350,7 @@ export class ChannelCoordinator {
       debug('%s at %s:%d is gone: %s', member.name, member.host, member.port, reason)
       this.#view = ''
       this.#heardLast = undefined
+      if (member.isGuest !== true && !this.hasEnded(member.id)) this.#search.lost(member)
       this.#introductions.viewChanged()
       this.#clocks.clusterClock.forget(member.id)
       this.#heartbeats.forget(member.id)

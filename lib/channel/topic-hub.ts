@@ -36,6 +36,7 @@ export interface TopicHubParts {
   /** Members that have owed an answer for a second or more, and for how many milliseconds. */
   silent(): ReadonlyMap<MemberId, number>
   clusterTime(): number
+  pollDiscovery(): readonly string[]
   running(): boolean
   send(message: ChannelMessage): void
   /** A listener threw. */
@@ -73,6 +74,10 @@ class OpenTopic implements Topic {
 
   clusterTime(): number {
     return this.#parts.clusterTime()
+  }
+
+  pollDiscovery(): readonly string[] {
+    return this.#parts.pollDiscovery()
   }
 
   send(payload: Uint8Array, options?: TopicSendOptions, settled?: (receipt: SendReceipt) => void): void {

@@ -89,6 +89,11 @@ export interface Topic {
   /** Milliseconds since the epoch on the clock the group agrees on; never steps back by more than its slew. */
   clusterTime(): number
   /**
+   * The names and addresses behind which a member may be that has not responded yet. Call it again and again while you wait for
+   * them: they are then dialled more often than usual.
+   */
+  pollDiscovery?(): readonly string[]
+  /**
    * Encoded once and sent to all in parallel. `settled` is called exactly once, possibly within the call.
    *
    * @throws {MessageTooLargeError} when the payload is larger than `receiver.maxFrameBytes` less 1,024

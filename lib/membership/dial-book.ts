@@ -53,6 +53,14 @@ export class DialBook {
     return this.#active
   }
 
+  /** Addresses whose first dial is queued or running. */
+  get pending(): Endpoint[] {
+    const first = [...this.#entries.values()].filter(
+      ({ wanted, active, failures }) => (wanted || active) && failures === 0,
+    )
+    return first.map(({ endpoint }) => endpoint)
+  }
+
   /** Somebody may be at `endpoint`: dials it once. `life` is the id expected there; if it is heard again, the back-off ends. */
   want(endpoint: Endpoint, life: MemberId | undefined, nowMs: number, source: HintSource = 'told'): void {
     const key = endpointKey(endpoint)

@@ -57,7 +57,7 @@ export interface MemberTableOptions {
   readonly redialMaxMs: number
 }
 
-/** The usual bounds (replication-design 3.6). */
+/** The default time-outs and limits. */
 export const memberTableDefaults: MemberTableOptions = {
   dropTimeMs: 3_000,
   suspicionMs: 1_500,

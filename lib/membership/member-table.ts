@@ -86,6 +86,11 @@ export class MemberTable {
     return this.#dials.active
   }
 
+  /** Addresses of members that were heard of, and whose first dial is queued or running. */
+  get pendingDials(): Endpoint[] {
+    return this.#dials.pending
+  }
+
   get(id: MemberId): Member | undefined {
     return this.#entries.get(id)?.member
   }

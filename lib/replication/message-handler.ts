@@ -57,8 +57,10 @@ export class MessageHandler {
     } else if (kind === 'fetch') digestExchange.fetched(message.key, from)
     else if (kind === 'pull') digestExchange.pulled(message, from)
     else if (kind === 'notKept') digestExchange.notKept(from)
-    else if (kind === 'askDigest') copy.env.send([from], fence.answer(digestExchange.digestMessage(), message.round))
-    else if (kind === 'touches') touches.received(message.entries)
+    else if (kind === 'askDigest') {
+      const { round } = message
+      copy.env.send([from], fence.answer(digestExchange.digestMessage(), round), { isRoutine: round === undefined })
+    } else if (kind === 'touches') touches.received(message.entries)
     else if (kind === 'check') expiry.check(message.round, message.entries, from)
     else if (kind === 'checked') expiry.checked(message.round, message.later, from)
     else if (kind === 'reconcileStart') transferDonor.start(message.id, from)

@@ -1,6 +1,9 @@
 import type { Clock, Timer } from '../runtime/runtime.js'
 import type { RecordKey } from './model/record-key.js'
 
+/** More than this is sent at once, so that it fits into the queue of each member. */
+const BYTES_MAX = 4 * 1024 * 1024
+
 /** When collected writes are sent to the other members. */
 export interface OutboxOptions {
   /** At the latest after this time, in milliseconds. */
@@ -18,6 +21,7 @@ export class Outbox {
   readonly #options: OutboxOptions
   readonly #changed = new Set<RecordKey>()
   #waiting: (() => void)[] = []
+  #bytes = 0
   #timer: Timer | undefined
 
   constructor(clock: Clock, options: OutboxOptions) {
@@ -26,20 +30,27 @@ export class Outbox {
   }
 
   /** Calls `send` later, in the order of these calls. */
-  add(key: RecordKey, send: () => void): void {
+  add(key: RecordKey, bytes: number, send: () => void): void {
     const { intervalMs, records } = this.#options
     this.#waiting.push(send)
     this.#changed.add(key)
-    if (records > 0 && this.#changed.size >= records) this.flush()
+    this.#bytes += bytes
+    if (this.#bytes >= BYTES_MAX || (records > 0 && this.#changed.size >= records)) this.flush()
     else this.#timer ??= this.#clock.setTimer(intervalMs, () => this.flush())
   }
 
-  /** Sends everything now. Call it before any other message, which may build on these writes. */
+  /** Whether a write to this record waits here. */
+  has(key: RecordKey): boolean {
+    return this.#changed.has(key)
+  }
+
+  /** Sends everything now. Call it before a message that may build on these writes. */
   flush(): void {
     if (this.#waiting.length === 0) return
     const waiting = this.#waiting
     this.#waiting = []
     this.#changed.clear()
+    this.#bytes = 0
     this.#timer?.cancel()
     this.#timer = undefined
     for (const send of waiting) send()

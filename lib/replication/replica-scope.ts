@@ -9,6 +9,7 @@ import type { HandOverReport } from './repair/hand-over.js'
 import type { Freshness } from './repair/stall-fence.js'
 import { Replica } from './replica.js'
 import { type ScopeErrorSource, ScopeErrors } from './scope-errors.js'
+import { startWarning } from './start-warning.js'
 import { type SharedEnvironment, TopicEnvironment } from './topic-environment.js'
 import { TopicReceiver } from './topic-receiver.js'
 
@@ -18,6 +19,8 @@ export interface ScopeEnvironment extends SharedEnvironment {
   openTopic(listener: TopicListener): Topic
   /** Calls a function every `tickMs` until the result is cancelled. Default: with a timer of its own. */
   readonly everyTick?: (tick: () => void) => Timer
+  /** True if some members may never open this scope. It then does not wait for discovery. Default false. */
+  readonly isOptional?: boolean
   /** Keeps the records for longer than the process lives. Default: nobody does. */
   readonly keeper?: RecordKeeper | undefined
 }
@@ -66,7 +69,7 @@ export class ReplicaScope implements Freshness {
     this.#errors = new ScopeErrors(listener.onError?.bind(listener))
     this.#receiver = new TopicReceiver(env.clock, this.#errors)
     this.#topic = env.openTopic(this.#receiver)
-    this.#environment = new TopicEnvironment(this.#topic, env)
+    this.#environment = new TopicEnvironment(this.#topic, env, env.isOptional)
     const { promise, fulfil } = promiseWithFulfil()
     this.ready = promise
     this.replica = new Replica(this.#environment, options, {
@@ -86,9 +89,18 @@ export class ReplicaScope implements Freshness {
         fulfil()
       },
       freshened: () => this.#freshen(),
+      awaits: startWarning(this.#topic.local.name),
     })
     if (env.keeper === undefined) this.#begin(env)
     else void env.keeper.open(this.replica.kept).then(() => this.#begin(env))
+  }
+
+  /**
+   * True if this member has started although peers had not responded: a record that is unknown here may then exist. It ends when
+   * their records are merged, when they prove absent, or after a minute.
+   */
+  get isAwaitingPeers(): boolean {
+    return !this.#closed && this.replica.isAwaitingPeers
   }
 
   get fresh(): boolean {

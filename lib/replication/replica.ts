@@ -29,6 +29,8 @@ import type { Digest } from './model/seen-set.js'
 import type { AccessStamp, Dot, Stamp } from './model/stamp.js'
 import type { ReplicaStats } from './model/stats.js'
 import { canonicalRecord } from './records/record.js'
+import type { RecordMemory } from './records/record-table.js'
+import { AwaitedPeers, type AwaitListener } from './repair/awaited-peers.js'
 import { CatchUp } from './repair/catch-up.js'
 import { DigestExchange } from './repair/digest-exchange.js'
 import { HandOver } from './repair/hand-over.js'
@@ -46,6 +48,8 @@ export interface ReplicaListener {
   ready?(): void
   /** Called each time the copy has caught up after a stall; see {@link Replica.fresh}. */
   freshened?(): void
+  /** Called if peers do not respond while this member starts. */
+  readonly awaits?: AwaitListener
 }
 
 /**
@@ -74,6 +78,7 @@ export class Replica implements RecordStore {
   readonly #fence: StallFence
   readonly #catchUp: CatchUp
   readonly #joining: Joining
+  readonly #awaitedPeers: AwaitedPeers
   readonly #originRetirement: OriginRetirement
   readonly #messageHandler: MessageHandler
   #isComplete = false
@@ -90,7 +95,8 @@ export class Replica implements RecordStore {
     this.#originRetirement = new OriginRetirement(copy, peers, () =>
       env.send('all', this.#digestExchange.digestMessage()),
     )
-    this.#digestExchange = new DigestExchange(copy, peers, this.#originRetirement, from =>
+    this.#awaitedPeers = new AwaitedPeers(copy, peers, listener.awaits ?? (() => {}))
+    this.#digestExchange = new DigestExchange(copy, peers, this.#originRetirement, this.#awaitedPeers, from =>
       this.#transferClient.start(from),
     )
     this.#transferClient = new TransferClient(
@@ -128,7 +134,9 @@ export class Replica implements RecordStore {
       originRetirement: this.#originRetirement,
     }
     this.#messageHandler = new MessageHandler(parts)
-    this.kept = new KeptCopy(parts, this.#messageHandler, waits => this.#becomeReady(waits))
+    this.kept = new KeptCopy(parts, this.#messageHandler, waits =>
+      this.#becomeReady(() => waits() || this.#awaitedPeers.delaysStart),
+    )
     this.handOver = new HandOver(copy, peers, this.#digestExchange, this.#touches)
   }
 
@@ -144,6 +152,16 @@ export class Replica implements RecordStore {
   /** Whether this copy has everything that the group had when this member joined. */
   get ready(): boolean {
     return this.#isComplete
+  }
+
+  /** See `ReplicaScope.isAwaitingPeers`. */
+  get isAwaitingPeers(): boolean {
+    return this.#awaitedPeers.isAwaiting
+  }
+
+  /** The memory that the records use. Replicas that share their limits return the same object, which counts them all. */
+  get memory(): RecordMemory {
+    return this.#copy.limits.records
   }
 
   /** False after a stall, until this copy has caught up or `stallFenceTimeoutMs` are over. */
@@ -302,6 +320,7 @@ export class Replica implements RecordStore {
   tick(): void {
     this.#noticeStall()
     this.#copy.forgetTime()
+    this.#awaitedPeers.tick()
     this.#fence.tick()
     this.#catchUp.tick()
     this.handOver.tick()
@@ -309,7 +328,7 @@ export class Replica implements RecordStore {
     this.#peers.forget(now, this.#copy.options.forgetMemberAfterMs)
     this.#digestExchange.tick()
     this.#transferClient.tick()
-    this.#joining.tick()
+    this.#joining.tick(!this.#awaitedPeers.delaysStart)
     this.#repeatedRemovals.tick()
     this.#touches.tick()
     this.#expiry.tick()
@@ -334,7 +353,7 @@ export class Replica implements RecordStore {
 
   /**
    * Removes a record from this copy alone, or the memory that it was removed. Only for a copy that does not hold everything,
-   * and without rule R. `last` are final attributes for the listeners.
+   * and so does not take a record that it has seen and lacks for removed. `last` are final attributes for the listeners.
    */
   forget(key: RecordKey, reason: RemovalReason = 'moved', last?: AttributeWrites): void {
     this.#copy.remove(key, reason, reason === 'moved' ? 'local' : 'remote', last)
@@ -395,6 +414,8 @@ export class Replica implements RecordStore {
   }
 
   #receiveDelta(delta: Delta, from: MemberId, encoded: readonly Uint8Array[] | undefined): DeliveryOutcome {
+    // A collected write objects to the expiry, and the others must hear of it before they forget the record.
+    if (delta.kind === 'expire') this.#copy.env.flush?.(delta.key)
     const applied = this.#merger.apply(delta, 'remote', encoded, this.#copy.lastNow)
     if (applied === 'refused') return 'rejected'
     if (applied === 'fetch') {
@@ -428,7 +449,10 @@ export class Replica implements RecordStore {
   #caughtUp(): void {
     const wasComplete = this.#isComplete
     this.#isComplete = this.#copy.ready
-    if (this.#isComplete && !wasComplete) this.#listener.ready?.()
+    if (this.#isComplete && !wasComplete) {
+      this.#awaitedPeers.started()
+      this.#listener.ready?.()
+    }
     this.#listener.freshened?.()
   }
 

@@ -76,7 +76,7 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
   /** @throws {InvalidOptionError} */
   constructor(env: ScopeEnvironment, options: ReplicaOptionsInput = {}) {
     super()
-    this.#scope = new ReplicaScope(env, options, {
+    this.#scope = new ReplicaScope({ ...env, isOptional: true }, options, {
       onChange: change => this.#changed(change),
       onReady: () => this.#guarded(() => this.emit('ready')),
     })
@@ -152,9 +152,12 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
    * After `close`, only this copy changes.
    */
   delete(key: string): boolean {
-    const records = this.#index.keys(key)
-    for (const record of records) this.#scope.replica.invalidate(record)
-    return records.length > 0
+    const winner = this.#winner(key)
+    if (winner === undefined) return false
+    // The winner goes last, so that no older value shows in between.
+    const others = this.#index.keys(key).filter(record => record !== winner)
+    for (const record of [...others, winner]) this.#scope.replica.invalidate(record)
+    return true
   }
 
   /** Waits until the other members have this copy. `Cluster.drain` calls it. */
@@ -179,16 +182,18 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
     this.#scope.close()
   }
 
+  /**
+   * Members that create a key at the same time make one record each. These stay until the key is deleted: a removal wins against
+   * every write, and another member may just be writing to the record that has lost here.
+   */
   #set(key: string, value: V, options: WriteOptions): void {
     const { replica } = this.#scope
     const writes = new SmallMap([[VALUE, encodeValue(value)]])
     const winner = this.#winner(key)
-    const others = this.#index.keys(key).filter(record => record !== winner)
     if (winner === undefined) {
       const created: DeltaWrites = new SmallMap([[KEY, encodeText(key)], ...writes])
       replica.create(created, options)
     } else replica.write(winner, writes, options)
-    for (const record of others) replica.invalidate(record)
   }
 
   /** If several records have this key, the one whose value was written last. It is the same on all members. */

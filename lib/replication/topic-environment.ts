@@ -10,7 +10,11 @@ import { ownRoom } from './messages/delta-codec.js'
 import { bytesOf, fragments, joined, PART_BYTES, WHOLE_BYTES_MAX } from './messages/fragments.js'
 import { encodePieces } from './messages/message-codec.js'
 import { keyOf, type ReplicationMessage } from './messages/messages.js'
+import type { DeltaKind } from './model/delta.js'
 import type { HybridClock } from './model/hybrid-clock.js'
+import type { RecordKey } from './model/record-key.js'
+import type { Digest } from './model/seen-set.js'
+import type { Dot } from './model/stamp.js'
 import type { Outbox } from './outbox.js'
 
 /** What several scopes of one process can share. */
@@ -27,6 +31,11 @@ export interface SharedEnvironment {
 
 const NOTHING_WANTED: SendReceipt = { outcome: 'met', wanted: 0, received: 0, applied: 0, faulty: [] }
 
+/** Messages that may overtake collected writes. The deltas among them are urgent, or were pulled. */
+const INDEPENDENT = new Set<ReplicationMessage['kind']>(['delta', 'askDigest', 'pull', 'touches', 'check', 'checked'])
+/** Deltas that are not collected, because the next member would expire the record meanwhile. */
+const URGENT = new Set<DeltaKind>(['expire', 'renew'])
+
 /** Gives a replica its outside world: it sends on a topic, and the clock and the randomness are the host's. */
 export class TopicEnvironment implements ReplicaEnvironment {
   readonly id: MemberId
@@ -35,6 +44,7 @@ export class TopicEnvironment implements ReplicaEnvironment {
   readonly random: Random
   readonly hybridClock: HybridClock | undefined
   readonly limits: SharedLimits | undefined
+  readonly pollDiscovery: (() => readonly string[]) | undefined
   // Fields and not methods, because some callers pass these functions on without this object.
   readonly wall: () => number = () => recentWallOf(this.#clock)
   readonly room: (bytes: number, ack: AckMode) => FrameRoom = (bytes, ack) =>
@@ -46,17 +56,20 @@ export class TopicEnvironment implements ReplicaEnvironment {
   readonly #topic: Topic
   readonly #clock: Clock
   readonly #outbox: Outbox | undefined
+  /** The first write of this scope that waits in the outbox. */
+  #firstUnsent: Dot | undefined
   #isClosed = false
   /** Number of messages sent in parts. */
   #numbered = 0
 
-  constructor(topic: Topic, { clock, random, hybridClock, limits, outbox }: SharedEnvironment) {
+  constructor(topic: Topic, { clock, random, hybridClock, limits, outbox }: SharedEnvironment, isOptional = false) {
     this.id = topic.local.id
     this.name = topic.local.name
     this.wholeBytes = topic.payloadBytesMax
     this.random = random
     this.hybridClock = hybridClock
     this.limits = limits
+    this.pollDiscovery = isOptional ? undefined : topic.pollDiscovery?.bind(topic)
     this.#topic = topic
     this.#clock = clock
     this.#outbox = outbox
@@ -86,13 +99,26 @@ export class TopicEnvironment implements ReplicaEnvironment {
     }
     if (this.#outbox === undefined) return this.#send(to, message, options, settled)
     const isWaitedFor = (options.ack ?? 'none') !== 'none'
-    if (to === 'all' && message.kind === 'delta' && !isWaitedFor) {
-      this.#outbox.add(message.delta.key, () => this.#send(to, message, options, undefined))
+    if (to === 'all' && message.kind === 'delta' && !isWaitedFor && !URGENT.has(message.delta.kind)) {
+      this.#firstUnsent ??= message.delta.stamp
+      this.#outbox.add(message.delta.key, bytesOf(encodePieces(message)), () => {
+        this.#firstUnsent = undefined
+        this.#send(to, message, options, undefined)
+      })
       settled?.(NOTHING_WANTED)
       return
     }
-    this.#outbox.flush()
+    if (message.kind === 'digest' && options.isRoutine === true) {
+      // The receiver would take the collected writes for lost, and pull them.
+      return this.#send(to, { ...message, digest: before(message.digest, this.#firstUnsent) }, options, settled)
+    }
+    if (isWaitedFor || !INDEPENDENT.has(message.kind)) this.#outbox.flush()
+    else if (to === 'all' && message.kind === 'delta') this.flush(message.delta.key)
     this.#send(to, message, options, settled)
+  }
+
+  flush(key: RecordKey): void {
+    if (this.#outbox?.has(key) === true) this.#outbox.flush()
   }
 
   #send(
@@ -125,4 +151,14 @@ export class TopicEnvironment implements ReplicaEnvironment {
     this.#outbox?.flush()
     this.#isClosed = true
   }
+}
+
+/** A digest without the deltas of one origin from `dot` on. */
+function before(digest: Digest, dot: Dot | undefined): Digest {
+  if (dot === undefined) return digest
+  const entries = digest.map(entry =>
+    entry.origin === dot.origin ? { ...entry, base: dot.seq - 1, ranges: [] } : entry,
+  )
+  const { closedBeforeMs } = digest
+  return Object.assign(entries, closedBeforeMs === undefined ? {} : { closedBeforeMs })
 }

@@ -3,8 +3,9 @@ import { createSocket, type Socket as UdpSocket } from 'node:dgram'
 import { lookup, resolveSrv } from 'node:dns/promises'
 import { once } from 'node:events'
 import { createConnection } from 'node:net'
-import { hostname, networkInterfaces, uptime } from 'node:os'
+import { hostname, networkInterfaces, totalmem, uptime } from 'node:os'
 import { performance } from 'node:perf_hooks'
+import { getHeapStatistics } from 'node:v8'
 import { ListenError } from '../errors.js'
 import { EncryptedStreams } from './node-encryption.js'
 import { measureLoopWaits } from './node-loop-wait.js'
@@ -39,6 +40,11 @@ export function createNodeRuntime(): Runtime {
     random: new NodeRandom(),
     network: new NodeNetwork(),
     measureWaits: measureLoopWaits,
+    memoryLimits: {
+      // Without a limit, Node reports undefined, 0 or a huge number, depending on its version.
+      processBytes: Math.min(process.constrainedMemory() || Infinity, totalmem()),
+      heapBytes: getHeapStatistics().heap_size_limit,
+    },
   }
 }
 

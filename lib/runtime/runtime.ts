@@ -198,4 +198,11 @@ export interface Runtime {
   readonly network: Network
   /** Begins to measure. Unset: nothing ever waits. */
   measureWaits?(): WaitMeter
+  /** How much memory the process may use. Unset: there is no limit. */
+  readonly memoryLimits?: {
+    /** The limit of its container, or else the memory of the machine. */
+    readonly processBytes: number
+    /** The limit of the JavaScript heap. */
+    readonly heapBytes: number
+  }
 }

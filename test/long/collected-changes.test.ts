@@ -57,3 +57,22 @@ test('collected changes are sent earlier if enough sessions have changed, and be
   t.is(b.sessions.size, 6)
   sim.crash('b')
 })
+
+for (const manager of ['delta', 'backup'] as const) {
+  test(`${manager}: changes wait for the whole backupIntervalMs, while other sessions are read and expire`, async t => {
+    const sim = await started({ manager, backupIntervalMs: 10_000 })
+    const [a, b] = [sim.node('a'), sim.node('b')]
+    const [read, idle] = [20, 10].map(maxInactiveInterval => a.sessions.create({ maxInactiveInterval }).id)
+    await sim.run(11_000)
+    t.is(b.sessions.size, 2)
+    const { id } = a.sessions.create()
+    for (let step = 0; step < 10; step++) {
+      a.sessions.commit(a.sessions.find(read!)!)
+      await sim.run(999)
+    }
+    t.deepEqual([b.sessions.find(id), b.sessions.find(idle!)], [undefined, undefined])
+    await sim.run(30)
+    t.truthy(b.sessions.find(id))
+    t.is(b.stats().replication.divergences, 0)
+  })
+}

@@ -14,7 +14,7 @@ const COUNTED: { readonly [name in keyof ReplicaStats]?: string } = {
   reconciles: 'reconcile started',
   reconcilesResumed: 'reconcile resumed with what an earlier one achieved',
   reconcilesAbandoned: 'reconcile abandoned',
-  removedByAbsence: 'rule R removed a record',
+  removedByAbsence: 'a record was removed because the donor had seen it and lacked it',
   removalsUpheld: 'removal upheld against later writes',
   expired: 'expiry issued',
   renewed: 'renew after expiry',

@@ -13,6 +13,8 @@ export interface DiscoveryHandlers {
  * member. The search asks again and again, so a discovery needs no timers.
  */
 export interface Discovery {
+  /** Names whose look-up has had no definite result yet. */
+  readonly unanswered?: ReadonlySet<string>
   /** Looks around once. Calls the handlers at once or later, as often as there is something to tell. */
   find(handlers: DiscoveryHandlers): void
 }

@@ -5,6 +5,8 @@ import type { Discovery, DiscoveryHandlers } from './discovery.js'
 
 /** Look-ups at a time. The system has few threads for them, and files are read by the same ones. */
 const LOOKUPS_MAX = 2
+/** Errors that do not show whether a name has addresses, because no name server gave a result. */
+const TEMPORARY = new Set(['EAI_AGAIN', 'ETIMEOUT', 'ESERVFAIL', 'EREFUSED', 'ECONNREFUSED'])
 
 /** A name to look up. Without a port, its SRV records have the ports. */
 type Name = Pick<WrittenAddress, 'host' | 'port'>
@@ -14,6 +16,7 @@ type Name = Pick<WrittenAddress, 'host' | 'port'>
  * so all names are looked up each time.
  */
 export class ListedMembers implements Discovery {
+  readonly unanswered: Set<string>
   readonly #network: Pick<Network, 'lookup' | 'services'>
   readonly #addresses: readonly Endpoint[]
   readonly #names: readonly Name[]
@@ -35,6 +38,7 @@ export class ListedMembers implements Discovery {
     const isReady = ({ host }: Endpoint): boolean => network.lookup === undefined || isAddress(host)
     this.#addresses = all.filter(isReady)
     this.#names = [...all.filter(endpoint => !isReady(endpoint)), ...[dns].flat().map(parseName)]
+    this.unanswered = new Set(this.#names.map(nameText))
   }
 
   find(handlers: DiscoveryHandlers): void {
@@ -50,14 +54,15 @@ export class ListedMembers implements Discovery {
 
   async #lookUp(waiting: Name[], { found, failed }: DiscoveryHandlers): Promise<void> {
     for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
-      const { host, port } = next
-      const name = port === undefined ? host : `${host}:${port}`
+      const name = nameText(next)
       try {
         const endpoints = await this.#endpointsOf(next)
+        this.unanswered.delete(name)
         if (endpoints.length > 0) found(endpoints, name)
         else failed(name, 'no address')
       } catch (error) {
         const { code, message } = error as Error & { readonly code?: string }
+        if (!TEMPORARY.has(code ?? '')) this.unanswered.delete(name)
         failed(name, code ?? message)
       }
     }
@@ -68,6 +73,10 @@ export class ListedMembers implements Discovery {
     const addresses = (await this.#network.lookup?.(host)) ?? [host]
     return addresses.map(address => ({ host: address, port }))
   }
+}
+
+function nameText({ host, port }: Name): string {
+  return port === undefined ? host : `${host}:${port}`
 }
 
 function parseEndpoint(text: unknown, place: number): Endpoint {

@@ -7,6 +7,7 @@ import type { Member } from '../member.js'
 import { memberTableDefaults } from '../member-table-types.js'
 import type { Discovery } from './discovery.js'
 import { Solitude, type SolitudeParts } from './solitude.js'
+import { UnansweredDials } from './unanswered-dials.js'
 
 /** What a search needs of its member. */
 export interface SearchParts extends SolitudeParts {
@@ -44,11 +45,13 @@ export class Search {
   readonly #parts: SearchParts
   readonly #solitude: Solitude
   readonly #book: DialBook
+  readonly #unanswered: UnansweredDials
   #gapMs = GAP_MIN_MS
 
   constructor(parts: SearchParts) {
     this.#parts = parts
     this.#solitude = new Solitude(parts)
+    this.#unanswered = new UnansweredDials(parts.random)
     const { dialsMax: atOnceMax, membersMax: entriesMax, backOffMinMs, backOffMaxMs } = memberTableDefaults
     this.#book = new DialBook(parts.random, { atOnceMax, entriesMax, backOffMinMs, backOffMaxMs })
   }
@@ -74,8 +77,29 @@ export class Search {
     this.#solitude.end()
   }
 
+  /** A member has stopped responding, but its process may still run. */
+  lost(member: Member): void {
+    this.#unanswered.finished(member, { kind: 'failed', end: 'timeout' }, this.#parts.clock.monotonic())
+  }
+
+  /** See `Topic.pollDiscovery`. `dialling`: addresses that the member table is trying. */
+  poll(dialling: readonly Endpoint[]): string[] {
+    const { clock, discovery, members, ask, running } = this.#parts
+    if (!running()) return []
+    this.#unanswered.retry(clock.monotonic(), (endpoint, done) =>
+      ask(endpoint, answer => {
+        done()
+        if (running()) this.#learn(endpoint, answer)
+      }),
+    )
+    const addresses = new Set([...dialling, ...this.#book.pending, ...this.#unanswered.endpoints].map(addressText))
+    for (const member of members()) addresses.delete(addressText(member))
+    return [...Array.from(discovery?.unanswered ?? [], name => `the DNS for ${name}`), ...addresses]
+  }
+
   dialled(endpoint: Endpoint, answer: DialResult): void {
-    if (answer.kind === 'refused' && answer.reason === 'self') {
+    this.#unanswered.finished(endpoint, answer, this.#parts.clock.monotonic())
+    if (isSelf(answer)) {
       this.#solitude.noticed(addressText(endpoint), 'is announced by another member and leads back to this one')
     } else this.#solitude.answered(endpoint, answer)
   }
@@ -119,12 +143,16 @@ export class Search {
   #answered(endpoint: Endpoint, answer: DialResult): void {
     if (!this.#parts.running()) return
     const nowMs = this.#parts.clock.monotonic()
-    const isSelf = answer.kind === 'refused' && answer.reason === 'self'
-    this.#book.finished(endpoint, answer.kind === 'welcome' || isSelf, nowMs)
+    this.#book.finished(endpoint, answer.kind === 'welcome' || isSelf(answer), nowMs)
+    this.#learn(endpoint, answer)
+    this.#ask(nowMs)
+  }
+
+  #learn(endpoint: Endpoint, answer: DialResult): void {
+    this.#unanswered.finished(endpoint, answer, this.#parts.clock.monotonic())
     this.#solitude.answered(endpoint, answer)
     if (answer.kind === 'welcome') this.#met(endpoint, answer.welcome)
-    else if (!isSelf) debug('%s was asked for members: %s', addressText(endpoint), reasonOf(answer))
-    this.#ask(nowMs)
+    else if (!isSelf(answer)) debug('%s was asked for members: %s', addressText(endpoint), reasonOf(answer))
   }
 
   #met(endpoint: Endpoint, { member, known }: Welcome): void {
@@ -136,6 +164,10 @@ export class Search {
     this.#parts.hint(member, endpointKey(member) === endpointKey(endpoint) ? 'greeted' : 'told')
     for (const other of known) this.#parts.hint(other.member)
   }
+}
+
+function isSelf(answer: DialResult): boolean {
+  return answer.kind === 'refused' && answer.reason === 'self'
 }
 
 function reasonOf(answer: Exclude<DialResult, { kind: 'welcome' }>): string {

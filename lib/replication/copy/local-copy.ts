@@ -27,6 +27,8 @@ export interface MessageSendOptions {
   readonly copies?: number | 'all' | undefined
   readonly timeoutMs?: number | undefined
   readonly bulk?: boolean | undefined
+  /** Only for a digest: it may leave out collected writes that are not sent yet. Otherwise they are sent before it. */
+  readonly isRoutine?: boolean | undefined
   /** Largest number of bytes in one frame that the receivers accept. */
   readonly wholeBytes?: number | undefined
 }
@@ -55,6 +57,10 @@ export interface ReplicaEnvironment {
   readonly wall?: () => number
   /** Milliseconds since the epoch, on the clock that the group agrees on. */
   clusterTime(): number
+  /** See `Topic.pollDiscovery`. If it is set, every member is expected to hold this scope. */
+  readonly pollDiscovery?: (() => readonly string[]) | undefined
+  /** If writes to this record are collected and not sent yet, sends them now. */
+  flush?(key: RecordKey): void
   readonly random: { uint32(): number }
   /** For stamps that are compared with those of other scopes. Default: a clock of its own. */
   readonly hybridClock?: HybridClock | undefined
@@ -313,6 +319,7 @@ export class LocalCopy implements LimitedCopy {
     names: string[],
   ): Shown {
     const { key, bucket } = record
+    this.records.resized(record)
     this.altered(key)
     const isShown = !record.isExpired
     if (wasShown && isShown) {

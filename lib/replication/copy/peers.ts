@@ -18,6 +18,8 @@ export class Peer {
   ready = false
   /** Whether it has ever sent anything about this scope. Before that, `ready` means nothing. */
   heard = false
+  /** How much longer it awaits peers of its own, as it last said; see `AwaitedPeers`. */
+  awaitsSeconds = 0
   presentSinceMs: number = -Infinity
   awaySinceMs: number
   askedAtMs: number = -Infinity

@@ -118,17 +118,19 @@ const CODECS: { readonly [Kind in MessageKind]: MessageCodec<MessageOf<Kind>> } 
   ),
   digest: codec(
     9,
-    (writer, { digest, members, ready, round = 0, fenced, origin }) => {
+    (writer, { digest, members, ready, round = 0, fenced, origin, awaitsSeconds = 0 }) => {
       writeDigest(writer, digest)
       for (const member of members) writeMember(writer, member)
       writer.flag(10, ready)
       writer.uint(7, round)
       writer.flag(20, fenced)
       if (origin !== undefined) writer.id(24, origin)
+      writer.uint(27, awaitsSeconds)
     },
     fields => {
       const round = fields.number(7)
       const origin = fields.optional(24, readId)
+      const awaitsSeconds = fields.number(27)
       return {
         kind: 'digest',
         digest: readDigest(fields),
@@ -136,6 +138,7 @@ const CODECS: { readonly [Kind in MessageKind]: MessageCodec<MessageOf<Kind>> } 
         ready: fields.flag(10),
         ...(origin !== undefined && { origin }),
         ...(round !== 0 && { round, fenced: fields.flag(20) }),
+        ...(awaitsSeconds !== 0 && { awaitsSeconds }),
       }
     },
   ),

@@ -80,6 +80,8 @@ export type ReplicationMessage =
       readonly round?: number
       /** Only in an answer: the sender has paused as well and has not caught up. */
       readonly fenced?: boolean
+      /** How much longer the sender awaits peers that may have records it lacks. Unset: it awaits none. */
+      readonly awaitsSeconds?: number
     }
   /** If `hint` is true, deltas that are no longer kept need no answer. */
   | { readonly kind: 'pull'; readonly missing: readonly MissingDots[]; readonly hint?: boolean }

@@ -11,6 +11,11 @@ export interface ReplicaOptions {
    * it can take three times as long. Default 1,000.
    */
   readonly joinTimeoutMs: number
+  /**
+   * How long a member delays its start while a look-up, a dial or a handshake has had no response. It then starts with a
+   * warning. Default 10,000.
+   */
+  readonly discoveryTimeoutMs: number
   /** A member asks each other member for a whole digest at most this often. Default 250. */
   readonly digestIntervalMs: number
   /** Memory for recent deltas, in bytes. Other members fetch lost deltas from there. Default 16 MiB. */
@@ -88,6 +93,7 @@ const WEEK_MS = 7 * DAY_MS
 const RULES: RulesOf<ReplicaOptions> = {
   tickMs: wholeNumber(100, 1, 60_000),
   joinTimeoutMs: wholeNumber(1_000, 0, DAY_MS),
+  discoveryTimeoutMs: wholeNumber(10_000, 0, DAY_MS),
   digestIntervalMs: wholeNumber(250, 0, DAY_MS),
   ringBytes: wholeNumber(16 * 1024 * 1024, 0, 1_073_741_824),
   tombstonesMax: wholeNumber(100_000, 0, 10_000_000),

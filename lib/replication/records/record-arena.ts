@@ -23,6 +23,7 @@ export class RecordArena {
   #slabOf = new Int32Array(1_024)
   #offsetOf = new Int32Array(1_024)
   #slots = 0
+  #blocks = 0
   #free = -1
   #slabs: (Slab | undefined)[] = []
   #current = -1
@@ -39,6 +40,10 @@ export class RecordArena {
     return this.#liveBytes
   }
 
+  get blocks(): number {
+    return this.#blocks
+  }
+
   put(block: Uint8Array): number {
     const slot = this.allocate(block.length)
     this.get(slot).set(block)
@@ -48,6 +53,7 @@ export class RecordArena {
   /** Reserves a block and returns its slot. Write the bytes at once, to the result of `get`. */
   allocate(length: number): number {
     const slot = this.#takeSlot()
+    this.#blocks++
     this.#place(slot, length)
     return slot
   }
@@ -78,6 +84,7 @@ export class RecordArena {
     const slab = this.#slabs[index]!
     const size = HEADER_BYTES + slab.bytes.readUInt32LE(this.#offsetOf[slot]! + 4)
     slab.live -= size
+    this.#blocks--
     this.#liveBytes -= size
     this.#slabOf[slot] = -1
     this.#offsetOf[slot] = this.#free

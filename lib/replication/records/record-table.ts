@@ -20,11 +20,29 @@ const HEADER_BYTES = 36
 /** Most records that one call of `pack` looks at, which takes less than 2 ms. One message brings fewer. */
 const STEPS_MAX = 512
 
+/** Measured overheads in bytes: of any record in the indexes, of a record as an object, and of each attribute of that. */
+const INDEX_BYTES = 220
+const OBJECT_BYTES = 950
+const ATTRIBUTE_BYTES = 270
+
+/** An estimate of the memory that records use. Reading it takes constant time. */
+export interface RecordMemory {
+  /** Inside and outside the heap. Of a passivated record only the part counts that stays in memory. */
+  readonly bytes: number
+  /** The part of `bytes` that records use as objects. It is an upper bound for their share of the heap. */
+  readonly objectBytes: number
+}
+
 /** What the tables of one process can share. */
-export class TableMemory {
+export class TableMemory implements RecordMemory {
   readonly arena: RecordArena = new RecordArena()
   /** How many records are kept as objects. */
   unpacked = 0
+  objectBytes = 0
+
+  get bytes(): number {
+    return this.objectBytes + this.arena.liveBytes + (this.unpacked + this.arena.blocks) * INDEX_BYTES
+  }
 }
 
 /**
@@ -159,6 +177,15 @@ export class RecordTable {
     this.#unpacked.push(record)
     this.#shared.unpacked++
     this.#last = record
+    this.resized(record)
+  }
+
+  /** Call after a record from `get` has changed. */
+  resized(record: ReplicaRecord): void {
+    if (this.#unpacked[record.place] !== record) return
+    const bytes = OBJECT_BYTES + record.attributes.cells.length * ATTRIBUTE_BYTES + record.bytes
+    this.#shared.objectBytes += bytes - record.countedBytes
+    record.countedBytes = bytes
   }
 
   /** Adds a new record in packed form, as it arrived. `hash` is the one of its summary. */
@@ -267,6 +294,7 @@ export class RecordTable {
     const { place } = record
     const last = this.#unpacked.pop()!
     this.#shared.unpacked--
+    this.#shared.objectBytes -= record.countedBytes
     if (place === this.#unpacked.length) return
     this.#unpacked[place] = last
     last.place = place

@@ -41,6 +41,8 @@ export class ReplicaRecord {
   row = -1
   /** Total size of names and values. */
   bytes = 0
+  /** For RecordTable: the memory that it has counted for this record. */
+  countedBytes = 0
   /** For BucketIndex: the hash it has counted, if the record changed since then. */
   counted: Hash64 | undefined
   #hash: Hash64

@@ -7,12 +7,14 @@ import type { Known, ReplicationMessage } from '../messages/messages.js'
 import type { Delta } from '../model/delta.js'
 import type { RecordKey } from '../model/record-key.js'
 import { type Digest, digestHash } from '../model/seen-set.js'
+import type { AwaitedPeers } from './awaited-peers.js'
 
 /** Largest number of deltas sent in answer to one `pull`. */
 const PULL_DELTAS_MAX = 4_096
 const FETCH_RETRY_MS = 1_000
 /** Messages on their way make copies differ for a moment. A difference that lasts longer than this is reported. */
 const DIVERGENCE_AFTER_MS = 1_000
+/** The other seven bits of the first byte are `AwaitedPeers.seconds`. */
 const READY_FLAG = 1
 const ADVERT_BYTES = 21
 
@@ -23,6 +25,7 @@ export class DigestExchange {
   readonly #copy: LocalCopy
   readonly #peers: Peers
   readonly #originRetirement: OriginRetirement
+  readonly #awaitedPeers: AwaitedPeers
   readonly #startTransfer: (from: MemberId) => void
   #pulling: { readonly from: MemberId; readonly untilMs: number } | undefined
   #suspected = new Map<MemberId, { readonly hash: string; readonly sinceMs: number }>()
@@ -32,11 +35,13 @@ export class DigestExchange {
     copy: LocalCopy,
     peers: Peers,
     originRetirement: OriginRetirement,
+    awaitedPeers: AwaitedPeers,
     startTransfer: (from: MemberId) => void,
   ) {
     this.#copy = copy
     this.#peers = peers
     this.#originRetirement = originRetirement
+    this.#awaitedPeers = awaitedPeers
     this.#startTransfer = startTransfer
   }
 
@@ -59,12 +64,14 @@ export class DigestExchange {
   }
 
   digestMessage(): Extract<ReplicationMessage, { kind: 'digest' }> {
+    const awaitsSeconds = this.#awaitedPeers.seconds
     return {
       kind: 'digest',
       digest: this.digest(),
       members: this.#peers.known(this.#copy.now()),
       ready: this.#copy.ready,
       origin: this.#copy.origin,
+      ...(awaitsSeconds > 0 && { awaitsSeconds }),
     }
   }
 
@@ -80,7 +87,7 @@ export class DigestExchange {
   advertise(): Uint8Array {
     const bytes = new Uint8Array(ADVERT_BYTES)
     const view = new DataView(bytes.buffer)
-    bytes[0] = this.#copy.ready ? READY_FLAG : 0
+    bytes[0] = (this.#copy.ready ? READY_FLAG : 0) | (this.#awaitedPeers.seconds << 1)
     const hash = this.hash()
     view.setUint32(1, Number.parseInt(hash.slice(0, 8), 16))
     view.setUint32(5, Number.parseInt(hash.slice(8), 16))
@@ -98,6 +105,9 @@ export class DigestExchange {
     peer.heard = true
     this.#compareMembers(peer, view.getUint32(17))
     const hash = hexWord(view.getUint32(1)) + hexWord(view.getUint32(5))
+    const awaitsSeconds = bytes[0]! >> 1
+    // If its wait has ended with new records, this member's wait must go on until the digest names them.
+    if (awaitsSeconds > 0 || !peer.ready || hash === this.hash()) peer.awaitsSeconds = awaitsSeconds
     if (hash !== this.hash()) {
       // No deltas are pulled from a joining member, and its digest is at its longest.
       if (peer.ready) this.ask(peer)
@@ -133,6 +143,7 @@ export class DigestExchange {
     peer.ready = message.ready
     peer.heard = true
     peer.origin = message.origin
+    peer.awaitsSeconds = message.awaitsSeconds ?? 0
     const couldFollow = this.#originRetirement.met(message.digest)
     if (!copy.ready || !message.ready) return
     if (!couldFollow) {

@@ -33,9 +33,10 @@ export class Joining {
     this.#transferClient.start(donors[this.#copy.env.random.uint32() % donors.length]!.id)
   }
 
-  tick(): void {
+  /** @param mayStartAlone - false while a member may be there that has not responded yet */
+  tick(mayStartAlone: boolean): void {
     if (!this.#copy.ready) this.try()
-    if (!this.#copy.ready) this.#tryAlone()
+    if (!this.#copy.ready && mayStartAlone) this.#tryAlone()
   }
 
   /** Call when messages of a donor were lost: the next try then need not wait. */

@@ -29,6 +29,7 @@ function hub(
     members: () => members,
     silent: () => new Map(),
     clusterTime: () => 0,
+    pollDiscovery: () => [],
     running: () => true,
     send: message => void sent.push(message),
     failed: error => {

@@ -152,7 +152,7 @@ function packable({ attributes, ...record }: RecordSnapshot): Parameters<typeof 
 
 test('fields of a later version are skipped', t => {
   const later = [
-    [...varint((27 << 3) | 2), 2, 1, 2],
+    [...varint((28 << 3) | 2), 2, 1, 2],
     [...varint(2_000 << 3), 5],
   ]
   for (const message of SAMPLES) {
@@ -282,4 +282,11 @@ test('records are sent with their hashes if all are known, and members that do n
     changed[i]! ^= 0x41
     onlyProtocolError(changed)
   }
+})
+
+test('a digest says how long its sender awaits peers', t => {
+  const message: ReplicationMessage = { kind: 'digest', digest, members, ready: true, awaitsSeconds: 60 }
+  const bytes = encodeMessage(message)
+  t.deepEqual(decodeMessage(bytes), message)
+  t.deepEqual([...bytes.subarray(-3)], [...varint(27 << 3), 60])
 })
