@@ -1,4 +1,5 @@
 import type { Topic, TopicListener } from '../channel/topic.js'
+import type { MemberId } from '../membership/member.js'
 import type { Clock, Timer } from '../runtime/runtime.js'
 import { untilTick } from '../runtime/tick.js'
 import { type ReplicaOptionsInput, resolveReplicaOptions } from './model/options.js'
@@ -21,6 +22,8 @@ export interface ScopeEnvironment extends SharedEnvironment {
   readonly everyTick?: (tick: () => void) => Timer
   /** True if some members may never open this scope. It then does not wait for discovery. Default false. */
   readonly isOptional?: boolean
+  /** Whether another member drains. A hand-over does not count its copy. Default: none does. */
+  readonly isLeaving?: ((id: MemberId) => boolean) | undefined
   /** Keeps the records for longer than the process lives. Default: nobody does. */
   readonly keeper?: RecordKeeper | undefined
 }
@@ -57,6 +60,7 @@ export class ReplicaScope implements Freshness {
   readonly #receiver: TopicReceiver
   readonly #errors: ScopeErrors
   readonly #clock: Clock
+  readonly #isLeaving: ScopeEnvironment['isLeaving']
   readonly #tickMs: number
   #timer: Timer | undefined
   #closed = false
@@ -65,6 +69,7 @@ export class ReplicaScope implements Freshness {
   /** @throws {InvalidOptionError} */
   constructor(env: ScopeEnvironment, options: ReplicaOptionsInput = {}, listener: ScopeListener = {}) {
     this.#clock = env.clock
+    this.#isLeaving = env.isLeaving
     this.#tickMs = resolveReplicaOptions(options).tickMs
     this.#errors = new ScopeErrors(listener.onError?.bind(listener))
     this.#receiver = new TopicReceiver(env.clock, this.#errors)
@@ -131,7 +136,7 @@ export class ReplicaScope implements Freshness {
   handOver(timeoutMs: number, signal?: AbortSignal): Promise<HandOverReport> {
     return new Promise(resolve => {
       const isOver = this.#closed || signal?.aborted === true
-      const end = this.replica.handOver.start(isOver ? 0 : timeoutMs, resolve)
+      const end = this.replica.handOver.start(isOver ? 0 : timeoutMs, resolve, this.#isLeaving)
       signal?.addEventListener('abort', end, { once: true })
     })
   }

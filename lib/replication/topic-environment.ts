@@ -91,10 +91,10 @@ export class TopicEnvironment implements ReplicaEnvironment {
     to: readonly MemberId[] | 'all',
     message: ReplicationMessage,
     options: MessageSendOptions = {},
-    settled?: (receipt: SendReceipt) => void,
+    settled?: (receipt: SendReceipt, isLost?: boolean) => void,
   ): void {
     if (this.#isClosed) {
-      settled?.({ outcome: 'short', wanted: 0, received: 0, applied: 0, faulty: [] })
+      settled?.({ outcome: 'short', wanted: 0, received: 0, applied: 0, faulty: [] }, true)
       return
     }
     if (this.#outbox === undefined) return this.#send(to, message, options, settled)
