@@ -104,8 +104,8 @@ export class SessionReadOnlyError extends TribelineError {
 }
 
 /**
- * No member that can know has answered, so it is not known whether the session exists, or a write was not stored. Only if
- * the sessions are spread over the members (`manager: 'backup'`), or lie in Redis. Web frameworks respond with the status of this error.
+ * The session cannot be read or written now: no owner has responded, Redis has refused the write, or there is no room for a new
+ * session. Web frameworks respond with the status of this error.
  */
 export class SessionUnavailableError extends TribelineError {
   /** 503. Express and Koa read this name, Fastify the other one. */
@@ -113,8 +113,8 @@ export class SessionUnavailableError extends TribelineError {
   readonly statusCode: number = 503
   /** Express adds them to its response. */
   readonly headers: Readonly<Record<string, string>> = { 'Retry-After': '1' }
-  constructor() {
-    super('SESSION_UNAVAILABLE', 'What holds the session has not answered in time', { retriable: true })
+  constructor(message = 'The servers that store the session have not responded in time, or have refused the change') {
+    super('SESSION_UNAVAILABLE', message, { retriable: true })
   }
 }
 

@@ -1,5 +1,7 @@
 /** Everything that applications import from `tribeline`. */
 
+export type { SessionHome, SessionState } from './backend/session-backend.js'
+export type { PlacementStats } from './backend/topology.js'
 export type { RebalanceOptions } from './balance/options.js'
 export type { RebalanceEvents, Rebalancer, RebalanceStats } from './balance/rebalancer.js'
 export { Channel, type ChannelEvents, type ChannelSendOptions } from './channel/channel.js'
@@ -37,9 +39,7 @@ export { Cluster, type ClusterEvents, type ClusterStats, createChannel, createCl
 export type { ClusterOptions } from './cluster/cluster-options.js'
 export type { DrainOptions, DrainReport } from './cluster/drain.js'
 export type { BackupTimeOptions, SessionsOptions } from './cluster/sessions-options.js'
-export type { PlacementStats } from './embedded/embedded-backend.js'
 export * from './errors.js'
-export type { SessionHome } from './grid/redis-home.js'
 export type { ClientMover } from './http/cookies/better-route.js'
 export type { HostUsers, SessionHost } from './http/requests/session-host.js'
 export type { ClusterState } from './http/service/readiness.js'

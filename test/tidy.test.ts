@@ -79,6 +79,16 @@ test('a room imports only from the rooms to its left', t => {
   t.deepEqual(wrong, [])
 })
 
+test('sessions, users, HTTP and administration know a backend only by its contract', t => {
+  const wrong = lib
+    .filter(({ path }) => /^lib\/(session|users|http|admin)\//.test(path))
+    .flatMap(({ path, code }) =>
+      imports(code).map(({ specifier }) => `${path} imports ${resolveFrom(path, specifier)}`),
+    )
+    .filter(line => /imports lib\/(placement|embedded|grid|disk)\//.test(line))
+  t.deepEqual(wrong, [])
+})
+
 test('files do not import each other in a circle, not even for types', t => {
   const targets = new Map(
     lib.map(({ path, code }) => [

@@ -1,3 +1,4 @@
+import type { SessionIndex } from '../backend/session-index.js'
 import type { Rebalancer } from '../balance/rebalancer.js'
 import type { Channel } from '../channel/channel.js'
 import type { ClusterState } from '../http/service/readiness.js'
@@ -73,6 +74,8 @@ export interface AdminParts {
   readonly clock?: Clock
   /** Where this member has its sessions. Default: the records that every member holds. */
   readonly store?: AdminStore
-  /** Set if the sessions lie in a data grid. */
+  /** For `createCluster`: finds the sessions if they are stored outside of the members. */
+  readonly external?: Pick<SessionIndex, 'scan' | 'byPrincipal'> | undefined
+  /** Finds the sessions of a host of your own that stores them in a data grid. */
   readonly grid?: AdminGrid | undefined
 }

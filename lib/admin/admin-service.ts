@@ -11,6 +11,7 @@ import { type ClusterEvent, type MergedSession, mergedEvents, mergedSessions } f
 import { checkedQuestion, isQuestion } from './question-rules.js'
 import type { AdminQuestions, MemberAnswer, QuestionName, SessionQuery } from './questions.js'
 import { type ClusterReport, reportOf } from './report.js'
+import { indexFinder } from './session-finders.js'
 
 const RPC = '~admin'
 /** A member may need a second to measure its load, and two to search its sessions. */
@@ -67,8 +68,11 @@ export class AdminService {
     const channel = 'channel' in target ? target.channel : target
     let service = services.get(channel)
     if (service === undefined) {
-      const { clock = createNodeRuntime().clock, store, grid } = parts
-      const own = 'channel' in target ? new MemberAnswers(target, clock, store, grid) : undefined
+      const { clock = createNodeRuntime().clock, store, external, grid } = parts
+      const own =
+        'channel' in target
+          ? new MemberAnswers(target, clock, store, grid ?? (external && indexFinder(target, external, clock)))
+          : undefined
       service = new AdminService(channel, own, clock)
       services.set(channel, service)
     }

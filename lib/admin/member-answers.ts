@@ -121,15 +121,13 @@ export class MemberAnswers implements Answers {
   async endSession({ ref }: AdminQuestions['endSession']['ask']): Promise<boolean> {
     const session = await this.#search.byRef(ref)
     if (session === undefined) return false
-    // The state here may be old, if other members hold the session.
-    await this.#host.sessions.load?.(session.id)
     await this.#host.users.end(session.id)
     return true
   }
 
   async endUser({ principal }: AdminQuestions['endUser']['ask']): Promise<boolean> {
     const { channel, users } = this.#host
-    const isAlone = channel.hosts.length === 0
+    const isAlone = channel.hosts.length === 0 && !this.isInGrid
     const { outcome } = await users.endAll(principal, { copies: 'all' })
     return isAlone || outcome === 'met'
   }

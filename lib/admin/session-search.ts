@@ -3,10 +3,10 @@ import { createHash } from 'node:crypto'
 import { inspect } from 'node:util'
 import { LRUCache } from 'lru-cache'
 import type { Clock } from '../runtime/runtime.js'
-import { PUBLIC_ID, type Session } from '../session/session.js'
-import { decodeText } from '../wire/text.js'
+import type { Session } from '../session/session.js'
 import type { AdminGrid, AdminHost, AdminStore } from './admin-host.js'
 import type { FoundSession, SessionPage, SessionQuery } from './questions.js'
+import { idOf, localFinder } from './session-finders.js'
 
 const LIMIT = 50
 const LIMIT_MAX = 500
@@ -18,28 +18,22 @@ const TEXT_MAX = 1_000
 const ANSWER_BYTES_MAX = 500_000
 /** What is shown of an id leaves at least 18 of the usual 24 random bytes unknown. */
 const SHOWN_MAX = 8
-/** How long a search may hold up requests in one turn of the event loop. */
-const TURN_MS = 0.5
-/** Records between two looks at the clock: less than a tenth of a millisecond. */
-const LOOK_RECORDS = 32
-const SEARCH_MS = 2_000
 /** Listed sessions of a data grid that an administrator can still end. */
 const REFS_MAX = 10_000
 
-/** Finds sessions on this member, in small steps between which requests are served. */
+/** Finds sessions, and describes them for an administrator. */
 export class SessionSearch {
   readonly #host: Pick<AdminHost, 'sessions' | 'users'>
   readonly #store: AdminStore
-  readonly #clock: Clock
+  readonly #local: AdminGrid
   readonly #grid: AdminGrid | undefined
   /** Ids of listed sessions by their `ref`. Only for a data grid, where the key of a session has its id in it. */
   readonly #refs = new LRUCache<string, string>({ max: REFS_MAX })
-  #last: Promise<unknown> = Promise.resolve()
 
   constructor(host: Pick<AdminHost, 'sessions' | 'users'>, store: AdminStore, clock: Clock, grid?: AdminGrid) {
     this.#host = host
     this.#store = store
-    this.#clock = clock
+    this.#local = localFinder(host, store, clock)
     this.#grid = grid
   }
 
@@ -60,7 +54,7 @@ export class SessionSearch {
 
   /** The session with this `ref`, if it is here. */
   async byRef(ref: string): Promise<Session | undefined> {
-    const id = this.#grid === undefined ? this.#idOf(ref) : this.#refs.get(ref)
+    const id = this.#grid === undefined ? idOf(this.#store, ref) : this.#refs.get(ref)
     if (id === undefined) return undefined
     await this.#grid?.look(id)
     const session = this.#view(id)
@@ -73,63 +67,13 @@ export class SessionSearch {
       const session = await this.byRef(ref)
       return { found: session === undefined ? [] : [session], more: false }
     }
-    if (this.#grid === undefined) return await this.#here(principal, idPrefix, limit)
-    try {
-      return await this.#inGrid(this.#grid, principal, idPrefix, limit)
-    } catch {
-      // The grid does not answer, but this member has some copies.
-      return { ...(await this.#here(principal, idPrefix, limit)), more: true }
+    const search = async (finder: AdminGrid): Promise<{ found: Session[]; more: boolean }> => {
+      const { ids, more } = await finder.search(principal, idPrefix, limit)
+      const views = await Promise.all(ids.map(id => finder.look(id).then(() => this.#view(id) ?? [])))
+      return { found: views.flat(), more }
     }
-  }
-
-  async #inGrid(
-    grid: AdminGrid,
-    principal: string | undefined,
-    idPrefix: string,
-    limit: number,
-  ): Promise<{ found: Session[]; more: boolean }> {
-    const { ids, more } = await grid.search(principal, idPrefix, limit)
-    await Promise.all(ids.map(id => grid.look(id)))
-    return { found: ids.flatMap(id => this.#view(id) ?? []), more }
-  }
-
-  async #here(
-    principal: string | undefined,
-    idPrefix: string,
-    limit: number,
-  ): Promise<{ found: Session[]; more: boolean }> {
-    if (principal !== undefined) {
-      const all = this.#host.users.sessions(principal).filter(({ id }) => id.startsWith(idPrefix))
-      return { found: all.slice(0, limit), more: all.length > limit }
-    }
-    const exact = this.#view(idPrefix)
-    if (exact !== undefined) return { found: [exact], more: false }
-    // One search after the other, so that many at a time hold up requests no longer than one does.
-    const endMs = this.#clock.monotonic() + SEARCH_MS
-    const scanned = this.#last.then(() => this.#scan(idPrefix, limit, endMs))
-    this.#last = scanned.catch(() => {})
-    return await scanned
-  }
-
-  async #scan(idPrefix: string, limit: number, endMs: number): Promise<{ found: Session[]; more: boolean }> {
-    let turnEndMs = this.#clock.monotonic() + TURN_MS
-    if (turnEndMs > endMs) return { found: [], more: true }
-    const found: Session[] = []
-    let looked = 0
-    for (const key of this.#store.keys()) {
-      if (++looked % LOOK_RECORDS === 0 && this.#clock.monotonic() > turnEndMs) {
-        await new Promise<void>(resolve => this.#clock.soon(resolve))
-        turnEndMs = this.#clock.monotonic() + TURN_MS
-        if (turnEndMs > endMs) return { found, more: true }
-      }
-      const id = this.#idOf(key)
-      if (id === undefined || !id.startsWith(idPrefix)) continue
-      const session = this.#view(id)
-      if (session?.key !== key) continue
-      if (found.length === limit) return { found, more: true }
-      found.push(session)
-    }
-    return { found, more: false }
+    // If the grid does not respond, this member still has some copies.
+    return await search(this.#grid ?? this.#local).catch(async () => ({ ...(await search(this.#local)), more: true }))
   }
 
   #refOf({ key = '', id }: Session): string {
@@ -137,11 +81,6 @@ export class SessionSearch {
     const ref = `${createHash('sha256').update(key).digest('base64url')}#0`
     this.#refs.set(ref, id)
     return ref
-  }
-
-  #idOf(key: string): string | undefined {
-    const bytes = this.#store.attribute(key, PUBLIC_ID)
-    return bytes === undefined ? undefined : decodeText(bytes)
   }
 
   #view(id: string): Session | undefined {

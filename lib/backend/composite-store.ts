@@ -1,41 +1,46 @@
-import { isOfPartition, isPlaced } from '../placement/opening-id.js'
 import type { RecordKey } from '../replication/model/record-key.js'
-import type { AttributeWrites, IssuedDelta, RecordStore, WriteOptions } from '../replication/model/record-store.js'
+import type {
+  AttributeWrites,
+  IssuedDelta,
+  RecordStore,
+  ReplicatedStore,
+  WriteOptions,
+} from '../replication/model/record-store.js'
 import type { Dot, Stamp } from '../replication/model/stamp.js'
+import { isOfPartition, isPartitioned } from './partition-mark.js'
 
 /**
- * Joins two stores: one whose records lie on every member, and one whose records are placed on some. The key of a record
- * tells in which of them it is. If no member places records, there is only the first one.
+ * Joins two stores: one that is fully replicated, and one whose records only some members have. The key of a record tells in
+ * which of them it is.
  */
-export class CompositeStore implements RecordStore {
-  /** Undefined: all records lie on every member. */
-  placed: RecordStore | undefined
-  readonly #everywhere: RecordStore
-  readonly #isPlaced: (writes: AttributeWrites) => boolean
-  readonly #usedWith: (key: RecordKey) => RecordKey | undefined
+export class CompositeStore implements ReplicatedStore {
+  readonly #replicated: ReplicatedStore
+  readonly #signOnOf: (key: RecordKey) => RecordKey | undefined
+  #partitioned: RecordStore | undefined
+  #takes: (writes: AttributeWrites) => boolean = () => false
 
-  /**
-   * `isPlaced`: whether a new record with these attributes is placed. `usedWith`: a record on every member that counts as
-   * used together with a placed one.
-   */
-  constructor(
-    everywhere: RecordStore,
-    placed: RecordStore | undefined,
-    isPlaced: (writes: AttributeWrites) => boolean,
-    usedWith: (key: RecordKey) => RecordKey | undefined,
-  ) {
-    this.#everywhere = everywhere
-    this.placed = placed
-    this.#isPlaced = isPlaced
-    this.#usedWith = usedWith
+  /** `signOnOf`: the fully replicated record that is accessed together with a session. */
+  constructor(replicated: ReplicatedStore, signOnOf: (key: RecordKey) => RecordKey | undefined) {
+    this.#replicated = replicated
+    this.#signOnOf = signOnOf
+  }
+
+  /** Adds the second store. `takes`: whether a new record with these attributes goes there. */
+  attach(partitioned: RecordStore, takes: (writes: AttributeWrites) => boolean): void {
+    this.#partitioned = partitioned
+    this.#takes = takes
+  }
+
+  detach(): void {
+    this.#partitioned = undefined
   }
 
   get ready(): boolean {
-    return this.#everywhere.ready && this.placed?.ready !== false
+    return this.#replicated.ready && this.#partitioned?.ready !== false
   }
 
   get size(): number {
-    return this.#everywhere.size + (this.placed?.size ?? 0)
+    return this.#replicated.size + (this.#partitioned?.size ?? 0)
   }
 
   has(key: RecordKey): boolean {
@@ -55,8 +60,8 @@ export class CompositeStore implements RecordStore {
   }
 
   *keys(): IterableIterator<RecordKey> {
-    yield* this.#everywhere.keys()
-    if (this.placed !== undefined) yield* this.placed.keys()
+    yield* this.#replicated.keys()
+    if (this.#partitioned !== undefined) yield* this.#partitioned.keys()
   }
 
   idleMs(key: RecordKey): number | undefined {
@@ -64,12 +69,12 @@ export class CompositeStore implements RecordStore {
   }
 
   create(writes: AttributeWrites, send?: WriteOptions): IssuedDelta {
-    const store = this.placed !== undefined && this.#isPlaced(writes) ? this.placed : this.#everywhere
+    const store = this.#partitioned !== undefined && this.#takes(writes) ? this.#partitioned : this.#replicated
     return store.create(writes, send)
   }
 
   write(key: RecordKey, writes: AttributeWrites, send?: WriteOptions): IssuedDelta | undefined {
-    this.#use(key)
+    this.#touchSignOn(key)
     return this.#of(key).write(key, writes, send)
   }
 
@@ -78,39 +83,41 @@ export class CompositeStore implements RecordStore {
   }
 
   isOld(key: RecordKey): boolean {
-    return this.placed?.isOld?.(key) === true
+    return this.#partitioned?.isOld?.(key) === true
   }
 
   touch(key: RecordKey): void {
     this.#of(key).touch(key)
-    this.#use(key)
+    this.#touchSignOn(key)
   }
 
-  /** A placed write counts as seen, because the record is loaded together with it. */
+  /** A write to the second store counts as seen, because the record is loaded together with it. */
   seen(origin: string, seq: number): boolean {
-    return this.#everywhere.seen(origin, seq) || this.#isPlacedWrite(origin)
+    return this.#replicated.seen(origin, seq) || this.#isPartitionedWrite(origin)
   }
 
   present(origin: string): boolean {
-    return this.#everywhere.present(origin) || isOfPartition(origin)
+    return this.#replicated.present(origin) || isOfPartition(origin)
   }
 
   catchUp(dot: Dot, timeoutMs: number, done: (here: boolean) => void): void {
-    if (this.#isPlacedWrite(dot.origin)) done(true)
-    else this.#everywhere.catchUp(dot, timeoutMs, done)
+    if (this.#isPartitionedWrite(dot.origin)) done(true)
+    else this.#replicated.catchUp(dot, timeoutMs, done)
   }
 
-  #use(key: RecordKey): void {
-    const other = this.#usedWith(key)
-    if (other !== undefined) this.#everywhere.touch(other)
+  #touchSignOn(key: RecordKey): void {
+    const other = this.#signOnOf(key)
+    if (other !== undefined) this.#replicated.touch(other)
   }
 
   #of(key: RecordKey): RecordStore {
-    return this.placed !== undefined && isPlaced(key) && !this.#everywhere.has(key) ? this.placed : this.#everywhere
+    return this.#partitioned !== undefined && isPartitioned(key) && !this.#replicated.has(key)
+      ? this.#partitioned
+      : this.#replicated
   }
 
   /** Members up to release 0.1 have random ids, and half of these look like ids of partitions. */
-  #isPlacedWrite(origin: string): boolean {
-    return isOfPartition(origin) && !this.#everywhere.present(origin)
+  #isPartitionedWrite(origin: string): boolean {
+    return isOfPartition(origin) && !this.#replicated.present(origin)
   }
 }

@@ -1,57 +1,91 @@
+import type { Channel } from '../channel/channel.js'
 import type { RecordKey } from '../replication/model/record-key.js'
-import type { RecordChange, RecordStore } from '../replication/model/record-store.js'
 import type { Dot } from '../replication/model/stamp.js'
+import type { RecordMemory } from '../replication/records/record-table.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
 import type { Freshness } from '../replication/repair/stall-fence.js'
 import type { ScopeStats } from '../replication/replica-scope.js'
-import type { StoredReceipt } from '../replication/stored-writes.js'
+import type { Clock, Random } from '../runtime/runtime.js'
+import type { CompositeStore } from './composite-store.js'
+import type { ReplicatedRecords } from './replicated-records.js'
+import type { SessionIndex } from './session-index.js'
+import type { Topology } from './topology.js'
 
 /**
- * The result of bringing a record here. `here`: it is in the store. `gone`, `none`: there is no such record. `stale`: no
- * member that can know has answered, and the store still has an old state of the record. `old`: the same, but it can be
- * changed, because changes are merged later. `busy`: there is not even an old state.
+ * What a member can say about a session.
+ *
+ * - `current`: the store has it.
+ * - `stale`: the store has a copy that may be shown, but that may lack changes.
+ * - `absent`: there is no such session.
+ * - `unavailable`: this member cannot tell whether it exists. It must not be shown, and no new session may replace it.
  */
-export type LoadOutcome = 'here' | 'gone' | 'none' | 'stale' | 'old' | 'busy'
+export type SessionState = 'current' | 'stale' | 'absent' | 'unavailable'
 
-/** Adds a listener for every change of a store. Returns a function that removes it. */
-export type OnChange = (listener: (change: RecordChange) => void) => () => void
-
-/** Where a member keeps its records: as a copy of all of them, or only of some. */
+/**
+ * Where the sessions are stored. Sessions, users, HTTP and administration know a backend only through this contract.
+ * `test/conformance/backend-suite.ts` checks it for each set-up.
+ */
 export interface SessionBackend {
-  readonly store: RecordStore
+  /** The records on this member. Synchronous. */
+  readonly store: CompositeStore
+  /** Finds sessions in the whole cluster. */
+  readonly index: SessionIndex
+  readonly topology: Topology
   readonly freshness: Freshness
+  /** Whether the store has every session, so that none must be loaded. It can change while the member runs. */
+  readonly hasAllLocally: boolean
   /**
-   * Resolves when everything is here that this member should have. Rejects with an InvalidOptionError if it must not stay,
-   * because its options differ from those of the other members.
+   * Resolves when this member has all sessions that it should own. Rejects with an InvalidOptionError if its options differ
+   * from those of the other members.
    */
   readonly ready: Promise<void>
-  readonly onChange: OnChange
   /**
-   * Brings a record here, by the text that decides where it lies. `seen`: writes that the client knows of. Undefined if
-   * there is nothing to wait for. While this method is missing, all records are here.
+   * Brings a session into the store. This counts as an access. `seen`: writes that the client knows of. The result holds for
+   * this client only, because it depends on `seen`. Undefined: there is nothing to wait for, and `stateOf` has the result.
+   * Never rejects.
    */
-  readonly load: ((text: string, seen: readonly Dot[]) => Promise<LoadOutcome> | undefined) | undefined
-  /** Only if the records are kept for longer than the members live. */
-  readonly stored?: StoredReceipt | undefined
-  /** Changes a random id so that it leads to the right members. `key`: the record that gets it, if it is stored. */
+  load(id: string, seen: readonly Dot[]): Promise<SessionState> | undefined
+  /** As `load`, but it is no access, so the session does not live longer. */
+  peek(id: string): Promise<SessionState> | undefined
+  /** What this member knows without a request to others. Never remember it: a cache can evict the session at any time. */
+  stateOf(id: string): SessionState
+  /** Changes a random id so that it leads to the right owners. `key`: the record that gets it, if it is stored. */
   placedId(id: string, key: RecordKey | undefined): string
-  /** From now on this member learns when the record ends, wherever it lies. */
+  /** From now on this member learns when the record ends, wherever it is stored. */
   watch(key: RecordKey): void
   stats(): ScopeStats
-  /** Waits until other members have everything that only this member has, for `timeoutMs` at most. Never rejects. */
+  /** The memory of the records that this member owns. */
+  memory(): RecordMemory
+  /** This member will leave. It begins to move its sessions to others, while it still serves requests. */
+  beginHandOver(): void
+  /** Waits until others have everything that only this member has, for `timeoutMs` at most. Never rejects. */
   handOver(timeoutMs: number, signal?: AbortSignal): Promise<HandOverReport>
-  /** Resolves when the last changes are kept, if they are kept anywhere else. */
-  close(): Promise<void> | void
+  /** Waits for pending writes, for a limited time, and stops. */
+  close(): Promise<void>
 }
 
-/** Passes each change on to any number of listeners. */
-export class ChangeListeners {
-  readonly #all = new Set<(change: RecordChange) => void>()
-  readonly add: OnChange = listener => {
-    this.#all.add(listener)
-    return () => this.#all.delete(listener)
+/** What a backend gets from its cluster. */
+export interface BackendContext {
+  readonly clock: Clock
+  readonly random: Random
+  readonly channel: Channel
+  /** The records that every member has, such as sign-ons. The backend closes it. */
+  readonly replicated: ReplicatedRecords
+  /** Finds the sessions that this member owns. */
+  readonly localIndex: SessionIndex
+  /** The record in the store that has this session id. */
+  keyOf(id: string): RecordKey | undefined
+  /** The cluster's options `sessions`. */
+  readonly sessions: {
+    readonly onShortfall: 'report' | 'throw'
+    readonly maxInactiveInterval: number
+    readonly maxLifetime: number
   }
-  readonly tell = (change: RecordChange): void => {
-    for (const listener of this.#all) listener(change)
-  }
+  readonly codec: { encode(value: unknown): Uint8Array; decode(bytes: Uint8Array): unknown }
+}
+
+/** Where the sessions are stored if the members do not store them. Pass it as `sessions.home`. */
+export interface SessionHome {
+  /** For `createCluster`. */
+  open(context: BackendContext): SessionBackend
 }

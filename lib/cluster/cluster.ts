@@ -1,43 +1,34 @@
 import { Buffer } from 'node:buffer'
 import { AdminService } from '../admin/admin-service.js'
+import type { SessionBackend } from '../backend/session-backend.js'
+import type { PlacementStats } from '../backend/topology.js'
 import { Rebalancer } from '../balance/rebalancer.js'
 import { Channel } from '../channel/channel.js'
-import { EmbeddedBackend, type PlacementStats } from '../embedded/embedded-backend.js'
 import { Emitter } from '../emitter.js'
 import { InvalidOptionError, InvalidStateError } from '../errors.js'
-import type { GridBackend } from '../grid/grid-backend.js'
 import type { SessionHost } from '../http/requests/session-host.js'
 import type { ClusterState } from '../http/service/readiness.js'
 import type { AloneReport } from '../membership/discovery/solitude.js'
 import type { Member } from '../membership/member.js'
 import { checkWeight } from '../placement/placement-options.js'
-import type { RecordKey } from '../replication/model/record-key.js'
-import { Outbox } from '../replication/outbox.js'
 import type { ReplicaScope, ScopeEnvironment, ScopeStats } from '../replication/replica-scope.js'
 import { ReplicatedMap } from '../replication/replicated-map.js'
 import { createNodeRuntime } from '../runtime/node-runtime.js'
 import type { Runtime } from '../runtime/runtime.js'
-import { DeltaManager } from '../session/delta-manager.js'
-import { PUBLIC_ID } from '../session/session.js'
+import type { DeltaManager } from '../session/delta-manager.js'
 import type { SessionStats } from '../session/session-manager.js'
-import { Users } from '../users/users.js'
-import { decodeText, encodeText } from '../wire/text.js'
+import type { Users } from '../users/users.js'
 import {
   type ClusterOptions,
   checkClusterOptions,
   type ResolvedClusterOptions,
   resolveClusterOptions,
 } from './cluster-options.js'
-import { userGroupOf } from './cluster-users.js'
+import { Departures } from './departures.js'
 import { type DrainOptions, type DrainReport, drain, type ResolvedDrainOptions, resolveDrainOptions } from './drain.js'
 import { DuplicateNames } from './duplicate-names.js'
+import { SessionLayer } from './session-layer.js'
 
-const SESSIONS_TOPIC = '~sessions'
-const PARTITIONS_TOPIC = '~partitions'
-const REPLACED_TOPIC = '~replaced'
-const STORED_TOPIC = '~stored'
-/** How long the last collected changes are on their way before this member leaves. */
-const LAST_CHANGES_MS = 100
 const MAP_TOPIC_PREFIX = '~map:'
 
 /** Events of a Cluster. It reports another member only after it has a working connection to that member. */
@@ -70,7 +61,7 @@ export interface ClusterStats {
   readonly channel: Readonly<Record<string, unknown>>
   /** See `SessionManager.stats`. */
   readonly sessions: SessionStats
-  /** Where the sessions lie. Undefined if every member holds all of them. */
+  /** Where the sessions are stored. Undefined if every member holds all of them. */
   readonly placement: PlacementStats | undefined
   /** Replication of the sessions. Each map has its own figures. */
   readonly replication: ScopeStats
@@ -83,17 +74,13 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   readonly #runtime: Runtime
   readonly #options: ResolvedClusterOptions
   readonly #maps = new Map<string, ReplicatedMap<unknown>>()
-  /** Undefined if changes are sent at once. */
-  readonly #outbox: Outbox | undefined
-  readonly #home: EmbeddedBackend | GridBackend
-  /** The same home, if the members keep the sessions themselves. */
-  readonly #placed: EmbeddedBackend | undefined
+  readonly #departures: Departures
+  readonly #layer: SessionLayer
+  readonly #backend: SessionBackend
   /** Names the member to which a session's clients should go. Only if not every member holds every session. */
   readonly routeOf: ((id: string) => string | undefined) | undefined
   /** Moves clients to members that have too few. Undefined without the option `rebalance`. */
   readonly rebalancer: Rebalancer | undefined
-  readonly #sessions: DeltaManager
-  readonly #users: Users
   readonly #ending = new AbortController()
   readonly #leaving = new AbortController()
   #state: ClusterState = 'joining'
@@ -106,14 +93,14 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     this.#runtime = runtime
     this.#options = options
     this.channel = channel
-    const namesakes = new DuplicateNames({
+    const duplicates = new DuplicateNames({
       clock: runtime.clock,
       local: () => channel.local,
       members: () => channel.members,
       isStaying: () => this.#state === 'joining' || this.#state === 'ready',
     })
     channel.on('memberAdded', member => {
-      namesakes.added(member)
+      duplicates.added(member)
       this.emit('memberAdded', member)
     })
     channel.on('memberDisappeared', (member, reason) => this.emit('memberDisappeared', member, reason))
@@ -122,44 +109,15 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     }
     channel.on('clockDivergence', (member, aheadMs) => this.emit('clockDivergence', member, aheadMs))
     channel.on('alone', report => this.emit('alone', report))
-    const { collecting } = options
-    this.#outbox = collecting === undefined ? undefined : new Outbox(runtime.clock, collecting)
-    const signOnOf = (key: RecordKey): RecordKey | undefined => this.#users.signOnKey(key)
-    const home =
-      options.home?.open(this.#environment(SESSIONS_TOPIC), channel, options, signOnOf) ?? this.#createHome(signOnOf)
-    const placed = home instanceof EmbeddedBackend ? home : undefined
-    this.#home = home
-    this.#placed = placed
-    const parts = {
-      clusterMs: () => channel.clusterTime(),
-      store: home.store,
-      stored: placed?.stored,
-      clock: runtime.clock,
-      random: runtime.random,
-      onChange: home.onChange,
-    }
-    const copiesMax = options.placement.options?.backupCopies
-    const holdsAll = placed !== undefined && copiesMax === undefined
-    this.#sessions = new DeltaManager(
-      {
-        ...parts,
-        home,
-        freshness: home.freshness,
-        ...(copiesMax === undefined ? {} : { copiesMax }),
-        ...(holdsAll ? {} : { replaced: this.#tellReplaced() }),
-        ...(options.codec === undefined ? {} : { codec: options.codec }),
-      },
-      options.sessions,
-    )
-    this.routeOf = copiesMax === undefined ? undefined : id => placed?.routeOf(id)
-    const group = holdsAll ? undefined : home instanceof EmbeddedBackend ? userGroupOf(channel, home) : home.users
+    this.#departures = new Departures(channel)
+    this.#layer = new SessionLayer(runtime, channel, options, this.#departures.isLeaving)
+    const { backend } = this.#layer
+    this.#backend = backend
+    this.routeOf = backend.topology.kind === 'partitioned' ? id => backend.topology.routeOf(id) : undefined
     this.rebalancer = options.rebalance && new Rebalancer(this, runtime, options.rebalance)
-    this.#users = new Users({ ...parts, sessions: this.#sessions, receipts: options.sessions, group }, options.users)
-    // The users start first, so that a listener of a session event finds `users` up to date.
-    this.#users.start()
-    this.#sessions.start()
-    AdminService.of(this, { clock: runtime.clock, store: home.store, grid: 'search' in home ? home.search : undefined })
-    home.ready.then(
+    const external = backend.topology.kind === 'external' ? backend.index : undefined
+    AdminService.of(this, { clock: runtime.clock, store: backend.store, external })
+    backend.ready.then(
       () => {
         if (this.#state === 'joining') this.#become('ready')
       },
@@ -188,12 +146,12 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
 
   /** The sessions. Every member has all of them, unless the option `sessions.manager` is `backup`. */
   get sessions(): DeltaManager {
-    return this.#sessions
+    return this.#layer.sessions
   }
 
   /** Finds, limits and ends the sessions of a user, on all members. */
   get users(): Users {
-    return this.#users
+    return this.#layer.users
   }
 
   /**
@@ -201,17 +159,17 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
    * every member still has, such as sign-ons.
    */
   get replication(): ReplicaScope {
-    return this.#home.everywhere
+    return this.#layer.replicated.scope
   }
 
   /** Resolves when this member has all sessions that it should hold. `createCluster` waits for it. */
   get ready(): Promise<void> {
-    return this.#home.ready
+    return this.#backend.ready
   }
 
-  /** Names of the members that would hold a session with this id, the primary first. Empty if sessions lie in Redis. */
+  /** Names of the members that would hold a session with this id, the primary first. Empty if sessions are in Redis. */
   holders(id: string): string[] {
-    return this.#placed?.holders(id) ?? []
+    return this.#backend.topology.owners(id)
   }
 
   /**
@@ -221,15 +179,15 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
    * @throws {InvalidStateError} if every member holds every session
    */
   setWeight(weight: number): void {
-    if (this.#options.placement.options === undefined)
+    if (this.#backend.topology.kind !== 'partitioned')
       throw new InvalidStateError("a weight (sessions.manager 'backup')", "'delta'")
     checkWeight(weight)
-    this.#placed?.weigh(weight)
+    this.#backend.topology.setWeight(weight)
   }
 
   /** For the middleware: tells the others that this member answers requests of clients. */
   serve(): void {
-    this.#placed?.serve()
+    this.#backend.topology.serve()
   }
 
   /** This member's state. `readyHandler` of `tribeline/http` reports it to load balancers. */
@@ -268,16 +226,17 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
       state: this.#state,
       members: this.members.length,
       channel: this.channel.stats(),
-      sessions: this.#sessions.stats(),
-      placement: this.#placed?.placement(),
-      replication: this.#home.stats(),
+      sessions: this.#layer.sessions.stats(),
+      placement: this.#backend.topology.placement(),
+      replication: this.#backend.stats(),
     }
   }
 
   /**
    * Takes this member out of service without failed requests, for a planned stop:
    *
-   * 1. The state becomes `draining`, and `readyHandler` answers 503. Requests are served for another `graceMs`.
+   * 1. The state becomes `draining`, and `readyHandler` answers 503. Sessions begin to move to the members that stay.
+   *    Requests are served for another `graceMs`.
    * 2. `signal` aborts, and the given servers close. Running requests get time to finish.
    * 3. The member waits until the other members have all its sessions and map entries. Then it leaves.
    *
@@ -313,9 +272,13 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
       {
         clock: this.#runtime.clock,
         left: this.#leaving.signal,
+        beginHandOver: (timeoutMs, signal) => {
+          this.#backend.beginHandOver()
+          return this.#departures.announce(timeoutMs, signal)
+        },
         endConnections: () => this.#ending.abort(),
         handOver: (timeoutMs, signal) =>
-          Promise.all([this.#home, ...this.#maps.values()].map(part => part.handOver(timeoutMs, signal))),
+          Promise.all([this.#backend, ...this.#maps.values()].map(part => part.handOver(timeoutMs, signal))),
         leave: () => this.leave(),
       },
       options,
@@ -327,11 +290,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     if (this.#state !== 'draining') this.#become('draining')
     this.#leaving.abort()
     this.#ending.abort()
-    // A member that the others do not accept must not end their sessions.
-    if (hasJoined) await this.#sessions.stop()
-    this.#users.stop()
-    if (this.#outbox !== undefined) await this.#empty(this.#outbox)
-    await this.#home.close()
+    await this.#layer.close(hasJoined)
     this.rebalancer?.close()
     for (const map of this.#maps.values()) map.close()
     await this.channel.stop()
@@ -350,58 +309,17 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     }
   }
 
-  /** Sends the last changes. The other members must get them before they hear that this one leaves. */
-  #empty(outbox: Outbox): Promise<void> {
-    outbox.flush()
-    return new Promise<void>(resolve => void this.#runtime.clock.setTimer(LAST_CHANGES_MS, resolve))
-  }
-
-  #createHome(usedWith: (key: RecordKey) => RecordKey | undefined): EmbeddedBackend {
-    const { channel } = this
-    const { place, options, cachedSessions } = this.#options.placement
-    return new EmbeddedBackend({
-      ...this.#environment(SESSIONS_TOPIC),
-      outbox: this.#outbox,
-      openPlaced: listener => channel.topic(PARTITIONS_TOPIC, listener, false),
-      openRpc: handler => channel.rpc(PARTITIONS_TOPIC, handler),
-      members: () => channel.hosts,
-      hasEnded: id => channel.hasEnded(id),
-      place: { ...place, name: this.name },
-      options,
-      replication: this.#options.replication,
-      cachedMax: cachedSessions,
-      storage: this.#options.storage?.open(this.#runtime.clock),
-      openStored: handler => channel.rpc(STORED_TOPIC, handler),
-      textOf: writes => {
-        const id = writes.get(PUBLIC_ID)
-        return id === undefined ? undefined : decodeText(id)
-      },
-      keyOf: id => this.#sessions.keyOf(id),
-      usedWith,
-    })
-  }
-
-  /** Lets members that do not hold a session know that its id was replaced. */
-  #tellReplaced(): (digest: string) => void {
-    const replaced = this.channel.topic(REPLACED_TOPIC, {
-      receive: payload => {
-        this.#sessions.noteFormer(decodeText(payload))
-        return 'applied'
-      },
-    })
-    return digest => replaced.send(encodeText(digest))
-  }
-
   #environment(topic: string): ScopeEnvironment {
     const { clock, random } = this.#runtime
-    return { clock, random, openTopic: listener => this.channel.topic(topic, listener, false) }
+    const { isLeaving } = this.#departures
+    return { clock, random, isLeaving, openTopic: listener => this.channel.topic(topic, listener, false) }
   }
 }
 
 /**
  * Joins the group. Resolves when this member has a copy of all sessions, and the last writes of the other members or
  * `replication.stallFenceTimeoutMs` has passed. If it finds no other member, it starts alone after
- * `replication.joinTimeoutMs`.
+ * `replication.joinTimeoutMs`, or after `replication.discoveryTimeoutMs` while a look-up or a peer has not responded.
  *
  * @throws {InvalidOptionError} for an unknown name or a value that is not allowed, or if `sessions.partitions`,
  *   `backupCopies` or `backupChoice` differs from the other members

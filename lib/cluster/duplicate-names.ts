@@ -18,28 +18,28 @@ export interface DuplicateNamesDeps {
  * started first warns, because at a restart it would leave.
  */
 export class DuplicateNames {
-  readonly #parts: DuplicateNamesDeps
-  #isTold = false
+  readonly #deps: DuplicateNamesDeps
+  #hasWarned = false
 
-  constructor(parts: DuplicateNamesDeps) {
-    this.#parts = parts
-    for (const member of parts.members()) this.added(member)
+  constructor(deps: DuplicateNamesDeps) {
+    this.#deps = deps
+    for (const member of deps.members()) this.added(member)
   }
 
   /** Call it for each member that joins. */
   added({ id, name }: Member): void {
-    const local = this.#parts.local()
+    const local = this.#deps.local()
     if (name !== local.name || id < local.id) return
-    this.#parts.clock.setTimer(OVERLAP_MS, () => {
-      const other = this.#parts.members().find(member => member.id === id)
-      if (other !== undefined && this.#parts.isStaying()) this.#tell(other)
+    this.#deps.clock.setTimer(OVERLAP_MS, () => {
+      const other = this.#deps.members().find(member => member.id === id)
+      if (other !== undefined && this.#deps.isStaying()) this.#warn(other)
     })
   }
 
-  #tell({ name, host, port }: Member): void {
-    if (this.#isTold) return
-    this.#isTold = true
-    const local = this.#parts.local()
+  #warn({ name, host, port }: Member): void {
+    if (this.#hasWarned) return
+    this.#hasWarned = true
+    const local = this.#deps.local()
     process.emitWarning(
       `The members at ${host}:${port} and ${local.host}:${local.port} have the same name, ${JSON.stringify(name)}. ` +
         'Give each process its own name. Load balancers tell members apart by it, and a member that returns after an ' +

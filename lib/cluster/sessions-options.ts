@@ -1,5 +1,5 @@
+import type { SessionHome } from '../backend/session-backend.js'
 import { InvalidOptionError } from '../errors.js'
-import type { SessionHome } from '../grid/redis-home.js'
 import { checkNames, isBlock, type RulesOf, resolve, wholeNumber } from '../options.js'
 import {
   PLACEMENT_NAMES,

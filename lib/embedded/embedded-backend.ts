@@ -1,227 +1,173 @@
-import { CompositeStore } from '../backend/composite-store.js'
-import { ChangeListeners, type LoadOutcome, type OnChange, type SessionBackend } from '../backend/session-backend.js'
-import type { RpcChannel, RpcHandler } from '../channel/rpc-channel.js'
+import { AbsentIds } from '../backend/absent-ids.js'
+import type { CompositeStore } from '../backend/composite-store.js'
+import { isOfPartition } from '../backend/partition-mark.js'
+import type { BackendContext, SessionBackend, SessionState } from '../backend/session-backend.js'
 import type { Topic, TopicListener } from '../channel/topic.js'
 import type { InvalidOptionError } from '../errors.js'
-import type { Member, MemberId } from '../membership/member.js'
+import type { MemberId } from '../membership/member.js'
 import { encodeNote, optionsOf } from '../placement/notes.js'
-import { isOfPartition, isPlaced, partitionOfOrigin } from '../placement/opening-id.js'
+import { partitionOfOrigin } from '../placement/opening-id.js'
 import type { PartitionCopy } from '../placement/partition-copy.js'
-import { type Holding, PartitionedStore } from '../placement/partitioned-store.js'
+import { PartitionedStore } from '../placement/partitioned-store.js'
 import type { Place, PlacementOptions } from '../placement/placement.js'
 import { PAUSES, sumOf } from '../placement/placement-stats.js'
-import { HybridClock } from '../replication/model/hybrid-clock.js'
 import type { ReplicaOptionsInput } from '../replication/model/options.js'
 import type { RecordKey } from '../replication/model/record-key.js'
-import type { AttributeWrites, RecordStore } from '../replication/model/record-store.js'
 import type { Dot } from '../replication/model/stamp.js'
 import type { Outbox } from '../replication/outbox.js'
 import type { MemberStorage } from '../replication/record-keeper.js'
+import type { RecordMemory } from '../replication/records/record-table.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
 import type { Freshness } from '../replication/repair/stall-fence.js'
-import { ReplicaScope, type ScopeStats } from '../replication/replica-scope.js'
-import { type StoredReceipt, StoredWrites } from '../replication/stored-writes.js'
-import type { Clock, Random } from '../runtime/runtime.js'
+import type { ReplicaScope, ScopeStats } from '../replication/replica-scope.js'
+import { sleep } from '../runtime/waiting.js'
+import { idIn, PUBLIC_ID } from '../session/session.js'
 import { CompositeFreshness } from './composite-freshness.js'
+import { EmbeddedTopology } from './embedded-topology.js'
+import { MemberIndex } from './member-index.js'
 
-/** How often the home looks whether it has all its partitions, or has given all away. */
-const LOOK_MS = 50
-/** The name under which the records are kept that lie on every member. */
-const EVERYWHERE = 'all'
+const PARTITIONS_TOPIC = '~partitions'
+/** How often the backend checks whether it has all its partitions, or has given all away. */
+const POLL_MS = 50
 
-/** Where the sessions lie, as far as this member knows. */
-export interface PlacementStats {
-  /** Into how many partitions the sessions are divided. */
-  readonly partitions: number
-  /** Partitions of which this member has a copy. */
-  readonly held: number
-  /** Partitions of which this member is the primary. */
-  readonly led: number
-  /** Partitions that have fewer copies than they should. They are being copied, or a server is missing. */
-  readonly incomplete: number
-  /** Sessions of other members that are kept here because requests used them. */
-  readonly cached: number
-}
-
-/** What the home needs from outside. */
-export interface EmbeddedBackendDeps {
-  readonly clock: Clock
-  readonly random: Random
-  /** Opens the topic of the records that lie on every member. */
-  openTopic(listener: TopicListener): Topic
-  /** Opens the topic of the partitions. */
-  openPlaced(listener: TopicListener): Topic
-  openRpc(handler: RpcHandler): RpcChannel
-  /** The others. */
-  members(): readonly Member[]
-  /** Whether the process of a member that is gone has certainly ended. */
-  hasEnded(id: MemberId): boolean
+/** What an {@link EmbeddedBackend} needs. */
+export interface EmbeddedBackendDeps extends BackendContext {
   readonly place: Place
-  /** Undefined: this member does not place records. It takes the options from those that do. */
+  /** Whether another member drains. */
+  isLeaving(id: MemberId): boolean
+  /** Undefined with `manager: 'delta'`. The member then takes the options from those that use partitions. */
   readonly options: PlacementOptions | undefined
   readonly replication: ReplicaOptionsInput
-  /** Collects the writes to records that this member holds. Default: they are sent at once. */
-  readonly outbox?: Outbox | undefined
-  /** How many records of other members are kept here. */
+  /** Collects the writes to partitions that this member owns. Undefined: they are sent at once. */
+  readonly outbox: Outbox | undefined
+  /** How many records of other members the near cache has. */
   readonly cachedMax: number
-  /** Keeps the records for longer than the process lives. */
-  readonly storage?: MemberStorage | undefined
-  /** Opens the channel on which members ask each other what they keep. */
-  openStored(handler: RpcHandler): RpcChannel
-  /** The text that decides in which partition a new record lies. Undefined: it lies on every member. */
-  textOf(writes: AttributeWrites): string | undefined
-  /** The record with such a text, if it is here. */
-  keyOf(text: string): RecordKey | undefined
-  /** A record on every member that counts as used together with this one, such as the sign-on of a session. */
-  usedWith(key: RecordKey): RecordKey | undefined
+  /** Persists the records. The backend closes it. */
+  readonly storage: MemberStorage | undefined
 }
 
 /**
- * Keeps records that lie on every member, and records that are placed on some. Records that have no text to place them by,
- * such as sign-ons, always lie on every member.
+ * Stores the sessions in the members: fully replicated (`manager: 'delta'`), or in partitions (`backup`).
  *
- * Members that place records and members that do not can be in one group, so that a running group can change from one to the
- * other. Then new records lie on every member. Placed ones stay in their partitions until they end, and each member that does
- * not place records holds all partitions. When only such members are left, and no placed record, they close the partitions.
- * Records that lie on every member stay there until they end.
+ * Both kinds of members can be in one group, so that a running group can change from one to the other. Then new sessions are
+ * fully replicated, and each member with `delta` owns all partitions. A session stays of its kind until it ends. When only
+ * members with `delta` are left, and no partitioned session, they close the partitions.
  */
 export class EmbeddedBackend implements SessionBackend {
+  readonly store: CompositeStore
+  readonly index: MemberIndex
+  readonly topology: EmbeddedTopology
   readonly freshness: Freshness
   /** Resolves when all partitions have as many copies as they should, so that another member may stop. */
   readonly ready: Promise<void>
-  readonly onChange: OnChange
-  /** The records that lie on every member. */
-  readonly everywhere: ReplicaScope
-  readonly stored: StoredReceipt | undefined
-  readonly #parts: EmbeddedBackendDeps
-  readonly #store: CompositeStore
-  readonly #hybridClock = new HybridClock()
-  readonly #listeners = new ChangeListeners()
-  /** Undefined while no member places records, and none are left. */
-  #placed: PartitionedStore | undefined
-  /** Hears of members that place records, while there are no partitions here. */
+  readonly #deps: EmbeddedBackendDeps
+  readonly #replicated: ReplicaScope
+  readonly #absent = new AbsentIds()
+  /** Listens for members that use partitions, while there are none here. */
   #lookout: Topic | undefined
-  #isServing = false
   #isClosed = false
 
-  constructor(parts: EmbeddedBackendDeps) {
-    const { clock, random, replication, options } = parts
-    this.#parts = parts
-    this.onChange = this.#listeners.add
-    const openTopic = (listener: TopicListener): Topic => parts.openTopic(listener)
-    const environment = { clock, random, openTopic, hybridClock: this.#hybridClock }
-    // Of a member that places its sessions, only sign-ons and the like lie everywhere. They are sent at once.
-    const outbox = options === undefined ? parts.outbox : undefined
-    const keeper = parts.storage?.scope(EVERYWHERE)
-    this.everywhere = new ReplicaScope({ ...environment, outbox, keeper }, replication, {
-      onChange: this.#listeners.tell,
+  constructor(deps: EmbeddedBackendDeps) {
+    const { channel, replicated, options } = deps
+    this.#deps = deps
+    this.#replicated = replicated.scope
+    this.store = replicated.store
+    this.topology = new EmbeddedTopology(deps)
+    this.index = new MemberIndex({
+      channel,
+      local: deps.localIndex,
+      isPartitioned: () => this.#partitioned !== undefined,
+      isCovered: () => !this.#isClosed && !this.#isAwaitingPeers && this.topology.isCovered,
+      layout: () => this.topology.layout,
     })
-    if (keeper !== undefined) {
-      const openRpc = (handler: RpcHandler): RpcChannel => parts.openStored(handler)
-      this.stored = new StoredWrites({ clock, keeper, copy: this.everywhere.replica.kept, openRpc }).receipt
-    }
-    this.#store = new CompositeStore(
-      this.everywhere.replica,
-      undefined,
-      writes => parts.textOf(writes) !== undefined && this.#isPlacing,
-      key => parts.usedWith(key),
-    )
     this.freshness = new CompositeFreshness({
-      everywhere: this.everywhere,
-      hasPartitions: () => this.#placed !== undefined,
-      stalls: () => this.everywhere.replica.stalls,
-      // A copy that is not whole answers nobody, so it makes nobody wait.
+      replicated: this.#replicated,
+      hasPartitions: () => this.#partitioned !== undefined,
+      stalls: () => this.#replicated.replica.stalls,
+      // A copy that is not in sync serves nobody, so it makes nobody wait.
       copies: () =>
-        [...(this.#placed?.partitions.copies.values() ?? [])]
+        [...(this.#partitioned?.partitions.copies.values() ?? [])]
           .filter(copy => copy.isComplete && !this.#staysEmpty(copy))
           .map(({ freshness }) => freshness),
-      paused: () => this.#placed?.paused(),
+      paused: () => this.#partitioned?.paused(),
+    })
+    replicated.onChange(({ kind, reason, before }) => {
+      const id = kind !== 'removed' || reason === 'moved' || this.hasAllLocally ? undefined : idIn(before)
+      if (id !== undefined) this.#absent.add(id)
     })
     if (options === undefined) this.#lookOut()
     else this.#open(options)
     this.ready = this.#join()
   }
 
-  get store(): RecordStore {
-    return this.#store
+  get hasAllLocally(): boolean {
+    return this.#partitioned === undefined && !this.#isAwaitingPeers
   }
 
-  get load(): SessionBackend['load'] {
-    return this.#placed === undefined ? undefined : this.#load
+  load(id: string, seen: readonly Dot[]): Promise<SessionState> | undefined {
+    const { keyOf } = this.#deps
+    const store = this.topology.storeOf(keyOf(id))
+    if (store === undefined) return undefined
+    // The client may also know of writes to its earlier sessions.
+    const partition = store.partitionOf(id)
+    const own = seen.filter(({ origin }) => isOfPartition(origin) && partitionOfOrigin(origin) === partition)
+    // A pause that is noticed only after the load would make the new record count as old.
+    const { epoch } = this.freshness
+    return store.load(id, own)?.then(outcome => {
+      // If the process was paused meanwhile, the response may be old.
+      if (this.freshness.epoch !== epoch) return this.load(id, seen) ?? this.stateOf(id)
+      if (outcome === 'none' && this.#isAwaitingPeers) return this.stateOf(id)
+      return this.#absent.loaded(id, outcome, keyOf(id))
+    })
+  }
+
+  peek(id: string): Promise<SessionState> | undefined {
+    return this.load(id, [])
+  }
+
+  stateOf(id: string): SessionState {
+    const key = this.#deps.keyOf(id)
+    if (this.#absent.has(id, key)) return 'absent'
+    if (key !== undefined && this.store.has(key)) return this.store.isOld(key) ? 'stale' : 'current'
+    const store = this.#partitioned
+    const isOwner = store === undefined || store.partitions.copies.get(store.partitionOf(id))?.serves === true
+    return isOwner && !this.#isAwaitingPeers ? 'absent' : 'unavailable'
   }
 
   placedId(id: string, key: RecordKey | undefined): string {
-    const isElsewhere = key !== undefined && !this.#isPlaced(key)
-    return this.#placed === undefined || isElsewhere ? id : this.#placed.placedId(id, key)
+    return this.topology.storeOf(key)?.placedId(id, key) ?? id
   }
 
   watch(key: RecordKey): void {
-    if (this.#isPlaced(key)) this.#placed?.watch(key)
+    this.topology.storeOf(key)?.watch(key)
   }
 
-  /** Tells the others that this member answers requests of clients. */
-  serve(): void {
-    this.#isServing = true
-    this.#placed?.partitions.serve()
+  memory(): RecordMemory {
+    const replicated = this.#replicated.replica.memory
+    // All partitions share one count.
+    const [copy] = this.#partitioned?.partitions.copies.values() ?? []
+    if (copy === undefined) return replicated
+    const { bytes, objectBytes } = copy.replica.memory
+    return { bytes: bytes + replicated.bytes, objectBytes: objectBytes + replicated.objectBytes }
   }
 
-  /** Changes this member's share of the partitions. */
-  weigh(weight: number): void {
-    this.#placed?.partitions.weigh(weight)
-  }
-
-  /** The name of the member to which clients should go that use the record with this text. Undefined: to any. */
-  routeOf(text: string): string | undefined {
-    const placed = this.#placedFor(text)
-    return placed?.partitions.served(placed.partitionOf(text))?.name
-  }
-
-  /** Names of the members that hold the record with this text, the primary first. */
-  holders(text: string): string[] {
-    const { members, place } = this.#parts
-    const placed = this.#placedFor(text)
-    if (placed === undefined) return [place, ...members()].map(({ name }) => name)
-    const { partitions } = placed
-    const partition = placed.partitionOf(text)
-    const others = partitions.holders(partition).map(({ name }) => name)
-    if (!partitions.copies.has(partition)) return others
-    return partitions.led.has(partition)
-      ? [place.name, ...others]
-      : [...others.slice(0, 1), place.name, ...others.slice(1)]
-  }
-
-  /** How this member holds a record. Undefined: not at all, or only because a request uses it. */
-  holding(key: RecordKey): Holding | undefined {
-    if (this.#isPlaced(key)) return this.#placed?.holding(key)
-    const { replica } = this.everywhere
-    if (!replica.has(key)) return undefined
-    return { isFirst: this.#parts.members().every(({ id }) => replica.id < id), isWhole: replica.ready }
-  }
-
-  /** Undefined if every member holds every record. */
-  placement(): PlacementStats | undefined {
-    if (this.#placed === undefined) return undefined
-    const { partitions, cached } = this.#placed
-    return {
-      partitions: partitions.options.partitions,
-      held: partitions.copies.size,
-      led: partitions.led.size,
-      incomplete: partitions.incomplete,
-      cached,
-    }
+  beginHandOver(): void {
+    this.#partitioned?.partitions.leave()
   }
 
   stats(): ScopeStats {
-    const everywhere = this.everywhere.stats()
-    return this.#placed === undefined ? everywhere : sumOf([everywhere, this.#placed.stats().replication], PAUSES)
+    const replicated = this.#replicated.stats()
+    return this.#partitioned === undefined
+      ? replicated
+      : sumOf([replicated, this.#partitioned.stats().replication], PAUSES)
   }
 
   /** Gives all partitions to other members. What cannot be given away in time is counted. */
   async handOver(timeoutMs: number, signal?: AbortSignal): Promise<HandOverReport> {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     const endMs = clock.monotonic() + timeoutMs
     const isOver = (): boolean => clock.monotonic() >= endMs || signal?.aborted === true
-    const partitions = this.#placed?.partitions
+    const partitions = this.#partitioned?.partitions
     const held = partitions?.copies ?? new Map<number, PartitionCopy>()
     const isVain = (): boolean =>
       [...held].every(([each, copy]) => partitions?.wanted(each).length === 0 || this.#staysEmpty(copy))
@@ -230,7 +176,7 @@ export class EmbeddedBackend implements SessionBackend {
     const copies = [...held.values()].map(
       ({ replica }) => new Promise<HandOverReport>(done => void replica.handOver.start(0, done)),
     )
-    const reports = await Promise.all([this.everywhere.handOver(leftMs, signal), ...copies])
+    const reports = await Promise.all([this.#replicated.handOver(leftMs, signal), ...copies])
     return {
       undelivered: reports.reduce((sum, report) => sum + report.undelivered, 0),
       behind: [...new Set(reports.flatMap(report => report.behind))],
@@ -238,87 +184,75 @@ export class EmbeddedBackend implements SessionBackend {
   }
 
   async close(): Promise<void> {
-    await this.#parts.storage?.close()
+    this.index.close()
+    await this.#deps.storage?.close()
     this.#isClosed = true
-    this.everywhere.close()
+    this.#replicated.close()
     this.#lookout?.close()
-    this.#placed?.close()
+    this.#partitioned?.close()
   }
 
-  readonly #load = (text: string, seen: readonly Dot[]): Promise<LoadOutcome> | undefined => {
-    const placed = this.#placedFor(text)
-    if (placed === undefined) return undefined
-    // The client may also know of writes to its earlier sessions.
-    const partition = placed.partitionOf(text)
-    const own = seen.filter(({ origin }) => isOfPartition(origin) && partitionOfOrigin(origin) === partition)
-    // A pause that is noticed only after the load would make the new record count as old.
-    const { epoch } = this.freshness
-    // If it was paused meanwhile, the answer may be old.
-    return placed
-      .load(text, own)
-      ?.then(outcome => (this.freshness.epoch === epoch ? outcome : (this.#load(text, seen) ?? 'here')))
+  get #partitioned(): PartitionedStore | undefined {
+    return this.topology.partitioned
   }
 
-  /** The keys of members up to release 0.1 can look like keys of placed records. */
-  #isPlaced(key: RecordKey): boolean {
-    return isPlaced(key) && !this.everywhere.replica.has(key)
+  /** Whether this member started without members that may have sessions. */
+  get #isAwaitingPeers(): boolean {
+    return this.#replicated.isAwaitingPeers
   }
 
   /** Whether new records lie in partitions. Not as long as a member is there that cannot place records. */
-  get #isPlacing(): boolean {
-    return this.#placed?.partitions.introductions.doAllPlace === true
+  get #isPartitioning(): boolean {
+    return this.#partitioned?.partitions.introductions.doAllPlace === true
   }
 
   /** Whether a copy has no records, and gets none. */
   #staysEmpty(copy: PartitionCopy): boolean {
-    return !this.#isPlacing && copy.isEmpty
-  }
-
-  /** Undefined if the record with this text lies on every member. */
-  #placedFor(text: string): PartitionedStore | undefined {
-    const key = this.#placed === undefined ? undefined : this.#parts.keyOf(text)
-    return key === undefined || this.#isPlaced(key) ? this.#placed : undefined
+    return !this.#isPartitioning && copy.isEmpty
   }
 
   #open(options: PlacementOptions): PartitionedStore {
-    const { clock, random, place, replication, cachedMax } = this.#parts
-    const placed = new PartitionedStore({
+    const { clock, random, channel, replicated, place, replication, cachedMax } = this.#deps
+    const partitioned = new PartitionedStore({
       clock,
       random,
-      hybridClock: this.#hybridClock,
-      outbox: this.#parts.outbox,
-      openTopic: listener => this.#parts.openPlaced(listener),
-      openRpc: handler => this.#parts.openRpc(handler),
-      mayOpen: () => this.everywhere.replica.ready,
-      hasEnded: id => this.#parts.hasEnded(id),
+      hybridClock: replicated.hybridClock,
+      outbox: this.#deps.outbox,
+      openTopic: listener => this.#openTopic(listener),
+      openRpc: handler => channel.rpc(PARTITIONS_TOPIC, handler),
+      mayOpen: () => this.#replicated.replica.ready,
+      hasEnded: id => channel.hasEnded(id),
       place,
       options,
       replication,
       guestsMax: cachedMax,
-      storage: this.#parts.storage,
-      textOf: writes => this.#parts.textOf(writes) ?? '',
-      keyOf: text => this.#parts.keyOf(text),
-      changed: this.#listeners.tell,
+      storage: this.#deps.storage,
+      textOf: writes => idIn(writes) ?? '',
+      keyOf: this.#deps.keyOf,
+      changed: replicated.emit,
     })
-    if (this.#isServing) placed.partitions.serve()
-    this.#placed = placed
-    this.#store.placed = placed
-    if (place.holdsAll === true) void this.#closeUnused(placed)
-    return placed
+    this.topology.partitioned = partitioned
+    this.store.attach(partitioned, writes => writes.has(PUBLIC_ID) && this.#isPartitioning)
+    if (place.holdsAll === true) void this.#closeUnused(partitioned)
+    return partitioned
   }
 
-  async #closeUnused(placed: PartitionedStore): Promise<void> {
-    await this.#until(() => placed.ready && !placed.partitions.introductions.areUsing)
+  #openTopic(listener: TopicListener): Topic {
+    return this.#deps.channel.topic(PARTITIONS_TOPIC, listener, false)
+  }
+
+  async #closeUnused(partitioned: PartitionedStore): Promise<void> {
+    await this.#until(() => partitioned.ready && !partitioned.partitions.introductions.areUsing)
     if (this.#isClosed) return
-    placed.close()
-    this.#placed = undefined
-    this.#store.placed = undefined
+    partitioned.close()
+    this.topology.partitioned = undefined
+    this.store.detach()
     this.#lookOut()
   }
 
   /** Waits for a member that has partitions. Until then this costs nothing. */
   #lookOut(): void {
-    this.#lookout = this.#parts.openPlaced({
+    this.#lookout = this.#openTopic({
       borrows: true,
       receive: (payload, from) => {
         const options = optionsOf(from.id, payload)
@@ -331,35 +265,32 @@ export class EmbeddedBackend implements SessionBackend {
   }
 
   async #join(): Promise<void> {
-    const { ready } = this.everywhere
+    const { ready } = this.#replicated
     let isCopied = false
     const copied = ready.then(() => {
       isCopied = true
     })
     if (this.#lookout !== undefined) await Promise.all([copied, this.#introduced()])
-    const isWhole = (placed = this.#placed): boolean =>
-      placed === undefined || (placed.ready && placed.partitions.incomplete === 0)
-    const difference = (): InvalidOptionError | undefined => this.#placed?.partitions.introductions.difference
-    await this.#until(() => difference() !== undefined || (isCopied && isWhole()))
+    const isInSync = (partitioned = this.#partitioned): boolean =>
+      partitioned === undefined || (partitioned.ready && partitioned.partitions.incomplete === 0)
+    const difference = (): InvalidOptionError | undefined => this.#partitioned?.partitions.introductions.difference
+    await this.#until(() => difference() !== undefined || (isCopied && isInSync()))
     const error = difference()
     if (error !== undefined) throw error
   }
 
   /** Asks the others whether they have partitions, and waits until one that does has said which. */
   async #introduced(): Promise<void> {
-    const question = encodeNote({ kind: 'versions', versions: [] })
+    const request = encodeNote({ kind: 'versions', versions: [] })
     const isAnswered = (): Promise<boolean> =>
       new Promise(resolve => {
-        this.#lookout?.send(question, { ack: 'applied' }, ({ applied }) => resolve(applied > 0))
+        this.#lookout?.send(request, { ack: 'applied' }, ({ applied }) => resolve(applied > 0))
       })
-    while (this.#lookout !== undefined && !this.#isClosed && (await isAnswered())) await this.#pause()
+    while (this.#lookout !== undefined && !this.#isClosed && (await isAnswered()))
+      await sleep(this.#deps.clock, POLL_MS)
   }
 
   async #until(test: () => boolean): Promise<void> {
-    while (!this.#isClosed && !test()) await this.#pause()
-  }
-
-  #pause(): Promise<void> {
-    return new Promise(resolve => void this.#parts.clock.setTimer(LOOK_MS, resolve))
+    while (!this.#isClosed && !test()) await sleep(this.#deps.clock, POLL_MS)
   }
 }

@@ -1,4 +1,5 @@
 import type { Clock } from '../runtime/runtime.js'
+import { sleep } from '../runtime/waiting.js'
 import { ANSWER_MS, type GridAnswer, GridLink, type GridLinkParts } from './grid-link.js'
 import type { CommandPart } from './redis-client.js'
 import type { GridScript } from './scripts.js'
@@ -47,8 +48,7 @@ export class CopiedWrites {
   async #open(script: GridScript): Promise<GridLink> {
     if (this.#link?.isOpen === true) return this.#link
     this.#link ??= new GridLink({ ...this.#parts, isTracked: false, invalid: () => {}, back: () => {} })
-    const late = new Promise<void>(resolve => void this.#clock.setTimer(ANSWER_MS, resolve))
-    await Promise.race([this.#link.opened, late])
+    await Promise.race([this.#link.opened, sleep(this.#clock, ANSWER_MS)])
     // A script that the server does not know would be sent again, and come behind the `WAIT`.
     await this.#link.send('', ['SCRIPT', 'LOAD', script.text])
     return this.#link

@@ -1,6 +1,6 @@
 import type { Buffer } from 'node:buffer'
 import type { Clock, Timer } from '../runtime/runtime.js'
-import type { CommandPart, GridClient, GridConnection, InvalidationFeed } from './redis-client.js'
+import type { CommandPart, Destination, GridClient, GridConnection, InvalidationFeed } from './redis-client.js'
 import type { GridScript } from './scripts.js'
 
 /** A command without an answer for so long has failed. */
@@ -30,6 +30,8 @@ export interface GridLinkParts {
   readonly isTracked?: boolean
   /** Another client has changed this key. Undefined: any key may have changed. */
   invalid(key: string | undefined): void
+  /** From now on the server does not report changes. */
+  untracked?(): void
   /** There is a connection again. */
   back(): void
   /** Why there is no connection, or why a command was refused. Called once until the next connection. */
@@ -89,8 +91,13 @@ export class GridLink {
     }
   }
 
-  /** Sends a command to the server that has the key. Rejects as {@link run} does. */
-  send(key: string, command: CommandPart[], timeoutMs: number = ANSWER_MS): Promise<unknown> {
+  /** See {@link GridConnection.primaries}. */
+  primaries(): string[] {
+    return this.#connection.primaries()
+  }
+
+  /** Sends a command. Rejects as {@link run} does. */
+  send(key: Destination, command: CommandPart[], timeoutMs: number = ANSWER_MS): Promise<unknown> {
     if (!this.isOpen) return Promise.reject(new GridAwayError('There is no connection to the grid'))
     return new Promise((resolve, reject) => {
       const { clock } = this.#parts
@@ -176,7 +183,7 @@ export class GridLink {
   }
 
   /** Other servers of a Redis Cluster may still answer, so there only the single command fails. */
-  #silent(key: string): void {
+  #silent(key: Destination): void {
     this.#untrack()
     this.#report(new Error('it does not answer'))
     if (this.#parts.client.feed === undefined || this.#isSilent) return
@@ -238,7 +245,9 @@ export class GridLink {
       if (isOver()) return feed.close()
       this.#feed = feed
       await this.send('', ['CLIENT', 'TRACKING', 'ON', 'REDIRECT', feed.id, 'NOLOOP'])
-      if (!isOver()) this.#epoch = turn
+      if (isOver()) return
+      this.#parts.invalid(undefined)
+      this.#epoch = turn
     } catch {
       again()
     }
@@ -250,7 +259,7 @@ export class GridLink {
     feed?.close()
     if (this.#epoch === 0) return
     this.#epoch = 0
-    this.#parts.invalid(undefined)
+    this.#parts.untracked?.()
   }
 
   #changed(keys: readonly Buffer[] | undefined): void {

@@ -12,15 +12,31 @@ export class GridReceipt {
   readonly timeoutMs: number
   readonly #settled: WriteOptions['settled']
   readonly #timer: Timer | undefined
+  readonly #failsFast: boolean
   #isSettled = false
 
-  constructor(clock: Clock, { ack = 'none', copies = 1, timeoutMs = 1_000, settled }: WriteOptions = {}) {
+  /** `failsFast`: a write that is not confirmed in time counts as lost. */
+  constructor(
+    clock: Clock,
+    { ack = 'none', copies = 1, timeoutMs = 1_000, settled }: WriteOptions = {},
+    failsFast = false,
+  ) {
+    this.#failsFast = failsFast
     this.wanted = ack === 'none' ? 0 : copies === 'all' ? 1 : copies
     this.timeoutMs = timeoutMs
     this.#settled = settled
-    if (settled === undefined) return
+    if (settled === undefined || this.wanted === 0) return
+    this.#timer = clock.setTimer(timeoutMs + (this.wanted > 1 ? REPLICAS_MS : 0), () => this.unconfirmed())
+  }
+
+  /** The write is in the queue. That is enough for a writer that waits for no copy. */
+  queued(): void {
     if (this.wanted === 0) this.settle('met', 0)
-    else this.#timer = clock.setTimer(timeoutMs + (this.wanted > 1 ? REPLICAS_MS : 0), () => this.settle('unknown', 0))
+  }
+
+  /** The grid has not responded. */
+  unconfirmed(): void {
+    this.settle('unknown', 0, this.#failsFast)
   }
 
   /** `copies` have the write. `isLost`: nobody has, and nobody will. */

@@ -110,6 +110,15 @@ export class GridRecord {
     return epoch !== 0 && this.#epoch === epoch
   }
 
+  /**
+   * Whether the copy may be shown while the grid does not respond: it was current when the outage began, or only this member
+   * has the session. Any other copy may be of a session that has ended.
+   */
+  survivesOutage(nowMs: number): boolean {
+    const endMs = Math.max(this.expiresAtMs, this.usedAtMs + (this.intervalMs ?? 0))
+    return this.version === '' || (this.#epoch !== 0 && nowMs < endMs)
+  }
+
   /** Call before a command whose answer may make the copy current. */
   sent(epoch: number): Sent {
     return { epoch, marks: this.#marks }
@@ -137,8 +146,8 @@ export class GridRecord {
     for (const name of write.writes.keys()) this.#stamps.set(name, stamp)
   }
 
-  /** Takes back the writes that were being sent. Returns the names of the attributes that are shown otherwise now. */
-  takeBack(): string[] {
+  /** Rolls back the writes that were being sent. Returns the names of the attributes that are shown otherwise now. */
+  rollBack(): string[] {
     this.sending = []
     return this.#show(this.#confirmed)
   }

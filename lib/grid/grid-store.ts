@@ -1,5 +1,7 @@
 import type { Buffer } from 'node:buffer'
-import type { LoadOutcome } from '../backend/session-backend.js'
+import type { LoadOutcome } from '../backend/absent-ids.js'
+import type { SessionState } from '../backend/session-backend.js'
+import type { SessionSummary } from '../backend/session-index.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import type {
   AttributeWrites,
@@ -10,10 +12,12 @@ import type {
 } from '../replication/model/record-store.js'
 import type { Dot, Stamp } from '../replication/model/stamp.js'
 import type { Clock } from '../runtime/runtime.js'
+import { pollUntil, sleep } from '../runtime/waiting.js'
 import { LOGIN, PRINCIPAL } from '../session/principal.js'
 import { CREATED, PUBLIC_ID } from '../session/session.js'
 import { WHY } from '../session/session-ending.js'
 import { readNumber } from '../session/session-numbers.js'
+import { SIGN_ON } from '../users/user-records.js'
 import { decodeText } from '../wire/text.js'
 import { CopiedWrites } from './copied-writes.js'
 import { type GridAnswer, GridLink } from './grid-link.js'
@@ -32,9 +36,8 @@ import { isWriteTo, originOf, writerOf } from './write-name.js'
 const CATCH_UP_MS = 250
 const FIRST_WAIT_MS = 5
 const WATCH_MS = 1_000
-/** How long the last writes may take when this member leaves, and how often it looks. */
-const CLOSE_MS = 1_000
-const LOOK_MS = 20
+/** How long the last writes may take when this member leaves. */
+const CLOSE_MS = 2_000
 /** A session that is missing has expired if no more than this was left. */
 const EXPIRY_MS = 500
 /** A write that has not arrived after this is lost. */
@@ -74,7 +77,7 @@ export class GridStore implements RecordStore {
   readonly #writer: GridWriter
   readonly #reads = new Map<string, Promise<LoadOutcome>>()
   /** Questions that are no uses. */
-  readonly #looks = new Map<string, Promise<LoadOutcome>>()
+  readonly #peeks = new Map<string, Promise<LoadOutcome>>()
   /** Sessions that others have changed while this member was reading them for the first time. */
   readonly #missed = new Set<string>()
   /** Number of the last write. It is also the time, so that others know how old a write is. */
@@ -91,6 +94,10 @@ export class GridStore implements RecordStore {
       client,
       isTracked: parts.tracking,
       invalid: key => this.#outdate(key),
+      // The grid itself may lose changes now, so that its versions say nothing.
+      untracked: () => {
+        for (const record of this.#cache.all()) record.known = ''
+      },
       back: () => this.#writer?.resume(),
       failed: why => {
         process.emitWarning(`The sessions in Redis are not available: ${why}`, { code: 'TRIBELINE_REDIS' })
@@ -119,6 +126,28 @@ export class GridStore implements RecordStore {
     return this.#writer.pending
   }
 
+  /** See `GridWriter.hasBacklog`. */
+  get hasBacklog(): boolean {
+    return this.#writer.hasBacklog
+  }
+
+  /** The sessions of a principal that have changes which the grid has not confirmed. */
+  unsentOf(principal: string): Pick<SessionSummary, 'id' | 'signOn'>[] {
+    return this.#writer.unsent.flatMap(({ id, attributes }) => {
+      const [owner, signOn] = [attributes.get(PRINCIPAL), attributes.get(SIGN_ON)].map(
+        bytes => bytes && decodeText(bytes),
+      )
+      return owner === principal ? [{ id, signOn }] : []
+    })
+  }
+
+  /** The state of a session in the cache. Undefined if it is not there. */
+  stateOf(id: string): SessionState | undefined {
+    const record = this.#cache.find(id)
+    if (record === undefined) return undefined
+    return record.id !== id ? 'absent' : record.isCurrent(this.link.epoch) ? 'current' : 'stale'
+  }
+
   /** The key under which this member knows a session, or will know it. */
   keyOf(id: string): RecordKey {
     return this.#cache.find(id)?.key ?? keyOf(id)
@@ -143,7 +172,7 @@ export class GridStore implements RecordStore {
   }
 
   /** Brings a session here without using it. */
-  look(id: string): Promise<LoadOutcome> {
+  peek(id: string): Promise<LoadOutcome> {
     return this.#read(id, false)
   }
 
@@ -197,7 +226,7 @@ export class GridStore implements RecordStore {
   invalidate(key: RecordKey, send?: WriteOptions, last?: AttributeWrites): IssuedDelta | undefined {
     const record = this.#cache.get(key)
     if (record === undefined) return undefined
-    const receipt = new GridReceipt(this.#parts.clock, send)
+    const receipt = new GridReceipt(this.#parts.clock, send, this.#parts.failsFast)
     const stamp = this.#nextStamp(record.id)
     const issued = { key, dot: stamp, stamp, bytes: 0 }
     if (this.#isRefused(0)) {
@@ -207,6 +236,7 @@ export class GridStore implements RecordStore {
     const bytes = last?.get(WHY)
     const why = bytes === undefined ? undefined : decodeText(bytes)
     this.#writer.end(record, why ?? 'unknown', receipt)
+    receipt.queued()
     this.#cache.end(record, 'local', why)
     return issued
   }
@@ -235,46 +265,33 @@ export class GridStore implements RecordStore {
   /** From now on this member learns soon if the session ends. */
   watch(key: RecordKey): void {
     this.#cache.watched.set(key, true)
-    this.#look()
+    this.#poll()
   }
 
-  /** A write is loaded together with its session. */
-  seen(): boolean {
-    return true
-  }
-
-  present(): boolean {
-    return true
-  }
-
-  catchUp(_dot: Dot, _timeoutMs: number, done: (here: boolean) => void): void {
-    done(true)
-  }
-
-  /** Sends what is on its way, and then closes the connections. */
-  close(): void {
+  /** Waits for the pending writes, for a limited time, and closes the connections. */
+  async close(): Promise<void> {
     this.#isClosed = true
-    const { clock } = this.#parts
-    const endMs = clock.monotonic() + CLOSE_MS
-    const end = (): void => {
-      if (this.pending > 0 && this.link.isOpen && clock.monotonic() < endMs) return void clock.setTimer(LOOK_MS, end)
-      this.#writer.close()
-      this.#copied.close()
-      this.link.close()
+    await pollUntil(this.#parts.clock, () => this.pending === 0, CLOSE_MS)
+    if (this.pending > 0) {
+      const warning = `This member has left, and Redis has not confirmed the last changes of ${this.pending} sessions.`
+      process.emitWarning(warning, { code: 'TRIBELINE_REDIS' })
     }
-    end()
+    this.#writer.close()
+    this.#copied.close()
+    this.link.close()
   }
 
   #write(record: GridRecord, writes: AttributeWrites, send: WriteOptions | undefined): IssuedDelta {
     const bytes = checkSize(writes, record.attributes)
     const stamp = this.#nextStamp(record.id)
-    const receipt = new GridReceipt(this.#parts.clock, send)
+    const receipt = new GridReceipt(this.#parts.clock, send, this.#parts.failsFast)
     if (this.#isRefused(bytes)) receipt.lost()
     else {
       // The caller may use the memory of its values again.
       const copy = new Map([...writes].map(([name, value]) => [name, value && new Uint8Array(value)] as const))
       record.write({ seq: stamp.seq, writes: copy, bytes, receipt }, stamp)
       this.#writer.send(record, bytes)
+      receipt.queued()
     }
     return { key: record.key, dot: stamp, stamp, bytes }
   }
@@ -306,7 +323,7 @@ export class GridStore implements RecordStore {
       if (isWhole) return outcome
       // Its client knows that the session exists.
       if (clock.monotonic() >= endMs) return record === undefined ? 'busy' : 'old'
-      await new Promise<void>(resolve => void clock.setTimer(waitMs, resolve))
+      await sleep(clock, waitMs)
     }
   }
 
@@ -317,7 +334,7 @@ export class GridStore implements RecordStore {
 
   /** Asks the grid for what others have changed. `isUse`: the session lives on. Questions at the same time get one answer. */
   #read(id: string, isUse = true): Promise<LoadOutcome> {
-    const reads = isUse ? this.#reads : this.#looks
+    const reads = isUse ? this.#reads : this.#peeks
     let read = reads.get(id)
     if (read === undefined) {
       this.#missed.delete(id)
@@ -343,7 +360,7 @@ export class GridStore implements RecordStore {
       if (known !== undefined && sent !== undefined) return this.#renewed(known, answer, sent)
       return await this.#found(id, answer, epoch)
     } catch {
-      return this.#cache.find(id) === undefined ? 'busy' : 'old'
+      return this.#cache.find(id)?.survivesOutage(this.#parts.clock.monotonic()) === true ? 'old' : 'busy'
     }
   }
 
@@ -358,6 +375,7 @@ export class GridStore implements RecordStore {
     const isMissed = this.#missed.delete(id)
     record.confirm(answer, record.sent(isMissed ? 0 : epoch), false, nowMs)
     this.#cache.add(record, 'remote')
+    this.#relist(record)
     return 'here'
   }
 
@@ -391,7 +409,7 @@ export class GridStore implements RecordStore {
     const before = [record.id, record.storedId]
     if (String(kind) !== 'ended') {
       this.#cache.changed(record, record.confirm(answer, sent, false, nowMs), 'remote', before)
-      this.users.renew(record)
+      this.#relist(record)
       return 'here'
     }
     if (String(why) !== 'moved') return this.#gone(record, String(why))
@@ -401,8 +419,13 @@ export class GridStore implements RecordStore {
     return 'gone'
   }
 
+  /** A read may have extended the life of the session. If this fails, the next read or write tries again. */
+  #relist(record: GridRecord): void {
+    this.users.list(record)?.catch(() => {})
+  }
+
   #gone(record: GridRecord, why: string | undefined): LoadOutcome {
-    this.#writer.drop(record)
+    this.#writer.drop(record, why === undefined)
     this.#cache.end(record, 'remote', why)
     return 'gone'
   }
@@ -411,18 +434,18 @@ export class GridStore implements RecordStore {
   #outdate(key: string | undefined): void {
     if (key === undefined) {
       for (const record of this.#cache.all()) record.outdate(true)
-      for (const id of this.#reads.keys()) this.#missed.add(id)
+      for (const id of [...this.#reads.keys(), ...this.#peeks.keys()]) this.#missed.add(id)
       return
     }
     const id = this.#parts.layout.idOf(key)
-    if (this.#reads.has(id)) this.#missed.add(id)
+    if (this.#reads.has(id) || this.#peeks.has(id)) this.#missed.add(id)
     const record = this.#cache.find(id)
     record?.outdate()
     if (record !== undefined && this.#cache.watched.has(record.key)) void this.#read(id, false)
   }
 
   /** Asks for the watched sessions that may have changed. */
-  #look(): void {
+  #poll(): void {
     if (this.#isWatching || this.#isClosed || this.#cache.watched.size === 0) return
     this.#isWatching = true
     this.#parts.clock.setTimer(WATCH_MS, () => {
@@ -431,7 +454,7 @@ export class GridStore implements RecordStore {
         const record = this.#cache.get(key)
         if (record !== undefined && !record.isCurrent(this.link.epoch)) void this.#read(record.storedId, false)
       }
-      this.#look()
+      this.#poll()
     })
   }
 }

@@ -41,6 +41,8 @@ export interface GridWriterParts {
   /** Names this member in the grid. */
   readonly writer: string
   readonly queueBytes: number
+  /** Whether a write fails if the grid does not respond. Otherwise it is repeated. */
+  readonly failsFast: boolean
   /** Milliseconds on the group's common clock. */
   clusterMs(): number
 }
@@ -60,6 +62,7 @@ export class GridWriter {
   #queuedBytes = 0
   #retry: Timer | undefined
   #isResuming = false
+  #isClosed = false
 
   constructor(parts: GridWriterParts) {
     this.#parts = parts
@@ -68,6 +71,16 @@ export class GridWriter {
   /** How many sessions have changes that the grid does not have. */
   get pending(): number {
     return this.#running.size + this.#held.size + this.#endings.size
+  }
+
+  /** Whether changes from an outage have not reached the grid yet. */
+  get hasBacklog(): boolean {
+    return this.#held.size > 0 || this.#isResuming
+  }
+
+  /** The sessions that have changes which the grid has not confirmed. */
+  get unsent(): GridRecord[] {
+    return [...this.#running, ...this.#held]
   }
 
   /** Whether there is room for a write in the queue. */
@@ -109,6 +122,9 @@ export class GridWriter {
   }
 
   close(): void {
+    this.#isClosed = true
+    for (const record of this.unsent) this.drop(record, true)
+    for (const { receipt } of this.#endings.values()) receipt.lost()
     this.#retry?.cancel()
   }
 
@@ -130,7 +146,8 @@ export class GridWriter {
   }
 
   #retryLater(): void {
-    if (this.#isResuming || this.#retry !== undefined || this.#held.size + this.#endings.size === 0) return
+    if (this.#isClosed || this.#isResuming || this.#retry !== undefined || this.#held.size + this.#endings.size === 0)
+      return
     this.#retry = this.#parts.clock.setTimer(RETRY_MS, () => this.resume())
   }
 
@@ -173,7 +190,8 @@ export class GridWriter {
         return true
       }
       if (String(kind) === 'ended' || String(kind) === 'none') {
-        this.drop(record)
+        // A logout overtakes a write. But the write is lost if the session has vanished, or could not begin.
+        this.drop(record, String(kind) === 'none' || (record.version === '' && !record.isTakenOver))
         cache.end(record, 'remote', String(kind) === 'none' ? 'expired' : String(why))
         return true
       }
@@ -183,8 +201,10 @@ export class GridWriter {
       for (const { receipt } of batch) receipt.stored(copies)
     } catch (error) {
       if (record.sending !== batch) return true
-      if (!(error instanceof GridRefusedError)) {
-        for (const { receipt } of batch) receipt.settle('unknown', 0)
+      // A writer that waited for no copy was told that its write is kept.
+      const givesUp = this.#parts.failsFast && batch.every(({ receipt }) => receipt.wanted > 0)
+      if (!(error instanceof GridRefusedError) && !givesUp) {
+        for (const { receipt } of batch) receipt.unconfirmed()
         return false
       }
       this.#refused(record, batch)
@@ -194,12 +214,14 @@ export class GridWriter {
 
   #refused(record: GridRecord, batch: readonly GridWrite[]): void {
     const { cache } = this.#parts
+    if (record.version === '') {
+      this.drop(record, true)
+      // The other library still has a session that could not be taken over.
+      return record.isTakenOver ? cache.evict(record) : cache.end(record, 'remote', undefined)
+    }
     const before = [record.id, record.storedId]
     this.#forget(batch)
-    if (record.version === '') {
-      this.drop(record)
-      cache.end(record, 'remote', undefined)
-    } else cache.changed(record, record.takeBack(), 'remote', before)
+    cache.changed(record, record.rollBack(), 'remote', before)
     for (const { receipt } of batch) receipt.lost()
   }
 
@@ -211,9 +233,8 @@ export class GridWriter {
 
   /** The list of the principal's sessions comes first. An entry without a session does no harm, but one must not be missing. */
   async #list(record: GridRecord, writes: AttributeWrites): Promise<void> {
-    if (!writes.has(PRINCIPAL) && !writes.has(PUBLIC_ID)) return
-    const principal = record.attributes.get(PRINCIPAL)
-    if (principal !== undefined) await this.#parts.users.add(decodeText(principal), record)
+    if (writes.has(PRINCIPAL) || writes.has(PUBLIC_ID)) record.listedUntilMs = 0
+    await this.#parts.users.list(record)
   }
 
   #command(record: GridRecord, writes: AttributeWrites, seq: number): [string[], CommandPart[]] {
@@ -255,7 +276,7 @@ export class GridWriter {
       if (principal !== undefined) users.remove(principal, id)
     } catch (error) {
       if (!(error instanceof GridRefusedError)) {
-        receipt.settle('unknown', 0)
+        receipt.unconfirmed()
         return this.#retryLater()
       }
       receipt.lost()
@@ -263,14 +284,17 @@ export class GridWriter {
     for (const one of ending.ids) if (this.#endings.get(one) === ending) this.#endings.delete(one)
   }
 
-  /** Call when a session has ended. Nobody needs its writes any more. */
-  drop(record: GridRecord): void {
+  /** Call when a session has ended. Nobody needs its writes any more. `isLost`: their writers get an error. */
+  drop(record: GridRecord, isLost = false): void {
     this.#held.delete(record)
     const batch = [...record.sending, ...record.waiting]
     record.sending = []
     record.waiting = []
     this.#forget(batch)
-    for (const { receipt } of batch) receipt.stored(receipt.wanted)
+    for (const { receipt } of batch) {
+      if (isLost) receipt.lost()
+      else receipt.stored(receipt.wanted)
+    }
   }
 
   #forget(batch: readonly GridWrite[]): void {

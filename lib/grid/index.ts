@@ -1,5 +1,6 @@
 /** Everything that applications import from `tribeline/redis`. */
 
+export type { SessionHome } from '../backend/session-backend.js'
 export { type ConnectRedisOptions, connectRedisLayout, type FormerLayout, type TakeOver } from './connect-redis.js'
 export type { AnyRedisClient } from './redis-client.js'
-export { type RedisHomeOptions, redisHome, type SessionHome } from './redis-home.js'
+export { type RedisHomeOptions, redisHome } from './redis-home.js'

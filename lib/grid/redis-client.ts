@@ -17,10 +17,15 @@ export interface ConnectionListener {
   failed(error: unknown): void
 }
 
+/** Where a command goes: to the server that has a key, or to one of {@link GridConnection.primaries}. */
+export type Destination = string | { readonly primary: string }
+
 /** Connections to one server, or to all servers of a Redis Cluster. */
 export interface GridConnection {
-  /** Sends a command to the server that has this key. Texts in the answer are Buffers. Rejects if there is no connection. */
-  send(key: string, command: CommandPart[]): Promise<unknown>
+  /** Sends a command. Texts in the answer are Buffers. Rejects if there is no connection. */
+  send(to: Destination, command: CommandPart[]): Promise<unknown>
+  /** Names of the servers that together have all keys, sorted. */
+  primaries(): string[]
   /** Connects, and connects again after each loss of the connection. */
   open(listener: ConnectionListener): void
   close(): void
@@ -56,6 +61,8 @@ interface Emitter {
 /** What is used of `ioredis`. */
 interface IoRedis extends Emitter {
   readonly isCluster: boolean
+  readonly options: { readonly host?: string; readonly port?: number }
+  nodes(role: 'master'): IoRedis[]
   duplicate(first: object, second?: object): IoRedis
   callBuffer(command: string, ...rest: CommandPart[]): Promise<unknown>
   connect(): Promise<unknown>
@@ -66,6 +73,8 @@ interface IoRedis extends Emitter {
 /** What is used of `redis`. The arguments of `sendCommand` depend on the kind of client. */
 interface NodeRedis extends Emitter {
   readonly options?: { readonly socket?: object; readonly defaults?: object }
+  readonly masters: readonly { readonly address: string }[]
+  nodeClient(node: unknown): NodeRedis | Promise<NodeRedis>
   duplicate(overrides?: object): NodeRedis
   sendCommand(...all: unknown[]): Promise<unknown>
   connect(): Promise<unknown>
@@ -95,8 +104,18 @@ function ioRedis(client: IoRedis): GridClient {
     const redis = client.isCluster
       ? client.duplicate([], { ...own, redisOptions: { maxRetriesPerRequest: 0 } })
       : client.duplicate({ ...own, maxRetriesPerRequest: 0, retryStrategy: retryMs })
+    const addressOf = ({ options }: IoRedis): string => `${options.host}:${options.port}`
     return {
-      send: (_key, [name = '', ...rest]) => redis.callBuffer(name as string, ...rest),
+      send(to, [name = '', ...rest]) {
+        const server =
+          typeof to === 'string' || !client.isCluster
+            ? redis
+            : redis.nodes('master').find(node => addressOf(node) === to.primary)
+        return (
+          server?.callBuffer(name as string, ...rest) ?? Promise.reject(new Error('The server is no primary any more'))
+        )
+      },
+      primaries: () => (client.isCluster ? redis.nodes('master').map(addressOf).sort() : ['']),
       open({ ready, lost, failed }) {
         redis.on('error', failed)
         redis.on('ready', ready)
@@ -127,9 +146,15 @@ function nodeRedis(client: NodeRedis): GridClient {
   const connection = (): GridConnection => {
     const own = { disableOfflineQueue: true, socket: { ...client.options?.socket, reconnectStrategy: retryMs } }
     const redis = isCluster || isSentinel ? client.duplicate() : client.duplicate({ ...own, keyPrefix: undefined })
+    const sendTo = async (primary: string, command: CommandPart[]): Promise<unknown> => {
+      const server = await redis.nodeClient(redis.masters.find(({ address }) => address === primary))
+      return await server.sendCommand(command, typed)
+    }
     return {
-      send(key, command) {
-        if (isCluster) return redis.sendCommand(key, false, command, typed)
+      primaries: () => (isCluster ? redis.masters.map(({ address }) => address).sort() : ['']),
+      send(to, command) {
+        if (isCluster)
+          return typeof to === 'string' ? redis.sendCommand(to, false, command, typed) : sendTo(to.primary, command)
         return isSentinel ? redis.sendCommand(false, command, typed) : redis.sendCommand(command, typed)
       },
       open({ ready, lost, failed }) {

@@ -1,7 +1,8 @@
+import type { SessionHome } from '../backend/session-backend.js'
 import { InvalidOptionError } from '../errors.js'
 import { flag, type RulesOf, resolve, text, wholeNumber } from '../options.js'
 import type { FormerLayout } from './connect-redis.js'
-import { GridBackend, type GridSettings } from './grid-backend.js'
+import { GridBackend } from './grid-backend.js'
 import { GridLayout } from './layout.js'
 import { type AnyRedisClient, gridClientOf } from './redis-client.js'
 
@@ -26,15 +27,6 @@ export interface RedisHomeOptions {
   readonly tracking?: boolean
   /** How many bytes of changes can wait while Redis does not answer. Above that, writes fail. Default: 16,777,216. */
   readonly queueBytes?: number
-}
-
-/** What a home gets from its cluster. */
-type HomeParts = ConstructorParameters<typeof GridBackend> extends [...infer Parts, GridSettings] ? Parts : never
-
-/** Where the sessions lie if they do not lie on the members. Pass it as `sessions.home`. */
-export interface SessionHome {
-  /** For `createCluster`. */
-  open(...parts: HomeParts): GridBackend
 }
 
 const RULES: RulesOf<Omit<Required<RedisHomeOptions>, 'client' | 'reads'>> = {
@@ -62,5 +54,5 @@ export function redisHome(options: RedisHomeOptions): SessionHome {
   }
   const { prefix, ...settings } = resolve(RULES, rest)
   const layout = new GridLayout(prefix)
-  return { open: (...parts) => new GridBackend(...parts, { ...settings, client, layout, reads }) }
+  return { open: context => new GridBackend(context, { ...settings, client, layout, reads }) }
 }

@@ -158,7 +158,8 @@ return {'done'}
 /** Adds a session to the list of its principal. Arguments: the id, until when it may live, and the time. */
 export const LIST: GridScript = script(`
 redis.call('ZREMRANGEBYSCORE', KEYS[1], '-inf', ARGV[3])
-redis.call('ZADD', KEYS[1], ARGV[2], ARGV[1])
+local listed = tonumber(redis.call('ZSCORE', KEYS[1], ARGV[1]) or '0')
+if listed < tonumber(ARGV[2]) then redis.call('ZADD', KEYS[1], ARGV[2], ARGV[1]) end
 local last = tonumber(redis.call('ZREVRANGE', KEYS[1], 0, 0, 'WITHSCORES')[2])
 if last == math.huge then
   redis.call('PERSIST', KEYS[1])

@@ -84,6 +84,10 @@ export class SessionCache {
   release(key: RecordKey): void {
     const record = this.#records.get(key)
     if (record === undefined || record.isBusy || this.#used.has(key) || this.watched.has(key)) return
+    this.evict(record)
+  }
+
+  evict(record: GridRecord): void {
     this.#remove(record, { cause: 'remote', reason: 'moved' })
   }
 

@@ -1,13 +1,15 @@
 import type { Buffer } from 'node:buffer'
+import type { PrincipalCount, SessionSummary } from '../backend/session-index.js'
+import { PAGE_MAX } from '../backend/session-index.js'
+import { mapLimited } from '../collections/map-limited.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import { MAX_INACTIVE } from '../replication/model/record-store.js'
 import type { Stamp } from '../replication/model/stamp.js'
 import { LOGIN, PRINCIPAL } from '../session/principal.js'
 import { CREATED } from '../session/session.js'
 import { readNumber } from '../session/session-numbers.js'
-import type { HeldSession } from '../users/held-sessions.js'
 import { decodeLogin } from '../users/login-policy.js'
-import type { PrincipalCount } from '../users/user-directory.js'
+import { distinct } from '../users/session-summaries.js'
 import { SIGN_ON } from '../users/user-records.js'
 import { decodeText } from '../wire/text.js'
 import type { GridLink } from './grid-link.js'
@@ -15,7 +17,7 @@ import type { GridRecord } from './grid-record.js'
 import { fieldOf, type GridLayout } from './layout.js'
 import { LIST } from './scripts.js'
 
-const FIELDS = [PRINCIPAL, LOGIN, CREATED, SIGN_ON, MAX_INACTIVE].map(fieldOf)
+const FIELDS = [PRINCIPAL, LOGIN, CREATED, SIGN_ON, MAX_INACTIVE].map(fieldOf).concat('~to')
 
 /** What the lists need. */
 export interface UserListsParts {
@@ -37,8 +39,18 @@ export class UserLists {
     this.#parts = parts
   }
 
-  /** Adds a session, or notes that it lives longer. Rejects if the grid does not answer. */
-  async add(principal: string, record: GridRecord): Promise<void> {
+  /**
+   * Call it whenever the life of a session is extended, so that its entry outlives it. Undefined if there is nothing to do.
+   * Rejects if the grid does not respond.
+   */
+  list(record: GridRecord): Promise<void> | undefined {
+    const principal = record.attributes.get(PRINCIPAL)
+    if (principal === undefined) return undefined
+    const neededMs = this.#parts.clusterMs() + 1.2 * (record.intervalMs ?? Number.POSITIVE_INFINITY)
+    return record.listedUntilMs >= neededMs ? undefined : this.#add(decodeText(principal), record)
+  }
+
+  async #add(principal: string, record: GridRecord): Promise<void> {
     const { link, layout, clusterMs } = this.#parts
     const nowMs = clusterMs()
     // Twice as long as it may be unused, so that not every use must be noted.
@@ -50,18 +62,6 @@ export class UserLists {
     record.listedUntilMs = untilMs
   }
 
-  /** Renews the entry of a session that is used for long. */
-  renew(record: GridRecord): void {
-    const principal = record.attributes.get(PRINCIPAL)
-    const { intervalMs, listedUntilMs } = record
-    if (principal === undefined || intervalMs === undefined) return
-    if (listedUntilMs - this.#parts.clusterMs() > 1.2 * intervalMs) return
-    record.listedUntilMs = this.#parts.clusterMs() + 2.2 * intervalMs
-    this.add(decodeText(principal), record).catch(() => {
-      record.listedUntilMs = 0
-    })
-  }
-
   remove(principal: string, id: string): void {
     const { link, layout } = this.#parts
     const key = layout.principal(principal)
@@ -69,14 +69,22 @@ export class UserLists {
     link.send(key, ['ZREM', key, id]).catch(() => {})
   }
 
-  /** The sessions of a principal, the latest one first in the list. */
-  async sessions(principal: string, most: number): Promise<HeldSession[]> {
-    const { link, layout, clusterMs } = this.#parts
+  /** All sessions of a principal, the latest login first. */
+  async sessions(principal: string): Promise<SessionSummary[]> {
+    const { link, layout } = this.#parts
     const key = layout.principal(principal)
-    const since = String(Math.floor(clusterMs()))
-    const ids = (await link.send(key, ['ZRANGEBYSCORE', key, since, '+inf', 'LIMIT', '0', String(most)])) as Buffer[]
-    const all = await Promise.all(ids.map(id => this.#session(principal, id.toString())))
-    return all.filter(session => session !== undefined)
+    const ids = new Set<string>()
+    let cursor = '0'
+    do {
+      const [next, entries] = (await link.send(key, ['ZSCAN', key, cursor, 'COUNT', String(PAGE_MAX)])) as [
+        Buffer,
+        Buffer[],
+      ]
+      for (let at = 0; at < entries.length; at += 2) ids.add(String(entries[at]))
+      cursor = String(next)
+    } while (cursor !== '0')
+    const all = await mapLimited(ids, id => this.#session(principal, id))
+    return distinct(all.filter(session => session !== undefined))
   }
 
   /** The first principals behind `after`, with the number of sessions in their lists. */
@@ -103,12 +111,14 @@ export class UserLists {
     return [principal, count]
   }
 
-  async #session(principal: string, id: string): Promise<HeldSession | undefined> {
+  async #session(principal: string, id: string, follows = true): Promise<SessionSummary | undefined> {
     const { link, layout, keyOf } = this.#parts
     const key = layout.session(id)
     const [values, ttl] = await Promise.all([link.send(key, ['HMGET', key, ...FIELDS]), link.send(key, ['PTTL', key])])
-    const [owner, login, created, signOn, interval] = values as (Buffer | null)[]
-    if (String(owner) !== principal) return undefined
+    const [owner, login, created, signOn, interval, newId] = values as (Buffer | null)[]
+    // The session may have got a new id since the list was read.
+    if (newId && follows) return await this.#session(principal, String(newId), false)
+    if (owner?.toString() !== principal) return undefined
     const idleMs = Math.max(0, 1_100 * (readNumber(interval ?? undefined) ?? 0) - Number(ttl))
     const note = login ?? undefined
     const createdAt = readNumber(created ?? undefined) ?? 0

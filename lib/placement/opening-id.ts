@@ -1,3 +1,4 @@
+import { PARTITION_MARK } from '../backend/partition-mark.js'
 import { hashText } from '../collections/hash64.js'
 import { firstIdAt, type MemberId } from '../membership/member.js'
 import { creationDot, type RecordKey } from '../replication/model/record-key.js'
@@ -5,8 +6,6 @@ import { creationDot, type RecordKey } from '../replication/model/record-key.js'
 /** Digits of the time in an id, and of the part that two openings of one process share. */
 const TIME_DIGITS = 12
 const PROCESS_DIGITS = 16
-/** Added to the partition. The ids of members do not have this bit. */
-const MARK = 0x8000
 
 /**
  * The id under which a process holds a partition. Each time the process opens the partition, it gets a new id, because its
@@ -14,7 +13,7 @@ const MARK = 0x8000
  */
 export function openingId(process: MemberId, partition: number, openedAtMs: number): MemberId {
   const own = process.slice(TIME_DIGITS, TIME_DIGITS + PROCESS_DIGITS)
-  return firstIdAt(openedAtMs) + own + (MARK + partition).toString(16)
+  return firstIdAt(openedAtMs) + own + (PARTITION_MARK + partition).toString(16)
 }
 
 /**
@@ -39,17 +38,7 @@ export function isOpeningOf(process: MemberId, origin: MemberId): boolean {
 
 /** The partition in which something was written under this id. */
 export function partitionOfOrigin(origin: MemberId): number {
-  return Number.parseInt(origin.slice(-4), 16) & ~MARK
-}
-
-/** Whether something was written in a partition, and not in a scope that all members share. */
-export function isOfPartition(origin: MemberId): boolean {
-  return Number.parseInt(origin.slice(-4), 16) >= MARK
-}
-
-/** Whether a record lies in a partition, and not on every member. */
-export function isPlaced(key: RecordKey): boolean {
-  return isOfPartition(creationDot(key).origin)
+  return Number.parseInt(origin.slice(-4), 16) & ~PARTITION_MARK
 }
 
 /** The partition in which a record was created, and stays. */

@@ -1,5 +1,6 @@
 import { LRUCache } from 'lru-cache'
-import type { LoadOutcome } from '../backend/session-backend.js'
+import type { LoadOutcome } from '../backend/absent-ids.js'
+import type { Ownership } from '../backend/topology.js'
 import type { RpcChannel, RpcHandler } from '../channel/rpc-channel.js'
 import type { Topic, TopicListener } from '../channel/topic.js'
 import { ProtocolError } from '../errors.js'
@@ -24,7 +25,7 @@ import { GuestCopies } from './guest-copies.js'
 import { GuestUses, isUseReport } from './guest-uses.js'
 import { KeptPartitions } from './kept-partitions.js'
 import { isLoadRequest, Loader } from './loader.js'
-import { idWithin, partitionOf, partitionOfKey, partitionOfOrigin } from './opening-id.js'
+import { idWithin, partitionOf, partitionOfKey } from './opening-id.js'
 import type { PartitionCopy } from './partition-copy.js'
 import { Partitions } from './partitions.js'
 import type { Place, PlacementOptions } from './placement.js'
@@ -64,14 +65,6 @@ export interface PartitionedStoreParts {
   /** The record with such a text, if it is here. */
   keyOf(text: string): RecordKey | undefined
   changed(change: RecordChange): void
-}
-
-/** How a member holds a record. */
-export interface Holding {
-  /** Whether no other holder comes before this one. */
-  readonly isFirst: boolean
-  /** Whether its copy is whole, so that the record is up to date. */
-  readonly isWhole: boolean
 }
 
 /**
@@ -191,11 +184,11 @@ export class PartitionedStore implements RecordStore {
   }
 
   /** Undefined: this member does not hold the record, or has it only because a request uses it. */
-  holding(key: RecordKey): Holding | undefined {
+  ownership(key: RecordKey): Ownership | undefined {
     const partition = partitionOfKey(key)
     const copy = this.partitions.copies.get(partition)
     if (copy?.replica.has(key) !== true) return undefined
-    return { isFirst: this.partitions.first(partition) === this.partitions.local.id, isWhole: copy.serves }
+    return { isPrimary: this.partitions.first(partition) === this.partitions.local.id, isInSync: copy.serves }
   }
 
   has(key: RecordKey): boolean {
@@ -254,21 +247,6 @@ export class PartitionedStore implements RecordStore {
 
   invalidate(key: RecordKey, send?: WriteOptions, last?: AttributeWrites): IssuedDelta | undefined {
     return this.#writer(key)?.invalidate(key, send, last)
-  }
-
-  seen(origin: string, seq: number): boolean {
-    const partition = partitionOfOrigin(origin)
-    return (this.partitions.copies.get(partition)?.replica ?? this.#guests.replica(partition)).seen(origin, seq)
-  }
-
-  present(origin: string): boolean {
-    return this.partitions.copies.get(partitionOfOrigin(origin))?.replica.present(origin) ?? true
-  }
-
-  catchUp(dot: Dot, timeoutMs: number, done: (here: boolean) => void): void {
-    const copy = this.partitions.copies.get(partitionOfOrigin(dot.origin))
-    if (copy === undefined) done(false)
-    else copy.replica.catchUp(dot, timeoutMs, done)
   }
 
   stats(): PartitionedStats {

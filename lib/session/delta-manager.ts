@@ -1,14 +1,17 @@
 import { Buffer } from 'node:buffer'
-import { LRUCache } from 'lru-cache'
-import type { SessionBackend } from '../backend/session-backend.js'
+import type { SessionBackend, SessionState } from '../backend/session-backend.js'
+import type { SessionIndex } from '../backend/session-index.js'
+import { scanAll } from '../backend/session-index.js'
 import type { SendReceipt } from '../channel/topic.js'
 import { InvalidOptionError, InvalidStateError, SessionUnavailableError } from '../errors.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import type { RecordChange } from '../replication/model/record-store.js'
 import type { Freshness } from '../replication/repair/stall-fence.js'
+import type { StoredReceipt } from '../replication/stored-writes.js'
 import { AttributeScope } from './attribute-scope.js'
 import type { CommitOptions } from './delta-manager-options.js'
 import { checkOverride, type DeltaManagerOptions, resolveDeltaManagerOptions } from './delta-manager-options.js'
+import type { IdIndex } from './id-index.js'
 import { LocalAttributes } from './local-attributes.js'
 import { LocalRule } from './local-rule.js'
 import { CREATED, ENDS_AT, Session, type SessionBacking, sessionBehind } from './session.js'
@@ -28,23 +31,29 @@ import type {
 import { isOverdue, writeNumber } from './session-numbers.js'
 import { SessionSignals } from './session-signals.js'
 import { SessionWriter } from './session-writer.js'
+import { temporary, unavailable } from './temporary.js'
 import { CATCH_UP_MS, readWriteToken } from './write-token.js'
 
 const ID_BYTES = 24
 
-/** How many sessions with an old copy are remembered. */
-const OLD_MAX = 10_000
+/** The part of a backend that a DeltaManager uses. */
+export interface ManagerBackend
+  extends Pick<SessionBackend, 'hasAllLocally' | 'load' | 'peek' | 'stateOf' | 'placedId' | 'watch'> {
+  readonly index: Pick<SessionIndex, 'scan'>
+}
 
 /** What a DeltaManager needs from its cluster. */
 export interface DeltaManagerParts extends SessionEnvironment {
   /** Tells whether the store is up to date. Default: it always is. */
   readonly freshness?: Freshness
-  /** Knows where sessions lie. Default: all are here. */
-  readonly home?: Pick<SessionBackend, 'load' | 'placedId' | 'watch' | 'stored'>
+  /** Default: the store has all sessions. */
+  readonly backend?: ManagerBackend
+  /** Undefined: the members keep nothing on disk. */
+  readonly stored?: StoredReceipt | undefined
   /** Called with the digest of a session id that this member has replaced. Other members pass it to `noteFormer`. */
   readonly replaced?: (digest: string) => void
   /** The highest value of the option `copies`. Default: there is none. */
-  readonly copiesMax?: number
+  readonly copiesMax?: number | undefined
   /** Default: msgpackr with structured clone. All members must use the same codec. */
   readonly codec?: SessionCodec
 }
@@ -62,12 +71,8 @@ export class DeltaManager implements SessionManager {
   readonly #writer: SessionWriter
   readonly #scope: AttributeScope
   readonly #clusterMs: () => number
-  /**
-   * Sessions of which this member has only an old copy, by their ids. `stale`: No member that holds the session has answered. So
-   * requests can read the old copy, but not write to it. `gone`: Another member has ended the session, and the old copy does
-   * not count any more.
-   */
-  readonly #old = new LRUCache<string, 'stale' | 'gone'>({ max: OLD_MAX })
+  readonly #backend: ManagerBackend
+  #isStopped = false
   #unsubscribe: (() => void) | undefined
 
   readonly copiesMax: number | undefined
@@ -94,13 +99,15 @@ export class DeltaManager implements SessionManager {
       tellsRemote: resolved.notifyListenersOnReplication,
     })
     const { index } = this.#directory
+    this.#backend = parts.backend ?? localBackend(index)
     this.#writer = new SessionWriter({
       store,
       freshness: parts.freshness,
       codec: this.#codec,
       options: resolved,
       copiesMax: parts.copiesMax,
-      stored: parts.home?.stored,
+      stored: parts.stored,
+      isEvicted: ({ id }) => !this.#backend.hasAllLocally && this.#backend.stateOf(id) !== 'absent',
       directory: this.#directory,
       count: this.#count,
       rule: this.#rule,
@@ -117,13 +124,35 @@ export class DeltaManager implements SessionManager {
       invalidate: (session, how) => this.invalidate(session, how),
       changeId: (session, options = {}) => this.#writer.changeId(session, this.#newId(session.key), options),
       newId: key => this.#newId(key),
-      signals: new SessionSignals(parts.onChange, key => parts.home?.watch(key)),
+      signals: new SessionSignals(parts.onChange, key => this.#backend.watch(key)),
     }
     this.copiesMax = parts.copiesMax
   }
 
   get load(): SessionManager['load'] {
-    return this.#parts.home?.load === undefined ? undefined : this.#load
+    return this.#backend.hasAllLocally && !this.#isStopped ? undefined : this.#load
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped
+  }
+
+  stateOf(id: string): SessionState {
+    return this.#isStopped ? 'unavailable' : this.#backend.stateOf(id)
+  }
+
+  peek(id: string): Promise<unknown> | undefined {
+    return this.#checked(id, this.#isStopped ? undefined : this.#backend.peek(id))
+  }
+
+  async scan(idPrefix: string): Promise<Iterable<string>> {
+    this.#checkStarted()
+    return await scanAll(this.#backend.index, idPrefix)
+  }
+
+  /** The ids of the sessions on this member, expired ones included. Sessions may begin and end meanwhile. For `Cluster`. */
+  localIds(): IterableIterator<string> {
+    return this.#directory.index.ids()
   }
 
   get size(): number {
@@ -163,6 +192,7 @@ export class DeltaManager implements SessionManager {
 
   start(): void {
     if (this.#unsubscribe !== undefined) return
+    this.#isStopped = false
     this.#directory.fill()
     this.#unsubscribe = this.#parts.onChange((change: RecordChange) => this.#directory.changed(change))
   }
@@ -178,10 +208,12 @@ export class DeltaManager implements SessionManager {
     }
     this.#unsubscribe?.()
     this.#unsubscribe = undefined
+    this.#isStopped = true
   }
 
   create(options: CreateSessionOptions = {}): Session {
-    this.#checkStarted()
+    // A request that outlasts this member still gets its session object. Its commit fails.
+    if (options.deferred !== true) this.#checkStarted()
     if (options.id !== undefined && (options.id === '' || Buffer.byteLength(options.id) > ID_LENGTH_MAX)) {
       throw new InvalidOptionError('id', `1 to ${ID_LENGTH_MAX} bytes`, Buffer.byteLength(options.id))
     }
@@ -190,7 +222,6 @@ export class DeltaManager implements SessionManager {
     }
     checkOverride('maxLifetime', options.maxLifetime)
     const { maxLifetime = this.#options.maxLifetime } = options
-    if (options.id !== undefined) this.#old.delete(options.id)
     const session = this.#open(options.id ?? this.#newId(), undefined, [], options)
     session.setReserved(CREATED, writeNumber(Math.round(this.wallMs())))
     if (maxLifetime !== 0) {
@@ -204,14 +235,15 @@ export class DeltaManager implements SessionManager {
   }
 
   find(id: string, options?: ViewOptions): Session | undefined {
-    const old = this.#old.size === 0 ? undefined : this.#old.get(id)
-    const session = old === 'gone' ? undefined : this.#view(id, options)
+    // The owners may know of a logout that has not reached this member's copy yet.
+    if (!this.#backend.hasAllLocally && this.#backend.stateOf(id) === 'absent') return undefined
+    const session = this.#view(id, options)
     if (session === undefined || isOverdue(session.idleMs, session.maxInactiveInterval)) return undefined
     if (session.endsInMs === 0) {
       if (session.key !== undefined && this.#unsubscribe !== undefined) this.#end(session.key)
       return undefined
     }
-    if (options?.readOnly === true || old === 'stale') session.freeze()
+    if (options?.readOnly === true) session.freeze()
     return session
   }
 
@@ -284,12 +316,16 @@ export class DeltaManager implements SessionManager {
 
   readonly #load = (id: string, tokens: readonly string[] = []): Promise<'current' | 'stale'> | undefined => {
     const seen = tokens.map(readWriteToken).filter(dot => dot !== undefined)
-    return this.#parts.home?.load?.(id, seen)?.then(outcome => {
-      const isOld = outcome === 'stale' || outcome === 'old'
-      if (outcome === 'busy' || (isOld && this.#mayHaveBeenUsed(id))) throw new SessionUnavailableError()
-      if (outcome === 'stale' || outcome === 'gone') this.#old.set(id, outcome)
-      else this.#old.delete(id)
-      return isOld ? 'stale' : 'current'
+    return this.#checked(id, this.#isStopped ? undefined : this.#backend.load(id, seen))
+  }
+
+  /** Turns the state `unavailable` into a rejection. */
+  #checked(id: string, loaded: Promise<SessionState> | undefined): Promise<'current' | 'stale'> | undefined {
+    if (loaded === undefined) return this.stateOf(id) === 'unavailable' ? unavailable() : undefined
+    return loaded.then(state => {
+      if (state === 'unavailable' || (state === 'stale' && this.#mayHaveBeenUsed(id)))
+        throw new SessionUnavailableError()
+      return state === 'stale' ? 'stale' : 'current'
     })
   }
 
@@ -300,13 +336,13 @@ export class DeltaManager implements SessionManager {
   }
 
   #checkStarted(): void {
-    if (this.#unsubscribe === undefined) throw new InvalidStateError('a started session manager', 'stopped')
+    if (this.#unsubscribe === undefined) throw temporary(new InvalidStateError('a started session manager', 'stopped'))
   }
 
   /** `key`: the record that gets the id, if it is stored. */
   #newId(key?: RecordKey): string {
     const id = Buffer.from(this.#parts.random.bytes(ID_BYTES)).toString('base64url')
-    return this.#parts.home?.placedId(id, key) ?? id
+    return this.#backend.placedId(id, key)
   }
 
   #view(id: string, options?: ViewOptions): Session | undefined {
@@ -334,5 +370,23 @@ export class DeltaManager implements SessionManager {
   #end(key: RecordKey): void {
     this.#parts.store.invalidate(key, {}, endingOf('expired'))
     this.#count.committed++
+  }
+}
+
+/** The backend of a manager without a cluster. */
+function localBackend(index: IdIndex): ManagerBackend {
+  return {
+    hasAllLocally: true,
+    index: {
+      scan: async ({ idPrefix }) => ({
+        items: [...index.ids()].filter(id => id.startsWith(idPrefix)),
+        isComplete: true,
+      }),
+    },
+    load: () => undefined,
+    peek: () => undefined,
+    stateOf: id => (index.key(id) === undefined ? 'absent' : 'current'),
+    placedId: id => id,
+    watch: () => {},
   }
 }

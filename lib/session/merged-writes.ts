@@ -6,6 +6,7 @@ import type { MergeFunction } from './merge-strategy.js'
 import type { Session } from './session.js'
 import type { SessionCodec } from './session-codec.js'
 import { sameBytes } from './session-delta.js'
+import { temporary } from './temporary.js'
 
 /** What a commit writes after merging. */
 export interface Merged {
@@ -76,7 +77,7 @@ export function unlessOvertaken(
   const newer = [...writes.keys()].filter(name => isAttribute(name) && isNewer(name))
   if (newer.length === 0) return writes
   const names = newer.filter(name => !sameBytes(writes.get(name), delta.base(name)))
-  if (names.length > 0) throw new SessionOvertakenError(session.id, delta.scope.names(names))
+  if (names.length > 0) throw temporary(new SessionOvertakenError(session.id, delta.scope.names(names)))
   // The view did not change the others. They are only in the list because `detect` lists everything.
   return new SmallMap([...writes].filter(([name]) => !newer.includes(name)))
 }

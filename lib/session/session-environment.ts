@@ -1,9 +1,9 @@
-import type { RecordChange, RecordStore } from '../replication/model/record-store.js'
+import type { RecordChange, ReplicatedStore } from '../replication/model/record-store.js'
 import type { Clock, Random } from '../runtime/runtime.js'
 
 /** What the session manager and `Users` both need from their cluster. */
 export interface SessionEnvironment {
-  readonly store: RecordStore
+  readonly store: ReplicatedStore
   readonly clock: Clock
   readonly random: Random
   /** Milliseconds on the group's common clock. Changing one host's clock does not affect it. Default: the wall clock. */

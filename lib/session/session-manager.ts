@@ -1,3 +1,4 @@
+import type { SessionState } from '../backend/session-backend.js'
 import type { SendReceipt } from '../channel/topic.js'
 import type { AttributeScope } from './attribute-scope.js'
 import type { CommitOptions, DeltaManagerOptions } from './delta-manager-options.js'
@@ -142,11 +143,11 @@ export interface SessionManager extends Iterable<Session> {
   /** Tells where the write is that a {@link Session.writeToken} names. `here` also for a text that is not a token. */
   whereabouts(token: string): WriteWhereabouts
   /**
-   * Only with `manager: 'backup'`: brings a session here that other members hold. Call it before `find`. Undefined if there
-   * is nothing to wait for.
+   * Brings a session here. Call it before `find`. The method is undefined while this member has all sessions, and it returns
+   * undefined if there is nothing to wait for.
    *
-   * `stale`: no member that holds the session has answered, but an old state of it is here. `find` then opens it for reading
-   * only. `tokens`: names of writes that the client knows of ({@link Session.writeToken}), signed as for `whenCaughtUp`.
+   * `stale`: the session may lack changes. `tokens`: names of writes that the client knows of ({@link Session.writeToken}),
+   * signed as for `whenCaughtUp`.
    *
    * Rejects with a {@link SessionUnavailableError} if it cannot be known whether the session exists.
    */
@@ -155,7 +156,7 @@ export interface SessionManager extends Iterable<Session> {
    * Creates a session. Unless `deferred`, it is stored here and sent to the other members at once, without waiting for
    * acknowledgements.
    *
-   * @throws {InvalidStateError} if the manager is not started, or the given id is in use
+   * @throws {InvalidStateError} if the given id is in use, or the session must be stored and the manager is not started
    * @throws {InvalidOptionError} if an option or an attribute name is not allowed
    * @throws {MessageTooLargeError} or {@link SessionValueError}, as `commit`; nothing was stored
    */
@@ -167,7 +168,7 @@ export interface SessionManager extends Iterable<Session> {
   find(id: string, options?: ViewOptions): Session | undefined
   /** Opens the session with this id, or creates one with a *new* id: a client may have invented the old one. */
   getOrCreate(id: string | undefined, options?: CreateSessionOptions): Session
-  /** Ids of all sessions that have not expired. */
+  /** Ids of the sessions on this member that have not expired. */
   ids(): IterableIterator<string>
   /**
    * Stores everything that this view changed, in one write. The copy on this member changes at once. The promise tells
@@ -201,6 +202,17 @@ export interface SessionManager extends Iterable<Session> {
    * it before you write it. Otherwise, the commit throws a {@link SessionOvertakenError}. If unset, that cannot be.
    */
   isOld?(session: Session): boolean
+  /** Whether this member has left the group. For this library's HTTP layer. */
+  readonly isStopped?: boolean
+  /** What this member knows of a session without asking others. For this library's HTTP layer. */
+  stateOf?(id: string): SessionState
+  /** As `load`, but the session does not live longer because of it. */
+  peek?(id: string): Promise<unknown> | undefined
+  /**
+   * The ids of all sessions in the cluster that begin with `idPrefix`, wherever they are stored. Rejects with a
+   * {@link SessionUnavailableError} if some may be missing.
+   */
+  scan?(idPrefix: string): Promise<Iterable<string>>
   /** Whether a client got a new id for this one in the last 10 seconds. For this library's HTTP layer. */
   isFormerId?(id: string): boolean
   /** Drops the changes of a new session's view, and emits `discarded`. For this library's HTTP layer. */

@@ -1,18 +1,18 @@
-import type { OnChange } from '../backend/session-backend.js'
 import { SessionEndedError } from '../errors.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import type { RecordChange } from '../replication/model/record-store.js'
 import { whyOf } from './session-ending.js'
+import type { SessionEnvironment } from './session-environment.js'
 
 /** The abort signals behind `Session.signal`. It listens to the store only while there is one. */
 export class SessionSignals {
-  readonly #onChange: OnChange
+  readonly #onChange: SessionEnvironment['onChange']
   readonly #watch: (key: RecordKey) => void
   readonly #controllers = new Map<RecordKey, AbortController>()
   #unsubscribe: (() => void) | undefined
 
   /** `watch` is called for each session, which another member may hold. */
-  constructor(onChange: OnChange, watch: (key: RecordKey) => void = () => {}) {
+  constructor(onChange: SessionEnvironment['onChange'], watch: (key: RecordKey) => void = () => {}) {
     this.#onChange = onChange
     this.#watch = watch
   }

@@ -22,6 +22,7 @@ import { OWN_CODEC, type SessionCodec } from './session-codec.js'
 import type { SessionCounters } from './session-counters.js'
 import type { SessionDirectory } from './session-directory.js'
 import { endingOf, type InvalidateOptions } from './session-ending.js'
+import { unavailable } from './temporary.js'
 
 /** What a SessionWriter needs from its manager. */
 export interface SessionWriterParts {
@@ -36,6 +37,8 @@ export interface SessionWriterParts {
   /** Selects the values that are not replicated. Undefined: all are. */
   readonly rule: LocalRule | undefined
   readonly local: LocalAttributes
+  /** Whether a session that the store does not have may go on at its owners. */
+  readonly isEvicted: (session: Session) => boolean
   /** Throws an InvalidStateError if the manager is stopped. */
   readonly checkStarted: () => void
 }
@@ -142,7 +145,7 @@ export class SessionWriter {
     this.#large.look(writes, delta.scope)
     const send = this.#sending(session, options, loan.isEmpty ? undefined : delta.loaded)
     const issued = store.write(key, writes, send)
-    if (issued === undefined) return this.#discarded(session, writes.keys())
+    if (issued === undefined) return this.#sent(session, issued, send) ?? this.#discarded(session, writes.keys())
     if (values !== undefined) for (const [stored, value] of values) delta.adopt(stored, value)
     if (loan.isEmpty) this.#stored(session, key, writes)
     else delta.rebase(loan.written(writes, store, key, issued.stamp))
@@ -208,7 +211,7 @@ export class SessionWriter {
     issued: IssuedDelta | undefined,
     send: PendingReceipt<Session>,
   ): Promise<SendReceipt> | undefined {
-    if (issued === undefined) return undefined
+    if (issued === undefined) return this.#parts.isEvicted(session) ? unavailable() : undefined
     session.wrote(issued.dot, issued.bytes)
     this.#parts.count.committed++
     return send.promise()

@@ -2,6 +2,7 @@ import { type InspectOptions, inspect } from 'node:util'
 import type { SendReceipt } from '../channel/topic.js'
 import { SessionEndedError, SessionInvalidError, SessionReadOnlyError } from '../errors.js'
 import type { RecordKey } from '../replication/model/record-key.js'
+import type { AttributeWrites } from '../replication/model/record-store.js'
 import { MAX_INACTIVE } from '../replication/model/record-store.js'
 import type { Dot } from '../replication/model/stamp.js'
 import { decodeText, encodeText } from '../wire/text.js'
@@ -20,6 +21,12 @@ export const PUBLIC_ID = '\u0000id'
 export const CREATED = '\u0000created'
 /** Reserved attribute: when the session ends even if it is used, in milliseconds of the group's clock. */
 export const ENDS_AT = '\u0000endsAt'
+
+/** The session id among the attributes of a record. Undefined if the record is no session. */
+export function idIn(attributes: AttributeWrites | undefined): string | undefined {
+  const id = attributes?.get(PUBLIC_ID)
+  return id === undefined ? undefined : decodeText(id)
+}
 
 const SELF: unique symbol = Symbol('tribeline.session')
 

@@ -1,4 +1,8 @@
+import type { SessionIndex, SessionSummary } from '../backend/session-index.js'
+import { PAGE_MAX } from '../backend/session-index.js'
+import type { Topology } from '../backend/topology.js'
 import type { SendReceipt } from '../channel/topic.js'
+import { mapLimited } from '../collections/map-limited.js'
 import { InvalidOptionError, LoginRefusedError, SessionInvalidError } from '../errors.js'
 import { type MemberId, startedAtMs } from '../membership/member.js'
 import type { RecordKey } from '../replication/model/record-key.js'
@@ -8,15 +12,15 @@ import type { ReceiptOptions } from '../session/receipts.js'
 import type { Session } from '../session/session.js'
 import { endingOf } from '../session/session-ending.js'
 import { clusterTimeOf, type SessionEnvironment } from '../session/session-environment.js'
-import { distinct, type GroupLogin, type HeldSession, loginsOf } from './held-sessions.js'
+import type { SessionManager } from '../session/session-manager.js'
+import { CHECK_LEAST_MS, CHECK_MOST_MS } from './enforcement.js'
 import { decodeLogin, type LoginPolicy, surplusOf } from './login-policy.js'
-import { type LoginWriteOptions, type LoginWriter, loginAttributes } from './login-writer.js'
+import { checkValid, type LoginWriteOptions, type LoginWriter, loginAttributes } from './login-writer.js'
+import { distinct, type GroupLogin, loginsOf } from './session-summaries.js'
 import { TaskList } from './task-list.js'
-import { ANSWER_MAX, type UserDirectory, type UserGroup } from './user-directory.js'
 import type { UserRecords } from './user-records.js'
-import { CHECK_LEAST_MS, CHECK_MOST_MS } from './user-reviews.js'
 
-/** How many principals one question names, and how many logins are looked at for it. */
+/** How many principals one request names, and how many logins are looked at for it. */
 const BATCH_MAX = 50
 const LOOKS_MAX = 5_000
 /** Members notice this late that they are separated, and their clocks differ a little. */
@@ -27,16 +31,21 @@ const GONE_MAX = 1_024
 const REPAIR_MS = 600_000
 /** A login that arrives later than this was not sent to this member when it was made. */
 const LATE_MS = 5_000
+/** How many principals wait for a check. Further ones are checked at their next login. */
+const DUE_MAX = 100_000
 const TASK = 'check'
 
 /** What the limits need from outside. */
-export interface LoginLimitsParts extends SessionEnvironment {
+export interface LoginLimitsDeps extends SessionEnvironment {
   readonly receipts: ReceiptOptions
   readonly records: UserRecords
-  readonly directory: UserDirectory
-  readonly group: UserGroup
+  readonly sessions: SessionManager
+  readonly index: Pick<SessionIndex, 'byPrincipal'>
+  readonly topology: Pick<Topology, 'ownership'>
+  /** Calls `listener` when another member appears or is gone. */
+  onMember(listener: (id: MemberId, isHere: boolean) => void): void
   readonly logins: LoginWriter
-  /** Ends a session, whoever holds it, unless `mayEnd` says no. Rejects if no holder has answered. */
+  /** Ends a session, whoever holds it, unless `mayEnd` says no. Rejects if no owner has answered. */
   end(id: string, mayEnd: (session: Session) => boolean): Promise<unknown> | undefined
 }
 
@@ -48,7 +57,7 @@ export interface LoginLimitsParts extends SessionEnvironment {
  * If members meet that were separated, or if one dies, the others check again what was written in the meantime.
  */
 export class LoginLimits {
-  readonly #parts: LoginLimitsParts
+  readonly #deps: LoginLimitsDeps
   readonly #tasks: TaskList
   /** Principals to check. */
   readonly #due = new Set<string>()
@@ -61,11 +70,11 @@ export class LoginLimits {
   #changed = { atMs: Number.NEGATIVE_INFINITY, sinceMs: Number.POSITIVE_INFINITY }
   #isStopped = false
 
-  constructor(parts: LoginLimitsParts) {
-    const { clock, random, group } = parts
-    this.#parts = parts
+  constructor(deps: LoginLimitsDeps) {
+    const { clock, random } = deps
+    this.#deps = deps
     this.#tasks = new TaskList(clock, random, () => void this.#check())
-    group.onMember((id, isHere) => this.#viewChanged(id, isHere))
+    deps.onMember((id, isHere) => this.#viewChanged(id, isHere))
   }
 
   /** Logs in; see `Users.login`. */
@@ -75,35 +84,39 @@ export class LoginLimits {
     policy: LoginPolicy,
     options: LoginWriteOptions,
   ): Promise<SendReceipt> {
-    const { logins, receipts } = this.#parts
+    const { logins, receipts } = this.#deps
     const { maxSessions, whenFull } = policy
     if (whenFull === 'refuse') {
       const others = (await this.#logins(principal)).filter(login => !has(login, session.key))
       if (others.length >= maxSessions) throw new LoginRefusedError(maxSessions)
-      if (!session.isValid) throw new SessionInvalidError(session.id)
+      checkValid(this.#deps.sessions, session)
     }
     const before = loginAttributes(session)
-    // The other members can find the login only if one of its holders has it.
+    // The other members can find the login only if one of its owners has it.
     const ack = (options.ack ?? receipts.ack) === 'none' ? 'applied' : options.ack
     const receipt = logins.write(session, principal, policy, ack === undefined ? options : { ...options, ack })
     const { key } = session
     if (receipt === undefined || key === undefined) throw new SessionInvalidError(session.id)
     // If too few members acknowledge the login, it is written all the same. The caller gets the error at the end.
-    await receipt.catch(() => {})
+    const isConfirmed = await receipt.then(
+      ({ outcome }) => outcome === 'met',
+      () => false,
+    )
+    if (!isConfirmed) this.#again([principal])
     if (await this.#admits(principal, key)) return receipt
-    logins.takeBack(session, before)
+    logins.rollBack(session, before)
     throw new LoginRefusedError(maxSessions)
   }
 
   /** Call it if another member has sent a login. After a separation, it can arrive when the check is over. */
   arrived(session: RecordKey): void {
-    const { group, records, store } = this.#parts
+    const { topology, records, store } = this.#deps
     const principal = records.limited.text(session)
-    const nowMs = clusterTimeOf(this.#parts)()
+    const nowMs = clusterTimeOf(this.#deps)()
     if (principal === undefined || nowMs - this.#changed.atMs > REPAIR_MS) return
     const atMs = decodeLogin(store.attribute(session, LOGIN))?.atMs ?? 0
     const isLate = atMs >= this.#changed.sinceMs && atMs < nowMs - LATE_MS
-    if (isLate && group.holding(session) !== undefined) this.#again([principal])
+    if (isLate && topology.ownership(session) !== undefined) this.#again([principal])
   }
 
   stop(): void {
@@ -114,35 +127,40 @@ export class LoginLimits {
 
   /** Ends what is above the limit after a login. Returns false if that login itself must be taken back. */
   async #admits(principal: string, session: RecordKey): Promise<boolean> {
-    const { directory } = this.#parts
-    const { found, isComplete } = await directory.sessions([principal])
-    // It may be that no holder with this login has answered.
-    const own = directory.describe(session)
-    const logins = this.#joined([...(found[0] ?? []), ...(own === undefined ? [] : [own])])
+    const { index, records } = this.#deps
+    const {
+      items: [found = []],
+      isComplete,
+    } = await index.byPrincipal([principal])
+    // It may be that no owner with this login has answered.
+    const own = records.summarize(session)
+    const logins = this.#joined([...found, ...(own === undefined ? [] : [own])])
     const surplus = surplusOf(logins)
     const refuses = logins.find(login => has(login, session))?.policy?.whenFull === 'refuse'
     if (!refuses) await this.#endAll(principal, surplus)
     // If logins are refused, another member may be taking its own login back at this moment.
-    if (!isComplete || (refuses && surplus.some(login => !has(login, session)))) this.#again([principal])
+    if (!isComplete || found.length >= PAGE_MAX || (refuses && surplus.some(login => !has(login, session))))
+      this.#again([principal])
     return !refuses || !surplus.some(login => has(login, session))
   }
 
   async #logins(principal: string): Promise<GroupLogin[]> {
-    const { found } = await this.#parts.directory.sessions([principal])
-    return this.#joined(found[0] ?? [])
+    const { items, isComplete } = await this.#deps.index.byPrincipal([principal])
+    if (!isComplete) this.#again([principal])
+    return this.#joined(items[0] ?? [])
   }
 
-  #joined(sessions: readonly HeldSession[]): GroupLogin[] {
-    return loginsOf(distinct(sessions), key => this.#parts.records.signOnLogin(key))
+  #joined(sessions: readonly SessionSummary[]): GroupLogin[] {
+    return loginsOf(distinct(sessions), key => this.#deps.records.signOnLogin(key))
   }
 
   #again(principals: Iterable<string>): void {
-    for (const principal of principals) this.#due.add(principal)
+    for (const principal of principals) if (this.#due.size < DUE_MAX) this.#due.add(principal)
     this.#tasks.later(TASK, CHECK_LEAST_MS, CHECK_MOST_MS)
   }
 
   #viewChanged(id: MemberId, isHere: boolean): void {
-    const nowMs = clusterTimeOf(this.#parts)()
+    const nowMs = clusterTimeOf(this.#deps)()
     const goneAtMs = this.#goneAtMs.get(id)
     this.#goneAtMs.delete(id)
     if (!isHere) this.#goneAtMs.set(id, nowMs)
@@ -155,17 +173,21 @@ export class LoginLimits {
     this.#tasks.later(TASK, CHECK_LEAST_MS, CHECK_MOST_MS)
   }
 
-  /** Checks some principals with one question to each member, and plans the next ones. */
+  /** Checks some principals with one request to each member, and plans the next ones. */
   async #check(): Promise<void> {
     this.#look()
     const principals = [...this.#due].slice(0, BATCH_MAX)
     for (const principal of principals) this.#due.delete(principal)
     if (principals.length > 0) {
-      const { found } = await this.#parts.directory.sessions(principals)
+      const { items, isComplete } = await this.#deps.index.byPrincipal(principals)
+      // The check is repeated until the outage is over.
+      if (!isComplete) this.#again(principals)
       const checks = principals.map(async (principal, place) => {
-        const sessions = found[place] ?? []
-        const isWhole = sessions.length < ANSWER_MAX / BATCH_MAX
-        await this.#endAll(principal, surplusOf(isWhole ? this.#joined(sessions) : await this.#logins(principal)))
+        const sessions = items[place] ?? []
+        const mayBeCut = sessions.length >= PAGE_MAX / BATCH_MAX
+        const surplus = surplusOf(mayBeCut ? await this.#logins(principal) : this.#joined(sessions))
+        await this.#endAll(principal, surplus)
+        if (mayBeCut && surplus.length > 0) this.#again([principal])
       })
       await Promise.all(checks)
     }
@@ -174,7 +196,7 @@ export class LoginLimits {
 
   /** Finds principals with recent logins here. */
   #look(): void {
-    const { records } = this.#parts
+    const { records } = this.#deps
     if (this.#sinceMs < Number.POSITIVE_INFINITY) {
       const sinceMs = Math.min(this.#sinceMs, this.#scan?.sinceMs ?? this.#sinceMs)
       this.#scan = { principals: records.limited.texts(), sinceMs }
@@ -188,23 +210,23 @@ export class LoginLimits {
   }
 
   #isRecent(principal: string, sinceMs: number): boolean {
-    const { records, store } = this.#parts
+    const { records, store } = this.#deps
     return records.limited.keys(principal).some(key => (decodeLogin(store.attribute(key, LOGIN))?.atMs ?? 0) >= sinceMs)
   }
 
   async #endAll(principal: string, logins: readonly GroupLogin[]): Promise<void> {
     if (this.#isStopped) return
-    const ended = await Promise.all(logins.map(login => this.#end(login)))
+    const ended = await mapLimited(logins, login => this.#end(login))
     if (ended.includes(false)) this.#again([principal])
   }
 
-  /** If it is a sign-on, the holders of its sessions end them as soon as it has ended. */
+  /** If it is a sign-on, the owners of its sessions end them as soon as it has ended. */
   async #end({ signOn, sessions }: GroupLogin): Promise<boolean> {
-    const { directory, store, end } = this.#parts
+    const { records, store, end } = this.#deps
     if (signOn !== undefined) return store.invalidate(signOn, undefined, endingOf('limit')) !== undefined
     const ends = sessions.map(async ({ id, key, stamp }) => {
       // The user may have logged in again in the same session.
-      const isSame = (login = directory.describe(key)): boolean =>
+      const isSame = (login = records.summarize(key)): boolean =>
         login !== undefined && compareStamps(login.stamp, stamp) === 0
       await end(id, session => session.key === key && isSame())
     })
@@ -218,11 +240,11 @@ function has({ sessions }: GroupLogin, session: RecordKey | undefined): boolean 
 }
 
 /** A limit is only known to hold if one answer can describe all sessions. Throws an InvalidOptionError. */
-export function checkPlacedPolicy({ maxSessions }: LoginPolicy, path: string): void {
-  if (maxSessions < ANSWER_MAX) return
+export function checkDistributedPolicy({ maxSessions }: LoginPolicy, path: string): void {
+  if (maxSessions < PAGE_MAX) return
   throw new InvalidOptionError(
     `${path}maxSessions`,
-    `less than ${ANSWER_MAX} with sessions.manager 'backup'`,
+    `less than ${PAGE_MAX} with sessions.manager 'backup' or sessions.home`,
     maxSessions,
   )
 }

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
 import type { SendReceipt } from '../channel/topic.js'
-import { SessionUnavailableError } from '../errors.js'
+import { SessionInvalidError, SessionUnavailableError } from '../errors.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import { type AttributeWrites, MAX_INACTIVE } from '../replication/model/record-store.js'
 import type { CommitOptions } from '../session/delta-manager-options.js'
@@ -9,10 +9,10 @@ import { ENDS_AT, PUBLIC_ID, type Session, sessionBehind } from '../session/sess
 import type { SessionEnvironment } from '../session/session-environment.js'
 import type { SessionManager } from '../session/session-manager.js'
 import { decodeText, encodeText } from '../wire/text.js'
+import type { Enforcement } from './enforcement.js'
 import { encodeLogin, type LoginPolicy } from './login-policy.js'
 import { LostLogins, restore } from './lost-logins.js'
 import { SIGN_ON, SIGN_ON_ID, SUBJECT, type UserRecords } from './user-records.js'
-import type { Reviews } from './user-reviews.js'
 
 const SIGN_ON_ID_BYTES = 24
 
@@ -28,7 +28,7 @@ export interface LoginWriteOptions extends Omit<CommitOptions, 'storeEmpty'> {
 export interface LoginWriterParts extends SessionEnvironment {
   readonly sessions: SessionManager
   readonly records: UserRecords
-  readonly reviews: Reviews
+  readonly enforcement: Enforcement
   /** Whether a sign-on expires by itself. Otherwise it ends with its sessions. */
   readonly signOnsExpire: boolean
 }
@@ -37,6 +37,13 @@ export interface LoginWriterParts extends SessionEnvironment {
 export function signOnOf(session: Session): RecordKey | undefined {
   const link = sessionBehind(session).reserved(SIGN_ON)
   return link === undefined ? undefined : decodeText(link)
+}
+
+/** Throws a SessionInvalidError if the session has ended, and a SessionUnavailableError if a cache has only evicted it. */
+export function checkValid(sessions: SessionManager, session: Session): void {
+  if (session.isValid) return
+  const isEvicted = !session.isInvalidated && sessions.stateOf?.(session.id) === 'unavailable'
+  throw isEvicted ? new SessionUnavailableError() : new SessionInvalidError(session.id)
 }
 
 /** Writes logins and sign-ons to the store. */
@@ -56,7 +63,7 @@ export class LoginWriter {
     policy: LoginPolicy,
     { keepId, signOn, ...send }: LoginWriteOptions,
   ): Promise<SendReceipt> | undefined {
-    const { clock, records, reviews, sessions, store } = this.#parts
+    const { clock, records, enforcement, sessions, store } = this.#parts
     const note = encodeLogin({ atMs: clock.wall(), policy })
     const before = loginAttributes(session)
     const { id, key } = session
@@ -80,21 +87,21 @@ export class LoginWriter {
     receipt?.catch(error => {
       if (!(error instanceof SessionUnavailableError)) return
       restore(session, before, id)
-      void this.#lost.takeBack(login)
+      void this.#lost.rollBack(login)
     })
     if (isSame) store.write(link, new Map([[LOGIN, note]]))
-    else if (link !== undefined) reviews.unlinked(link, 'local', 'logout')
-    reviews.flush()
+    else if (link !== undefined) enforcement.unlinked(link, 'local', 'logout')
+    enforcement.flush()
     return receipt
   }
 
   /** Writes what `loginAttributes` returned before a login. The session keeps its new id, which the client may know. */
-  takeBack(session: Session, before: AttributeWrites): void {
+  rollBack(session: Session, before: AttributeWrites): void {
     const link = signOnOf(session)
     for (const [name, bytes] of before) if (name !== PUBLIC_ID) session.setReserved(name, bytes)
     this.#parts.sessions.commit(session)
     if (link !== undefined && link !== signOnOf(session)) this.#parts.store.invalidate(link)
-    this.#parts.reviews.flush()
+    this.#parts.enforcement.flush()
   }
 
   stop(): void {

@@ -1,6 +1,7 @@
 import type { RecordKey } from '../replication/model/record-key.js'
 import type { AttributeWrites, RecordStore } from '../replication/model/record-store.js'
 import type { Clock } from '../runtime/runtime.js'
+import { sleep } from '../runtime/waiting.js'
 import { LOGIN } from '../session/principal.js'
 import type { Session } from '../session/session.js'
 import { sameBytes } from '../session/session-delta.js'
@@ -33,7 +34,7 @@ export interface LostLoginsParts {
 }
 
 /**
- * Takes back logins that have failed. If only the acknowledgements were lost, the holders have the login, and the client
+ * Rolls back logins that have failed. If only the acknowledgements were lost, the holders have the login, and the client
  * could not find its session under the old id.
  */
 export class LostLogins {
@@ -45,10 +46,10 @@ export class LostLogins {
   }
 
   /** Looks for the login until the holders answer, for a minute at most. */
-  async takeBack(login: LostLogin): Promise<void> {
+  async rollBack(login: LostLogin): Promise<void> {
     const { clock, sessions } = this.#parts
     const endMs = clock.monotonic() + GIVE_UP_MS
-    for (let denials = 0; clock.monotonic() < endMs; await this.#pause()) {
+    for (let denials = 0; clock.monotonic() < endMs; await sleep(clock, AGAIN_MS)) {
       if (this.#isStopped) return
       try {
         if ((await sessions.load?.(login.id)) === 'stale') continue
@@ -76,10 +77,6 @@ export class LostLogins {
   /** Only now, because the holders end a session whose sign-on has ended. */
   #endSignOn({ signOn }: LostLogin): void {
     if (signOn !== undefined) this.#parts.store.invalidate(signOn)
-  }
-
-  #pause(): Promise<void> {
-    return new Promise(resolve => void this.#parts.clock.setTimer(AGAIN_MS, resolve))
   }
 }
 

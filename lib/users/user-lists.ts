@@ -1,5 +1,6 @@
+import type { Page, PrincipalCount, SessionSummary } from '../backend/session-index.js'
+import { PAGE_MAX } from '../backend/session-index.js'
 import { decodeLogin } from './login-policy.js'
-import { ANSWER_MAX, type Found, type HeldSessions, type PrincipalCount } from './user-directory.js'
 
 /** A session of a principal, on any member. */
 export interface UserSession {
@@ -40,19 +41,18 @@ export interface PrincipalList {
 }
 
 /** Makes the result of `Users.listSessions`. */
-export function sessionListOf({ found: [all = []], isComplete }: Found<HeldSessions[]>): UserSessionList {
-  const sessions = all.slice(0, ANSWER_MAX).map(({ id, createdAt, idleMs, note }): UserSession => {
+export function sessionListOf({ items: [all = []], isComplete }: Page<readonly SessionSummary[]>): UserSessionList {
+  const sessions = all.slice(0, PAGE_MAX).map(({ id, createdAt, idleMs, note }): UserSession => {
     const loggedInAt = decodeLogin(note)?.atMs
     return { id, createdAt, idleMs, ...(loggedInAt === undefined ? {} : { loggedInAt }) }
   })
-  return { sessions, isComplete: isComplete && all.length < ANSWER_MAX }
+  return { sessions, isComplete: isComplete && all.length < PAGE_MAX }
 }
 
 /** Makes the result of `Users.listPrincipals`. */
-export function principalListOf({ found, isComplete }: Found<PrincipalCount[]>, limit: number): PrincipalList {
-  const next = found.length < limit ? undefined : found.at(-1)?.[0]
+export function principalListOf({ items, cursor: next, isComplete }: Page<PrincipalCount>): PrincipalList {
   // This member may know a session that has ended at its holders.
-  const principals = found
+  const principals = items
     .filter(([, sessions]) => sessions > 0)
     .map(([principal, sessions]) => ({ principal, sessions }))
   return { principals, isComplete, ...(next === undefined ? {} : { next }) }

@@ -1,8 +1,11 @@
+import type { SessionSummary } from '../backend/session-index.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import type { RecordChange, RecordStore } from '../replication/model/record-store.js'
 import { compareStamps, type Stamp } from '../replication/model/stamp.js'
 import { TextTable } from '../replication/records/text-table.js'
 import { LOGIN, PRINCIPAL, PRINCIPAL_BYTES_MAX } from '../session/principal.js'
+import { CREATED, PUBLIC_ID } from '../session/session.js'
+import { readNumber } from '../session/session-numbers.js'
 import { decodeText } from '../wire/text.js'
 import { decodeLogin, type Login } from './login-policy.js'
 
@@ -103,6 +106,24 @@ export class UserRecords {
       if (except === undefined) return true
       return signOn !== except && !sessions.some(one => one === except || this.linked.text(one) === except)
     })
+  }
+
+  /** Describes a session of a principal that is in the store. */
+  summarize(key: RecordKey): SessionSummary | undefined {
+    const store = this.#store
+    const id = store.attribute(key, PUBLIC_ID)
+    const stamp = store.stamp(key, LOGIN) ?? store.stamp(key, PRINCIPAL)
+    if (id === undefined || stamp === undefined) return undefined
+    const { wallMs, counter, origin, seq } = stamp
+    return {
+      key,
+      id: decodeText(id),
+      signOn: this.linked.text(key),
+      stamp: { wallMs, counter, origin, seq },
+      note: store.attribute(key, LOGIN),
+      createdAt: readNumber(store.attribute(key, CREATED)) ?? 0,
+      idleMs: store.idleMs(key) ?? 0,
+    }
   }
 
   /** The login of a sign-on. Undefined if the sign-on has ended or has not arrived. */

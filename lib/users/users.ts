@@ -1,30 +1,29 @@
+import type { SessionIndex } from '../backend/session-index.js'
+import { PAGE_MAX } from '../backend/session-index.js'
+import type { Ownership } from '../backend/topology.js'
 import type { SendReceipt } from '../channel/topic.js'
-import {
-  InvalidOptionError,
-  InvalidStateError,
-  LoginRefusedError,
-  SessionInvalidError,
-  SessionUnavailableError,
-} from '../errors.js'
+import { InvalidOptionError, InvalidStateError, SessionInvalidError, SessionUnavailableError } from '../errors.js'
 import { creationDot, type RecordKey } from '../replication/model/record-key.js'
-import { type AttributeWrites, MAX_INACTIVE, type RecordChange } from '../replication/model/record-store.js'
+import { MAX_INACTIVE, type RecordChange } from '../replication/model/record-store.js'
 import type { StoredReceipt } from '../replication/stored-writes.js'
 import type { CommitOptions } from '../session/delta-manager-options.js'
 import { checkPrincipal } from '../session/principal.js'
 import { type ReceiptOptions, Receipts } from '../session/receipts.js'
 import { SafeEmitter } from '../session/safe-emitter.js'
-import { ENDS_AT, PUBLIC_ID, type Session, sessionBehind } from '../session/session.js'
-import { type InvalidateOptions, type SessionWhy, whyOf } from '../session/session-ending.js'
+import { ENDS_AT, idIn, PUBLIC_ID, type Session, sessionBehind } from '../session/session.js'
+import { endingOf, type InvalidateOptions, type SessionWhy, whyOf } from '../session/session-ending.js'
 import { clusterTimeOf, type SessionEnvironment } from '../session/session-environment.js'
 import type { SessionCause, SessionManager } from '../session/session-manager.js'
-import { readNumber, writeNumber } from '../session/session-numbers.js'
+import { readNumber } from '../session/session-numbers.js'
+import { temporary } from '../session/temporary.js'
 import { writeToken } from '../session/write-token.js'
 import { decodeText, encodeText } from '../wire/text.js'
-import { checkPlacedPolicy, LoginLimits } from './login-limits.js'
+import type { Enforcement } from './enforcement.js'
+import { LocalIndex } from './local-index.js'
 import { type LoginPolicy, resolveLoginPolicy, type UsersOptions } from './login-policy.js'
-import { type LoginWriteOptions, LoginWriter, signOnOf } from './login-writer.js'
-import { isAwake, PlacedReviews } from './placed-reviews.js'
-import { ANSWER_MAX, UserDirectory, type UserGroup } from './user-directory.js'
+import type { LoginStrategy, StrategyDeps, UsersBackend } from './login-strategy.js'
+import { distributedLogins, localLogins } from './login-strategy.js'
+import { checkValid, type LoginWriteOptions, signOnOf } from './login-writer.js'
 import {
   type ListPrincipalsOptions,
   type PrincipalList,
@@ -32,11 +31,7 @@ import {
   sessionListOf,
   type UserSessionList,
 } from './user-lists.js'
-import { EXCEPT, REVOKED, SIGN_ON, type UserLogin, UserRecords } from './user-records.js'
-import { ORPHAN_MS, type Reviews, UserReviews } from './user-reviews.js'
-
-/** How long `endAll` also ends sessions of members that return after a disconnection: one day. */
-const REVOCATION_SECONDS = 86_400
+import { SIGN_ON, UserRecords } from './user-records.js'
 
 const NOTHING_ENDED: SendReceipt = { outcome: 'met', wanted: 0, received: 0, applied: 0, faulty: [] }
 
@@ -74,8 +69,8 @@ export interface UsersParts extends SessionEnvironment {
   readonly receipts: ReceiptOptions
   /** Undefined: the members keep nothing on disk. */
   readonly stored?: StoredReceipt | undefined
-  /** Only if each member holds only some of the sessions. */
-  readonly group?: UserGroup | undefined
+  /** Default: the store has all sessions. */
+  readonly backend?: UsersBackend
 }
 
 /**
@@ -92,11 +87,9 @@ export class Users {
   readonly #parts: UsersParts
   readonly #policy: LoginPolicy
   readonly #records: UserRecords
-  readonly #directory: UserDirectory
-  readonly #reviews: Reviews
-  readonly #logins: LoginWriter
-  /** Only if each member holds only some of the sessions. */
-  readonly #placed: { readonly reviews: PlacedReviews; readonly limits: LoginLimits } | undefined
+  readonly #index: SessionIndex
+  readonly #strategy: LoginStrategy
+  readonly #enforcement: Enforcement
   readonly #receipts: Receipts<undefined>
   readonly #emitter: SafeEmitter<UsersEvents>
   #unsubscribe: (() => void) | undefined
@@ -105,23 +98,20 @@ export class Users {
   constructor(parts: UsersParts, options?: UsersOptions) {
     this.#parts = parts
     this.#policy = resolveLoginPolicy(options, 'users.')
-    const { group, store } = parts
-    const records = new UserRecords(store, parts.random.uint32())
-    const directory = new UserDirectory({ store, records, group })
-    this.#records = records
-    this.#directory = directory
-    const reviews = group === undefined ? undefined : new PlacedReviews({ ...parts, records }, group)
-    this.#reviews = reviews ?? new UserReviews({ ...parts, records })
-    this.#logins = new LoginWriter({ ...parts, records, reviews: this.#reviews, signOnsExpire: group !== undefined })
-    if (group !== undefined && reviews !== undefined) {
-      checkPlacedPolicy(this.#policy, 'users.')
-      const end = (id: string, mayEnd: (session: Session) => boolean): Promise<unknown> | undefined =>
-        this.#found(id, session => (mayEnd(session) ? this.#end(session, { why: 'limit' }) : undefined))
-      this.#placed = {
-        reviews,
-        limits: new LoginLimits({ ...parts, records, directory, group, logins: this.#logins, end }),
-      }
+    const { backend = localBackend(parts) } = parts
+    this.#records = backend.records
+    this.#index = backend.index
+    const deps: StrategyDeps = {
+      ...parts,
+      records: backend.records,
+      isLive: key => this.#view(key) !== undefined,
+      isObserved: () => this.#emitter.hears('ended'),
+      end: (id, mayEnd) =>
+        this.#found(id, session => (mayEnd(session) ? this.#end(session, { why: 'limit' }) : undefined)),
     }
+    this.#strategy =
+      backend.topology.kind === 'replicated' ? localLogins(deps) : distributedLogins(deps, backend, this.#policy)
+    this.#enforcement = this.#strategy.enforcement
     this.#receipts = new Receipts(parts.receipts, () => {}, parts)
     this.#emitter = new SafeEmitter((error, event) => {
       if (event !== 'listenerError') this.#emitter.emit('listenerError', error, event)
@@ -151,7 +141,7 @@ export class Users {
   /** Returns the principal's sessions on all members, 1,000 at most. Includes expired ones that are not removed yet. */
   async listSessions(principal: string): Promise<UserSessionList> {
     checkPrincipal(principal)
-    return sessionListOf(await this.#directory.sessions([principal]))
+    return sessionListOf(await this.#index.byPrincipal([principal]))
   }
 
   /**
@@ -161,10 +151,10 @@ export class Users {
    */
   async listPrincipals({ after = '', limit = 100 }: ListPrincipalsOptions = {}): Promise<PrincipalList> {
     if (typeof after !== 'string') throw new InvalidOptionError('after', 'a text', after)
-    if (!Number.isInteger(limit) || limit < 1 || limit > ANSWER_MAX) {
-      throw new InvalidOptionError('limit', `a whole number from 1 to ${ANSWER_MAX}`, limit)
+    if (!Number.isInteger(limit) || limit < 1 || limit > PAGE_MAX) {
+      throw new InvalidOptionError('limit', `a whole number from 1 to ${PAGE_MAX}`, limit)
     }
-    return principalListOf(await this.#directory.principals(after, limit), limit)
+    return principalListOf(await this.#index.principals({ cursor: after, limit }))
   }
 
   /**
@@ -189,13 +179,8 @@ export class Users {
     checkPrincipal(principal)
     const { maxSessions = this.#policy.maxSessions, whenFull = this.#policy.whenFull, ...rest } = options
     const policy = resolveLoginPolicy({ maxSessions, whenFull }, '')
-    if (!session.isValid) throw new SessionInvalidError(session.id)
-    if (this.#placed !== undefined && policy.maxSessions > 0) {
-      checkPlacedPolicy(policy, '')
-      return this.#placed.limits.login(session, principal, policy, rest)
-    }
-    this.#checkRoom(session, principal, policy)
-    return this.#logins.write(session, principal, policy, rest)
+    checkValid(this.#parts.sessions, session)
+    return this.#strategy.login(session, principal, policy, rest)
   }
 
   /**
@@ -218,7 +203,8 @@ export class Users {
 
   /**
    * Ends all sessions of the principal on every member, except those of logins after this call. This includes sessions
-   * on members that are disconnected now and return within a day. The receipt tells which members know of it.
+   * on members that are disconnected now and return within a day. The receipt tells which members know of it. Its outcome is not `met`
+   * if the owners of some sessions cannot be reached. The promise rejects with a SessionUnavailableError if Redis does not respond.
    *
    * @throws {InvalidOptionError} if the principal is not a text of 1 to 256 bytes
    * @throws {InvalidStateError} if this member has left the group
@@ -226,23 +212,15 @@ export class Users {
   endAll(principal: string, options: EndAllOptions = {}): Promise<SendReceipt> {
     checkPrincipal(principal)
     this.#checkStarted()
-    const { store } = this.#parts
     const kept = options.except === undefined ? undefined : sessionBehind(options.except)
-    const ended = this.#parts.group?.endAll?.(principal, kept)
-    if (ended !== undefined) return ended
-    // If sessions are placed, other members may not hold this one, but they know its sign-on.
-    const except = (this.#placed === undefined || kept === undefined ? undefined : signOnOf(kept)) ?? kept?.key
-    const writes: AttributeWrites = new Map([
-      [REVOKED, encodeText(principal)],
-      [EXCEPT, except === undefined ? undefined : encodeText(except)],
-      [MAX_INACTIVE, writeNumber(REVOCATION_SECONDS)],
-    ])
-    const [known] = this.#records.revocations.keys(principal)
-    // Any other member may hold a session that must end.
-    const everyone: CommitOptions = this.#placed === undefined ? {} : { copies: 'all' }
-    const send = this.#receipts.of(undefined, { ...everyone, ...options })
-    if (known === undefined || store.write(known, writes, send) === undefined) store.create(writes, send)
-    this.#reviews.flush()
+    const except = kept && { id: kept.id, key: kept.key, signOn: signOnOf(kept) }
+    const send = this.#receipts.of(undefined, { ...this.#strategy.revocation, ...options })
+    this.#index.revoke(principal, except, send)
+    this.#enforcement.flush()
+    // An external backend ends only sessions. A sign-on that is left would log the user in again.
+    for (const signOn of this.#records.signOns.keys(principal)) {
+      if (signOn !== except?.signOn) this.#parts.store.invalidate(signOn, undefined, endingOf('forced'))
+    }
     return send.promise()
   }
 
@@ -313,7 +291,7 @@ export class Users {
 
   /** Ends now, and not at the end of this turn, what must end because of the last changes. For the HTTP layer. */
   settle(): void {
-    this.#reviews.flush()
+    this.#enforcement.flush()
   }
 
   /** Reads the stored sessions and follows all changes from now on. `Cluster` calls it. */
@@ -327,21 +305,12 @@ export class Users {
   stop(): void {
     this.#unsubscribe?.()
     this.#unsubscribe = undefined
-    this.#reviews.stop()
-    this.#placed?.limits.stop()
-    this.#logins.stop()
-    this.#directory.close()
+    this.#strategy.stop()
     this.#records.clear()
   }
 
   #checkStarted(): void {
-    if (this.#unsubscribe === undefined) throw new InvalidStateError('a running cluster', 'stopped')
-  }
-
-  #checkRoom(session: Session, principal: string, { maxSessions, whenFull }: LoginPolicy): void {
-    if (maxSessions === 0 || whenFull !== 'refuse') return
-    const isOther = ({ sessions }: UserLogin): boolean => sessions.length > 0 && !sessions.includes(session.key ?? '')
-    if (this.#records.logins(principal).filter(isOther).length >= maxSessions) throw new LoginRefusedError(maxSessions)
+    if (this.#unsubscribe === undefined) throw temporary(new InvalidStateError('a running cluster', 'stopped'))
   }
 
   /** Returns the record of a sign-on, if the sign-on has not ended. */
@@ -352,14 +321,7 @@ export class Users {
     const endsAt = readNumber(store.attribute(key, ENDS_AT))
     if (endsAt !== undefined && endsAt <= clusterTimeOf(this.#parts)()) return undefined
     // All sessions of the sign-on may have expired without being removed yet. Then the sign-on has ended as well.
-    const linked = this.#records.linked.keys(key)
-    const isUsed =
-      this.#placed !== undefined
-        ? isAwake(store, key)
-        : linked.length === 0
-          ? (store.idleMs(key) ?? 0) < ORPHAN_MS
-          : linked.some(one => this.#view(one))
-    return isUsed ? key : undefined
+    return this.#strategy.isInUse(key) ? key : undefined
   }
 
   /** Calls `use` with a session, which is loaded first if other members hold it. */
@@ -372,7 +334,7 @@ export class Users {
     const loaded = sessions.load?.(id)
     if (loaded === undefined) return find()
     return loaded.then(state => {
-      if (state === 'stale') throw new SessionUnavailableError()
+      if (state === 'stale' || sessions.stateOf?.(id) === 'unavailable') throw new SessionUnavailableError()
       return find() ?? NOTHING_ENDED
     })
   }
@@ -381,9 +343,10 @@ export class Users {
     const session = sessionBehind(view)
     const link = signOnOf(session)
     // The sign-on ends first, so that members mostly know this when they learn that the session has ended.
-    if (link !== undefined && !session.isInvalidated && !session.isReadOnly) this.#reviews.signOff(link, session.key)
+    if (link !== undefined && !session.isInvalidated && !session.isReadOnly)
+      this.#enforcement.signOff(link, session.key)
     const receipt = session.invalidate(options)
-    this.#reviews.flush()
+    this.#enforcement.flush()
     return receipt
   }
 
@@ -394,7 +357,7 @@ export class Users {
   }
 
   #changed(change: RecordChange): void {
-    const { key, kind, cause, names, reason } = change
+    const { key, kind, cause, reason } = change
     const records = this.#records
     // It goes on at other members.
     if (reason === 'moved') return records.forget(key)
@@ -405,36 +368,40 @@ export class Users {
       const wasSignOn = records.signOns.text(key) !== undefined
       records.forget(key)
       const why = whyOf(change)
-      if (signOnBefore !== undefined) this.#reviews.unlinked(signOnBefore, cause, why)
-      if (wasSignOn) this.#reviews.signedOff(key, cause, why)
-      if (principal !== undefined) this.#tellEnd(principal, why, change)
+      if (signOnBefore !== undefined) this.#enforcement.unlinked(signOnBefore, cause, why)
+      if (wasSignOn) this.#enforcement.signedOff(key, cause, why)
+      if (principal !== undefined) this.#emitEnded(principal, why, change)
       return
     }
-    if (this.#placed !== undefined && cause === 'local' && (names.includes(MAX_INACTIVE) || names.includes(SIGN_ON))) {
-      this.#placed.reviews.interval(key)
-    }
-    if (!records.changed(change)) return
-    if (this.#placed !== undefined) this.#placedChanged(key, cause)
+    const concernsUsers = records.changed(change)
+    this.#strategy.changed(change, concernsUsers)
+    if (!concernsUsers) return
     const link = records.linked.text(key)
-    if (signOnBefore !== undefined && signOnBefore !== link) this.#reviews.unlinked(signOnBefore, cause)
-    if (link !== undefined) this.#reviews.linked(link, cause)
+    if (signOnBefore !== undefined && signOnBefore !== link) this.#enforcement.unlinked(signOnBefore, cause)
+    if (link !== undefined) this.#enforcement.linked(link, cause)
     const subject = records.signOns.text(key)
-    if (subject !== undefined) this.#reviews.signOn(key)
+    if (subject !== undefined) this.#enforcement.signOn(key)
     const principal = subject ?? records.sessions.text(key) ?? records.revocations.text(key)
-    if (principal !== undefined) this.#reviews.principal(principal, cause)
+    if (principal !== undefined) this.#enforcement.principal(principal, cause)
   }
 
-  #placedChanged(key: RecordKey, cause: SessionCause): void {
-    const { group } = this.#parts
-    if (cause === 'remote') this.#placed?.limits.arrived(key)
-    // The holders tell of the end of a session that is only used here, if somebody wants to know.
-    const isUser = this.#records.sessions.text(key) !== undefined
-    if (isUser && this.#emitter.hears('ended') && group?.holding(key) === undefined) group?.watch?.(key)
-  }
-
-  #tellEnd(principal: string, why: SessionWhy, { cause, before }: RecordChange): void {
+  #emitEnded(principal: string, why: SessionWhy, { cause, before }: RecordChange): void {
     if (!this.#emitter.hears('ended')) return
-    const id = before?.get(PUBLIC_ID)
-    this.#emitter.emit('ended', { principal, id: id === undefined ? '' : decodeText(id), why, cause })
+    this.#emitter.emit('ended', { principal, id: idIn(before) ?? '', why, cause })
   }
+}
+
+/** The backend of users without a cluster. */
+function localBackend({ clock, random, store, sessions }: UsersParts): UsersBackend {
+  const records = new UserRecords(store, random.uint32())
+  const ownership = (): Ownership => ({ isPrimary: true, isInSync: true })
+  const index = new LocalIndex({
+    clock,
+    store,
+    records,
+    ownership,
+    ids: () => sessions.ids(),
+    liveKey: id => sessions.find(id)?.key,
+  })
+  return { records, index, topology: { kind: 'replicated', ownership }, watch: () => {}, onMember: () => {} }
 }

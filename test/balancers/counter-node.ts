@@ -35,7 +35,7 @@ export interface CounterNodeConfig {
   /** What keeps the sessions; undefined: our own middleware. */
   readonly library?: LibraryName | undefined
   /** Whether each session lies on two nodes only. The last node then holds none. */
-  readonly isPlaced?: boolean | undefined
+  readonly isPartitioned?: boolean | undefined
   /** The port of a Redis that keeps the sessions. Undefined: the nodes keep them. */
   readonly redisPort?: number | undefined
   /** Whether it serves AJP, and not HTTP. */
@@ -107,11 +107,11 @@ async function main(config: CounterNodeConfig): Promise<void> {
   tellIfComplete()
 }
 
-function whereabouts({ name, others, isPlaced, redisPort }: CounterNodeConfig): SessionsOptions {
+function whereabouts({ name, others, isPartitioned, redisPort }: CounterNodeConfig): SessionsOptions {
   if (redisPort !== undefined) {
     return { home: redisHome({ client: createClient({ url: `redis://127.0.0.1:${redisPort}` }) }) }
   }
-  if (isPlaced !== true) return {}
+  if (isPartitioned !== true) return {}
   const last = 'abcdefgh'[others]
   return { manager: 'backup', location: name, weight: name === last ? 0 : 1 }
 }

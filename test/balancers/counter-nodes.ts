@@ -43,7 +43,7 @@ export class CounterNodes {
     names: readonly string[],
     options: Pick<
       CounterNodeConfig,
-      'ack' | 'catchUpMs' | 'hasToken' | 'delayMs' | 'routing' | 'speaksAjp' | 'library' | 'isPlaced' | 'redisPort'
+      'ack' | 'catchUpMs' | 'hasToken' | 'delayMs' | 'routing' | 'speaksAjp' | 'library' | 'isPartitioned' | 'redisPort'
     > & { readonly each?: (name: string) => Pick<CounterNodeConfig, 'httpPort' | 'rebalance'> },
     joined?: CounterNodes,
   ): Promise<CounterNodes> {

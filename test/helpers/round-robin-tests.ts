@@ -12,29 +12,29 @@ export interface RoundRobinCase {
   /** Default: our own middleware. */
   readonly library?: LibraryName | undefined
   /** Whether each session lies on two of four processes, and not on all three. */
-  readonly isPlaced?: boolean
+  readonly isPartitioned?: boolean
 }
 
 /** Declares a test for each case. */
 export function testRoundRobin(cases: readonly RoundRobinCase[]): void {
-  for (const { delayMs, library, isPlaced } of cases) {
-    const setUp = `${delayMs} ms apart${isPlaced ? ', two copies of each session' : ''}`
+  for (const { delayMs, library, isPartitioned } of cases) {
+    const setUp = `${delayMs} ms apart${isPartitioned ? ', two copies of each session' : ''}`
     test.serial(
       `${library ?? 'our middleware'}: clients that change the process with every request miss nothing, ${setUp}`,
       async t => {
-        const nodes = await CounterNodes.start(isPlaced ? ['a', 'b', 'c', 'd'] : ['a', 'b', 'c'], {
+        const nodes = await CounterNodes.start(isPartitioned ? ['a', 'b', 'c', 'd'] : ['a', 'b', 'c'], {
           ack: 'none',
           catchUpMs: 5_000,
           hasToken: true,
           delayMs,
           library,
-          isPlaced,
+          isPartitioned,
         })
         try {
           const outcome = await roundRobin({ sessions: 20, requests: 400, ports: nodes.ports, nodePorts: nodes.ports })
           t.deepEqual(outcome.wrong, NONE_WRONG)
           const { waits, refusedTokens } = await nodes.stats()
-          t.true(delayMs === 0 || isPlaced === true || waits > 100)
+          t.true(delayMs === 0 || isPartitioned === true || waits > 100)
           t.is(refusedTokens, 0)
         } finally {
           await nodes.stop()

@@ -70,7 +70,7 @@ test('from CommonJS a cluster starts, stores a session and leaves, and the proce
 })
 
 test('files that the package does not export cannot be imported', async t => {
-  const error = await t.throwsAsync(run('module', `await import('${packageName}/dist/lib/cluster.js')`))
+  const error = await t.throwsAsync(run('module', `await import('${packageName}/dist/lib/cluster/cluster.js')`))
   t.regex(error?.message ?? '', /ERR_PACKAGE_PATH_NOT_EXPORTED/)
   t.is((await run('commonjs', `process.stdout.write(require('${packageName}/package.json').name)`)).trim(), packageName)
 })

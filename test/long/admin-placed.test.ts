@@ -9,8 +9,10 @@ test('an administrator sees and ends sessions of which each member holds only so
     launch: ({ name, runtime }) => createCluster({ name, runtime, sessions: { manager: 'backup' } }),
   })
   const members = await group.started('a', 'b', 'c', 'd')
-  const isPlaced = (): boolean => members.every(member => member.stats().placement?.incomplete === 0)
-  await group.runUntil(() => members.every(member => member.members.length === 3) && isPlaced(), { within: 60_000 })
+  const isPartitioned = (): boolean => members.every(member => member.stats().placement?.incomplete === 0)
+  await group.runUntil(() => members.every(member => member.members.length === 3) && isPartitioned(), {
+    within: 60_000,
+  })
   /** Lets virtual time go on until the answer is there. */
   const result = async <T>(answer: Promise<T>): Promise<T> => {
     let isThere = false

@@ -63,6 +63,10 @@ export interface RecordStore {
   isOld?(key: RecordKey): boolean
   /** Notes a use without a write. Uses are announced to the other members in batches. */
   touch(key: RecordKey): void
+}
+
+/** A store that gets every write of every member, so that it knows which ones it lacks. */
+export interface ReplicatedStore extends RecordStore {
   /** Whether this copy contains a delta. */
   seen(origin: MemberId, seq: number): boolean
   /** Whether the member with this id is present, so that its writes will arrive. */

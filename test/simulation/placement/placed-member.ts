@@ -1,3 +1,5 @@
+import { AbsentIds } from '../../../lib/backend/absent-ids.js'
+import { NO_RESPONSE } from '../../../lib/backend/session-index.js'
 import type { Channel } from '../../../lib/channel/channel.js'
 import type { TopicListener } from '../../../lib/channel/topic.js'
 import { createChannel } from '../../../lib/cluster/cluster.js'
@@ -70,13 +72,23 @@ export class PlacedMember {
       closeCopy(partition)
       options.closed?.(this, partition)
     }
+    const absent = new AbsentIds()
     this.sessions = new DeltaManager({
-      store: this.store,
+      // A write is loaded together with its session, so nobody waits for it.
+      store: Object.assign(this.store, { seen: () => true, present: () => true, catchUp: () => {} }),
       clock,
       random,
       clusterMs: () => channel.clusterTime(),
-      home: {
-        load: (id, seen) => this.store.load(id, seen),
+      backend: {
+        hasAllLocally: false,
+        index: { scan: async () => NO_RESPONSE },
+        load: (id, seen) =>
+          this.store.load(id, seen)?.then(outcome => absent.loaded(id, outcome, this.sessions.keyOf(id))),
+        peek: () => undefined,
+        stateOf: id => {
+          const key = this.sessions.keyOf(id)
+          return key === undefined || !this.store.has(key) || absent.has(id, key) ? 'absent' : 'current'
+        },
         placedId: (id, key) => this.store.placedId(id, key),
         watch: () => {},
       },

@@ -1,6 +1,9 @@
 import test from 'ava'
-import type { LoadOutcome } from '../../../lib/backend/session-backend.js'
+import type { LoadOutcome } from '../../../lib/backend/absent-ids.js'
+import { AbsentIds } from '../../../lib/backend/absent-ids.js'
+import { NO_RESPONSE } from '../../../lib/backend/session-index.js'
 import { SessionUnavailableError } from '../../../lib/errors.js'
+import type { ManagerBackend } from '../../../lib/session/delta-manager.js'
 import { DeltaManager } from '../../../lib/session/delta-manager.js'
 import { CountingRandom, MemoryRecordStore } from '../../helpers/memory-record-store.js'
 import { clockOfNow } from '../../helpers/session-managers.js'
@@ -10,8 +13,23 @@ function memberWithCopies() {
   const clock = clockOfNow()
   const store = new MemoryRecordStore(clock)
   const others: { answer: LoadOutcome } = { answer: 'here' }
-  const home = { load: async () => others.answer, placedId: (id: string) => id, watch: () => {} }
-  const sessions = new DeltaManager({ store, clock, random: new CountingRandom(1), onChange: store.onChange, home })
+  const absent = new AbsentIds()
+  const backend: ManagerBackend = {
+    hasAllLocally: false,
+    index: { scan: async () => NO_RESPONSE },
+    load: async id => absent.loaded(id, others.answer, sessions.keyOf(id)),
+    peek: () => undefined,
+    stateOf: id => (absent.has(id, sessions.keyOf(id)) ? 'absent' : 'current'),
+    placedId: id => id,
+    watch: () => {},
+  }
+  const sessions: DeltaManager = new DeltaManager({
+    store,
+    clock,
+    random: new CountingRandom(1),
+    onChange: store.onChange,
+    backend,
+  })
   sessions.start()
   return { clock, others, sessions }
 }
@@ -30,9 +48,9 @@ test('a session that has ended elsewhere is not shown, although this member stil
 test('a session that nobody knows better can be read, unless it seems to have expired', async t => {
   const { clock, others, sessions } = memberWithCopies()
   const { id } = sessions.create({ maxInactiveInterval: 10, attributes: [['user', 'ann']] })
-  others.answer = 'stale'
+  others.answer = 'old'
   t.is(await sessions.load?.(id), 'stale')
-  t.true(sessions.find(id)?.isReadOnly)
+  t.is(sessions.find(id)?.get('user'), 'ann')
   clock.nowMs += 11_000
   await t.throwsAsync(async () => sessions.load?.(id), { instanceOf: SessionUnavailableError })
 })

@@ -1,45 +1,48 @@
-import { isPlaced } from '../placement/opening-id.js'
+import { isPartitioned } from '../backend/partition-mark.js'
+import type { Topology } from '../backend/topology.js'
 import type { RecordKey } from '../replication/model/record-key.js'
+import type { ReplicatedStore } from '../replication/model/record-store.js'
 import { MAX_INACTIVE, type RecordStore } from '../replication/model/record-store.js'
 import { endingOf, type SessionWhy, type ToldWhy } from '../session/session-ending.js'
 import type { SessionCause } from '../session/session-manager.js'
 import { isOverdue, readNumber } from '../session/session-numbers.js'
+import { CHECK_LEAST_MS, CHECK_MOST_MS, type Enforcement, type EnforcementDeps, isGone } from './enforcement.js'
 import { TaskList } from './task-list.js'
-import type { UserGroup } from './user-directory.js'
 import type { UserRecords } from './user-records.js'
-import { CHECK_LEAST_MS, CHECK_MOST_MS, isGone, type ReviewParts, type Reviews } from './user-reviews.js'
 
 /** After members were separated, a sign-on can arrive later than its sessions. */
 const ARRIVAL_LEAST_MS = 5_000
 const ARRIVAL_MOST_MS = 10_000
 
 /**
- * What a review ends. `first`: sessions of which this member is the first holder. `own`: the same and sign-ons, because this
- * member caused the review. `all`: sessions of which it is any holder, and sign-ons.
+ * What a check ends. `primary`: sessions of which this member is the acting primary. `own`: the same and sign-ons, because this
+ * member caused the check. `all`: sessions of which it is any owner, and sign-ons.
  */
-type Reach = 'first' | 'own' | 'all'
+type Reach = 'primary' | 'own' | 'all'
 type Kind = 'principal' | 'signOn' | 'signOff' | 'interval' | 'lasting'
 
 /**
- * The reviews if each member holds only some of the sessions. Revocations and sign-ons lie on every member, so each holder
- * can see which of its sessions must end. The first holder ends them at once. The others look a little later, in case the
- * first one could not. Sessions that are here only because a request uses them are left alone: they may be out of date.
+ * The enforcement if each member owns only some of the sessions. Every member has the revocations and sign-ons, so each owner
+ * can see which of its sessions must end. Sessions in the near cache are left alone, because they may be out of date.
  *
- * A sign-on needs no review of its own. It expires as a session does, and each use of one of its sessions is a use of it.
+ * All owners act on a revocation at once, because its receipt says that the user is logged out. If a sign-on has ended, the
+ * acting primary ends its sessions. The other owners check a little later, in case it could not.
+ *
+ * A sign-on needs no check of its own. It expires as a session does, and each use of one of its sessions is a use of it.
  * `LoginLimits` finds the logins above a limit.
  */
-export class PlacedReviews implements Reviews {
-  readonly #store: RecordStore
+export class OwnerEnforcement implements Enforcement {
+  readonly #store: ReplicatedStore
   readonly #records: UserRecords
-  readonly #group: UserGroup
+  readonly #topology: Pick<Topology, 'ownership'>
   readonly #tasks: TaskList
   /** Why sign-ons ended, until their sessions have ended as well. */
-  readonly #endings = new Map<RecordKey, ToldWhy>()
+  readonly #reasons = new Map<RecordKey, ToldWhy>()
 
-  constructor({ store, clock, random, records }: ReviewParts, group: UserGroup) {
+  constructor({ store, clock, random, records }: EnforcementDeps, topology: Pick<Topology, 'ownership'>) {
     this.#store = store
     this.#records = records
-    this.#group = group
+    this.#topology = topology
     this.#tasks = new TaskList(clock, random, task => this.#run(task))
   }
 
@@ -70,7 +73,7 @@ export class PlacedReviews implements Reviews {
   signedOff(signOn: RecordKey, cause: SessionCause, why: SessionWhy): void {
     // Its sessions were not used either, and expire as well.
     if (why === 'expired') return
-    this.#endings.set(signOn, why === 'limit' || why === 'forced' ? why : 'signOff')
+    this.#reasons.set(signOn, why === 'limit' || why === 'forced' ? why : 'signOff')
     this.#plan('signOn', signOn, cause)
   }
 
@@ -84,11 +87,11 @@ export class PlacedReviews implements Reviews {
 
   stop(): void {
     this.#tasks.stop()
-    this.#endings.clear()
+    this.#reasons.clear()
   }
 
   #plan(kind: Kind, name: string, cause: SessionCause): void {
-    this.#tasks.soon(`${kind} ${cause === 'local' ? 'own' : 'first'} ${name}`)
+    this.#tasks.soon(`${kind} ${cause === 'local' ? 'own' : 'primary'} ${name}`)
     this.#later(kind, name)
   }
 
@@ -99,8 +102,8 @@ export class PlacedReviews implements Reviews {
   #run(task: string): void {
     const [kind, reach] = task.split(' ', 2) as [Kind, Reach]
     const name = task.slice(kind.length + reach.length + 2)
-    if (kind === 'principal') this.#reviewPrincipal(name, reach)
-    else if (kind === 'signOn') this.#reviewSignOn(name, reach)
+    if (kind === 'principal') this.#checkPrincipal(name, reach)
+    else if (kind === 'signOn') this.#checkSignOn(name, reach)
     else if (kind === 'signOff') this.#end(name, 'signOff')
     else if (kind === 'lasting') this.#limit(name)
     else this.#stretch(name)
@@ -111,7 +114,7 @@ export class PlacedReviews implements Reviews {
    * From now on it expires as its sessions do. These lie on every member, so this one knows all of them.
    */
   #limit(signOn: RecordKey): void {
-    const sessions = this.#records.linked.keys(signOn).filter(key => !isPlaced(key))
+    const sessions = this.#records.linked.keys(signOn).filter(key => !isPartitioned(key))
     const [longest] = sessions.sort((a, b) => secondsOf(this.#store, b) - secondsOf(this.#store, a))
     if (longest !== undefined) this.#expireLike(signOn, longest)
   }
@@ -128,28 +131,29 @@ export class PlacedReviews implements Reviews {
     this.#store.write(signOn, new Map([[MAX_INACTIVE, this.#store.attribute(session, MAX_INACTIVE)]]))
   }
 
-  #reviewPrincipal(principal: string, reach: Reach): void {
+  #checkPrincipal(principal: string, reach: Reach): void {
     for (const login of this.#records.logins(principal)) {
       if (!this.#records.isRevoked(principal, login)) continue
-      this.#endSessions(login.sessions, reach, 'forced')
-      if (login.signOn !== undefined && reach !== 'first') this.#end(login.signOn, 'forced')
+      this.#endSessions(login.sessions, 'all', 'forced')
+      if (login.signOn !== undefined && reach !== 'primary') this.#end(login.signOn, 'forced')
     }
   }
 
   /** Ends the sessions of a sign-on that has ended. */
-  #reviewSignOn(signOn: RecordKey, reach: Reach): void {
+  #checkSignOn(signOn: RecordKey, reach: Reach): void {
     const { linked } = this.#records
+    const reason = this.#reasons.get(signOn)
+    if (reach === 'all') this.#reasons.delete(signOn)
     if (this.#store.has(signOn) || linked.count(signOn) === 0) return
-    const why = this.#endings.get(signOn) ?? (isGone(this.#store, signOn) ? 'signOff' : undefined)
+    const why = reason ?? (isGone(this.#store, signOn) ? 'signOff' : undefined)
     if (why === undefined) return this.linked(signOn)
     this.#endSessions(linked.keys(signOn), reach, why)
-    if (reach === 'all') this.#endings.delete(signOn)
   }
 
   #endSessions(keys: readonly RecordKey[], reach: Reach, why: ToldWhy): void {
     for (const key of keys) {
-      const holding = this.#group.holding(key)
-      if (holding !== undefined && (reach === 'all' || holding.isFirst)) this.#end(key, why)
+      const ownership = this.#topology.ownership(key)
+      if (ownership !== undefined && (reach === 'all' || ownership.isPrimary)) this.#end(key, why)
     }
   }
 

@@ -1,24 +1,11 @@
+import type { SessionSummary } from '../backend/session-index.js'
 import { creationDot, type RecordKey } from '../replication/model/record-key.js'
-import { compareStamps, type Stamp } from '../replication/model/stamp.js'
+import { compareStamps } from '../replication/model/stamp.js'
 import { decodeLogin, type Login } from './login-policy.js'
 
-/** A session of a principal, as a member that holds it describes it to another one. */
-export interface HeldSession {
-  readonly key: RecordKey
-  readonly id: string
-  /** The record of its sign-on. */
-  readonly signOn: RecordKey | undefined
-  /** When it was logged in, compared with other logins. */
-  readonly stamp: Stamp
-  /** The note of its login; see `decodeLogin`. */
-  readonly note: Uint8Array | undefined
-  readonly createdAt: number
-  readonly idleMs: number
-}
-
 /** Whether a value that came from the network describes a session. */
-export function isHeldSession(value: unknown): value is HeldSession {
-  const { key, id, signOn, stamp, note, createdAt, idleMs } = (value ?? {}) as Partial<HeldSession>
+export function isSessionSummary(value: unknown): value is SessionSummary {
+  const { key, id, signOn, stamp, note, createdAt, idleMs } = (value ?? {}) as Partial<SessionSummary>
   return (
     [key, id, signOn ?? '', stamp?.origin].every(text => typeof text === 'string') &&
     [createdAt, idleMs, stamp?.wallMs, stamp?.counter, stamp?.seq].every(Number.isFinite) &&
@@ -30,7 +17,7 @@ export function isHeldSession(value: unknown): value is HeldSession {
 /** One login in the whole cluster: a single session, or all sessions of one sign-on. */
 export interface GroupLogin extends Login {
   readonly signOn: RecordKey | undefined
-  readonly sessions: HeldSession[]
+  readonly sessions: SessionSummary[]
 }
 
 /**
@@ -38,7 +25,7 @@ export interface GroupLogin extends Login {
  * is here already.
  */
 export function loginsOf(
-  sessions: Iterable<HeldSession>,
+  sessions: Iterable<SessionSummary>,
   signOnOf: (key: RecordKey) => Login | undefined,
 ): GroupLogin[] {
   const logins = new Map<RecordKey, GroupLogin>()
@@ -55,9 +42,9 @@ export function loginsOf(
   return [...logins.values()]
 }
 
-/** The same session can be described by each of its holders. The latest login and use count. */
-export function distinct(sessions: readonly HeldSession[]): HeldSession[] {
-  const all = new Map<RecordKey, HeldSession>()
+/** The same session can be described by each of its owners. The latest login and use count. */
+export function distinct(sessions: readonly SessionSummary[]): SessionSummary[] {
+  const all = new Map<RecordKey, SessionSummary>()
   for (const session of sessions) {
     const known = all.get(session.key)
     const order = known === undefined ? 1 : compareStamps(session.stamp, known.stamp) || known.idleMs - session.idleMs
@@ -67,6 +54,6 @@ export function distinct(sessions: readonly HeldSession[]): HeldSession[] {
 }
 
 /** Orders sessions by their logins. */
-export function latestFirst(a: HeldSession, b: HeldSession): number {
+export function latestFirst(a: SessionSummary, b: SessionSummary): number {
   return compareStamps(b.stamp, a.stamp)
 }

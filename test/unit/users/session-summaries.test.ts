@@ -1,13 +1,14 @@
 import test from 'ava'
+import type { SessionSummary } from '../../../lib/backend/session-index.js'
 import type { Stamp } from '../../../lib/replication/model/stamp.js'
-import { distinct, type HeldSession, isHeldSession, loginsOf } from '../../../lib/users/held-sessions.js'
+import { firstAfter } from '../../../lib/users/local-index.js'
 import { encodeLogin, type Login } from '../../../lib/users/login-policy.js'
-import { firstOf } from '../../../lib/users/user-directory.js'
+import { distinct, isSessionSummary, loginsOf } from '../../../lib/users/session-summaries.js'
 
 const stampAt = (wallMs: number): Stamp => ({ wallMs, counter: 0, origin: 'a', seq: wallMs })
 
 /** `a3`: session a, logged in at 3. `a3/x`: the same, and it belongs to sign-on x. */
-function held(text: string, idleMs = 0): HeldSession {
+function held(text: string, idleMs = 0): SessionSummary {
   const [, key = '', at = '', signOn] = /^(\w)(\d)(?:\/(\w))?$/.exec(text) ?? []
   const stamp = stampAt(Number(at))
   return { key: `${key}#1`, id: key, signOn, stamp, note: undefined, createdAt: 1, idleMs }
@@ -50,16 +51,16 @@ test('of several descriptions of one session, the latest login and then the late
 
 test('a description from the network is checked', t => {
   const policy = { maxSessions: 1, whenFull: 'refuse' } as const
-  const good: HeldSession = { ...held('a1/x'), note: encodeLogin({ atMs: 1, policy }) }
-  t.true(isHeldSession(good))
-  t.true(isHeldSession({ ...good, signOn: undefined, note: undefined }))
+  const good: SessionSummary = { ...held('a1/x'), note: encodeLogin({ atMs: 1, policy }) }
+  t.true(isSessionSummary(good))
+  t.true(isSessionSummary({ ...good, signOn: undefined, note: undefined }))
   const names = ['key', 'id', 'stamp', 'createdAt', 'idleMs'] as const
-  for (const name of names) t.false(isHeldSession({ ...good, [name]: undefined }), name)
-  for (const bad of [undefined, null, 7, 'a', {}, []]) t.false(isHeldSession(bad))
-  t.false(isHeldSession({ ...good, signOn: 7 }))
-  t.false(isHeldSession({ ...good, note: 'text' }))
-  t.false(isHeldSession({ ...good, key: 'without a number' }))
-  t.false(isHeldSession({ ...good, stamp: { ...good.stamp, seq: 'x' } }))
+  for (const name of names) t.false(isSessionSummary({ ...good, [name]: undefined }), name)
+  for (const bad of [undefined, null, 7, 'a', {}, []]) t.false(isSessionSummary(bad))
+  t.false(isSessionSummary({ ...good, signOn: 7 }))
+  t.false(isSessionSummary({ ...good, note: 'text' }))
+  t.false(isSessionSummary({ ...good, key: 'without a number' }))
+  t.false(isSessionSummary({ ...good, stamp: { ...good.stamp, seq: 'x' } }))
 })
 
 const pages: readonly (readonly [after: string, most: number, page: string])[] = [
@@ -73,6 +74,6 @@ const pages: readonly (readonly [after: string, most: number, page: string])[] =
 
 for (const [after, most, page] of pages) {
   test(`the first ${most} texts behind "${after}" are "${page}"`, t => {
-    for (const texts of ['abcdef', 'fedcba', 'cafebd']) t.is(firstOf(texts, after, most).join(''), page)
+    for (const texts of ['abcdef', 'fedcba', 'cafebd']) t.is(firstAfter(texts, after, most).join(''), page)
   })
 }

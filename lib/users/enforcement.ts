@@ -1,5 +1,5 @@
 import { creationDot, type RecordKey } from '../replication/model/record-key.js'
-import type { RecordStore } from '../replication/model/record-store.js'
+import type { ReplicatedStore } from '../replication/model/record-store.js'
 import type { Clock, Random } from '../runtime/runtime.js'
 import { endingOf, type SessionWhy, type ToldWhy } from '../session/session-ending.js'
 import type { SessionCause } from '../session/session-manager.js'
@@ -19,16 +19,16 @@ const PRINCIPAL_TASK = 'p'
 const SIGN_ON_TASK = 's'
 const ORPHAN_TASK = 'o'
 
-/** What UserReviews needs from its `Users`. */
-export interface ReviewParts {
-  readonly store: RecordStore
+/** What LocalEnforcement needs from its `Users`. */
+export interface EnforcementDeps {
+  readonly store: ReplicatedStore
   readonly clock: Clock
   readonly random: Random
   readonly records: UserRecords
 }
 
 /** Ends the sessions and sign-ons that must end. It is told of the changes that can make this necessary. */
-export interface Reviews {
+export interface Enforcement {
   /** Call it if a session or sign-on of the principal is new or changed, or its logins were revoked. */
   principal(principal: string, cause: SessionCause): void
   /** Call it if a session of this sign-on is new. */
@@ -50,14 +50,14 @@ export interface Reviews {
  * Ends the sessions and sign-ons that must end: logins above the limit or before a revocation, sessions whose sign-on
  * has ended, and sign-ons without a session. The stored records alone decide, so all members come to the same result.
  */
-export class UserReviews implements Reviews {
-  readonly #store: RecordStore
+export class LocalEnforcement implements Enforcement {
+  readonly #store: ReplicatedStore
   readonly #records: UserRecords
   readonly #tasks: TaskList
   /** Sign-ons that must end because one of their sessions was logged out. */
   readonly #signedOff = new Set<RecordKey>()
 
-  constructor({ store, clock, random, records }: ReviewParts) {
+  constructor({ store, clock, random, records }: EnforcementDeps) {
     this.#store = store
     this.#records = records
     this.#tasks = new TaskList(clock, random, task => this.#run(task))
@@ -126,12 +126,12 @@ export class UserReviews implements Reviews {
 
   #run(task: string): void {
     const name = task.slice(1)
-    if (task.startsWith(PRINCIPAL_TASK)) this.#reviewPrincipal(name)
-    else if (task.startsWith(SIGN_ON_TASK)) this.#reviewSignOn(name)
-    else this.#reviewOrphan(name)
+    if (task.startsWith(PRINCIPAL_TASK)) this.#checkPrincipal(name)
+    else if (task.startsWith(SIGN_ON_TASK)) this.#checkSignOn(name)
+    else this.#checkOrphan(name)
   }
 
-  #reviewPrincipal(principal: string): void {
+  #checkPrincipal(principal: string): void {
     const standing: UserLogin[] = []
     for (const login of this.#records.logins(principal)) {
       if (this.#records.isRevoked(principal, login)) this.end(login, 'forced')
@@ -140,7 +140,7 @@ export class UserReviews implements Reviews {
     for (const login of surplusOf(standing)) this.end(login, 'limit')
   }
 
-  #reviewSignOn(key: RecordKey): void {
+  #checkSignOn(key: RecordKey): void {
     if (this.#signedOff.delete(key)) this.#end(key, 'signOff')
     if (this.#store.has(key)) return
     if (isGone(this.#store, key)) {
@@ -148,7 +148,7 @@ export class UserReviews implements Reviews {
     } else if (this.#records.linked.count(key) > 0) this.#wait(SIGN_ON_TASK + key)
   }
 
-  #reviewOrphan(key: RecordKey): void {
+  #checkOrphan(key: RecordKey): void {
     if (!this.#store.has(key) || this.#records.linked.count(key) > 0) return
     if (this.#store.ready) this.#end(key, 'signOff')
     else this.#wait(ORPHAN_TASK + key)
@@ -160,7 +160,7 @@ export class UserReviews implements Reviews {
 }
 
 /** Whether a record was removed, because this member has seen its creation. Otherwise it may still arrive. */
-export function isGone(store: RecordStore, key: RecordKey): boolean {
+export function isGone(store: ReplicatedStore, key: RecordKey): boolean {
   const { origin, seq } = creationDot(key)
   return store.ready && Number.isSafeInteger(seq) && store.seen(origin, seq)
 }

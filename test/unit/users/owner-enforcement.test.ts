@@ -1,8 +1,11 @@
 import test from 'ava'
+import type { Ownership } from '../../../lib/backend/topology.js'
 import { firstIdAt } from '../../../lib/membership/member.js'
-import type { Holding } from '../../../lib/placement/partitioned-store.js'
 import { DeltaManager } from '../../../lib/session/delta-manager.js'
 import { resolveDeltaManagerOptions } from '../../../lib/session/delta-manager-options.js'
+import { LocalIndex } from '../../../lib/users/local-index.js'
+import type { UsersBackend } from '../../../lib/users/login-strategy.js'
+import { UserRecords } from '../../../lib/users/user-records.js'
 import { Users } from '../../../lib/users/users.js'
 import { CountingRandom, MemoryRecordStore } from '../../helpers/memory-record-store.js'
 import { VirtualClock } from '../../helpers/virtual-clock.js'
@@ -13,7 +16,7 @@ interface Reviewed {
 }
 
 /** Two members that hear of everything. `holding` says how the second one holds all sessions. */
-function pair(holding: Holding | undefined): {
+function pair(holding: Ownership | undefined): {
   a: Reviewed
   b: Reviewed
   clock: VirtualClock
@@ -22,17 +25,25 @@ function pair(holding: Holding | undefined): {
 } {
   const met: ((id: string, isHere: boolean) => void)[] = []
   const clock = new VirtualClock()
-  const begin = (store: MemoryRecordStore, seed: number, own: Holding | undefined): Reviewed => {
+  const begin = (store: MemoryRecordStore, seed: number, own: Ownership | undefined): Reviewed => {
     const parts = { store, clock, random: new CountingRandom(seed), onChange: store.onChange }
     const sessions = new DeltaManager(parts)
-    const group = {
-      holding: () => own,
+    const records = new UserRecords(store, 1)
+    const ownership = () => own
+    const backend: UsersBackend = {
+      records,
+      index: new LocalIndex({
+        ...parts,
+        records,
+        ownership,
+        ids: () => sessions.ids(),
+        liveKey: id => sessions.keyOf(id),
+      }),
+      topology: { kind: 'partitioned', ownership },
       watch: () => {},
-      openRpc: () => ({ close: () => {} }) as never,
-      members: () => [],
       onMember: (listener: (id: string, isHere: boolean) => void) => met.push(listener),
     }
-    const users = new Users({ ...parts, sessions, receipts: resolveDeltaManagerOptions(), group })
+    const users = new Users({ ...parts, sessions, receipts: resolveDeltaManagerOptions(), backend })
     users.start()
     sessions.start()
     return { sessions, users }
@@ -49,15 +60,15 @@ function pair(holding: Holding | undefined): {
   }
 }
 
-const cases: readonly (readonly [who: string, holding: Holding | undefined, atOnce: number, later: number])[] = [
-  ['the first holder', { isFirst: true, isWhole: true }, 0, 0],
-  ['another holder', { isFirst: false, isWhole: true }, 2, 0],
+const cases: readonly (readonly [who: string, holding: Ownership | undefined, atOnce: number, later: number])[] = [
+  ['the first holder', { isPrimary: true, isInSync: true }, 0, 0],
+  ['another holder', { isPrimary: false, isInSync: true }, 2, 0],
   ['a member that only uses them', undefined, 2, 2],
 ]
 
 for (const [who, holding, atOnce, later] of cases) {
   for (const what of ['endAll', 'sign-off']) {
-    test(`${who} ends sessions after ${what}: ${atOnce} are left at once, ${later} a second later`, t => {
+    test(`${who} ends sessions after ${what}: ${what === 'endAll' ? later : atOnce} are left at once, ${later} a second later`, t => {
       const { a, b, clock } = pair(holding)
       const first = a.sessions.create({ deferred: true })
       a.users.login(first, 'ann', { signOn: true })
@@ -71,7 +82,7 @@ for (const [who, holding, atOnce, later] of cases) {
       if (what === 'endAll') void a.users.endAll('ann')
       else a.users.login(first, 'bob')
       clock.advance(1)
-      t.is(b.users.count('ann'), what === 'endAll' ? atOnce : Math.min(atOnce, 1))
+      t.is(b.users.count('ann'), what === 'endAll' ? later : Math.min(atOnce, 1))
       clock.advance(1_100)
       t.is(b.users.count('ann'), what === 'endAll' ? later : Math.min(later, 1))
       t.true(third.isValid)
@@ -81,7 +92,7 @@ for (const [who, holding, atOnce, later] of cases) {
 }
 
 test('a login that arrives after members met again still counts', async t => {
-  const { a, b, clock, stores, meet } = pair({ isFirst: true, isWhole: true })
+  const { a, b, clock, stores, meet } = pair({ isPrimary: true, isInSync: true })
   const logIn = ({ sessions, users }: Reviewed): void =>
     void users.login(sessions.create({ deferred: true }), 'ann', { maxSessions: 1 })
   for (const store of stores) store.held = true

@@ -1,0 +1,46 @@
+import type { RecordKey } from '../replication/model/record-key.js'
+
+/** Which members own which sessions. */
+export interface Topology {
+  /**
+   * `replicated`: this member owns every session. `partitioned`: each session has a few owners. `external`: the sessions are
+   * stored outside of the members, which only cache them.
+   */
+  readonly kind: 'replicated' | 'partitioned' | 'external'
+  /** The highest value of the option `copies`. Undefined: there is none. */
+  readonly copiesMax: number | undefined
+  /** Names of the members that own a session with this id, the primary first. */
+  owners(id: string): string[]
+  /** Undefined: this member does not own the record. It may still have it in its near cache. */
+  ownership(key: RecordKey): Ownership | undefined
+  /** The name of the member to which the session's clients should go. Undefined: to any. */
+  routeOf(id: string): string | undefined
+  /** Announces that this member answers requests of clients. */
+  serve(): void
+  /** Changes this member's share of the sessions. */
+  setWeight(weight: number): void
+  /** Undefined if there are no partitions. */
+  placement(): PlacementStats | undefined
+}
+
+/** How a member owns a record. */
+export interface Ownership {
+  /** Whether it is the acting primary. */
+  readonly isPrimary: boolean
+  /** Whether its copy is complete and up to date. */
+  readonly isInSync: boolean
+}
+
+/** Where the sessions are stored, as far as this member knows. */
+export interface PlacementStats {
+  /** Into how many partitions the sessions are divided. */
+  readonly partitions: number
+  /** Partitions of which this member has a copy. */
+  readonly held: number
+  /** Partitions of which this member is the primary. */
+  readonly led: number
+  /** Partitions that have fewer copies than they should. They are being copied, or a server is missing. */
+  readonly incomplete: number
+  /** Sessions of other members that are cached here because requests used them. */
+  readonly cached: number
+}

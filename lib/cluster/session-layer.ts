@@ -1,0 +1,136 @@
+import { ReplicatedRecords } from '../backend/replicated-records.js'
+import type { SessionBackend } from '../backend/session-backend.js'
+import type { Channel } from '../channel/channel.js'
+import { EmbeddedBackend } from '../embedded/embedded-backend.js'
+import type { MemberId } from '../membership/member.js'
+import type { RecordKey } from '../replication/model/record-key.js'
+import { Outbox } from '../replication/outbox.js'
+import type { Clock, Runtime } from '../runtime/runtime.js'
+import { sleep } from '../runtime/waiting.js'
+import { DeltaManager } from '../session/delta-manager.js'
+import { OWN_CODEC } from '../session/session-codec.js'
+import { LocalIndex } from '../users/local-index.js'
+import { UserRecords } from '../users/user-records.js'
+import { Users } from '../users/users.js'
+import { decodeText, encodeText } from '../wire/text.js'
+import type { ResolvedClusterOptions } from './cluster-options.js'
+
+const REPLACED_TOPIC = '~replaced'
+/** How long the last collected changes are on their way before this member leaves. */
+const LAST_CHANGES_MS = 100
+
+/** Opens the backend that the options name, and puts the sessions and the users on top of it. */
+export class SessionLayer {
+  readonly replicated: ReplicatedRecords
+  readonly backend: SessionBackend
+  readonly sessions: DeltaManager
+  readonly users: Users
+  readonly #clock: Clock
+  /** Undefined if changes are sent at once. */
+  readonly #outbox: Outbox | undefined
+
+  constructor(
+    { clock, random }: Runtime,
+    channel: Channel,
+    options: ResolvedClusterOptions,
+    isLeaving: (id: MemberId) => boolean,
+  ) {
+    const { collecting, placement, replication, codec = OWN_CODEC } = options
+    const outbox = collecting && new Outbox(clock, collecting)
+    const storage = options.storage?.open(clock)
+    const base = { clock, random, channel, replication, storage, isLeaving }
+    const replicated = new ReplicatedRecords({
+      ...base,
+      // With partitions, only sign-ons and the like are fully replicated. They are sent at once.
+      outbox: placement.options === undefined ? outbox : undefined,
+      signOnOf: key => this.users.signOnKey(key),
+    })
+    const { store, stored, onChange } = replicated
+    const records = new UserRecords(store, random.uint32())
+    const localIndex = new LocalIndex({
+      clock,
+      store,
+      records,
+      ids: () => this.sessions.localIds(),
+      liveKey: id => this.sessions.find(id)?.key,
+      ownership: key => this.backend.topology.ownership(key),
+    })
+    const keyOf = (id: string): RecordKey | undefined => this.sessions.keyOf(id)
+    const context = { ...base, replicated, localIndex, keyOf, codec, sessions: options.sessions }
+    const backend =
+      options.home?.open(context) ??
+      new EmbeddedBackend({
+        ...context,
+        outbox,
+        place: { ...placement.place, name: channel.local.name },
+        options: placement.options,
+        cachedMax: placement.cachedSessions,
+      })
+    const { index, topology, freshness } = backend
+    const environment = { clock, random, store, stored, onChange, clusterMs: () => channel.clusterTime() }
+    this.#clock = clock
+    this.#outbox = outbox
+    this.replicated = replicated
+    this.backend = backend
+    this.sessions = new DeltaManager(
+      {
+        ...environment,
+        backend,
+        freshness,
+        codec,
+        copiesMax: topology.copiesMax,
+        ...(topology.kind === 'replicated' ? {} : { replaced: this.#announceReplaced(channel) }),
+      },
+      options.sessions,
+    )
+    this.users = new Users(
+      {
+        ...environment,
+        sessions: this.sessions,
+        receipts: options.sessions,
+        backend: {
+          index,
+          topology,
+          records,
+          watch: key => backend.watch(key),
+          onMember: listener => onHost(channel, listener),
+        },
+      },
+      options.users,
+    )
+    // The users start first, so that a listener of a session event finds `users` up to date.
+    this.users.start()
+    this.sessions.start()
+  }
+
+  /** Refuses further writes, and waits for the pending ones. `hasJoined`: whether the group had accepted this member. */
+  async close(hasJoined: boolean): Promise<void> {
+    // A member that the others do not accept must not end their sessions.
+    if (hasJoined) await this.sessions.stop()
+    this.users.stop()
+    if (this.#outbox !== undefined) {
+      this.#outbox.flush()
+      await sleep(this.#clock, LAST_CHANGES_MS)
+    }
+    await this.backend.close()
+  }
+
+  /** Lets members that do not own a session know that its id was replaced. */
+  #announceReplaced(channel: Channel): (digest: string) => void {
+    const replaced = channel.topic(REPLACED_TOPIC, {
+      receive: payload => {
+        this.sessions.noteFormer(decodeText(payload))
+        return 'applied'
+      },
+    })
+    return digest => replaced.send(encodeText(digest))
+  }
+}
+
+/** Calls `listener` when a member with sessions appears, or a member is gone. */
+function onHost(channel: Channel, listener: (id: MemberId, isHere: boolean) => void): void {
+  channel.on('memberAdded', ({ id, isGuest }) => {
+    if (isGuest !== true) listener(id, true)
+  })
+  channel.on('memberDisappeared', ({ id }) => listener(id, false))
+}

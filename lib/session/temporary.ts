@@ -1,0 +1,19 @@
+import { SessionUnavailableError, TribelineError } from '../errors.js'
+
+/** Gives an error the properties for which web frameworks respond with 503 and `Retry-After`. */
+export function temporary<E extends Error>(error: E): E {
+  const { status, statusCode, headers } = new SessionUnavailableError()
+  return Object.assign(error, { status, statusCode, headers })
+}
+
+/** Whether a request that failed with this error can succeed later, or on another member. */
+export function isTemporary(error: unknown): boolean {
+  return error instanceof TribelineError && (error as { status?: unknown }).status === 503
+}
+
+/** Rejects with a SessionUnavailableError. The process goes on if the caller ignores the promise. */
+export function unavailable(): Promise<never> {
+  const rejected = Promise.reject(new SessionUnavailableError())
+  rejected.catch(() => {})
+  return rejected
+}
