@@ -1,5 +1,6 @@
 import { Worker } from 'node:worker_threads'
 import { runDiskSeed } from './disk/disk-run.js'
+import { runHttpSeed } from './http/http-run.js'
 import { killMutant, type MutantResult, type RuleName } from './mutants.js'
 import type { PaceName } from './pace.js'
 import { type PlacedResult, runPlacedSeed } from './placement/placed-campaign.js'
@@ -29,6 +30,7 @@ export type Task =
       readonly rule: string | undefined
     }
   | { readonly kind: 'disk'; readonly seed: number }
+  | { readonly kind: 'http'; readonly seed: number }
 
 /** The result of a task. */
 export type Outcome = SeedResult | MutantResult | PlacedResult
@@ -36,6 +38,7 @@ export type Outcome = SeedResult | MutantResult | PlacedResult
 /** Runs a task in this thread. */
 export function runTask(task: Task): Promise<Outcome> {
   if (task.kind === 'disk') return runDiskSeed(task.seed)
+  if (task.kind === 'http') return runHttpSeed(task.seed)
   if (task.kind === 'placed') return runPlacedSeed(task.seed, task.rule)
   if (task.kind === 'mutant') return killMutant(task.rule, task.stack, task.firstSeed, task.budget)
   return runSeed(task.seed, task.stack, task.rule === undefined ? {} : { [task.rule]: false }, task.pace)

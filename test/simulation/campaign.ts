@@ -16,7 +16,8 @@ const USAGE = `npm run sim -- [options]
   --hours N        instead of --seeds: goes on for so long
   --stack NAME     channel (default): the whole stack; replica: the replicas alone, which is faster; placement: sessions
                    on some members instead of all, with --seeds, --seed, --rule and --workers only; disk: members with
-                   disks, which are killed, with --seeds, --seed and --workers only
+                   disks, which are killed; http: browsers that go through middleware and stores, in every set-up
+                   (DEBUG=sim:http shows each request); the last two with --seeds, --seed and --workers only
   --pace NAME      ${PACES.join(', ')}; default: each seed draws one of the first two
   --rule NAME      with this rule of the protocol switched off
   --mutants        instead: switches off each rule (or --rule) in turn, and looks for a seed that notices
@@ -51,8 +52,8 @@ for (const name of ['seeds', 'seed', 'hours', 'budget', 'workers'] as const) {
   if (value !== undefined && !(Number(value) > 0)) throw new Error(`--${name} must be a positive number; got ${value}`)
 }
 
-if (values.stack === 'placement' || values.stack === 'disk') {
-  if (values.rule !== undefined) oneOf('rule', values.stack === 'disk' ? [] : PLACEMENT_RULES, values.rule)
+if (values.stack === 'placement' || values.stack === 'disk' || values.stack === 'http') {
+  if (values.rule !== undefined) oneOf('rule', values.stack === 'placement' ? PLACEMENT_RULES : [], values.rule)
   const placed = new PlacedReport(values.stack, values.rule)
   await runTasks(placedSeeds(values.stack), Number(values.workers), outcome => placed.seed(outcome as PlacedResult))
   process.exit(placed.print() > 0 ? 1 : 0)
@@ -91,10 +92,10 @@ function* seeds(): Generator<Task> {
   }
 }
 
-function* placedSeeds(stack: 'placement' | 'disk'): Generator<Task> {
+function* placedSeeds(stack: 'placement' | 'disk' | 'http'): Generator<Task> {
   const first = Number(values.seed)
   for (let seed = first; seed < first + Number(values.seeds); seed++) {
-    yield stack === 'disk' ? { kind: 'disk', seed } : { kind: 'placed', seed, rule: values.rule }
+    yield stack === 'placement' ? { kind: 'placed', seed, rule: values.rule } : { kind: stack, seed }
   }
 }
 
