@@ -9,8 +9,7 @@ export type DiskNews =
   | { readonly kind: 'ready' }
   | { readonly kind: 'stored'; readonly id: string; readonly n: number }
   | { readonly kind: 'ending' | 'over'; readonly id: string }
-  /** `isLate`: the member became ready without everything that the others have, because it had waited for long. */
-  | { readonly kind: 'found'; readonly found: readonly (number | null)[]; readonly isLate: boolean }
+  | { readonly kind: 'found'; readonly found: readonly (number | null)[] }
 
 /** Look for these sessions, or change them from now on. */
 export interface DiskOrder {
@@ -38,8 +37,7 @@ process.on('disconnect', () => process.exit())
 process.on('message', ({ kind, ids }: DiskOrder) => {
   if (kind === 'change') void change([...ids])
   else {
-    const isLate = cluster.stats().replication.fenceTimeouts > 0
-    tell({ kind: 'found', isLate, found: ids.map(id => (sessions.find(id)?.get('n') as number | undefined) ?? null) })
+    tell({ kind: 'found', found: ids.map(id => (sessions.find(id)?.get('n') as number | undefined) ?? null) })
   }
 })
 tell({ kind: 'ready' })

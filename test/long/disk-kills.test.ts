@@ -14,8 +14,6 @@ const NAMES = ['a', 'b', 'c']
 /** `ROUNDS=200 npx ava --config ava.long.config.js dist/test/long/disk-kills.test.js` takes a quarter of an hour. */
 const ROUNDS = Number(process.env['ROUNDS'] ?? 4)
 
-const LATE_TRIES = 40
-
 /** What must be on the disks. */
 class Books {
   /** For each session, the number of its last stored write. */
@@ -62,12 +60,7 @@ test(`all members are killed at the same moment, ${ROUNDS} times: no stored writ
     await Promise.all(running.map(member => once(member, 'message')))
     const ids = [...books.stored.keys()]
     for (const member of running) {
-      let { found, isLate } = await look(member, ids)
-      // On a busy machine a member can be ready before it has everything.
-      for (let tries = 0; isLate && tries < LATE_TRIES && books.faults(ids, found).length > 0; tries++) {
-        await delay(500)
-        ;({ found, isLate } = await look(member, ids))
-      }
+      const { found } = await look(member, ids)
       t.deepEqual(books.faults(ids, found), [], `round ${round}`)
     }
     for (const id of ids) if (books.ending.has(id)) books.stored.delete(id)

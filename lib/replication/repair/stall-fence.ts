@@ -15,6 +15,8 @@ const ASK_AGAIN_MS = 50
 const ASK_AGAIN_MAX_MS = 1_600
 /** After a state transfer, members that have more deltas are asked again after this, so that this member pulls them. */
 const FETCH_AGAIN_MS = 250
+/** A joining member that is still receiving what it lacks waits up to this many times `stallFenceTimeoutMs`. */
+const JOIN_TIMEOUTS_MAX = 12
 
 /**
  * Tells whether a caller may rely on this member's copy before it writes. If a process stood still (SIGSTOP, a
@@ -66,6 +68,7 @@ export class StallFence {
   /** Whether the fence is closed because of a state transfer. */
   #isJoining = false
   #fetchedAtMs = 0
+  #changedAtMs = -Infinity
   /** While it returns true, the fence stays closed. */
   #waits: () => boolean = () => false
 
@@ -116,7 +119,7 @@ export class StallFence {
     this.#lastTick.now(now)
     if (this.#upSinceMs === undefined) return
     if (this.#waits()) this.#upSinceMs = now
-    if (now - this.#upSinceMs >= this.#copy.options.stallFenceTimeoutMs) {
+    if (this.#isOverdue(now, now - this.#upSinceMs)) {
       this.timeouts++
       this.#missedChanges = true
       this.#open()
@@ -130,6 +133,7 @@ export class StallFence {
   /** Call when a change of another member was merged. */
   changed(): void {
     this.#missedChanges = this.up
+    if (this.#isJoining) this.#changedAtMs = this.#copy.env.monotonic()
   }
 
   /** This member's answer to a question. `round` is the one of the question, if it had one. */
@@ -170,6 +174,16 @@ export class StallFence {
       } else if (answer.whole && !this.#isJoining) return this.#open()
     }
     if (all) this.#open()
+  }
+
+  #isOverdue(now: number, waitedMs: number): boolean {
+    const { options, seen } = this.#copy
+    const timeoutMs = options.stallFenceTimeoutMs
+    if (waitedMs < timeoutMs) return false
+    if (!this.#isJoining || waitedMs >= JOIN_TIMEOUTS_MAX * timeoutMs || now - this.#changedAtMs >= timeoutMs)
+      return true
+    // A copy from an old disk may lack much, logouts included.
+    return [...this.#answers.values()].every(({ digest }) => seen.covers(digest))
   }
 
   #raise(now: number): void {

@@ -213,6 +213,26 @@ test('after a state transfer the fence opens once this copy has what all members
   t.false(bench.fence.up, 'after a stall one member is enough')
 })
 
+test('a joining member that is behind waits while changes arrive, for twelve time-outs at most', t => {
+  for (const [changingMs, openMs] of [
+    [20_000, 20_000 + TIMEOUT_MS],
+    [35_000, 12 * TIMEOUT_MS],
+  ] as const) {
+    const bench = new Bench()
+    bench.fence.joined()
+    bench.answer('b', 0)
+    bench.answer('c', 3)
+    for (let ms = 0; ms < changingMs; ms += 1_000) {
+      bench.run(1_000)
+      bench.fence.changed()
+    }
+    bench.run(openMs - changingMs - 100)
+    t.true(bench.fence.up)
+    bench.run(100)
+    t.false(bench.fence.up)
+  }
+})
+
 test('questions and answers with a round can be encoded and decoded', t => {
   const digest: Digest = [{ origin: '00112233445566778899aabbccddeeff', base: 3, ranges: [[5, 6]] }]
   const messages: ReplicationMessage[] = [
