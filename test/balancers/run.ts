@@ -12,18 +12,15 @@ import { rebalance } from './rebalance.js'
 import { roundRobin } from './round-robin.js'
 import { keepsRoutes } from './routes.js'
 import { find, type Installed, RunningBalancer } from './running-balancer.js'
-import { killOnly, killRestartAndDrain, type Outcome } from './scenario.js'
+import { killOnly, killRestartAndDrain } from './scenario.js'
 
 const BALANCERS = [haproxy, nginx, apache, modJk]
 const NODES = ['node1', 'node2', 'node3']
-/** If an answer takes this long, the health checks of healthy nodes can fail. */
-const BUSY_MS = 1_000
-const RUNS_MAX = 3
 
 const usage = `npm run balancers -- [haproxy] [nginx] [apache] [mod_jk] [--round-robin [--sessions N] [--requests N] [--ack MODE]
     [--delay MS] [--catch-up MS] [--no-token]]
 npm run balancers -- --rebalance [haproxy] [nginx] [apache] [--redirect] [--sessions N]
-  Runs the named balancers (default: all) with their files in examples/balancers in front of three servers.
+  Runs the named balancers (default: all that are installed) with their files in examples/balancers in front of three servers.
   --round-robin  instead: without stickiness, each client goes from node to node with every request, through the named
                  balancers, or, without a name, straight to the nodes in turn. Prints a line of JSON for each, and ends
                  with 1 if an answer was old, or a write lost, without saying so.
@@ -60,7 +57,7 @@ async function main(names: readonly string[], settings: RoundRobinSettings | und
     if (names.length > 0 && !names.includes(balancer.name)) continue
     const installed = find(balancer)
     if (!installed) {
-      console.log(`SKIPPED ${balancer.name}: not installed (${balancer.install})`)
+      good = mayLack(balancer, names) && good
       continue
     }
     const title = `${balancer.name} ${installed.version}`
@@ -84,7 +81,7 @@ async function main(names: readonly string[], settings: RoundRobinSettings | und
 async function sticky(balancer: Balancer, installed: Installed): Promise<string> {
   return withFleet(balancer, async fleet => {
     const outcome = await withBalancer(balancer, installed, portsOf(fleet, balancer), [], async front =>
-      unharmed(await whenCalm(() => killRestartAndDrain(fleet, front, balancer))),
+      unharmed(await killRestartAndDrain(fleet, front, balancer)),
     )
     const change = balancer.repeatsWrites
     const repeated =
@@ -104,15 +101,11 @@ async function sticky(balancer: Balancer, installed: Installed): Promise<string>
   })
 }
 
-/** Repeats a run that failed while the machine was too busy, because it proves nothing. The last one counts in any case. */
-async function whenCalm(run: () => Promise<Outcome>): Promise<Outcome> {
-  for (let runs = 1; ; runs++) {
-    const outcome = await run()
-    if (outcome.wrong.length === 0 || outcome.longestMs < BUSY_MS || runs === RUNS_MAX) return outcome
-    console.log(
-      `An answer took ${outcome.longestMs} ms before the kill. The machine is too busy, so this run is repeated`,
-    )
-  }
+/** Says that a balancer is missing. Returns whether that is allowed: only if nobody has asked for it by name. */
+function mayLack({ name, install }: Balancer, names: readonly string[]): boolean {
+  const isOptional = !names.includes(name)
+  console.log(`${isOptional ? 'SKIPPED' : 'FAIL'} ${name}: not installed (${install})`)
+  return isOptional
 }
 
 function unharmed<T extends { readonly wrong: readonly string[] }>(outcome: T): T {
@@ -149,7 +142,7 @@ async function inTurn(names: readonly string[], settings: RoundRobinSettings): P
     const balancer = BALANCERS.find(candidate => candidate.name === name)
     const installed = balancer && find(balancer)
     if (balancer && !installed) {
-      console.log(`SKIPPED ${name}: not installed (${balancer.install})`)
+      good = mayLack(balancer, names) && good
       continue
     }
     const nodes = await CounterNodes.start(NODES, { ack, delayMs, catchUpMs, hasToken, speaksAjp: balancer?.speaksAjp })
@@ -175,8 +168,9 @@ async function spread(names: readonly string[], how: 'cookie' | 'redirect', clie
   let good = true
   for (const balancer of BALANCERS.filter(({ name }) => names.includes(name))) {
     const installed = find(balancer)
-    if (installed === undefined || balancer.speaksAjp) {
-      console.log(`SKIPPED ${balancer.name}: ${installed ? 'not over AJP' : `not installed (${balancer.install})`}`)
+    if (balancer.speaksAjp) throw new Error(`--rebalance does not work with ${balancer.name}`)
+    if (installed === undefined) {
+      good = mayLack(balancer, names) && good
       continue
     }
     const outcome = await rebalance(balancer, installed, how, clients)

@@ -24,8 +24,8 @@ const FAILOVER_WITHIN_MS = 10_000
 export interface Outcome {
   readonly requests: number
   /**
-   * The longest time to an answer before the kill, in milliseconds. If it is above a second, the machine was too busy and
-   * the run proves nothing: health checks then fail, and the balancer moves clients away from healthy nodes.
+   * The longest time to an answer before the kill, in milliseconds. If it is above a second, health checks can fail,
+   * and the balancer moves clients away from healthy nodes. That explains failed requests, but never a lost write.
    */
   readonly longestMs: number
   /** Writes that no second node acknowledged in time, because the machine was busy. A kill may lose them. */
