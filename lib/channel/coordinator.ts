@@ -7,6 +7,7 @@ import { viewHash } from '../membership/view-hash.js'
 import { LastTick } from '../runtime/last-tick.js'
 import type { Clock, Timer } from '../runtime/runtime.js'
 import { untilTick } from '../runtime/tick.js'
+import { sleep } from '../runtime/waiting.js'
 import { TRANSPORT_TICK_MS } from '../transport/answer-watch.js'
 import type { ReceiverHandlers, SenderHandlers } from '../transport/types.js'
 import type { Frame, Heartbeat } from '../wire/messages.js'
@@ -225,7 +226,7 @@ export class ChannelCoordinator {
     this.#state = 'stopping'
     for (const member of this.members) this.#transport.control(member, { kind: 'goodbye', member: this.#local.id })
     for (const timer of this.#timers) timer.cancel()
-    await new Promise<void>(resolve => this.#clock.setTimer(GOODBYE_MS, resolve))
+    await sleep(this.#clock, GOODBYE_MS)
     this.#close()
   }
 

@@ -4,6 +4,7 @@ import type { Channel } from '../channel/channel.js'
 import { createChannel } from '../cluster/cluster.js'
 import type { ClusterOptions } from '../cluster/cluster-options.js'
 import type { Clock } from '../runtime/runtime.js'
+import { sleep } from '../runtime/waiting.js'
 import { clusterOptionsOf, explained, GROUP_FLAGS, RECEIVER_FLAGS } from './cluster-flags.js'
 import { type AnyValues, type Call, ExitCode, type Flags, type Values } from './command.js'
 import { PROGRAM } from './help.js'
@@ -70,7 +71,7 @@ async function membersFound(channel: Channel, clock: Clock): Promise<boolean> {
   const startedMs = clock.monotonic()
   let changedMs = startedMs
   for (let known = 0; ; ) {
-    await new Promise<void>(resolve => clock.setTimer(LOOK_MS, resolve))
+    await sleep(clock, LOOK_MS)
     const nowMs = clock.monotonic()
     const { length } = channel.hosts
     if (length !== known) changedMs = nowMs

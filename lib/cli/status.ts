@@ -1,5 +1,6 @@
 import type { ClusterReport, MemberReport, MemberStatus } from '../admin/index.js'
 import { addressText } from '../membership/address-text.js'
+import { sleep } from '../runtime/waiting.js'
 import { type Call, type Command, ExitCode, type Values } from './command.js'
 import { CONNECTION_FLAGS, connected } from './connection.js'
 import { countOf, durationOf, numberOf } from './figures.js'
@@ -44,7 +45,7 @@ async function showStatus(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
       const report = await admin.report()
       show(report)
       if (values.watch !== true) return report.problems.length === 0 ? ExitCode.done : ExitCode.failed
-      await Promise.race([new Promise<void>(resolve => runtime.clock.setTimer(WATCH_MS, resolve)), aborted(stop)])
+      await Promise.race([sleep(runtime.clock, WATCH_MS), aborted(stop)])
     }
   })
   // To watch ends with Ctrl-C.

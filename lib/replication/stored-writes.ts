@@ -1,6 +1,7 @@
 import type { RpcChannel, RpcHandler } from '../channel/rpc-channel.js'
 import type { SendReceipt } from '../channel/topic.js'
 import type { Clock } from '../runtime/runtime.js'
+import { sleep } from '../runtime/waiting.js'
 import type { RecordKeeper } from './record-keeper.js'
 import type { KeptCopy } from './repair/kept-copy.js'
 
@@ -46,7 +47,7 @@ export class StoredWrites {
         const { replies } = await this.#rpc.request([dot.origin, dot.seq], { mode, timeoutMs: leftMs })
         stored = replies.filter(({ error }) => error === undefined).length
         if (stored >= wanted) break
-        await new Promise<void>(resolve => void clock.setTimer(AGAIN_MS, resolve))
+        await sleep(clock, AGAIN_MS)
       }
     }
     const isStored = (await isStoredHere) && stored >= wanted

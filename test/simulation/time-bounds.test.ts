@@ -43,7 +43,7 @@ test('a crash under load is noticed after one hop and one refused dial', async t
 })
 
 for (const secret of [undefined, 'a secret that is long enough']) {
-  test(`a write takes one round trip while a member is frozen and its queue overflows, ${secret ? 'with' : 'without'} encryption`, async t => {
+  test(`a write takes one round trip beside a frozen member, ${secret ? 'with' : 'without'} encryption`, async t => {
     const group = await started(() => ({ sender: { queueBytes: 65_536 }, ...(secret && { secret }) }))
     const { sessions } = group.node('a')
     const session = sessions.create()

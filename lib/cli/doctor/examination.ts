@@ -6,6 +6,7 @@ import { MEMBER_ID_RANDOM_BYTES, type Member, memberId } from '../../membership/
 import { MulticastService } from '../../membership/multicast-service.js'
 import { announcedEndpoint, ownAddress } from '../../membership/own-address.js'
 import type { Endpoint, Network, Runtime } from '../../runtime/runtime.js'
+import { sleep } from '../../runtime/waiting.js'
 import { SecureNetwork } from '../../security/secure-network.js'
 import { Asker } from './asker.js'
 import type { Answer, Evidence, MulticastCheck, NameCheck, PortCheck, Stranger } from './evidence.js'
@@ -122,7 +123,7 @@ async function checkMulticast(
   const heartbeat = { group, member: local, incarnation: 0, view: NOBODY, leaving: true, advertisements: [] }
   for (let count = 1; count <= 3; count++) {
     service.broadcast({ ...heartbeat, count, clusterTime: clock.wall() })
-    await new Promise<void>(resolve => clock.setTimer(LISTEN_MS / 3, resolve))
+    await sleep(clock, LISTEN_MS / 3)
   }
   service.stop()
   const isEchoed = members.delete(local.id)
