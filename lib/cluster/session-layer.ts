@@ -2,6 +2,8 @@ import { ReplicatedRecords } from '../backend/replicated-records.js'
 import type { SessionBackend } from '../backend/session-backend.js'
 import type { Channel } from '../channel/channel.js'
 import { EmbeddedBackend } from '../embedded/embedded-backend.js'
+import { limitsOf } from '../embedded/limit/limit-options.js'
+import { SessionLimit } from '../embedded/limit/session-limit.js'
 import type { MemberId } from '../membership/member.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import { Outbox } from '../replication/outbox.js'
@@ -26,11 +28,13 @@ export class SessionLayer {
   readonly sessions: DeltaManager
   readonly users: Users
   readonly #clock: Clock
+  /** Undefined if the members own no sessions. */
+  readonly #limit: SessionLimit | undefined
   /** Undefined if changes are sent at once. */
   readonly #outbox: Outbox | undefined
 
   constructor(
-    { clock, random }: Runtime,
+    { clock, random, memoryLimits }: Runtime,
     channel: Channel,
     options: ResolvedClusterOptions,
     isLeaving: (id: MemberId) => boolean,
@@ -72,11 +76,24 @@ export class SessionLayer {
     this.#outbox = outbox
     this.replicated = replicated
     this.backend = backend
+    if (topology.kind !== 'external') {
+      const limits = limitsOf(options.limit, memoryLimits)
+      this.#limit = new SessionLimit({
+        ...options.limit,
+        clock,
+        channel,
+        backend,
+        onChange,
+        limits,
+        sessions: () => this.sessions,
+      })
+    }
     this.sessions = new DeltaManager(
       {
         ...environment,
         backend,
         freshness,
+        room: this.#limit,
         codec,
         copiesMax: topology.copiesMax,
         ...(topology.kind === 'replicated' ? {} : { replaced: this.#announceReplaced(channel) }),
@@ -108,6 +125,7 @@ export class SessionLayer {
     // A member that the others do not accept must not end their sessions.
     if (hasJoined) await this.sessions.stop()
     this.users.stop()
+    this.#limit?.close()
     if (this.#outbox !== undefined) {
       this.#outbox.flush()
       await sleep(this.#clock, LAST_CHANGES_MS)

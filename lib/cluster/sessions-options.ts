@@ -1,4 +1,6 @@
 import type { SessionHome } from '../backend/session-backend.js'
+import type { SessionLimitOptions } from '../embedded/limit/limit-options.js'
+import { LIMIT_NAMES, resolveLimitOptions } from '../embedded/limit/limit-options.js'
 import { InvalidOptionError } from '../errors.js'
 import { checkNames, isBlock, type RulesOf, resolve, wholeNumber } from '../options.js'
 import {
@@ -32,6 +34,7 @@ export interface SessionsOptions
   extends Omit<DeltaManagerOptions, 'ack'>,
     StoredAckOptions,
     SessionPlacementOptions,
+    SessionLimitOptions,
     BackupTimeOptions {
   /** Keeps the sessions outside of the members: `redisHome` of `tribeline/redis`. Default: the members keep them. */
   readonly home?: SessionHome
@@ -46,6 +49,7 @@ export interface SessionsOptions
 export interface ResolvedSessionsOptions {
   readonly sessions: Required<DeltaManagerOptions>
   readonly placement: SessionPlacement
+  readonly limit: Required<SessionLimitOptions>
   /** Undefined: each change is sent at once. */
   readonly collecting: OutboxOptions | undefined
   /** Undefined: the members keep the sessions. */
@@ -67,9 +71,20 @@ export function resolveSessionsOptions(given: SessionsOptions | undefined, hostN
   if (given === undefined || !isBlock(given)) {
     const placement = resolvePlacement({}, 0, hostName)
     const sessions = resolveDeltaManagerOptions(given)
-    return { sessions, placement, collecting: undefined, home: undefined, storage: undefined }
+    return {
+      sessions,
+      placement,
+      limit: resolveLimitOptions({}),
+      collecting: undefined,
+      home: undefined,
+      storage: undefined,
+    }
   }
-  checkNames(given, [...MANAGER_NAMES, ...PLACEMENT_NAMES, ...TIME_NAMES, 'home', 'storage'], 'sessions.')
+  checkNames(
+    given,
+    [...MANAGER_NAMES, ...PLACEMENT_NAMES, ...TIME_NAMES, ...LIMIT_NAMES, 'home', 'storage'],
+    'sessions.',
+  )
   const home = homeOf(given)
   const storage = storageOf(given)
   const part = (names: readonly string[]): object =>
@@ -82,15 +97,24 @@ export function resolveSessionsOptions(given: SessionsOptions | undefined, hostN
   // A given number of copies was checked. The default becomes smaller if there are no backups.
   const copiesMax = placement.options?.backupCopies ?? Infinity
   const isTooMany = sessions.copies !== 'all' && sessions.copies > copiesMax
-  return { sessions: isTooMany ? { ...sessions, copies: copiesMax } : sessions, placement, collecting, home, storage }
+  return {
+    sessions: isTooMany ? { ...sessions, copies: copiesMax } : sessions,
+    placement,
+    limit: resolveLimitOptions(part(LIMIT_NAMES)),
+    collecting,
+    home,
+    storage,
+  }
 }
 
-/** Options that say where the members keep sessions, or when they send them, have no meaning if others keep them. */
+/** Options that say where and how many sessions the members keep, or when they send them, have no meaning if others keep them. */
 function homeOf(given: SessionsOptions): SessionHome | undefined {
   const { home, copies, expireSessionsOnShutdown } = given
   if (home === undefined) return undefined
   if (typeof home?.open !== 'function') throw new InvalidOptionError('sessions.home', 'the result of redisHome', home)
-  const odd = [...PLACEMENT_NAMES, ...TIME_NAMES].find(name => given[name as keyof SessionsOptions] !== undefined)
+  const odd = [...PLACEMENT_NAMES, ...TIME_NAMES, ...LIMIT_NAMES].find(
+    name => given[name as keyof SessionsOptions] !== undefined,
+  )
   if (odd !== undefined) {
     throw new InvalidOptionError(`sessions.${odd}`, 'left out with sessions.home', given[odd as keyof SessionsOptions])
   }

@@ -29,12 +29,15 @@ import type {
   WriteWhereabouts,
 } from './session-manager.js'
 import { isOverdue, writeNumber } from './session-numbers.js'
+import type { SessionRoom } from './session-room.js'
 import { SessionSignals } from './session-signals.js'
 import { SessionWriter } from './session-writer.js'
 import { temporary, unavailable } from './temporary.js'
 import { CATCH_UP_MS, readWriteToken } from './write-token.js'
 
 const ID_BYTES = 24
+/** How many ids are tried to find owners that have room. */
+const IDS_TRIED = 32
 
 /** The part of a backend that a DeltaManager uses. */
 export interface ManagerBackend
@@ -50,6 +53,8 @@ export interface DeltaManagerParts extends SessionEnvironment {
   readonly backend?: ManagerBackend
   /** Undefined: the members keep nothing on disk. */
   readonly stored?: StoredReceipt | undefined
+  /** Limits the number of sessions. Default: there is no limit. */
+  readonly room?: SessionRoom | undefined
   /** Called with the digest of a session id that this member has replaced. Other members pass it to `noteFormer`. */
   readonly replaced?: (digest: string) => void
   /** The highest value of the option `copies`. Default: there is none. */
@@ -107,6 +112,7 @@ export class DeltaManager implements SessionManager {
       options: resolved,
       copiesMax: parts.copiesMax,
       stored: parts.stored,
+      room: parts.room,
       isEvicted: ({ id }) => !this.#backend.hasAllLocally && this.#backend.stateOf(id) !== 'absent',
       directory: this.#directory,
       count: this.#count,
@@ -341,8 +347,11 @@ export class DeltaManager implements SessionManager {
 
   /** `key`: the record that gets the id, if it is stored. */
   #newId(key?: RecordKey): string {
-    const id = Buffer.from(this.#parts.random.bytes(ID_BYTES)).toString('base64url')
-    return this.#backend.placedId(id, key)
+    const { random, room } = this.#parts
+    const randomId = (): string => Buffer.from(random.bytes(ID_BYTES)).toString('base64url')
+    const id = this.#backend.placedId(randomId(), key)
+    if (key !== undefined || room === undefined || this.#backend.hasAllLocally || room.hasRoom(id)) return id
+    return Array.from({ length: IDS_TRIED }, randomId).find(other => room.hasRoom(other)) ?? id
   }
 
   #view(id: string, options?: ViewOptions): Session | undefined {

@@ -183,6 +183,7 @@ export interface SessionManager extends Iterable<Session> {
    * @throws {SessionOvertakenError} if this process was paused since the session was opened, and other members changed
    *   the same attributes. With a merge function, that function is called instead
    * @throws {SessionOvertakenError} if {@link SessionManager.isOld} is true for the session
+   * @throws {SessionUnavailableError} if the session is new, and `maxActiveSessions` or `maxMemoryBytes` is reached
    * @throws {SessionValueError} if the codec cannot encode a value
    * @throws {InvalidOptionError} for an option value that is not allowed
    * @throws {InvalidStateError} if this member has left the group

@@ -22,6 +22,8 @@ import { OWN_CODEC, type SessionCodec } from './session-codec.js'
 import type { SessionCounters } from './session-counters.js'
 import type { SessionDirectory } from './session-directory.js'
 import { endingOf, type InvalidateOptions } from './session-ending.js'
+import type { SessionRoom } from './session-room.js'
+import { isSuccessor } from './session-room.js'
 import { unavailable } from './temporary.js'
 
 /** What a SessionWriter needs from its manager. */
@@ -32,6 +34,7 @@ export interface SessionWriterParts {
   readonly options: Required<DeltaManagerOptions>
   readonly copiesMax: number | undefined
   readonly stored: StoredReceipt | undefined
+  readonly room: SessionRoom | undefined
   readonly directory: SessionDirectory
   readonly count: SessionCounters
   /** Selects the values that are not replicated. Undefined: all are. */
@@ -119,6 +122,7 @@ export class SessionWriter {
     if (options.storeEmpty !== true && isEmpty) return this.#unchanged()
     const all: DeltaWrites = new SmallMap([...writes, [PUBLIC_ID, Buffer.from(session.id)] as const])
     const send = this.#sending(session, options)
+    if (!isSuccessor(session)) this.#parts.room?.claim(session.id, all)
     const issued = this.#parts.store.create(all, send)
     this.#stored(session, issued.key, all)
     return this.#sent(session, issued, send)

@@ -13,7 +13,11 @@ export function isTemporary(error: unknown): boolean {
 
 /** Rejects with a SessionUnavailableError. The process goes on if the caller ignores the promise. */
 export function unavailable(): Promise<never> {
-  const rejected = Promise.reject(new SessionUnavailableError())
-  rejected.catch(() => {})
-  return rejected
+  return ignorable(Promise.reject(new SessionUnavailableError()))
+}
+
+/** Returns the same promise. If it rejects and nobody awaits it, the process goes on. */
+export function ignorable<T>(promise: Promise<T>): Promise<T> {
+  promise.catch(() => {})
+  return promise
 }

@@ -51,7 +51,7 @@ export const libraries: readonly Library[] = [
     cookie: 'connect.sid',
     tellsWhoEnds: false,
     async serve(t, cluster, handler, more, storing, routing) {
-      const app = express()
+      const app = express().set('env', 'test')
       const store = new onExpressApps.TribelineStore({ ...storing, sessions: cluster.sessions })
       if (routing !== undefined) app.use(onExpressApps.routeCookie({ secret, ...routing }))
       app.use(session({ secret, store, resave: false, saveUninitialized: false, ...more }))
@@ -85,8 +85,8 @@ export const libraries: readonly Library[] = [
     async serve(t, cluster, handler, more, storing, routing) {
       const app = new Koa()
       app.keys = [secret]
-      // What a store refuses is an answer with 500 here, and needs no telling.
-      app.silent = storing?.readOnly !== undefined
+      // What a store refuses is an error response here, and needs no telling.
+      app.silent = true
       if (routing !== undefined) app.use(onKoaApps.routeCookie({ secret, ...routing }))
       app.use(
         koaSession({ store: new onKoaApps.KoaSessionStore({ ...storing, sessions: cluster.sessions }), ...more }, app),

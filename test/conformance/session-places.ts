@@ -2,10 +2,12 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { ExecutionContext } from 'ava'
+import type { Cluster } from '../../lib/cluster/cluster.js'
 import { diskStorage } from '../../lib/disk/index.js'
 import type { SessionHost } from '../../lib/http/requests/session-host.js'
 import { loopbackGroup } from '../helpers/loopback-cluster.js'
 import { oneManager, twoManagers } from '../helpers/session-managers.js'
+import type { EmbeddedSetUp } from './set-ups.js'
 
 /** Where the sessions lie while a suite runs. */
 export interface SessionPlace {
@@ -21,14 +23,23 @@ export const inMemory: SessionPlace = {
   },
 }
 
-/** Members with a disk each. */
-export const onDisk: SessionPlace = {
-  async members(t, count) {
-    const folder = mkdtempSync(path.join(tmpdir(), 'tribeline-suite-'))
-    t.teardown(() => rmSync(folder, { recursive: true, force: true }))
-    const start = loopbackGroup(t)
-    const one = await start('node1', { sessions: { storage: diskStorage({ path: path.join(folder, '1') }) } })
-    if (count === 1) return [one, one]
-    return [one, await start('node2', { sessions: { storage: diskStorage({ path: path.join(folder, '2') }) } })]
-  },
+/** Members of a set-up, with real sockets and disks. */
+export function placeOf({ kind, servers, isDurable, sessionsOf }: EmbeddedSetUp): SessionPlace {
+  return {
+    async members(t, count) {
+      const folder = mkdtempSync(path.join(tmpdir(), 'tribeline-suite-'))
+      t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+      const start = loopbackGroup(t)
+      const member = (name: string): Promise<Cluster> => {
+        const sessions = { ...sessionsOf(name), ...(kind === 'delta' ? {} : { partitions: 2 }) }
+        const hasDisk = isDurable && sessions.weight !== 0
+        return start(name, {
+          sessions: hasDisk ? { ...sessions, storage: diskStorage({ path: path.join(folder, name) }) } : sessions,
+        })
+      }
+      for (const name of servers.slice(0, 1)) await member(name)
+      const one = await member('node1')
+      return [one, count === 1 ? one : await member('node2')]
+    },
+  }
 }

@@ -1,11 +1,15 @@
-import type { ExecutionContext, TestFn } from 'ava'
+import type { ExecutionContext, SerialFn, TestFn } from 'ava'
 import type { SessionData, Store } from 'express-session'
 
 /** A store under test, and how to move its clock. */
 export interface StoreFixture {
   readonly store: Store
   /** Lets `ms` pass on the clock the store lives by. */
-  elapse(ms: number): void
+  elapse(ms: number): void | Promise<void>
+  /** How much time the calls of one test can take on that clock. Default: none. */
+  readonly slackMs?: number
+  /** Lets the store's clock run while a test waits for it. */
+  run?(test: Promise<void>): Promise<void>
   /** The store's wall clock. */
   now(): number
 }
@@ -13,9 +17,17 @@ export interface StoreFixture {
 type Data = SessionData & Record<string, unknown>
 
 /** Tests that every store for express-session must pass. */
-export function sessionStoreSuite(test: TestFn, name: string, make: () => StoreFixture): void {
+export function sessionStoreSuite(
+  test: TestFn | SerialFn,
+  name: string,
+  make: (t: ExecutionContext) => StoreFixture | Promise<StoreFixture>,
+): void {
   const check = (title: string, body: (t: ExecutionContext, fixture: StoreFixture) => Promise<void>): void => {
-    test(`${name}: ${title}`, async t => body(t, make()))
+    test(`${name}: ${title}`, async t => {
+      const fixture = await make(t)
+      const done = body(t, fixture)
+      await (fixture.run?.(done) ?? done)
+    })
   }
 
   check('get of an unknown id gives null or undefined, and no error', async (t, { store }) => {
@@ -33,7 +45,7 @@ export function sessionStoreSuite(test: TestFn, name: string, make: () => StoreF
     t.deepEqual(first?.list, [1, 2])
     t.deepEqual(first?.user, { name: 'ada' })
     t.is(first?.cookie.originalMaxAge, 60_000)
-    t.is(new Date(first?.cookie.expires ?? 0).getTime(), fixture.now() + 60_000)
+    expiresIn(t, fixture, first, 60_000)
     if (first !== undefined) first.list = 'spoiled'
     const second = await read(t, store, 'one')
     t.not(second, first)
@@ -54,7 +66,7 @@ export function sessionStoreSuite(test: TestFn, name: string, make: () => StoreF
       await ok(t, done => fixture.store.set(sid, data, done))
       t.truthy(await read(t, fixture.store, sid))
     }
-    fixture.elapse(2000)
+    await fixture.elapse(2000)
     for (const sid of ['text', 'number']) t.falsy(await read(t, fixture.store, sid))
   })
 
@@ -79,13 +91,13 @@ export function sessionStoreSuite(test: TestFn, name: string, make: () => StoreF
   check('touch moves the expiry and nothing else', async (t, fixture) => {
     const { store } = fixture
     await ok(t, done => store.set('one', session(fixture, { a: 1 }), done))
-    fixture.elapse(40_000)
+    await fixture.elapse(40_000)
     await ok(t, done => store.touch?.('one', session(fixture, { a: 'other', b: 2 }), done))
-    fixture.elapse(40_000)
+    await fixture.elapse(40_000)
     const data = await read(t, store, 'one')
     t.is(data?.a, 1)
     t.false('b' in (data ?? {}))
-    t.is(new Date(data?.cookie.expires ?? 0).getTime(), fixture.now() + 20_000)
+    expiresIn(t, fixture, data, 20_000)
   })
 
   check('touch neither creates a session nor brings back an ended one', async (t, fixture) => {
@@ -102,7 +114,7 @@ export function sessionStoreSuite(test: TestFn, name: string, make: () => StoreF
     const { store } = f
     await ok(t, done => store.set('short', session(f, {}, 1000), done))
     await ok(t, done => store.set('long', session(f, {}, 100_000), done))
-    f.elapse(10_000)
+    await f.elapse(10_000)
     t.falsy(await read(t, store, 'short'))
     await ok(t, done => store.touch?.('short', session(f), done))
     t.falsy(await read(t, store, 'short'))
@@ -156,6 +168,11 @@ export function sessionStoreSuite(test: TestFn, name: string, make: () => StoreF
 function session(fixture: StoreFixture, attributes: Record<string, unknown> = {}, maxAgeMs = 60_000): Data {
   const expires = new Date(fixture.now() + maxAgeMs)
   return { cookie: { originalMaxAge: maxAgeMs, expires, httpOnly: true, path: '/' }, ...attributes } as unknown as Data
+}
+
+function expiresIn(t: ExecutionContext, { now, slackMs = 0 }: StoreFixture, data: Data | undefined, ms: number): void {
+  const leftMs = new Date(data?.cookie.expires ?? 0).getTime() - now()
+  t.true(Math.abs(leftMs - ms) <= slackMs, `${leftMs} ms are left`)
 }
 
 async function call<T>(run: (done: (error?: unknown, value?: T) => void) => void): Promise<[unknown, T | undefined]> {

@@ -1,9 +1,11 @@
 import test from 'ava'
+import type { Admitted } from '../../lib/http/requests/admission.js'
 import { ALL_SEEN, type Unseen } from '../../lib/http/requests/read-your-writes.js'
 import { SessionGate } from '../../lib/http/requests/session-gate.js'
 import { SessionHttpStats } from '../../lib/http/requests/session-http-stats.js'
 import { type Cluster, createCluster } from '../../lib/index.js'
 import { type ChannelFaults, faultInterceptor, SimCluster, SimRandom } from '../../lib/testing/index.js'
+import { gateRequest } from '../helpers/gate-request.js'
 
 const NAMES = ['a', 'b', 'c']
 const STEPS = 60
@@ -44,11 +46,11 @@ class Tour {
     const { cluster, gate } = this.sim.node(name)
     const header = [...this.#cookies].map(([key, value]) => `${key}=${value}`).join('; ')
     let unseen: Unseen | undefined
-    const wait = gate.whenReady(header)
-    if (wait === undefined) unseen = ALL_SEEN
+    const wait = gate.admit(gateRequest(header)) as Admitted | Promise<Admitted>
+    if (!(wait instanceof Promise)) unseen = wait.unseen
     else {
       void wait.then(found => {
-        unseen = found
+        unseen = found.unseen
       })
       await this.sim.runUntil(() => unseen !== undefined, { within: 10_000, what: 'the request goes on' })
     }

@@ -39,6 +39,7 @@ const IN_WORDS = new Set([
   'membership.members',
   'membership.dns',
   'sessions.exclude',
+  'sessions.isAnonymous',
   'sessions.application',
   'sessions.shared',
   'sessions.location',
@@ -73,10 +74,10 @@ async function knownNames(call: () => unknown): Promise<string[]> {
 }
 
 test('OPTIONS.md has the options of createCluster with their defaults, and no others', t => {
-  const { channel, replication, sessions, users } = resolveClusterOptions({}, 'node')
+  const { channel, replication, sessions, limit, users } = resolveClusterOptions({}, 'node')
   const { interceptors: _interceptors, security: _security, ...plain } = channel
   const { rules: _rules, ...tuning } = replication
-  const spread = { ...sessions, ...PLACEMENT_DEFAULTS, ...BACKUP_TIME_DEFAULTS }
+  const spread = { ...sessions, ...limit, ...PLACEMENT_DEFAULTS, ...BACKUP_TIME_DEFAULTS }
   const all = defaults({ ...plain, replication: tuning, sessions: spread, users, rebalance: REBALANCE_DEFAULTS })
   const table = documented('createCluster')
   const expected = all.filter(([option]) => !UNDOCUMENTED.has(option))

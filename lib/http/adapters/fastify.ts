@@ -1,7 +1,10 @@
 import type { IncomingMessage } from 'node:http'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import { describesBody, NodeExchange } from '../requests/node-exchange.js'
+import { NodeExchange } from '../requests/node-exchange.js'
 import { assignSession, attach, exchangeOf } from '../requests/node-hooks.js'
+import { carryOut } from '../requests/node-request.js'
+import type { OwnResponse } from '../requests/refusal.js'
+import { describesResult } from '../requests/refusal.js'
 import type { RequestSession } from '../requests/request-session.js'
 import { SessionGate } from '../requests/session-gate.js'
 import type { ClusterSessionOptions } from '../requests/session-options.js'
@@ -59,9 +62,9 @@ export async function fastifySession(app: FastifyInstance, options: ClusterSessi
 
   app.addHook('onRequest', (request, reply, next) => {
     const { raw } = request
-    if (exchangeOf(raw) !== undefined || !gate.admits(request.originalUrl, raw)) return next()
+    if (exchangeOf(raw) !== undefined) return next()
     const exchange = new FastifyExchange(gate, request, reply)
-    exchange.serveWhenReady(() => {
+    carryOut(exchange.admit(), reply.raw, next, () => {
       attach(exchange, raw, reply.raw)
       next()
     })
@@ -72,12 +75,11 @@ export async function fastifySession(app: FastifyInstance, options: ClusterSessi
     if (exchange === undefined) return next(null, payload)
     exchange.conclude(cookies => {
       if (!isStream(payload)) exchange.close()
-      if (exchange.takeRefusal()) {
-        refuse(reply, payload)
-        return next(null, '')
-      }
       for (const cookie of cookies) reply.header('set-cookie', cookie)
-      next(null, payload)
+      const refusal = exchange.refusal(reply.statusCode)
+      if (refusal === undefined) return next(null, payload)
+      refuse(reply, refusal, payload)
+      next(null, '')
     })
   })
 }
@@ -89,10 +91,10 @@ function isStream(payload: unknown): boolean {
   return typeof payload === 'object' && payload !== null && !ArrayBuffer.isView(payload)
 }
 
-/** Replaces the response by a 503, because the request's changes were not stored. */
-function refuse(reply: FastifyReply, payload: unknown): void {
-  for (const name of Object.keys(reply.getHeaders())) if (describesBody(name.toLowerCase())) reply.removeHeader(name)
-  reply.code(503).header('retry-after', '0')
+/** Replaces the response, because the request's changes were not stored. */
+function refuse(reply: FastifyReply, { status, headers }: OwnResponse, payload: unknown): void {
+  for (const name of Object.keys(reply.getHeaders())) if (describesResult(name.toLowerCase())) reply.removeHeader(name)
+  reply.code(status).headers(headers)
   const { destroy } = (payload ?? {}) as { destroy?: unknown }
   if (typeof destroy === 'function') destroy.call(payload)
 }

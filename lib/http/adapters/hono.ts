@@ -2,8 +2,7 @@ import type { IncomingMessage } from 'node:http'
 import type { Context, MiddlewareHandler } from 'hono'
 import type { RequestSession } from '../requests/request-session.js'
 import { endUse } from '../requests/running-uses.js'
-import { awayRedirect, type PageRequest } from '../requests/send-away.js'
-import { SessionExchange, UNAVAILABLE } from '../requests/session-exchange.js'
+import { SessionExchange } from '../requests/session-exchange.js'
 import { SessionGate } from '../requests/session-gate.js'
 import type { SessionOptions } from '../requests/session-options.js'
 import { Http2Connections } from '../service/http2-connections.js'
@@ -19,7 +18,7 @@ export interface HonoSession {
 type SessionContext = Context<HonoSession>
 
 class HonoExchange extends SessionExchange<Context> {
-  protected override readonly request: SessionContext
+  override readonly request: SessionContext
   protected override readonly areHeadersSent = false
 
   constructor(gate: SessionGate<Context>, c: SessionContext) {
@@ -29,8 +28,18 @@ class HonoExchange extends SessionExchange<Context> {
     Http2Connections.note((c.env as { incoming?: IncomingMessage } | undefined)?.incoming)
   }
 
-  protected override get url(): string {
-    return this.request.req.path
+  override get method(): string {
+    return this.request.req.method
+  }
+
+  override header(name: string): string | undefined {
+    return this.request.req.header(name)
+  }
+
+  override get url(): string {
+    const { path, url } = this.request.req
+    const query = url.indexOf('?')
+    return query === -1 ? path : path + url.slice(query)
   }
 
   override get isSecure(): boolean {
@@ -71,20 +80,12 @@ class HonoExchange extends SessionExchange<Context> {
 export function honoSession(options: HonoSessionOptions): MiddlewareHandler<HonoSession> {
   const gate = new SessionGate(options)
   return async function handleSession(c, next) {
-    if (c.get('session') !== undefined || !gate.admits(c.req.path, c)) return next()
+    if (c.get('session') !== undefined) return next()
     const exchange = new HonoExchange(gate, c)
-    const away = gate.redirects && awayRedirect(gate, pageOf(c), exchange)
-    if (away) {
-      c.header('Cache-Control', 'no-store')
-      for (const cookie of away.cookies) c.header('Set-Cookie', cookie, { append: true })
-      return c.redirect(away.location, away.status)
-    }
-    const wait = exchange.whenReady()
-    if (wait !== undefined) await wait
-    if (exchange.isUnavailable) {
-      endUse(exchange)
-      return c.body(null, 503, UNAVAILABLE)
-    }
+    const wait = exchange.admit()
+    const admission = wait instanceof Promise ? await wait : wait
+    if (admission.kind === 'skip') return next()
+    if (admission.kind !== 'proceed') return c.body(null, admission.status, admission.headers)
     c.set('session', exchange.facade)
     try {
       await next()
@@ -95,16 +96,12 @@ export function honoSession(options: HonoSessionOptions): MiddlewareHandler<Hono
     if (left == null) exchange.invalidate()
     else if (left !== exchange.facade) gate.report(new TypeError("c.set('session', …) takes nothing but null"), c)
     const cookies = await new Promise<readonly string[]>(resolve => exchange.conclude(resolve))
-    if (exchange.takeRefusal()) {
+    const refusal = exchange.refusal(c.res.status)
+    if (refusal !== undefined) {
       await c.res.body?.cancel()
       c.res = undefined
-      c.res = new Response(null, { status: 503, headers: { 'Retry-After': '0' } })
-      return
+      c.res = new Response(null, refusal)
     }
     for (const cookie of cookies) c.header('Set-Cookie', cookie, { append: true })
   }
-}
-
-function pageOf({ req }: Context): PageRequest {
-  return { method: req.method, url: req.path + new URL(req.url).search, header: name => req.header(name) }
 }

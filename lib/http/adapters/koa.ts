@@ -1,10 +1,10 @@
 import type { IncomingMessage } from 'node:http'
 import type { Context, Middleware } from 'koa'
+import type { Admission, Admitted } from '../requests/admission.js'
 import { NodeExchange } from '../requests/node-exchange.js'
 import { assignSession, attach, exchangeOf } from '../requests/node-hooks.js'
+import { isResponseOver } from '../requests/node-request.js'
 import type { RequestSession } from '../requests/request-session.js'
-import { sendAway } from '../requests/send-away.js'
-import { UNAVAILABLE } from '../requests/session-exchange.js'
 import { SessionGate } from '../requests/session-gate.js'
 import type { ClusterSessionOptions } from '../requests/session-options.js'
 
@@ -17,7 +17,7 @@ class KoaExchange extends NodeExchange {
     this.#ctx = ctx
   }
 
-  protected override get url(): string {
+  override get url(): string {
     return this.#ctx.originalUrl
   }
 
@@ -63,27 +63,30 @@ export function koaSession(options: ClusterSessionOptions): Middleware {
   const gate = new SessionGate(options)
   return async function handleSession(ctx, next) {
     const { req, res } = ctx
-    if (exchangeOf(req) !== undefined || !gate.admits(ctx.originalUrl, req)) return next()
+    if (exchangeOf(req) !== undefined) return next()
     const exchange = new KoaExchange(gate, ctx)
-    if (sendAway(gate, req, ctx.originalUrl, res, exchange)) return
-    const wait = exchange.whenReady()
-    if (wait !== undefined) await wait
-    if (isAbandoned(ctx)) return
-    if (exchange.isUnavailable) {
-      ctx.status = 503
-      ctx.set(UNAVAILABLE)
-      return
-    }
-    attach(exchange, req, res)
-    Object.defineProperty(ctx, 'session', SESSION)
-    return next()
+    return await carryOutInKoa(exchange.admit(), ctx, next, () => {
+      attach(exchange, req, res)
+      Object.defineProperty(ctx, 'session', SESSION)
+      return next()
+    })
   }
 }
 
-/** Whether the client hung up while its request waited. Then Koa must not respond. */
-export function isAbandoned(ctx: Context): boolean {
-  const { res } = ctx
-  const isOver = res.destroyed || res.writableEnded
-  if (isOver) ctx.respond = false
-  return isOver
+/** As `carryOut`, but it responds through the context, so that earlier middleware sees the response. */
+export async function carryOutInKoa(
+  wait: Admission | Promise<Admission>,
+  ctx: Context,
+  skip: () => unknown,
+  proceed: (admitted: Admitted) => unknown,
+): Promise<unknown> {
+  const admission = wait instanceof Promise ? await wait : wait
+  if (admission.kind === 'skip') return skip()
+  if (isResponseOver(ctx.res)) ctx.respond = false
+  else if (admission.kind === 'proceed') return proceed(admission)
+  else {
+    ctx.body = ''
+    ctx.status = admission.status
+    ctx.set(admission.headers)
+  }
 }

@@ -1,7 +1,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { InvalidStateError } from '../../errors.js'
-import { NodeExchange, urlOf } from '../requests/node-exchange.js'
+import { NodeExchange } from '../requests/node-exchange.js'
 import { attach, exchangeOf, exposeSession } from '../requests/node-hooks.js'
+import { carryOut } from '../requests/node-request.js'
 import type { RequestSession } from '../requests/request-session.js'
 import { SessionGate } from '../requests/session-gate.js'
 import type { ClusterSessionOptions } from '../requests/session-options.js'
@@ -46,20 +47,21 @@ export function sessionOf(req: IncomingMessage): RequestSession | undefined {
  *   ExpressMembers}.
  * - After a pause of the process (see {@link SessionManager.whenFresh}) requests wait until this member has caught up.
  *   If a request was running meanwhile, and another member has changed the same attributes, nothing of it is stored.
- *   The client gets status 503, or a broken connection if the headers had already gone out.
+ * - If a change is not stored, the client gets status 503 if it can try again, and otherwise 500. If the headers have
+ *   already gone out, the connection breaks.
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
  */
 export function clusterSession(options: ClusterSessionOptions): SessionHandler {
   const gate = new SessionGate(options)
   return function handleSession(req: ConnectRequest, res, next) {
-    if (exchangeOf(req) !== undefined || !gate.admits(urlOf(req), req)) return next()
-    // express-session would look for its own cookie object in our session, and throw an uncaught exception.
-    if (req.sessionStore !== undefined) {
-      return next(new InvalidStateError('a request without a session', 'one to which express-session gave its own'))
-    }
+    if (exchangeOf(req) !== undefined) return next()
     const exchange = new NodeExchange(gate, req, res)
-    exchange.serveWhenReady(() => {
+    carryOut(exchange.admit(), res, next, () => {
+      // express-session would look for its own cookie object in our session, and throw an uncaught exception.
+      if (req.sessionStore !== undefined) {
+        return next(new InvalidStateError('a request without a session', 'one to which express-session gave its own'))
+      }
       // While this request waited, the application may have passed it to the middleware again.
       if (exchangeOf(req) !== undefined) return
       attach(exchange, req, res)

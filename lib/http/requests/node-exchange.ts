@@ -1,20 +1,21 @@
 import type { IncomingMessage, OutgoingHttpHeader, OutgoingHttpHeaders, ServerResponse } from 'node:http'
-import type { Duplex } from 'node:stream'
 import { Http2Connections } from '../service/http2-connections.js'
-import { callAfter } from './after-wait.js'
+import { isResponseOver, isSecureRequest, urlOf } from './node-request.js'
+import { replaceResponse, setHead } from './refusal.js'
 import { endUse } from './running-uses.js'
-import { sendAway } from './send-away.js'
-import { SessionExchange, UNAVAILABLE } from './session-exchange.js'
+import { SessionExchange } from './session-exchange.js'
 import type { SessionGate } from './session-gate.js'
 
 /** A request and response of `node:http`. `attach` has it called when the response is written. */
 export class NodeExchange extends SessionExchange<IncomingMessage> {
   /** Whether the hooks are properties of this response, and not of its prototype. */
   hasOwnHooks = false
-  protected override readonly request: IncomingMessage
+  override readonly request: IncomingMessage
   readonly #res: ServerResponse
   /** Whether `end` was called and waits. */
   #held = false
+  /** Whether `end` has decided on the headers. */
+  #isEnding = false
 
   constructor(gate: SessionGate<IncomingMessage>, req: IncomingMessage, res: ServerResponse) {
     super(gate, req.headers.cookie)
@@ -23,7 +24,15 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
     Http2Connections.note(req)
   }
 
-  protected override get url(): string {
+  override get method(): string | undefined {
+    return this.request.method
+  }
+
+  override header(name: 'accept' | 'cookie' | 'upgrade'): string | undefined {
+    return this.request.headers[name]
+  }
+
+  override get url(): string {
     return urlOf(this.request)
   }
 
@@ -36,28 +45,35 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
   }
 
   protected override get isOver(): boolean {
-    const res = this.#res
-    // An HTTP/2 response does not tell whether its stream is gone.
-    return res.destroyed || res.writableEnded || (res as { stream?: Duplex }).stream?.destroyed === true
-  }
-
-  /** Calls `serve` when the request can be served; see {@link whenReady}. Not if the client has hung up by then. */
-  serveWhenReady(serve: () => void): void {
-    if (sendAway(this.gate, this.request, this.url, this.#res, this)) return
-    const wait = this.whenReady()
-    if (wait === undefined) return serve()
-    callAfter(wait, () => {
-      if (this.isOver) return
-      if (this.isUnavailable) refuseRequest(this.#res)
-      else serve()
-    })
+    return isResponseOver(this.#res)
   }
 
   /** Takes the place of `res.writeHead`. `original`: the function that was there before. */
   writeHead(original: ServerResponse['writeHead'], args: unknown[]): ServerResponse {
+    const res = this.#res
+    if (this.isClosed || this.#isEnding) return Reflect.apply(original, res, args) as ServerResponse
     const cookies = this.commitAndTakeCookies()
-    if (cookies.length > 0) addCookies(this.#res, args, cookies)
-    return Reflect.apply(original, this.#res, args) as ServerResponse
+    const refusal = this.refusal(Number(args[0]))
+    if (refusal !== undefined) {
+      replaceResponse(res, refusal)
+      addCookies(res, [], this.withoutOutdated(cookies))
+      return original.call(res, refusal.status)
+    }
+    addCookies(res, args, cookies)
+    if (this.isAwaitingReceipts && hasLength(res, args)) this.#corkUntilReceipts()
+    return Reflect.apply(original, res, args) as ServerResponse
+  }
+
+  /** A client that knows the length of the body does not wait for `end`. So it must not get the body yet. */
+  #corkUntilReceipts(): void {
+    const res = this.#res
+    // A response of HTTP/2 has no such method. Its client waits for the end of the stream.
+    if (res.cork === undefined) return
+    res.cork()
+    this.afterReceipts(() => {
+      if (this.refusal(res.statusCode) === undefined) res.uncork()
+      else res.destroy()
+    })
   }
 
   /** Takes the place of `res.end`. `original`: the function that was there before. */
@@ -87,72 +103,46 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
     if (res.headersSent) {
       if (!res.writableEnded) this.commit()
     } else addCookies(res, [], this.commitAndTakeCookies())
-    if (this.takeRefusal()) {
-      if (res.headersSent) {
-        res.destroy()
-        return
-      }
-      this.#refuse(args)
-    }
-    if (!this.isAwaitingReceipts || res.writableEnded) {
-      Reflect.apply(original, res, args)
-      return
-    }
+    this.#isEnding = true
+    if (!this.isAwaitingReceipts || res.writableEnded) return this.#send(original, args)
     this.#held = true
     this.#endAfterReceipts(original, args)
-  }
-
-  /** Replaces the response by a 503, because the request's changes were not stored. */
-  #refuse(args: unknown[]): void {
-    const res = this.#res
-    for (const name of res.getHeaderNames()) if (describesBody(name)) res.removeHeader(name)
-    const cookies = this.withoutOwn(listOf(res.getHeader('Set-Cookie')))
-    if (cookies.length > 0) res.setHeader('Set-Cookie', cookies)
-    else res.removeHeader('Set-Cookie')
-    res.statusCode = 503
-    res.statusMessage = ''
-    res.setHeader('Retry-After', '0')
-    const callback = args.find(arg => typeof arg === 'function')
-    args.splice(0, args.length, ...(callback === undefined ? [] : [callback]))
   }
 
   #endAfterReceipts(original: ServerResponse['end'], args: unknown[]): void {
     const res = this.#res
     this.afterReceipts(() => {
-      if (this.takeRefusal()) {
-        if (res.headersSent) return void res.destroy()
-        this.#refuse(args)
-      } else if (!res.headersSent) {
+      if (!res.headersSent) {
         const cookies = listOf(res.getHeader('Set-Cookie'))
         const left = this.withoutOutdated(cookies)
         if (left.length < cookies.length) res.setHeader('Set-Cookie', left)
       }
-      Reflect.apply(original, res, args)
+      this.#send(original, args)
     })
+  }
+
+  /** Ends the response. If a change was dropped, the client gets an error status, or else a broken response. */
+  #send(original: ServerResponse['end'], args: unknown[]): void {
+    const res = this.#res
+    const refusal = this.refusal(res.statusCode)
+    if (refusal === undefined) Reflect.apply(original, res, args)
+    else if (res.headersSent) res.destroy()
+    else {
+      setHead(res, refusal)
+      Reflect.apply(
+        original,
+        res,
+        args.filter(arg => typeof arg === 'function'),
+      )
+    }
   }
 }
 
-/** The request's URL as the client sent it. Express and Connect shorten `url` for middleware that is mounted on a path. */
-export function urlOf(req: IncomingMessage & { readonly originalUrl?: string }): string {
-  return req.originalUrl ?? req.url ?? '/'
-}
-
-/** Whether a request came over TLS, as far as proxies are trusted. */
-export function isSecureRequest(req: IncomingMessage, gate: SessionGate<IncomingMessage>): boolean {
-  if ((req.socket as { encrypted?: boolean }).encrypted === true) return true
-  // Express has a setting of its own for proxies, and `req.secure` follows it.
-  return gate.isForwardedSecure(req.headers['x-forwarded-proto']) || (req as { secure?: boolean }).secure === true
-}
-
-function refuseRequest(res: ServerResponse): void {
-  res.statusCode = 503
-  for (const [name, value] of Object.entries(UNAVAILABLE)) res.setHeader(name, value)
-  res.end()
-}
-
-/** Whether a header describes the body, which a refusal does not have. `name` in lower case. */
-export function describesBody(name: string): boolean {
-  return /^(content-|etag$|last-modified$)/.test(name)
+/** Whether the response states the length of its body. `args`: those of `writeHead`. */
+function hasLength(res: ServerResponse, args: readonly unknown[]): boolean {
+  const headers = args.find(arg => typeof arg === 'object' && arg !== null) ?? {}
+  const names = Array.isArray(headers) ? headers.flat() : Object.keys(headers)
+  return res.hasHeader('Content-Length') || names.some(name => String(name).toLowerCase() === 'content-length')
 }
 
 /** Adds `Set-Cookie` headers to those that the application has set or passes to `writeHead` in `args`. */

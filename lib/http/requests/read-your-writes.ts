@@ -31,11 +31,6 @@ export interface Unseen {
   readonly lacking: readonly SeenWrite[]
   /** The numbers of cookies that this application did not sign, and that name no write which may still arrive. */
   readonly refused: readonly number[]
-  /**
-   * If no member that holds the session has answered: `stale` if an old state of it is here, `none` if nothing is known of
-   * it. Then the request must be refused.
-   */
-  readonly session?: 'stale' | 'none'
 }
 
 /** Nothing is missing, and no cookie is refused. */

@@ -1,6 +1,7 @@
 import type { SendReceipt } from '../../channel/topic.js'
 import { Session } from '../../session/session.js'
 import type { SessionDelta } from '../../session/session-delta.js'
+import { ignorable } from '../../session/temporary.js'
 import type { LoginOptions } from '../../users/users.js'
 import type { OwnCookie } from './own-cookie.js'
 
@@ -128,7 +129,7 @@ const METHODS: Readonly<Record<string, Method>> = Object.assign(Object.create(nu
   destroy: (owner, session, facade) => (callback?: unknown) => {
     readable.add(session)
     const destroy = async (): Promise<void> => void (await owner.destroy(session))
-    return isCallback(callback) ? calledBack(facade, callback, destroy) : destroy()
+    return isCallback(callback) ? calledBack(facade, callback, destroy) : ignorable(destroy())
   },
   reload: (owner, session, facade) => (callback?: unknown) =>
     isCallback(callback) ? calledBack(facade, callback, () => owner.reload(session)) : owner.reload(session),

@@ -1,6 +1,6 @@
-import { SessionUnavailableError } from '../../errors.js'
 import { isAtOnce } from '../../session/receipts.js'
 import type { Session } from '../../session/session.js'
+import { isTemporary } from '../../session/temporary.js'
 import type { SessionHttpStats } from './session-http-stats.js'
 
 /** The writes of one request: counts them, and knows when other members have acknowledged them. Made at the first write. */
@@ -30,16 +30,14 @@ export class RequestWrites {
     this.#receipts ??= []
     this.#receipts.push(
       receipt.catch(error => {
-        if (error instanceof SessionUnavailableError) this.#isLost = true
+        if (isTemporary(error)) this.#isLost = true
       }),
     )
   }
 
-  /** Whether a write was lost, so that the response must not say that it was stored. True only once. */
-  takeLoss(): boolean {
-    const isLost = this.#isLost
-    this.#isLost = false
-    return isLost
+  /** Whether a write was lost, so that the response must not say that it was stored. */
+  get isLost(): boolean {
+    return this.#isLost
   }
 
   get isPending(): boolean {

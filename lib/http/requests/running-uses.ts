@@ -11,6 +11,9 @@ const REST_MAX_MS = 10_000
 export interface RunningUse {
   /** Keeps the request's session alive. Returns false if the request is over. */
   keepAlive(): boolean
+  /** Only if a store has loaded the session. */
+  readonly session?: Session
+  readonly res?: ServerResponse
 }
 
 // One timer serves all requests of the process. Most requests end before it fires.
@@ -33,6 +36,8 @@ export function endUse(use: RunningUse): void {
 /** Keeps a session alive until the response is over. For stores of other session libraries. */
 export function keepAliveDuring(session: Session, res: ServerResponse): void {
   const use: RunningUse = {
+    session,
+    res,
     keepAlive() {
       touchInTime(session)
       return !res.destroyed
@@ -40,6 +45,13 @@ export function keepAliveDuring(session: Session, res: ServerResponse): void {
   }
   startUse(use)
   res.once('close', () => endUse(use))
+}
+
+/** The running responses for which a store has loaded this session. */
+export function responsesUsing(id: string): ServerResponse[] {
+  const responses = new Set<ServerResponse>()
+  for (const { session, res } of running) if (res !== undefined && session?.id === id) responses.add(res)
+  return [...responses]
 }
 
 /** Marks a session as used, if a quarter of its life has passed since its last use. */

@@ -2,37 +2,38 @@ import type { SendReceipt } from '../../channel/topic.js'
 import { InvalidStateError, SendError, SessionInvalidError, SessionOvertakenError } from '../../errors.js'
 import type { Session } from '../../session/session.js'
 import type { ViewOptions } from '../../session/session-manager.js'
+import { markSuccessor } from '../../session/session-room.js'
+import { isTemporary } from '../../session/temporary.js'
 import type { LoginOptions } from '../../users/users.js'
-import type { ClientConnection, SentCookies } from '../cookies/session-cookie.js'
-import { callAfter, isAway, isHere, untilFresh, untilHere } from './after-wait.js'
+import type { SentCookies } from '../cookies/session-cookie.js'
+import type { Admission, Admitted, GateRequest } from './admission.js'
+import { PROCEED } from './admission.js'
+import { callAfter, untilFresh } from './after-wait.js'
 import { type OwnCookie, ownCookie } from './own-cookie.js'
-import { ALL_SEEN, type Unseen } from './read-your-writes.js'
+import type { OwnResponse } from './refusal.js'
+import { refusalOf, replaces, UNAVAILABLE } from './refusal.js'
 import { type FacadeOwner, facadeOf, type RegenerateOptions, type RequestSession } from './request-session.js'
 import { RequestWrites } from './request-writes.js'
-import { type RunningUse, startUse, touchInTime } from './running-uses.js'
+import { endUse, type RunningUse, startUse, touchInTime } from './running-uses.js'
 import { NONE, type SessionGate } from './session-gate.js'
 import type { HostUsers } from './session-host.js'
 import { SignOnVisit } from './sign-on.js'
 
-/** The headers of a 503 if a session cannot be had now. Handlers would take the request for one without a session. */
-export const UNAVAILABLE: Readonly<Record<string, string>> = { 'Retry-After': '1', 'Cache-Control': 'no-store' }
+const NOTHING_PENDING: readonly Promise<void>[] = []
 
 /**
  * One request and its session, in any framework: loads the session when the application asks for it, writes the
  * changes, and says which cookies the response needs.
  */
-export abstract class SessionExchange<R> implements FacadeOwner, ClientConnection, RunningUse {
+export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>, RunningUse {
   protected readonly gate: SessionGate<R>
   readonly #header: string | undefined
   readonly #signOn: SignOnVisit | undefined
   #sent: SentCookies | undefined
-  /** What the client has written at other members and this member lacks. */
-  #unseen: Unseen = ALL_SEEN
+  #admitted: Admitted = PROCEED
   /** How the request sees its session. Undefined until it is needed. */
   #viewed: { readonly view: ViewOptions | undefined } | undefined
   #session: Session | undefined
-  /** The session as it was brought here for this request. The cache can lose it before the application asks for it. */
-  #brought: Session | undefined
   #facade: RequestSession | undefined
   #writes: RequestWrites | undefined
   /** Tokens of the writes to sessions that `regenerate` or `reload` has replaced. */
@@ -45,10 +46,10 @@ export abstract class SessionExchange<R> implements FacadeOwner, ClientConnectio
   #sessionCookies: readonly string[] = NONE
   /** All cookies that the response got. */
   #ownCookies: readonly string[] = NONE
-  /** Whether a commit failed because another member wrote the same attributes during a pause of this process. */
-  #isOvertaken = false
-  /** Settled when the other members have been asked about a login. Until then the session can get a new id. */
-  #login: Promise<void> | undefined
+  /** Set if a commit has failed. */
+  #refusal: OwnResponse | undefined
+  /** Logins and logouts that are not decided yet. The response waits, because its cookies depend on them. */
+  #pending: readonly Promise<void>[] = NOTHING_PENDING
   #isClosed = false
 
   constructor(gate: SessionGate<R>, header: string | undefined) {
@@ -57,37 +58,48 @@ export abstract class SessionExchange<R> implements FacadeOwner, ClientConnectio
     this.#signOn = gate.signOn === undefined ? undefined : new SignOnVisit(gate.signOn, header)
   }
 
-  /** The framework's request, for the application's callbacks. */
-  protected abstract get request(): R
-  /** The request's path as the client sent it, with or without the query. */
-  protected abstract get url(): string
+  abstract get request(): R
+  abstract get method(): string | undefined
+  abstract get url(): string
+  abstract header(name: 'accept' | 'cookie' | 'upgrade'): string | undefined
   abstract get isSecure(): boolean
   protected abstract get areHeadersSent(): boolean
   /** Whether the response is complete or its client has hung up. */
   protected abstract get isOver(): boolean
 
-  /** Begins the request, which must wait for the result. Undefined: it need not wait. Never rejects. */
-  whenReady(): Promise<void> | undefined {
-    this.gate.stats.requests++
+  /** Begins the request; see {@link SessionGate.admit}. Also waits for the client's sign-on. */
+  admit(): Admission | Promise<Admission> {
+    const admission = this.gate.admit(this)
+    if (!(admission instanceof Promise) && admission.kind !== 'proceed') return admission
     startUse(this)
-    const ready = this.gate.whenHere(this.#header)?.then(unseen => {
-      this.#unseen = unseen
-      const { sessions, usualView } = this.gate
-      const id = sessions.load === undefined ? undefined : this.#sentCookies().id
-      if (id !== undefined) this.#brought = sessions.find(id, usualView)
-    })
-    const signOn = this.#signOn
-    const arrived = signOn?.whenArrived()
-    if (signOn === undefined || (arrived === undefined && !signOn.mayAsk)) return ready
-    return this.#approve(signOn, Promise.all([ready, arrived]))
+    const arrived = this.#signOn?.whenArrived()
+    const approves = arrived !== undefined || this.#signOn?.mayAsk === true
+    if (approves || admission instanceof Promise) return this.#admitLater(admission, arrived, approves)
+    this.#admitted = admission
+    return admission
+  }
+
+  async #admitLater(
+    decided: Admission | Promise<Admission>,
+    arrived: Promise<void> | undefined,
+    approves: boolean,
+  ): Promise<Admission> {
+    const admission = await decided
+    if (admission.kind !== 'proceed') {
+      endUse(this)
+      return admission
+    }
+    this.#admitted = admission
+    await arrived
+    if (approves && this.#signOn !== undefined) await this.#approve(this.#signOn)
+    return admission
   }
 
   /** Asks the application whether the principal may go on, if the option `signOn` says so. */
-  async #approve(signOn: SignOnVisit, ready: Promise<unknown>): Promise<void> {
-    await ready
+  async #approve(signOn: SignOnVisit): Promise<void> {
     const { id } = this.#sentCookies()
     const { gate } = this
-    if (signOn.isLate && this.#unseen.lacking.length === 0) gate.stats.stale++
+    if (signOn.isLate && this.#admitted.unseen.lacking.length === 0) gate.stats.stale++
     try {
       const joins = !this.stale && this.#view?.readOnly !== true
       if (joins || signOn.asksAlways)
@@ -109,12 +121,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, ClientConnectio
   }
 
   get stale(): boolean {
-    return this.#unseen.lacking.length > 0 || this.#unseen.session === 'stale' || this.#signOn?.isLate === true
-  }
-
-  /** Whether the request must be refused, because no member that holds its session has answered. */
-  get isUnavailable(): boolean {
-    return this.#unseen.session === 'none'
+    return this.#admitted.isStale || this.#signOn?.isLate === true
   }
 
   /** The session as the application sees it; loads it. Undefined after {@link destroy}, although the type does not say so. */
@@ -127,12 +134,12 @@ export abstract class SessionExchange<R> implements FacadeOwner, ClientConnectio
   /** Called if the application has to see another session object, or none. For frameworks that keep the object. */
   protected facadeReplaced(_facade: RequestSession | undefined): void {}
 
-  /** Whether the response must be a refusal, because other members wrote the same attributes. True only once. */
-  takeRefusal(): boolean {
-    const isRefused = this.#isOvertaken || this.#writes?.takeLoss() === true
-    this.#isOvertaken = false
-    if (isRefused) this.#isClosed = true
-    return isRefused
+  /** What must replace the application's response with this status, because a change was dropped. Later changes are dropped too. */
+  refusal(status: number): OwnResponse | undefined {
+    const refusal = this.#writes?.isLost === true ? UNAVAILABLE : this.#refusal
+    if (refusal === undefined) return undefined
+    this.#isClosed = true
+    return replaces(refusal, status) ? refusal : undefined
   }
 
   get isClosed(): boolean {
@@ -158,14 +165,9 @@ export abstract class SessionExchange<R> implements FacadeOwner, ClientConnectio
     this.#sessionCookies = cookies
     const token = session?.writeToken
     const tokens = token === undefined ? this.#earlierTokens : [...this.#earlierTokens, token]
-    const seen = gate.seenCookies(this.#unseen, tokens, this)
+    const seen = gate.seenCookies(this.#admitted.unseen, tokens, this)
     this.#ownCookies = seen.length === 0 ? cookies : [...cookies, ...seen]
     return this.#ownCookies
-  }
-
-  /** Removes our cookies from a response that is refused: they name a session or a write that was not stored. */
-  protected withoutOwn(cookies: readonly string[]): readonly string[] {
-    return cookies.filter(one => !this.#ownCookies.includes(one))
   }
 
   #cookiesFor(session: Session): readonly string[] {
@@ -174,8 +176,9 @@ export abstract class SessionExchange<R> implements FacadeOwner, ClientConnectio
     return signOn === undefined ? own : [...own, ...signOn]
   }
 
-  /** Removes the session's cookies from a response that waited, if the client has got a new id meanwhile. */
+  /** Removes our cookies from a response that waited, if they name a write that was lost, or the client has a new id now. */
   protected withoutOutdated(cookies: readonly string[]): readonly string[] {
+    if (this.#writes?.isLost === true) return cookies.filter(one => !this.#ownCookies.includes(one))
     const outdated = this.#sessionCookies
     const session = this.#session
     if (outdated.length === 0 || session === undefined || session.isInvalidated || !this.#isReplaced(session))
@@ -184,14 +187,14 @@ export abstract class SessionExchange<R> implements FacadeOwner, ClientConnectio
   }
 
   #isReplaced(session: Session): boolean {
-    const { sessions, send } = this.gate
-    if (sessions.isFormerId?.(session.id) === true) return true
+    const { access, send } = this.gate
+    if (access.isFormerId(session.id)) return true
     const { id } = this.#sentCookies()
     const isBegun = session.isNew && !this.#isRenewed && id !== undefined
-    if (!isBegun || sessions.isFormerId?.(id) !== true) return false
+    if (!isBegun || !access.isFormerId(id)) return false
     // This request began a new session, because it did not find the one to which a login has just given a new id.
-    sessions.discard?.(session)
-    this.#count(session.invalidate(send))
+    access.discard(session)
+    this.#write(() => session.invalidate(send))
     return true
   }
 
@@ -199,10 +202,10 @@ export abstract class SessionExchange<R> implements FacadeOwner, ClientConnectio
   #isSuperseded(session: Session): boolean {
     if (session.key !== undefined || this.#isRenewed) return false
     const { id } = this.#sentCookies()
-    return id !== undefined && this.gate.sessions.isFormerId?.(id) === true
+    return id !== undefined && this.gate.access.isFormerId(id)
   }
 
-  /** Writes the changes. An error goes to `onError` and is not thrown. */
+  /** Writes the changes. An error is not thrown: it goes to `onError`, and leads to a {@link refusal}. */
   commit(): void {
     if (this.#isClosed) return
     const { gate } = this
@@ -212,7 +215,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, ClientConnectio
       if (send.storeEmpty === true && !this.areHeadersSent) this.#load()
       const session = this.#session
       if (session === undefined || session.isInvalidated) return
-      if (this.#isSuperseded(session)) return gate.sessions.discard?.(session)
+      if (this.#isSuperseded(session)) return gate.access.discard(session)
       const isTooLate = session.key === undefined && this.areHeadersSent
       if (isTooLate && session.names().length === 0) return
       if (isTooLate)
@@ -221,23 +224,23 @@ export abstract class SessionExchange<R> implements FacadeOwner, ClientConnectio
       if (!this.isFresh) return
       this.#count(gate.sessions.commit(session, send))
     } catch (error) {
-      if (error instanceof SessionOvertakenError) this.#isOvertaken = true
+      this.#refusal = refusalOf(error)
       gate.report(error, this.request)
     }
   }
 
   /** Whether the request may write now: this member is up to date, or the session is new and cannot conflict. */
   get isFresh(): boolean {
-    if (this.#login !== undefined) return false
-    return this.#session?.key === undefined || isHere(this.gate.sessions, this.#session)
+    if (this.#pending.length > 0) return false
+    return this.#session?.key === undefined || this.gate.access.isWritable(this.#session)
   }
 
   // The rare waits below are methods of their own. Otherwise V8 would allocate their closures in every request.
 
   /** Calls `run` when {@link isFresh} may be true again. */
   protected whenFresh(run: () => void): void {
-    if (this.#login !== undefined) return callAfter(this.#login, () => this.whenFresh(run))
-    callAfter(untilHere(this.gate.sessions, this.#session), run)
+    if (this.#pending.length > 0) return callAfter(Promise.all(this.#pending), () => this.whenFresh(run))
+    callAfter(this.gate.access.untilWritable(this.#session), run)
   }
 
   get isAwaitingReceipts(): boolean {
@@ -251,7 +254,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, ClientConnectio
 
   /**
    * For frameworks with a hook before the response is sent. Writes the changes, and calls back with the `Set-Cookie`
-   * values when the writes are acknowledged. Ask {@link takeRefusal} afterwards.
+   * values when the writes are acknowledged. Ask {@link refusal} afterwards.
    */
   conclude(done: (cookies: readonly string[]) => void): void {
     if (!this.isFresh) return this.#concludeLater(done)
@@ -278,11 +281,13 @@ export abstract class SessionExchange<R> implements FacadeOwner, ClientConnectio
       return this.facade
     }
     const names = typeof options.keep === 'object' ? options.keep : []
-    const isThere = old.isValid || isAway(this.gate.sessions, old)
+    const isThere = old.isValid || this.gate.access.needsReload(old)
     const kept = isThere ? names.filter(name => old.has(name)).map(name => [name, old.get(name)] as const) : []
     this.#end(old)
     this.#isRenewed = true
-    return this.#replace(old, this.gate.create(this.#view, kept, this.#sentCookies().id))
+    const session = this.gate.create(this.#view, kept, this.#sentCookies().id)
+    if (old.key !== undefined) markSuccessor(session)
+    return this.#replace(old, session)
   }
 
   destroy(session: Session): Promise<unknown> | undefined {
@@ -296,7 +301,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, ClientConnectio
   async reload(old: Session): Promise<void> {
     const { sessions } = this.gate
     await untilFresh(sessions)
-    if (old.key !== undefined && !old.isInvalidated) await sessions.load?.(old.id)
+    if (old.key !== undefined && !old.isInvalidated) await this.gate.access.load(old.id)
     const session = old.isValid && old.key !== undefined ? sessions.find(old.id, this.#view) : undefined
     if (session === undefined) throw new SessionInvalidError(old.id)
     this.#signOn?.hideUnapproved(session)
@@ -323,8 +328,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, ClientConnectio
     const isLast = this.#hasTakenCookies
     const saved = this.#writeWhenFresh(session, () => {
       if (!this.#isSuperseded(session)) return gate.sessions.commit(session, { ...gate.send, storeEmpty: true })
-      gate.sessions.discard?.(session)
-      return undefined
+      return gate.access.discard(session)
     })
     // If the response is still to come, its commit fails with the same error and reports it.
     saved.catch(error => {
@@ -335,41 +339,37 @@ export abstract class SessionExchange<R> implements FacadeOwner, ClientConnectio
 
   login(session: Session, principal: string, options: LoginOptions): Promise<SendReceipt | undefined> {
     const signOn = this.#signOn !== undefined
-    const asksOthers = this.gate.sessions.load !== undefined
     const succeeded = (): void => {
       this.#signOn?.loggedIn(principal)
       this.#isRenewed = true
     }
-    const login = this.#writeWhenFresh(session, () => {
-      const receipt = this.#users().login(session, principal, { ...this.gate.send, signOn, ...options })
-      if (!asksOthers) succeeded()
-      return receipt
-    })
-    if (asksOthers) this.#holdFor(login, succeeded)
-    return login
+    const login = this.#writeWhenFresh(session, () =>
+      this.#users().login(session, principal, { ...this.gate.send, signOn, ...options }),
+    )
+    const failed = (error: unknown): void => {
+      // The login was written if only its acknowledgements are missing.
+      if (error instanceof SendError) succeeded()
+    }
+    login.then(succeeded, failed)
+    return this.#holdFor(login)
   }
 
-  /** The response waits until the login is accepted or refused, because its cookies depend on that. */
-  #holdFor(login: Promise<unknown>, succeeded: () => void): void {
-    this.#login = login.then(
-      () => {
-        this.#login = undefined
-        succeeded()
-      },
-      error => {
-        this.#login = undefined
-        // The login was written if only its acknowledgements are missing.
-        if (error instanceof SendError) succeeded()
-      },
-    )
+  /** Has the response wait for a promise, which is returned. */
+  #holdFor<T>(promise: Promise<T>): Promise<T> {
+    const release = (): void => {
+      this.#pending = this.#pending.filter(one => one !== released)
+    }
+    const released = promise.then(release, release)
+    this.#pending = [...this.#pending, released]
+    return promise
   }
 
   logout(session: Session): Promise<SendReceipt | undefined> {
-    return this.#writeWhenFresh(session, () => this.#users().logout(session, this.gate.send))
+    return this.#holdFor(this.#writeWhenFresh(session, () => this.#users().logout(session, this.gate.send)))
   }
 
   endSession(session: Session): Promise<SendReceipt> | undefined {
-    return this.#count(this.#invalidate(session))
+    return this.#write(() => this.#invalidate(session))
   }
 
   #invalidate(session: Session): Promise<SendReceipt> | undefined {
@@ -382,28 +382,36 @@ export abstract class SessionExchange<R> implements FacadeOwner, ClientConnectio
   /** Ends a session unless it has ended. If it must be loaded again for that, the response waits. */
   #end(session: Session): Promise<unknown> | undefined {
     if (session.isValid) return this.endSession(session)
-    if (!isAway(this.gate.sessions, session)) return undefined
-    const ended = this.#writeWhenFresh(session, () => (session.isValid ? this.#invalidate(session) : undefined))
-    this.#holdFor(ended, () => {})
-    return ended
+    const { access } = this.gate
+    if (session.isInvalidated || !(access.needsReload(session) || access.isUnknown(session.id))) return undefined
+    return this.#holdFor(
+      this.#writeWhenFresh(session, () => (session.isInvalidated ? undefined : this.#invalidate(session))),
+    )
   }
 
   changeId(session: Session): Promise<SendReceipt> | undefined {
     this.#isRenewed = true
-    return this.#count(session.changeId(this.gate.send))
+    return this.#write(() => session.changeId(this.gate.send))
   }
 
-  #writeWhenFresh(session: Session, write: () => Promise<SendReceipt> | undefined): Promise<SendReceipt | undefined> {
-    const { sessions } = this.gate
-    // If the session is here, it must be written at once: the response can end right after a `login()` without `await`.
-    const ready = isHere(sessions, session) ? Promise.resolve() : untilHere(sessions, session)
-    const written: Promise<SendReceipt | undefined> = ready.then(() => {
-      const receipt = this.#count(write())
-      // The write is sent. The manager itself reports a shortfall, so the caller need not await the promise.
-      written.catch(() => {})
-      return receipt
-    })
-    return written
+  async #writeWhenFresh(
+    session: Session,
+    write: () => Promise<SendReceipt> | undefined,
+  ): Promise<SendReceipt | undefined> {
+    const { access } = this.gate
+    // If it can, it writes at once: the response can end right after a `login()` without `await`.
+    if (!access.isWritable(session)) await access.untilWritable(session)
+    return await this.#write(write)
+  }
+
+  /** A temporary failure is not thrown into the handler. It is a lost write like any other. */
+  #write(write: () => Promise<SendReceipt> | undefined): Promise<SendReceipt> | undefined {
+    try {
+      return this.#count(write())
+    } catch (error) {
+      if (!isTemporary(error) || error instanceof SessionOvertakenError) throw error
+      return this.#count(Promise.reject(error))
+    }
   }
 
   /** Counts a write, and has the response wait until it is acknowledged. */
@@ -425,7 +433,10 @@ export abstract class SessionExchange<R> implements FacadeOwner, ClientConnectio
   }
 
   #find(): Session | undefined {
-    const session = this.gate.find(this.#sentCookies(), this.request, this.#view) ?? this.#brought
+    const { gate } = this
+    const { loaded } = this.#admitted
+    let session = gate.find(this.#sentCookies(), this.request, this.#view)
+    if (session === undefined && loaded !== undefined && gate.access.isUnknown(loaded.id)) session = loaded
     if (this.#view?.readOnly === true) session?.freeze()
     if (session !== undefined) this.#signOn?.hideUnapproved(session)
     return session

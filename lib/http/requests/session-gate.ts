@@ -1,4 +1,4 @@
-import { InvalidOptionError } from '../../errors.js'
+import { InvalidOptionError, SessionUnavailableError } from '../../errors.js'
 import { steadyMs } from '../../runtime/node-time.js'
 import { scopeOf } from '../../session/attribute-scope.js'
 import { type CommitOptions, overridesOf } from '../../session/delta-manager-options.js'
@@ -14,17 +14,25 @@ import { RouteBinding } from '../cookies/route-binding.js'
 import { SeenCookie } from '../cookies/seen-cookie.js'
 import type { ClientConnection, SentCookies } from '../cookies/session-cookie.js'
 import { SessionCookie, secretsOf, setCookie } from '../cookies/session-cookie.js'
+import type { Admission, Admitted, GateRequest } from './admission.js'
+import { isPageRequest, PROCEED, redirectTo, SKIP } from './admission.js'
 import { untilFresh } from './after-wait.js'
 import { ALL_SEEN, ReadYourWrites, type SeenChange, type Unseen } from './read-your-writes.js'
+import { UNAVAILABLE } from './refusal.js'
 import { isNamed, matches, pathOf } from './request-test.js'
+import { SessionAccess } from './session-access.js'
 import type { HostUsers } from './session-host.js'
 import { SessionHttpStats } from './session-http-stats.js'
 import { checkSessionOptions, type SessionOptions } from './session-options.js'
 import { SignOnGate } from './sign-on.js'
 
+/** How often a request loads its session, if other loads evict it from the cache in the same turn. */
+const LOADS_MAX = 3
+
 /** The sessions of one application, as its options say. Holds everything that is the same for all requests. */
 export class SessionGate<R> {
   readonly sessions: SessionManager
+  readonly access: SessionAccess
   readonly cookie: SessionCookie
   /** Undefined if the option `seenCookie` is false. */
   readonly readYourWrites: ReadYourWrites | undefined
@@ -35,22 +43,27 @@ export class SessionGate<R> {
   /** Options for the writes of a request. */
   readonly send: CommitOptions
   readonly #options: SessionOptions<R>
+  readonly #loader: 'gate' | 'store'
   readonly #path: string
   readonly #route: RouteBinding
   /** Undefined if clients can stay at this member. */
   readonly #betterRoute: BetterRoute | undefined
   readonly #start: { readonly maxInactiveInterval?: number; readonly maxLifetime?: number }
   /** How a request sees its session, if it is not read-only. */
-  readonly usualView: ViewOptions | undefined
+  readonly #usualView: ViewOptions | undefined
   readonly #readOnlyView: ViewOptions
   /** Of several session cookies, the one whose session exists counts, or else one whose id was replaced. */
   readonly #chooseId = (ids: readonly string[]): string | undefined =>
-    ids.find(id => this.sessions.find(id) !== undefined) ?? ids.find(id => this.sessions.isFormerId?.(id))
+    ids.find(id => this.sessions.find(id) !== undefined) ?? ids.find(id => this.access.isFormerId(id))
   /** The attributes of the `seenCookie`, as text: for plain connections, for TLS. */
   readonly #seenEnds: [string | undefined, string | undefined] = [undefined, undefined]
 
-  /** @throws {InvalidOptionError} if an option is unknown or has a wrong value */
-  constructor(options: SessionOptions<R>) {
+  /**
+   * `loader`: who loads the session. A store does it, if only another session library can read the cookie.
+   *
+   * @throws {InvalidOptionError} if an option is unknown or has a wrong value
+   */
+  constructor(options: SessionOptions<R>, loader: 'gate' | 'store' = 'gate') {
     checkSessionOptions(options)
     const { cluster, name = 'tribeline.sid', seenCookie = 'tribeline_seen' } = options
     if (typeof cluster?.sessions?.find !== 'function') throw new InvalidOptionError('cluster', 'a cluster', cluster)
@@ -58,6 +71,8 @@ export class SessionGate<R> {
     const secrets = secretsOf(options.secret, cluster.cookieSecrets)
     this.#options = options
     this.sessions = cluster.sessions
+    this.access = new SessionAccess(cluster.sessions)
+    this.#loader = loader
     this.#route = new RouteBinding(cluster.name, name, options)
     this.cookie = new SessionCookie(name, secrets, cookie, this.#route.routing)
     const { routeOf } = cluster
@@ -98,24 +113,95 @@ export class SessionGate<R> {
       ...(maxLifetime === undefined ? {} : { maxLifetime }),
     }
     const scope = scopeOf(options)
-    this.usualView = scope === undefined ? undefined : { scope }
-    this.#readOnlyView = { ...this.usualView, readOnly: true }
+    this.#usualView = scope === undefined ? undefined : { scope }
+    this.#readOnlyView = { ...this.#usualView, readOnly: true }
   }
 
-  /** Whether a request may have a session. `url`: its path, with or without the query. */
-  admits(url: string, req: R): boolean {
+  /**
+   * Decides what happens to a request. Waits until this member is up to date, has the client's last writes, and has loaded the
+   * session. Returns no promise if there is nothing to wait for. Never rejects.
+   */
+  admit(request: GateRequest<R>): Admission | Promise<Admission> {
+    if (!this.#covers(request)) return SKIP
+    const header = request.header('cookie')
+    const away =
+      this.#betterRoute?.redirects === true && isPageRequest(request) ? this.#awayCookies(header, request) : undefined
+    if (away !== undefined) return redirectTo(request.url, away)
+    this.stats.requests++
+    const unseen = this.readYourWrites?.unseen(header)
+    if (unseen === undefined && this.sessions.whenFresh() === undefined) return this.#load(header, PROCEED)
+    return this.#catchUp(header, unseen)
+  }
+
+  async #catchUp(header: string | undefined, { lacking, refused }: Unseen = ALL_SEEN): Promise<Admission> {
+    const { sessions, stats } = this
+    if (this.access.hasLeft) return this.#unavailable()
+    const beganMs = steadyMs()
+    if (sessions.whenFresh() !== undefined) stats.waits++
+    await untilFresh(sessions)
+    const isStale = lacking.length > 0 && (await this.readYourWrites?.catchUp(lacking)) !== true
+    await untilFresh(sessions)
+    stats.waitMs += Math.max(0, steadyMs() - beganMs)
+    if (isStale) stats.stale++
+    return await this.#load(header, {
+      kind: 'proceed',
+      unseen: { lacking: isStale ? lacking : ALL_SEEN.lacking, refused },
+      isStale,
+    })
+  }
+
+  #load(header: string | undefined, admitted: Admitted): Admission | Promise<Admission> {
+    if (this.access.hasAllLocally) return admitted
+    if (this.access.hasLeft) return this.#unavailable()
+    if (header === undefined) return admitted
+    const tokens = this.readYourWrites?.tokens(header) ?? NONE
+    if (this.#loader === 'store') return { ...admitted, tokens }
+    return this.#loadIds(this.cookie.ids(header, this.#route.cookie), tokens, admitted, LOADS_MAX)
+  }
+
+  #loadIds(
+    ids: readonly string[],
+    tokens: readonly string[],
+    admitted: Admitted,
+    loadsLeft: number,
+  ): Admission | Promise<Admission> {
+    const open = (isStale: boolean): Admission | Promise<Admission> => {
+      for (const id of ids) {
+        const loaded = this.sessions.find(id, this.#usualView)
+        if (loaded !== undefined) return { ...admitted, isStale, loaded }
+      }
+      if (!ids.some(id => this.access.isUnknown(id))) return admitted
+      return loadsLeft > 1 ? this.#loadIds(ids, tokens, admitted, loadsLeft - 1) : this.#unavailable()
+    }
+    const loads = ids.map(id => this.access.load(id, tokens)).filter(load => load !== undefined)
+    if (loads.length === 0) return open(admitted.isStale)
+    this.stats.waits++
+    const beganMs = steadyMs()
+    return Promise.all(loads.map(load => load.catch(() => 'unavailable'))).then(states => {
+      this.stats.waitMs += Math.max(0, steadyMs() - beganMs)
+      return states.includes('unavailable') ? this.#unavailable() : open(admitted.isStale || states.includes('stale'))
+    })
+  }
+
+  #unavailable(): Admission {
+    this.stats.unavailable = (this.stats.unavailable ?? 0) + 1
+    return { kind: 'unavailable', ...UNAVAILABLE }
+  }
+
+  /** Whether a request may have a session. */
+  #covers(request: GateRequest<R>): boolean {
     const { filter } = this.#options
     if (filter === undefined && this.#path === '/') return true
-    const path = pathOf(url)
+    const path = pathOf(request.url)
     if (!isWithin(path, this.#path)) return false
     if (filter === undefined) return true
-    return !(typeof filter === 'function' ? filter(req) : matches(filter, path))
+    return !(typeof filter === 'function' ? filter(request.request) : matches(filter, path))
   }
 
   /** How a request sees its session. Undefined: as usual. `url`: its path, with or without the query. */
   view(url: string, req: R): ViewOptions | undefined {
     const { readOnly = false } = this.#options
-    return isNamed(readOnly, url, req) ? this.#readOnlyView : this.usualView
+    return isNamed(readOnly, url, req) ? this.#readOnlyView : this.#usualView
   }
 
   read(header: string | undefined): SentCookies {
@@ -124,48 +210,6 @@ export class SessionGate<R> {
     // After the application changed the route cookie's path or domain, browsers send the old one too.
     const isBound = sent.route === undefined || sent.route === member || this.#route.isElsewhere(header)
     return isBound ? sent : { ...sent, route: member }
-  }
-
-  /**
-   * Call it before you look for the session. Waits until this member is up to date and has the client's last writes.
-   * Resolves with those that are still missing. Undefined: nothing to wait for. Never rejects.
-   */
-  whenReady(header: string | undefined): Promise<Unseen> | undefined {
-    const unseen = this.readYourWrites?.unseen(header)
-    if (unseen === undefined && this.sessions.whenFresh() === undefined) return undefined
-    return this.#becomeReady(unseen)
-  }
-
-  /** Like {@link whenReady}. Also brings the client's session here, if other members hold it. */
-  whenHere(header: string | undefined): Promise<Unseen> | undefined {
-    const ready = this.whenReady(header)
-    if (this.sessions.load === undefined) return ready
-    if (ready !== undefined) return this.#becomeHere(header, ready)
-    return this.#load(header)?.then(session => (session === 'current' ? ALL_SEEN : { ...ALL_SEEN, session }))
-  }
-
-  async #becomeHere(header: string | undefined, ready: Promise<Unseen>): Promise<Unseen> {
-    const unseen = await ready
-    const session = await this.#load(header)
-    return session === undefined || session === 'current' ? unseen : { ...unseen, session }
-  }
-
-  #load(header: string | undefined): Promise<'current' | 'stale' | 'none'> | undefined {
-    const ids = header === undefined ? NONE : this.cookie.ids(header, this.#route.cookie)
-    if (header === undefined || ids.length === 0) return undefined
-    const tokens = this.readYourWrites?.tokens(header) ?? NONE
-    const loads = ids.map(id => this.sessions.load?.(id, tokens)).filter(load => load !== undefined)
-    return loads.length === 0 ? undefined : this.#loaded(loads)
-  }
-
-  async #loaded(loads: readonly Promise<'current' | 'stale'>[]): Promise<'current' | 'stale' | 'none'> {
-    this.stats.waits++
-    const beganMs = steadyMs()
-    const results = await Promise.all(loads.map(load => load.catch(() => 'none' as const)))
-    this.stats.waitMs += Math.max(0, steadyMs() - beganMs)
-    const result = results.find(one => one !== 'current') ?? 'current'
-    if (result === 'none') this.stats.unavailable = (this.stats.unavailable ?? 0) + 1
-    return result
   }
 
   /** Whether the client's route names another member. Cheap. */
@@ -245,13 +289,8 @@ export class SessionGate<R> {
     return id === undefined || this.#betterRoute === undefined ? member : this.#betterRoute.of(id, route, formerId)
   }
 
-  /** Whether clients may be sent to other members by redirects. */
-  get redirects(): boolean {
-    return this.#betterRoute?.redirects === true
-  }
-
   /** If the client should get a page from another member: the `Set-Cookie` values that lead it there. */
-  awayCookies(header: string | undefined, client: ClientConnection): readonly string[] | undefined {
+  #awayCookies(header: string | undefined, client: ClientConnection): readonly string[] | undefined {
     const sent = this.read(header)
     if (sent.id === undefined || this.#betterRoute?.sendsAway(sent.id, sent.route) !== true) return undefined
     const session = this.sessions.find(sent.id, this.#readOnlyView)
@@ -284,23 +323,12 @@ export class SessionGate<R> {
     return first.trim().toLowerCase() === 'https'
   }
 
-  async #becomeReady({ lacking, refused }: Unseen = ALL_SEEN): Promise<Unseen> {
-    const { sessions, stats } = this
-    const beganMs = steadyMs()
-    if (sessions.whenFresh() !== undefined) stats.waits++
-    await untilFresh(sessions)
-    const isComplete = lacking.length === 0 || (await this.readYourWrites?.catchUp(lacking)) === true
-    await untilFresh(sessions)
-    stats.waitMs += Math.max(0, steadyMs() - beganMs)
-    if (isComplete) return { lacking: ALL_SEEN.lacking, refused }
-    stats.stale++
-    return { lacking, refused }
-  }
-
   /** Passes an error to `onError`, or emits a process warning. */
   report(error: unknown, req: R): void {
     const { onError } = this.#options
     if (onError !== undefined) return onError(error, req)
+    // The limit of sessions has its own warning, which comes once.
+    if (error instanceof SessionUnavailableError) return
     process.emitWarning(error instanceof Error ? error.message : String(error), {
       code: 'TRIBELINE_SESSION_NOT_STORED',
     })

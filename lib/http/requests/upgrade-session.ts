@@ -1,5 +1,6 @@
 import type { IncomingMessage } from 'node:http'
 import type { Session } from '../../session/session.js'
+import { NodeRequest } from './node-request.js'
 import { SessionGate } from './session-gate.js'
 import type { ClusterSessionOptions } from './session-options.js'
 import { SignOnVisit } from './sign-on.js'
@@ -35,14 +36,14 @@ export function upgradeSession(options: ClusterSessionOptions): (req: IncomingMe
   const gate = new SessionGate(options)
   const { sessions } = gate
   return async function sessionOfUpgrade(req) {
-    if (!gate.admits(req.url ?? '/', req)) return undefined
     const { cookie } = req.headers
     if (gate.read(cookie).id === undefined) return undefined
-    const wait = gate.whenHere(cookie)
-    const unseen = wait === undefined ? undefined : await waited(wait, req.socket)
-    if (req.socket?.destroyed) return undefined
-    if (unseen?.session === 'none') {
+    const wait = gate.admit(new NodeRequest(gate, req))
+    const admission = wait instanceof Promise ? await waited(wait, req.socket) : wait
+    if (admission.kind === 'skip' || req.socket?.destroyed) return undefined
+    if (admission.kind !== 'proceed') {
       // The application would answer that the client has no session.
+      req.socket.on('error', () => {})
       req.socket.end('HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\n\r\n')
       return undefined
     }

@@ -17,20 +17,29 @@ export function answer<T>(
   stored: StoredSessions<never>,
   needed: Needed | undefined,
   callback: Callback<[T?]> | undefined,
-  work: () => T,
+  work: () => T | Promise<T>,
 ): void {
   callWhenHere(stored, needed, callback, () => {
-    let result: T
+    let result: T | Promise<T>
     try {
       result = work()
     } catch (error) {
       if (callback === undefined) throw error
       return callback(error)
     }
-    if (callback === undefined) return
-    if (result === undefined) callback(null)
-    else callback(null, result)
+    if (result instanceof Promise) {
+      // Call back outside the promise, so that an error of the callback is not an unhandled rejection.
+      result.then(
+        value => process.nextTick(() => succeed(callback, value)),
+        error => process.nextTick(() => callback?.(error)),
+      )
+    } else succeed(callback, result)
   })
+}
+
+function succeed<T>(callback: Callback<[T?]> | undefined, result: T): void {
+  if (result === undefined) callback?.(null)
+  else callback?.(null, result)
 }
 
 /** Runs `work` when the session is here and up to date, and calls back when its write is acknowledged, or with an error. */
@@ -40,21 +49,9 @@ export function settle(
   callback: Callback<[]> | undefined,
   work: () => Promise<unknown> | undefined,
 ): void {
-  callWhenHere(stored, needed, callback, () => {
-    let receipt: Promise<unknown> | undefined
-    try {
-      receipt = work()
-    } catch (error) {
-      if (callback === undefined) throw error
-      return callback(error)
-    }
-    if (callback === undefined) return
-    if (receipt === undefined || isAtOnce(receipt)) return callback(null)
-    // Call back outside the promise, so that an error of the callback is not an unhandled rejection.
-    receipt.then(
-      () => process.nextTick(callback, null),
-      error => process.nextTick(callback, error),
-    )
+  answer(stored, needed, callback && (error => callback(error)), () => {
+    const receipt = work()
+    return receipt === undefined || isAtOnce(receipt) ? undefined : receipt
   })
 }
 

@@ -1,6 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { IncomingMessage } from 'node:http'
-import type { SessionGate } from '../requests/session-gate.js'
 
 /** What a request's client knows of, and what a store found out. Session libraries do not pass the request to the store. */
 export interface ClientWrites {
@@ -14,13 +13,12 @@ const requests = new AsyncLocalStorage<ClientWrites>()
 const known = new WeakMap<IncomingMessage, ClientWrites>()
 
 /**
- * Calls `next`, and lets the stores know the client's last writes. Only needed if other members may hold the session, because
+ * Calls `next`, and lets the stores know the client's last writes. Without `tokens` that is left out, because
  * on Node 20 and 22 it costs 15 to 20 µs.
  */
-export function withClientWrites<T>(gate: SessionGate<IncomingMessage>, req: IncomingMessage, next: () => T): T {
-  const { cookie } = req.headers
-  if (gate.sessions.load === undefined || cookie === undefined) return next()
-  const writes = { tokens: gate.readYourWrites?.tokens(cookie) ?? [], isStale: false }
+export function withClientWrites<T>(tokens: readonly string[] | undefined, req: IncomingMessage, next: () => T): T {
+  if (tokens === undefined) return next()
+  const writes = { tokens, isStale: false }
   known.set(req, writes)
   return requests.run(writes, next)
 }

@@ -1,14 +1,15 @@
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { IncomingMessage } from 'node:http'
 import type { Request } from 'express'
 import type { Session as ExpressSession, SessionData } from 'express-session'
 // A static import, which every bundler and test runner understands. If the package is not installed, Node says so.
 import session from 'express-session'
-import { SessionReadOnlyError } from '../../errors.js'
+import { SendError, SessionReadOnlyError } from '../../errors.js'
 import { nextTurn } from '../../runtime/node-turn.js'
 import type { Session } from '../../session/session.js'
-import { urlOf } from '../requests/node-exchange.js'
+import { urlOf } from '../requests/node-request.js'
 import { keepAliveDuring } from '../requests/running-uses.js'
 import { answer, type Callback, settle } from './callbacks.js'
+import { guarded, responseOf } from './response-guard.js'
 import { type StoredData, StoredSessions, type StoreOptions } from './stored-sessions.js'
 import { remember, viewOf } from './stored-view.js'
 
@@ -30,6 +31,8 @@ export interface TribelineStoreOptions extends StoreOptions<IncomingMessage> {}
  * - A session that was destroyed stays destroyed. If a running request saves it, nothing is written.
  * - The callbacks of `set` and `destroy` wait until other members have acknowledged the write. Every callback is
  *   optional.
+ * - If a change is not stored, the response gets an error status, or breaks if express-session has already made its headers.
+ * - `all`, `length`, `ids` and `clear` reach the sessions of the whole cluster, or fail with a {@link SessionUnavailableError}.
  * - After a pause of the process (see {@link SessionManager.whenFresh}) every method waits until this member has caught
  *   up. If another member has changed the same attributes meanwhile, the `set` of a running request fails with a {@link
  *   SessionOvertakenError} and writes nothing.
@@ -41,6 +44,8 @@ export interface TribelineStoreOptions extends StoreOptions<IncomingMessage> {}
  */
 export class TribelineStore extends Store {
   readonly #stored: StoredSessions<IncomingMessage>
+  /** Requests that have ended a stored session in order to begin a new one. */
+  readonly #regenerated = new WeakSet<IncomingMessage>()
 
   /** @throws {InvalidOptionError} without a cluster, or when an option is out of range. */
   constructor(options: TribelineStoreOptions) {
@@ -50,7 +55,7 @@ export class TribelineStore extends Store {
 
   override get(sid: string, callback?: Callback<[data?: SessionData | null]>): void {
     const find = (): SessionData | null => {
-      const view = this.#stored.find(sid)
+      const view = this.#stored.findLoaded(sid)
       return view === undefined ? null : this.#load(view)
     }
     // MemoryStore also waits for the next turn. Answering requests together costs a tenth less CPU for each.
@@ -59,24 +64,25 @@ export class TribelineStore extends Store {
 
   override set(sid: string, data: SessionData, callback?: Callback<[]>): void {
     const base = this.#viewOf(data, sid)
+    const req = requestOf(data)
     // A session object without a view is new, so no other member can have it.
-    const needed = base === undefined && requestOf(data) !== undefined ? undefined : { sid, view: base }
-    settle(this.#stored, needed, inOnePiece(data, callback), () => {
+    const needed = base === undefined && req !== undefined ? undefined : { sid, view: base }
+    settle(this.#stored, needed, guarded([responseOf(req)], callback), () => {
       const cookie = this.#stored.cookieFrom(data?.cookie, true)
-      const { view, receipt } = this.#stored.save(
-        sid,
-        data as never as StoredData,
-        cookie,
+      const { view, receipt } = this.#stored.save(sid, data as never as StoredData, cookie, {
         base,
-        this.#isReadOnly(data),
-      )
+        isReadOnly: this.#isReadOnly(data),
+        isSuccessor: base === undefined && req !== undefined && this.#regenerated.has(req),
+      })
       if (view !== undefined) remember(data, view)
       return receipt
     })
   }
 
   override destroy(sid: string, callback?: Callback<[]>): void {
-    settle(this.#stored, { sid }, callback, () => this.#stored.end(sid))
+    // express-session does not say which request calls. But it has taken the session from that request.
+    const responses = this.#stored.responsesOf(sid).filter(({ req }) => !(req as { session?: object }).session)
+    settle(this.#stored, { sid }, guarded(responses, callback), () => this.#stored.end(sid))
   }
 
   /** Names the write that ended a session, for `SessionManager.whenCaughtUp`. The last 1,000 are remembered. */
@@ -94,33 +100,27 @@ export class TribelineStore extends Store {
     })
   }
 
-  /** All sessions by id. Slow: it decodes every session. */
+  /** All sessions by id. Slow: it loads and decodes every session. */
   override all(callback?: Callback<[sessions?: { [sid: string]: SessionData } | null]>): void {
     answer(this.#stored, undefined, callback, () => {
       const all: { [sid: string]: SessionData } = Object.create(null)
-      for (const [sid, view] of this.#stored.all()) all[sid] = this.#load(view)
-      return all
+      return this.#stored.visitAll((sid, view) => void (all[sid] = this.#load(view))).then(() => all)
     })
   }
 
   /** The number of sessions that have not expired. It looks at every session. */
   override length(callback?: Callback<[length?: number]>): void {
-    answer(this.#stored, undefined, callback, () => [...this.#stored.all()].length)
+    this.ids((error, ids) => callback?.(error, ids?.length))
   }
 
   /** The ids of all sessions that have not expired. */
   ids(callback?: Callback<[ids?: string[]]>): void {
-    answer(this.#stored, undefined, callback, () => [...this.#stored.all()].map(([sid]) => sid))
+    answer(this.#stored, undefined, callback, () => this.#stored.ids())
   }
 
   /** Ends every session of this store (those with its `prefix`) on every member. */
   override clear(callback?: Callback<[]>): void {
-    settle(this.#stored, undefined, callback, () => {
-      const all = Promise.all([...this.#stored.all()].map(([, view]) => view.invalidate()))
-      // The manager reports a shortfall too. Without a callback, no other code would handle the rejection.
-      all.catch(() => {})
-      return all
-    })
+    settle(this.#stored, undefined, callback, () => this.#stored.visitAll((_sid, view) => view.invalidate()))
   }
 
   /** As in express-session. The new object also remembers the state that its changes are compared with. */
@@ -129,15 +129,23 @@ export class TribelineStore extends Store {
     const created = super.createSession(req, data)
     if (view === undefined) return created
     remember(created, view)
-    // Express puts the response on the request; Connect does not.
-    if (req.res !== undefined) keepAliveDuring(view, req.res)
+    const res = responseOf(req)
+    if (res !== undefined) keepAliveDuring(view, res)
     return created
   }
 
-  /** As in express-session, but a request that `readOnly` selects keeps its session and gets an error. */
+  /** As in express-session, but the request keeps its session if that cannot be ended, or `readOnly` selects the request. */
   override regenerate(req: Request, callback: (error?: unknown) => unknown): void {
-    if (!this.#stored.isReadOnly(urlOf(req), req)) return super.regenerate(req, callback)
-    callback(new SessionReadOnlyError(req.sessionID))
+    if (this.#stored.isReadOnly(urlOf(req), req)) return void callback(new SessionReadOnlyError(req.sessionID))
+    const generate = (error: unknown): void => {
+      // express-session gives each store this method.
+      if (!error || error instanceof SendError) (this as unknown as { generate(req: Request): void }).generate(req)
+      callback(error)
+    }
+    // The session of a new visitor is stored nowhere. To ask for it would fail while one of its owners hangs.
+    if (req.session && viewOf(req.session) === undefined) return generate(null)
+    this.#regenerated.add(req)
+    this.destroy(req.sessionID, guarded([responseOf(req)], generate))
   }
 
   #load(view: Session): SessionData {
@@ -156,25 +164,6 @@ export class TribelineStore extends Store {
   #viewOf(data: object, sid: string): Session | undefined {
     const view = viewOf(data)
     return view !== undefined && this.#stored.isOf(view, sid) ? view : undefined
-  }
-}
-
-/**
- * express-session sends a response without its last byte, asks the store to save, and sends the last byte when that is done.
- * This holds the response back until then, so that it leaves in one piece. With three servers under full load, requests that
- * write need a tenth less CPU, and there are 14 % more of them per second.
- */
-function inOnePiece(data: SessionData, callback: Callback<[]> | undefined): Callback<[]> | undefined {
-  // Express puts the response on the request; Connect does not.
-  const { res } = (requestOf(data) ?? {}) as { readonly res?: ServerResponse }
-  if (callback === undefined || res?.cork === undefined || res.headersSent) return callback
-  res.cork()
-  return error => {
-    try {
-      callback(error)
-    } finally {
-      if (!res.writableEnded) res.uncork()
-    }
   }
 }
 

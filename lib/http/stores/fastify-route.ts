@@ -1,17 +1,11 @@
 import type { IncomingMessage } from 'node:http'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { forWholeApplication, ownOptions } from '../adapters/fastify-plugin.js'
-import { isSecureRequest } from '../requests/node-exchange.js'
+import { carryOut, NodeRequest } from '../requests/node-request.js'
 import { SessionGate } from '../requests/session-gate.js'
 import { withClientWrites } from './client-writes.js'
 import { carriedBy } from './fastify-session-object.js'
-import {
-  isStale as isStaleRequest,
-  type LibraryVisit,
-  type RouteCookieOptions,
-  route,
-  serveWhenReady,
-} from './routed-request.js'
+import { isStale as isStaleRequest, type LibraryVisit, type RouteCookieOptions, route } from './routed-request.js'
 import { viewOf } from './stored-view.js'
 
 /** Properties that @fastify/session adds to a request. */
@@ -36,20 +30,16 @@ export function isStale(request: FastifyRequest): boolean {
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value; `app.ready()` rejects with it.
  */
 export async function routeCookie(app: FastifyInstance, options: RouteCookieOptions): Promise<void> {
-  const gate = new SessionGate<IncomingMessage>({ name: 'sessionId', ...ownOptions(options) })
+  const gate = new SessionGate<IncomingMessage>({ name: 'sessionId', ...ownOptions(options) }, 'store')
   /** Ids that sessions had when their requests began. */
   const ids = new WeakMap<FastifyRequest, string>()
 
   app.addHook('onRequest', (request, reply, next) => {
     const { raw } = request
-    if (!gate.admits(request.originalUrl, raw)) return next()
-    serveWhenReady(gate, raw, reply.raw, unseen => {
-      const look = (): LibraryVisit => ({
-        isSecure: request.protocol === 'https' || isSecureRequest(raw, gate),
-        ...visitOf(request, ids.get(request)),
-      })
-      route(gate, raw, reply.raw, unseen, look)
-      withClientWrites(gate, raw, next)
+    const client = new NodeRequest(gate, raw, request.originalUrl, () => request.protocol === 'https')
+    carryOut(gate.admit(client), reply.raw, next, admitted => {
+      route(gate, client, reply.raw, admitted, () => visitOf(request, ids.get(request)))
+      withClientWrites(admitted.tokens, raw, next)
     })
   })
 
@@ -64,7 +54,7 @@ export async function routeCookie(app: FastifyInstance, options: RouteCookieOpti
 forWholeApplication(routeCookie, 'tribeline-route')
 
 /** `id`: that of the session with which the request began. */
-function visitOf(request: FastifyRequest, id: string | undefined): Pick<LibraryVisit, 'foundId' | 'written'> {
+function visitOf(request: FastifyRequest, id: string | undefined): LibraryVisit {
   const { session, sessionStore } = request as SessionParts
   const isSame = session?.sessionId === id
   const tokens = [

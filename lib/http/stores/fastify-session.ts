@@ -3,9 +3,11 @@ import { subscribe } from 'node:diagnostics_channel'
 import type { ServerResponse } from 'node:http'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { Session } from '../../session/session.js'
+import { isResponseOver } from '../requests/node-request.js'
 import { keepAliveDuring } from '../requests/running-uses.js'
 import { answer, type Callback, settle } from './callbacks.js'
 import { carriedBy, carry, requestOf } from './fastify-session-object.js'
+import { guarded, responseOf } from './response-guard.js'
 import type { StoredCookie } from './stored-cookie.js'
 import { type StoredData, StoredSessions, type StoreOptions } from './stored-sessions.js'
 import { remember, viewOf } from './stored-view.js'
@@ -19,7 +21,8 @@ interface Visit {
 
 /** Properties that @fastify/session adds to a request. */
 interface StoreRequest {
-  readonly session?: object | null
+  readonly session?: { readonly sessionId: string } | null
+  readonly cookies?: object | null
   readonly sessionStore?: unknown
 }
 
@@ -28,6 +31,8 @@ const OWN_NAMES = new Set(['__proto__', 'cookie', 'sessionId', 'encryptedSession
 
 /** Sessions that were loaded without {@link FastifySessionStore.plugin}, so that their request was not known yet. */
 const unattended = new WeakSet<Session>()
+/** Ids of sessions that requests have begun, and that are stored nowhere. To ask for one would fail while one of its owners hangs. */
+const newIds = new Set<string>()
 let isAttending = false
 
 /** Keeps sessions alive while the handlers of their requests run. Fastify publishes every request before its handler. */
@@ -40,6 +45,12 @@ function attendHandlers(): void {
     const session = request.sessionStore instanceof FastifySessionStore ? request.session : undefined
     const view = session ? carriedBy(session) : undefined
     if (view !== undefined && unattended.delete(view)) keepAliveDuring(view, reply.raw)
+    if (!session || view !== undefined || viewOf(session) !== undefined || isResponseOver(reply.raw)) return
+    const { sessionId } = session
+    // Older releases of @fastify/session lose the view of a stored session. But its id came with the request.
+    if (Object.values(request.cookies ?? {}).some(value => String(value).includes(sessionId))) return
+    newIds.add(sessionId)
+    reply.raw.once('close', () => newIds.delete(sessionId))
   })
 }
 
@@ -79,7 +90,7 @@ export class FastifySessionStore {
 
   get(sid: string, callback?: Callback<[data?: StoredData | null]>): void {
     answer(this.#stored, { sid }, callback, () => {
-      const view = this.#stored.find(sid)
+      const view = this.#stored.findLoaded(sid)
       if (view === undefined) return null
       const visit = this.#visits.getStore()
       visit?.views.set(sid, view)
@@ -100,10 +111,14 @@ export class FastifySessionStore {
     const request = requestOf(data) ?? visit?.request
     // A session object without a view is new, so no other member can have it.
     const needed = base === undefined && request !== undefined ? undefined : { sid, view: base }
-    settle(this.#stored, needed, callback, () => {
+    newIds.delete(sid)
+    settle(this.#stored, needed, guarded([visit?.res ?? responseOf(request?.raw)], callback), () => {
       const cookie = this.#cookieOf(data)
       const isReadOnly = this.#isReadOnly(request)
-      const { view, receipt } = this.#stored.save(sid, data as StoredData, cookie, base, isReadOnly)
+      // During `regenerate` the request still has its old session.
+      const isSuccessor =
+        base === undefined && carriedBy((request as StoreRequest | undefined)?.session ?? {}) !== undefined
+      const { view, receipt } = this.#stored.save(sid, data as StoredData, cookie, { base, isReadOnly, isSuccessor })
       if (view !== undefined) {
         remember(data, view)
         visit?.views.set(sid, view)
@@ -114,7 +129,10 @@ export class FastifySessionStore {
 
   destroy(sid: string, callback?: Callback<[]>): void {
     const visit = this.#visits.getStore()
-    settle(this.#stored, { sid }, callback, () => this.#stored.end(sid, this.#isReadOnly(visit?.request)))
+    const isReadOnly = this.#isReadOnly(visit?.request)
+    if (newIds.has(sid) && !isReadOnly) return callback?.(null)
+    const responses = visit === undefined ? this.#stored.responsesOf(sid) : [visit.res]
+    settle(this.#stored, { sid }, guarded(responses, callback), () => this.#stored.end(sid, isReadOnly))
   }
 
   /** Names the write that ended a session, for `SessionManager.whenCaughtUp`. The last 1,000 are remembered. */

@@ -1,13 +1,11 @@
 import type { IncomingMessage } from 'node:http'
 import type { Context, Middleware } from 'koa'
-import { isAbandoned } from '../adapters/koa.js'
-import { isSecureRequest } from '../requests/node-exchange.js'
-import { ALL_SEEN } from '../requests/read-your-writes.js'
-import { sendAway } from '../requests/send-away.js'
+import { carryOutInKoa } from '../adapters/koa.js'
+import { NodeRequest } from '../requests/node-request.js'
 import { SessionGate } from '../requests/session-gate.js'
 import { withClientWrites } from './client-writes.js'
 import { visitOf } from './koa-session.js'
-import { isStale as isStaleRequest, type LibraryVisit, type RouteCookieOptions, route } from './routed-request.js'
+import { isStale as isStaleRequest, type RouteCookieOptions, route } from './routed-request.js'
 
 /** True if this member still lacks a write that the client made at another one; see {@link routeCookie}. */
 export function isStale(ctx: Pick<Context, 'req'>): boolean {
@@ -29,19 +27,15 @@ export function isStale(ctx: Pick<Context, 'req'>): boolean {
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
  */
 export function routeCookie(options: RouteCookieOptions): Middleware {
-  const gate = new SessionGate<IncomingMessage>({ name: 'koa.sess', ...options })
+  const gate = new SessionGate<IncomingMessage>({ name: 'koa.sess', ...options }, 'store')
   return async function handleRoute(ctx, next) {
-    const { req, res } = ctx
-    if (!gate.admits(ctx.originalUrl, req)) return next()
-    if (sendAway(gate, req, ctx.originalUrl, res, { isSecure: ctx.secure || isSecureRequest(req, gate) })) return
-    gate.stats.requests++
-    const unseen = (await gate.whenReady(req.headers.cookie)) ?? ALL_SEEN
-    if (isAbandoned(ctx)) return
-    const look = (): LibraryVisit => {
-      const { foundKey, written } = visitOf(ctx)
-      return { isSecure: ctx.secure || isSecureRequest(req, gate), foundId: foundKey, written: [...written.values()] }
-    }
-    route(gate, req, res, unseen, look)
-    return withClientWrites(gate, req, next)
+    const client = new NodeRequest(gate, ctx.req, ctx.originalUrl, () => ctx.secure)
+    return await carryOutInKoa(gate.admit(client), ctx, next, admitted => {
+      route(gate, client, ctx.res, admitted, () => {
+        const { foundKey, written } = visitOf(ctx)
+        return { foundId: foundKey, written: [...written.values()] }
+      })
+      return withClientWrites(admitted.tokens, ctx.req, next)
+    })
   }
 }

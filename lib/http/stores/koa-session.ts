@@ -2,6 +2,9 @@ import type { Context } from 'koa'
 import type { Session } from '../../session/session.js'
 import { untilFresh } from '../requests/after-wait.js'
 import { keepAliveDuring } from '../requests/running-uses.js'
+import type { Needed } from './callbacks.js'
+import { settle } from './callbacks.js'
+import { guarded } from './response-guard.js'
 import { type StoredCookie, storedCookieOf } from './stored-cookie.js'
 import { type StoredData, StoredSessions, type StoreOptions } from './stored-sessions.js'
 
@@ -61,8 +64,9 @@ export class KoaSessionStore {
 
   /** The session's data, or undefined. */
   async get(key: string, _maxAge?: unknown, { ctx }: KoaStoreContext = {}): Promise<StoredData | undefined> {
-    await this.#here(key)
-    const view = this.#stored.find(key)
+    await untilFresh(this.#stored.sessions)
+    await this.#stored.load(key)
+    const view = this.#stored.findLoaded(key)
     if (view === undefined) return undefined
     this.#remember(ctx, key, view)
     const { res } = (ctx ?? {}) as Partial<Context>
@@ -81,33 +85,56 @@ export class KoaSessionStore {
   async set(key: string, session: object, maxAge?: unknown, { ctx }: KoaStoreContext = {}): Promise<void> {
     const base = ctx === undefined ? undefined : this.#loaded.get(ctx)?.get(key)
     // A session that this request did not load is new, so no other member can have it.
-    if (base !== undefined || ctx === undefined) await this.#here(key, base)
-    else await untilFresh(this.#stored.sessions)
-    const data = Object.fromEntries(Object.entries(session).filter(([name]) => !name.startsWith('_')))
-    const cookie = cookieOf(session, maxAge, base ?? this.#stored.find(key))
-    const { view, receipt } = this.#stored.save(key, data, cookie, base, this.#isReadOnly(ctx))
-    if (view !== undefined) this.#remember(ctx, key, view)
-    this.#tell(ctx, key, view?.writeToken)
-    await receipt
+    const needed = base !== undefined || ctx === undefined ? { sid: key, view: base } : undefined
+    await this.#write(ctx, needed, () => {
+      const data = Object.fromEntries(Object.entries(session).filter(([name]) => !name.startsWith('_')))
+      const cookie = cookieOf(session, maxAge, base ?? this.#stored.find(key))
+      const saving = {
+        base,
+        isReadOnly: this.#isReadOnly(ctx),
+        isSuccessor: ctx !== undefined && this.#loaded.has(ctx),
+      }
+      const { view, receipt } = this.#stored.save(key, data, cookie, saving)
+      if (view !== undefined) this.#remember(ctx, key, view)
+      this.#tell(ctx, key, view?.writeToken)
+      return receipt
+    })
   }
 
   /** Resolves when other members have acknowledged the end of the session. */
   async destroy(key: string, { ctx }: KoaStoreContext = {}): Promise<void> {
-    await this.#here(key)
-    const receipt = this.#stored.end(key, this.#isReadOnly(ctx))
-    this.#tell(ctx, key, this.#stored.endOf(key))
-    await receipt
+    const isReadOnly = this.#isReadOnly(ctx)
+    // The session of a new visitor is stored nowhere. To ask for it would fail while one of its owners hangs.
+    const isNew =
+      ctx !== undefined &&
+      !this.#loaded.has(ctx) &&
+      (ctx as { session?: { externalKey?: string } }).session?.externalKey === key
+    if (isNew && !isReadOnly) return
+    await this.#write(ctx, { sid: key }, () => {
+      const receipt = this.#stored.end(key, isReadOnly)
+      this.#tell(ctx, key, this.#stored.endOf(key))
+      return receipt
+    })
+  }
+
+  #write(
+    ctx: Partial<Context> | undefined,
+    needed: Needed | undefined,
+    work: () => Promise<unknown> | undefined,
+  ): Promise<void> {
+    return new Promise((resolve, reject) => {
+      settle(
+        this.#stored,
+        needed,
+        guarded([ctx?.res], error => (error ? reject(error) : resolve())),
+        work,
+      )
+    })
   }
 
   /** Remembers the write for `routeCookie`, which names it in the response. */
   #tell(ctx: object | undefined, key: string, token: string | undefined): void {
     if (ctx !== undefined && token !== undefined) visitOf(ctx).written.set(key, token)
-  }
-
-  /** Waits until the session is here and up to date. Rejects with a SessionUnavailableError. */
-  async #here(key: string, view?: Session): Promise<void> {
-    await untilFresh(this.#stored.sessions)
-    await this.#stored.load(key, view)
   }
 
   #isReadOnly(ctx: object | undefined): boolean {

@@ -1,9 +1,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { SessionHandler } from '../adapters/node.js'
-import { isSecureRequest, urlOf } from '../requests/node-exchange.js'
+import { carryOut, NodeRequest } from '../requests/node-request.js'
 import { NONE, SessionGate } from '../requests/session-gate.js'
 import { withClientWrites } from './client-writes.js'
-import { type RouteCookieOptions, route, serveWhenReady } from './routed-request.js'
+import { type RouteCookieOptions, route } from './routed-request.js'
 import { hasAttributes } from './stored-sessions.js'
 import { viewOf } from './stored-view.js'
 
@@ -36,17 +36,17 @@ interface ExpressSessionRequest extends IncomingMessage {
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
  */
 export function routeCookie(options: RouteCookieOptions): SessionHandler {
-  const gate = new SessionGate<IncomingMessage>({ name: 'connect.sid', ...options })
+  const gate = new SessionGate<IncomingMessage>({ name: 'connect.sid', ...options }, 'store')
   return function handleRoute(req: ExpressSessionRequest, res, next) {
-    if (!gate.admits(urlOf(req), req)) return next()
-    serveWhenReady(gate, req, res, unseen => {
+    const client = new NodeRequest(gate, req)
+    carryOut(gate.admit(client), res, next, admitted => {
       const ending = watchEnd(req, res)
-      route(gate, req, res, unseen, () => {
+      route(gate, client, res, admitted, () => {
         if (!ending.hasBegun) saveNow(req, error => gate.report(error, req))
-        return { isSecure: isSecureRequest(req, gate), written: writtenBy(req) }
+        return { written: writtenBy(req) }
       })
       gate.reportMove(gate.read(req.headers.cookie), req)
-      withClientWrites(gate, req, next)
+      withClientWrites(admitted.tokens, req, next)
     })
   }
 }

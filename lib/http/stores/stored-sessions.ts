@@ -1,13 +1,17 @@
+import type { ServerResponse } from 'node:http'
 import { LRUCache } from 'lru-cache'
-import { InvalidOptionError, SessionInvalidError, SessionReadOnlyError } from '../../errors.js'
+import { InvalidOptionError, SessionInvalidError, SessionReadOnlyError, SessionUnavailableError } from '../../errors.js'
 import { checkNames, pick } from '../../options.js'
 import { type AttributeScopeOptions, scopeOf } from '../../session/attribute-scope.js'
 import { type CommitOptions, overridesOf } from '../../session/delta-manager-options.js'
 import type { Session } from '../../session/session.js'
 import type { CreateSessionOptions, SessionManager, ViewOptions } from '../../session/session-manager.js'
 import { MAX_INTERVAL_SECONDS } from '../../session/session-numbers.js'
+import { markSuccessor } from '../../session/session-room.js'
 import { encodeValue } from '../../wire/value-codec.js'
 import { isNamed, REQUEST_TEST, type RequestTest } from '../requests/request-test.js'
+import { responsesUsing } from '../requests/running-uses.js'
+import { SessionAccess } from '../requests/session-access.js'
 import type { SessionHost } from '../requests/session-host.js'
 import { clientWrites } from './client-writes.js'
 import type { StoredCookie } from './stored-cookie.js'
@@ -79,6 +83,15 @@ const NAMES: readonly string[] = Object.keys({
 /** The data that a session library keeps for a session: its attributes, and `cookie`. */
 export type StoredData = Record<string, unknown>
 
+/** What a store knows of the request that saves. */
+export interface Saving {
+  /** The view from which the data was loaded. */
+  readonly base: Session | undefined
+  readonly isReadOnly: boolean
+  /** Whether the request came with a stored session, so that a new session takes its place. */
+  readonly isSuccessor: boolean
+}
+
 /** The result of a save. */
 export interface Saved {
   /** The state that the next save of the same object is compared with. */
@@ -93,6 +106,7 @@ export interface Saved {
  */
 export class StoredSessions<R = never> {
   readonly sessions: SessionManager
+  readonly #access: SessionAccess
   readonly #prefix: string
   readonly #ttl: number | undefined
   readonly #touchAfterMs: number | undefined
@@ -127,6 +141,7 @@ export class StoredSessions<R = never> {
     pick({ readOnly: REQUEST_TEST }, options)
     this.#readOnly = options.readOnly ?? false
     this.sessions = sessions
+    this.#access = new SessionAccess(sessions)
     this.#prefix = prefix
     this.#ttl = ttl
     this.#touchAfterMs = touchAfterMs
@@ -142,13 +157,24 @@ export class StoredSessions<R = never> {
    * the caller has. Rejects with a SessionUnavailableError.
    */
   load(sid: string, view?: Session): Promise<unknown> | undefined {
-    const { sessions } = this
-    const isHere = view?.isValid === true && sessions.isOld?.(view) !== true
-    if (sessions.load === undefined || typeof sid !== 'string' || isHere) return undefined
+    if (typeof sid !== 'string' || (view !== undefined && this.#access.isCached(view))) return undefined
     const writes = clientWrites()
-    return sessions.load(this.#prefix + sid, writes?.tokens)?.then(result => {
+    return this.#access.load(this.#prefix + sid, writes?.tokens)?.then(result => {
       if (writes !== undefined) writes.isStale = result === 'stale'
     })
+  }
+
+  /** As {@link find}, after {@link load}. Throws a SessionUnavailableError if the cache has evicted the session meanwhile. */
+  findLoaded(sid: string): Session | undefined {
+    const view = this.find(sid)
+    if (view === undefined && typeof sid === 'string' && this.#access.isUnknown(this.#prefix + sid))
+      throw new SessionUnavailableError()
+    return view
+  }
+
+  /** The running responses whose requests have loaded this session. */
+  responsesOf(sid: string): ServerResponse[] {
+    return responsesUsing(this.#prefix + sid)
   }
 
   /** A view of the session. Undefined if it does not exist or has expired. */
@@ -168,14 +194,14 @@ export class StoredSessions<R = never> {
    * Saves what differs in `data` from `base`, or else from the current session. If there is no session, one begins. If
    * the cookie's lifetime is 0 or less, the session ends. Throws a SessionReadOnlyError if `isReadOnly` and changed.
    */
-  save(sid: string, data: StoredData, cookie: StoredCookie, base: Session | undefined, isReadOnly = false): Saved {
-    // An old state of a session is here for reading only, while the members that hold it do not answer.
-    if (isReadOnly || base?.isReadOnly) return { view: this.#unchanged(sid, data, cookie, base), receipt: undefined }
+  save(sid: string, data: StoredData, cookie: StoredCookie, { base, isReadOnly, isSuccessor }: Saving): Saved {
+    if (isReadOnly) return { view: this.#unchanged(sid, data, cookie, base), receipt: undefined }
     const old = base ?? this.find(sid)
     if (this.#isToEnd(old, cookie)) {
-      return { view: undefined, receipt: old?.isValid ? old.invalidate() : undefined }
+      return { view: undefined, receipt: old?.isInvalidated === false ? old.invalidate() : undefined }
     }
     const view = old ?? this.#begin(sid)
+    if (old === undefined && isSuccessor) markSuccessor(view)
     this.#merge(view, data, cookie)
     const receipt = this.sessions.commit(view, this.#send)
     if (receipt === undefined) view.touch()
@@ -190,7 +216,7 @@ export class StoredSessions<R = never> {
   /** Ends the session. Undefined if there is none. Throws a SessionReadOnlyError if `isReadOnly`. */
   end(sid: string, isReadOnly = false): Promise<unknown> | undefined {
     if (isReadOnly) throw new SessionReadOnlyError(sid)
-    const view = this.find(sid)
+    const view = this.findLoaded(sid)
     const receipt = view?.invalidate()
     if (view?.writeToken !== undefined) this.#ended.set(sid, view.writeToken)
     return receipt
@@ -203,7 +229,7 @@ export class StoredSessions<R = never> {
 
   /** Marks the session as used. Writes its cookie only if the expiry has moved far enough and the request may write. */
   touch(view: Session, cookie: StoredCookie, isReadOnly = false): void {
-    if (isReadOnly || view.isReadOnly) return view.touch()
+    if (isReadOnly) return view.touch()
     if (this.#isToEnd(view, cookie)) {
       view.invalidate()
       return
@@ -226,13 +252,20 @@ export class StoredSessions<R = never> {
     return this.sessions.create({ ...this.#start, id: this.#prefix + sid })
   }
 
-  *all(): IterableIterator<[sid: string, view: Session]> {
-    for (const id of this.sessions.ids()) {
-      if (!id.startsWith(this.#prefix)) continue
+  /** The ids of all sessions of this store, in the whole cluster. Rejects with a SessionUnavailableError if some may be missing. */
+  ids(): string[] | Promise<string[]> {
+    const sidsOf = (ids: Iterable<string>): string[] => [...ids].map(id => id.slice(this.#prefix.length))
+    const ids = this.#access.scan(this.#prefix)
+    return ids instanceof Promise ? ids.then(sidsOf) : sidsOf(ids).filter(sid => this.find(sid) !== undefined)
+  }
+
+  /** Calls `visit` for each of them, and waits for its results. Rejects as {@link ids} does. */
+  visitAll(visit: (sid: string, view: Session) => unknown): Promise<void> {
+    return this.#access.visitAll(this.#prefix, id => {
       const sid = id.slice(this.#prefix.length)
       const view = this.find(sid)
-      if (view !== undefined) yield [sid, view]
-    }
+      return view === undefined ? undefined : visit(sid, view)
+    })
   }
 
   #merge(view: Session, data: StoredData, cookie: StoredCookie): void {

@@ -9,6 +9,7 @@ import { type ClusterSessionOptions, clusterSession, type SessionRequest } from 
 import { SessionGate } from '../../../../lib/http/requests/session-gate.js'
 import { SessionHttpStats } from '../../../../lib/http/requests/session-http-stats.js'
 import type { DeltaManager } from '../../../../lib/session/delta-manager.js'
+import { gateRequest } from '../../../helpers/gate-request.js'
 import { type StallingMember, stallingMember as stalling } from '../../../helpers/stalling-member.js'
 
 type Handler = (req: SessionRequest, res: ServerResponse) => void
@@ -356,7 +357,7 @@ test('the time that requests have waited is right, even if somebody sets the hos
   const stats = new SessionHttpStats()
   const gate = new SessionGate<undefined>({ cluster: member, secret: 'keep it to yourself', stats })
   member.stallWhile(() => {})
-  const ready = gate.whenReady(undefined)
+  const ready = gate.admit(gateRequest())
   member.clock.nowMs += 3_600_000
   member.catchUp()
   await ready

@@ -1,0 +1,73 @@
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Duplex } from 'node:stream'
+import type { Admission, Admitted, GateRequest } from './admission.js'
+import { callAfter } from './after-wait.js'
+import { setHead } from './refusal.js'
+import type { SessionGate } from './session-gate.js'
+
+/** A request of `node:http` as the gate needs it. `isSecure`: whether the framework says that it came over TLS. */
+export class NodeRequest implements GateRequest<IncomingMessage> {
+  readonly request: IncomingMessage
+  readonly method: string | undefined
+  readonly url: string
+  readonly #gate: SessionGate<IncomingMessage>
+  readonly #isSecure: (() => boolean) | undefined
+
+  constructor(
+    gate: SessionGate<IncomingMessage>,
+    req: IncomingMessage,
+    url: string = urlOf(req),
+    isSecure?: () => boolean,
+  ) {
+    this.request = req
+    this.method = req.method
+    this.url = url
+    this.#gate = gate
+    this.#isSecure = isSecure
+  }
+
+  get isSecure(): boolean {
+    return this.#isSecure?.() === true || isSecureRequest(this.request, this.#gate)
+  }
+
+  header(name: 'accept' | 'cookie' | 'upgrade'): string | undefined {
+    return this.request.headers[name]
+  }
+}
+
+/** Acts on an admission: calls `skip` or `proceed`, or responds. It does nothing if the client hangs up while it waits. */
+export function carryOut(
+  admission: Admission | Promise<Admission>,
+  res: ServerResponse,
+  skip: () => void,
+  proceed: (admitted: Admitted) => void,
+): void {
+  if (admission instanceof Promise) {
+    callAfter(admission, decided => {
+      if (!isResponseOver(res)) carryOut(decided, res, skip, proceed)
+    })
+  } else if (admission.kind === 'proceed') proceed(admission)
+  else if (admission.kind === 'skip') skip()
+  else {
+    setHead(res, admission)
+    res.end()
+  }
+}
+
+/** Whether a response is complete or its client has hung up. */
+export function isResponseOver(res: ServerResponse): boolean {
+  // An HTTP/2 response does not tell whether its stream is gone.
+  return res.destroyed || res.writableEnded || (res as { stream?: Duplex }).stream?.destroyed === true
+}
+
+/** The request's URL as the client sent it. Express and Connect shorten `url` for middleware that is mounted on a path. */
+export function urlOf(req: IncomingMessage & { readonly originalUrl?: string }): string {
+  return req.originalUrl ?? req.url ?? '/'
+}
+
+/** Whether a request came over TLS, as far as proxies are trusted. */
+export function isSecureRequest(req: IncomingMessage, gate: SessionGate<IncomingMessage>): boolean {
+  if ((req.socket as { encrypted?: boolean }).encrypted === true) return true
+  // Express has a setting of its own for proxies, and `req.secure` follows it.
+  return gate.isForwardedSecure(req.headers['x-forwarded-proto']) || (req as { secure?: boolean }).secure === true
+}

@@ -1,0 +1,57 @@
+import type { ExecutionContext } from 'ava'
+import type { Cluster } from '../../lib/cluster/cluster.js'
+import { type Browser, secret } from './adapter-suite.js'
+import { adapters } from './adapters.js'
+import type { Bag } from './session-libraries.js'
+import { libraries } from './session-libraries.js'
+
+/** Our middleware in one framework, or our store below one session library. */
+export interface FrontEnd {
+  readonly name: string
+  /** Whether it makes its headers before a write is acknowledged, so that it can only break the response. */
+  readonly breaks: boolean
+  /** `/?name=value` sets attributes, `/large` also one that is too large, and `/logout` ends the session. Returns the port. */
+  serve(t: ExecutionContext, cluster: Cluster, midway?: () => unknown): Promise<number>
+}
+
+/** `midway` runs after the session is loaded. */
+async function handle(url: string, session: Bag, midway?: () => unknown): Promise<'end' | undefined> {
+  await midway?.()
+  const { pathname, searchParams } = new URL(url, 'http://shop')
+  for (const [name, value] of searchParams) session[name] = value
+  if (pathname === '/large') session.large = 'x'.repeat(1_100_000)
+  return pathname === '/logout' ? 'end' : undefined
+}
+
+export const frontEnds: readonly FrontEnd[] = [
+  ...adapters.map(
+    (adapter): FrontEnd => ({
+      name: adapter.name,
+      breaks: false,
+      serve: (t, cluster, midway) =>
+        adapter.serve(t, { cluster, secret, onError: () => {} }, async visit => {
+          const { session } = visit
+          if ((await handle(visit.url, session, midway)) === undefined) return JSON.stringify({ cart: session.cart })
+          visit.end()
+          return 'bye'
+        }),
+    }),
+  ),
+  ...libraries.map(
+    (library): FrontEnd => ({
+      name: library.name,
+      breaks: library.name === 'express-session',
+      serve: (t, cluster, midway) =>
+        library.serve(t, cluster, (url, bag) => handle(url, bag, midway), { saveUninitialized: false }),
+    }),
+  ),
+]
+
+/** The cart in a response, `none` without one, its status if it is an error, or `broken`. A 503 must say when to try again. */
+export async function cartAt(browser: Browser, port: number, path = '/'): Promise<string> {
+  const response = await browser.at(port, path).catch(() => undefined)
+  if (response === undefined) return 'broken'
+  const { status, headers, text } = response
+  if (status === 503 && !headers.has('retry-after')) return '503 without Retry-After'
+  return status === 200 ? (/"cart":"(\w+)"/.exec(text)?.[1] ?? 'none') : String(status)
+}

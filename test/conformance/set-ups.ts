@@ -1,0 +1,157 @@
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import type { ExecutionContext } from 'ava'
+import { type Cluster, createCluster } from '../../lib/cluster/cluster.js'
+import type { ClusterOptions } from '../../lib/cluster/cluster-options.js'
+import type { SessionsOptions } from '../../lib/cluster/sessions-options.js'
+import { Disk } from '../../lib/disk/disk.js'
+import type { SessionStorage } from '../../lib/replication/record-keeper.js'
+import { pollUntil, sleep } from '../../lib/runtime/waiting.js'
+import { SimCluster } from '../../lib/testing/sim-cluster.js'
+import { SimFile } from '../simulation/disk/sim-file.js'
+
+/** A way to store sessions. */
+export interface SetUp {
+  readonly name: string
+  readonly kind: 'delta' | 'backup' | 'servers' | 'redis'
+  /** Whether the sessions outlive all members. */
+  readonly isDurable: boolean
+  /** Starts a group, which ends with the test. All its members get the options. */
+  start(t: ExecutionContext, options?: ClusterOptions): Promise<Group>
+}
+
+/** A running group, and the faults that the suites need. */
+export interface Group {
+  /** The members `a`, `b` and `c`, which answer clients. */
+  readonly web: readonly [Cluster, Cluster, Cluster]
+  /** All running members. */
+  readonly all: readonly Cluster[]
+  /** Lets time pass until a promise has settled. */
+  settled<T>(promise: T | Promise<T>): Promise<T>
+  elapse(ms: number): Promise<void>
+  /** Cuts a member off from all servers that store sessions. */
+  isolate(member: Cluster): void
+  heal(): void
+  kill(member: Cluster): void
+  /** Starts a member. It gets the disk of an earlier one with this name. */
+  join(name: string): Promise<Cluster>
+  /** The servers that store sessions do not run for this time, from now on. */
+  stall(ms: number): void
+}
+
+/** A set-up in which the members store the sessions. */
+export interface EmbeddedSetUp extends SetUp {
+  /** The members that store sessions and answer no clients. */
+  readonly servers: readonly string[]
+  sessionsOf(name: string): SessionsOptions
+  start(t: ExecutionContext, options?: ClusterOptions): Promise<SimulatedGroup>
+}
+
+interface SimulatedGroup extends Group {
+  /** Waits within `settled`. */
+  sleep(ms: number): Promise<void>
+}
+
+const DISK = {
+  syncMs: 100,
+  awaitMembersMs: 10_000,
+  startupClearAfterMs: 86_400_000,
+  passivateAfterMs: 5_000,
+  memoryMaxBytes: 0,
+  passivationRatio: 0.2,
+  removeAfterMs: 0,
+  maxBytes: 0,
+}
+
+/** `delta`, `backup` and session servers, each without and with disks. Their groups run on simulated time. */
+export const EMBEDDED: readonly EmbeddedSetUp[] = (['delta', 'backup', 'servers'] as const).flatMap(kind =>
+  [false, true].map(isDurable => {
+    const servers = { delta: [], backup: ['s1'], servers: ['s1', 's2', 's3'] }[kind] as string[]
+    const setUp: EmbeddedSetUp = {
+      name: isDurable ? `${kind} with disks` : kind,
+      kind,
+      isDurable,
+      servers,
+      sessionsOf: name =>
+        kind === 'delta'
+          ? {}
+          : {
+              manager: 'backup',
+              partitions: 8,
+              location: name,
+              weight: kind === 'backup' || servers.includes(name) ? 1 : 0,
+            },
+      start: (_t, options = {}) => simulated(setUp, options),
+    }
+    return setUp
+  }),
+)
+
+async function simulated(
+  { servers, isDurable, sessionsOf }: EmbeddedSetUp,
+  options: ClusterOptions,
+): Promise<SimulatedGroup> {
+  const disks = new Map<string, Map<string, Buffer>>()
+  const sim: SimCluster<Cluster> = new SimCluster({
+    seed: 1,
+    launch({ name, runtime }) {
+      const sessions = { ...sessionsOf(name), ...options.sessions }
+      const content = disks.get(name) ?? new Map<string, Buffer>()
+      disks.set(name, content)
+      const open = async (): Promise<SimFile> =>
+        new SimFile(content, runtime.clock, sim.sim.random.fork(`disk of ${name}`))
+      const storage: SessionStorage = {
+        open: clock => new Disk({ clock, options: DISK, open, setAside: async () => 'away', tell: () => {} }),
+      }
+      const membership = { service: 'static', members: names.map(one => `${sim.host(one).address}:4000`) } as const
+      return createCluster({
+        ...options,
+        name,
+        runtime,
+        membership,
+        sessions: isDurable && sessions.weight !== 0 ? { ...sessions, storage } : sessions,
+      })
+    },
+  })
+  const names = ['a', 'b', 'c', ...servers]
+  await sim.started(...names)
+  await sim.run(10_000)
+  return {
+    get web() {
+      return [sim.node('a'), sim.node('b'), sim.node('c')] as const
+    },
+    get all() {
+      return sim.members.flatMap(({ node }) => node ?? [])
+    },
+    async settled(promise) {
+      let isSettled = false
+      void Promise.allSettled([promise]).then(() => (isSettled = true))
+      // Requests come over real sockets, so the real event loop must turn, too.
+      for (let ms = 0; !isSettled; ms += 5) {
+        if (ms > 120_000) throw new Error('Not settled after two simulated minutes')
+        await sim.run(5)
+        await nextTurn()
+      }
+      return await promise
+    },
+    elapse: ms => sim.run(ms),
+    isolate: ({ name }) =>
+      sim.partition(
+        [name],
+        names.filter(other => other !== name),
+      ),
+    sleep: ms => sleep(sim.member('a').runtime.clock, ms),
+    heal: () => sim.heal(),
+    kill: ({ name }) => sim.crash(name),
+    async join(name) {
+      const member = sim.start(name)
+      await pollUntil(member.runtime.clock, () => member.node !== undefined, 100_000)
+      return sim.node(name)
+    },
+    stall(ms) {
+      for (const name of names) {
+        sim.pause(name)
+        sim.sim.schedule(ms, 'resume', name, () => sim.resume(name))
+      }
+    },
+  }
+}

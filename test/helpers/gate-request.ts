@@ -1,0 +1,12 @@
+import type { GateRequest } from '../../lib/http/requests/admission.js'
+
+/** A request with nothing but cookies. */
+export function gateRequest(cookie?: string): GateRequest<undefined> {
+  return {
+    request: undefined,
+    method: 'GET',
+    url: '/',
+    isSecure: false,
+    header: name => (name === 'cookie' ? cookie : undefined),
+  }
+}

@@ -1,0 +1,3 @@
+import { adaptersOn } from './adapters.js'
+
+adaptersOn('servers with disks')
