@@ -53,6 +53,8 @@ export class DiskScope implements RecordKeeper {
   /** Whether the file has a header since the last write began. */
   #isWritten = false
   #writtenAtMs = 0
+  /** Of the members in the last header. The next process awaits their disks, so the list must not be old. */
+  #membersHash = 0
 
   constructor(disk: ScopeDisk, name: string) {
     this.#disk = disk
@@ -102,7 +104,7 @@ export class DiskScope implements RecordKeeper {
   isDue(nowMs: number, olderThanMs: number): boolean {
     if (this.copy === undefined) return false
     const isBehind = this.#altered.size > 0 || this.#hasForgotten || !this.#isWhole || !this.#isWritten
-    return isBehind || nowMs - this.#writtenAtMs >= olderThanMs
+    return isBehind || this.copy.membersHash !== this.#membersHash || nowMs - this.#writtenAtMs >= olderThanMs
   }
 
   /**
@@ -116,6 +118,7 @@ export class DiskScope implements RecordKeeper {
     this.#altered = new Set()
     this.#isWritten = false
     const header = headerOf(copy)
+    this.#membersHash = copy.membersHash
     const isFirst = !this.#isWhole
     const hasForgotten = this.#hasForgotten
     this.#hasForgotten = false
@@ -155,7 +158,7 @@ export class DiskScope implements RecordKeeper {
       tell('It was last written too long ago (startupClearAfterMs), so this member starts without it')
       return
     }
-    const names = copy.restore(header.subarray(TIME_BYTES))
+    copy.restore(header.subarray(TIME_BYTES))
     for await (const some of file.entries(this.#records)) {
       for (const [, entry] of some) copy.restoreEntry(entry)
       this.#disk.housekeeping.restored(
@@ -164,7 +167,7 @@ export class DiskScope implements RecordKeeper {
       )
     }
     this.#isWhole = true
-    copy.restored(names, options.awaitMembersMs, missing => {
+    copy.restored(options.awaitMembersMs, missing => {
       tell(`This member starts without ${missing.join(', ')}. Sessions that ended there can show until they are back`)
     })
   }

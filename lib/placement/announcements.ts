@@ -1,10 +1,21 @@
 import type { Member, MemberId } from '../membership/member.js'
+import { AWAITED_MS } from '../replication/repair/awaited-disks.js'
 import type { Place, PlacementOptions } from './placement.js'
 
 /** One partition that a member has open. */
 export interface OpenPartition {
   readonly openedAtMs: number
   readonly isComplete: boolean
+  /** The copy comes from the disk of an earlier process. */
+  readonly isRestored: boolean
+}
+
+/** The disk of a member. */
+interface AnnouncedDisk {
+  /** Whether the member has opened the partitions that are on it. */
+  readonly isOpen: boolean
+  /** The name of the process that had it before. */
+  readonly formerName: string | undefined
 }
 
 /** A member's description of itself. Other members pass it on to members that do not see the first one. */
@@ -21,6 +32,11 @@ export interface Announcement {
   /** It places records, or still has some that were placed. While no member does, the partitions can be closed. */
   readonly isUsing: boolean
   readonly open: ReadonlyMap<number, OpenPartition>
+  readonly disk: AnnouncedDisk | undefined
+  /** Partitions for which it awaits a disk. */
+  readonly orphans: ReadonlySet<number>
+  /** If another member passes it on: how long that one has not heard of it. */
+  readonly awayMs: number
 }
 
 interface Known {
@@ -31,8 +47,6 @@ interface Known {
   lostAtMs: number
 }
 
-/** A member that does not answer for this long is not waited for any more. */
-const LOST_MS = 60_000
 /** How many processes that are not in view are remembered. */
 const KNOWN_MAX = 1_024
 
@@ -55,7 +69,7 @@ export class Announcements {
     if (known !== undefined && (known.overAtMs !== undefined || known.announcement.version >= announcement.version))
       return false
     this.#known.delete(announcement.id)
-    this.#known.set(announcement.id, { announcement, lostAtMs: nowMs })
+    this.#known.set(announcement.id, { announcement, lostAtMs: nowMs - announcement.awayMs })
     if (this.#known.size > KNOWN_MAX) this.#known.delete(this.#known.keys().next().value as MemberId)
     return true
   }
@@ -94,26 +108,37 @@ export class Announcements {
   /** The announcements that are newer than these versions, without those of members that nobody waits for any more. */
   newerThan(versions: ReadonlyMap<MemberId, number>, nowMs: number): Announcement[] {
     const all = [...this.#known.values()].filter(known => !this.#isOver(known, nowMs, 0))
-    return all.map(({ announcement }) => announcement).filter(({ id, version }) => version > (versions.get(id) ?? 0))
+    return all
+      .filter(({ announcement: { id, version } }) => version > (versions.get(id) ?? 0))
+      .map(({ announcement, lostAtMs }) => ({
+        ...announcement,
+        awayMs: this.#present.has(announcement.id) ? 0 : Math.ceil(nowMs - lostAtMs),
+      }))
   }
 
   /**
-   * Members that are out of sight and may hold partitions. A member that does not answer counts for a minute. A member whose
-   * process has ended counts for `backMs`, because it may be restarting. If its next process is known, it does not count.
+   * Members that are out of sight. A member that does not answer counts for a minute. A member whose process has ended counts
+   * for `backMs`, because it may be restarting. If its next process is known, it does not count.
    */
   away(nowMs: number, backMs: number): Announcement[] {
     const all = [...this.#known.values()]
+    const isReplaced = ({ id, place }: Announcement): boolean =>
+      all.some(({ announcement: other }) => other.place.name === place.name && other.id > id)
     return all
-      .filter(known => {
-        const { id, place } = known.announcement
-        const isReplaced = all.some(({ announcement: other }) => other.place.name === place.name && other.id > id)
-        return !this.#present.has(id) && place.weight > 0 && !this.#isOver(known, nowMs, backMs) && !isReplaced
-      })
+      .filter(known => !this.#present.has(known.announcement.id) && !this.#isOver(known, nowMs, backMs))
+      .map(({ announcement }) => announcement)
+      .filter(announcement => !isReplaced(announcement))
+  }
+
+  /** Members that have disappeared since this time, for any reason. */
+  goneSince(sinceMs: number): Announcement[] {
+    return [...this.#known.values()]
+      .filter(known => !this.#present.has(known.announcement.id) && (known.overAtMs ?? known.lostAtMs) >= sinceMs)
       .map(({ announcement }) => announcement)
   }
 
   #isOver({ announcement: { id }, overAtMs, lostAtMs }: Known, nowMs: number, backMs: number): boolean {
     if (this.#present.has(id)) return false
-    return overAtMs === undefined ? nowMs - lostAtMs >= LOST_MS : nowMs - overAtMs >= backMs
+    return overAtMs === undefined ? nowMs - lostAtMs >= AWAITED_MS : nowMs - overAtMs >= backMs
   }
 }

@@ -10,7 +10,6 @@ import type { HybridClock } from '../replication/model/hybrid-clock.js'
 import type { ReplicaOptionsInput } from '../replication/model/options.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import type { RecordChange } from '../replication/model/record-store.js'
-import type { Dot } from '../replication/model/stamp.js'
 import { Replica } from '../replication/replica.js'
 import type { Clock, Random } from '../runtime/runtime.js'
 import { openingId, partitionOfKey } from './opening-id.js'
@@ -58,6 +57,10 @@ export class GuestCopies {
   readonly #limits = new SharedLimits({ ringBytes: 0 })
   /** Writes that too few holders acknowledged in time. */
   failedWrites = 0
+  /** Those of them that no holder acknowledged. */
+  lostWrites = 0
+  /** For each write that waits for acknowledgements, the function that ends the wait. */
+  readonly #pending = new Set<() => void>()
   readonly #replicas = new Map<number, Replica>()
   readonly #used: LRUCache<RecordKey, number>
   /** Records that were here before a pause of the process. Others may have changed them since. */
@@ -77,6 +80,15 @@ export class GuestCopies {
     let size = 0
     for (const replica of this.#replicas.values()) size += replica.size
     return size
+  }
+
+  get pendingWrites(): number {
+    return this.#pending.size
+  }
+
+  /** Settles the pending writes, because no acknowledgement arrives any more. */
+  close(): void {
+    for (const finish of this.#pending) finish()
   }
 
   /** The replica for the writes to a partition. */
@@ -103,13 +115,6 @@ export class GuestCopies {
 
   isOld(key: RecordKey): boolean {
     return this.#old.has(key)
-  }
-
-  /** Whether a record is here, contains these writes, and is not from before a pause. */
-  covers(partition: number, key: RecordKey, seen: readonly Dot[]): boolean {
-    if (this.isOld(key)) return false
-    const context = new Map(this.#replicas.get(partition)?.snapshot(key)?.context)
-    return context.size > 0 && seen.every(({ origin, seq }) => (context.get(origin) ?? 0) >= seq)
   }
 
   /** Removes a record that has ended at its holders. Returns false if it was not here. */
@@ -205,16 +210,22 @@ export class GuestCopies {
     let againMs = AGAIN_MS
     const applied = new Set<MemberId>()
     const wanted = ack === 'none' ? 1 : 1 + (copies === 'all' ? partitions.options.backupCopies : copies)
-    if (ack === 'none') settled?.({ outcome: 'met', wanted: 0, received: 0, applied: 0, faulty: [] })
+    // Without an owner to send it to, even a write that wants no acknowledgement must not look like a success.
+    const isAwaited = ack !== 'none' || partitions.isClosed || partitions.holders(partition).length === 0
+    if (!isAwaited) settled?.({ outcome: 'met', wanted: 0, received: 0, applied: 0, faulty: [] })
     let isOver = false
     const finish = (failure: 'short' | 'unknown' = 'unknown'): void => {
       if (isOver) return
       isOver = true
       const { size } = applied
-      if (size === 0) giveUp()
+      this.#pending.delete(finish)
+      if (size === 0) {
+        this.lostWrites++
+        giveUp()
+      }
       if (size < wanted) this.failedWrites++
       const outcome = size >= wanted ? 'met' : failure
-      if (ack !== 'none') settled?.({ outcome, wanted, received: size, applied: size, faulty: [] }, size === 0)
+      if (isAwaited) settled?.({ outcome, wanted, received: size, applied: size, faulty: [] }, size === 0)
     }
     /** Whether all whole copies have the write. A member that is still copying the partition gets it from there. */
     const isEverywhere = (): boolean => {
@@ -245,6 +256,7 @@ export class GuestCopies {
         })
       }
     }
+    this.#pending.add(finish)
     send()
   }
 }

@@ -8,6 +8,10 @@ export class KeptPartitions {
     this.#storage = storage
   }
 
+  get hasDisk(): boolean {
+    return this.#storage !== undefined
+  }
+
   /**
    * Whether an earlier process has kept a partition, and this one has not dropped it. It may be on no other member, so this member
    * opens it even if others should hold it. They get it from here.

@@ -3,7 +3,7 @@ import { ProtocolError } from '../errors.js'
 import type { MemberId } from '../membership/member.js'
 import { decodeMessage, encodeMessage } from '../replication/messages/message-codec.js'
 import type { RecordSnapshot } from '../replication/model/delta.js'
-import type { RecordKey } from '../replication/model/record-key.js'
+import { creationDot, type RecordKey } from '../replication/model/record-key.js'
 import { type Dot, dotText } from '../replication/model/stamp.js'
 import type { Clock } from '../runtime/runtime.js'
 import type { Partitions } from './partitions.js'
@@ -13,6 +13,7 @@ const HEDGE_MS = 300
 /** If no holder could answer, all holders are asked again after this time. */
 const AGAIN_MS = 100
 const WITHIN_MS = 2_500
+const CROSS_CHECK_MS = 1_000
 /** How long a holder waits for a write that the client has seen. */
 const CATCH_UP_MS = 250
 
@@ -21,15 +22,19 @@ export interface LoadRequest {
   readonly kind: 'load'
   readonly partition: number
   readonly id: string
+  /** Asks for this record, whatever id it has. */
+  readonly key?: RecordKey
   readonly seen: readonly Dot[]
   readonly atMs: number
+  /** The request is no access, so the record does not live longer. */
+  readonly isPeek?: boolean
 }
 
 /** Whether a value that came from the network is such a question. */
 export function isLoadRequest(value: unknown): value is LoadRequest {
-  const { kind, partition, id, seen, atMs } = (value ?? {}) as Partial<LoadRequest>
+  const { kind, partition, id, key = '', seen, atMs } = (value ?? {}) as Partial<LoadRequest>
   const isAbout = typeof partition === 'number' && typeof id === 'string' && typeof atMs === 'number'
-  return kind === 'load' && isAbout && areDots(seen)
+  return kind === 'load' && isAbout && typeof key === 'string' && areDots(seen)
 }
 
 function areDots(value: unknown): value is Dot[] {
@@ -75,10 +80,11 @@ export class Loader {
   }
 
   /** Asks the holders, the primary first, until one knows. */
-  load(partition: number, id: string, seen: readonly Dot[]): Promise<Loaded> {
-    const request: LoadRequest = { kind: 'load', partition, id, seen, atMs: this.#partitions.topic.clusterTime() }
+  load(partition: number, id: string, seen: readonly Dot[], isPeek: boolean): Promise<Loaded> {
+    const atMs = this.#partitions.topic.clusterTime()
+    const request: LoadRequest = { kind: 'load', partition, id, seen, atMs, ...(isPeek && { isPeek }) }
     return new Promise(done => {
-      const own = (): LoadAnswer => this.answer(request)
+      const own = (asked: LoadRequest): LoadAnswer => this.answer(asked)
       new Load({ clock: this.#clock, partitions: this.#partitions, rpc: this.#rpc, request, own, done }).begin()
     })
   }
@@ -94,22 +100,24 @@ export class Loader {
     return Promise.all(waits).then(() => this.answer(request))
   }
 
-  answer({ partition, id, seen, atMs }: LoadRequest): LoadAnswer {
+  answer({ partition, id, key = this.#keyOf(id), seen, atMs, isPeek }: LoadRequest): LoadAnswer {
     const copy = this.#partitions.copies.get(partition)
     if (copy === undefined) return { kind: 'elsewhere' }
-    const { rules, isUnsure } = this.#partitions
-    if (copy.topic.isSilent) return { kind: 'later' }
+    const { rules } = this.#partitions
+    if (copy.topic.isSilent || copy.isRestoring) return { kind: 'later' }
+    // An incomplete copy may lack the end of a record, so it never sends one. Nor does a copy whose process stood still.
+    if (!copy.isComplete) return { kind: key !== undefined && copy.replica.has(key) ? 'later' : 'elsewhere' }
+    if (!copy.freshness.fresh) return { kind: 'later' }
+    const isInDoubt = (): boolean => this.#partitions.isInDoubt(partition, seen)
     const missing = rules.seen ? seen.filter(dot => !copy.covers([dot])) : []
-    if (missing.length > 0) return copy.isComplete && !isUnsure ? { kind: 'lacks', missing } : { kind: 'later' }
-    const key = this.#keyOf(id)
+    if (missing.length > 0) return isInDoubt() ? { kind: 'later' } : { kind: 'lacks', missing }
     const record = key === undefined ? undefined : copy.replica.snapshot(key)
     if (record !== undefined) {
-      copy.replica.touch(record.key, this.#partitions.ageMs(atMs))
+      if (isPeek !== true) copy.replica.touch(record.key, this.#partitions.ageMs(atMs))
       return { kind: 'record', bytes: encodeMessage({ kind: 'record', record }) }
     }
     if (rules.seen && seen.length > 0) return { kind: 'gone' }
-    if (!copy.isComplete) return { kind: 'elsewhere' }
-    return { kind: isUnsure ? 'later' : 'none' }
+    return { kind: isInDoubt() ? 'later' : 'none' }
   }
 }
 
@@ -132,7 +140,7 @@ interface LoadParts {
   readonly rpc: Pick<RpcChannel, 'request'>
   readonly request: LoadRequest
   /** This member's own answer, if it holds the partition. */
-  own(): LoadAnswer
+  own(request: LoadRequest): LoadAnswer
   done(loaded: Loaded): void
 }
 
@@ -169,9 +177,9 @@ class Load {
         this.#lost = inAll([...missing.values()])
       }
       const isKnown = without.size === holders.length + (isHolder ? 1 : 0) && sure.size >= partitions.copiesMax
-      if (isKnown && !partitions.isUnsure) this.#finish({ kind: 'none' })
+      if (isKnown && !partitions.isInDoubt(partition)) this.#finish({ kind: 'none' })
     }
-    if (isHolder) heard(partitions.local.id, own())
+    if (isHolder) heard(partitions.local.id, own(request))
     let next = 0
     const ask = (): void => {
       const holder = holders[next++]
@@ -200,7 +208,9 @@ class Load {
   #heard(answer: LoadAnswer | undefined, id: MemberId, without: Set<MemberId>, sure: Set<MemberId>): void {
     if (answer?.kind === 'record') {
       const record = readRecord(answer.bytes)
-      if (record !== undefined) this.#finish({ kind: 'record', record, from: id })
+      if (record === undefined || this.#isOver) return
+      if (this.#parts.partitions.hasReturned(id)) void this.#crossCheck(record, id)
+      else this.#finish({ kind: 'record', record, from: id })
     } else if (answer?.kind === 'gone') this.#finish({ kind: 'gone' })
     else if (answer?.kind === 'none' || answer?.kind === 'elsewhere') {
       without.add(id)
@@ -209,8 +219,22 @@ class Load {
     }
   }
 
+  /** Asks the other owners whether a record has ended: then they have seen its creation, and do not have it. */
+  async #crossCheck(record: RecordSnapshot, from: MemberId): Promise<void> {
+    const { partitions, rpc, own, done } = this.#parts
+    this.#isOver = true
+    const request = { ...this.#parts.request, key: record.key, seen: [creationDot(record.key)] }
+    const to = partitions.holders(request.partition).flatMap(({ id }) => (id === from ? [] : [id]))
+    // It rejects if this member has left the group.
+    const result = await rpc.request(request, { to, timeoutMs: CROSS_CHECK_MS }).catch(() => undefined)
+    const answers = [own(request), ...(result?.replies ?? []).map(({ value }) => value as LoadAnswer | undefined)]
+    if (answers.some(answer => answer?.kind === 'gone')) done({ kind: 'gone' })
+    else done(answers.length > to.length ? { kind: 'record', record, from } : { kind: 'busy' })
+  }
+
   #giveUp(): void {
-    const isLost = this.#lost.length > 0 && !this.#parts.partitions.isUnsure
+    const { partitions, request } = this.#parts
+    const isLost = this.#lost.length > 0 && !partitions.isInDoubt(request.partition, request.seen)
     this.#finish(isLost ? { kind: 'lost', writes: this.#lost } : { kind: 'busy' })
   }
 

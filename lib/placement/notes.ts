@@ -62,7 +62,7 @@ export function optionsOf(from: MemberId, payload: Uint8Array): PlacementOptions
 
 function writeAnnouncement(
   writer: FieldWriter,
-  { id, place, options, version, isLeaving, isServing, isUsing, open }: Announcement,
+  { id, place, options, version, isLeaving, isServing, isUsing, open, disk, orphans, awayMs }: Announcement,
 ): void {
   writer.id(1, id)
   writer.text(2, place.name)
@@ -78,11 +78,17 @@ function writeAnnouncement(
   writer.uint(13, options.backupCopies)
   writer.flag(14, options.backupChoice === 'paired')
   writer.flag(15, isUsing)
-  for (const [partition, { openedAtMs, isComplete }] of open) {
+  writer.flag(16, disk !== undefined)
+  writer.flag(17, disk?.isOpen)
+  if (disk?.formerName !== undefined) writer.text(18, disk.formerName)
+  for (const partition of orphans) writer.nested(19, () => writer.uint(1, partition))
+  writer.uint(20, awayMs)
+  for (const [partition, { openedAtMs, isComplete, isRestored }] of open) {
     writer.nested(9, () => {
       writer.uint(1, partition)
       writer.uint(2, openedAtMs)
       writer.flag(3, isComplete)
+      writer.flag(4, isRestored)
     })
   }
 }
@@ -112,12 +118,15 @@ function readAnnouncement(reader: FieldReader): Announcement {
     isServing: fields.flag(10),
     isUsing: fields.flag(15),
     open: new Map(fields.list(9, readOpen)),
+    disk: fields.flag(16) ? { isOpen: fields.flag(17), formerName: text(18) } : undefined,
+    orphans: new Set(fields.list(19, orphan => nestedFields(orphan).number(1))),
+    awayMs: fields.number(20),
   }
 }
 
 function readOpen(reader: FieldReader): [number, OpenPartition] {
   const fields = nestedFields(reader)
-  return [fields.number(1), { openedAtMs: fields.number(2), isComplete: fields.flag(3) }]
+  return [fields.number(1), { openedAtMs: fields.number(2), isComplete: fields.flag(3), isRestored: fields.flag(4) }]
 }
 
 function readVersion(reader: FieldReader): [MemberId, number] {

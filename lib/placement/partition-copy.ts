@@ -16,6 +16,8 @@ export interface CopyParts extends SharedEnvironment {
   readonly topic: Topic
   readonly replication: ReplicaOptionsInput
   readonly keeper: RecordKeeper | undefined
+  /** Whether the keeper has the copy of an earlier process. */
+  readonly isRestored: boolean
   /** Calls a function in every tick until the result is cancelled. */
   everyTick(tick: () => void): Timer
   changed(change: RecordChange): void
@@ -26,6 +28,7 @@ export interface CopyParts extends SharedEnvironment {
 /** A partition that this member has open, from its opening to its closing. */
 export class PartitionCopy {
   readonly openedAtMs: number
+  readonly isRestored: boolean
   readonly topic: PartitionTopic
   /** Set while this member asks others whether it may close the copy. */
   closing: object | undefined
@@ -35,6 +38,7 @@ export class PartitionCopy {
   constructor(parts: CopyParts, partition: number, openedAtMs: number) {
     const { replication, everyTick } = parts
     this.openedAtMs = openedAtMs
+    this.isRestored = parts.isRestored
     this.#keeper = parts.keeper
     this.topic = new PartitionTopic(parts.topic, partition, openedAtMs)
     const openTopic = (listener: TopicListener): Topic => this.topic.opened(listener)
@@ -58,6 +62,11 @@ export class PartitionCopy {
 
   get isComplete(): boolean {
     return this.replica.ready
+  }
+
+  /** Whether it is still coming back from the disk. It may then have records that no other copy has, and ended ones. */
+  get isRestoring(): boolean {
+    return this.isRestored && !this.isComplete
   }
 
   /** Whether no record is left, nor the memory of one that has ended. */

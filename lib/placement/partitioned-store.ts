@@ -21,6 +21,7 @@ import type { Outbox } from '../replication/outbox.js'
 import type { MemberStorage } from '../replication/record-keeper.js'
 import type { Replica } from '../replication/replica.js'
 import type { Clock, Random } from '../runtime/runtime.js'
+import type { StartKnowledge } from './doubts.js'
 import { GuestCopies } from './guest-copies.js'
 import { GuestUses, isUseReport } from './guest-uses.js'
 import { KeptPartitions } from './kept-partitions.js'
@@ -51,6 +52,8 @@ export interface PartitionedStoreParts {
   mayOpen?(): boolean
   /** Whether the process of a member that is gone has certainly ended. */
   hasEnded(id: MemberId): boolean
+  /** Default: the member started with nothing awaited. */
+  readonly start?: StartKnowledge
   readonly place: Place
   readonly options: PlacementOptions
   /** For tests: which rules are on. */
@@ -79,7 +82,7 @@ export class PartitionedStore implements RecordStore {
   readonly #loader: Loader
   readonly #promises: Promises
   readonly #rpc: RpcChannel
-  readonly #loads: LoadCounts = { here: 0, gone: 0, none: 0, stale: 0, busy: 0 }
+  readonly #loads: LoadCounts = { here: 0, gone: 0, none: 0, busy: 0 }
   /** Writes that some clients have seen, and that died with all members that had them. */
   readonly #lost = new LRUCache<string, true>({ max: LOST_MAX })
 
@@ -97,6 +100,7 @@ export class PartitionedStore implements RecordStore {
       rules: { ...ALL_PLACEMENT_RULES, ...parts.rules },
       replication,
       kept: new KeptPartitions(parts.storage),
+      start: parts.start,
       openTopic: listener => parts.openTopic(listener),
       mayOpen: () => parts.mayOpen?.() ?? true,
       hasEnded: id => parts.hasEnded(id),
@@ -109,7 +113,7 @@ export class PartitionedStore implements RecordStore {
         this.#uses.tick()
       },
     })
-    this.#promises = new Promises(this.partitions, this.#rpc)
+    this.#promises = new Promises(this.partitions, this.#rpc, parts.outbox)
     this.#guests = new GuestCopies({
       clock,
       random,
@@ -153,18 +157,19 @@ export class PartitionedStore implements RecordStore {
 
   /**
    * Brings a record here. `all`: writes that the client knows of. Undefined if there is nothing to wait for, because
-   * this member holds the partition and has these writes.
+   * this member holds the partition and has these writes. `isPeek`: it does not count as an access.
    */
-  load(text: string, all: readonly Dot[]): Promise<LoadOutcome> | undefined {
+  load(text: string, all: readonly Dot[], isPeek = false): Promise<LoadOutcome> | undefined {
     const seen = this.#lost.size === 0 ? all : all.filter(dot => !this.#lost.has(dotText(dot)))
     const partition = this.partitionOf(text)
     const copy = this.partitions.copies.get(partition)
     const isHere = copy?.serves === true && copy.covers(seen)
-    if (!isHere) return this.#load(partition, text, seen)
+    if (!isHere) return this.#load(partition, text, seen, isPeek)
     const key = this.#parts.keyOf(text)
     if (key !== undefined && copy.replica.has(key)) return undefined
     // A member with all partitions believes its own copy, as it does without any.
-    if (seen.length === 0 && this.#parts.place.holdsAll !== true) return this.#load(partition, text, seen)
+    const isBelieved = this.#parts.place.holdsAll === true && this.#parts.start?.isInDoubt() !== true
+    if (seen.length === 0 && !isBelieved) return this.#load(partition, text, seen, isPeek)
     // It has ended, because this copy has everything that the client has seen.
     if (key !== undefined) this.#guests.forget(partition, key)
     return undefined
@@ -209,6 +214,13 @@ export class PartitionedStore implements RecordStore {
 
   idleMs(key: RecordKey): number | undefined {
     return this.#home(key)?.idleMs(key)
+  }
+
+  /** Whether a record may be shown: it was loaded, or is in a complete copy. An incomplete one may lack its end. */
+  shows(key: RecordKey): boolean {
+    const partition = partitionOfKey(key)
+    const copy = this.partitions.copies.get(partition)
+    return (copy?.isComplete === true && copy.replica.has(key)) || this.#guests.replica(partition).has(key)
   }
 
   isOld(key: RecordKey): boolean {
@@ -272,30 +284,39 @@ export class PartitionedStore implements RecordStore {
     this.#guests.paused()
   }
 
+  /** Whether all writes of this member have reached another one, or were given up. Call it until they have. */
+  flush(): boolean {
+    const flushed = Array.from(this.partitions.copies.values(), ({ replica }) => replica.handOver.flush())
+    return this.#guests.pendingWrites === 0 && !flushed.includes(false)
+  }
+
+  /** Writes to records of other members that no owner has acknowledged: those that are pending, and all that were lost. */
+  get unacknowledged(): { readonly pending: number; readonly lost: number } {
+    return { pending: this.#guests.pendingWrites, lost: this.#guests.lostWrites }
+  }
+
   close(): void {
     this.partitions.close()
+    this.#guests.close()
     this.#rpc.close()
   }
 
-  async #load(partition: number, text: string, seen: readonly Dot[]): Promise<LoadOutcome> {
-    const loaded = await this.#loader.load(partition, text, seen)
+  async #load(partition: number, text: string, seen: readonly Dot[], isPeek: boolean): Promise<LoadOutcome> {
+    const loaded = await this.#loader.load(partition, text, seen, isPeek)
     if (loaded.kind === 'lost') {
       const lost = loaded.writes.map(dotText)
-      await this.load(
-        text,
-        seen.filter(dot => !lost.includes(dotText(dot))),
-      )
-      const found = this.#parts.keyOf(text)
-      // An older state is better than none, but an empty session could take the place of one that still exists.
-      if (found === undefined || !this.has(found)) return 'busy'
+      const rest = seen.filter(dot => !lost.includes(dotText(dot)))
+      const outcome = await this.load(text, rest, isPeek)
+      if (outcome === 'busy') return outcome
       for (const name of lost) this.#lost.set(name, true)
-      return 'old'
+      if (outcome === 'gone' || outcome === 'none') return outcome
+      const found = this.#parts.keyOf(text)
+      return found !== undefined && this.has(found) ? 'old' : 'gone'
     }
     const key = this.#parts.keyOf(text)
     if (loaded.kind === 'record') this.#keep(partition, loaded.record, loaded.from)
     else if (loaded.kind !== 'busy' && key !== undefined) this.#guests.forget(partition, key)
-    const isStale = loaded.kind === 'busy' && key !== undefined && this.#guests.covers(partition, key, seen)
-    const outcome: keyof LoadCounts = loaded.kind === 'record' ? 'here' : isStale ? 'stale' : loaded.kind
+    const outcome: keyof LoadCounts = loaded.kind === 'record' ? 'here' : loaded.kind
     this.#loads[outcome]++
     return outcome
   }

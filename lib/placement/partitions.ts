@@ -7,10 +7,12 @@ import { isDelta } from '../replication/messages/message-codec.js'
 import type { HybridClock } from '../replication/model/hybrid-clock.js'
 import { type ReplicaOptionsInput, resolveReplicaOptions } from '../replication/model/options.js'
 import type { RecordChange } from '../replication/model/record-store.js'
+import type { Dot } from '../replication/model/stamp.js'
 import type { Outbox } from '../replication/outbox.js'
 import type { Clock, Random, Timer } from '../runtime/runtime.js'
 import { untilTick } from '../runtime/tick.js'
 import { type Announcement, Announcements, type OpenPartition } from './announcements.js'
+import { Doubts, type StartKnowledge } from './doubts.js'
 import { HashNotes } from './hash-notes.js'
 import { HolderPlan } from './holder-plan.js'
 import { Introductions } from './introductions.js'
@@ -29,6 +31,8 @@ const SETTLE_MS = 3_000
 const COMPARE_MS = 1_000
 /** A process that ended less than this ago may be restarting. */
 const BACK_MS = 30_000
+/** The copies of a member that was out of sight may lack logouts for this long after its return. */
+const RETURNED_MS = 10_000
 
 /** What the partitions need from outside. */
 export interface PartitionsParts {
@@ -42,6 +46,7 @@ export interface PartitionsParts {
   readonly rules: PlacementRules
   readonly replication: ReplicaOptionsInput
   readonly kept: KeptPartitions
+  readonly start: StartKnowledge | undefined
   /** Whether this member has looked for others long enough, so that it opens only what it should hold. */
   mayOpen(): boolean
   /** Whether the process of a member that is gone has certainly ended, so that its copies are gone, too. */
@@ -74,9 +79,14 @@ export class Partitions implements TopicListener {
   readonly #ticks = new Set<() => void>()
   readonly #tickMs: number
   readonly #announcements: Announcements
+  readonly #doubts: Doubts
+  /** When present members came back into sight. */
+  readonly #returnedAtMs = new Map<MemberId, number>()
+  #hasOpened = false
   #viewSinceMs: number
   #version = 0
   #isLeaving = false
+  #isStopping = false
   #isServing = false
   #weight: number
   #isUsing: boolean
@@ -97,6 +107,13 @@ export class Partitions implements TopicListener {
     this.#announcements = new Announcements(this.local.id)
     for (const { id } of this.topic.members) this.#announcements.meet(id)
     this.introductions = new Introductions(this.topic, this.#announcements, parts.options)
+    this.#doubts = new Doubts({
+      clock: parts.clock,
+      announcements: this.#announcements,
+      introductions: this.introductions,
+      start: parts.start,
+      changed: () => this.#changed(),
+    })
     this.#plan = new HolderPlan(parts.options, this.local.id, () => this.introductions.present)
     this.#hashNotes = new HashNotes({
       copies: this.copies,
@@ -130,21 +147,37 @@ export class Partitions implements TopicListener {
     return this.#parts.rules
   }
 
-  /** Whether a member that is out of sight may hold records that no present one has. */
-  get isUnsure(): boolean {
-    if (!this.rules.doubt) return false
-    return !this.introductions.isComplete || this.#announcements.away(this.nowMs, 0).length > 0
+  /** Whether an awaited member or disk may have records of a partition that no present owner has. `seen`: the client's writes. */
+  isInDoubt(partition: number, seen: readonly Dot[] = []): boolean {
+    return this.rules.doubt && this.#doubts.has(partition, seen)
+  }
+
+  /** Whether a member was out of sight until lately, so that its copies may be behind. */
+  hasReturned(id: MemberId): boolean {
+    return this.nowMs - (this.#returnedAtMs.get(id) ?? -Infinity) < RETURNED_MS
+  }
+
+  /** Whether a member is known to own nothing. */
+  isClient(id: MemberId): boolean {
+    const announcement = this.#announcements.get(id)
+    return announcement?.place.weight === 0 && announcement.open.size === 0
+  }
+
+  /** Whether a member has announced that it leaves. */
+  isLeaving(id: MemberId): boolean {
+    return this.#announcements.get(id)?.isLeaving === true
   }
 
   /** Whether a member may hold sessions, also one that has just gone and may return. */
   get hasHolders(): boolean {
-    return this.copiesMax > 0 || this.#announcements.away(this.nowMs, BACK_MS).length > 0
+    return this.copiesMax > 0 || this.#ownersAway() > 0
   }
 
-  /** How many copies of a partition there can be now. */
+  /** How many copies of a partition there can be now. Members that leave take no new ones, but keep the last. */
   get copiesMax(): number {
-    const holders = this.introductions.present.filter(({ place }) => place.weight > 0)
-    return Math.min(1 + this.options.backupCopies, holders.length)
+    const owners = this.introductions.present.filter(({ place }) => place.weight > 0)
+    const staying = owners.filter(({ isLeaving }) => !isLeaving).length
+    return Math.min(1 + this.options.backupCopies, owners.length, Math.max(1, staying))
   }
 
   /** How many partitions have fewer whole copies than they should, as far as this member knows. */
@@ -214,19 +247,24 @@ export class Partitions implements TopicListener {
 
   /** How many members have to promise to keep a partition before this one closes it. */
   promisesNeeded(partition: number): number {
-    if (!this.rules.known) return 1
-    const leaving = this.topic.members.filter(({ id }) => this.#announcements.get(id)?.isLeaving === true)
-    const away = this.#announcements.away(this.nowMs, BACK_MS)
-    return Math.min(1 + this.options.backupCopies, this.wanted(partition).length + leaving.length + away.length)
+    if (!this.rules.known || this.#isStopping) return 1
+    const leaving = this.introductions.present.filter(({ isLeaving, place }) => isLeaving && place.weight > 0)
+    return Math.min(1 + this.options.backupCopies, this.wanted(partition).length + leaving.length + this.#ownersAway())
   }
 
-  /** Gives all partitions away. Returns whether none is left here. */
+  /** Gives away each partition that keeps all its copies without this member. Returns whether none is left here. */
   leave(): boolean {
     if (!this.#isLeaving) {
       this.#isLeaving = true
-      this.#changed()
+      this.#announce()
     }
     return this.copies.size === 0
+  }
+
+  /** Gives the other partitions away too, to however few members stay. */
+  leaveNow(): void {
+    this.#isStopping = true
+    this.leave()
   }
 
   /** Ends a copy whose partition others hold now. */
@@ -259,6 +297,8 @@ export class Partitions implements TopicListener {
   }
 
   memberAdded(member: Member): void {
+    const hadCopies = (this.#announcements.get(member.id)?.open.size ?? 0) > 0
+    if (hadCopies) this.#returnedAtMs.set(member.id, this.nowMs)
     this.#announcements.meet(member.id)
     for (const id of this.#announcements.before(member)) this.#writerEnded(id)
     this.#viewSinceMs = this.nowMs
@@ -274,8 +314,14 @@ export class Partitions implements TopicListener {
     const hasEnded = reason !== 'dead' || this.#parts.hasEnded(member.id)
     if (hasEnded) this.#announcements.end(member.id, this.nowMs)
     else this.#announcements.lose(member.id, this.nowMs)
+    this.#returnedAtMs.delete(member.id)
+    this.#doubts.memberDisappeared(member.id)
     this.#introduce()
     if (hasEnded) this.#writerEnded(member.id)
+  }
+
+  #ownersAway(): number {
+    return this.#announcements.away(this.nowMs, BACK_MS).filter(({ place }) => place.weight > 0).length
   }
 
   /** A process has ended. It may have written to partitions that it did not hold. */
@@ -297,6 +343,7 @@ export class Partitions implements TopicListener {
       const others = note.all.filter(({ id }) => id !== this.local.id)
       const news = others.filter(one => this.introductions.agrees(one) && this.#announcements.learn(one, this.nowMs))
       if (news.length === 0) return 'applied'
+      this.#doubts.update()
       this.#plan.changed()
       this.#introduce()
     } else {
@@ -330,6 +377,7 @@ export class Partitions implements TopicListener {
         if (!this.wanted(partition).includes(this.local.id)) this.#parts.surplus(partition)
       }
     }
+    this.#doubts.update()
     if (this.#hasNews) this.#announce()
     this.#hashNotes.tick(now)
     if (now >= this.#compareAtMs) {
@@ -346,10 +394,17 @@ export class Partitions implements TopicListener {
   }
 
   #open(): void {
+    if (!this.#hasOpened) {
+      this.#hasOpened = true
+      this.#hasNews ||= this.#parts.kept.hasDisk
+      const all = Array.from({ length: this.options.partitions }, (_, partition) => partition)
+      this.#doubts.started(all.filter(partition => !this.#parts.kept.returns(partition)))
+    }
     for (let partition = 0; partition < this.options.partitions; partition++) {
       const { clock, random, hybridClock, outbox, kept, replication, changed } = this.#parts
       if (this.copies.has(partition)) continue
-      if (!kept.returns(partition) && !this.wanted(partition).includes(this.local.id)) continue
+      const isRestored = kept.returns(partition)
+      if (!isRestored && !this.wanted(partition).includes(this.local.id)) continue
       const openedAtMs = this.rules.ownId ? this.openingTimes.next(partition, this.topic.clusterTime()) : 1
       const completed = (): void => {
         this.#parts.completed(partition)
@@ -357,7 +412,7 @@ export class Partitions implements TopicListener {
       }
       const keeper = kept.keeper(partition)
       const shared = { clock, random, hybridClock, outbox, keeper, limits: this.#limits, topic: this.topic }
-      const parts = { ...shared, replication, changed, completed, everyTick: this.#everyTick }
+      const parts = { ...shared, isRestored, replication, changed, completed, everyTick: this.#everyTick }
       this.copies.set(partition, new PartitionCopy(parts, partition, openedAtMs))
       this.#changed()
     }
@@ -391,10 +446,14 @@ export class Partitions implements TopicListener {
   #announce(): void {
     this.#hasNews = false
     const open = new Map(
-      [...this.copies].map(([partition, { openedAtMs, isComplete }]) => [partition, { openedAtMs, isComplete }]),
+      [...this.copies].map(([partition, { openedAtMs, isComplete, isRestored }]) => [
+        partition,
+        { openedAtMs, isComplete, isRestored },
+      ]),
     )
     // If the process closes all partitions and opens them again, its new announcements must count.
     this.#version = Math.max(this.#version + 1, Math.floor(this.nowMs))
+    const { kept, start } = this.#parts
     const own: Announcement = {
       id: this.local.id,
       place: { ...this.#parts.place, weight: this.#weight },
@@ -404,6 +463,9 @@ export class Partitions implements TopicListener {
       isServing: this.#isServing,
       isUsing: this.#isUsing,
       open,
+      disk: kept.hasDisk ? { isOpen: this.#hasOpened, formerName: start?.formerName() } : undefined,
+      orphans: this.#doubts.orphans,
+      awayMs: 0,
     }
     this.#announcements.learn(own, this.nowMs)
     this.#plan.changed()

@@ -9,8 +9,6 @@ export interface LoadCounts {
   gone: number
   /** There is no such record. */
   none: number
-  /** No member that can know has answered in time, but an old state of the record is here. */
-  stale: number
   /** No member that can know has answered in time. */
   busy: number
 }

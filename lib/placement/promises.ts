@@ -3,6 +3,7 @@ import type { MemberId } from '../membership/member.js'
 import { decodeMessage, encodeMessage } from '../replication/messages/message-codec.js'
 import type { ReplicationMessage } from '../replication/messages/messages.js'
 import { type Digest, SeenSet } from '../replication/model/seen-set.js'
+import type { Outbox } from '../replication/outbox.js'
 import type { Partitions } from './partitions.js'
 
 /** How long a member asks for promises. Meanwhile its copy is silent. */
@@ -31,9 +32,11 @@ export function isPromiseRequest(value: unknown): value is PromiseRequest {
 export class Promises {
   readonly #partitions: Partitions
   readonly #rpc: Pick<RpcChannel, 'request'>
+  readonly #outbox: Outbox | undefined
   #asking = 0
 
-  constructor(partitions: Partitions, rpc: Pick<RpcChannel, 'request'>) {
+  constructor(partitions: Partitions, rpc: Pick<RpcChannel, 'request'>, outbox: Outbox | undefined) {
+    this.#outbox = outbox
     this.#partitions = partitions
     this.#rpc = rpc
   }
@@ -43,9 +46,14 @@ export class Promises {
     const copy = this.#partitions.copies.get(partition)
     const to: readonly MemberId[] = this.#partitions.wanted(partition)
     if (copy === undefined || copy.closing !== undefined || this.#asking >= ASKING_MAX) return
+    // Its digest does not yet tell what is on the disk.
+    if (copy.isRestoring) return
     if (!copy.isComplete && !this.#partitions.rules.joiners) return this.#partitions.closeCopy(partition)
     if (to.length === 0 || !this.#partitions.introductions.isComplete) return
     if (to.length < this.#partitions.promisesNeeded(partition)) return
+    // The copy is silent while it asks, so it does not ask in vain.
+    if (!to.every(id => this.#partitions.opened(id, partition)?.isComplete === true)) return
+    this.#outbox?.flush()
     const closing = copy.ask(this.#partitions.rules.silent)
     const request: PromiseRequest = {
       kind: 'promise',

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { ProtocolError } from '../../errors.js'
-import { FieldReader, MessageFields } from '../../wire/protobuf-reader.js'
+import { FieldReader, MessageFields, readId } from '../../wire/protobuf-reader.js'
 import { FieldWriter } from '../../wire/protobuf-writer.js'
 import type { DeltaWriter } from '../copy/delta-writer.js'
 import type { LocalCopy } from '../copy/local-copy.js'
@@ -14,12 +14,15 @@ import type { Glance } from '../model/record-store.js'
 import { SeenSet } from '../model/seen-set.js'
 import type { Dot } from '../model/stamp.js'
 import { PackedRecord } from '../records/packed-record.js'
+import { AwaitedDisks } from './awaited-disks.js'
 import type { DigestExchange } from './digest-exchange.js'
 
 /** Each record begins with its hash, and the group's time of its last use. */
 const RECORD_HEADER_BYTES = 16
 /** A tombstone begins with as many bytes of this value. No record was last used then. */
 const TOMBSTONE: Buffer = Buffer.alloc(RECORD_HEADER_BYTES, 0xff)
+/** The field of the header that lists members without sessions. No message uses this number. */
+const CLIENTS_FIELD = 63
 
 /** The parts of a replica that a {@link KeptCopy} uses. */
 export interface KeptCopyParts {
@@ -38,6 +41,7 @@ export interface KeptCopyParts {
  * - If a record is missing, the header says that it was removed. So bring back everything or nothing.
  */
 export class KeptCopy {
+  readonly awaited: AwaitedDisks
   readonly #parts: KeptCopyParts
   readonly #members: { inherit(known: Known): void }
   readonly #returned: (waits: () => boolean) => void
@@ -53,6 +57,7 @@ export class KeptCopy {
     members: { inherit(known: Known): void },
     returned: (waits: () => boolean) => void,
   ) {
+    this.awaited = new AwaitedDisks(parts.copy, parts.peers)
     this.#parts = parts
     this.#members = members
     this.#returned = returned
@@ -95,7 +100,13 @@ export class KeptCopy {
     const self = { id, name, awayMs: 0, gone: true }
     const writer = new FieldWriter()
     writeKnown(writer, { ...rest, digest: copy.seen.digest(), members: [...members, self] })
+    for (const client of this.awaited.clients) writer.id(CLIENTS_FIELD, client)
     return writer.finish()
+  }
+
+  /** Changes if the header would name other members. */
+  get membersHash(): number {
+    return this.#parts.peers.hash + this.awaited.clients.length
   }
 
   /** Memory that records take, in bytes. */
@@ -183,15 +194,16 @@ export class KeptCopy {
     return bytes
   }
 
-  /** Begins to bring back a copy. Returns the names of the members that were there then. @throws {ProtocolError} */
-  restore(header: Uint8Array): string[] {
+  /** Begins to bring back a copy. @throws {ProtocolError} */
+  restore(header: Uint8Array): void {
     const { copy } = this.#parts
-    const known = readKnown(new MessageFields(new FieldReader(header)))
+    const fields = new MessageFields(new FieldReader(header))
+    const known = readKnown(fields)
     if (isAhead(copy, known.digest)) throw new ProtocolError('The clock was set back since then')
     copy.donorSeen = SeenSet.from(known.digest)
     this.#header = known
     this.#members.inherit(known)
-    return known.members.filter(({ awayMs, gone }) => awayMs === 0 && !gone).map(({ name }) => name)
+    this.awaited.restore(known.members, fields.list(CLIENTS_FIELD, readId))
   }
 
   /** Brings back what was kept under one key. @throws {ProtocolError} */
@@ -210,29 +222,11 @@ export class KeptCopy {
     if (!merger.mergePacked(record)) throw new ProtocolError('The clock was set back since then')
   }
 
-  /**
-   * Ends what `restore` began, after all entries. If none of these members comes within `waitMs`, this one starts without them,
-   * and `alone` is called with the names of those that are missing.
-   */
-  restored(awaited: readonly string[], waitMs: number, alone: (missing: string[]) => void): void {
-    const { copy, peers } = this.#parts
-    if (this.#header !== undefined) copy.seen.claim(this.#header.digest)
+  /** Ends what `restore` began, after all entries. The copy is complete after {@link AwaitedDisks.wait}. */
+  restored(waitMs: number, alone: (missing: string[]) => void): void {
+    if (this.#header !== undefined) this.#parts.copy.seen.claim(this.#header.digest)
     this.#end()
-    const sinceMs = copy.now()
-    let isOver = false
-    this.#returned(() => {
-      if (isOver) return false
-      const here = peers.present()
-      // A member that is still reading its own disk has said nothing.
-      const missing = awaited.filter(name => !here.some(peer => peer.name === name && peer.heard))
-      const waitedMs = copy.now() - sinceMs
-      // The others may be there and not connected yet. The file may not even know them.
-      const isEarly = here.length === 0 && waitedMs < copy.options.joinTimeoutMs
-      if (isEarly || (missing.length > 0 && waitedMs < waitMs)) return true
-      isOver = true
-      if (missing.length > 0) alone(missing)
-      return false
-    })
+    this.#returned(this.awaited.wait(waitMs, alone))
   }
 
   /** Takes back what `restore` and `restoreEntry` did. */

@@ -1,4 +1,4 @@
-import { Disk } from '../../../lib/disk/disk.js'
+import { Disk, type DiskOptions } from '../../../lib/disk/disk.js'
 import { type Cluster, createCluster } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
@@ -15,7 +15,8 @@ const LAST_STEP_MS = 10
 const SETTLE_MS = 15_000
 /** A write that was acknowledged so long ago is on the disks. Longer than `syncMs` and the slowest write. */
 const KEPT_MS = 1_000
-const OPTIONS = {
+/** Options of the simulated disks. */
+export const DISK_OPTIONS: DiskOptions = {
   syncMs: 100,
   awaitMembersMs: 10_000,
   startupClearAfterMs: 86_400_000,
@@ -66,7 +67,7 @@ export async function runDisk(seed: number, kind: DiskKind): Promise<string[]> {
       const files = random.fork(name)
       const disk = {
         clock: runtime.clock,
-        options: OPTIONS,
+        options: DISK_OPTIONS,
         waitingMax: files.pick([2, 1_000]),
         open: async () => new SimFile(disks.get(name)!, runtime.clock, files),
         setAside: async () => 'away',

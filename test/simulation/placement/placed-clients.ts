@@ -109,7 +109,6 @@ export class PlacedClients {
     if (!(await isAvailable(sessions, visit.id, client.seen))) return
     const session = sessions.find(visit.id)
     this.#checkAnswer(client, visit, member, session?.names())
-    if (session?.isReadOnly === true) return
     if (visit.expires) this.#history.expiring.set(visit.key, this.#stage.now)
     if (session === undefined || client.returns > 0 || client.session === undefined) return
     session.touch()
@@ -187,7 +186,7 @@ export class PlacedClients {
    */
   #mayHaveExpired({ session, usedAtMs }: Client, { store }: PlacedMember): boolean {
     const isIdle = this.#stage.now - usedAtMs >= 1_000 * IDLE_LIMIT_S
-    return session?.expires === true && (isIdle || store.partitions.isUnsure)
+    return session?.expires === true && (isIdle || store.partitions.isInDoubt(store.partitionOf(session.id)))
   }
 }
 

@@ -65,7 +65,7 @@ test('all partitions together keep no more in memory than one scope', t => {
   }
   clock.advance(500)
   const { replication, ...placement } = store.stats()
-  const loads = { here: 0, gone: 0, none: 0, stale: 0, busy: 0 }
+  const loads = { here: 0, gone: 0, none: 0, busy: 0 }
   const guests = { guestRecords: 0, watched: 0, loads, guestWritesFailed: 0 }
   t.deepEqual(placement, { held: 128, led: 128, complete: 128, records: 1_500, ...guests })
   t.is(replication.records, 1_500)

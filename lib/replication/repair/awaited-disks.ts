@@ -1,0 +1,95 @@
+import type { MemberId } from '../../membership/member.js'
+import type { LocalCopy } from '../copy/local-copy.js'
+import type { Peers } from '../copy/peers.js'
+import type { KnownMember } from '../messages/messages.js'
+
+/** For how long a missing member or disk keeps an unknown record from counting as absent. */
+export const AWAITED_MS = 60_000
+
+/** Knows which members ran when a restored copy was written, and which of them are back. Their disks may be newer. */
+export class AwaitedDisks {
+  /** Whether a member is known to store no sessions, so that its disk is never awaited. */
+  isClient: ((id: MemberId) => boolean) | undefined
+  /** The name of the process that wrote the copy. Undefined if nothing was restored. */
+  formerName: string | undefined
+  readonly #copy: LocalCopy
+  readonly #peers: Peers
+  readonly #untilMs: number
+  /** The members that ran when the copy was written, or shortly before. */
+  #members: readonly KnownMember[] = []
+  #formerClients: ReadonlySet<MemberId> = new Set()
+  #isInDoubt = false
+
+  constructor(copy: LocalCopy, peers: Peers) {
+    this.#copy = copy
+    this.#peers = peers
+    this.#untilMs = copy.env.monotonic() + AWAITED_MS
+  }
+
+  /** The known members that store no sessions. */
+  get clients(): MemberId[] {
+    const { isClient } = this
+    if (isClient === undefined) return []
+    return Array.from(this.#peers.all(), ({ id }) => id).filter(id => isClient(id) || this.#formerClients.has(id))
+  }
+
+  /** The members whose disks may have records. None if one of them has run ever since, because it knows better. */
+  get owners(): KnownMember[] {
+    const owners = this.#members.filter(({ id }) => !this.#formerClients.has(id))
+    return owners.some(({ id }) => this.#peers.get(id)?.heard === true) ? [] : owners
+  }
+
+  /** Whether a confirmed record may be missing here, because too few disks are back. Once it is over, it stays so. */
+  get isInDoubt(): boolean {
+    if (!this.#isInDoubt) return false
+    const { seen, env } = this.#copy
+    const isBehind = this.#peers.ready().some(({ digest }) => digest === undefined || !seen.covers(digest))
+    this.#isInDoubt = env.monotonic() < this.#untilMs && (isBehind || this.#areTooFew())
+    return this.#isInDoubt
+  }
+
+  /** Takes the members of a header. The last one has written it. */
+  restore(members: readonly KnownMember[], clients: readonly MemberId[]): void {
+    this.formerName = members.at(-1)?.name
+    this.#members = members.filter(({ name, awayMs }) => name !== this.formerName && awayMs < AWAITED_MS)
+    this.#formerClients = new Set(clients)
+  }
+
+  /**
+   * Returns a function that tells whether the start must still wait. After `waitMs` it does not, and `alone` is called with the
+   * names of the members that are missing.
+   */
+  wait(waitMs: number, alone: (missing: string[]) => void): () => boolean {
+    const copy = this.#copy
+    const sinceMs = copy.now()
+    const awaited = this.#members.filter(({ awayMs, gone }) => awayMs === 0 && !gone)
+    let isOver = false
+    return () => {
+      if (isOver) return false
+      const missing = this.#missing(awaited)
+      const waitedMs = copy.now() - sinceMs
+      // The others may be there and not connected yet. The file may not even know them.
+      const isEarly = this.#peers.present().length === 0 && waitedMs < copy.options.joinTimeoutMs
+      if (isEarly || (missing.length > 0 && waitedMs < waitMs)) return true
+      isOver = true
+      this.#isInDoubt = this.#areTooFew()
+      if (missing.length > 0) alone(missing)
+      return false
+    }
+  }
+
+  /** A confirmed write is on two disks, so one may be missing. Not the only other one, whose member may have run alone. */
+  #areTooFew(): boolean {
+    const owners = this.owners.filter(({ gone }) => !gone)
+    return owners.length > 0 && this.#missing(owners).length >= Math.min(2, owners.length)
+  }
+
+  #missing(members: readonly KnownMember[]): string[] {
+    const present = this.#peers.present()
+    // A member that is still reading its own disk has said nothing. A process is known as gone if a member has outlived it, or
+    // has restored its disk under another name.
+    const isBack = ({ id, name }: KnownMember): boolean =>
+      present.findLast(peer => peer.name === name)?.heard ?? this.#peers.get(id)?.gone === true
+    return members.filter(member => !isBack(member)).map(({ name }) => name)
+  }
+}
