@@ -6,9 +6,9 @@ const IDS_MAX = 10_000
 
 /**
  * The result of asking the owners for a record. `here`: it is in the store now. `old`: the same, but it may lack changes.
- * `gone`: it has ended. `none`: the owners do not have it. `busy`, `stale`: no owner that can know has responded.
+ * `gone`: it has ended. `none`: the owners do not have it. `busy`: no owner that can know has responded.
  */
-export type LoadOutcome = 'here' | 'old' | 'gone' | 'none' | 'busy' | 'stale'
+export type LoadOutcome = 'here' | 'old' | 'gone' | 'none' | 'busy'
 
 /** Ids that recently proved to name no session. Without them, a session that a cache has evicted would look like one that ended. */
 export class AbsentIds {
@@ -25,7 +25,7 @@ export class AbsentIds {
       this.#ids.set(id, outcome === 'gone' ? (key ?? '') : '')
       return 'absent'
     }
-    if (outcome !== 'here' && outcome !== 'old') return 'unavailable'
+    if (outcome === 'busy') return 'unavailable'
     this.#ids.delete(id)
     return outcome === 'here' ? 'current' : 'stale'
   }

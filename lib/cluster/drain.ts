@@ -64,7 +64,7 @@ export interface DrainParts {
   /** Aborts when the member leaves, for any reason. */
   readonly left: AbortSignal
   /** Tells the others that this member leaves, and starts to move its data. Resolves when it knows which of them stay. */
-  beginHandOver?(timeoutMs: number, signal: AbortSignal): Promise<void>
+  beginHandOver(timeoutMs: number, signal: AbortSignal): Promise<void>
   /** Ends the connections that would never end by themselves. */
   endConnections(): void
   handOver(timeoutMs: number, signal: AbortSignal): Promise<readonly HandOverReport[]>
@@ -98,7 +98,7 @@ export async function drain(parts: DrainParts, options: ResolvedDrainOptions): P
   const { clock } = parts
   const cut = AbortSignal.any([parts.left, ...(options.signal === undefined ? [] : [options.signal])])
   const ends = options.servers.map(server => new ServerEnd(server, clock))
-  const begun = parts.beginHandOver?.(options.graceMs + options.handOverTimeoutMs, cut)
+  const begun = parts.beginHandOver(options.graceMs + options.handOverTimeoutMs, cut)
   const graceMs = await timed(clock, () => pause(clock, options.graceMs, cut))
   parts.endConnections()
   let connectionsCut = 0

@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import type { MemberStorage, RecordKeeper } from '../replication/record-keeper.js'
 import type { Clock, Timer } from '../runtime/runtime.js'
+import { sleep } from '../runtime/waiting.js'
 import { DiskScope, HEADERS, type ScopeDisk } from './disk-scope.js'
 import { Housekeeping, type HousekeepingLimits } from './housekeeping.js'
 import { type KeptChange, type KeptFile, KeptFileError } from './kept-file.js'
@@ -138,7 +139,7 @@ export class Disk implements MemberStorage, ScopeDisk {
           break
         }
       }
-      await new Promise<void>(resolve => void this.clock.setTimer(LOOK_MS, resolve))
+      await sleep(this.clock, LOOK_MS)
     }
     this.#schedule(this.options.syncMs)
     if (this.housekeeping.isNeeded) this.#keepHouse()

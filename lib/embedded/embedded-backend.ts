@@ -4,10 +4,10 @@ import { isOfPartition } from '../backend/partition-mark.js'
 import type { BackendContext, SessionBackend, SessionState } from '../backend/session-backend.js'
 import type { Topic, TopicListener } from '../channel/topic.js'
 import type { InvalidOptionError } from '../errors.js'
-import type { MemberId } from '../membership/member.js'
 import { encodeNote, optionsOf } from '../placement/notes.js'
 import { partitionOfOrigin } from '../placement/opening-id.js'
 import type { PartitionCopy } from '../placement/partition-copy.js'
+import { handOverPartitions } from '../placement/partition-hand-over.js'
 import { PartitionedStore } from '../placement/partitioned-store.js'
 import type { Place, PlacementOptions } from '../placement/placement.js'
 import { PAUSES, sumOf } from '../placement/placement-stats.js'
@@ -20,21 +20,22 @@ import type { RecordMemory } from '../replication/records/record-table.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
 import type { Freshness } from '../replication/repair/stall-fence.js'
 import type { ReplicaScope, ScopeStats } from '../replication/replica-scope.js'
-import { sleep } from '../runtime/waiting.js'
+import { pollUntil, sleep } from '../runtime/waiting.js'
 import { idIn, PUBLIC_ID } from '../session/session.js'
 import { CompositeFreshness } from './composite-freshness.js'
 import { EmbeddedTopology } from './embedded-topology.js'
 import { MemberIndex } from './member-index.js'
+import { StartDoubt } from './start-doubt.js'
 
 const PARTITIONS_TOPIC = '~partitions'
 /** How often the backend checks whether it has all its partitions, or has given all away. */
 const POLL_MS = 50
+/** How long `close` waits for pending writes. */
+const FLUSH_MS = 2_500
 
 /** What an {@link EmbeddedBackend} needs. */
 export interface EmbeddedBackendDeps extends BackendContext {
   readonly place: Place
-  /** Whether another member drains. */
-  isLeaving(id: MemberId): boolean
   /** Undefined with `manager: 'delta'`. The member then takes the options from those that use partitions. */
   readonly options: PlacementOptions | undefined
   readonly replication: ReplicaOptionsInput
@@ -62,22 +63,26 @@ export class EmbeddedBackend implements SessionBackend {
   readonly ready: Promise<void>
   readonly #deps: EmbeddedBackendDeps
   readonly #replicated: ReplicaScope
+  readonly #start: StartDoubt
   readonly #absent = new AbsentIds()
   /** Listens for members that use partitions, while there are none here. */
   #lookout: Topic | undefined
+  #hasHandedOver = false
   #isClosed = false
 
   constructor(deps: EmbeddedBackendDeps) {
     const { channel, replicated, options } = deps
     this.#deps = deps
     this.#replicated = replicated.scope
+    this.#start = new StartDoubt(deps.clock, channel, replicated.scope)
+    replicated.scope.replica.kept.awaited.isClient = id => this.#partitioned?.partitions.isClient(id) === true
     this.store = replicated.store
     this.topology = new EmbeddedTopology(deps)
     this.index = new MemberIndex({
       channel,
       local: deps.localIndex,
       isPartitioned: () => this.#partitioned !== undefined,
-      isCovered: () => !this.#isClosed && !this.#isAwaitingPeers && this.topology.isCovered,
+      isCovered: () => !this.#isClosed && !this.#start.isInDoubt() && this.topology.isCovered,
       layout: () => this.topology.layout,
     })
     this.freshness = new CompositeFreshness({
@@ -101,10 +106,10 @@ export class EmbeddedBackend implements SessionBackend {
   }
 
   get hasAllLocally(): boolean {
-    return this.#partitioned === undefined && !this.#isAwaitingPeers
+    return this.#partitioned === undefined && !this.#start.isInDoubt()
   }
 
-  load(id: string, seen: readonly Dot[]): Promise<SessionState> | undefined {
+  load(id: string, seen: readonly Dot[], isPeek = false): Promise<SessionState> | undefined {
     const { keyOf } = this.#deps
     const store = this.topology.storeOf(keyOf(id))
     if (store === undefined) return undefined
@@ -113,25 +118,27 @@ export class EmbeddedBackend implements SessionBackend {
     const own = seen.filter(({ origin }) => isOfPartition(origin) && partitionOfOrigin(origin) === partition)
     // A pause that is noticed only after the load would make the new record count as old.
     const { epoch } = this.freshness
-    return store.load(id, own)?.then(outcome => {
+    return store.load(id, own, isPeek)?.then(outcome => {
       // If the process was paused meanwhile, the response may be old.
-      if (this.freshness.epoch !== epoch) return this.load(id, seen) ?? this.stateOf(id)
-      if (outcome === 'none' && this.#isAwaitingPeers) return this.stateOf(id)
+      if (this.freshness.epoch !== epoch) return this.load(id, seen, isPeek) ?? this.stateOf(id)
       return this.#absent.loaded(id, outcome, keyOf(id))
     })
   }
 
   peek(id: string): Promise<SessionState> | undefined {
-    return this.load(id, [])
+    return this.load(id, [], true)
   }
 
   stateOf(id: string): SessionState {
     const key = this.#deps.keyOf(id)
     if (this.#absent.has(id, key)) return 'absent'
-    if (key !== undefined && this.store.has(key)) return this.store.isOld(key) ? 'stale' : 'current'
+    if (key !== undefined && this.store.has(key)) {
+      if (this.topology.storeOf(key)?.shows(key) === false) return 'unavailable'
+      return this.store.isOld(key) ? 'stale' : 'current'
+    }
     const store = this.#partitioned
     const isOwner = store === undefined || store.partitions.copies.get(store.partitionOf(id))?.serves === true
-    return isOwner && !this.#isAwaitingPeers ? 'absent' : 'unavailable'
+    return isOwner && !this.#start.isInDoubt() ? 'absent' : 'unavailable'
   }
 
   placedId(id: string, key: RecordKey | undefined): string {
@@ -166,17 +173,11 @@ export class EmbeddedBackend implements SessionBackend {
   async handOver(timeoutMs: number, signal?: AbortSignal): Promise<HandOverReport> {
     const { clock } = this.#deps
     const endMs = clock.monotonic() + timeoutMs
-    const isOver = (): boolean => clock.monotonic() >= endMs || signal?.aborted === true
-    const partitions = this.#partitioned?.partitions
-    const held = partitions?.copies ?? new Map<number, PartitionCopy>()
-    const isVain = (): boolean =>
-      [...held].every(([each, copy]) => partitions?.wanted(each).length === 0 || this.#staysEmpty(copy))
-    await this.#until(() => partitions === undefined || partitions.leave() || isVain() || isOver())
-    const leftMs = Math.max(0, endMs - clock.monotonic())
-    const copies = [...held.values()].map(
-      ({ replica }) => new Promise<HandOverReport>(done => void replica.handOver.start(0, done)),
-    )
-    const reports = await Promise.all([this.#replicated.handOver(leftMs, signal), ...copies])
+    const until = (isDone: () => boolean): Promise<void> =>
+      pollUntil(clock, () => isDone() || signal?.aborted === true, timeoutMs)
+    const reports = this.#partitioned === undefined ? [] : await handOverPartitions(this.#partitioned, until)
+    reports.push(await this.#replicated.handOver(Math.max(0, endMs - clock.monotonic()), signal))
+    this.#hasHandedOver = true
     return {
       undelivered: reports.reduce((sum, report) => sum + report.undelivered, 0),
       behind: [...new Set(reports.flatMap(report => report.behind))],
@@ -184,24 +185,24 @@ export class EmbeddedBackend implements SessionBackend {
   }
 
   async close(): Promise<void> {
-    this.index.close()
-    await this.#deps.storage?.close()
+    const isFlushed = (): boolean =>
+      ![this.#replicated.replica.handOver.flush(), this.#partitioned?.flush()].includes(false)
+    // A hand-over has waited as long as its caller allows, and has reported the rest.
+    await pollUntil(this.#deps.clock, () => this.#hasHandedOver || isFlushed(), FLUSH_MS)
     this.#isClosed = true
+    this.index.close()
     this.#replicated.close()
     this.#lookout?.close()
     this.#partitioned?.close()
+    // Last, so that the file has every write that was acknowledged.
+    await this.#deps.storage?.close()
   }
 
   get #partitioned(): PartitionedStore | undefined {
     return this.topology.partitioned
   }
 
-  /** Whether this member started without members that may have sessions. */
-  get #isAwaitingPeers(): boolean {
-    return this.#replicated.isAwaitingPeers
-  }
-
-  /** Whether new records lie in partitions. Not as long as a member is there that cannot place records. */
+  /** Whether new records are partitioned. They are not while a member with `delta` is present. */
   get #isPartitioning(): boolean {
     return this.#partitioned?.partitions.introductions.doAllPlace === true
   }
@@ -221,6 +222,7 @@ export class EmbeddedBackend implements SessionBackend {
       openTopic: listener => this.#openTopic(listener),
       openRpc: handler => channel.rpc(PARTITIONS_TOPIC, handler),
       mayOpen: () => this.#replicated.replica.ready,
+      start: this.#start,
       hasEnded: id => channel.hasEnded(id),
       place,
       options,
@@ -267,7 +269,8 @@ export class EmbeddedBackend implements SessionBackend {
   async #join(): Promise<void> {
     const { ready } = this.#replicated
     let isCopied = false
-    const copied = ready.then(() => {
+    const copied = ready.then(async () => {
+      if (this.#deps.storage !== undefined) await this.#start.share()
       isCopied = true
     })
     if (this.#lookout !== undefined) await Promise.all([copied, this.#introduced()])

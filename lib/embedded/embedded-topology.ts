@@ -96,7 +96,7 @@ export class EmbeddedTopology implements Topology {
   /** Whether each partition has an owner that is present and in sync, and no other owner is awaited. */
   get isCovered(): boolean {
     const partitions = this.#partitioned?.partitions
-    return partitions === undefined || (!partitions.isUnsure && !this.#primaries().includes(undefined))
+    return this.#primaries().every((primary, each) => primary !== undefined && partitions?.isInDoubt(each) === false)
   }
 
   /** Changes when a partition gets another acting primary. */

@@ -4,6 +4,7 @@ import type { SendReceipt } from '../channel/topic.js'
 import type { MemberId } from '../membership/member.js'
 import type { MessageSendOptions } from '../replication/copy/local-copy.js'
 import { SharedLimits } from '../replication/copy/shared-limits.js'
+import { fragments, PART_BYTES } from '../replication/messages/fragments.js'
 import { encodeMessage } from '../replication/messages/message-codec.js'
 import type { RecordSnapshot } from '../replication/model/delta.js'
 import type { HybridClock } from '../replication/model/hybrid-clock.js'
@@ -61,6 +62,8 @@ export class GuestCopies {
   lostWrites = 0
   /** For each write that waits for acknowledgements, the function that ends the wait. */
   readonly #pending = new Set<() => void>()
+  /** Number of writes that were sent in parts. */
+  #divided = 0
   readonly #replicas = new Map<number, Replica>()
   readonly #used: LRUCache<RecordKey, number>
   /** Records that were here before a pause of the process. Others may have changed them since. */
@@ -170,7 +173,7 @@ export class GuestCopies {
           const giveUp = (): void => {
             if (this.#replicas.get(partition) === replica) this.drop(partition)
           }
-          this.#write(partition, Buffer.concat([head, encodeMessage(message)]), options, settled, giveUp)
+          this.#write(partition, this.#frames(head, encodeMessage(message)), options, settled, giveUp)
         },
         monotonic: () => clock.monotonic(),
         clusterTime: () => topic.clusterTime(),
@@ -197,16 +200,25 @@ export class GuestCopies {
     return replica
   }
 
+  /** Divides a write that does not fit into one frame. */
+  #frames(head: Uint8Array, bytes: Uint8Array): Uint8Array[] {
+    const fits = head.length + bytes.length <= (this.#parts.partitions.topic.payloadBytesMax ?? PART_BYTES)
+    const parts = fits ? undefined : fragments(bytes, this.#divided++)
+    return (parts ?? [bytes]).map(part => Buffer.concat([head, part]))
+  }
+
   /** Sends a write until one holder more than asked for has it. One is always asked for. */
   #write(
     partition: number,
-    message: Uint8Array,
+    frames: readonly Uint8Array[],
     { ack = 'none', copies = 'all', timeoutMs = TIMEOUT_MS }: MessageSendOptions = {},
     settled: ((receipt: SendReceipt, isLost?: boolean) => void) | undefined,
     giveUp: () => void,
   ): void {
     const { clock, partitions } = this.#parts
     const startMs = clock.monotonic()
+    // Messages with one key share a connection, so the parts arrive in order.
+    const key = frames.length > 1 ? String(partition) : undefined
     let againMs = AGAIN_MS
     const applied = new Set<MemberId>()
     const wanted = ack === 'none' ? 1 : 1 + (copies === 'all' ? partitions.options.backupCopies : copies)
@@ -248,7 +260,8 @@ export class GuestCopies {
       if (isEverywhere()) return finish('short')
       if (open === 0 && !isLast) clock.setTimer(Math.min(AGAIN_MS, leftMs), send)
       for (const { id } of to) {
-        partitions.topic.send(message, { to: [id], ack: 'applied', timeoutMs: waitMs }, receipt => {
+        for (const part of frames.slice(0, -1)) partitions.topic.send(part, { to: [id], key, ack: 'none' })
+        partitions.topic.send(frames.at(-1)!, { to: [id], key, ack: 'applied', timeoutMs: waitMs }, receipt => {
           if (receipt.applied > 0) applied.add(id)
           if (applied.size >= wanted) finish()
           else if (--open === 0 && isEverywhere()) finish('short')

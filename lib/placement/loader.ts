@@ -6,6 +6,7 @@ import type { RecordSnapshot } from '../replication/model/delta.js'
 import { creationDot, type RecordKey } from '../replication/model/record-key.js'
 import { type Dot, dotText } from '../replication/model/stamp.js'
 import type { Clock } from '../runtime/runtime.js'
+import { LargeRecords, type Offer } from './large-records.js'
 import type { Partitions } from './partitions.js'
 
 /** After this, the next holder is asked as well. */
@@ -48,6 +49,7 @@ function areDots(value: unknown): value is Dot[] {
  */
 export type LoadAnswer =
   | { readonly kind: 'record'; readonly bytes: Uint8Array }
+  | Offer
   | { readonly kind: 'lacks'; readonly missing: readonly Dot[] }
   | { readonly kind: 'gone' | 'none' | 'later' | 'elsewhere' }
 
@@ -62,6 +64,7 @@ export type Loaded =
 
 /** Gets a record from the holders of its partition, and answers such questions of others. */
 export class Loader {
+  readonly large: LargeRecords
   readonly #clock: Clock
   readonly #partitions: Partitions
   readonly #rpc: Pick<RpcChannel, 'request'>
@@ -73,6 +76,7 @@ export class Loader {
     rpc: Pick<RpcChannel, 'request'>,
     keyOf: (id: string) => RecordKey | undefined,
   ) {
+    this.large = new LargeRecords(rpc, partitions.topic.payloadBytesMax)
     this.#clock = clock
     this.#partitions = partitions
     this.#rpc = rpc
@@ -85,19 +89,31 @@ export class Loader {
     const request: LoadRequest = { kind: 'load', partition, id, seen, atMs, ...(isPeek && { isPeek }) }
     return new Promise(done => {
       const own = (asked: LoadRequest): LoadAnswer => this.answer(asked)
-      new Load({ clock: this.#clock, partitions: this.#partitions, rpc: this.#rpc, request, own, done }).begin()
+      new Load({
+        clock: this.#clock,
+        partitions: this.#partitions,
+        rpc: this.#rpc,
+        large: this.large,
+        request,
+        own,
+        done,
+      }).begin()
     })
   }
 
-  /** Like {@link answer}, but first waits for a write that the client has seen and that is on its way. */
+  /** The answer for another member. It first waits for a write that the client has seen and that is on its way. */
   answerSoon(request: LoadRequest): LoadAnswer | Promise<LoadAnswer> {
     const answer = this.answer(request)
     const copy = this.#partitions.copies.get(request.partition)
     const missing = copy === undefined || copy.topic.isSilent ? [] : request.seen.filter(dot => !copy.covers([dot]))
     const isWaiting = answer.kind === 'later' || answer.kind === 'lacks'
-    if (copy === undefined || !isWaiting || missing.length === 0) return answer
+    if (copy === undefined || !isWaiting || missing.length === 0) return this.#fitted(answer)
     const waits = missing.map(dot => new Promise(done => copy.replica.catchUp(dot, CATCH_UP_MS, done)))
-    return Promise.all(waits).then(() => this.answer(request))
+    return Promise.all(waits).then(() => this.#fitted(this.answer(request)))
+  }
+
+  #fitted(answer: LoadAnswer): LoadAnswer {
+    return answer.kind === 'record' ? (this.large.offer(answer.bytes) ?? answer) : answer
   }
 
   answer({ partition, id, key = this.#keyOf(id), seen, atMs, isPeek }: LoadRequest): LoadAnswer {
@@ -138,6 +154,7 @@ interface LoadParts {
   readonly clock: Clock
   readonly partitions: Partitions
   readonly rpc: Pick<RpcChannel, 'request'>
+  readonly large: LargeRecords
   readonly request: LoadRequest
   /** This member's own answer, if it holds the partition. */
   own(request: LoadRequest): LoadAnswer
@@ -158,7 +175,7 @@ class Load {
 
   begin(): void {
     if (this.#isOver) return
-    const { clock, partitions, rpc, request, own } = this.#parts
+    const { clock, partitions, request, own } = this.#parts
     if (!partitions.hasHolders) return this.#finish({ kind: 'busy' })
     if (clock.monotonic() >= this.#endMs) return this.#giveUp()
     const { partition } = request
@@ -189,10 +206,9 @@ class Load {
         return
       }
       const place = next
-      const timeoutMs = Math.max(1, this.#endMs - clock.monotonic())
-      rpc.request(request, { to: [holder.id], timeoutMs }).then(
-        ({ replies }) => {
-          heard(holder.id, replies[0]?.value as LoadAnswer | undefined)
+      this.#ask(holder.id).then(
+        answer => {
+          heard(holder.id, answer)
           if (next === place) ask()
         },
         // This member has left the group.
@@ -203,6 +219,16 @@ class Load {
       })
     }
     ask()
+  }
+
+  async #ask(owner: MemberId): Promise<LoadAnswer | undefined> {
+    const { clock, rpc, large, request } = this.#parts
+    const leftMs = (): number => this.#endMs - clock.monotonic()
+    const { replies } = await rpc.request(request, { to: [owner], timeoutMs: Math.max(1, leftMs()) })
+    const answer = replies[0]?.value as LoadAnswer | undefined
+    if (answer?.kind !== 'large' || this.#isOver) return answer
+    const bytes = await large.fetch(answer, owner, leftMs)
+    return bytes === undefined ? undefined : { kind: 'record', bytes }
   }
 
   #heard(answer: LoadAnswer | undefined, id: MemberId, without: Set<MemberId>, sure: Set<MemberId>): void {

@@ -25,6 +25,7 @@ import type { StartKnowledge } from './doubts.js'
 import { GuestCopies } from './guest-copies.js'
 import { GuestUses, isUseReport } from './guest-uses.js'
 import { KeptPartitions } from './kept-partitions.js'
+import { isSliceRequest } from './large-records.js'
 import { isLoadRequest, Loader } from './loader.js'
 import { idWithin, partitionOf, partitionOfKey } from './opening-id.js'
 import type { PartitionCopy } from './partition-copy.js'
@@ -331,6 +332,7 @@ export class PartitionedStore implements RecordStore {
   /** Answers a question of another member. If it throws, that member gets the error. */
   #answer(request: unknown): unknown {
     if (isLoadRequest(request)) return this.#loader.answerSoon(request)
+    if (isSliceRequest(request)) return this.#loader.large.slice(request)
     if (isUseReport(request)) return this.#uses.answer(request)
     if (isPromiseRequest(request)) return this.#promises.gives(request)
     throw new ProtocolError('An unknown question about a partition')

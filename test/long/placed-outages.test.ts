@@ -1,4 +1,5 @@
 import test from 'ava'
+import { settled } from '../simulation/counters.js'
 import { answers, logIn, logOut, startGroup, strangers } from '../simulation/placement/outages.js'
 
 test('a near-cache entry is not shown while no owner responds', async t => {
@@ -121,4 +122,33 @@ test('running members await the disks of a partition whose owners have all died'
   await sim.run(12_000)
   t.deepEqual(await answers(sim, 'web', users), ['shown'])
   t.deepEqual(await answers(sim, 'web', strangers()), ['absent'])
+})
+
+test('members that do not own a session can write and load it although it is larger than a frame', async t => {
+  const sim = await startGroup('backup', ['a', 'b', 'web1', 'web2'])
+  const { sessions } = sim.node('web1')
+  const session = sessions.create({ deferred: true })
+  for (const name of 'xyz') session.set(name, name.repeat(1_048_000))
+  t.like(await settled(sim, sessions.commit(session)), { outcome: 'met', applied: 2 })
+  t.deepEqual(await answers(sim, 'web2', [{ id: session.id, tokens: [] }]), ['shown'])
+  const loaded = sim.node('web2').sessions.find(session.id)
+  for (const name of 'xyz') t.true(loaded?.get(name) === session.get(name))
+})
+
+test('a peek does not keep a session alive', async t => {
+  const sim = await startGroup('backup', ['a', 'b', 'web'])
+  const { id } = sim.node('a').sessions.create({ maxInactiveInterval: 10 })
+  await sim.run(8_000)
+  await settled(sim, sim.node('web').sessions.peek(id))
+  t.truthy(sim.node('web').sessions.find(id))
+  await sim.run(7_000)
+  t.deepEqual(await answers(sim, 'web', [{ id, tokens: [] }]), ['absent'])
+})
+
+test('a write that wants no acknowledgement fails if there is no owner', async t => {
+  const sim = await startGroup('backup', ['a', 'web'])
+  await settled(sim, sim.node('a').leave())
+  const { sessions } = sim.node('web')
+  const write = sessions.commit(sessions.create({ deferred: true }).set('n', 1), { ack: 'none' })
+  await t.throwsAsync(settled(sim, write), { code: 'SESSION_UNAVAILABLE' })
 })
