@@ -15,6 +15,7 @@ import hashlib
 import hmac
 import json
 import sys
+import time
 from http.cookies import SimpleCookie
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import unquote
@@ -32,6 +33,13 @@ if redis.call('HEXISTS', KEYS[1], '~v') == 0 then return 0 end
 redis.call('HINCRBY', KEYS[1], '~v', 1)
 redis.call('HSET', KEYS[1], unpack(ARGV))
 return 1
+""")
+
+# Keeps a session in the list of its user until the given time. Otherwise `users.endAll` could miss it.
+relist = store.register_script("""
+redis.call('ZADD', KEYS[1], 'GT', ARGV[2], ARGV[1])
+local last = redis.call('ZRANGE', KEYS[1], -1, -1, 'WITHSCORES')[2]
+if last ~= 'inf' then redis.call('PEXPIREAT', KEYS[1], string.format('%d', last)) end
 """)
 
 
@@ -59,7 +67,10 @@ class Handler(BaseHTTPRequestHandler):
         key = key_of(name)
         # This is a use of the session. Redis waits a tenth longer than the interval.
         if b"~maxInactive" in fields:
-            store.pexpire(key, int(fields[b"~maxInactive"]) * 1100)
+            life = int(fields[b"~maxInactive"]) * 1100
+            if b"~principal" in fields:
+                relist(keys=[b"tl:user:" + fields[b"~principal"]], args=[name, int(time.time() * 1000) + 2 * life])
+            store.pexpire(key, life)
         _, action, *rest = self.path.split("/")
         if action == "logout":
             store.delete(key)

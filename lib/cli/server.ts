@@ -56,6 +56,19 @@ const PLACEMENT_FLAGS = {
   },
 } as const
 
+const LIMIT_FLAGS = {
+  'max-active-sessions': {
+    value: 'COUNT',
+    about: 'With so many sessions on this server, new ones get status 503. Default: no limit',
+    sets: 'sessions.maxActiveSessions',
+  },
+  'max-memory-bytes': {
+    value: 'NUMBER',
+    about: 'The same for the memory of the sessions. 0: no limit. Default: about a third of what the process may use',
+    sets: 'sessions.maxMemoryBytes',
+  },
+} as const
+
 const DISK_FLAGS = {
   disk: {
     value: 'FOLDER',
@@ -77,6 +90,7 @@ const FLAGS = {
   ...GROUP_FLAGS,
   ...RECEIVER_FLAGS,
   ...PLACEMENT_FLAGS,
+  ...LIMIT_FLAGS,
   ...DISK_FLAGS,
   'health-port': {
     value: '[ADDRESS:]PORT',

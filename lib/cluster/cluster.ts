@@ -15,6 +15,7 @@ import type { ReplicaScope, ScopeEnvironment, ScopeStats } from '../replication/
 import { ReplicatedMap } from '../replication/replicated-map.js'
 import { createNodeRuntime } from '../runtime/node-runtime.js'
 import type { Runtime } from '../runtime/runtime.js'
+import { pollUntil } from '../runtime/waiting.js'
 import type { DeltaManager } from '../session/delta-manager.js'
 import type { SessionStats } from '../session/session-manager.js'
 import type { Users } from '../users/users.js'
@@ -29,6 +30,8 @@ import { type DrainOptions, type DrainReport, drain, type ResolvedDrainOptions, 
 import { DuplicateNames } from './duplicate-names.js'
 import { SessionLayer } from './session-layer.js'
 
+/** How long `leave` waits for the pending writes of maps. */
+const FLUSH_MS = 1_000
 const MAP_TOPIC_PREFIX = '~map:'
 
 /** Events of a Cluster. It reports another member only after it has a working connection to that member. */
@@ -256,7 +259,10 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     return await this.#drained
   }
 
-  /** Says goodbye to the other members and stops. They keep the sessions, unless `expireSessionsOnShutdown` is set. */
+  /**
+   * Waits for pending writes, for two seconds at most, says goodbye to the other members and stops. They keep their copies of the
+   * sessions, unless `expireSessionsOnShutdown` is set. From the call on, requests get status 503.
+   */
   leave(): Promise<void> {
     this.#left ??= this.#leave()
     return this.#left
@@ -290,7 +296,10 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     if (this.#state !== 'draining') this.#become('draining')
     this.#leaving.abort()
     this.#ending.abort()
-    await this.#layer.close(hasJoined)
+    // A drain has waited as long as its caller allows.
+    const areMapsFlushed = (): boolean =>
+      this.#drained !== undefined || [...this.#maps.values()].every(map => map.flush())
+    await Promise.all([this.#layer.close(hasJoined), pollUntil(this.#runtime.clock, areMapsFlushed, FLUSH_MS)])
     this.rebalancer?.close()
     for (const map of this.#maps.values()) map.close()
     await this.channel.stop()

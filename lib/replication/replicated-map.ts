@@ -165,6 +165,11 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
     return this.#scope.handOver(timeoutMs, signal)
   }
 
+  /** Sends pending writes. Returns whether they have arrived. For `Cluster.leave`, which calls it until they have. */
+  flush(): boolean {
+    return this.#scope.replica.handOver.flush()
+  }
+
   /** The current figures. Counters are for this member only, and start when the map is opened. */
   stats(): ReplicatedMapStats {
     const stats = this.#scope.stats()

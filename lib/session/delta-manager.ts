@@ -242,7 +242,8 @@ export class DeltaManager implements SessionManager {
 
   find(id: string, options?: ViewOptions): Session | undefined {
     // The owners may know of a logout that has not reached this member's copy yet.
-    if (!this.#backend.hasAllLocally && this.#backend.stateOf(id) === 'absent') return undefined
+    const state = this.#backend.hasAllLocally ? 'current' : this.#backend.stateOf(id)
+    if (state === 'absent' || state === 'unavailable') return undefined
     const session = this.#view(id, options)
     if (session === undefined || isOverdue(session.idleMs, session.maxInactiveInterval)) return undefined
     if (session.endsInMs === 0) {

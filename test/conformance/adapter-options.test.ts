@@ -50,6 +50,7 @@ for (const { name, serve } of adapters) {
     cluster: ManagerFixture,
     options: object,
     writes: readonly VisitHandler[],
+    secondStatus = 200,
   ): Promise<Record<string, unknown>> => {
     const { inside, pass, open } = doors(2)
     const port = await serve(t, { cluster, secret, ...options }, async visit => {
@@ -69,7 +70,7 @@ for (const { name, serve } of adapters) {
     open(0)
     t.is((await first)?.status, 200)
     open(1)
-    t.is((await second)?.status, 200)
+    t.is((await second)?.status, secondStatus)
     return attributesOf(cluster.sessions)
   }
 
@@ -110,7 +111,7 @@ for (const { name, serve } of adapters) {
       throw new RangeError('not these two')
     }
     const options = { merge, onError: (error: unknown) => errors.push(error) }
-    t.deepEqual(await overlap(t, oneManager(), options, writers), { n: 11, first: true })
+    t.deepEqual(await overlap(t, oneManager(), options, writers, 500), { n: 11, first: true })
     t.deepEqual(errors.map(String), ['RangeError: not these two'])
   })
 

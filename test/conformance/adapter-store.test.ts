@@ -138,8 +138,7 @@ for (const { name, tellsWhoEnds, serve } of libraries) {
     t.true(store.touches > touched, 'looking is a use')
     for (const path of ['/look/write', '/look/in-place']) {
       const { status } = await browser.get(path)
-      // express-session sends the answer before it saves, and hands the error to the application.
-      t.is(status, name === 'express-session' ? 200 : 500, path)
+      t.is(status, 500, path)
     }
     if (tellsWhoEnds) await browser.get('/look/end')
     t.is(store.written.length, written)

@@ -294,7 +294,7 @@ export function adapterSuite(test: TestFn, adapter: Adapter, place: SessionPlace
 
   if (adapter.writesLate) {
     check(
-      'a session that begins after the headers is reported to onError, because its cookie cannot be sent',
+      'a session that begins after the headers breaks the response and goes to onError, because its cookie cannot be sent',
       async t => {
         const [cluster] = await place.members(t, 1)
         const errors: unknown[] = []
@@ -304,8 +304,7 @@ export function adapterSuite(test: TestFn, adapter: Adapter, place: SessionPlace
           yield 'two'
         }
         const port = await serve(t, { cluster, secret, onError: error => errors.push(error) }, visit => pieces(visit))
-        const { text, set } = await new Browser(port).get('/')
-        t.deepEqual([text, set], ['one two', []])
+        await t.throwsAsync(new Browser(port).get('/'), { name: 'TypeError' })
         t.regex(String(errors[0]), /after the headers were sent/)
         t.is(errors.length, 1)
         t.is(cluster.sessions.size, 0)
@@ -313,7 +312,7 @@ export function adapterSuite(test: TestFn, adapter: Adapter, place: SessionPlace
     )
   }
 
-  check('if an attribute cannot be encoded, onError gets the error and the reply is sent', async t => {
+  check('if an attribute cannot be encoded, onError gets the error and the client status 500', async t => {
     const [cluster] = await place.members(t, 1)
     const errors: unknown[] = []
     const port = await serve(t, { cluster, secret, onError: error => errors.push(error) }, ({ session }) => {
@@ -321,7 +320,7 @@ export function adapterSuite(test: TestFn, adapter: Adapter, place: SessionPlace
       return 'sent'
     })
     const { status, text } = await new Browser(port).get('/')
-    t.deepEqual([status, text], [200, 'sent'])
+    t.deepEqual([status, text], [500, ''])
     t.regex(String(errors[0]), /cannot be read/)
     t.is(cluster.sessions.size, 0)
   })

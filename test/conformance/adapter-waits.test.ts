@@ -100,7 +100,7 @@ for (const adapter of adapters) {
       })
       t.is((await new Browser(port).get('/good')).text, 'sent')
       t.deepEqual([shortfalls > 0, errors.length], [true, 0])
-      t.is((await new Browser(port).get('/bad')).text, 'sent')
+      t.is((await new Browser(port).get('/bad')).status, 500)
       t.is(errors.join(), 'SessionValueError: The session attribute "value" cannot be stored: cannot be read')
     },
   )

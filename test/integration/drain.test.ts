@@ -271,7 +271,7 @@ test('an upgrade counts as a use; outside of the cookie path, or filtered, it ha
   t.is(await ask({ secret: 'another' }, '/socket'), undefined)
 })
 
-test('a stream that outlives its session, or this member, is told what was not stored, and nothing breaks', async t => {
+test('a stream that outlives its session ends, and one whose change outlives this member breaks', async t => {
   const join = loopbackGroup(t)
   const [a, b] = await Promise.all([join('a', { sessions: { ack: 'none' } }), join('b')])
   const streams: ServerResponse[] = []
@@ -310,7 +310,7 @@ test('a stream that outlives its session, or this member, is told what was not s
 
   await a.leave()
   streams[1]?.end('data: bye\n\n')
-  t.is((await replies[1])?.body, 'data: 1\n\ndata: bye\n\n')
+  await t.throwsAsync(async () => replies[1], { code: 'ECONNRESET' })
   t.is(errors.length, 1)
   t.regex(String(errors[0]), /session manager/)
 })

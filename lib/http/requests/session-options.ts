@@ -106,7 +106,8 @@ export interface SessionOptions<R> extends Omit<CommitOptions, 'storeEmpty'>, At
   readonly filter?: RegExp | ((req: R) => boolean)
   /**
    * Called if a change could not be stored: because a value cannot be encoded, because the session began after the
-   * headers were sent, or with a {@link SessionOvertakenError}. Default: a process warning.
+   * headers were sent, or with a {@link SessionOvertakenError}. The client then gets an error status or a broken response.
+   * Default: a process warning.
    */
   readonly onError?: (error: unknown, req: R) => void
 }

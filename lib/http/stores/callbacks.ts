@@ -1,16 +1,9 @@
 import { isAtOnce } from '../../session/receipts.js'
-import type { Session } from '../../session/session.js'
 import { callWhenFresh } from '../requests/after-wait.js'
-import type { StoredSessions } from './stored-sessions.js'
+import type { Needed, StoredSessions } from './stored-sessions.js'
 
 /** A callback of a store's method. Optional. */
 export type Callback<T extends unknown[]> = (error?: unknown, ...values: T) => void
-
-/** A session that a method needs: its id, and the view that the caller already has. */
-export interface Needed {
-  readonly sid: string
-  readonly view?: Session | undefined
-}
 
 /** Runs `work` when the session is here and up to date, and calls back with its result or its error. */
 export function answer<T>(
@@ -49,7 +42,7 @@ export function settle(
   callback: Callback<[]> | undefined,
   work: () => Promise<unknown> | undefined,
 ): void {
-  answer(stored, needed, callback && (error => callback(error)), () => {
+  answer(stored, needed && { ...needed, isWrite: true }, callback && (error => callback(error)), () => {
     const receipt = work()
     return receipt === undefined || isAtOnce(receipt) ? undefined : receipt
   })
@@ -62,11 +55,7 @@ function callWhenHere(
   run: () => void,
 ): void {
   callWhenFresh(stored.sessions, () => {
-    const load = needed === undefined ? undefined : stored.load(needed.sid, needed.view)
-    if (load === undefined) return run()
-    load.then(
-      () => process.nextTick(run),
-      error => process.nextTick(() => callback?.(error)),
-    )
+    if (needed === undefined) run()
+    else stored.whenLoaded(needed, run, error => callback?.(error))
   })
 }

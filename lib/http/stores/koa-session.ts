@@ -2,10 +2,10 @@ import type { Context } from 'koa'
 import type { Session } from '../../session/session.js'
 import { untilFresh } from '../requests/after-wait.js'
 import { keepAliveDuring } from '../requests/running-uses.js'
-import type { Needed } from './callbacks.js'
 import { settle } from './callbacks.js'
 import { guarded } from './response-guard.js'
 import { type StoredCookie, storedCookieOf } from './stored-cookie.js'
+import type { Needed } from './stored-sessions.js'
 import { type StoredData, StoredSessions, type StoreOptions } from './stored-sessions.js'
 
 /** What our stores have done for one request, for `routeCookie`. */

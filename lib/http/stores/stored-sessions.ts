@@ -83,6 +83,13 @@ const NAMES: readonly string[] = Object.keys({
 /** The data that a session library keeps for a session: its attributes, and `cookie`. */
 export type StoredData = Record<string, unknown>
 
+/** A session that a store's method needs: its id, and the view that the caller already has. */
+export interface Needed {
+  readonly sid: string
+  readonly view?: Session | undefined
+  readonly isWrite?: boolean
+}
+
 /** What a store knows of the request that saves. */
 export interface Saving {
   /** The view from which the data was loaded. */
@@ -115,6 +122,8 @@ export class StoredSessions<R = never> {
   readonly #send: CommitOptions
   readonly #readOnly: RequestTest<R>
   readonly #isOwnName: ((name: string) => boolean) | undefined
+  /** For each session, the last write that waits for its load. */
+  readonly #writing = new Map<string, Promise<void>>()
   /** For each session that ended here, a token that names the write that ended it. */
   readonly #ended = new LRUCache<string, string>({ max: ENDED_MAX })
 
@@ -162,6 +171,27 @@ export class StoredSessions<R = never> {
     return this.#access.load(this.#prefix + sid, writes?.tokens)?.then(result => {
       if (writes !== undefined) writes.isStale = result === 'stale'
     })
+  }
+
+  /**
+   * Calls `run` when the session is here, or `fail`. Calls that come after a write wait for it, because their loads could
+   * overtake its load.
+   */
+  whenLoaded({ sid, view, isWrite }: Needed, run: () => void, fail: (error: unknown) => void): void {
+    const load = this.#writing.get(sid)?.then(() => this.load(sid, view)) ?? this.load(sid, view)
+    if (load === undefined) return run()
+    const turn = new Promise<void>(resolve => {
+      const finish = (call: () => void): void => {
+        if (this.#writing.get(sid) === turn) this.#writing.delete(sid)
+        resolve()
+        call()
+      }
+      load.then(
+        () => process.nextTick(finish, run),
+        error => process.nextTick(finish, () => fail(error)),
+      )
+    })
+    if (isWrite === true) this.#writing.set(sid, turn)
   }
 
   /** As {@link find}, after {@link load}. Throws a SessionUnavailableError if the cache has evicted the session meanwhile. */

@@ -3,8 +3,10 @@ import type { Ownership } from '../../../lib/backend/topology.js'
 import { firstIdAt } from '../../../lib/membership/member.js'
 import { DeltaManager } from '../../../lib/session/delta-manager.js'
 import { resolveDeltaManagerOptions } from '../../../lib/session/delta-manager-options.js'
+import { endingOf } from '../../../lib/session/session-ending.js'
 import { LocalIndex } from '../../../lib/users/local-index.js'
 import type { UsersBackend } from '../../../lib/users/login-strategy.js'
+import { signOnOf } from '../../../lib/users/login-writer.js'
 import { UserRecords } from '../../../lib/users/user-records.js'
 import { Users } from '../../../lib/users/users.js'
 import { CountingRandom, MemoryRecordStore } from '../../helpers/memory-record-store.js'
@@ -108,4 +110,25 @@ test('a login that arrives after members met again still counts', async t => {
   clock.advance(1_100)
   await settled()
   t.is(b.users.count('ann'), 1)
+})
+
+test('the reason why a sign-on ended is forgotten, also on a member that had none of its sessions', t => {
+  const {
+    a,
+    b,
+    clock,
+    stores: [store],
+  } = pair({ isPrimary: true, isInSync: true })
+  const first = a.sessions.create({ deferred: true })
+  a.users.login(first, 'ann', { signOn: true })
+  const late = a.sessions.create({ deferred: true })
+  a.users.join(late, a.users.signOnOf(first)!)
+  store?.invalidate(first.key!)
+  store?.invalidate(signOnOf(first)!, undefined, endingOf('limit'))
+  clock.advance(60_000)
+  const reasons: string[] = []
+  b.users.on('ended', ({ why }) => reasons.push(why))
+  a.sessions.commit(late)
+  clock.advance(11_000)
+  t.deepEqual(reasons, ['signOff'])
 })

@@ -1,0 +1,48 @@
+/**
+ * A server that is crawled without cookies until it refuses 2,000 pages, or has served 1 GB of sessions. It prints what came of
+ * it. Arguments: the bytes that the process may use, those of a session, and `unlimited` to switch off the limit.
+ */
+import { once } from 'node:events'
+import { Agent, createServer, get } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { clusterSession, sessionOf } from '../../lib/http/index.js'
+import { createCluster } from '../../lib/index.js'
+
+const [capBytes = 0, sessionBytes = 0] = process.argv.slice(2).map(Number)
+// The test sets the cap with `ulimit`, which needs no privileges. Node 20 reports only the cap of a container.
+process.constrainedMemory = () => capBytes
+const warnings: unknown[] = []
+process.on('warning', ({ code }: NodeJS.ErrnoException) => warnings.push(code))
+const cluster = await createCluster({
+  secret: 'only for this test of the memory',
+  membership: { service: 'static' },
+  receiver: { address: '127.0.0.1', port: 0 },
+  sessions: process.argv.includes('unlimited') ? { maxMemoryBytes: 0 } : {},
+})
+const withSession = clusterSession({ cluster })
+const server = createServer((req, res) =>
+  withSession(req, res, () => {
+    sessionOf(req)?.set('token', String(req.url).padEnd(sessionBytes))
+    res.end()
+  }),
+).listen(0, '127.0.0.1')
+await once(server, 'listening')
+
+const target = {
+  host: '127.0.0.1',
+  port: (server.address() as AddressInfo).port,
+  agent: new Agent({ keepAlive: true }),
+}
+const visit = async (path: string, cookie = '') =>
+  (await once(get({ ...target, path, headers: { cookie } }), 'response'))[0].resume()
+const [cookie] = (await visit('/first')).headers['set-cookie']
+let refused = 0
+for (let bytes = 0; refused < 2_000 && bytes < 1e9; bytes += 20 * sessionBytes) {
+  const responses = await Promise.all(Array.from({ length: 20 }, () => visit('/')))
+  refused += responses.filter(({ statusCode }) => statusCode === 503).length
+}
+const { statusCode: existing } = await visit('/again', cookie)
+const peakMiB = Math.round(process.resourceUsage().maxRSS / 1_024)
+process.stdout.write(JSON.stringify({ sessions: cluster.sessions.size, refused, existing, warnings, peakMiB }), () =>
+  process.exit(),
+)
