@@ -117,17 +117,17 @@ export function backendSuite(test: SerialFn, setUp: SetUp): void {
       const [a, b] = group.web
       const visitors = (await visitorsOf(t, group, a, b)).all
       group.isolate(b)
-      const carts = (path: string): Promise<string[]> =>
-        group.settled(Promise.all(visitors.map(({ browser, ports }) => cartAt(browser, ports[1], path))))
-      const expected = { delta: ['old'], backup: ['503', 'old'], servers: ['503'], redis: ['503'] }[kind]
-      t.deepEqual(distinctOf(await carts('/?seen=1')), expected)
+      const carts = async (path: string, browserOf = (browser: Browser) => browser): Promise<string[]> => distinctOf(await group.settled(Promise.all(visitors.map(({ browser, ports }) => cartAt(browserOf(browser), ports[1], path)))))
+    // After the wait, a response may replace the cookie.
+    const copyOf = ({ cookies }: Browser): Browser => new Browser(0, cookies)
+    const expected = { delta: ['old'], backup: ['503', 'old'], servers: ['503'], redis: ['503'] }[kind]
+      t.deepEqual(await carts('/?seen=1'), expected)
       if (kind === 'backup') {
         await group.elapse(65_000)
-        const copies = visitors.map(({ browser, ports }) => cartAt(new Browser(0, browser.cookies), ports[1]))
-        t.deepEqual(distinctOf(await group.settled(Promise.all(copies))), ['none', 'old'])
+        t.deepEqual(await carts('/', copyOf), ['none', 'old'])
       }
       group.heal()
-      await eventually(t, group, async () => distinctOf(await carts('/')), ['old'])
+      await eventually(t, group, () => carts('/', copyOf), ['old'])
     },
   )
 

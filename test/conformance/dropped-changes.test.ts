@@ -10,7 +10,7 @@ import { clusterSession, sessionOf } from '../../lib/http/index.js'
 import type { RequestSession } from '../../lib/http/requests/request-session.js'
 import { ignorable } from '../../lib/session/temporary.js'
 import { oneManager } from '../helpers/session-managers.js'
-import { Browser, secret } from './adapter-suite.js'
+import { Browser, secret, unreadable } from './adapter-suite.js'
 import { cartAt } from './front-ends.js'
 
 /** A member that loses each write a moment after it was made, from the call of `lose` on. */
@@ -57,11 +57,11 @@ for (const [title, [expected, handle]] of Object.entries(plain)) {
   })
 }
 
-test('node:http: too large a change replaces the status of writeHead, unless that is an error itself', async t => {
-  const withSession = clusterSession({ cluster: oneManager({ warnAttributeBytes: 0 }), secret, onError: () => {} })
+test('node:http: a change that cannot be stored replaces the status of writeHead, unless that is an error itself', async t => {
+  const withSession = clusterSession({ cluster: oneManager(), secret, onError: () => {} })
   const get = await browserAt(t, (req, res) =>
     withSession(req, res, () => {
-      sessionOf(req)?.set('large', 'x'.repeat(1_100_000))
+      sessionOf(req)?.set('bad', unreadable)
       res.writeHead(Number(req.url?.slice(1)), { Location: '/', 'Content-Length': 2 }).end('ok')
     }),
   )
