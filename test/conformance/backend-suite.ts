@@ -117,10 +117,15 @@ export function backendSuite(test: SerialFn, setUp: SetUp): void {
       const [a, b] = group.web
       const visitors = (await visitorsOf(t, group, a, b)).all
       group.isolate(b)
-      const carts = async (path: string, browserOf = (browser: Browser) => browser): Promise<string[]> => distinctOf(await group.settled(Promise.all(visitors.map(({ browser, ports }) => cartAt(browserOf(browser), ports[1], path)))))
-    // After the wait, a response may replace the cookie.
-    const copyOf = ({ cookies }: Browser): Browser => new Browser(0, cookies)
-    const expected = { delta: ['old'], backup: ['503', 'old'], servers: ['503'], redis: ['503'] }[kind]
+      const carts = async (path: string, browserOf = (browser: Browser) => browser): Promise<string[]> =>
+        distinctOf(
+          await group.settled(
+            Promise.all(visitors.map(({ browser, ports }) => cartAt(browserOf(browser), ports[1], path))),
+          ),
+        )
+      // After the wait, a response may replace the cookie.
+      const copyOf = ({ cookies }: Browser): Browser => new Browser(0, cookies)
+      const expected = { delta: ['old'], backup: ['503', 'old'], servers: ['503'], redis: ['503'] }[kind]
       t.deepEqual(await carts('/?seen=1'), expected)
       if (kind === 'backup') {
         await group.elapse(65_000)

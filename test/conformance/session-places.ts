@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { ExecutionContext } from 'ava'
@@ -36,8 +36,8 @@ export function placeOf({ kind, servers, isDurable, sessionsOf }: EmbeddedSetUp)
         turns.set(t, new Promise(resolve => t.teardown(resolve)))
         await earlier
       }
-      const folder = mkdtempSync(path.join(tmpdir(), 'tribeline-suite-'))
-      t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+      const folder = await mkdtemp(path.join(tmpdir(), 'tribeline-suite-'))
+      t.teardown(() => rm(folder, { recursive: true, force: true }))
       const start = loopbackGroup(t)
       const member = (name: string): Promise<Cluster> => {
         const replication = name === (servers[0] ?? 'node1') ? { joinTimeoutMs: 0 } : {}
