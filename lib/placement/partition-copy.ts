@@ -1,4 +1,5 @@
 import type { Topic, TopicListener } from '../channel/topic.js'
+import type { DisappearedReason } from '../membership/member-table-types.js'
 import type { ReplicaOptionsInput } from '../replication/model/options.js'
 import type { RecordChange } from '../replication/model/record-store.js'
 import type { Dot } from '../replication/model/stamp.js'
@@ -8,7 +9,8 @@ import type { Replica } from '../replication/replica.js'
 import { ReplicaScope, type ScopeStats } from '../replication/replica-scope.js'
 import type { SharedEnvironment } from '../replication/topic-environment.js'
 import type { Timer } from '../runtime/runtime.js'
-import { PartitionTopic } from './partition-topic.js'
+import { type Fellow, PartitionTopic } from './partition-topic.js'
+import { SyncTargets } from './sync-targets.js'
 
 /** What a copy needs from outside. */
 export interface CopyParts extends SharedEnvironment {
@@ -32,6 +34,9 @@ export class PartitionCopy {
   readonly topic: PartitionTopic
   /** Set while this member asks others whether it may close the copy. */
   closing: object | undefined
+  readonly #targets: SyncTargets
+  readonly #completed: () => void
+  #isComplete = false
   readonly #scope: ReplicaScope
   readonly #keeper: RecordKeeper | undefined
 
@@ -44,8 +49,23 @@ export class PartitionCopy {
     const openTopic = (listener: TopicListener): Topic => this.topic.opened(listener)
     this.#scope = new ReplicaScope({ ...parts, openTopic, everyTick }, replication, {
       onChange: change => parts.changed(change),
-      onReady: () => parts.completed(),
+      onReady: () => this.tick(),
     })
+    this.#targets = new SyncTargets(parts.clock, this.replica)
+    this.#completed = () => parts.completed()
+  }
+
+  /** Call several times a second. */
+  tick(): void {
+    if (this.#targets.state !== 'in sync' || this.#isComplete || !this.replica.ready) return
+    this.#isComplete = true
+    this.#completed()
+  }
+
+  /** Call when other members have opened or closed the partition. `why`: the reason why one has it no more. */
+  meet(fellows: readonly Fellow[], why: (fellow: Fellow) => DisappearedReason): void {
+    this.#targets.meet(new Map(fellows.map(fellow => [this.topic.idOf(fellow), fellow.hasRecords === true])))
+    this.topic.meet(fellows, why)
   }
 
   stats(): ScopeStats {
@@ -61,7 +81,12 @@ export class PartitionCopy {
   }
 
   get isComplete(): boolean {
-    return this.replica.ready
+    return this.#isComplete
+  }
+
+  /** Whether it is still merging a copy that was cut off from it, or came back from a disk. */
+  get isBehind(): boolean {
+    return this.#targets.state === 'behind'
   }
 
   /** Whether it is still coming back from the disk. It may then have records that no other copy has, and ended ones. */

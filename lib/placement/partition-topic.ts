@@ -8,6 +8,8 @@ import { openingId } from './opening-id.js'
 export interface Fellow {
   readonly member: Member
   readonly openedAtMs: number
+  /** Whether its copy is complete, or comes from a disk. */
+  readonly hasRecords?: boolean
 }
 
 /** Kind, partition, the sender's opening, the receiver's opening or 0 for any. */
@@ -135,7 +137,7 @@ export class PartitionTopic implements Topic {
 
   send(payload: Uint8Array, options: TopicSendOptions = {}, settled?: (receipt: SendReceipt) => void): void {
     const { to, rest = [] } = options
-    const targets = to === undefined ? this.#fellows : this.#fellows.filter(fellow => to.includes(this.#idOf(fellow)))
+    const targets = to === undefined ? this.#fellows : this.#fellows.filter(fellow => to.includes(this.idOf(fellow)))
     const only = to !== undefined && targets.length === 1 ? targets[0] : undefined
     const head = headOf(TO_REPLICA, {
       partition: this.#partition,
@@ -150,12 +152,12 @@ export class PartitionTopic implements Topic {
     this.#listener = undefined
   }
 
-  #idOf({ member, openedAtMs }: Fellow): MemberId {
+  idOf({ member, openedAtMs }: Fellow): MemberId {
     return openingId(member.id, this.#partition, openedAtMs)
   }
 
   #known(fellow: Fellow): Member {
-    return { ...fellow.member, id: this.#idOf(fellow) }
+    return { ...fellow.member, id: this.idOf(fellow) }
   }
 }
 

@@ -164,7 +164,7 @@ export class PartitionedStore implements RecordStore {
     const seen = this.#lost.size === 0 ? all : all.filter(dot => !this.#lost.has(dotText(dot)))
     const partition = this.partitionOf(text)
     const copy = this.partitions.copies.get(partition)
-    const isHere = copy?.serves === true && copy.covers(seen)
+    const isHere = copy?.serves === true && !copy.isBehind && copy.covers(seen)
     if (!isHere) return this.#load(partition, text, seen, isPeek)
     const key = this.#parts.keyOf(text)
     if (key !== undefined && copy.replica.has(key)) return undefined

@@ -369,6 +369,7 @@ export class Partitions implements TopicListener {
 
   #tick(): void {
     const now = this.nowMs
+    for (const copy of this.copies.values()) copy.tick()
     if (now >= this.#compareAtMs) this.#look()
     const steadyMs = now - this.#viewSinceMs
     if (steadyMs >= OPEN_AFTER_MS && this.introductions.isComplete && this.#parts.mayOpen()) this.#open()
@@ -425,13 +426,15 @@ export class Partitions implements TopicListener {
   /** Tells each copy who else has its partition open. */
   #introduce(): void {
     this.#hashNotes.membersChanged(this.nowMs)
-    for (const [partition, { topic }] of this.copies) {
+    for (const [partition, copy] of this.copies) {
       const fellows = this.topic.members.flatMap((member): Fellow[] => {
         const open = this.opened(member.id, partition)
-        return open === undefined ? [] : [{ member, openedAtMs: open.openedAtMs }]
+        return open === undefined
+          ? []
+          : [{ member, openedAtMs: open.openedAtMs, hasRecords: open.isComplete || open.isRestored }]
       })
       // A present member that has the partition open no more has closed it: its process holds nothing of it.
-      topic.meet(fellows, ({ member: { id } }) =>
+      copy.meet(fellows, ({ member: { id } }) =>
         this.topic.members.some(member => member.id === id) || this.#parts.hasEnded(id) ? 'left' : 'dead',
       )
     }

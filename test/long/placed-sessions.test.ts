@@ -30,7 +30,7 @@ test('the figures tell how loads ended', async t => {
   await settled(group, store.load(id, []))
   await settled(group, store.load('unknown', []))
   t.like(store.stats(), { held: 0, led: 0, records: 0, guestRecords: 1 })
-  t.deepEqual(store.stats().loads, { here: 1, gone: 0, none: 1, stale: 0, busy: 0 })
+  t.deepEqual(store.stats().loads, { here: 1, gone: 0, none: 1, busy: 0 })
   group.partition(['c'], ['a', 'b'])
   const write = sessions.commit(sessions.find(id)!.set('a', 1), { ack: 'applied', copies: 1 })
   t.is(await settled(group, stored(write)), undefined)

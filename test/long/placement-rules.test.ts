@@ -159,7 +159,7 @@ needed('guest', 'a holder that lacks a session can write to it', async rules => 
   const { store, sessions } = stage.node('b')
   await settled(stage.group, store.load(created.id, [readWriteToken(created.writeToken!)!]))
   const session = sessions.find(created.id)!.set('cart', 1)
-  await settled(stage.group, sessions.commit(session, { ack: 'applied', copies: 0 }))
+  await settled(stage.group, stored(sessions.commit(session, { ack: 'applied', copies: 0 })))
   return stage.has(created.id, 'cart')
 })
 
@@ -230,4 +230,45 @@ needed('ownId', 'a session survives that was created after its partition was clo
   group.crash('b')
   await group.run(100)
   return stage.has(id, 'cart')
+})
+
+test('a copy is not complete while its state transfer makes no progress', async t => {
+  let isSlow = true
+  const stage = new Stage({}, { isLost: (_message, _from, to) => isSlow && to === 'b' })
+  await stage.begin(['a'], ['b'])
+  stage.node('a').sessions.create()
+  stage.place('a', 'b')
+  const { copies } = stage.node('b').store.partitions
+  await stage.group.runUntil(() => copies.has(0), { within: 5_000 })
+  // The hashes of the other copy are late, too.
+  const { topic } = copies.get(0)!
+  const advertised = topic.advertised.bind(topic)
+  topic.advertised = (...all) => (isSlow ? undefined : advertised(...all))
+  await stage.group.run(20_000)
+  t.deepEqual(stage.holders, ['a'])
+  isSlow = false
+  await stage.group.runUntil(() => stage.holders.length === 2, { within: 10_000 })
+  t.is(stage.node('b').sessions.size, 1)
+})
+
+test('after a cut, a copy shows nothing until it has merged what the other side has', async t => {
+  let isSlow = false
+  const stage = new Stage({}, { isLost: ({ kind }, _from, to) => isSlow && to === 'b' && kind !== 'digest' })
+  const { group } = stage
+  await stage.begin(['a', 'b'])
+  const session = stage.node('a').sessions.create()
+  await group.run(100)
+  group.partition(['a'], ['b'])
+  await group.run(30_000)
+  await settled(group, session.invalidate())
+  isSlow = true
+  group.heal()
+  const { channel, store, sessions } = stage.node('b')
+  await group.runUntil(() => channel.members.length === 1, { within: 30_000 })
+  await group.run(2_000)
+  t.is(await settled(group, store.load(session.id, [])), 'busy')
+  isSlow = false
+  await group.run(10_000)
+  t.is(await settled(group, store.load(session.id, [])), 'none')
+  t.is(sessions.size, 0)
 })

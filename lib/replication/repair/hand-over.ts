@@ -86,6 +86,11 @@ export class HandOver {
     return false
   }
 
+  /** What another member is known to have. */
+  digestOf(id: MemberId): Digest | undefined {
+    return this.#peers.get(id)?.digest
+  }
+
   /** Ends all waits, because no more messages arrive. */
   close(): void {
     const waiting = [...this.#waiting]
