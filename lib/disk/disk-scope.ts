@@ -158,7 +158,7 @@ export class DiskScope implements RecordKeeper {
       tell('It was last written too long ago (startupClearAfterMs), so this member starts without it')
       return
     }
-    copy.restore(header.subarray(TIME_BYTES))
+    const names = copy.restore(header.subarray(TIME_BYTES))
     for await (const some of file.entries(this.#records)) {
       for (const [, entry] of some) copy.restoreEntry(entry)
       this.#disk.housekeeping.restored(
@@ -167,7 +167,7 @@ export class DiskScope implements RecordKeeper {
       )
     }
     this.#isWhole = true
-    copy.restored(options.awaitMembersMs, missing => {
+    copy.restored(names, options.awaitMembersMs, missing => {
       tell(`This member starts without ${missing.join(', ')}. Sessions that ended there can show until they are back`)
     })
   }

@@ -56,13 +56,13 @@ export class AwaitedDisks {
   }
 
   /**
-   * Returns a function that tells whether the start must still wait. After `waitMs` it does not, and `alone` is called with the
-   * names of the members that are missing.
+   * Returns a function that tells whether the start must still wait for these members. After `waitMs` it does not, and `alone`
+   * is called with the names of the members that are missing.
    */
-  wait(waitMs: number, alone: (missing: string[]) => void): () => boolean {
+  wait(names: readonly string[], waitMs: number, alone: (missing: string[]) => void): () => boolean {
     const copy = this.#copy
     const sinceMs = copy.now()
-    const awaited = this.#members.filter(({ awayMs, gone }) => awayMs === 0 && !gone)
+    const awaited = this.#members.filter(({ name, gone }) => names.includes(name) && !gone)
     let isOver = false
     return () => {
       if (isOver) return false

@@ -194,8 +194,8 @@ export class KeptCopy {
     return bytes
   }
 
-  /** Begins to bring back a copy. @throws {ProtocolError} */
-  restore(header: Uint8Array): void {
+  /** Begins to bring back a copy. Returns the names of the members that were there then. @throws {ProtocolError} */
+  restore(header: Uint8Array): string[] {
     const { copy } = this.#parts
     const fields = new MessageFields(new FieldReader(header))
     const known = readKnown(fields)
@@ -204,6 +204,7 @@ export class KeptCopy {
     this.#header = known
     this.#members.inherit(known)
     this.awaited.restore(known.members, fields.list(CLIENTS_FIELD, readId))
+    return known.members.filter(({ awayMs, gone }) => awayMs === 0 && !gone).map(({ name }) => name)
   }
 
   /** Brings back what was kept under one key. @throws {ProtocolError} */
@@ -223,10 +224,10 @@ export class KeptCopy {
   }
 
   /** Ends what `restore` began, after all entries. The copy is complete after {@link AwaitedDisks.wait}. */
-  restored(waitMs: number, alone: (missing: string[]) => void): void {
+  restored(awaited: readonly string[], waitMs: number, alone: (missing: string[]) => void): void {
     if (this.#header !== undefined) this.#parts.copy.seen.claim(this.#header.digest)
     this.#end()
-    this.#returned(this.awaited.wait(waitMs, alone))
+    this.#returned(this.awaited.wait(awaited, waitMs, alone))
   }
 
   /** Takes back what `restore` and `restoreEntry` did. */
