@@ -44,6 +44,13 @@ export const EPISODES: Readonly<Record<string, (stage: Stage) => Promise<void>>>
     await pause(site, site.random.shuffle(site.owners).slice(0, 2))
   },
 
+  async 'restart beside a hung owner'({ site }) {
+    const [killed = '', hung = ''] = site.random.shuffle(site.owners)
+    crash(site, [killed])
+    await site.sleep(100, 6_000)
+    await Promise.all([pause(site, [hung]), startAll(site, 0)])
+  },
+
   async cut({ site, ledger }) {
     const [name = '', ...others] = site.random.shuffle(site.names)
     site.log(`${name} is cut off`)
@@ -62,6 +69,12 @@ export const EPISODES: Readonly<Record<string, (stage: Stage) => Promise<void>>>
     const { random, names, owners } = stage.site
     const stays = random.pick(owners)
     await drain(stage, random.shuffle(names.filter(name => name !== stays)).slice(0, random.between(1, 3)))
+  },
+
+  async 'drain beside a hung owner'(stage) {
+    const { site } = stage
+    const [leaving = '', hung = ''] = site.random.shuffle(site.owners)
+    await Promise.all([pause(site, [hung]), drain(stage, [leaving])])
   },
 
   async 'join beside a busy peer'(stage) {
@@ -123,7 +136,7 @@ async function pause(site: Site, names: readonly string[], mostMs = 18_000): Pro
   for (const name of names) site.group.resume(name)
 }
 
-/** An owner stays and is healthy, so nothing may be lost. The processes get requests for a while after they have left. */
+/** A healthy owner stays, so nothing confirmed may be lost. The processes still get requests after they have left. */
 async function drain({ site, ledger }: Stage, names: readonly string[]): Promise<void> {
   ledger.atStake = 'leaving'
   const graceMs = site.random.pick([0, 1_000])

@@ -90,7 +90,7 @@ export class Ledger {
     if (!visit.mustExist || !isDue(visit.sinceMs, sentMs)) return
     if (page.user !== visit.user) this.fail(this.atStake, 'a user is logged out', about)
     else if (
-      page.isStale !== true &&
+      !(page.isStale === true && this.#site.layout === 'delta') &&
       [...visit.items].some(([item, fromMs]) => isDue(fromMs, sentMs) && !page.items?.includes(item))
     ) {
       this.fail('no silent drop', 'a write that got a success is missing', about)
