@@ -3,6 +3,7 @@ import type { DeliveryOutcome, SendReceipt, Topic, TopicListener, TopicSendOptio
 import type { Member, MemberId } from '../membership/member.js'
 import type { DisappearedReason } from '../membership/member-table-types.js'
 import { openingId } from './opening-id.js'
+import { RepairThrottle, repeatedKind } from './repair-throttle.js'
 
 /** A member, other than this one, that has the partition open. */
 export interface Fellow {
@@ -64,6 +65,7 @@ export class PartitionTopic implements Topic {
   /** While this member asks whether it may close the copy, it acknowledges no write. */
   isSilent = false
   readonly #outer: Topic
+  readonly #throttle: RepairThrottle
   readonly #partition: number
   readonly #openedAtMs: number
   #listener: TopicListener | undefined
@@ -72,6 +74,7 @@ export class PartitionTopic implements Topic {
 
   constructor(outer: Topic, partition: number, openedAtMs: number) {
     this.#outer = outer
+    this.#throttle = new RepairThrottle(outer)
     this.#partition = partition
     this.#openedAtMs = openedAtMs
     this.name = `${outer.name}:${partition}`
@@ -145,11 +148,15 @@ export class PartitionTopic implements Topic {
       toMs: only?.openedAtMs ?? 0,
     })
     const ids = targets.map(({ member }) => member.id)
-    this.#outer.send(Buffer.concat([head, payload, ...rest]), { ...options, rest: undefined, to: ids }, settled)
+    const message = Buffer.concat([head, payload, ...rest])
+    const kind = rest.length === 0 ? repeatedKind(payload) : undefined
+    if (kind === undefined) this.#outer.send(message, { ...options, rest: undefined, to: ids }, settled)
+    else for (const id of ids) this.#throttle.send(message, kind, id)
   }
 
   close(): void {
     this.#listener = undefined
+    this.#throttle.close()
   }
 
   idOf({ member, openedAtMs }: Fellow): MemberId {

@@ -27,6 +27,8 @@ import type { PlacementRules } from './rules.js'
 /** The view must be steady for this long before a member opens partitions, and before it closes them. */
 const OPEN_AFTER_MS = 500
 const SETTLE_MS = 3_000
+/** After a tick, the next one waits at least this many times as long as it took. */
+const REST_PER_TICK = 8
 /** One random member is asked this often what it knows of others. */
 const COMPARE_MS = 1_000
 /** A process that ended less than this ago may be restarting. */
@@ -78,6 +80,7 @@ export class Partitions implements TopicListener {
   readonly #limits: SharedLimits
   readonly #ticks = new Set<() => void>()
   readonly #tickMs: number
+  readonly #restMaxMs: number
   readonly #announcements: Announcements
   readonly #doubts: Doubts
   /** When present members came back into sight. */
@@ -103,6 +106,7 @@ export class Partitions implements TopicListener {
     this.#isUsing = parts.place.holdsAll !== true
     this.#limits = new SharedLimits(options)
     this.#tickMs = options.tickMs
+    this.#restMaxMs = options.stallFenceMs / 2
     this.topic = parts.openTopic(this)
     this.#announcements = new Announcements(this.local.id)
     for (const { id } of this.topic.members) this.#announcements.meet(id)
@@ -353,12 +357,15 @@ export class Partitions implements TopicListener {
     return 'applied'
   }
 
-  #schedule(): void {
-    this.#timer = this.#parts.clock.setTimer(untilTick(this.nowMs, this.#tickMs), () => {
+  #schedule(restMs = 0): void {
+    this.#timer = this.#parts.clock.setTimer(restMs + untilTick(this.nowMs + restMs, this.#tickMs), () => {
       if (this.isClosed) return
+      const startMs = this.nowMs
       for (const tick of this.#ticks) tick()
       this.#tick()
-      this.#schedule()
+      // On a busy machine the ticks of all copies would leave no time to read messages. The rest must not look like a stall.
+      const tookMs = this.nowMs - startMs
+      this.#schedule(Math.floor(Math.max(0, Math.min(REST_PER_TICK * tookMs, this.#restMaxMs - tookMs))))
     })
   }
 
