@@ -13,7 +13,7 @@ import { pollUntil } from '../runtime/waiting.js'
 import { idIn, PUBLIC_ID } from '../session/session.js'
 import type { FormerLayout } from './connect-redis.js'
 import { GridIndex } from './grid-index.js'
-import type { GridStoreParts } from './grid-store.js'
+import type { GridStoreDeps } from './grid-store.js'
 import { GridStore } from './grid-store.js'
 import { nextId } from './layout.js'
 import { writerIn } from './write-name.js'
@@ -23,7 +23,7 @@ const CONNECT_MS = 2_000
 
 /** The options of `redisHome`, checked. */
 export interface GridSettings
-  extends Pick<GridStoreParts, 'client' | 'layout' | 'tracking' | 'cachedSessions' | 'queueBytes'> {
+  extends Pick<GridStoreDeps, 'client' | 'layout' | 'tracking' | 'cachedSessions' | 'queueBytes'> {
   readonly reads: FormerLayout | undefined
 }
 

@@ -54,6 +54,8 @@ export class GridLink {
   #epochs = 0
   #answeredAtMs = 0
   #suspectedAtMs = Number.NEGATIVE_INFINITY
+  /** Tracking has ended, and it is not known yet whether an outage is the reason. */
+  #hasLostTracking = false
   #isConnected = false
   #hasReported = false
   /** The server keeps the connection, but does not answer. Then commands fail at once. */
@@ -169,7 +171,7 @@ export class GridLink {
     this.#isSilent = false
     this.#open()
     // It may be another server, which does not have the last changes.
-    this.#parts.invalid(undefined)
+    this.#outdateAll()
     void this.#track()
     this.#parts.back()
   }
@@ -179,7 +181,7 @@ export class GridLink {
     const nowMs = this.#parts.clock.monotonic()
     if (this.#parts.client.feed !== undefined || nowMs - this.#suspectedAtMs < PULSE_MS) return
     this.#suspectedAtMs = nowMs
-    this.#parts.invalid(undefined)
+    this.#outdateAll()
   }
 
   /** Other servers of a Redis Cluster may still answer, so there only the single command fails. */
@@ -220,6 +222,7 @@ export class GridLink {
       clock.setTimer(PULSE_MS, () => {
         const isQuiet = clock.monotonic() - this.#answeredAtMs >= PULSE_MS
         if (isQuiet && this.#epoch !== 0) this.send('', ['PING']).catch(() => this.#untrack())
+        if (this.#hasLostTracking) this.send('', ['PING']).then(() => this.#outdateAll(), nothing)
         this.#beat()
       }),
     )
@@ -246,7 +249,7 @@ export class GridLink {
       this.#feed = feed
       await this.send('', ['CLIENT', 'TRACKING', 'ON', 'REDIRECT', feed.id, 'NOLOOP'])
       if (isOver()) return
-      this.#parts.invalid(undefined)
+      this.#outdateAll()
       this.#epoch = turn
     } catch {
       again()
@@ -259,11 +262,18 @@ export class GridLink {
     feed?.close()
     if (this.#epoch === 0) return
     this.#epoch = 0
+    this.#hasLostTracking = true
     this.#parts.untracked?.()
   }
 
+  /** No copy may be shown in a later outage, because its changes may have been missed. */
+  #outdateAll(): void {
+    this.#hasLostTracking = false
+    this.#parts.invalid(undefined)
+  }
+
   #changed(keys: readonly Buffer[] | undefined): void {
-    if (keys === undefined) return this.#parts.invalid(undefined)
+    if (keys === undefined) return this.#outdateAll()
     for (const key of keys) this.#parts.invalid(key.toString())
   }
 }

@@ -44,7 +44,7 @@ const EXPIRY_MS = 500
 const COMING_MS = 60_000
 
 /** What a GridStore needs from outside. */
-export interface GridStoreParts {
+export interface GridStoreDeps {
   readonly clock: Clock
   readonly client: GridClient
   readonly layout: GridLayout
@@ -71,7 +71,7 @@ export class GridStore implements RecordStore {
   readonly ready = true
   readonly link: GridLink
   readonly users: UserLists
-  readonly #parts: GridStoreParts
+  readonly #deps: GridStoreDeps
   readonly #cache: SessionCache
   readonly #copied: CopiedWrites
   readonly #writer: GridWriter
@@ -85,14 +85,14 @@ export class GridStore implements RecordStore {
   #isWatching = false
   #isClosed = false
 
-  constructor(parts: GridStoreParts) {
-    const { clock, client, layout } = parts
-    this.#parts = parts
-    this.#cache = new SessionCache(parts.cachedSessions, change => parts.changed(change))
+  constructor(deps: GridStoreDeps) {
+    const { clock, client, layout } = deps
+    this.#deps = deps
+    this.#cache = new SessionCache(deps.cachedSessions, change => deps.changed(change))
     this.link = new GridLink({
       clock,
       client,
-      isTracked: parts.tracking,
+      isTracked: deps.tracking,
       invalid: key => this.#outdate(key),
       // The grid itself may lose changes now, so that its versions say nothing.
       untracked: () => {
@@ -104,11 +104,11 @@ export class GridStore implements RecordStore {
       },
     })
     const { link } = this
-    const clusterMs = (): number => parts.clusterMs()
+    const clusterMs = (): number => deps.clusterMs()
     this.users = new UserLists({ link, layout, clusterMs, keyOf: id => this.keyOf(id) })
     this.#copied = new CopiedWrites({ clock, client })
     this.#writer = new GridWriter({
-      ...parts,
+      ...deps,
       link,
       copied: this.#copied,
       clusterMs,
@@ -160,7 +160,7 @@ export class GridStore implements RecordStore {
   /** Brings a session here; see `SessionBackend.load`. A current copy needs no question to the grid. */
   load(id: string, seen: readonly Dot[]): Promise<LoadOutcome> | undefined {
     const record = this.#cache.find(id)
-    if (record?.isCurrent(this.link.epoch) && record.id === id && this.#parts.clock.monotonic() < record.expiresAtMs) {
+    if (record?.isCurrent(this.link.epoch) && record.id === id && this.#deps.clock.monotonic() < record.expiresAtMs) {
       let isWhole = true
       for (const dot of seen) isWhole &&= record.covers(dot)
       if (isWhole) {
@@ -205,12 +205,12 @@ export class GridStore implements RecordStore {
   idleMs(key: RecordKey): number | undefined {
     const record = this.#cache.get(key)
     if (record === undefined) return undefined
-    return Math.min(record.intervalMs ?? Number.POSITIVE_INFINITY, this.#parts.clock.monotonic() - record.usedAtMs)
+    return Math.min(record.intervalMs ?? Number.POSITIVE_INFINITY, this.#deps.clock.monotonic() - record.usedAtMs)
   }
 
   create(writes: AttributeWrites, send?: WriteOptions): IssuedDelta {
     const id = decodeText(writes.get(PUBLIC_ID) ?? new Uint8Array())
-    return this.#create(this.#cache.begin(id, this.#parts.clock.monotonic()), writes, send)
+    return this.#create(this.#cache.begin(id, this.#deps.clock.monotonic()), writes, send)
   }
 
   write(key: RecordKey, writes: AttributeWrites, send?: WriteOptions): IssuedDelta | undefined {
@@ -226,7 +226,7 @@ export class GridStore implements RecordStore {
   invalidate(key: RecordKey, send?: WriteOptions, last?: AttributeWrites): IssuedDelta | undefined {
     const record = this.#cache.get(key)
     if (record === undefined) return undefined
-    const receipt = new GridReceipt(this.#parts.clock, send, this.#parts.failsFast)
+    const receipt = new GridReceipt(this.#deps.clock, send, this.#deps.failsFast)
     const stamp = this.#nextStamp(record.id)
     const issued = { key, dot: stamp, stamp, bytes: 0 }
     if (this.#isRefused(0)) {
@@ -243,7 +243,7 @@ export class GridStore implements RecordStore {
 
   /** Ends a session by its id, whether it is here or not. Resolves to false if the grid has not answered in time. */
   end(id: string, why: string): Promise<boolean> {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     const known = this.#cache.find(id)
     return new Promise(resolve => {
       const settled: WriteOptions['settled'] = ({ outcome }) => resolve(outcome === 'met')
@@ -256,7 +256,7 @@ export class GridStore implements RecordStore {
   touch(key: RecordKey): void {
     const record = this.#cache.get(key)
     if (record === undefined) return
-    record.usedAtMs = this.#parts.clock.monotonic()
+    record.usedAtMs = this.#deps.clock.monotonic()
     if (record.usedAtMs < record.renewAtMs) return
     record.renewAtMs = Number.POSITIVE_INFINITY
     void this.#read(record.id)
@@ -271,7 +271,7 @@ export class GridStore implements RecordStore {
   /** Waits for the pending writes, for a limited time, and closes the connections. */
   async close(): Promise<void> {
     this.#isClosed = true
-    await pollUntil(this.#parts.clock, () => this.pending === 0, CLOSE_MS)
+    await pollUntil(this.#deps.clock, () => this.pending === 0, CLOSE_MS)
     if (this.pending > 0) {
       const warning = `This member has left, and Redis has not confirmed the last changes of ${this.pending} sessions.`
       process.emitWarning(warning, { code: 'TRIBELINE_REDIS' })
@@ -284,7 +284,7 @@ export class GridStore implements RecordStore {
   #write(record: GridRecord, writes: AttributeWrites, send: WriteOptions | undefined): IssuedDelta {
     const bytes = checkSize(writes, record.attributes)
     const stamp = this.#nextStamp(record.id)
-    const receipt = new GridReceipt(this.#parts.clock, send, this.#parts.failsFast)
+    const receipt = new GridReceipt(this.#deps.clock, send, this.#deps.failsFast)
     if (this.#isRefused(bytes)) receipt.lost()
     else {
       // The caller may use the memory of its values again.
@@ -303,17 +303,17 @@ export class GridStore implements RecordStore {
   }
 
   #isRefused(bytes: number): boolean {
-    return (this.#parts.failsFast && !this.link.isOpen) || !this.#writer.hasRoom(bytes)
+    return (this.#deps.failsFast && !this.link.isOpen) || !this.#writer.hasRoom(bytes)
   }
 
   #nextStamp(id: string): Stamp {
-    const wallMs = Math.floor(this.#parts.clusterMs())
+    const wallMs = Math.floor(this.#deps.clusterMs())
     this.#seq = Math.max(this.#seq + 1, wallMs)
-    return { wallMs, counter: 0, origin: originOf(this.#parts.writer, id), seq: this.#seq }
+    return { wallMs, counter: 0, origin: originOf(this.#deps.writer, id), seq: this.#seq }
   }
 
   async #load(id: string, seen: readonly Dot[]): Promise<LoadOutcome> {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     const endMs = clock.monotonic() + CATCH_UP_MS
     for (let waitMs = FIRST_WAIT_MS; ; waitMs *= 2) {
       const outcome = await this.#read(id)
@@ -329,7 +329,7 @@ export class GridStore implements RecordStore {
 
   /** Whether a write that the grid does not have may still arrive. */
   #isComing(dot: Dot): boolean {
-    return this.#parts.clusterMs() - dot.seq < COMING_MS && this.#parts.isPresent(writerOf(dot))
+    return this.#deps.clusterMs() - dot.seq < COMING_MS && this.#deps.isPresent(writerOf(dot))
   }
 
   /** Asks the grid for what others have changed. `isUse`: the session lives on. Questions at the same time get one answer. */
@@ -349,7 +349,7 @@ export class GridStore implements RecordStore {
 
   async #ask(id: string, isUse: boolean): Promise<LoadOutcome> {
     if (this.#writer.isEnding(id)) return 'gone'
-    const { layout, clusterMs } = this.#parts
+    const { layout, clusterMs } = this.#deps
     const known = this.#cache.find(id)
     const { epoch } = this.link
     const sent = known?.sent(epoch)
@@ -360,7 +360,7 @@ export class GridStore implements RecordStore {
       if (known !== undefined && sent !== undefined) return this.#renewed(known, answer, sent)
       return await this.#found(id, answer, epoch)
     } catch {
-      return this.#cache.find(id)?.survivesOutage(this.#parts.clock.monotonic()) === true ? 'old' : 'busy'
+      return this.#cache.find(id)?.survivesOutage(this.#deps.clock.monotonic()) === true ? 'old' : 'busy'
     }
   }
 
@@ -369,7 +369,7 @@ export class GridStore implements RecordStore {
     if (String(kind) === 'none') return this.#takeOver(id)
     if (String(kind) === 'ended' || this.#writer.isEnding(id)) return 'gone'
     if (this.#cache.find(id) !== undefined) return 'here'
-    const nowMs = this.#parts.clock.monotonic()
+    const nowMs = this.#deps.clock.monotonic()
     const record = this.#cache.begin(id, nowMs)
     // Another member may have changed the session while the answer was on its way.
     const isMissed = this.#missed.delete(id)
@@ -381,7 +381,7 @@ export class GridStore implements RecordStore {
 
   /** Takes over a session that another library has written. */
   async #takeOver(id: string): Promise<LoadOutcome> {
-    const { former, clock } = this.#parts
+    const { former, clock } = this.#deps
     if (former === undefined) return 'none'
     const key = former.key(id)
     const text = (await this.link.send(key, ['GET', key])) as Buffer | null
@@ -401,7 +401,7 @@ export class GridStore implements RecordStore {
   /** An answer about a session of which this member has a copy. */
   #renewed(record: GridRecord, answer: GridAnswer, sent: Sent): LoadOutcome {
     const [kind, why, to] = answer
-    const nowMs = this.#parts.clock.monotonic()
+    const nowMs = this.#deps.clock.monotonic()
     if (!this.has(record.key)) return 'gone'
     if (String(kind) === 'none' && record.version === '') return 'here'
     if (String(kind) === 'none')
@@ -437,7 +437,7 @@ export class GridStore implements RecordStore {
       for (const id of [...this.#reads.keys(), ...this.#peeks.keys()]) this.#missed.add(id)
       return
     }
-    const id = this.#parts.layout.idOf(key)
+    const id = this.#deps.layout.idOf(key)
     if (this.#reads.has(id) || this.#peeks.has(id)) this.#missed.add(id)
     const record = this.#cache.find(id)
     record?.outdate()
@@ -448,7 +448,7 @@ export class GridStore implements RecordStore {
   #poll(): void {
     if (this.#isWatching || this.#isClosed || this.#cache.watched.size === 0) return
     this.#isWatching = true
-    this.#parts.clock.setTimer(WATCH_MS, () => {
+    this.#deps.clock.setTimer(WATCH_MS, () => {
       this.#isWatching = false
       for (const key of this.#cache.watched.keys()) {
         const record = this.#cache.get(key)

@@ -62,6 +62,8 @@ interface Emitter {
 interface IoRedis extends Emitter {
   readonly isCluster: boolean
   readonly options: { readonly host?: string; readonly port?: number }
+  /** For each slot, the addresses of its primary and its replicas. */
+  readonly slots: readonly (readonly string[])[]
   nodes(role: 'master'): IoRedis[]
   duplicate(first: object, second?: object): IoRedis
   callBuffer(command: string, ...rest: CommandPart[]): Promise<unknown>
@@ -115,7 +117,8 @@ function ioRedis(client: IoRedis): GridClient {
           server?.callBuffer(name as string, ...rest) ?? Promise.reject(new Error('The server is no primary any more'))
         )
       },
-      primaries: () => (client.isCluster ? redis.nodes('master').map(addressOf).sort() : ['']),
+      // `nodes` leaves out a primary whose connection has ended.
+      primaries: () => (client.isCluster ? [...new Set(redis.slots.map(([primary = '']) => primary))].sort() : ['']),
       open({ ready, lost, failed }) {
         redis.on('error', failed)
         redis.on('ready', ready)

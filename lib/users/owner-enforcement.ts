@@ -111,7 +111,7 @@ export class OwnerEnforcement implements Enforcement {
 
   /**
    * A sign-on that began on a member with `manager: 'delta'` does not expire, because there it ends with its last session.
-   * From now on it expires as its sessions do. These lie on every member, so this one knows all of them.
+   * From now on it expires as its sessions do. These are fully replicated, so this one knows all of them.
    */
   #limit(signOn: RecordKey): void {
     const sessions = this.#records.linked.keys(signOn).filter(key => !isPartitioned(key))

@@ -116,3 +116,15 @@ for (const client of PACKAGES) {
     t.is((await open(b, session.id))?.get('n'), 2)
   })
 }
+
+test.serial(
+  'without tracking no copy is shown in an outage, because it may be of a session that has ended',
+  async t => {
+    const { gate, member } = await gridGroup(t)
+    const a = await member('a', { home: { tracking: false } })
+    const session = a.sessions.create({ deferred: true }).set('n', 1)
+    await a.sessions.commit(session)
+    gate.shut()
+    await t.throwsAsync(open(a, session.id), { code: 'SESSION_UNAVAILABLE' })
+  },
+)

@@ -144,3 +144,22 @@ for (const [name, clientOf] of Object.entries(clients)) {
     }
   })
 }
+
+test.serial('a scan covers every primary of a Redis Cluster, and fails if one is away', async t => {
+  const servers = await redisCluster(t, 3)
+  const port = servers[0]?.port ?? 0
+  const start = loopbackGroup(t)
+  const clients = [
+    createRedisCluster({ rootNodes: [{ url: `redis://127.0.0.1:${port}` }] }),
+    new IoRedisCluster([{ host: '127.0.0.1', port }], { lazyConnect: true }),
+  ]
+  const members = await Promise.all(
+    clients.map((client, n) => start(`m${n}`, { sessions: { home: redisHome({ client }) } })),
+  )
+  const ids = Array.from({ length: 60 }, (_, n) => `session-${n}`).sort()
+  for (const id of ids)
+    await members[0]?.sessions.commit(members[0].sessions.create({ id, deferred: true }).set('n', 1))
+  for (const { sessions } of members) t.deepEqual([...(await sessions.scan(''))].sort(), ids)
+  await servers[2]?.redis.stop()
+  for (const { sessions } of members) await t.throwsAsync(sessions.scan(''), { code: 'SESSION_UNAVAILABLE' })
+})
