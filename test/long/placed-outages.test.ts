@@ -102,6 +102,19 @@ for (const setUp of ['delta with disks', 'backup with disks'] as const) {
     t.deepEqual(await answers(sim, 'a', strangers()), ['absent'])
   })
 
+  test(`${setUp}: the disks of members that this one has outlived are not awaited`, async t => {
+    const sim = await startGroup(setUp, ['a', 'b', 'c'])
+    for (const name of 'bc') {
+      sim.crash(name)
+      await sim.run(5_000)
+    }
+    await sim.started('d')
+    await logIn(sim, 'a')
+    for (const name of 'ad') sim.crash(name)
+    await sim.started('a', 'd')
+    t.deepEqual(await answers(sim, 'a', strangers()), ['absent'])
+  })
+
   test(`${setUp}: one disk of three is not awaited, because its sessions are on another`, async t => {
     const sim = await startGroup(setUp, ['a', 'b', 'c', ...(setUp.startsWith('backup') ? ['web1', 'web2'] : [])])
     const users = await logIn(sim, 'c')

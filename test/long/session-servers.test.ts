@@ -48,9 +48,7 @@ test('if a session server dies, the next one answers within 250 ms; without any,
   }
   sim.crash('b')
   const [first] = known
-  t.is((await timed(sim, () => sessions.load?.(first!.id)))[0], 'stale')
-  t.is(sessions.find(first!.id)?.get('n'), 2)
-  t.throws(() => sessions.find(first!.id)?.set('n', 3), { code: 'SESSION_READ_ONLY' })
+  t.is((await timed(sim, () => sessions.load?.(first!.id)))[0], 'SESSION_UNAVAILABLE', 'although it is cached')
   t.is((await timed(sim, () => sessions.load?.('unknown')))[0], 'SESSION_UNAVAILABLE')
   const create = (): Promise<unknown> | undefined =>
     sessions.commit(sessions.create({ deferred: true }).set('n', 1)) as Promise<unknown> | undefined

@@ -80,7 +80,8 @@ export class AwaitedDisks {
 
   /** A confirmed write is on two disks, so one may be missing. Not the only other one, whose member may have run alone. */
   #areTooFew(): boolean {
-    const owners = this.owners.filter(({ gone }) => !gone)
+    // A member that had disappeared before the copy was written has an older disk.
+    const owners = this.owners.filter(({ awayMs, gone }) => awayMs === 0 && !gone)
     return owners.length > 0 && this.#missing(owners).length >= Math.min(2, owners.length)
   }
 
