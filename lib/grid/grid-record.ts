@@ -14,6 +14,8 @@ import { isWriteTo, writerOf } from './write-name.js'
 /** A write on its way to the grid. */
 export interface GridWrite {
   readonly seq: number
+  /** Which version this member had seen, and when it wrote; see the script `WRITE`. */
+  readonly origin: string
   readonly writes: AttributeWrites
   readonly bytes: number
   readonly receipt: GridReceipt

@@ -82,6 +82,8 @@ export class GridStore implements RecordStore {
   readonly #missed = new Set<string>()
   /** Number of the last write. It is also the time, so that others know how old a write is. */
   #seq = 0
+  /** The time of the last write. It never steps back, because the grid compares it. */
+  #wallMs = 0
   #isWatching = false
   #isClosed = false
 
@@ -289,7 +291,10 @@ export class GridStore implements RecordStore {
     else {
       // The caller may use the memory of its values again.
       const copy = new Map([...writes].map(([name, value]) => [name, value && new Uint8Array(value)] as const))
-      record.write({ seq: stamp.seq, writes: copy, bytes, receipt }, stamp)
+      record.write(
+        { seq: stamp.seq, origin: `${Number(record.version)}:${stamp.wallMs}`, writes: copy, bytes, receipt },
+        stamp,
+      )
       this.#writer.send(record, bytes)
       receipt.queued()
     }
@@ -307,7 +312,8 @@ export class GridStore implements RecordStore {
   }
 
   #nextStamp(id: string): Stamp {
-    const wallMs = Math.floor(this.#deps.clusterMs())
+    const wallMs = Math.max(this.#wallMs, Math.floor(this.#deps.clusterMs()))
+    this.#wallMs = wallMs
     this.#seq = Math.max(this.#seq + 1, wallMs)
     return { wallMs, counter: 0, origin: originOf(this.#deps.writer, id), seq: this.#seq }
   }

@@ -177,7 +177,7 @@ export class GridWriter {
     const sent = record.sent(link.epoch)
     try {
       await this.#list(record, writes)
-      const [keys, rest] = this.#command(record, writes, batch.at(-1)?.seq ?? 0)
+      const [keys, rest] = this.#command(record, writes, batch)
       const [answer, copies] =
         wanted > 1
           ? await this.#parts.copied.run(WRITE, keys, rest, { wanted, timeoutMs })
@@ -237,15 +237,18 @@ export class GridWriter {
     await this.#parts.users.list(record)
   }
 
-  #command(record: GridRecord, writes: AttributeWrites, seq: number): [string[], CommandPart[]] {
+  #command(record: GridRecord, writes: AttributeWrites, batch: readonly GridWrite[]): [string[], CommandPart[]] {
     const { layout, writer, clusterMs } = this.#parts
     const id = writes.get(PUBLIC_ID)
     const newId = id === undefined ? undefined : decodeText(id)
     const isRename = newId !== undefined && newId !== record.storedId
     const removed: string[] = []
     const changed: CommandPart[] = []
+    /** Of the removed fields, and of the changed ones. */
+    const origins: [string, string] = ['', '']
     for (const [name, bytes] of writes) {
       if (name === PUBLIC_ID) continue
+      origins[bytes === undefined ? 0 : 1] += `${batch.findLast(write => write.writes.has(name))?.origin} `
       if (bytes === undefined) removed.push(fieldOf(name))
       else changed.push(fieldOf(name), Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))
     }
@@ -255,11 +258,14 @@ export class GridWriter {
       record.version === '' ? '0' : record.known,
       String(Math.floor(clusterMs())),
       writer,
-      String(seq),
+      String(batch.at(-1)?.seq),
       mode,
     ]
     const keys = [layout.session(record.storedId), ...(isRename ? [layout.session(newId)] : [])]
-    return [keys, [...head, String(removed.length), ...(isRename ? [newId] : []), ...removed, ...changed]]
+    return [
+      keys,
+      [...head, String(removed.length), origins.join(''), ...(isRename ? [newId] : []), ...removed, ...changed],
+    ]
   }
 
   async #end(ending: Ending, id: string): Promise<void> {

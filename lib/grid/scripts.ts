@@ -14,11 +14,12 @@ function script(text: string): GridScript {
  * Parts of several scripts. Each script reads the session after its last write. Otherwise the server would not tell this
  * member of later changes.
  *
- * A session is a hash with a field for each attribute, and four of these scripts:
+ * A session is a hash with a field for each attribute, and five of these scripts:
  *
  * - `~v`: the version, a number. Every write raises it.
  * - `~l`: which fields the last writes changed, with their versions.
  * - `~w`: which members wrote, with the number of their last write, the latest first.
+ * - `~t`: for each field that was changed, the version and the time of its last write.
  * - `~end`: the session has ended, and why. If it got a new id, that is in `~to`. Such a hash is kept for 30 seconds.
  */
 const COMMON = `
@@ -69,7 +70,7 @@ local function changes(known, own)
     answer[1] = 'all'
     local all = redis.call('HGETALL', key)
     for i = 1, #all, 2 do
-      if all[i] ~= '~v' and all[i] ~= '~l' and all[i] ~= '~w' then
+      if all[i] ~= '~v' and all[i] ~= '~l' and all[i] ~= '~w' and all[i] ~= '~t' then
         answer[#answer + 1] = all[i]
         answer[#answer + 1] = all[i + 1]
       end
@@ -95,50 +96,73 @@ return changes(ARGV[1], {})
 
 /**
  * Arguments: the version that the caller has, 0 or `''`, the time, the member, the number of its write, how, the number of removed
- * fields, these fields, then fields and values. How: `new` if the session may be missing, `first` if it is written only then. A
- * second key is the new key of the session, and then the new id comes before the fields.
+ * fields, the origins of the fields, the removed fields, then fields and values. How: `new` if the session may be missing, `first`
+ * if it is written only then. A second key is the new key of the session, and then the new id comes before the fields.
+ *
+ * The origin of a field is `VERSION:TIME`: which version its writer had seen, and when it wrote. A write can arrive late after an
+ * outage. It does not replace a value that its writer had not seen and that was written later.
  *
  * A write that comes a second time, because the answer to the first was lost, changes nothing.
  */
 export const WRITE: GridScript = script(`${COMMON}
-local head = redis.call('HMGET', key, '~v', '~l', '~w', '~end')
+local head = redis.call('HMGET', key, '~v', '~l', '~w', '~end', '~t')
 if head[4] then return ended(head[4]) end
 if not head[1] and ARGV[5] == '' then return {'none'} end
 local writer, number, writers = ARGV[3], ARGV[4], head[3] or ''
 local last = string.match(writers, writer .. ':(%d+)')
 local own = {}
+-- The caller needs the whole session, unless all its fields are written now.
+local known = ''
 if (not last or tonumber(last) < tonumber(number)) and not (head[1] and ARGV[5] == 'first') then
-  local first = 7
-  if KEYS[2] then first = 8 end
-  local removed = tonumber(ARGV[6])
+  known = ARGV[1]
+  local i = KEYS[2] and 9 or 8
+  local firstValue = i + tonumber(ARGV[6])
   local version = string.format('%d', (tonumber(head[1] or '') or 0) + 1)
-  local entry = {tonumber(version)}
-  for i = first, #ARGV do
-    if i < first + removed or (i - first - removed) % 2 == 0 then
-      entry[#entry + 1] = ARGV[i]
-      own[ARGV[i]] = true
+  local entry, removed, values = {tonumber(version)}, {}, {}
+  local times = head[5] and cmsgpack.unpack(head[5]) or {}
+  if head[5] and #head[5] > 16384 then
+    for field in pairs(times) do
+      if redis.call('HEXISTS', key, field) == 0 then times[field] = nil end
     end
   end
-  if removed > 0 then redis.call('HDEL', key, unpack(ARGV, first, first + removed - 1)) end
+  for seen, time in string.gmatch(ARGV[7], '(%d+):(%d+)') do
+    local field = ARGV[i]
+    local stored = times[field]
+    if stored and stored[1] > tonumber(seen) and stored[2] > tonumber(time) then
+      known = ''
+    else
+      if head[1] then times[field] = {entry[1], tonumber(time)} end
+      entry[#entry + 1] = field
+      own[field] = true
+      if i < firstValue then
+        removed[#removed + 1] = field
+      else
+        values[#values + 1] = field
+        values[#values + 1] = ARGV[i + 1]
+      end
+    end
+    i = i + (i < firstValue and 1 or 2)
+  end
+  if #removed > 0 then redis.call('HDEL', key, unpack(removed)) end
   local log = cmsgpack.pack(entry)
   if head[2] and #head[2] + #log <= 300 then log = head[2] .. log end
   writers = writer .. ':' .. number .. ' ' .. string.gsub(writers, writer .. ':%d+ ?', '')
   if #writers > 400 then writers = string.match(string.sub(writers, 1, 400), '^(.*) ') end
-  redis.call('HSET', key, '~v', version, '~l', log, '~w', writers, unpack(ARGV, first + removed))
+  redis.call('HSET', key, '~v', version, '~l', log, '~w', writers, '~t', cmsgpack.pack(times), unpack(values))
   head[1] = version
 end
 renew(tonumber(ARGV[2]), true)
 local answer
-if next(own) and tonumber(head[1]) == (tonumber(ARGV[1]) or -2) + 1 then
+if next(own) and tonumber(head[1]) == (tonumber(known) or -2) + 1 then
   -- Nobody else has written since.
   local left = redis.call('PTTL', key)
   answer = left == -2 and {'none'} or {'some', head[1], left, writers}
 else
-  answer = changes(ARGV[1], own)
+  answer = changes(known, own)
 end
 if KEYS[2] and answer[1] ~= 'none' then
   redis.call('RENAME', key, KEYS[2])
-  redis.call('HSET', key, '~end', 'moved', '~to', ARGV[7])
+  redis.call('HSET', key, '~end', 'moved', '~to', ARGV[8])
   redis.call('PEXPIRE', key, 30000)
   redis.call('HGET', KEYS[2], '~v')
 end

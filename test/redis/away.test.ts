@@ -1,7 +1,7 @@
 import test from 'ava'
 import type { Cluster, Session } from '../../lib/index.js'
 import { until } from '../helpers/loopback-cluster.js'
-import { gridGroup, PACKAGES } from './grid-group.js'
+import { clientOf, gridGroup, PACKAGES } from './grid-group.js'
 
 async function open(cluster: Cluster, id: string): Promise<Session | undefined> {
   await cluster.sessions.load?.(id)
@@ -128,3 +128,37 @@ test.serial(
     await t.throwsAsync(open(a, session.id), { code: 'SESSION_UNAVAILABLE' })
   },
 )
+
+test.serial('of a change that waited and one that was confirmed meanwhile, the later one wins', async t => {
+  const { gate, redis, member } = await gridGroup(t)
+  const [a, b] = await Promise.all([member('a'), member('b', { home: { client: clientOf('redis', redis.port) } })])
+  const session = a.sessions.create({ deferred: true }).set('gone', 0).set('back', 0)
+  await a.sessions.commit(session)
+  const other = (await open(b, session.id)) as Session
+  const later = async (): Promise<void> => {
+    const times = (): number[] => [a, b].map(({ channel }) => channel.clusterTime())
+    const nowMs = Math.max(...times())
+    await until(() => Math.min(...times()) > nowMs + 2)
+  }
+  gate.shut()
+  await a.sessions.commit(session.set('first', 'a'))
+  session.set('early', 'a').set('gone', 'a').delete('back')
+  void a.sessions.commit(session)
+  await later()
+  other.set('first', 'b').set('early', 'b').set('late', 'b').set('back', 'b').delete('gone')
+  t.like(await b.sessions.commit(other), { outcome: 'met' })
+  await later()
+  void a.sessions.commit(session.set('late', 'a'))
+  gate.open()
+  t.like(await a.sessions.commit(session.set('last', 'a'), { ackTimeoutMs: 20_000 }), { outcome: 'met' })
+  await b.sessions.peek(session.id)
+  for (const { sessions } of [a, b]) {
+    t.deepEqual(Object.fromEntries(sessions.find(session.id)?.entries() ?? []), {
+      first: 'b',
+      early: 'b',
+      back: 'b',
+      late: 'a',
+      last: 'a',
+    })
+  }
+})

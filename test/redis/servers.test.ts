@@ -77,7 +77,7 @@ async function replacePrimary(t: ExecutionContext, clientOf: (port: number) => A
   const session = a.sessions.create({ deferred: true }).set('n', 1)
   t.like(await a.sessions.commit(session, { copies: 2 }), { outcome: 'met', applied: 2 })
   await primary?.stop()
-  await until(() => a.sessions.load?.(session.id) !== undefined)
+  await until(() => a.sessions.load?.(session.id)?.catch(() => {}) !== undefined)
   t.like(await a.sessions.commit(session.set('n', 2)), { outcome: 'unknown' })
   const seen = async (): Promise<unknown> => {
     await b.sessions.load?.(session.id)?.catch(() => {})
@@ -139,7 +139,7 @@ for (const [name, clientOf] of Object.entries(clients)) {
     // The new primary has no replica.
     for (const id of ids) await write(b, id, 2, 1)
     for (const id of ids) {
-      await until(async () => (await a.sessions.load?.(id)) !== 'stale')
+      await until(async () => (await a.sessions.load?.(id)?.catch(() => {})) === 'current')
       t.is(a.sessions.find(id)?.get('n'), 2)
     }
   })
