@@ -1,6 +1,8 @@
 import { once } from 'node:events'
 import { createServer, type RequestListener, type ServerResponse } from 'node:http'
+import { connect, createServer as createHttp2Server } from 'node:http2'
 import type { AddressInfo } from 'node:net'
+import { fileURLToPath } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
 import express, { type Request, type Response } from 'express'
 import session from 'express-session'
@@ -34,6 +36,14 @@ async function browserAt(t: ExecutionContext, listener: RequestListener): Promis
 
 const plain: Record<string, [expected: string, handle: (session: RequestSession, res: ServerResponse) => unknown]> = {
   'a destroy that nobody awaits': ['503', (session, res) => [session.destroy(), res.end()]],
+  'a change before flushed headers': [
+    'broken',
+    (session, res) => [session.set('n', 1), res.writeHead(204).flushHeaders()],
+  ],
+  'a change before a handler that responds if nobody has': [
+    '503',
+    (session, res) => [session.set('n', 1), res.end(), res.headersSent || res.writeHead(404).flushHeaders()],
+  ],
   'a regenerate': ['503', (session, res) => [session.regenerate(), res.end()]],
   'a save whose error is ignored': ['503', (session, res) => [session.set('n', 1), session.save(() => res.end())]],
   'a change before writeHead': ['broken', (session, res) => [session.set('n', 1), res.writeHead(200).end()]],
@@ -72,6 +82,18 @@ const change = (req: Request): Request['session'] => Object.assign(req.session, 
 const stock: Record<string, [expected: string, handle: (req: Request, res: Response) => unknown]> = {
   'a change': ['broken', (req, res) => [change(req), res.send('ok')]],
   'a change before writeHead': ['broken', (req, res) => [change(req), res.writeHead(200).end('ok')]],
+  'a change before sendFile': [
+    'broken',
+    (req, res) => [change(req), res.sendFile(fileURLToPath(import.meta.url), { dotfiles: 'allow' })],
+  ],
+  'a change behind middleware that has taken res.end': [
+    'broken',
+    (req, res) => {
+      const { end } = res
+      change(req)
+      Reflect.apply(end, res.writeHead(302), [])
+    },
+  ],
   'a save that nobody waits for': ['503', (req, res) => [change(req).save(), res.send('ok')]],
   'a destroy that nobody waits for': ['503', (req, res) => [req.session.destroy(() => {}), res.redirect('/')]],
   'a destroy whose error is ignored': ['503', (req, res) => req.session.destroy(() => res.send('bye'))],
@@ -102,3 +124,16 @@ for (const [title, [expected, handle]] of Object.entries(stock)) {
     })
   }
 }
+
+test('HTTP/2: a change that is lost after the headers resets the stream', async t => {
+  const { cluster, lose } = losingMember()
+  const withSession = clusterSession({ cluster, secret })
+  const listener: RequestListener = (req, res) =>
+    withSession(req, res, () => [sessionOf(req)?.set('n', 1), res.writeHead(200).end()])
+  const server = createHttp2Server(listener as never).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const client = connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+  t.teardown(() => void [client.destroy(), server.close()])
+  lose()
+  await t.throwsAsync(once(client.request().resume(), 'close'), { code: 'ERR_HTTP2_STREAM_ERROR' })
+})

@@ -1,6 +1,7 @@
 import type { IncomingMessage, OutgoingHttpHeader, OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import { Http2Connections } from '../service/http2-connections.js'
-import { isResponseOver, isSecureRequest, urlOf } from './node-request.js'
+import { breakResponse, corkOutput, isResponseOver, showAsSent } from './held-response.js'
+import { isSecureRequest, urlOf } from './node-request.js'
 import { replaceResponse, setHead } from './refusal.js'
 import { endUse } from './running-uses.js'
 import { SessionExchange } from './session-exchange.js'
@@ -60,19 +61,17 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
       return original.call(res, refusal.status)
     }
     addCookies(res, args, cookies)
-    if (this.isAwaitingReceipts && hasLength(res, args)) this.#corkUntilReceipts()
+    if (this.isAwaitingReceipts) this.#corkUntilReceipts()
     return Reflect.apply(original, res, args) as ServerResponse
   }
 
-  /** A client that knows the length of the body does not wait for `end`. So it must not get the body yet. */
+  /** A client acts on a redirect, or on a body of known length, without waiting for `end`. So it must not get them yet. */
   #corkUntilReceipts(): void {
     const res = this.#res
-    // A response of HTTP/2 has no such method. Its client waits for the end of the stream.
-    if (res.cork === undefined) return
-    res.cork()
+    const uncork = corkOutput(res)
     this.afterReceipts(() => {
-      if (this.refusal(res.statusCode) === undefined) res.uncork()
-      else res.destroy()
+      if (this.refusal(res.statusCode) === undefined) uncork()
+      else breakResponse(res)
     })
   }
 
@@ -91,7 +90,9 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
 
   #finishLater(original: ServerResponse['end'], args: unknown[]): void {
     this.#held = true
+    showAsSent(this.#res, true)
     this.whenFresh(() => {
+      showAsSent(this.#res, false)
       this.#held = false
       this.#finish(original, args)
     })
@@ -111,7 +112,9 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
 
   #endAfterReceipts(original: ServerResponse['end'], args: unknown[]): void {
     const res = this.#res
+    showAsSent(res, true)
     this.afterReceipts(() => {
+      showAsSent(res, false)
       if (!res.headersSent) {
         const cookies = listOf(res.getHeader('Set-Cookie'))
         const left = this.withoutOutdated(cookies)
@@ -126,7 +129,7 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
     const res = this.#res
     const refusal = this.refusal(res.statusCode)
     if (refusal === undefined) Reflect.apply(original, res, args)
-    else if (res.headersSent) res.destroy()
+    else if (res.headersSent) breakResponse(res)
     else {
       setHead(res, refusal)
       Reflect.apply(
@@ -136,13 +139,6 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
       )
     }
   }
-}
-
-/** Whether the response states the length of its body. `args`: those of `writeHead`. */
-function hasLength(res: ServerResponse, args: readonly unknown[]): boolean {
-  const headers = args.find(arg => typeof arg === 'object' && arg !== null) ?? {}
-  const names = Array.isArray(headers) ? headers.flat() : Object.keys(headers)
-  return res.hasHeader('Content-Length') || names.some(name => String(name).toLowerCase() === 'content-length')
 }
 
 /** Adds `Set-Cookie` headers to those that the application has set or passes to `writeHead` in `args`. */

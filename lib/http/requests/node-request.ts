@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import type { Duplex } from 'node:stream'
 import type { Admission, Admitted, GateRequest } from './admission.js'
 import { callAfter } from './after-wait.js'
+import { isResponseOver } from './held-response.js'
 import { setHead } from './refusal.js'
 import type { SessionGate } from './session-gate.js'
 
@@ -52,12 +52,6 @@ export function carryOut(
     setHead(res, admission)
     res.end()
   }
-}
-
-/** Whether a response is complete or its client has hung up. */
-export function isResponseOver(res: ServerResponse): boolean {
-  // An HTTP/2 response does not tell whether its stream is gone.
-  return res.destroyed || res.writableEnded || (res as { stream?: Duplex }).stream?.destroyed === true
 }
 
 /** The request's URL as the client sent it. Express and Connect shorten `url` for middleware that is mounted on a path. */

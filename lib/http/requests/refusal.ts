@@ -1,5 +1,5 @@
 import type { ServerResponse } from 'node:http'
-import { SessionOvertakenError } from '../../errors.js'
+import { SessionOvertakenError, SessionUnavailableError } from '../../errors.js'
 import { isTemporary } from '../../session/temporary.js'
 
 /** A response without a body, which this library sends in place of the application's. */
@@ -17,6 +17,13 @@ const FAILED: OwnResponse = { status: 500, headers: { 'Cache-Control': 'no-store
 export function refusalOf(error: unknown): OwnResponse {
   if (error instanceof SessionOvertakenError) return OVERTAKEN
   return isTemporary(error) ? UNAVAILABLE : FAILED
+}
+
+/** Reports a dropped change if the application has no `onError`. */
+export function warnNotStored(error: unknown): void {
+  // The limit of sessions has its own warning, which comes once.
+  if (error instanceof SessionUnavailableError) return
+  process.emitWarning(error instanceof Error ? error.message : String(error), { code: 'TRIBELINE_SESSION_NOT_STORED' })
 }
 
 /** Whether a refusal replaces a response with this status. The application's own error says more than a 500 does. */

@@ -1,4 +1,4 @@
-import { InvalidOptionError, SessionUnavailableError } from '../../errors.js'
+import { InvalidOptionError } from '../../errors.js'
 import { steadyMs } from '../../runtime/node-time.js'
 import { scopeOf } from '../../session/attribute-scope.js'
 import { type CommitOptions, overridesOf } from '../../session/delta-manager-options.js'
@@ -18,7 +18,7 @@ import type { Admission, Admitted, GateRequest } from './admission.js'
 import { isPageRequest, PROCEED, redirectTo, SKIP } from './admission.js'
 import { untilFresh } from './after-wait.js'
 import { ALL_SEEN, ReadYourWrites, type SeenChange, type Unseen } from './read-your-writes.js'
-import { UNAVAILABLE } from './refusal.js'
+import { UNAVAILABLE, warnNotStored } from './refusal.js'
 import { isNamed, matches, pathOf } from './request-test.js'
 import { SessionAccess } from './session-access.js'
 import type { HostUsers } from './session-host.js'
@@ -326,12 +326,8 @@ export class SessionGate<R> {
   /** Passes an error to `onError`, or emits a process warning. */
   report(error: unknown, req: R): void {
     const { onError } = this.#options
-    if (onError !== undefined) return onError(error, req)
-    // The limit of sessions has its own warning, which comes once.
-    if (error instanceof SessionUnavailableError) return
-    process.emitWarning(error instanceof Error ? error.message : String(error), {
-      code: 'TRIBELINE_SESSION_NOT_STORED',
-    })
+    if (onError === undefined) warnNotStored(error)
+    else onError(error, req)
   }
 }
 

@@ -1,4 +1,4 @@
-import type { IncomingMessage } from 'node:http'
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Request } from 'express'
 import type { Session as ExpressSession, SessionData } from 'express-session'
 // A static import, which every bundler and test runner understands. If the package is not installed, Node says so.
@@ -9,7 +9,8 @@ import type { Session } from '../../session/session.js'
 import { urlOf } from '../requests/node-request.js'
 import { keepAliveDuring } from '../requests/running-uses.js'
 import { answer, type Callback, settle } from './callbacks.js'
-import { guarded, responseOf } from './response-guard.js'
+import { saveEarly } from './early-save.js'
+import { guarded, guardResponse, responseOf } from './response-guard.js'
 import { type StoredData, StoredSessions, type StoreOptions } from './stored-sessions.js'
 import { remember, viewOf } from './stored-view.js'
 
@@ -46,11 +47,23 @@ export class TribelineStore extends Store {
   readonly #stored: StoredSessions<IncomingMessage>
   /** Requests that have ended a stored session in order to begin a new one. */
   readonly #regenerated = new WeakSet<IncomingMessage>()
+  #generate: ((req: Request) => void) | undefined
 
   /** @throws {InvalidOptionError} without a cluster, or when an option is out of range. */
   constructor(options: TribelineStoreOptions) {
     super()
     this.#stored = new StoredSessions(options)
+    // express-session assigns this method. It is the only call by which a store learns of a request without a session.
+    Object.defineProperty(this, 'generate', {
+      configurable: true,
+      get: () => this.#generate,
+      set: (generate: (req: Request) => void) => {
+        this.#generate = req => {
+          generate.call(this, req)
+          guard(req)
+        }
+      },
+    })
   }
 
   override get(sid: string, callback?: Callback<[data?: SessionData | null]>): void {
@@ -129,7 +142,7 @@ export class TribelineStore extends Store {
     const created = super.createSession(req, data)
     if (view === undefined) return created
     remember(created, view)
-    const res = responseOf(req)
+    const res = guard(req)
     if (res !== undefined) keepAliveDuring(view, res)
     return created
   }
@@ -138,8 +151,7 @@ export class TribelineStore extends Store {
   override regenerate(req: Request, callback: (error?: unknown) => unknown): void {
     if (this.#stored.isReadOnly(urlOf(req), req)) return void callback(new SessionReadOnlyError(req.sessionID))
     const generate = (error: unknown): void => {
-      // express-session gives each store this method.
-      if (!error || error instanceof SendError) (this as unknown as { generate(req: Request): void }).generate(req)
+      if (!error || error instanceof SendError) this.#generate?.(req)
       callback(error)
     }
     // The session of a new visitor is stored nowhere. To ask for it would fail while one of its owners hangs.
@@ -165,6 +177,13 @@ export class TribelineStore extends Store {
     const view = viewOf(data)
     return view !== undefined && this.#stored.isOf(view, sid) ? view : undefined
   }
+}
+
+/** Keeps the response of a request from reporting a change that is not stored. Returns it. */
+function guard(req: IncomingMessage): ServerResponse | undefined {
+  const res = responseOf(req)
+  if (res !== undefined) guardResponse(res, () => saveEarly(req))
+  return res
 }
 
 /** The request of a session object, which express-session puts on it as `req`. */

@@ -3,7 +3,7 @@ import { subscribe } from 'node:diagnostics_channel'
 import type { ServerResponse } from 'node:http'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { Session } from '../../session/session.js'
-import { isResponseOver } from '../requests/node-request.js'
+import { isResponseOver } from '../requests/held-response.js'
 import { keepAliveDuring } from '../requests/running-uses.js'
 import { answer, type Callback, settle } from './callbacks.js'
 import { carriedBy, carry, requestOf } from './fastify-session-object.js'
@@ -33,6 +33,8 @@ const OWN_NAMES = new Set(['__proto__', 'cookie', 'sessionId', 'encryptedSession
 const unattended = new WeakSet<Session>()
 /** Ids of sessions that requests have begun, and that are stored nowhere. To ask for one would fail while one of its owners hangs. */
 const newIds = new Set<string>()
+/** A request of HTTP/2 does not lead to its response. */
+const http2Responses = new WeakMap<object, ServerResponse>()
 let isAttending = false
 
 /** Keeps sessions alive while the handlers of their requests run. Fastify publishes every request before its handler. */
@@ -43,6 +45,7 @@ function attendHandlers(): void {
     const { request, reply } = message as { request: StoreRequest; reply: FastifyReply }
     // Other plugins have a `request.session` too, and reading theirs might load it.
     const session = request.sessionStore instanceof FastifySessionStore ? request.session : undefined
+    if (session && 'stream' in reply.raw) http2Responses.set(request, reply.raw)
     const view = session ? carriedBy(session) : undefined
     if (view !== undefined && unattended.delete(view)) keepAliveDuring(view, reply.raw)
     if (!session || view !== undefined || viewOf(session) !== undefined || isResponseOver(reply.raw)) return
@@ -112,19 +115,24 @@ export class FastifySessionStore {
     // A session object without a view is new, so no other member can have it.
     const needed = base === undefined && request !== undefined ? undefined : { sid, view: base }
     newIds.delete(sid)
-    settle(this.#stored, needed, guarded([visit?.res ?? responseOf(request?.raw)], callback), () => {
-      const cookie = this.#cookieOf(data)
-      const isReadOnly = this.#isReadOnly(request)
-      // During `regenerate` the request still has its old session.
-      const isSuccessor =
-        base === undefined && carriedBy((request as StoreRequest | undefined)?.session ?? {}) !== undefined
-      const { view, receipt } = this.#stored.save(sid, data as StoredData, cookie, { base, isReadOnly, isSuccessor })
-      if (view !== undefined) {
-        remember(data, view)
-        visit?.views.set(sid, view)
-      }
-      return receipt
-    })
+    settle(
+      this.#stored,
+      needed,
+      guarded([visit?.res ?? (request && (responseOf(request.raw) ?? http2Responses.get(request)))], callback),
+      () => {
+        const cookie = this.#cookieOf(data)
+        const isReadOnly = this.#isReadOnly(request)
+        // During `regenerate` the request still has its old session.
+        const isSuccessor =
+          base === undefined && carriedBy((request as StoreRequest | undefined)?.session ?? {}) !== undefined
+        const { view, receipt } = this.#stored.save(sid, data as StoredData, cookie, { base, isReadOnly, isSuccessor })
+        if (view !== undefined) {
+          remember(data, view)
+          visit?.views.set(sid, view)
+        }
+        return receipt
+      },
+    )
   }
 
   destroy(sid: string, callback?: Callback<[]>): void {

@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { SendError, SessionUnavailableError } from '../../errors.js'
-import { isResponseOver } from '../requests/node-request.js'
+import { breakResponse, corkOutput, isResponseOver, showAsSent } from '../requests/held-response.js'
 import type { OwnResponse } from '../requests/refusal.js'
 import { refusalOf, replaceResponse } from '../requests/refusal.js'
 import type { Callback } from './callbacks.js'
@@ -22,7 +22,7 @@ export function guarded(
   responses: readonly (ServerResponse | undefined)[],
   callback: Callback<[]> | undefined,
 ): Callback<[]> | undefined {
-  const held = responses.flatMap(res => (res === undefined || isResponseOver(res) ? [] : ResponseGuard.hold(res)))
+  const held = responses.flatMap(res => (res === undefined || isResponseOver(res) ? [] : guardOf(res).hold()))
   if (held.length === 0) return callback
   return error => {
     for (const guard of held) guard.settle(error)
@@ -34,37 +34,48 @@ export function guarded(
   }
 }
 
+/**
+ * Call it when a request gets its session, before later middleware such as `compression` takes `res.end` for itself.
+ * `beforeEarlyHeaders` is called if the headers are made before `end`, as for a stream.
+ */
+export function guardResponse(res: ServerResponse, beforeEarlyHeaders: () => void): void {
+  guardOf(res).beforeEarlyHeaders = beforeEarlyHeaders
+}
+
+function guardOf(res: ServerResponse): ResponseGuard {
+  let guard = guards.get(res)
+  if (guard === undefined) {
+    guard = new ResponseGuard(res)
+    guards.set(res, guard)
+  }
+  return guard
+}
+
 class ResponseGuard {
+  beforeEarlyHeaders: (() => void) | undefined
   readonly #res: ServerResponse
   /** Writes that are not acknowledged yet. */
   #pending = 0
+  #uncork: (() => void) | undefined
   #delayedEnd: (() => void) | undefined
   #refusal: OwnResponse | undefined
   /** Whether a write is lost for good. After other errors the application can change the session and save it again. */
   #isLost = false
-  #hooksHead = false
+  #isEnding = false
 
   constructor(res: ServerResponse) {
     this.#res = res
-    const { end } = res
-    res.end = ((...args: unknown[]) => {
-      const finish = (): void => {
-        if (!this.#breakIfDropped()) Reflect.apply(end, res, args)
-      }
-      if (this.#pending === 0) finish()
-      else this.#delayedEnd ??= finish
-      return res
-    }) as ServerResponse['end']
+    const { end, writeHead } = res
+    res.end = ((...args: unknown[]) => this.#end(end, args)) as ServerResponse['end']
+    res.writeHead = ((...args: unknown[]) => this.#writeHead(writeHead, args)) as ServerResponse['writeHead']
   }
 
-  static hold(res: ServerResponse): ResponseGuard {
-    const guard = guards.get(res) ?? new ResponseGuard(res)
-    guards.set(res, guard)
-    guard.#pending++
+  hold(): this {
+    this.#pending++
     // express-session sends all but the last byte before the write is acknowledged. Corked, the response leaves in one piece.
     // With three servers under full load, requests that write need a tenth less CPU, and there are 14 % more of them per second.
-    res.cork?.()
-    return guard
+    this.#uncork ??= corkOutput(this.#res)
+    return this
   }
 
   settle(error: unknown): void {
@@ -73,39 +84,49 @@ class ResponseGuard {
     const isDropped = error !== undefined && error !== null && !(error instanceof SendError)
     if (!this.#isLost) this.#refusal = isDropped ? refusalOf(error) : undefined
     this.#isLost ||= error instanceof SessionUnavailableError
-    if (isDropped && !this.#breakIfDropped()) this.#hookHead()
+    if (this.#delayedEnd === undefined) this.#breakIfDropped()
   }
 
   release(): void {
+    if (this.#pending > 0) return
+    const [end, uncork] = [this.#delayedEnd, this.#uncork]
+    this.#delayedEnd = undefined
+    this.#uncork = undefined
+    end?.()
+    uncork?.()
+  }
+
+  #end(original: ServerResponse['end'], args: unknown[]): ServerResponse {
     const res = this.#res
-    if (this.#pending === 0) {
-      const finish = this.#delayedEnd
-      this.#delayedEnd = undefined
-      finish?.()
+    if (this.#delayedEnd !== undefined) return res
+    if (this.#pending > 0) {
+      showAsSent(res, true)
+      this.#delayedEnd = () => {
+        showAsSent(res, false)
+        this.#end(original, args)
+      }
+      return res
     }
-    if (!isResponseOver(res)) res.uncork?.()
+    this.#isEnding = true
+    return this.#breakIfDropped() ? res : Reflect.apply(original, res, args)
+  }
+
+  #writeHead(original: ServerResponse['writeHead'], args: unknown[]): ServerResponse {
+    const res = this.#res
+    if (!this.#isEnding) this.beforeEarlyHeaders?.()
+    const refusal = this.#refusal
+    if (refusal === undefined || Number(args[0]) >= 400) return Reflect.apply(original, res, args)
+    replaceResponse(res, refusal)
+    // express-session passes the error on after the response, and Express then closes the connection.
+    res.shouldKeepAlive = false
+    return original.call(res, refusal.status)
   }
 
   /** Breaks a response whose headers report a success that did not happen. Returns whether it did. */
   #breakIfDropped(): boolean {
     const res = this.#res
     const breaks = this.#refusal !== undefined && res.headersSent && res.statusCode < 400
-    if (breaks) res.destroy()
+    if (breaks) breakResponse(res)
     return breaks
-  }
-
-  #hookHead(): void {
-    if (this.#hooksHead) return
-    this.#hooksHead = true
-    const res = this.#res
-    const { writeHead } = res
-    res.writeHead = ((...args: unknown[]) => {
-      const refusal = this.#refusal
-      if (refusal === undefined || Number(args[0]) >= 400) return Reflect.apply(writeHead, res, args)
-      replaceResponse(res, refusal)
-      // express-session passes the error on after the response, and Express then closes the connection.
-      res.shouldKeepAlive = false
-      return writeHead.call(res, refusal.status)
-    }) as ServerResponse['writeHead']
   }
 }
