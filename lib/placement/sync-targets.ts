@@ -6,7 +6,7 @@ import type { Clock } from '../runtime/runtime.js'
 
 interface Target {
   readonly untilMs: number
-  /** Its digest from before it was out of sight, which proves nothing. */
+  /** Its digest from before it was out of sight. If nothing has changed since, no other one comes. */
   readonly outdated: Digest | undefined
   /** Its first digest. Later ones name newer writes, and the wait might never end. */
   digest?: Digest | undefined
@@ -31,14 +31,17 @@ export class SyncTargets {
   get state(): 'in sync' | 'behind' | 'unknown' {
     if (this.#targets.size === 0) return 'in sync'
     const nowMs = this.#clock.monotonic()
+    const seen = SeenSet.from(this.#replica.digest())
+    let isKnown = true
     for (const [id, target] of this.#targets) {
       const latest = this.#replica.handOver.digestOf(id)
       if (latest !== target.outdated) target.digest ??= latest
-      const isMerged = target.digest !== undefined && SeenSet.from(this.#replica.digest()).covers(target.digest)
+      const isMerged = target.digest !== undefined && seen.covers(target.digest)
       if (isMerged || nowMs >= target.untilMs) this.#targets.delete(id)
       else if (target.digest !== undefined) return 'behind'
+      else isKnown &&= latest !== undefined && seen.covers(latest)
     }
-    return this.#targets.size === 0 ? 'in sync' : 'unknown'
+    return isKnown ? 'in sync' : 'unknown'
   }
 
   /** `copies`: the other copies that are present, and for each whether it brings records of its own. */
