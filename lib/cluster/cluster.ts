@@ -260,7 +260,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   }
 
   /**
-   * Waits for pending writes, for two seconds at most, says goodbye to the other members and stops. They keep their copies of the
+   * Waits for pending writes, for 2.5 s at most, says goodbye to the other members and stops. They keep their copies of the
    * sessions, unless `expireSessionsOnShutdown` is set. From the call on, requests get status 503.
    */
   leave(): Promise<void> {

@@ -90,7 +90,7 @@ export class GridStore implements RecordStore {
   constructor(deps: GridStoreDeps) {
     const { clock, client, layout } = deps
     this.#deps = deps
-    this.#cache = new SessionCache(deps.cachedSessions, change => deps.changed(change))
+    this.#cache = new SessionCache(clock, deps.cachedSessions, change => deps.changed(change))
     this.link = new GridLink({
       clock,
       client,
@@ -363,6 +363,8 @@ export class GridStore implements RecordStore {
     try {
       const time = isUse ? String(Math.floor(clusterMs())) : ''
       const answer = await this.link.run(READ, [layout.session(stored)], [known?.known ?? '', time])
+      // The copy has ended or was evicted meanwhile. Only the grid knows which, and its answer has only the changes.
+      if (known !== undefined && this.#cache.get(known.key) !== known) return await this.#ask(id, isUse)
       if (known !== undefined && sent !== undefined) return this.#renewed(known, answer, sent)
       return await this.#found(id, answer, epoch)
     } catch {
@@ -408,7 +410,7 @@ export class GridStore implements RecordStore {
   #renewed(record: GridRecord, answer: GridAnswer, sent: Sent): LoadOutcome {
     const [kind, why, to] = answer
     const nowMs = this.#deps.clock.monotonic()
-    if (!this.has(record.key)) return 'gone'
+    this.#cache.use(record.key)
     if (String(kind) === 'none' && record.version === '') return 'here'
     if (String(kind) === 'none')
       return this.#gone(record, nowMs >= record.expiresAtMs - EXPIRY_MS ? 'expired' : undefined)

@@ -1,6 +1,7 @@
 import { LRUCache } from 'lru-cache'
 import type { RecordKey } from '../replication/model/record-key.js'
 import type { RecordChange } from '../replication/model/record-store.js'
+import type { Clock } from '../runtime/runtime.js'
 import { WHY } from '../session/session-ending.js'
 import { encodeText } from '../wire/text.js'
 import { GridRecord } from './grid-record.js'
@@ -17,9 +18,10 @@ export class SessionCache {
   readonly #used: LRUCache<RecordKey, true>
   readonly #tell: (change: RecordChange) => void
 
-  constructor(sessionsMax: number, tell: (change: RecordChange) => void) {
+  constructor(clock: Clock, sessionsMax: number, tell: (change: RecordChange) => void) {
     this.#tell = tell
-    this.#used = new LRUCache({ max: sessionsMax, disposeAfter: (_, key) => this.release(key) })
+    // A request must find the session that it has loaded, also if more arrive in the same turn than there is room for.
+    this.#used = new LRUCache({ max: sessionsMax, disposeAfter: (_, key) => clock.soon(() => this.release(key)) })
     this.watched = new LRUCache({ max: WATCHED_MAX, disposeAfter: (_, key) => this.release(key) })
   }
 

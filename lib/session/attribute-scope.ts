@@ -84,3 +84,10 @@ export function scopeOf(options: {
 export function isAttribute(stored: string): boolean {
   return !stored.startsWith(RESERVED_PREFIX) || stored.startsWith(APPLICATION_PREFIX)
 }
+
+/** The scopes that together show all of these stored attributes: the shared one, and one for each application among them. */
+export function scopesIn(stored: Iterable<string>): AttributeScope[] {
+  const names = [...stored].filter(name => name.startsWith(APPLICATION_PREFIX))
+  const applications = new Set(names.map(name => /^[\w-]{0,64}/.exec(name.slice(APPLICATION_PREFIX.length))?.[0] ?? ''))
+  return [AttributeScope.whole, ...[...applications].map(application => new AttributeScope({ application }))]
+}

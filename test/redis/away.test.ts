@@ -162,3 +162,13 @@ test.serial('of a change that waited and one that was confirmed meanwhile, the l
     })
   }
 })
+
+test.serial('a session that is evicted while it is read is not taken for one that has ended', async t => {
+  const { member } = await gridGroup(t)
+  const a = await member('a', { home: { cachedSessions: 2, tracking: false } })
+  const ids = Array.from({ length: 30 }, (_, n) => `session-${n}`)
+  for (const id of ids) await a.sessions.commit(a.sessions.create({ id, deferred: true }).set('n', 1))
+  const opened = Promise.all(ids.map(async id => (await open(a, id))?.id))
+  for (let n = 0; n < 2; n++) a.sessions.create()
+  t.deepEqual(await opened, ids)
+})

@@ -1,3 +1,4 @@
+import { types } from 'node:util'
 import type { RulesOf } from '../../options.js'
 import { custom, resolve, wholeNumber } from '../../options.js'
 import type { RecordMemory } from '../../replication/records/record-table.js'
@@ -38,7 +39,11 @@ const RULES = {
     "a whole number of bytes, 0 for no limit, or 'auto'",
     value => value === 'auto' || (Number.isSafeInteger(value) && (value as number) >= 0),
   ),
-  isAnonymous: custom<unknown>(undefined, 'a function', value => typeof value === 'function'),
+  isAnonymous: custom<unknown>(
+    undefined,
+    'a function that is not async',
+    value => typeof value === 'function' && !types.isAsyncFunction(value),
+  ),
 }
 
 /** The names of these options. */

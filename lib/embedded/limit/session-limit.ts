@@ -5,6 +5,7 @@ import type { RecordKey } from '../../replication/model/record-key.js'
 import type { AttributeWrites } from '../../replication/model/record-store.js'
 import { RECORD_BYTES_MAX } from '../../replication/records/limits.js'
 import type { Timer } from '../../runtime/runtime.js'
+import { scopesIn } from '../../session/attribute-scope.js'
 import { idIn, type Session } from '../../session/session.js'
 import { endingOf } from '../../session/session-ending.js'
 import type { SessionEnvironment } from '../../session/session-environment.js'
@@ -50,7 +51,9 @@ export class SessionLimit implements SessionRoom {
     const { clock, channel, isAnonymous } = deps
     this.#deps = deps
     this.#notices = new RoomNotices(clock, channel, bytes => this.#evict(bytes))
-    this.#anonymous = isAnonymous && new AnonymousSessions({ clock, isAnonymous, view: key => this.#view(key) })
+    this.#anonymous =
+      isAnonymous &&
+      new AnonymousSessions({ clock, isAnonymous: session => this.#isAnonymous(session), view: key => this.#view(key) })
     this.#unsubscribe = deps.onChange(change => {
       this.#anonymous?.changed(change)
       if (change.kind === 'created') this.#spare--
@@ -126,6 +129,15 @@ export class SessionLimit implements SessionRoom {
       store.invalidate(session.key, {}, endingOf('expired'))
     }
     return owners
+  }
+
+  /** The user may be logged in to any of the applications that share the session. */
+  #isAnonymous({ id, key = '' }: Session): boolean {
+    const { backend, isAnonymous, sessions } = this.#deps
+    return scopesIn(backend.store.attributes(key)?.keys() ?? []).every(scope => {
+      const view = sessions().find(id, { scope, readOnly: true })
+      return view !== undefined && isAnonymous?.(view) === true
+    })
   }
 
   #view(key: RecordKey): Session | 'later' | undefined {

@@ -76,16 +76,10 @@ export class SessionAccess {
   async visitAll(idPrefix: string, visit: (id: string) => unknown): Promise<void> {
     const ids = this.scan(idPrefix)
     if (!(ids instanceof Promise)) return void (await Promise.all([...ids].map(id => visit(id))))
-    const evicted: string[] = []
     await mapLimited(await ids, async id => {
-      await this.#sessions.peek?.(id)
-      return this.isUnknown(id) ? evicted.push(id) : await visit(id)
-    })
-    // A small cache has no room for many sessions at a time.
-    for (const id of evicted) {
       await this.#sessions.peek?.(id)
       if (this.isUnknown(id)) throw new SessionUnavailableError()
       await visit(id)
-    }
+    })
   }
 }

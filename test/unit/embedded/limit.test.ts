@@ -1,7 +1,11 @@
 import test from 'ava'
+import { createCluster } from '../../../lib/cluster/cluster.js'
 import { AnonymousSessions } from '../../../lib/embedded/limit/anonymous-sessions.js'
 import type { SessionLimitOptions } from '../../../lib/embedded/limit/limit-options.js'
 import { LIMIT_NAMES, limitsOf, resolveLimitOptions } from '../../../lib/embedded/limit/limit-options.js'
+import { AttributeScope } from '../../../lib/session/attribute-scope.js'
+import type { Session } from '../../../lib/session/session.js'
+import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { oneManager } from '../../helpers/session-managers.js'
 
 const MIB = 1_048_576
@@ -16,6 +20,7 @@ test('the default limit follows the memory of the process, and a given one repla
     bytes: Infinity,
     objectBytes: Infinity,
   })
+  t.throws(() => of({ isAnonymous: (async () => true) as never }), { message: /not async/ })
   for (const name of LIMIT_NAMES)
     t.throws(() => of({ [name]: 'many' }), { message: new RegExp(`sessions.${name} must be`) })
 })
@@ -40,4 +45,17 @@ test('a session that is in use or logged in is not the oldest anonymous one', t 
   user?.delete('user')
   sessions.commit(user!)
   t.is(evict(), 'user')
+})
+
+test('a login within one application keeps a session from being evicted', async t => {
+  const options = { maxActiveSessions: 2, isAnonymous: (session: Session) => !session.has('user') }
+  const sim = new SimCluster({
+    seed: 1,
+    launch: ({ name, runtime }) => createCluster({ name, runtime, sessions: options }),
+  })
+  await sim.started('a')
+  const { sessions } = sim.node('a')
+  const scope = new AttributeScope({ application: 'shop' })
+  for (const id of ['user', 'first', 'second']) sessions.create({ id, scope, attributes: [[id, 1]] })
+  t.deepEqual([...sessions.ids()].sort(), ['second', 'user'])
 })
