@@ -7,6 +7,7 @@ import { creationDot, type RecordKey } from '../replication/model/record-key.js'
 import { type Dot, dotText } from '../replication/model/stamp.js'
 import type { Clock } from '../runtime/runtime.js'
 import { LargeRecords, type Offer } from './large-records.js'
+import { isOpeningOf } from './opening-id.js'
 import type { Partitions } from './partitions.js'
 
 /** After this, the next holder is asked as well. */
@@ -190,8 +191,11 @@ class Load {
     const heard = (id: MemberId, answer: LoadAnswer | undefined): void => {
       this.#heard(answer, id, without, sure)
       if (answer?.kind === 'lacks' && areDots(answer.missing)) missing.set(id, answer.missing)
-      if (missing.size === holders.length + (isHolder ? 1 : 0) && missing.size >= partitions.copiesMax) {
+      // A member that is still copying the partition does not have the record either.
+      const haveAllAnswered = missing.size + without.size === holders.length + (isHolder ? 1 : 0)
+      if (haveAllAnswered && missing.size >= partitions.copiesMax) {
         this.#lost = inAll([...missing.values()])
+        if (this.#areWritesLost() && !this.#lost.some(dot => this.#mayBeSent(dot))) this.#giveUp()
       }
       const isKnown = without.size === holders.length + (isHolder ? 1 : 0) && sure.size >= partitions.copiesMax
       if (isKnown && !partitions.isInDoubt(partition)) this.#finish({ kind: 'none' })
@@ -259,9 +263,18 @@ class Load {
   }
 
   #giveUp(): void {
+    this.#finish(this.#areWritesLost() ? { kind: 'lost', writes: this.#lost } : { kind: 'busy' })
+  }
+
+  #areWritesLost(): boolean {
     const { partitions, request } = this.#parts
-    const isLost = this.#lost.length > 0 && !partitions.isInDoubt(request.partition, request.seen)
-    this.#finish(isLost ? { kind: 'lost', writes: this.#lost } : { kind: 'busy' })
+    return this.#lost.length > 0 && !partitions.isInDoubt(request.partition, request.seen)
+  }
+
+  /** Whether the process that made a write is still there, so that the write is worth waiting for. */
+  #mayBeSent({ origin }: Dot): boolean {
+    const { local, members } = this.#parts.partitions.topic
+    return [local, ...members].some(({ id }) => isOpeningOf(id, origin))
   }
 
   #finish(loaded: Loaded): void {
