@@ -71,3 +71,20 @@ test.serial('if two members have the same folder, the second one says so and wor
   await until(() => warnings.some(text => text.startsWith(`${folder}: Another process uses it.`)))
   t.pass()
 })
+
+test.serial('values of any size come back from the disk', async t => {
+  const start = await diskGroup(t, { warnAttributeBytes: 0 })
+  const before = await start('a')
+  const all = [100, 8_100, 8_200, 70_000, 1_000_000].map(bytes => ({
+    one: 'x'.repeat(bytes),
+    n: bytes,
+    two: 'y'.repeat(bytes),
+  }))
+  const ids = all.map(values => before.sessions.create({ attributes: Object.entries(values) }).id)
+  await before.leave()
+  const { sessions } = await start('a')
+  t.deepEqual(
+    ids.map(id => Object.fromEntries(sessions.find(id)?.entries() ?? [])),
+    all,
+  )
+})

@@ -190,7 +190,9 @@ export class KeptCopy {
     bytes.writeUInt32LE(high)
     bytes.writeUInt32LE(low, 4)
     bytes.writeDoubleLE(this.clusterTime() - record.ageMs, 8)
-    record.write(bytes, RECORD_HEADER_BYTES, (piece, at) => bytes.set(piece, at))
+    // `write` leaves out large values, and no room for them.
+    if (record.apartBytes > 0) bytes.set(record.bytes, RECORD_HEADER_BYTES)
+    else record.write(bytes, RECORD_HEADER_BYTES, () => {})
     return bytes
   }
 
