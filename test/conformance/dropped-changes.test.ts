@@ -82,6 +82,7 @@ const change = (req: Request): Request['session'] => Object.assign(req.session, 
 const stock: Record<string, [expected: string, handle: (req: Request, res: Response) => unknown]> = {
   'a change': ['broken', (req, res) => [change(req), res.send('ok')]],
   'a change before writeHead': ['broken', (req, res) => [change(req), res.writeHead(200).end('ok')]],
+  'a change before two calls of end': ['broken', (req, res) => [change(req), res.send('ok'), res.end()]],
   'a change before sendFile': [
     'broken',
     (req, res) => [change(req), res.sendFile(fileURLToPath(import.meta.url), { dotfiles: 'allow' })],

@@ -99,7 +99,7 @@ class ResponseGuard {
   #end(original: ServerResponse['end'], args: unknown[]): ServerResponse {
     const res = this.#res
     if (this.#delayedEnd !== undefined) return res
-    if (this.#pending > 0) {
+    if (this.#pending > 0 && !this.#isEnding) {
       showAsSent(res, true)
       this.#delayedEnd = () => {
         showAsSent(res, false)
