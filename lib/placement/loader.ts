@@ -70,13 +70,16 @@ export class Loader {
   readonly #partitions: Partitions
   readonly #rpc: Pick<RpcChannel, 'request'>
   readonly #keyOf: (id: string) => RecordKey | undefined
+  readonly #hasExpired: (id: string) => boolean
 
   constructor(
     clock: Clock,
     partitions: Partitions,
     rpc: Pick<RpcChannel, 'request'>,
     keyOf: (id: string) => RecordKey | undefined,
+    hasExpired: (id: string) => boolean,
   ) {
+    this.#hasExpired = hasExpired
     this.large = new LargeRecords(rpc, partitions.topic.payloadBytesMax)
     this.#clock = clock
     this.#partitions = partitions
@@ -133,7 +136,8 @@ export class Loader {
       if (isPeek !== true) copy.replica.touch(record.key, this.#partitions.ageMs(atMs))
       return { kind: 'record', bytes: encodeMessage({ kind: 'record', record }) }
     }
-    if (rules.seen && seen.length > 0) return { kind: 'gone' }
+    // All owners must agree on an expiry, because one that was cut off does not know of the last use.
+    if (rules.seen && seen.length > 0 && !this.#hasExpired(id)) return { kind: 'gone' }
     return { kind: isInDoubt() ? 'later' : 'none' }
   }
 }

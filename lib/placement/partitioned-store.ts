@@ -14,6 +14,7 @@ import type {
   IssuedDelta,
   RecordChange,
   RecordStore,
+  RemovalReason,
   WriteOptions,
 } from '../replication/model/record-store.js'
 import { type Dot, dotText, type Stamp } from '../replication/model/stamp.js'
@@ -38,6 +39,7 @@ import { ALL_PLACEMENT_RULES, type PlacementRules } from './rules.js'
 
 /** How many lost writes are remembered, so that requests whose clients know of them do not wait again. */
 const LOST_MAX = 10_000
+const REASONS_MAX = 10_000
 
 /** What the store needs from outside. */
 export interface PartitionedStoreParts {
@@ -86,6 +88,8 @@ export class PartitionedStore implements RecordStore {
   readonly #loads: LoadCounts = { here: 0, gone: 0, none: 0, busy: 0 }
   /** Writes that some clients have seen, and that died with all members that had them. */
   readonly #lost = new LRUCache<string, true>({ max: LOST_MAX })
+  /** Why the last records ended here, by their texts. A logout is final. But another owner may know of a use after an expiry. */
+  readonly #reasons = new LRUCache<string, RemovalReason>({ max: REASONS_MAX })
 
   constructor(parts: PartitionedStoreParts) {
     const { clock, random, hybridClock = new HybridClock(), place, options, replication } = parts
@@ -131,7 +135,13 @@ export class PartitionedStore implements RecordStore {
       ended: (key, ending) => this.#ended(key, ending),
       released: key => this.#guests.release(key),
     })
-    this.#loader = new Loader(clock, this.partitions, this.#rpc, text => parts.keyOf(text))
+    this.#loader = new Loader(
+      clock,
+      this.partitions,
+      this.#rpc,
+      text => parts.keyOf(text),
+      text => this.#hasExpired(text),
+    )
   }
 
   /** Whether this member has all partitions that it should hold. */
@@ -170,7 +180,7 @@ export class PartitionedStore implements RecordStore {
     if (key !== undefined && copy.replica.has(key)) return undefined
     // A member with all partitions believes its own copy, as it does without any.
     const isBelieved = this.#parts.place.holdsAll === true && this.#parts.start?.isInDoubt() !== true
-    if (seen.length === 0 && !isBelieved) return this.#load(partition, text, seen, isPeek)
+    if ((seen.length === 0 || this.#hasExpired(text)) && !isBelieved) return this.#load(partition, text, seen, isPeek)
     // It has ended, because this copy has everything that the client has seen.
     if (key !== undefined) this.#guests.forget(partition, key)
     return undefined
@@ -315,6 +325,7 @@ export class PartitionedStore implements RecordStore {
       return found !== undefined && this.has(found) ? 'old' : 'gone'
     }
     const key = this.#parts.keyOf(text)
+    if (loaded.kind === 'busy' && key === undefined && this.#reasons.get(text) === 'invalidated') return 'gone'
     if (loaded.kind === 'record') this.#keep(partition, loaded.record, loaded.from)
     else if (loaded.kind !== 'busy' && key !== undefined) this.#guests.forget(partition, key)
     const outcome: keyof LoadCounts = loaded.kind === 'record' ? 'here' : loaded.kind
@@ -359,6 +370,10 @@ export class PartitionedStore implements RecordStore {
     return guest
   }
 
+  #hasExpired(text: string): boolean {
+    return this.#reasons.get(text) === 'expired'
+  }
+
   #isInCopy(key: RecordKey): boolean {
     return this.partitions.copies.get(partitionOfKey(key))?.replica.has(key) === true
   }
@@ -383,7 +398,10 @@ export class PartitionedStore implements RecordStore {
   #copyChanged(change: RecordChange): void {
     // It goes on among the loaded records.
     if (change.reason === 'moved' && this.has(change.key)) return
-    if (change.kind === 'removed' && change.reason !== 'moved') this.#uses.note(change)
+    if (change.kind === 'removed' && change.reason !== 'moved') {
+      this.#uses.note(change)
+      if (change.before !== undefined) this.#reasons.set(this.#parts.textOf(change.before), change.reason)
+    }
     this.#tell(change)
   }
 
