@@ -149,11 +149,12 @@ export class GuestCopies {
     for (const key of this.keys()) this.#old.add(key)
   }
 
-  /** Forgets the records of a partition. This member's next write to the partition gets a new origin. */
-  drop(partition: number): void {
+  /** Forgets the records of a partition. If none is kept, this member's next write to the partition gets a new origin. */
+  drop(partition: number, isKept?: (key: RecordKey) => boolean): void {
     const replica = this.#replicas.get(partition)
     if (replica === undefined) return
-    for (const key of [...replica.keys()]) this.forget(partition, key)
+    for (const key of [...replica.keys()]) if (isKept?.(key) !== true) this.forget(partition, key)
+    if (replica.size > 0) return
     this.#replicas.delete(partition)
     replica.close()
     replica.clear()

@@ -8,7 +8,7 @@ import type { MemberId } from '../membership/member.js'
 import type { RecordSnapshot } from '../replication/model/delta.js'
 import { HybridClock } from '../replication/model/hybrid-clock.js'
 import type { ReplicaOptionsInput } from '../replication/model/options.js'
-import type { RecordKey } from '../replication/model/record-key.js'
+import { creationDot, type RecordKey } from '../replication/model/record-key.js'
 import type {
   AttributeWrites,
   IssuedDelta,
@@ -110,7 +110,7 @@ export class PartitionedStore implements RecordStore {
       mayOpen: () => parts.mayOpen?.() ?? true,
       hasEnded: id => parts.hasEnded(id),
       changed: change => this.#copyChanged(change),
-      completed: partition => this.#guests.drop(partition),
+      completed: partition => this.#evictCached(partition),
       closes: (partition, copy) => this.#keepWatched(partition, copy),
       surplus: partition => this.#promises.ask(partition),
       ticked: () => {
@@ -376,6 +376,12 @@ export class PartitionedStore implements RecordStore {
 
   #isInCopy(key: RecordKey): boolean {
     return this.partitions.copies.get(partitionOfKey(key))?.replica.has(key) === true
+  }
+
+  /** A complete copy replaces the cached records. One that is so new that the copy lacks it stays, or it would look ended. */
+  #evictCached(partition: number): void {
+    const copy = this.partitions.copies.get(partition)
+    this.#guests.drop(partition, key => copy?.covers([creationDot(key)]) === false && !copy.replica.has(key))
   }
 
   /** Watched records stay here when their partition is closed. */

@@ -86,3 +86,22 @@ test('after all have drained together, the first one back awaits the disks of th
   await sim.started('a', 'b')
   t.deepEqual(await answers(sim, 'c', users), ['shown'])
 })
+
+test('a new session stays valid on the member that began it, while that member takes over its partition', async t => {
+  const sim = await startGroup('backup', ['a', 'b', 'c', 'd'])
+  const { sessions } = sim.node('a')
+  sim.network.setQuality({ minDelayMs: 5, maxDelayMs: 40 })
+  const drains = Promise.all(['b', 'c', 'd'].map(name => sim.node(name).drain()))
+  const begun = []
+  for (let n = 0; n < 300; n++) {
+    const session = sessions.create({ id: `session-${n * 7_919}`, deferred: true }).set('n', n)
+    void sessions.commit(session)
+    begun.push(session)
+    await sim.run(4)
+    t.deepEqual(
+      begun.filter(({ isValid }) => !isValid).map(({ id }) => id),
+      [],
+    )
+  }
+  await settled(sim, drains)
+})
