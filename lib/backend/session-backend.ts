@@ -34,6 +34,8 @@ export interface SessionBackend {
   readonly freshness: Freshness
   /** Whether the store has every session, so that none must be loaded. It can change while the member runs. */
   readonly hasAllLocally: boolean
+  /** Whether members that cannot be reached may be storing new sessions. */
+  mayBeSplit(): Promise<boolean>
   /**
    * Resolves when this member has all sessions that it should own. Rejects with an InvalidOptionError if its options differ
    * from those of the other members.

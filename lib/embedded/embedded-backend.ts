@@ -25,6 +25,7 @@ import { idIn, PUBLIC_ID } from '../session/session.js'
 import { CompositeFreshness } from './composite-freshness.js'
 import { EmbeddedTopology } from './embedded-topology.js'
 import { MemberIndex } from './member-index.js'
+import { SplitCheck } from './split-check.js'
 import { StartDoubt } from './start-doubt.js'
 
 const PARTITIONS_TOPIC = '~partitions'
@@ -64,6 +65,7 @@ export class EmbeddedBackend implements SessionBackend {
   readonly #deps: EmbeddedBackendDeps
   readonly #replicated: ReplicaScope
   readonly #start: StartDoubt
+  readonly #split: SplitCheck
   readonly #absent = new AbsentIds()
   /** Listens for members that use partitions, while there are none here. */
   #lookout: Topic | undefined
@@ -76,6 +78,7 @@ export class EmbeddedBackend implements SessionBackend {
     this.#replicated = replicated.scope
     this.#start = new StartDoubt(deps.clock, channel, replicated.scope)
     replicated.scope.replica.kept.awaited.isClient = id => this.#partitioned?.partitions.isClient(id) === true
+    this.#split = new SplitCheck(deps.clock, channel)
     this.store = replicated.store
     this.topology = new EmbeddedTopology(deps)
     this.index = new MemberIndex({
@@ -107,6 +110,10 @@ export class EmbeddedBackend implements SessionBackend {
 
   get hasAllLocally(): boolean {
     return this.#partitioned === undefined && !this.#start.isInDoubt()
+  }
+
+  async mayBeSplit(): Promise<boolean> {
+    return this.#isClosed || (await this.#split.mayBeSplit())
   }
 
   load(id: string, seen: readonly Dot[], isPeek = false): Promise<SessionState> | undefined {

@@ -94,6 +94,10 @@ export class GridBackend implements SessionBackend {
     return this.#sessions.peek(id).then(outcome => this.#absent.loaded(id, outcome))
   }
 
+  mayBeSplit(): Promise<boolean> {
+    return Promise.resolve(false)
+  }
+
   stateOf(id: string): SessionState {
     return this.#sessions.stateOf(id) ?? (this.#absent.has(id) ? 'absent' : 'unavailable')
   }

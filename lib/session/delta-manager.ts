@@ -41,7 +41,7 @@ const IDS_TRIED = 32
 
 /** The part of a backend that a DeltaManager uses. */
 export interface ManagerBackend
-  extends Pick<SessionBackend, 'hasAllLocally' | 'load' | 'peek' | 'stateOf' | 'placedId' | 'watch'> {
+  extends Pick<SessionBackend, 'hasAllLocally' | 'mayBeSplit' | 'load' | 'peek' | 'stateOf' | 'placedId' | 'watch'> {
   readonly index: Pick<SessionIndex, 'scan'>
 }
 
@@ -137,6 +137,10 @@ export class DeltaManager implements SessionManager {
 
   get load(): SessionManager['load'] {
     return this.#backend.hasAllLocally && !this.#isStopped ? undefined : this.#load
+  }
+
+  mayBeSplit(): Promise<boolean> {
+    return this.#backend.mayBeSplit()
   }
 
   get isStopped(): boolean {
@@ -387,6 +391,7 @@ export class DeltaManager implements SessionManager {
 function localBackend(index: IdIndex): ManagerBackend {
   return {
     hasAllLocally: true,
+    mayBeSplit: async () => false,
     index: {
       scan: async ({ idPrefix }) => ({
         items: [...index.ids()].filter(id => id.startsWith(idPrefix)),

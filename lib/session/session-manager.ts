@@ -214,6 +214,8 @@ export interface SessionManager extends Iterable<Session> {
    * {@link SessionUnavailableError} if some may be missing.
    */
   scan?(idPrefix: string): Promise<Iterable<string>>
+  /** Whether members that cannot be reached may be storing new sessions. For this library's HTTP layer. */
+  mayBeSplit?(): Promise<boolean>
   /** Whether a client got a new id for this one in the last 10 seconds. For this library's HTTP layer. */
   isFormerId?(id: string): boolean
   /** Drops the changes of a new session's view, and emits `discarded`. For this library's HTTP layer. */

@@ -258,6 +258,20 @@ export function backendSuite(test: SerialFn, setUp: SetUp): void {
     t.not(await group.settled(b.users.endAll('ann').then(({ outcome }) => outcome, String)), 'met')
   })
 
+  if (kind !== 'redis') {
+    check('all sessions: clear fails while a member may be cut off, but not for ever', async (t, group) => {
+      const [a, b] = group.web
+      await logIn(group, a, IDS)
+      group.isolate(b)
+      for (const ms of [20_000, 60_000]) {
+        await t.throwsAsync(group.settled(storeOf(a).clear()), UNAVAILABLE)
+        await group.elapse(ms)
+      }
+      await group.settled(storeOf(a).clear())
+      t.is(await group.settled(storeOf(a).length()), 0)
+    })
+  }
+
   check(
     'all sessions: maxSessions is checked again after an outage',
     async (t, group) => {

@@ -23,6 +23,10 @@ export class SessionAccess {
     return this.#sessions.isStopped === true
   }
 
+  async mayBeSplit(): Promise<boolean> {
+    return (await this.#sessions.mayBeSplit?.()) === true
+  }
+
   /** See {@link SessionManager.load}. */
   load(id: string, tokens?: readonly string[]): Promise<'current' | 'stale'> | undefined {
     return this.#sessions.load?.(id, tokens)

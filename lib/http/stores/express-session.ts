@@ -133,7 +133,7 @@ export class TribelineStore extends Store {
 
   /** Ends every session of this store (those with its `prefix`) on every member. */
   override clear(callback?: Callback<[]>): void {
-    settle(this.#stored, undefined, callback, () => this.#stored.visitAll((_sid, view) => view.invalidate()))
+    settle(this.#stored, undefined, callback, () => this.#stored.clear())
   }
 
   /** As in express-session. The new object also remembers the state that its changes are compared with. */

@@ -298,6 +298,13 @@ export class StoredSessions<R = never> {
     })
   }
 
+  /** Ends each of them. Rejects with a SessionUnavailableError if some may be left. */
+  async clear(): Promise<void> {
+    await this.visitAll((_sid, view) => view.invalidate())
+    if (await this.#access.mayBeSplit())
+      throw new SessionUnavailableError('A server cannot be reached, so its newest sessions may not have ended')
+  }
+
   #merge(view: Session, data: StoredData, cookie: StoredCookie): void {
     if (view.isInvalidated) throw new SessionInvalidError(view.id)
     view.pendingDelta.putAll(data, 'cookie', this.#isOwnName)

@@ -81,6 +81,7 @@ export class PlacedMember {
       clusterMs: () => channel.clusterTime(),
       backend: {
         hasAllLocally: false,
+        mayBeSplit: async () => false,
         index: { scan: async () => NO_RESPONSE },
         load: (id, seen) =>
           this.store.load(id, seen)?.then(outcome => absent.loaded(id, outcome, this.sessions.keyOf(id))),

@@ -16,6 +16,7 @@ function memberWithCopies() {
   const absent = new AbsentIds()
   const backend: ManagerBackend = {
     hasAllLocally: false,
+    mayBeSplit: async () => false,
     index: { scan: async () => NO_RESPONSE },
     load: async id => absent.loaded(id, others.answer, sessions.keyOf(id)),
     peek: () => undefined,
