@@ -298,7 +298,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     this.#ending.abort()
     // A drain has waited as long as its caller allows.
     const areMapsFlushed = (): boolean =>
-      this.#drained !== undefined || [...this.#maps.values()].every(map => map.flush())
+      this.#drained !== undefined || !this.channel.isRunning || [...this.#maps.values()].every(map => map.flush())
     await Promise.all([this.#layer.close(hasJoined), pollUntil(this.#runtime.clock, areMapsFlushed, FLUSH_MS)])
     this.rebalancer?.close()
     for (const map of this.#maps.values()) map.close()

@@ -195,7 +195,11 @@ export class EmbeddedBackend implements SessionBackend {
     const isFlushed = (): boolean =>
       ![this.#replicated.replica.handOver.flush(), this.#partitioned?.flush()].includes(false)
     // A hand-over has waited as long as its caller allows, and has reported the rest.
-    await pollUntil(this.#deps.clock, () => this.#hasHandedOver || isFlushed(), FLUSH_MS)
+    await pollUntil(
+      this.#deps.clock,
+      () => this.#hasHandedOver || !this.#deps.channel.isRunning || isFlushed(),
+      FLUSH_MS,
+    )
     this.#isClosed = true
     this.index.close()
     this.#replicated.close()
