@@ -146,11 +146,6 @@ export class Channel extends Emitter<ChannelEvents> {
     return this.#coordinator.local
   }
 
-  /** Whether the channel has started, and was not stopped. */
-  get isRunning(): boolean {
-    return this.#state === 'running'
-  }
-
   /** The others, ordered by name. */
   get members(): readonly Member[] {
     return this.#coordinator.members

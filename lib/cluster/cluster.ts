@@ -13,9 +13,9 @@ import type { Member } from '../membership/member.js'
 import { checkWeight } from '../placement/placement-options.js'
 import type { ReplicaScope, ScopeEnvironment, ScopeStats } from '../replication/replica-scope.js'
 import { ReplicatedMap } from '../replication/replicated-map.js'
+import { untilFlushed } from '../replication/until-flushed.js'
 import { createNodeRuntime } from '../runtime/node-runtime.js'
 import type { Runtime } from '../runtime/runtime.js'
-import { pollUntil } from '../runtime/waiting.js'
 import type { DeltaManager } from '../session/delta-manager.js'
 import type { SessionStats } from '../session/session-manager.js'
 import type { Users } from '../users/users.js'
@@ -30,8 +30,6 @@ import { type DrainOptions, type DrainReport, drain, type ResolvedDrainOptions, 
 import { DuplicateNames } from './duplicate-names.js'
 import { SessionLayer } from './session-layer.js'
 
-/** How long `leave` waits for the pending writes of maps. */
-const FLUSH_MS = 1_000
 const MAP_TOPIC_PREFIX = '~map:'
 
 /** Events of a Cluster. It reports another member only after it has a working connection to that member. */
@@ -298,8 +296,8 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     this.#ending.abort()
     // A drain has waited as long as its caller allows.
     const areMapsFlushed = (): boolean =>
-      this.#drained !== undefined || !this.channel.isRunning || [...this.#maps.values()].every(map => map.flush())
-    await Promise.all([this.#layer.close(hasJoined), pollUntil(this.#runtime.clock, areMapsFlushed, FLUSH_MS)])
+      this.#drained !== undefined || [...this.#maps.values()].every(map => map.flush())
+    await Promise.all([this.#layer.close(hasJoined), untilFlushed(this.#runtime.clock, areMapsFlushed)])
     this.rebalancer?.close()
     for (const map of this.#maps.values()) map.close()
     await this.channel.stop()

@@ -59,7 +59,7 @@ export interface ResolvedDrainOptions {
 }
 
 /** The parts of a cluster that `drain` needs. */
-export interface DrainParts {
+export interface DrainDeps {
   readonly clock: Clock
   /** Aborts when the member leaves, for any reason. */
   readonly left: AbortSignal
@@ -94,13 +94,13 @@ export function resolveDrainOptions(options: DrainOptions = {}): ResolvedDrainOp
 }
 
 /** Takes a member out of service; see `Cluster.drain`. What requests write after the hand-over would be lost. */
-export async function drain(parts: DrainParts, options: ResolvedDrainOptions): Promise<DrainReport> {
-  const { clock } = parts
-  const cut = AbortSignal.any([parts.left, ...(options.signal === undefined ? [] : [options.signal])])
+export async function drain(deps: DrainDeps, options: ResolvedDrainOptions): Promise<DrainReport> {
+  const { clock } = deps
+  const cut = AbortSignal.any([deps.left, ...(options.signal === undefined ? [] : [options.signal])])
   const ends = options.servers.map(server => new ServerEnd(server, clock))
-  const begun = parts.beginHandOver(options.graceMs + options.handOverTimeoutMs, cut)
+  const begun = deps.beginHandOver(options.graceMs + options.handOverTimeoutMs, cut)
   const graceMs = await timed(clock, () => pause(clock, options.graceMs, cut))
-  parts.endConnections()
+  deps.endConnections()
   let connectionsCut = 0
   const requestsMs = await timed(clock, async () => {
     const counts = await Promise.all(ends.map(end => end.close(options.requestTimeoutMs, cut)))
@@ -109,10 +109,10 @@ export async function drain(parts: DrainParts, options: ResolvedDrainOptions): P
   let reports: readonly HandOverReport[] = []
   const handOverMs = await timed(clock, async () => {
     const waitedMs = await timed(clock, async () => await begun)
-    reports = await parts.handOver(Math.max(0, options.handOverTimeoutMs - waitedMs), cut)
+    reports = await deps.handOver(Math.max(0, options.handOverTimeoutMs - waitedMs), cut)
   })
   const aborted = cut.aborted
-  const leaveMs = await timed(clock, () => parts.leave())
+  const leaveMs = await timed(clock, () => deps.leave())
   return {
     graceMs,
     requestsMs,

@@ -20,6 +20,7 @@ import type { RecordMemory } from '../replication/records/record-table.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
 import type { Freshness } from '../replication/repair/stall-fence.js'
 import type { ReplicaScope, ScopeStats } from '../replication/replica-scope.js'
+import { untilFlushed } from '../replication/until-flushed.js'
 import { pollUntil, sleep } from '../runtime/waiting.js'
 import { idIn, PUBLIC_ID } from '../session/session.js'
 import { CompositeFreshness } from './composite-freshness.js'
@@ -31,8 +32,6 @@ import { StartDoubt } from './start-doubt.js'
 const PARTITIONS_TOPIC = '~partitions'
 /** How often the backend checks whether it has all its partitions, or has given all away. */
 const POLL_MS = 50
-/** How long `close` waits for pending writes. */
-const FLUSH_MS = 2_500
 
 /** What an {@link EmbeddedBackend} needs. */
 export interface EmbeddedBackendDeps extends BackendContext {
@@ -195,11 +194,7 @@ export class EmbeddedBackend implements SessionBackend {
     const isFlushed = (): boolean =>
       ![this.#replicated.replica.handOver.flush(), this.#partitioned?.flush()].includes(false)
     // A hand-over has waited as long as its caller allows, and has reported the rest.
-    await pollUntil(
-      this.#deps.clock,
-      () => this.#hasHandedOver || !this.#deps.channel.isRunning || isFlushed(),
-      FLUSH_MS,
-    )
+    await untilFlushed(this.#deps.clock, () => this.#hasHandedOver || isFlushed())
     this.#isClosed = true
     this.index.close()
     this.#replicated.close()

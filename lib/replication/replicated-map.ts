@@ -74,7 +74,7 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
   #undecodable = 0
 
   /** @throws {InvalidOptionError} */
-  constructor(env: ScopeEnvironment, options: ReplicaOptionsInput = {}) {
+  constructor(env: Omit<ScopeEnvironment, 'limits' | 'outbox'>, options: ReplicaOptionsInput = {}) {
     super()
     this.#scope = new ReplicaScope({ ...env, isOptional: true }, options, {
       onChange: change => this.#changed(change),

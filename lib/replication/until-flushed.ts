@@ -1,0 +1,16 @@
+import { InvalidStateError } from '../errors.js'
+import type { Clock } from '../runtime/runtime.js'
+import { pollUntil } from '../runtime/waiting.js'
+
+/** How long a member that leaves waits for pending writes. */
+const FLUSH_MS = 2_500
+
+/** Calls `flush` until it returns true, for a limited time. */
+export async function untilFlushed(clock: Clock, flush: () => boolean): Promise<void> {
+  try {
+    await pollUntil(clock, flush, FLUSH_MS)
+  } catch (error) {
+    // The channel was stopped, so nothing can be sent any more.
+    if (!(error instanceof InvalidStateError)) throw error
+  }
+}
