@@ -55,13 +55,15 @@ export class Doubts {
     return new Set(this.#orphans.keys())
   }
 
-  /** Whether a partition is in doubt. The client's writes, `seen`, only count if their writer is awaited anyway. */
+  /** Whether a partition is in doubt. The client's writes, `seen`, only count if a member is awaited anyway. */
   has(partition: number, seen: readonly Dot[]): boolean {
-    const { introductions, start } = this.#deps
+    const { announcements, introductions, start } = this.#deps
     if (!introductions.isComplete || this.#awaitsReading || start?.isInDoubt() === true) return true
     if (this.#orphans.has(partition) || introductions.present.some(({ orphans }) => orphans.has(partition))) return true
+    const isUnknown = (origin: MemberId): boolean => !announcements.versions().some(([id]) => isOpeningOf(id, origin))
+    // Ids begin with a time. An unknown writer that is newer than a member out of sight may have joined that member.
     const mayHaveOpened = (id: MemberId): boolean =>
-      this.#splitOff.has(id) || seen.some(({ origin }) => isOpeningOf(id, origin))
+      this.#splitOff.has(id) || seen.some(({ origin }) => isOpeningOf(id, origin) || (origin > id && isUnknown(origin)))
     return this.#outOfSight().some(
       ({ id, place, open }) => open.has(partition) || (place.weight > 0 && mayHaveOpened(id)),
     )
