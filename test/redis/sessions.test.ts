@@ -147,5 +147,7 @@ test.serial('the cache is bounded', async t => {
   const sessions = Array.from({ length: 50 }, (_, n) => a.sessions.create({ attributes: [['n', n]] }))
   await until(() => a.sessions.size <= 10)
   for (const [n, { id }] of sessions.entries()) t.is((await open(a, id))?.get('n'), n)
+  // The cache evicts after the turn, so that a request can read what it has loaded.
+  await new Promise(resolve => setImmediate(resolve))
   t.true(a.sessions.size <= 10)
 })
