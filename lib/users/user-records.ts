@@ -108,6 +108,16 @@ export class UserRecords {
     })
   }
 
+  /** Whether a record is a session that a revocation ends. False while its sign-on is not here, because that may be newer. */
+  isRevokedSession(key: RecordKey): boolean {
+    const principal = this.revocations.size === 0 ? undefined : this.sessions.text(key)
+    if (principal === undefined || this.revocations.count(principal) === 0) return false
+    const signOn = this.linked.text(key)
+    if (signOn !== undefined && this.signOns.text(signOn) !== principal) return false
+    const login = signOn === undefined ? this.#login(key, PRINCIPAL, undefined) : this.#login(signOn, SUBJECT, signOn)
+    return this.isRevoked(principal, { ...login, sessions: [key] })
+  }
+
   /** Describes a session of a principal that is in the store. */
   summarize(key: RecordKey): SessionSummary | undefined {
     const store = this.#store

@@ -382,7 +382,8 @@ export class Users {
     const subject = records.signOns.text(key)
     if (subject !== undefined) this.#enforcement.signOn(key)
     const principal = subject ?? records.sessions.text(key) ?? records.revocations.text(key)
-    if (principal !== undefined) this.#enforcement.principal(principal, cause)
+    // The member that revoked may never have had a session that arrives only now. So this member ends it, without delay.
+    if (principal !== undefined) this.#enforcement.principal(principal, records.isRevokedSession(key) ? 'local' : cause)
   }
 
   #emitEnded(principal: string, why: SessionWhy, { cause, before }: RecordChange): void {
