@@ -8,7 +8,7 @@ import { TribelineStore } from '../../lib/http/stores/express-session.js'
 import type { Session } from '../../lib/session/session.js'
 import { Browser, gate } from './adapter-suite.js'
 import type { FrontEnd } from './front-ends.js'
-import { cartAt, frontEnds } from './front-ends.js'
+import { cartAt, frontEnds, nextId } from './front-ends.js'
 import type { Group, SetUp } from './set-ups.js'
 
 const UNAVAILABLE = { code: 'SESSION_UNAVAILABLE' }
@@ -364,12 +364,25 @@ function storeOf(cluster: Cluster, prefix = '') {
   }
 }
 
+/** Gives ids that this member owns and ids that it does not own, in turn, if the set-up has both. */
+function idsAround(t: ExecutionContext, member: Cluster): () => string {
+  let isOwned = false
+  return () => {
+    isOwned = !isOwned
+    const ids = Array.from({ length: 100 }, () => nextId(t))
+    return ids.find(id => member.holders(id).includes(member.name) === isOwned) ?? nextId(t)
+  }
+}
+
 /** Four visitors for each front end, who have a cart from member `first`. `ports`: of `first` and `second`. */
 async function visitorsOf(t: ExecutionContext, group: Group, first: Cluster, second: Cluster) {
   let midway = (): unknown => undefined
   const all: { front: FrontEnd; browser: Browser; ports: readonly [number, number]; isLogout: boolean }[] = []
   for (const front of frontEnds) {
-    const ports = [await front.serve(t, first), await front.serve(t, second, () => midway())] as const
+    const ports = [
+      await front.serve(t, first, undefined, idsAround(t, second)),
+      await front.serve(t, second, () => midway()),
+    ] as const
     for (const isLogout of [false, true, false, true]) all.push({ front, browser: new Browser(0), ports, isLogout })
   }
   const carts = await group.settled(

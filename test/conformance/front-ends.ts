@@ -10,8 +10,20 @@ export interface FrontEnd {
   readonly name: string
   /** Whether it makes its headers before a write is acknowledged, so that it can only break the response. */
   readonly breaks: boolean
-  /** `/?name=value` sets attributes, `/large` also one that is too large, and `/logout` ends the session. Returns the port. */
-  serve(t: ExecutionContext, cluster: Cluster, midway?: () => unknown): Promise<number>
+  /**
+   * `/?name=value` sets attributes, `/large` also one that is too large, and `/logout` ends the session. Returns the port.
+   * A session library takes its ids from `newId`. Our middleware chooses them itself.
+   */
+  serve(t: ExecutionContext, cluster: Cluster, midway?: () => unknown, newId?: () => string): Promise<number>
+}
+
+const idCounts = new WeakMap<ExecutionContext, number>()
+
+/** An id decides who owns its session. So a test gets the same ids in each run. */
+export function nextId(t: ExecutionContext): string {
+  const count = (idCounts.get(t) ?? 0) + 1
+  idCounts.set(t, count)
+  return `visitor-${count * 7_919}`
 }
 
 /** `midway` runs after the session is loaded. */
@@ -41,15 +53,20 @@ export const frontEnds: readonly FrontEnd[] = [
     (library): FrontEnd => ({
       name: library.name,
       breaks: library.name === 'express-session',
-      serve: (t, cluster, midway) =>
-        library.serve(t, cluster, (url, bag) => handle(url, bag, midway), { saveUninitialized: false }),
+      serve: (t, cluster, midway, newId = () => nextId(t)) =>
+        library.serve(t, cluster, (url, bag) => handle(url, bag, midway), {
+          saveUninitialized: false,
+          genid: newId,
+          idGenerator: newId,
+        }),
     }),
   ),
 ]
 
 /** The cart in a response, `none` without one, its status if it is an error, or `broken`. A 503 must say when to try again. */
 export async function cartAt(browser: Browser, port: number, path = '/'): Promise<string> {
-  const response = await browser.at(port, path).catch(() => undefined)
+  // An idle connection could time out just when it is used again.
+  const response = await browser.at(port, path, { connection: 'close' }).catch(() => undefined)
   if (response === undefined) return 'broken'
   const { status, headers, text } = response
   if (status === 503 && !headers.has('retry-after')) return '503 without Retry-After'

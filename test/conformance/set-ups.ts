@@ -1,3 +1,6 @@
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 import { type Cluster, createCluster } from '../../lib/cluster/cluster.js'
@@ -86,10 +89,19 @@ export const EMBEDDED: readonly EmbeddedSetUp[] = (['delta', 'backup', 'servers'
   }),
 )
 
+/** The first `fetch` compiles its parser on another thread. Within `settled`, simulated minutes could pass meanwhile. */
+async function warmUpFetch(): Promise<void> {
+  const server = createServer((_req, res) => res.setHeader('Connection', 'close').end()).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  await (await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}/`)).text()
+  server.close()
+}
+
 async function simulated(
   { servers, isDurable, sessionsOf }: EmbeddedSetUp,
   options: ClusterOptions,
 ): Promise<SimulatedGroup> {
+  await warmUpFetch()
   const disks = new Map<string, Map<string, Buffer>>()
   const sim: SimCluster<Cluster> = new SimCluster({
     seed: 1,
