@@ -1,11 +1,15 @@
 /** A member with a web server in a process of its own, which drains at SIGTERM as an application's would. */
+
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { clusterSession, readyHandler, type SessionRequest } from '../../lib/http/index.js'
 import { createCluster } from '../../lib/index.js'
+import { pausableRuntime } from './pausable-runtime.js'
 
 const [name = 'child', group = 'test', port, secret = 'secret', graceMs = '0'] = process.argv.slice(2)
+const runtime = pausableRuntime()
 const cluster = await createCluster({
+  runtime,
   name,
   group,
   membership: { bind: '127.0.0.1', port: Number(port) },
@@ -22,6 +26,9 @@ const server = createServer((req, res) => {
   })
 })
 process.once('SIGTERM', async () => {
+  // The grace lasts until the test has sent its requests.
+  runtime.pause()
+  process.once('message', runtime.resume)
   const report = await cluster.drain({ server, graceMs: Number(graceMs) })
   process.send?.({ report }, undefined, {}, () => process.disconnect())
 })

@@ -19,6 +19,8 @@ import {
   number,
   packet,
 } from '../helpers/ajp-client.js'
+import { until } from '../helpers/loopback-cluster.js'
+import { pausableRuntime } from '../helpers/pausable-runtime.js'
 import { VirtualClock } from '../helpers/virtual-clock.js'
 
 const POST = 4
@@ -813,7 +815,9 @@ test('listening on a taken port is an error', async t => {
 })
 
 test('a drain waits for requests over AJP, and cuts them off after its time', async t => {
+  const runtime = pausableRuntime()
   const cluster = await createCluster({
+    runtime,
     group: `ajp-${randomBytes(6).toString('hex')}`,
     membership: { service: 'static', members: [] },
     receiver: { address: '127.0.0.1', port: 0 },
@@ -835,9 +839,12 @@ test('a drain waits for requests over AJP, and cuts them off after its time', as
     return client
   }
   const [slow, endless] = [await begin('/slow'), await begin('/endless')]
-  const drained = cluster.drain({ server: ajp, graceMs: 0, requestTimeoutMs: 1_000 })
+  runtime.pause()
+  const drained = cluster.drain({ server: ajp, graceMs: 0, requestTimeoutMs: 100 })
   answer()
   t.like(await slow.answer(), { status: 200, reuse: false })
+  await until(() => ajp.stats().connections === 1)
+  runtime.resume()
   t.is((await drained).connectionsCut, 1)
   t.is(await endless.next(), undefined)
 })

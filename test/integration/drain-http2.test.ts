@@ -14,6 +14,7 @@ import { clusterSession, readyHandler } from '../../lib/http/index.js'
 import { koaSession } from '../../lib/http/koa.js'
 import type { Cluster } from '../../lib/index.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
+import { pausableRuntime } from '../helpers/pausable-runtime.js'
 
 const secret = 'keep it to yourself'
 /** TLS without certificates: both sides know a key. */
@@ -22,7 +23,8 @@ const psk = Buffer.from('a key for both sides')
 
 type AnyHttp2Server = Http2Server | Http2SecureServer
 
-const alone = (t: ExecutionContext): Promise<Cluster> => loopbackGroup(t)('a', { membership: { service: 'static' } })
+const alone = (t: ExecutionContext, runtime = pausableRuntime()): Promise<Cluster> =>
+  loopbackGroup(t)('a', { runtime, membership: { service: 'static' } })
 
 async function portOf(server: AnyHttp2Server): Promise<number> {
   if (!server.listening) {
@@ -108,7 +110,8 @@ for (const [name, create] of Object.entries(apps)) {
 }
 
 test('over HTTP/2, requests under way end well and new clients are served until the grace is over', async t => {
-  const cluster = await alone(t)
+  const runtime = pausableRuntime()
+  const cluster = await alone(t, runtime)
   const slow: (() => void)[] = []
   const handle = clusterSession({ cluster, secret })
   const server = http2.createServer((req, res) =>
@@ -124,11 +127,13 @@ test('over HTTP/2, requests under way end well and new clients are served until 
   const first = await connect(t, server)
   const underWay = ask(first, '/slow')
   await until(() => slow.length === 1)
-  const drain = cluster.drain({ server, graceMs: 500, requestTimeoutMs: 60_000 })
+  runtime.pause()
+  const drain = cluster.drain({ server, graceMs: 100, requestTimeoutMs: 60_000 })
   const newcomer = await connect(t, server)
   const told = once(newcomer, 'goaway')
   t.is(await ask(newcomer), 'quick')
   await told
+  runtime.resume()
   await until(() => !server.listening)
   for (const end of slow) end()
   t.is(await underWay, 'slow')
@@ -161,7 +166,8 @@ test('requests that hang are cut and counted after requestTimeoutMs, over HTTP/2
 })
 
 test('a server that answers streams, not requests, is ended as well and its streams are left alone', async t => {
-  const cluster = await alone(t)
+  const runtime = pausableRuntime()
+  const cluster = await alone(t, runtime)
   const server = http2.createServer()
   let body = ''
   server.on('stream', async stream => {
@@ -170,12 +176,14 @@ test('a server that answers streams, not requests, is ended as well and its stre
     stream.end('done')
   })
   await portOf(server)
-  const drain = cluster.drain({ server, graceMs: 300, requestTimeoutMs: 60_000 })
+  runtime.pause()
+  const drain = cluster.drain({ server, graceMs: 100, requestTimeoutMs: 60_000 })
   const client = await connect(t, server)
   const stream = client.request({ ':method': 'POST' })
   stream.end('a body')
   let answer = ''
   for await (const text of stream.setEncoding('utf8')) answer += text
+  runtime.resume()
   t.deepEqual([body, answer], ['a body', 'done'])
   t.is(server.listenerCount('request'), 0)
   t.is((await drain).connectionsCut, 0)

@@ -14,6 +14,7 @@ import {
 } from '../../lib/http/index.js'
 import { type Cluster, createCluster, type DrainReport, type Session } from '../../lib/index.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
+import { pausableRuntime } from '../helpers/pausable-runtime.js'
 
 const DRAINING = fileURLToPath(new URL('../helpers/draining-process.js', import.meta.url))
 const secret = 'keep it to yourself'
@@ -67,7 +68,8 @@ function web(
 
 test('during a drain /ready answers 503, requests under way finish, and other members have their writes', async t => {
   const join = loopbackGroup(t)
-  const [a, b] = await Promise.all([join('a'), join('b')])
+  const runtime = pausableRuntime()
+  const [a, b] = await Promise.all([join('a', { runtime }), join('b', { runtime })])
   const slow: (() => void)[] = []
   const server = web(a, (req, res) => {
     const session = sessionOf(req)
@@ -89,13 +91,15 @@ test('during a drain /ready answers 503, requests under way finish, and other me
   await once(idle, 'data')
   const idleEnded = once(idle, 'close')
 
-  const drain = a.drain({ server, graceMs: 1_500 })
+  runtime.pause()
+  const drain = a.drain({ server, graceMs: 100 })
   const refused = await get(port, '/ready', agent)
   t.is(refused.status, 503)
   t.is(refused.body, '{"ready":false,"reason":"draining"}')
   const during = await get(port, '/', agent, cookie)
   t.is(during.status, 200)
   t.is(during.headers.connection, 'close')
+  runtime.resume()
   await idleEnded
   t.false(server.listening)
   t.is(a.state, 'draining')
@@ -121,7 +125,7 @@ test('a process drains at SIGTERM and ends by itself; its clients lose nothing',
   t.teardown(() => watcher.leave())
   const gone: string[] = []
   watcher.on('memberDisappeared', (member, reason) => gone.push(`${member.name} ${reason}`))
-  const child = fork(DRAINING, ['a', group, String(port), secret, '1500'])
+  const child = fork(DRAINING, ['a', group, String(port), secret, '300'])
   t.teardown(() => child.kill('SIGKILL'))
   const [{ port: httpPort }] = (await once(child, 'message')) as [{ port: number }]
   await until(() => watcher.members.length === 1)
@@ -144,9 +148,10 @@ test('a process drains at SIGTERM and ends by itself; its clients lose nothing',
     answers++
     t.deepEqual([reply.status, reply.body, reply.headers.connection], [200, String(answers), 'close'])
   }
+  child.send('resume')
   const [{ report }] = await told
   t.deepEqual(await exit, [0, null])
-  t.true(report.graceMs >= 1_499)
+  t.true(report.graceMs >= 299)
   t.deepEqual([report.undelivered, report.behind, report.connectionsCut], [0, [], 0])
   await until(() => gone.length > 0)
   t.deepEqual(gone, ['a left'])
@@ -155,7 +160,8 @@ test('a process drains at SIGTERM and ends by itself; its clients lose nothing',
 })
 
 test('in a drain, streams end at the signal, requests that hang are cut, and the report counts both', async t => {
-  const a = await loopbackGroup(t)('a', { membership: { service: 'static' } })
+  const runtime = pausableRuntime()
+  const a = await loopbackGroup(t)('a', { runtime, membership: { service: 'static' } })
   const open: string[] = []
   const server = web(a, (req, res) => {
     open.push(req.url ?? '')
@@ -170,7 +176,11 @@ test('in a drain, streams end at the signal, requests that hang are cut, and the
   const hanging = t.throwsAsync(get(port, '/hangs', agent))
   const upgraded = await upgrade(t, port, '')
   await until(() => open.length === 2)
-  const report = await a.drain({ server, graceMs: 0, requestTimeoutMs: 200 })
+  runtime.pause()
+  const drain = a.drain({ server, graceMs: 0, requestTimeoutMs: 200 })
+  await until(() => new Promise(resolve => server.getConnections((_error, count) => resolve(count === 2))))
+  runtime.resume()
+  const report = await drain
   t.is((await events).body, 'data: 1\n\ndata: bye\n\n')
   await hanging
   t.is(report.connectionsCut, 2)
@@ -296,7 +306,9 @@ test('a stream that outlives its session ends, and one whose change outlives thi
   const port = await listen(t, server)
   const agent = new Agent()
   const [ended, outlived] = [await get(port, '/login', agent), await get(port, '/login', agent)].map(cookieOf)
-  const replies = [get(port, '/a', agent, ended), get(port, '/b', agent, outlived)]
+  const replies = [get(port, '/a', agent, ended)]
+  await until(() => streams.length === 1)
+  replies.push(get(port, '/b', agent, outlived))
   await until(() => streams.length === 2 && b.sessions.size === 2)
 
   const id = decodeURIComponent(/sid=([^;]*)/.exec(ended ?? '')?.[1] ?? '').replace(/^s:|\.[^.]*$/g, '')
