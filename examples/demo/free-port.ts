@@ -11,11 +11,21 @@ export const PORT_MAX = 30_000
 
 const TRIES_MAX = 50
 
-/** A free port of 127.0.0.1. It is random, so that two runs at the same time rarely choose the same one. */
-export async function freePort(): Promise<number> {
+/** It begins at random, so that two runs at the same time rarely choose the same port. */
+let next = randomInt(FREE_PORT_MIN, PORT_MAX)
+
+/** A free port of 127.0.0.1. Each call gives another one, also if nobody listens on the earlier ones yet. */
+export function freePort(): Promise<number> {
+  return freePorts(1)
+}
+
+/** The first of `count` free ports in a row. */
+export async function freePorts(count: number): Promise<number> {
   for (let tries = 0; tries < TRIES_MAX; tries++) {
-    const port = randomInt(FREE_PORT_MIN, PORT_MAX)
-    if (await isFree(port)) return port
+    const first = next + count > PORT_MAX ? FREE_PORT_MIN : next
+    next = first + count
+    const areFree = await Promise.all(Array.from({ length: count }, (_, n) => isFree(first + n)))
+    if (areFree.every(Boolean)) return first
   }
   throw new Error(`No free port between ${FREE_PORT_MIN} and ${PORT_MAX}`)
 }

@@ -1,3 +1,4 @@
+import { access } from 'node:fs/promises'
 import test from 'ava'
 import type { Listener, Runtime, Stream, StreamEnd } from '../../lib/runtime/runtime.js'
 
@@ -190,6 +191,8 @@ export function networkConformance(name: string, make: () => NetworkUnderTest | 
   })
 
   check('the clock: timers in order, cancelled ones never, soon before timers', async (net, t) => {
+    // Only after I/O does Node run immediates before timers, however late it is.
+    await access('.')
     const { clock } = net.a
     const ran: string[] = []
     const start = clock.monotonic()

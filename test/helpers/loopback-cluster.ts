@@ -1,11 +1,20 @@
 import { randomBytes, randomInt } from 'node:crypto'
+import { threadId } from 'node:worker_threads'
 import type { ExecutionContext } from 'ava'
 import { type Cluster, type ClusterOptions, createCluster } from '../../lib/index.js'
+
+const PORTS_PER_FILE = 250
+let portCount = randomInt(PORTS_PER_FILE)
+
+/** A port on which a test hears no other test. Each test file runs in a thread, which has its own range. */
+export function multicastPort(): number {
+  return 10_000 + ((process.pid + threadId) % 40) * PORTS_PER_FILE + (portCount++ % PORTS_PER_FILE)
+}
 
 /** Starts members over loopback, in a group of their own. They leave when the test ends. */
 export function loopbackGroup(t: ExecutionContext): (name: string, more?: ClusterOptions) => Promise<Cluster> {
   const group = `test-${randomBytes(6).toString('hex')}`
-  const port = randomInt(20_000, 60_000)
+  const port = multicastPort()
   return async (name, more = {}) => {
     const cluster = await createCluster({
       ...more,

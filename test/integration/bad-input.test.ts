@@ -8,6 +8,7 @@ import { type Cluster, createChannel, createCluster, ListenError } from '../../l
 import type { Member } from '../../lib/membership/member.js'
 import { encodeMessage } from '../../lib/replication/messages/message-codec.js'
 import { NO_WRITES } from '../../lib/replication/model/delta.js'
+import { SimRandom } from '../../lib/testing/sim-random.js'
 import { decodeFrame, encodeFrame, PROTOCOL_VERSIONS } from '../../lib/wire/codec.js'
 import { encodeDatagram } from '../../lib/wire/datagram.js'
 import { FrameDecoder } from '../../lib/wire/frame.js'
@@ -30,6 +31,8 @@ interface Figures {
 }
 
 const figures = ({ channel }: Cluster): Figures => channel.stats() as unknown as Figures
+/** Bytes without a meaning. They are the same in each run, because random ones can be valid. */
+const noise = (length: number): Uint8Array => new SimRandom(length).bytes(length)
 const silent = { service: 'static' } as const
 /** An address without a listener. */
 const CLOSED_PORT = 9
@@ -191,7 +194,7 @@ test('bytes that are not frames are counted and close only their own connection'
     [Buffer.from('FLT2002 and what a Tomcat sends')],
     [damaged],
     [encodeFrame({ kind: 'echo', nonce: 1 })],
-    [encodeFrame({ kind: 'message', topic: '~sessions', ack: 2, payload: randomBytes(10) })],
+    [encodeFrame({ kind: 'message', topic: '~sessions', ack: 2, payload: noise(10) })],
     [hello, hello],
     [hello, encodeFrame({ kind: 'ack', received: 5, applied: 5, exceptions: [] })],
     [
@@ -218,9 +221,9 @@ test('invalid messages are rejected and counted, and the member keeps running', 
   const peer = new RawPeer(t, a)
   peer.write(encodeFrame(helloTo(a, group)))
   t.like((await peer.answers(1))[0], { kind: 'welcome' })
-  const garbage = [new Uint8Array(), Uint8Array.of(0xff), randomBytes(200), Buffer.from([0x08, 99])]
+  const garbage = [new Uint8Array(), Uint8Array.of(0xff), noise(200), Buffer.from([0x08, 99])]
   for (const payload of garbage) peer.write(encodeFrame({ kind: 'message', topic: '~sessions', ack: 2, payload }))
-  peer.write(encodeFrame({ kind: 'message', topic: 'no such topic', ack: 2, payload: randomBytes(10) }))
+  peer.write(encodeFrame({ kind: 'message', topic: 'no such topic', ack: 2, payload: noise(10) }))
   const count = garbage.length + 1
   await until(() => peer.frames.some(frame => frame?.kind === 'ack' && frame.received === count))
   const rejected = peer.frames.flatMap(frame => (frame?.kind === 'ack' ? frame.exceptions : []))
@@ -268,7 +271,7 @@ test('invalid requests and replies are rejected', async t => {
   await peer.answers(1)
   const topic = '~rpc:ask'
   const values = [null, 1, [], ['request', 'x', 1], ['error', 1, { toString: 1, valueOf: 1 }], ['other', 1, 1]]
-  for (const payload of [randomBytes(50), ...values.map(encodeValue)])
+  for (const payload of [noise(50), ...values.map(encodeValue)])
     peer.write(encodeFrame({ kind: 'message', topic, ack: 2, payload }))
   await until(() => peer.frames.some(frame => frame?.kind === 'ack' && frame.received === values.length + 1))
   t.is(figures(a).unknownTopic, 0)
@@ -301,10 +304,10 @@ test('random, foreign, oversized and forged datagrams are counted and dropped, a
   const valid = heartbeat()
   const garbage = [
     new Uint8Array(),
-    randomBytes(100),
-    randomBytes(1_400),
+    noise(100),
+    noise(1_400),
     Buffer.from('TRIBES-B and what a Tomcat sends'),
-    Buffer.concat([valid.subarray(0, 4), randomBytes(60)]),
+    Buffer.concat([valid.subarray(0, 4), noise(60)]),
     valid.subarray(0, valid.length - 1),
     Buffer.concat([valid, new Uint8Array(1_400)]),
     Buffer.concat([valid, new Uint8Array(60_000)]),
@@ -322,7 +325,7 @@ test('random, foreign, oversized and forged datagrams are counted and dropped, a
     heartbeat({ member: own, count: Number.MAX_SAFE_INTEGER, leaving: true }),
     heartbeat({ member: own, count: Number.MAX_SAFE_INTEGER, incarnation: Number.MAX_SAFE_INTEGER }),
     heartbeat({ leaving: true }),
-    heartbeat({ advertisements: [{ topic: '~sessions', bytes: randomBytes(17) }] }),
+    heartbeat({ advertisements: [{ topic: '~sessions', bytes: noise(17) }] }),
     ...Array.from({ length: 200 }, (_, index) => heartbeat({ member: stranger(`ghost${index}`) })),
   ]
   for (const bytes of forged) {

@@ -1,10 +1,11 @@
-import { randomBytes, randomInt } from 'node:crypto'
+import { randomBytes } from 'node:crypto'
 import { Channel } from '../../lib/channel/channel.js'
 import type { ChannelOptions, MembershipOptions } from '../../lib/channel/channel-options.js'
 import type { Interceptor } from '../../lib/channel/interceptor.js'
 import { tcpFailureDetector } from '../../lib/channel/interceptors/tcp-failure-detector.js'
 import { createNodeRuntime } from '../../lib/runtime/node-runtime.js'
 import type { Runtime } from '../../lib/runtime/runtime.js'
+import { multicastPort } from '../helpers/loopback-cluster.js'
 
 /** A group of its own: parallel runs must not meet. */
 export interface TestGroup {
@@ -13,7 +14,7 @@ export interface TestGroup {
 }
 
 export function testGroup(): TestGroup {
-  return { group: `test-${randomBytes(6).toString('hex')}`, multicastPort: randomInt(20_000, 60_000) }
+  return { group: `test-${randomBytes(6).toString('hex')}`, multicastPort: multicastPort() }
 }
 
 export interface TestChannelOptions {

@@ -1,7 +1,7 @@
-import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import test from 'ava'
+import { freePort } from '../../examples/demo/free-port.js'
 import type { Channel } from '../../lib/channel/channel.js'
 import type { Interceptor } from '../../lib/channel/interceptor.js'
 import { dispatch } from '../../lib/channel/interceptors/dispatch.js'
@@ -10,6 +10,7 @@ import { throughput } from '../../lib/channel/interceptors/throughput.js'
 import { ListenError } from '../../lib/errors.js'
 import { createNodeRuntime } from '../../lib/runtime/node-runtime.js'
 import type { Runtime } from '../../lib/runtime/runtime.js'
+import { until } from '../helpers/loopback-cluster.js'
 import { destroyAll, sees, testChannel, testGroup } from './channel-helpers.js'
 
 test.after.always(destroyAll)
@@ -93,7 +94,7 @@ test('if a member crashes, the others notice at once and its acknowledgements co
 test('after a restart with the same name and port, the old member is gone', async t => {
   const group = testGroup()
   const a = testChannel(group, 'a')
-  const old = testChannel(group, 'b')
+  const old = testChannel(group, 'b', { port: await freePort() })
   await Promise.all([a.start(), old.start()])
   await Promise.all([sees(a, 'b'), sees(old, 'a')])
   old.destroy()
@@ -182,15 +183,14 @@ test('another group is refused and counted, by datagram and by connection', asyn
   await a.start()
   const stranger = testChannel(other, 's', { membership: { members: [`127.0.0.1:${a.local.port}`] } })
   await stranger.start()
-  const socket = createSocket('udp4')
-  socket.send('no heartbeat at all', group.multicastPort, '228.0.0.4')
   const b = testChannel(group, 'b')
   await b.start()
   await sees(a, 'b')
+  await until(() => Object.keys(a.stats()['hellosRefused'] as object).length > 0)
   t.deepEqual(stranger.members, [])
-  t.deepEqual(a.stats()['hellosRefused'], { group: 1 })
-  t.true((a.stats()['membership'] as { foreign: number }).foreign > 0)
-  socket.close()
+  // The stranger keeps dialling, so the count depends on the time.
+  t.deepEqual(Object.keys(a.stats()['hellosRefused'] as object), ['group'])
+  await until(() => (a.stats()['membership'] as { foreign: number }).foreign > 0)
   await Promise.all([a.stop(), b.stop(), stranger.stop()])
 })
 

@@ -2,6 +2,7 @@ import { createServer } from 'node:net'
 import test from 'ava'
 import { addExtension, Packr } from 'msgpackr'
 import sinon from 'sinon'
+import { freePort } from '../../examples/demo/free-port.js'
 import {
   type ClusterOptions,
   createCluster,
@@ -32,7 +33,7 @@ test('a session written on one member is readable on all, and survives its write
 
 test('a restarted member has all sessions when it has joined, and its old entry is gone', async t => {
   const join = loopbackGroup(t)
-  const [a, b] = await Promise.all([join('a'), join('b')])
+  const [a, b] = await Promise.all([join('a', { receiver: { port: await freePort() } }), join('b')])
   const port = a.channel.local.port
   const ids = Array.from({ length: 300 }, (_, i) => a.sessions.create({ attributes: [['n', i]] }).id)
   await until(() => b.sessions.size === 300)

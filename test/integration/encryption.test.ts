@@ -1,5 +1,4 @@
 import { Buffer } from 'node:buffer'
-import { randomInt } from 'node:crypto'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { copyFile, mkdtemp, rm } from 'node:fs/promises'
@@ -8,9 +7,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
+import { freePort } from '../../examples/demo/free-port.js'
 import type { Cluster, ClusterOptions } from '../../lib/index.js'
 import { fasterRuntime } from '../helpers/faster-runtime.js'
-import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
+import { loopbackGroup, multicastPort, until } from '../helpers/loopback-cluster.js'
 
 const secret = 'a secret that all members share'
 const other = 'another secret, as long as that'
@@ -48,8 +48,7 @@ async function turnedAway(
 /** Everything that crosses the network while a session is written on one member and read on the other. */
 async function eavesdropped(t: ExecutionContext, options: ClusterOptions): Promise<string> {
   const heard: Buffer[] = []
-  // Below the ports that the system gives to outgoing connections.
-  const [multicast, port] = [randomInt(20_000, 32_000), randomInt(20_000, 32_000)]
+  const [multicast, port] = [multicastPort(), await freePort()]
   const socket = createSocket({ type: 'udp4', reuseAddr: true }).on('message', bytes => heard.push(bytes))
   socket.bind(multicast)
   await once(socket, 'listening')

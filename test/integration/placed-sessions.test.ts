@@ -10,7 +10,8 @@ import { visitTwoServers } from '../conformance/two-servers.js'
 import { until } from '../helpers/loopback-cluster.js'
 import { type PlacedServers, placedServers } from '../helpers/placed-servers.js'
 
-const test = anyTest as TestFn<PlacedServers>
+// One test blocks the process. The time limits of others would run out meanwhile.
+const test = (anyTest as TestFn<PlacedServers>).serial
 
 test.before(async t => {
   Object.assign(t.context, await placedServers())

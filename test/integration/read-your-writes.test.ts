@@ -18,12 +18,12 @@ function losing(): { isOn: boolean; readonly interceptor: Interceptor } {
   return loss
 }
 
-/** Serves a counter with the sessions of a member. */
+/** Serves a counter with the sessions of a member. On a busy machine a write can take longer than the usual `catchUpMs`. */
 async function serve(
   t: ExecutionContext,
   cluster: Cluster,
   stats = new SessionHttpStats(),
-  catchUpMs = 250,
+  catchUpMs = 10_000,
 ): Promise<number> {
   const handle = clusterSession({ cluster, secret: 'keep it to yourself', stats, catchUpMs })
   const server = createServer((req, res) => {
@@ -50,8 +50,7 @@ test('if a write is lost on the way to the next member, that member fetches it b
   await join('c', NO_ACK)
   await until(() => a.members.length === 2 && b.members.length === 2)
   const stats = new SessionHttpStats()
-  // To fetch the write may take a busy machine longer than a request waits by default.
-  const [atA, atB] = [await serve(t, a), await serve(t, b, stats, 10_000)]
+  const [atA, atB] = [await serve(t, a), await serve(t, b, stats)]
   const browser = new Browser(atA)
   loss.isOn = true
   t.is((await browser.get('/add')).text, '1 false')
@@ -73,9 +72,10 @@ test('a request is stale while a write cannot be fetched, and finds it afterward
   const b = await join('b', { ...NO_ACK, interceptors: [loss.interceptor] })
   await until(() => a.members.length === 1 && b.members.length === 1)
   const stats = new SessionHttpStats()
-  const [atA, atB] = [await serve(t, a), await serve(t, b, stats)]
+  const [atA, atB] = [await serve(t, a), await serve(t, b, stats, 250)]
   const browser = new Browser(atA)
   await browser.get('/add')
+  await until(() => b.sessions.size === 1)
   t.is((await browser.at(atB, '/')).text, '1 false')
   loss.isOn = true
   await browser.get('/add')
@@ -113,9 +113,10 @@ test('if a write is lost with its member, one request is stale and later ones do
   const c = await join('c', NO_ACK)
   await until(() => [a, b, c].every(({ members }) => members.length === 2))
   const stats = new SessionHttpStats()
-  const [atA, atB] = [await serve(t, a), await serve(t, b, stats)]
+  const [atA, atB] = [await serve(t, a), await serve(t, b, stats, 250)]
   const browser = new Browser(atA)
   await browser.get('/add')
+  await until(() => b.sessions.size === 1)
   t.is((await browser.at(atB, '/')).text, '1 false')
   loss.isOn = true
   c.channel.destroy()

@@ -1,12 +1,12 @@
-import { randomInt } from 'node:crypto'
 import test from 'ava'
+import { freePorts } from '../../examples/demo/free-port.js'
 import { InvalidOptionError } from '../../lib/index.js'
 import { loopbackGroup } from '../helpers/loopback-cluster.js'
 
 test('processes with one configuration get different names, and a new process the name that is free', async t => {
   const join = loopbackGroup(t)
   const start = (): ReturnType<typeof join> => join('web-{worker}', { receiver: { port } })
-  const port = randomInt(20_000, 30_000)
+  const port = await freePorts(3)
   const [first, second, third] = [await start(), await start(), await start()]
   t.deepEqual(
     [first, second, third].map(({ name }) => name),

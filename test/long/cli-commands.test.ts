@@ -1,7 +1,8 @@
-import { randomBytes, randomInt } from 'node:crypto'
+import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { get, type IncomingMessage } from 'node:http'
 import test, { type ExecutionContext } from 'ava'
+import { freePort } from '../../examples/demo/free-port.js'
 import { AdminService, type ClusterReport, type SessionList } from '../../lib/admin/index.js'
 import { type Cluster, type ClusterOptions, createCluster } from '../../lib/index.js'
 import type { Network } from '../../lib/runtime/runtime.js'
@@ -36,13 +37,13 @@ class Group {
     return cluster
   }
 
-  run(...args: string[]): CommandProcess {
+  run(name: string, ...args: string[]): CommandProcess {
     const place = ['--group', this.#options.group ?? '', '--address', '127.0.0.1', '--port', '0']
     const members = this.#addresses().flatMap(address => ['--member', address])
     const { secret } = this.#options
     return command(
       this.#t,
-      [...args, ...place, ...members],
+      [name, ...place, ...members, ...args],
       secret === undefined ? {} : { CLUSTER_SECRET: String(secret) },
     )
   }
@@ -96,14 +97,16 @@ test.serial('sessions finds those of a user, or by the beginning of an id, and s
   const group = new Group(t)
   const web1 = await group.start('web1')
   await login(web1, 'ann', '\u001b[2Jtea')
-  await login(web1, 'bob', 'milk')
+  // One random id in 64 begins with a hyphen, and then looks like an option.
+  const ofBob = web1.sessions.create({ id: '-Qm3xT7pLw2Zk9RvHs4Yd8NcFj6Ge1Ua' })
+  await web1.users.login(ofBob, 'bob', { keepId: true })
   const ids = [...web1.sessions].map(({ id }) => id)
-  const [ofBob] = web1.users.sessions('bob')
+
   const ofAnn = group.run('sessions', '--user', 'ann', '--attributes')
   t.is(await ofAnn.ended, 0)
   t.regex(ofAnn.output(), /^\S+ +ann +\d+ s +web1 +cart=/m)
   t.false(ofAnn.output().includes('bob') || ofAnn.output().includes('\u001b'))
-  const byId = group.run('sessions', ofBob?.id ?? '', '--json')
+  const byId = group.run('sessions', '--json', '--', ofBob.id)
   t.is(await byId.ended, 0)
   t.is((JSON.parse(byId.output()) as SessionList).sessions[0]?.principal, 'bob')
   for (const id of ids) t.false((ofAnn.output() + byId.output()).includes(id))
@@ -194,7 +197,7 @@ test.serial(
   'without a secret, a command connects to no other host, also if a server of this host names one',
   async t => {
     // An address for documentation.
-    const receiver = { address: '127.0.0.1', port: randomInt(20_000, 30_000), announce: '198.51.100.7' }
+    const receiver = { address: '127.0.0.1', port: await freePort(), announce: '198.51.100.7' }
     const web1 = await createCluster({ name: 'web1', membership: { service: 'static' }, receiver })
     t.teardown(() => web1.leave())
     const runtime = fasterRuntime(5)

@@ -1,11 +1,13 @@
-import { randomBytes, randomInt } from 'node:crypto'
+import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
+import { freePort } from '../../examples/demo/free-port.js'
 import { type Cluster, type ClusterOptions, createCluster } from '../../lib/index.js'
 import { createNodeRuntime } from '../../lib/runtime/node-runtime.js'
 import type { Clock, Network, Runtime } from '../../lib/runtime/runtime.js'
 import { encodeFrame } from '../../lib/wire/codec.js'
+import { multicastPort } from '../helpers/loopback-cluster.js'
 import { command, dialledIn, runHere, secretFile } from '../integration/cli-helpers.js'
 
 const SECRET = 'a secret that only this test knows'
@@ -64,7 +66,7 @@ test.serial('all is well: the doctor names the server that a new one would find'
 
 test.serial('all is well by multicast, also for a server that runs already', async t => {
   const group = groupName()
-  const port = randomInt(20_000, 60_000)
+  const port = multicastPort()
   const options: ClusterOptions = { group, membership: { service: 'multicast', bind: '127.0.0.1', port } }
   const [web1] = await Promise.all([member(t, 'web1', options), member(t, 'web2', options)])
   const multicast = ['--interface', '127.0.0.1', '--multicast', `228.0.0.4:${port}`]
@@ -74,7 +76,7 @@ test.serial('all is well by multicast, also for a server that runs already', asy
 })
 
 test.serial('no multicast on the interface', async t => {
-  const port = randomInt(20_000, 60_000)
+  const port = multicastPort()
   const multicast = ['--interface', '127.0.0.1', '--multicast', `228.0.0.4:${port}`]
   const { network } = createNodeRuntime()
   // As a cloud does: datagrams to the group are accepted, and go nowhere.
@@ -107,7 +109,7 @@ test.serial('another group', async t => {
 })
 
 test.serial('another group, heard by multicast', async t => {
-  const port = randomInt(20_000, 60_000)
+  const port = multicastPort()
   const group = groupName()
   await member(t, 'web1', { group, membership: { service: 'multicast', bind: '127.0.0.1', port } })
   const verdict = await verdictOf(['--interface', '127.0.0.1', '--multicast', `228.0.0.4:${port}`])
@@ -188,7 +190,7 @@ test.serial('this server is announced on loopback, and the others are on another
   // An address for documentation.
   const web = await member(t, 'web1', {
     group,
-    receiver: { port: randomInt(20_000, 60_000), announce: '198.51.100.7' },
+    receiver: { port: await freePort(), announce: '198.51.100.7' },
   })
   const address = `127.0.0.1:${web.channel.local.port}`
   const { hosts, connect } = dialledIn(createNodeRuntime().network)
@@ -212,7 +214,7 @@ test.serial('a DNS name that leads only to the server itself, whether it runs or
   const group = groupName()
   const lookup = async (): Promise<string[]> => ['127.0.0.1']
   const { port } = (await member(t, 'web1', { group })).channel.local
-  for (const own of [port, randomInt(20_000, 60_000)]) {
+  for (const own of [port, await freePort()]) {
     const verdict = await verdictOf(['--group', group, '--port', String(own), '--dns', `shop.example:${own}`], {
       lookup,
     })
@@ -263,7 +265,7 @@ test.serial('two servers that were started with different options', async t => {
 })
 
 test.serial('nobody else runs', async t => {
-  const port = randomInt(20_000, 60_000)
+  const port = multicastPort()
   const verdict = await verdictOf(['--interface', '127.0.0.1', '--multicast', `228.0.0.4:${port}`])
   t.deepEqual(verdict.causes, ['nobody'])
   t.regex(verdict.firstLine, /^No server was found by multicast .*try again with --member HOST:PORT\.$/)

@@ -1,9 +1,9 @@
-import { randomInt } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
+import { freePorts } from '../../examples/demo/free-port.js'
 import { type Cluster, createCluster } from '../../lib/index.js'
 import { until } from '../helpers/loopback-cluster.js'
 import { type CommandProcess, command, secretFile } from '../integration/cli-helpers.js'
@@ -47,7 +47,7 @@ async function load(cluster: Cluster, ids: readonly string[]): Promise<void> {
 }
 
 test('with --disk, sessions outlive the end of all session servers', async t => {
-  const port = randomInt(20_000, 60_000)
+  const port = await freePorts(2)
   const folder = mkdtempSync(path.join(tmpdir(), 'tribeline-'))
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   const args = ['--secret-file', secretFile(t, SECRET)]
@@ -76,7 +76,7 @@ test('with --disk, sessions outlive the end of all session servers', async t => 
 })
 
 test('session servers hold what web servers write, and one that is stopped gives its sessions to the others', async t => {
-  const port = randomInt(20_000, 60_000)
+  const port = await freePorts(3)
   const args = ['--secret-file', secretFile(t, SECRET)]
   const [first, second] = await Promise.all([
     start(t, 's1', port, port + 1, [...args, '--health-port', String(port + 2)]),
