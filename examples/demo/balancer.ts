@@ -2,7 +2,7 @@ import { Agent, createServer, get, type IncomingMessage, type ServerResponse } f
 import type { AddressInfo } from 'node:net'
 import { Readable } from 'node:stream'
 import { createProxyServer } from 'httpxy'
-import { ATTEMPTS_HEADER, ROUTE_COOKIE, type Target } from './protocol.js'
+import { ATTEMPTS_HEADER, GAVE_UP_HEADER, ROUTE_COOKIE, type Target } from './protocol.js'
 
 const BODY_BYTES_MAX = 65_536
 const PROXY_TIMEOUT_MS = 2_000
@@ -49,6 +49,7 @@ class Balancer {
         if (res.headersSent || res.destroyed) return void res.destroy()
       }
     }
+    res.setHeader(GAVE_UP_HEADER, '1')
     answer(res, 503, { error: 'no server answers' })
   }
 

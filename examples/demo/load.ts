@@ -1,6 +1,6 @@
 import { Agent, type IncomingMessage, request } from 'node:http'
 import { setTimeout as delay } from 'node:timers/promises'
-import { ATTEMPTS_HEADER, type CartState, ROUTE_COOKIE, STEP_HEADER, STEPS_KEPT } from './protocol.js'
+import { ATTEMPTS_HEADER, type CartState, GAVE_UP_HEADER, ROUTE_COOKIE, STEP_HEADER, STEPS_KEPT } from './protocol.js'
 
 const RAMP_MS = 2_000
 const CLIENT_TIMEOUT_MS = 10_000
@@ -260,7 +260,8 @@ export class Load {
         takeCookies(client, res)
         if (res.statusCode !== 200) {
           res.resume()
-          return reject(new Error(`Status ${res.statusCode}`))
+          const why = res.headers[GAVE_UP_HEADER] === undefined ? '' : ' from the balancer: no server answered in time'
+          return reject(new Error(`Status ${res.statusCode}${why}`))
         }
         readJson(res)
           .then(state => resolve({ state: state as CartState, attempts: Number(res.headers[ATTEMPTS_HEADER] ?? 1) }))

@@ -92,3 +92,6 @@ export const ROUTE_COOKIE = 'tribeline_route'
 export const STEP_HEADER = 'x-demo-step'
 /** The number of servers that the balancer tried. */
 export const ATTEMPTS_HEADER = 'x-demo-attempts'
+
+/** Marks a 503 of the balancer itself, so that it is not taken for one of a server. */
+export const GAVE_UP_HEADER = 'x-gave-up'

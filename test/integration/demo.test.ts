@@ -128,6 +128,17 @@ test('the demo’s balancer keeps idle connections open for longer than its clie
   t.is(response.headers.get('keep-alive'), 'timeout=65')
 })
 
+test('clients of the demo say if an error comes from the balancer', async t => {
+  const fleet = new Fleet([], 'none')
+  t.teardown(() => fleet.killAll())
+  await fleet.startBalancer()
+  const load = new Load(fleet.balancerPort, 1, { thinkMs: [0, 0] })
+  load.start()
+  await until(() => load.reasons.size > 0)
+  await load.stop()
+  t.deepEqual([...load.reasons.keys()], ['Status 503 from the balancer: no server answered in time'])
+})
+
 test('if the server that answers the page of the demo is killed, another one goes on with it', async t => {
   const fleet = new Fleet(['a', 'b'], 'none')
   t.teardown(() => fleet.killAll())
