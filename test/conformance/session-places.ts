@@ -5,7 +5,8 @@ import type { ExecutionContext } from 'ava'
 import type { Cluster } from '../../lib/cluster/cluster.js'
 import { diskStorage } from '../../lib/disk/index.js'
 import type { SessionHost } from '../../lib/http/requests/session-host.js'
-import { loopbackGroup } from '../helpers/loopback-cluster.js'
+import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
+import { patientRuntime } from '../helpers/patient-runtime.js'
 import { oneManager, twoManagers } from '../helpers/session-managers.js'
 import type { EmbeddedSetUp } from './set-ups.js'
 
@@ -28,6 +29,7 @@ const GROUPS_MAX = 16
 
 /** Members of a set-up, with real sockets and disks. */
 export function placeOf({ kind, servers, isDurable, sessionsOf }: EmbeddedSetUp): SessionPlace {
+  const runtime = patientRuntime()
   const turns = new Map<ExecutionContext, Promise<void>>()
   return {
     async members(t, count) {
@@ -44,13 +46,17 @@ export function placeOf({ kind, servers, isDurable, sessionsOf }: EmbeddedSetUp)
         const sessions = { ...sessionsOf(name), ...(kind === 'delta' ? {} : { partitions: 2 }) }
         const hasDisk = isDurable && sessions.weight !== 0
         return start(name, {
+          runtime,
           replication,
           sessions: hasDisk ? { ...sessions, storage: diskStorage({ path: path.join(folder, name) }) } : sessions,
         })
       }
-      for (const name of servers.slice(0, 1)) await member(name)
+      const others = await Promise.all(servers.slice(0, 1).map(member))
       const one = await member('node1')
-      return [one, count === 1 ? one : await member('node2')]
+      const two = count === 1 ? one : await member('node2')
+      const all = [...new Set([...others, one, two])]
+      await until(() => all.every(({ members }) => members.length === all.length - 1))
+      return [one, two]
     },
   }
 }

@@ -4,10 +4,10 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { clusterSession, readyHandler, type SessionRequest } from '../../lib/http/index.js'
 import { createCluster } from '../../lib/index.js'
-import { pausableRuntime } from './pausable-runtime.js'
+import { patientRuntime } from './patient-runtime.js'
 
 const [name = 'child', group = 'test', port, secret = 'secret', graceMs = '0'] = process.argv.slice(2)
-const runtime = pausableRuntime()
+const runtime = patientRuntime()
 const cluster = await createCluster({
   runtime,
   name,

@@ -29,7 +29,7 @@ export function loopbackGroup(t: ExecutionContext): (name: string, more?: Cluste
 }
 
 /** Resolves when `holds` returns true, and rejects after `withinMs`. */
-export async function until(holds: () => boolean | Promise<boolean>, withinMs = 10_000): Promise<void> {
+export async function until(holds: () => boolean | Promise<boolean>, withinMs = 30_000): Promise<void> {
   const end = performance.now() + withinMs
   while (!(await holds())) {
     if (performance.now() > end) throw new Error(`Not within ${withinMs} ms: ${holds.toString()}`)

@@ -1,5 +1,7 @@
 import { randomBytes, randomInt } from 'node:crypto'
 import { type Cluster, createCluster, type SessionsOptions } from '../../lib/index.js'
+import { createNodeRuntime } from '../../lib/runtime/node-runtime.js'
+import type { Runtime } from '../../lib/runtime/runtime.js'
 import { until } from './loopback-cluster.js'
 
 /** Three servers whose sessions lie on two of them. */
@@ -13,11 +15,15 @@ export interface PlacedServers {
 }
 
 /** Starts them, and waits until they see each other. `more`: further options of the one that holds no sessions. */
-export async function placedServers(more: SessionsOptions = {}): Promise<PlacedServers> {
+export async function placedServers(
+  more: SessionsOptions = {},
+  runtime: Runtime = createNodeRuntime(),
+): Promise<PlacedServers> {
   const group = `test-${randomBytes(6).toString('hex')}`
   const port = randomInt(20_000, 60_000)
   const start = (name: string, sessions: SessionsOptions): Promise<Cluster> =>
     createCluster({
+      runtime,
       name,
       group,
       membership: { bind: '127.0.0.1', port },
@@ -29,6 +35,6 @@ export async function placedServers(more: SessionsOptions = {}): Promise<PlacedS
     start('other', {}),
     start('web', { weight: 0, ...more }),
   ])
-  await until(() => web.members.length === 2)
+  await until(() => [holder, other, web].every(({ members }) => members.length === 2))
   return { holder, other, web }
 }

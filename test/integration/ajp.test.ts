@@ -20,7 +20,7 @@ import {
   packet,
 } from '../helpers/ajp-client.js'
 import { until } from '../helpers/loopback-cluster.js'
-import { pausableRuntime } from '../helpers/pausable-runtime.js'
+import { patientRuntime } from '../helpers/patient-runtime.js'
 import { VirtualClock } from '../helpers/virtual-clock.js'
 
 const POST = 4
@@ -815,7 +815,7 @@ test('listening on a taken port is an error', async t => {
 })
 
 test('a drain waits for requests over AJP, and cuts them off after its time', async t => {
-  const runtime = pausableRuntime()
+  const runtime = patientRuntime()
   const cluster = await createCluster({
     runtime,
     group: `ajp-${randomBytes(6).toString('hex')}`,

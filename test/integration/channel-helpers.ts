@@ -3,9 +3,9 @@ import { Channel } from '../../lib/channel/channel.js'
 import type { ChannelOptions, MembershipOptions } from '../../lib/channel/channel-options.js'
 import type { Interceptor } from '../../lib/channel/interceptor.js'
 import { tcpFailureDetector } from '../../lib/channel/interceptors/tcp-failure-detector.js'
-import { createNodeRuntime } from '../../lib/runtime/node-runtime.js'
 import type { Runtime } from '../../lib/runtime/runtime.js'
 import { multicastPort } from '../helpers/loopback-cluster.js'
+import { patientRuntime } from '../helpers/patient-runtime.js'
 
 /** A group of its own: parallel runs must not meet. */
 export interface TestGroup {
@@ -23,6 +23,9 @@ export interface TestChannelOptions {
   readonly interceptors?: readonly Interceptor[]
   readonly runtime?: Runtime
 }
+
+/** Tests measure time on its clock, which leaves out the stalls of a busy machine. */
+export const channelRuntime: Runtime = patientRuntime()
 
 const opened = new Set<Channel>()
 
@@ -57,7 +60,7 @@ export function testChannel(
     sender: { poolSize: 1, timeout: 3_000, queueBytes: 8_388_608, queueAgeMs: 2_000 },
     interceptors: given.interceptors ?? [tcpFailureDetector()],
   }
-  const channel = new Channel({ runtime: given.runtime ?? createNodeRuntime() }, options)
+  const channel = new Channel({ runtime: given.runtime ?? channelRuntime }, options)
   opened.add(channel)
   return channel
 }

@@ -6,7 +6,7 @@ import { InvalidStateError, ListenError } from '../../lib/errors.js'
 import { createNodeRuntime } from '../../lib/runtime/node-runtime.js'
 import type { Network, Runtime } from '../../lib/runtime/runtime.js'
 import { encodeDatagram } from '../../lib/wire/datagram.js'
-import { destroyAll, sees, testChannel, testGroup } from './channel-helpers.js'
+import { channelRuntime, destroyAll, sees, testChannel, testGroup } from './channel-helpers.js'
 
 test.after.always(destroyAll)
 
@@ -115,8 +115,8 @@ test('a forged goodbye removes no member, and a real one is noticed at once', as
   socket.setMulticastInterface('127.0.0.1')
   socket.send(forged, group.multicastPort, '228.0.0.4')
   // Waits for the datagram to have been acted upon: each later message is a round trip of its own.
-  const deadlineMs = performance.now() + 5_000
-  while ((a.stats()['verifications'] as number) === before && performance.now() < deadlineMs) {
+  const deadlineMs = channelRuntime.clock.monotonic() + 5_000
+  while ((a.stats()['verifications'] as number) === before && channelRuntime.clock.monotonic() < deadlineMs) {
     await a.send('still there?', { ack: 'received' })
   }
   t.is(a.stats()['verifications'], before + 1)
@@ -125,11 +125,11 @@ test('a forged goodbye removes no member, and a real one is noticed at once', as
   t.deepEqual(told, [])
   socket.close()
 
-  const leftMs = performance.now()
+  const leftMs = channelRuntime.clock.monotonic()
   const gone = new Promise<void>(resolve => a.on('memberDisappeared', () => resolve()))
   await Promise.all([b.stop(), gone])
   t.deepEqual(told, ['b left'])
-  t.true(performance.now() - leftMs < 1_000)
+  t.true(channelRuntime.clock.monotonic() - leftMs < 1_000)
   await a.stop()
 })
 
@@ -150,12 +150,12 @@ test('if members crash under load, all others notice at once', async t => {
       channel =>
         new Promise<string>(resolve => {
           channel.once('memberDisappeared', ({ name }, reason) => {
-            delaysMs.push(performance.now() - startedMs)
+            delaysMs.push(channelRuntime.clock.monotonic() - startedMs)
             resolve(`${name} ${reason}`)
           })
         }),
     )
-    const startedMs = performance.now()
+    const startedMs = channelRuntime.clock.monotonic()
     victim.destroy()
     const seen = await Promise.all(survivors)
     t.true(seen.every(what => what === `${names[count - 1]} dead`))

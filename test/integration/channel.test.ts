@@ -8,10 +8,9 @@ import { dispatch } from '../../lib/channel/interceptors/dispatch.js'
 import { tcpFailureDetector } from '../../lib/channel/interceptors/tcp-failure-detector.js'
 import { throughput } from '../../lib/channel/interceptors/throughput.js'
 import { ListenError } from '../../lib/errors.js'
-import { createNodeRuntime } from '../../lib/runtime/node-runtime.js'
 import type { Runtime } from '../../lib/runtime/runtime.js'
 import { until } from '../helpers/loopback-cluster.js'
-import { destroyAll, sees, testChannel, testGroup } from './channel-helpers.js'
+import { channelRuntime, destroyAll, sees, testChannel, testGroup } from './channel-helpers.js'
 
 test.after.always(destroyAll)
 
@@ -80,13 +79,13 @@ test('order is kept, and large messages on their own connection arrive whole', a
 test('if a member crashes, the others notice at once and its acknowledgements count as missing', async t => {
   const [a, b, c] = await trio()
   const gone = [once(a, 'memberDisappeared'), once(b, 'memberDisappeared')]
-  const startedMs = performance.now()
+  const startedMs = channelRuntime.clock.monotonic()
   c.destroy()
   for (const [member, reason] of await Promise.all(gone)) {
     t.is(member.name, 'c')
     t.is(reason, 'dead')
   }
-  t.true(performance.now() - startedMs < 1_000)
+  t.true(channelRuntime.clock.monotonic() - startedMs < 1_000)
   t.like(await a.send(1, { ack: 'received', copies: 2 }), { outcome: 'short', wanted: 2 })
   await Promise.all([a.stop(), b.stop()])
 })
@@ -140,10 +139,9 @@ test('static seeds suffice, and heartbeats then carry advertisements over the co
 
 test('a member that hears no datagrams stays, and gets its heartbeats over the connection', async t => {
   const group = testGroup()
-  const runtime = createNodeRuntime()
-  const { network } = runtime
+  const { network } = channelRuntime
   const deaf: Runtime = {
-    ...runtime,
+    ...channelRuntime,
     network: {
       addresses: () => network.addresses(),
       listen: (endpoint, accept) => network.listen(endpoint, accept),

@@ -14,7 +14,7 @@ import { clusterSession, readyHandler } from '../../lib/http/index.js'
 import { koaSession } from '../../lib/http/koa.js'
 import type { Cluster } from '../../lib/index.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
-import { pausableRuntime } from '../helpers/pausable-runtime.js'
+import { patientRuntime } from '../helpers/patient-runtime.js'
 
 const secret = 'keep it to yourself'
 /** TLS without certificates: both sides know a key. */
@@ -23,7 +23,7 @@ const psk = Buffer.from('a key for both sides')
 
 type AnyHttp2Server = Http2Server | Http2SecureServer
 
-const alone = (t: ExecutionContext, runtime = pausableRuntime()): Promise<Cluster> =>
+const alone = (t: ExecutionContext, runtime = patientRuntime()): Promise<Cluster> =>
   loopbackGroup(t)('a', { runtime, membership: { service: 'static' } })
 
 async function portOf(server: AnyHttp2Server): Promise<number> {
@@ -110,7 +110,7 @@ for (const [name, create] of Object.entries(apps)) {
 }
 
 test('over HTTP/2, requests under way end well and new clients are served until the grace is over', async t => {
-  const runtime = pausableRuntime()
+  const runtime = patientRuntime()
   const cluster = await alone(t, runtime)
   const slow: (() => void)[] = []
   const handle = clusterSession({ cluster, secret })
@@ -166,7 +166,7 @@ test('requests that hang are cut and counted after requestTimeoutMs, over HTTP/2
 })
 
 test('a server that answers streams, not requests, is ended as well and its streams are left alone', async t => {
-  const runtime = pausableRuntime()
+  const runtime = patientRuntime()
   const cluster = await alone(t, runtime)
   const server = http2.createServer()
   let body = ''

@@ -14,7 +14,7 @@ import {
 } from '../../lib/http/index.js'
 import { type Cluster, createCluster, type DrainReport, type Session } from '../../lib/index.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
-import { pausableRuntime } from '../helpers/pausable-runtime.js'
+import { patientRuntime } from '../helpers/patient-runtime.js'
 
 const DRAINING = fileURLToPath(new URL('../helpers/draining-process.js', import.meta.url))
 const secret = 'keep it to yourself'
@@ -68,7 +68,7 @@ function web(
 
 test('during a drain /ready answers 503, requests under way finish, and other members have their writes', async t => {
   const join = loopbackGroup(t)
-  const runtime = pausableRuntime()
+  const runtime = patientRuntime()
   const [a, b] = await Promise.all([join('a', { runtime }), join('b', { runtime })])
   const slow: (() => void)[] = []
   const server = web(a, (req, res) => {
@@ -160,7 +160,7 @@ test('a process drains at SIGTERM and ends by itself; its clients lose nothing',
 })
 
 test('in a drain, streams end at the signal, requests that hang are cut, and the report counts both', async t => {
-  const runtime = pausableRuntime()
+  const runtime = patientRuntime()
   const a = await loopbackGroup(t)('a', { runtime, membership: { service: 'static' } })
   const open: string[] = []
   const server = web(a, (req, res) => {

@@ -1,6 +1,7 @@
 import anyTest, { type TestFn } from 'ava'
 import { Browser, secret, type VisitHandler } from '../conformance/adapter-suite.js'
 import { adapters } from '../conformance/adapters.js'
+import { patientRuntime } from '../helpers/patient-runtime.js'
 import { type PlacedServers, placedServers } from '../helpers/placed-servers.js'
 
 const CACHED = 1_000
@@ -10,7 +11,7 @@ const AT_ONCE = 50
 const test = anyTest as TestFn<PlacedServers & { readonly others: readonly string[] }>
 
 test.before(async t => {
-  const servers = await placedServers({ cachedSessions: CACHED })
+  const servers = await placedServers({ cachedSessions: CACHED }, patientRuntime())
   const { sessions } = servers.holder
   const others = Array.from({ length: CACHED + 100 }, () => sessions.create({ attributes: [['n', 1]] }).id)
   Object.assign(t.context, servers, { others })
