@@ -1,13 +1,12 @@
-import { Buffer } from 'node:buffer'
+import type { Buffer } from 'node:buffer'
 import { SessionUnavailableError } from '../errors.js'
 import type { RecordKeeper } from '../replication/record-keeper.js'
-import type { KeptCopy } from '../replication/repair/kept-copy.js'
+import { isRecordEntry, type KeptCopy } from '../replication/repair/kept-copy.js'
 import type { Clock } from '../runtime/runtime.js'
 import type { Housekeeping } from './housekeeping.js'
 import { type KeptChange, type KeptFile, KeptFileError } from './kept-file.js'
+import { decodeHeader, encodeHeader, HEADERS, type ScopeHeader } from './scope-header.js'
 
-/** The header begins with the group's time when it was made. */
-const TIME_BYTES = 8
 /** Bytes, and records, that are written in one go. Requests wait while they are collected. */
 const WRITE_BYTES = 262_144
 const WRITE_RECORDS = 100
@@ -19,17 +18,19 @@ export interface ScopeDisk {
   /** If more changes than this wait for a file that cannot be written, all records are written again instead. */
   readonly waitingMax: number
   readonly housekeeping: Housekeeping
-  /** Undefined while the file cannot be used. */
+  /** Undefined while the file cannot be read. */
   readonly file: KeptFile | undefined
-  /** Names of the scopes that the file had at the start. */
+  /** Names of the scopes that the file had when it was opened. */
   readonly kept: ReadonlySet<string>
-  /** Opens the file, if that was not done yet. Undefined if it cannot be used. Never rejects. */
-  opened(): Promise<KeptFile | undefined>
+  /** See {@link ScopeHeader}. */
+  hadPeers: boolean
+  /** Opens the file, if that was not done yet. Never rejects. */
+  opened(): Promise<void>
   stored(): Promise<boolean>
-  /** Deletes a scope. */
-  drop(name: string): void
+  /** Forgets a scope. Its records are deleted only if they were read, because nobody else may have them. */
+  drop(name: string, wasRead: boolean): void
   /** The file could not be read. */
-  failed(error: unknown): Promise<void>
+  failed(error: unknown, file: KeptFile): Promise<void>
   /** Something that an operator should know. */
   readonly tell: (text: string) => void
 }
@@ -46,10 +47,13 @@ export class DiskScope implements RecordKeeper {
   #altered = new Set<string>()
   /** Altered records that the write under way has not written yet. Undefined: it writes all records. */
   #unwritten: Set<string> | undefined = new Set()
-  /** Whether the file has all other records. */
+  /** Whether the file has all other records, and no ended ones. If not, the next write is for all records. */
   #isWhole = false
-  /** Whether `#altered` was forgotten, so that the file may have records that have ended. */
-  #hasForgotten = false
+  /** Whether the copy has everything that the file has. Until then nothing is written. */
+  #isRead = false
+  #isDropped = false
+  /** The header in the file, or an earlier one. */
+  #header: ScopeHeader | undefined
   /** Whether the file has a header since the last write began. */
   #isWritten = false
   #writtenAtMs = 0
@@ -64,16 +68,18 @@ export class DiskScope implements RecordKeeper {
 
   async open(copy: KeptCopy): Promise<void> {
     copy.readWith(key => this.#read(copy, key))
-    const file = await this.#disk.opened()
-    if (file !== undefined && this.#disk.kept.has(this.#name)) {
+    await this.#disk.opened()
+    const { file } = this.#disk
+    if (file !== undefined) {
       try {
         await this.#restore(copy, file)
+        this.#isRead = file === this.#disk.file
       } catch (error) {
         copy.giveUp()
-        const why = error instanceof Error ? error.message : String(error)
-        await this.#disk.failed(error instanceof KeptFileError ? error : new KeptFileError('damaged', why, error))
+        await this.#disk.failed(asFileError(error), file)
       }
     }
+    copy.awaited.lacksOwnDisk = !this.#isRead
     this.copy = copy
     copy.watch(key => this.#note(key))
   }
@@ -84,11 +90,13 @@ export class DiskScope implements RecordKeeper {
 
   drop(): void {
     this.copy = undefined
-    this.#disk.drop(this.#name)
+    this.#isDropped = true
+    this.#disk.drop(this.#name, this.#isRead)
   }
 
-  /** The file is a new one. */
+  /** The file is a new one, or another process has written it. */
   begin(): void {
+    this.#isRead = false
     this.#isWhole = false
     this.#isWritten = false
     this.#altered.clear()
@@ -96,14 +104,14 @@ export class DiskScope implements RecordKeeper {
 
   /** Whether the file has this record as it is in memory. */
   has(key: string): boolean {
-    if (!this.#isWhole || this.#hasForgotten) return false
+    if (!this.#isWhole) return false
     return !this.#altered.has(key) && this.#unwritten?.has(key) === false
   }
 
   /** `olderThanMs`: writes also if nothing has changed for so long, so that the file does not look old. */
   isDue(nowMs: number, olderThanMs: number): boolean {
     if (this.copy === undefined) return false
-    const isBehind = this.#altered.size > 0 || this.#hasForgotten || !this.#isWhole || !this.#isWritten
+    const isBehind = this.#altered.size > 0 || !this.#isRead || !this.#isWhole || !this.#isWritten
     return isBehind || this.copy.membersHash !== this.#membersHash || nowMs - this.#writtenAtMs >= olderThanMs
   }
 
@@ -111,32 +119,34 @@ export class DiskScope implements RecordKeeper {
    * Writes the records that have changed. Returns the header, which must be written after them: it claims to have everything
    * that the copy had before. Then call `written`.
    */
-  async write(file: KeptFile): Promise<KeptChange | undefined> {
+  async write(file: KeptFile): Promise<ScopeHeader | undefined> {
     const { copy } = this
     if (copy === undefined) return undefined
+    if (!this.#isRead) await this.#merge(copy, file).catch(error => Promise.reject(asFileError(error)))
+    if (this.#isDropped) return undefined
     const altered = this.#altered
     this.#altered = new Set()
     this.#isWritten = false
-    const header = headerOf(copy)
+    this.#disk.hadPeers ||= copy.awaited.hasMetOthers
+    const header = { atMs: copy.clusterTime(), copy: copy.header(), hadPeers: this.#disk.hadPeers }
+    let records = copy.size
     this.#membersHash = copy.membersHash
-    const isFirst = !this.#isWhole
-    const hasForgotten = this.#hasForgotten
-    this.#hasForgotten = false
-    const isForAll = isFirst || hasForgotten
+    const isForAll = !this.#isWhole
     this.#unwritten = isForAll ? undefined : altered
     // Changes are noted from now on, also those of records that are written in the meantime.
     this.#isWhole = true
     try {
-      if (isFirst) await file.clear(this.#records)
-      if (hasForgotten) await this.#deleteEnded(file, copy)
+      if (isForAll) await this.#deleteEnded(file, copy)
       for (const changes of this.#changesOf(isForAll ? copy.keys() : [...altered], copy)) {
-        await file.write(changes)
+        await this.#apply(changes, file)
         for (const [key] of changes) altered.delete(this.#keyOf(key))
       }
-      return [headerKey(this.#name), header]
+      if (this.#isDropped) return undefined
+      // Records that have ended since the header was made may not be in the file.
+      for (const key of this.#altered) if (!copy.has(key)) records--
+      return { ...header, records: this.#isWhole ? Math.max(0, records) : 0 }
     } catch (error) {
-      this.#isWhole = !isFirst
-      this.#hasForgotten ||= hasForgotten
+      if (isForAll) this.#isWhole = false
       for (const key of altered) this.#note(key)
       throw error
     } finally {
@@ -144,32 +154,100 @@ export class DiskScope implements RecordKeeper {
     }
   }
 
+  /** The change that writes a header, or deletes it. */
+  headerChange(header: ScopeHeader | undefined): KeptChange {
+    return [HEADERS + this.#name, header && encodeHeader(header)]
+  }
+
   /** The header is in the file. */
-  written(nowMs: number): void {
+  written(header: ScopeHeader, nowMs: number): void {
+    this.#header = header
     this.#writtenAtMs = nowMs
     this.#isWritten = true
   }
 
+  /** Fills the copy before it has heard of other members. */
   async #restore(copy: KeptCopy, file: KeptFile): Promise<void> {
-    const { options, tell } = this.#disk
-    const header = await file.get(headerKey(this.#name))
+    const { options, tell, housekeeping } = this.#disk
+    const header = await this.#readHeader(copy, file)
     if (header === undefined) return
-    if (copy.clusterTime() - header.readDoubleLE() > options.startupClearAfterMs) {
-      tell('It was last written too long ago (startupClearAfterMs), so this member starts without it')
-      return
-    }
-    const names = copy.restore(header.subarray(TIME_BYTES))
-    for await (const some of file.entries(this.#records)) {
-      for (const [, entry] of some) copy.restoreEntry(entry)
-      this.#disk.housekeeping.restored(
+    const names = copy.restore(header.copy)
+    await this.#readEntries(copy, file, header, keys => {
+      housekeeping.restored(
         copy,
-        some.map(([key]) => this.#keyOf(key)),
+        keys.filter(key => !this.#altered.has(key)),
       )
-    }
+    })
+    if (this.#isDropped) return
     this.#isWhole = true
     copy.restored(names, options.awaitMembersMs, missing => {
       tell(`This member starts without ${missing.join(', ')}. Sessions that ended there can show until they are back`)
     })
+  }
+
+  /** Adds the file to a copy that has run without it. */
+  async #merge(copy: KeptCopy, file: KeptFile): Promise<void> {
+    this.#isWhole = false
+    const header = await this.#readHeader(copy, file)
+    if (header !== undefined) {
+      const finish = copy.merge(header.copy)
+      const found = new Set<string>()
+      await this.#readEntries(copy, file, header, keys => {
+        for (const key of keys) found.add(key)
+      })
+      if (!this.#isDropped) finish(found)
+    }
+    this.#isRead = true
+    copy.awaited.lacksOwnDisk = false
+  }
+
+  /** Undefined if the file has nothing of this scope that can be used. */
+  async #readHeader(copy: KeptCopy, file: KeptFile): Promise<ScopeHeader | undefined> {
+    const disk = this.#disk
+    this.#header = undefined
+    const bytes = disk.kept.has(this.#name) ? await file.get(HEADERS + this.#name) : undefined
+    if (bytes === undefined) return undefined
+    const header = decodeHeader(bytes)
+    disk.hadPeers ||= header.hadPeers
+    if (header.hadPeers && copy.clusterTime() - header.atMs > disk.options.startupClearAfterMs) {
+      disk.tell('It was last written too long ago (startupClearAfterMs), so this member starts without it')
+    } else this.#header = header
+    return this.#header
+  }
+
+  /** Puts all entries into the copy. Rejects if a record is missing, because the header would make a logout of that. */
+  async #readEntries(
+    copy: KeptCopy,
+    file: KeptFile,
+    header: ScopeHeader,
+    read: (keys: string[]) => void,
+  ): Promise<void> {
+    let missing = header.records ?? 0
+    for await (const some of file.entries(this.#records)) {
+      if (this.#isDropped) return
+      for (const [key, entry] of some) {
+        if (isRecordEntry(entry)) missing--
+        if (header.records === undefined && copy.restoreTorn(entry)) {
+          this.#altered.add(this.#keyOf(key))
+          this.#disk.tell(
+            'An earlier release has damaged values of 8 KiB and more. Sessions lack them, unless another member has them',
+          )
+        } else copy.restoreEntry(entry)
+      }
+      read(some.map(([key]) => this.#keyOf(key)))
+    }
+    if (missing > 0) throw new KeptFileError('damaged', 'Records are missing')
+  }
+
+  /** A write that removes records also lowers their count in the header, so that the count is true after a crash. */
+  #apply(changes: readonly KeptChange[], file: KeptFile): Promise<void> {
+    const removed = changes.filter(([, entry]) => entry === undefined || !isRecordEntry(entry)).length
+    // The copy of a dropped scope was emptied, and its records have not ended.
+    if (this.#isDropped) return Promise.resolve()
+    if (removed === 0) return file.write(changes)
+    const header = this.#header
+    if (header?.records !== undefined) this.#header = { ...header, records: Math.max(0, header.records - removed) }
+    return file.write([...changes, this.headerChange(this.#header)])
   }
 
   /** Reads a record that rests in the file. */
@@ -181,6 +259,8 @@ export class DiskScope implements RecordKeeper {
       if (entry !== undefined) return entry
     } catch (error) {
       tell(`A session cannot be read (${error instanceof Error ? error.message : error})`)
+      // The next read may work.
+      if (asFileError(error).problem !== 'damaged') throw new SessionUnavailableError()
     }
     clock.soon(() => copy.recover(key))
     throw new SessionUnavailableError()
@@ -190,7 +270,7 @@ export class DiskScope implements RecordKeeper {
     if (!this.#isWhole) return
     this.#altered.add(key)
     if (this.#altered.size <= this.#disk.waitingMax) return
-    this.#hasForgotten = true
+    this.#isWhole = false
     this.#altered.clear()
   }
 
@@ -213,8 +293,12 @@ export class DiskScope implements RecordKeeper {
 
   async #deleteEnded(file: KeptFile, copy: KeptCopy): Promise<void> {
     for await (const some of file.entries(this.#records)) {
-      const ended = some.filter(([key]) => !copy.has(this.#keyOf(key)))
-      if (ended.length > 0) await file.write(ended.map(([key]) => [key, undefined]))
+      const ended = some.filter(([key]) => !copy.has(this.#keyOf(key)) && copy.entry(this.#keyOf(key)) === undefined)
+      if (ended.length > 0)
+        await this.#apply(
+          ended.map(([key]) => [key, undefined]),
+          file,
+        )
     }
   }
 
@@ -223,7 +307,7 @@ export class DiskScope implements RecordKeeper {
   }
 }
 
-/** `lost`: the record rests, and cannot be read any more. Another member is asked for it. */
+/** `lost`: the record rests, and cannot be read. Its entry stays as it is. */
 function entryOf(copy: KeptCopy, key: string): Uint8Array | undefined | 'lost' {
   try {
     return copy.entry(key)
@@ -233,15 +317,9 @@ function entryOf(copy: KeptCopy, key: string): Uint8Array | undefined | 'lost' {
   }
 }
 
-/** Before the name of a scope, the key of its header. */
-export const HEADERS = '='
-
-function headerKey(scope: string): string {
-  return HEADERS + scope
-}
-
-function headerOf(copy: KeptCopy): Buffer {
-  const time = Buffer.alloc(TIME_BYTES)
-  time.writeDoubleLE(copy.clusterTime())
-  return Buffer.concat([time, copy.header()])
+/** An error that does not come from the disk means that its bytes make no sense. */
+function asFileError(error: unknown): KeptFileError {
+  if (error instanceof KeptFileError) return error
+  const why = error instanceof Error ? error.message : String(error)
+  return new KeptFileError(error instanceof SessionUnavailableError ? 'unusable' : 'damaged', why, error)
 }

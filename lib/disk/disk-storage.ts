@@ -3,6 +3,7 @@ import { custom, type RulesOf, resolve, wholeNumber } from '../options.js'
 import type { SessionStorage } from '../replication/record-keeper.js'
 import { Disk } from './disk.js'
 import { LevelFile } from './level-file.js'
+import { setAside } from './level-folder.js'
 
 /** Options of {@link diskStorage}. */
 export interface DiskStorageOptions {
@@ -20,7 +21,8 @@ export interface DiskStorageOptions {
   readonly awaitMembersMs?: number
   /**
    * A member starts without its file if that was last written more than this many milliseconds ago, 60,000 to 2,419,200,000.
-   * Its sessions may have ended on other members meanwhile. Default: 86,400,000, a day.
+   * Its sessions may have ended on other members meanwhile. A server that never had peers uses a file of any age.
+   * Default: 86,400,000, a day.
    */
   readonly startupClearAfterMs?: number
   /**
@@ -30,14 +32,14 @@ export interface DiskStorageOptions {
   readonly passivateAfterMs?: number
   /** If the sessions in memory have more bytes than this, those that were not used for longest rest on disk. Default: 0, no limit. */
   readonly memoryMaxBytes?: number
-  /** Which part of the sessions leaves when a limit is reached, 0.01 to 1. Default: 0.2. */
+  /** Which part of the sessions leaves the memory above `memoryMaxBytes`, 0.01 to 1. Default: 0.2. */
   readonly passivationRatio?: number
   /**
    * Sessions without an idle limit end after so many milliseconds without use, at least 3,600,000 (JEUS: removal-to). Default: 0,
-   * they never end.
+   * they never end. A use on any member counts.
    */
   readonly removeAfterMs?: number
-  /** If the folder has more bytes than this, the sessions end that were not used for longest. Default: 0, no limit. */
+  /** If the compacted database has more bytes than this, the sessions end that were not used for longest. Default: 0, no limit. */
   readonly maxBytes?: number
 }
 
@@ -82,7 +84,7 @@ export function diskStorage(options: DiskStorageOptions): SessionStorage {
         clock,
         options: limits,
         open: () => LevelFile.open(path),
-        setAside: () => LevelFile.setAside(path),
+        setAside: () => setAside(path),
         tell: text => process.emitWarning(`${path}: ${text}.`, { code: 'TRIBELINE_DISK' }),
       }),
   }

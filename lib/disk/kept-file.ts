@@ -5,6 +5,8 @@ export type KeptChange = readonly [key: string, value: Uint8Array | undefined]
 
 /** A file of keys and values. Its methods reject if the file is damaged, or cannot be read or written. */
 export interface KeptFile {
+  /** Whether its last writes were missing or damaged when it was opened. It is then as it was before them. */
+  readonly isRolledBack?: boolean
   get(key: string): Promise<Buffer | undefined>
   /** The same at once. Throws a KeptFileError. */
   read(key: string): Buffer | undefined
@@ -16,6 +18,13 @@ export interface KeptFile {
   clear(prefix: string): Promise<void>
   /** About how many bytes it has on the disk. */
   bytes(): Promise<number>
+  /** Frees the room of what was overwritten or deleted. */
+  compact(): Promise<void>
+  /**
+   * After a failed write it can only be read. This makes it writable again. If the disk still has no room, it returns false and
+   * stays readable. If it rejects, the file is closed.
+   */
+  resume(): Promise<boolean>
   close(): Promise<void>
 }
 

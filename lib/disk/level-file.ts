@@ -1,48 +1,62 @@
 import { Buffer } from 'node:buffer'
-import { mkdir, rename, rm } from 'node:fs/promises'
+import { readdir, realpath, rm, stat, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { crc32 } from 'node:zlib'
 import { ClassicLevel } from 'classic-level'
 import { type FileProblem, type KeptChange, type KeptFile, KeptFileError } from './kept-file.js'
+import { checkDatabase, DATA_NAME } from './level-check.js'
+import { databaseFolder, makeFolder } from './level-folder.js'
 
 /** Each value begins with the CRC-32 of its key and itself, because LevelDB does not check what it reads. */
 const CHECKSUM_BYTES = 4
 /** How many entries one step of reading brings, and how many bytes LevelDB reads ahead for it. */
 const READ_ENTRIES = 500
 const READ_BYTES = 1_048_576
+/** LevelDB deletes a file of this name when it opens, so a crash leaves nothing behind. */
+const PROBE_NAME = '000000.dbtmp'
+const SPARE_BYTES = 65_536
+/** A change without an effect. */
+const NOTHING: KeptChange = ['~', undefined]
+
+/** The folders that are open in this process. A second attempt to lock one would release the lock of the first. */
+const opened = new Set<string>()
 
 const PROBLEMS: Readonly<Record<string, FileProblem>> = { LEVEL_LOCKED: 'in use', LEVEL_CORRUPTION: 'damaged' }
 
 /** A folder with a database of LevelDB. */
 export class LevelFile implements KeptFile {
+  readonly isRolledBack: boolean
   readonly #level: ClassicLevel<string, Buffer>
+  readonly #root: string
+  /** Why a write failed. LevelDB would append the next one to half a record, where it cannot be read back. */
+  #failure: KeptFileError | undefined
+  #closed: Promise<void> | undefined
 
-  private constructor(level: ClassicLevel<string, Buffer>) {
+  private constructor(level: ClassicLevel<string, Buffer>, root: string, isRolledBack: boolean) {
     this.#level = level
+    this.#root = root
+    this.isRolledBack = isRolledBack
   }
 
   /** Makes the folder if it is missing. @throws {KeptFileError} */
-  static async open(folder: string): Promise<LevelFile> {
+  static async open(where: string): Promise<LevelFile> {
+    const root = await attempt(() => makeFolder(where).then(() => realpath(where)))
+    if (opened.has(root)) throw new KeptFileError('in use', 'It is open already')
+    opened.add(root)
     try {
-      await mkdir(folder, { recursive: true })
+      const folder = await databaseFolder(root)
+      const isRolledBack = await checkDatabase(folder)
       const level = new ClassicLevel<string, Buffer>(folder, { keyEncoding: 'utf8', valueEncoding: 'buffer' })
       await level.open()
-      return new LevelFile(level)
+      return new LevelFile(level, root, isRolledBack)
     } catch (error) {
+      opened.delete(root)
       throw problemOf(error)
     }
   }
 
-  /** Renames a damaged folder, so that somebody can look at it. It replaces the last one that was. Returns the new name. */
-  static async setAside(folder: string): Promise<string> {
-    const aside = `${path.resolve(folder)}.damaged`
-    await rm(aside, { recursive: true, force: true })
-    await rename(folder, aside)
-    return aside
-  }
-
   async get(key: string): Promise<Buffer | undefined> {
-    const value = await this.#try(() => this.#level.get(key))
+    const value = await attempt(() => this.#level.get(key))
     return value && checked(key, value)
   }
 
@@ -56,10 +70,12 @@ export class LevelFile implements KeptFile {
   }
 
   async *entries(prefix: string): AsyncIterable<[string, Buffer][]> {
-    const iterator = this.#level.iterator({ ...rangeOf(prefix), highWaterMarkBytes: READ_BYTES })
+    const iterator = await attempt(async () =>
+      this.#level.iterator({ ...rangeOf(prefix), highWaterMarkBytes: READ_BYTES }),
+    )
     try {
       for (;;) {
-        const some = await this.#try(() => iterator.nextv(READ_ENTRIES))
+        const some = await attempt(() => iterator.nextv(READ_ENTRIES))
         if (some.length === 0) return
         yield some.map(([key, value]) => [key, checked(key, value)])
       }
@@ -69,32 +85,87 @@ export class LevelFile implements KeptFile {
   }
 
   async write(changes: readonly KeptChange[]): Promise<void> {
+    if (this.#failure !== undefined) throw this.#failure
     const batch = this.#level.batch()
     for (const [key, value] of changes) {
       if (value === undefined) batch.del(key)
       else batch.put(key, withChecksum(key, value))
     }
-    await this.#try(() => batch.write({ sync: true }))
+    await this.#change(() => batch.write({ sync: true }))
   }
 
   async clear(prefix: string): Promise<void> {
-    await this.#try(() => this.#level.clear(rangeOf(prefix)))
+    await this.#change(() => this.#level.clear(rangeOf(prefix)))
   }
 
-  async bytes(): Promise<number> {
-    return await this.#try(() => this.#level.approximateSize('', '\uffff'))
+  bytes(): Promise<number> {
+    return attempt(() => this.#bytesOf(DATA_NAME))
   }
 
-  async close(): Promise<void> {
-    await this.#level.close()
-  }
-
-  async #try<T>(work: () => Promise<T>): Promise<T> {
-    try {
-      return await work()
-    } catch (error) {
-      throw problemOf(error)
+  async compact(): Promise<void> {
+    // The first pass may only turn the log into a table, with all its garbage. A key in both passes makes LevelDB rewrite it.
+    for (let pass = 0; pass < 2; pass++) {
+      await this.write([NOTHING])
+      await attempt(() => this.#level.compactRange('', '\uffff'))
     }
+    // Only a write reports a failed compaction. Also, an empty log would look like one that was cut.
+    await this.write([NOTHING])
+  }
+
+  async resume(): Promise<boolean> {
+    if (this.#failure === undefined) return true
+    if (!(await this.#hasRoomToOpen())) return false
+    await attempt(() => this.#level.close())
+    if (this.#closed !== undefined) return false
+    await attempt(() => this.#level.open({ createIfMissing: false }))
+    this.#failure = undefined
+    return true
+  }
+
+  close(): Promise<void> {
+    this.#closed ??= this.#level.close().finally(() => opened.delete(this.#root))
+    return this.#closed
+  }
+
+  /** To open, LevelDB copies its logs into tables, and writes a new manifest. */
+  async #hasRoomToOpen(): Promise<boolean> {
+    const probe = path.join(this.#level.location, PROBE_NAME)
+    try {
+      const bytes = Math.ceil(1.25 * (await this.#bytesOf(/^MANIFEST-|\.log$/))) + SPARE_BYTES
+      await writeFile(probe, Buffer.alloc(bytes, 1), { flush: true })
+      return true
+    } catch {
+      return false
+    } finally {
+      await rm(probe).catch(() => {})
+    }
+  }
+
+  async #bytesOf(pattern: RegExp): Promise<number> {
+    const { location } = this.#level
+    let bytes = 0
+    for (const name of await readdir(location)) {
+      // A compaction may have deleted it meanwhile.
+      if (pattern.test(name)) bytes += (await stat(path.join(location, name)).catch(() => undefined))?.size ?? 0
+    }
+    return bytes
+  }
+
+  async #change(work: () => Promise<void>): Promise<void> {
+    try {
+      await work()
+    } catch (error) {
+      this.#failure = problemOf(error)
+      throw this.#failure
+    }
+  }
+}
+
+async function attempt<T>(work: () => Promise<T>): Promise<T> {
+  try {
+    return await work()
+  } catch (error) {
+    throw problemOf(error)
   }
 }
 

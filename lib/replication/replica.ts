@@ -39,6 +39,7 @@ import { KeptCopy } from './repair/kept-copy.js'
 import { StallFence } from './repair/stall-fence.js'
 import { TransferClient } from './repair/transfer-client.js'
 import { TransferDonor } from './repair/transfer-donor.js'
+import { ValueRepair } from './repair/value-repair.js'
 
 /** The callbacks of a replica. */
 export interface ReplicaListener {
@@ -71,6 +72,7 @@ export class Replica implements RecordStore {
   readonly #digestExchange: DigestExchange
   readonly #transferClient: TransferClient
   readonly #transferDonor: TransferDonor
+  readonly #valueRepair: ValueRepair
   readonly #touches: Touches
   readonly #expiry: Expiry
   readonly #tombstoneCollector: TombstoneCollector
@@ -103,8 +105,12 @@ export class Replica implements RecordStore {
       copy,
       this.#merger,
       header => this.#messageHandler.inherit(header),
-      claimed => this.#joining.transferred(claimed),
+      claimed => {
+        this.#valueRepair.transferred(claimed)
+        this.#joining.transferred(claimed)
+      },
     )
+    this.#valueRepair = new ValueRepair(copy, peers, this.#transferClient)
     copy.inserted = key => this.#transferClient.inserted(key)
     this.#transferDonor = new TransferDonor(copy, peers, () => this.#digestExchange.known())
     this.#touches = new Touches(copy, (key, access, ageMs) => this.#merger.use(key, access, ageMs))
@@ -127,6 +133,7 @@ export class Replica implements RecordStore {
       digestExchange: this.#digestExchange,
       transferClient: this.#transferClient,
       transferDonor: this.#transferDonor,
+      valueRepair: this.#valueRepair,
       touches: this.#touches,
       expiry: this.#expiry,
       fence: this.#fence,
@@ -135,7 +142,7 @@ export class Replica implements RecordStore {
     }
     this.#messageHandler = new MessageHandler(parts)
     this.kept = new KeptCopy(parts, this.#messageHandler, waits =>
-      this.#becomeReady(() => waits() || this.#awaitedPeers.delaysStart),
+      this.#becomeReady(() => waits() || this.#awaitedPeers.delaysStart || this.#valueRepair.isPending),
     )
     this.handOver = new HandOver(copy, peers, this.#digestExchange, this.#touches)
   }
@@ -328,6 +335,7 @@ export class Replica implements RecordStore {
     this.#peers.forget(now, this.#copy.options.forgetMemberAfterMs)
     this.#digestExchange.tick()
     this.#transferClient.tick()
+    this.#valueRepair.tick()
     this.#joining.tick(!this.#awaitedPeers.delaysStart)
     this.#repeatedRemovals.tick()
     this.#touches.tick()

@@ -1,5 +1,6 @@
 import type { RpcChannel, RpcHandler } from '../channel/rpc-channel.js'
 import type { SendReceipt } from '../channel/topic.js'
+import type { MemberId } from '../membership/member.js'
 import type { Clock } from '../runtime/runtime.js'
 import { sleep } from '../runtime/waiting.js'
 import type { RecordKeeper } from './record-keeper.js'
@@ -36,21 +37,39 @@ export class StoredWrites {
 
   readonly receipt: StoredReceipt = async (applied, copies, timeoutMs) => {
     const { clock, keeper, copy } = this.#parts
-    const { wanted } = applied
     const untilMs = clock.monotonic() + timeoutMs
-    const dot = copy.written
-    const isStoredHere = keeper.stored()
+    const { origin, seq } = copy.written
+    const ask = async (to: readonly MemberId[], mode: 'first' | 'all'): Promise<number> => {
+      const request = this.#rpc.request([origin, seq], {
+        to,
+        mode,
+        timeoutMs: Math.max(1, untilMs - clock.monotonic()),
+      })
+      // It rejects if this member has left.
+      return (await request.catch(() => undefined))?.replies.filter(({ error }) => error === undefined).length ?? 0
+    }
+    const until = async (isDone: () => Promise<boolean>): Promise<boolean> => {
+      for (; clock.monotonic() < untilMs; await sleep(clock, AGAIN_MS)) if (await isDone()) return true
+      return false
+    }
+    // During a reload, two processes of this server have one disk. Either may have it open, and neither is a second copy.
+    const { own, others } = copy.awaited.present
+    const wanted = own.length > 0 ? Math.min(applied.wanted, others.length) : applied.wanted
+    const isStoredHere =
+      own.length > 0 ? until(async () => (await keeper.stored()) || (await ask(own, 'first')) > 0) : keeper.stored()
     let stored = 0
     if (applied.outcome === 'met' && wanted > 0) {
-      for (let leftMs = timeoutMs; leftMs > 0; leftMs = untilMs - clock.monotonic()) {
-        const mode = copies === 1 ? 'first' : 'all'
-        const { replies } = await this.#rpc.request([dot.origin, dot.seq], { mode, timeoutMs: leftMs })
-        stored = replies.filter(({ error }) => error === undefined).length
-        if (stored >= wanted) break
-        await sleep(clock, AGAIN_MS)
-      }
+      await until(async () => {
+        stored = await ask(copy.awaited.present.others, copies === 1 ? 'first' : 'all')
+        return stored >= wanted
+      })
     }
     const isStored = (await isStoredHere) && stored >= wanted
-    return { ...applied, applied: stored, outcome: isStored || applied.outcome !== 'met' ? applied.outcome : 'unknown' }
+    return {
+      ...applied,
+      wanted,
+      applied: stored,
+      outcome: isStored || applied.outcome !== 'met' ? applied.outcome : 'unknown',
+    }
   }
 }

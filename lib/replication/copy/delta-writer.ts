@@ -64,8 +64,9 @@ export class DeltaWriter {
     expiredUpTo?: AccessStamp,
   ): IssuedDelta {
     const { env, clock, records, origin, lastNow } = this.#copy
-    const stamp = clock.stamp(env.clusterTime(), origin, ++this.#copy.issued)
+    // First, because a failed read of the disk must not use up a number.
     const deps = records.get(key)?.context ?? NO_CONTEXT
+    const stamp = clock.stamp(env.clusterTime(), origin, ++this.#copy.issued)
     const isLent = options.over !== undefined
     const delta: Delta =
       expiredUpTo === undefined

@@ -177,7 +177,15 @@ export class LocalCopy implements LimitedCopy {
 
   /** Begins again with an empty copy that has seen nothing. */
   empty(): void {
-    for (const key of [...this.records.keys()]) this.remove(key, 'moved', 'local')
+    for (const key of [...this.records.keys()]) {
+      try {
+        this.remove(key, 'moved', 'local')
+      } catch {
+        // It is passivated, and the disk cannot be read.
+        this.blank(key)
+        this.remove(key, 'moved', 'local')
+      }
+    }
     for (const [key] of [...this.tombstones.entries()]) this.tombstones.delete(key)
     this.seen.clear()
   }

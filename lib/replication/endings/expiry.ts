@@ -1,4 +1,5 @@
 import { DueWheel } from '../../collections/due-wheel.js'
+import { SessionUnavailableError } from '../../errors.js'
 import type { MemberId } from '../../membership/member.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Peers } from '../copy/peers.js'
@@ -65,6 +66,8 @@ export class Expiry {
   readonly #isFenced: () => boolean
   readonly #expire: (key: RecordKey, expiredUpTo: AccessStamp) => void
   readonly #wheel: DueWheel
+  /** Records without an idle limit for the next question, each with the time of its last use. */
+  readonly #proposed = new Map<RecordKey, number>()
   #round: Round | undefined
   /** The number of the last question. It is the time of asking, so that each answer tells how old it may be. */
   #lastId = 0
@@ -108,6 +111,16 @@ export class Expiry {
     else this.#wheel.file(this.#copy.records.row(key), record, this.#dueMs(record, idleLimitMs))
   }
 
+  /**
+   * Expires a record that has no idle limit, unless a member knows a later use. If too many wait, nothing happens, so call it again
+   * later. `isMeant` is asked last, because it may read the disk.
+   */
+  propose(key: RecordKey, isMeant: () => boolean): void {
+    if (this.#round !== undefined || this.#proposed.size >= this.#roundMax / 2 || this.#proposed.has(key)) return
+    const record = this.#copy.glance(key)
+    if (record?.dueSlot === 0 && isMeant()) this.#proposed.set(key, record.usedAtMs)
+  }
+
   /** Call when a record has expired or was removed. */
   removed(key: RecordKey): void {
     const record = this.#copy.records.glance(key)
@@ -130,7 +143,7 @@ export class Expiry {
     if (!this.#copy.ready || this.#isFenced()) return
     const now = this.#copy.now()
     if (this.#round !== undefined) this.#conclude(this.#round, now)
-    else if (now >= this.#pauseUntilMs && this.#wheel.hasDue(now)) this.#begin(now)
+    else if (now >= this.#pauseUntilMs && (this.#proposed.size > 0 || this.#wheel.hasDue(now))) this.#begin(now)
   }
 
   /** Answers another member's question with the records that were used later. For all others, the answer is consent. */
@@ -184,13 +197,18 @@ export class Expiry {
   #begin(now: number): void {
     const expiredUpTo = new Map<RecordKey, AccessStamp>()
     const waits = new Map<MemberId, Wait>()
+    for (const [key, usedAtMs] of this.#proposed) {
+      const record = this.#orLater(key, () => this.#copy.records.peek(key))
+      if (record?.usedAtMs === usedAtMs && maxInactiveMs(record) === undefined) expiredUpTo.set(key, record.access)
+    }
+    this.#proposed.clear()
     for (let looks = 0; looks < LOOKS_MAX && expiredUpTo.size < this.#roundMax; ) {
       const rows = this.#wheel.take(now, Math.min(LOOKS_MAX - looks, this.#roundMax - expiredUpTo.size))
       if (rows.length === 0) break
       looks += rows.length
       for (const row of rows) {
         const key = this.#copy.records.keyAt(row)!
-        const access = this.#lastUseIfDue(key, now, waits)
+        const access = this.#orLater(key, () => this.#lastUseIfDue(key, now, waits))
         if (access !== undefined) expiredUpTo.set(key, access)
       }
     }
@@ -272,7 +290,7 @@ export class Expiry {
   #finish(round: Round): void {
     this.#round = undefined
     for (const [key, expiredUpTo] of round.expiredUpTo) {
-      const record = this.#copy.visible(key)
+      const record = this.#orLater(key, () => this.#copy.visible(key))
       if (record === undefined) continue
       if (compareAccess(record.access, expiredUpTo) > 0) this.file(key)
       else this.#expire(key, expiredUpTo)
@@ -282,6 +300,17 @@ export class Expiry {
     this.#pauseUntilMs = now + Math.min(tookMs, PAUSE_MAX_MS)
     if (tookMs > ROUND_MS) this.#askFewer()
     else this.#roundMax = Math.min(2 * this.#roundMax, ROUND_MAX)
+  }
+
+  /** If a passivated record cannot be read now, it is looked at again later. */
+  #orLater<T>(key: RecordKey, read: () => T): T | undefined {
+    try {
+      return read()
+    } catch (error) {
+      if (!(error instanceof SessionUnavailableError)) throw error
+      this.#fileAt(key, this.#copy.now() + RETRY_MS)
+      return undefined
+    }
   }
 
   #askFewer(): void {

@@ -46,8 +46,9 @@ export class Touches {
     record.access = clock.access(env.clusterTime(), env.id)
     record.usedAtMs = usedAtMs
     record.usedHereAtMs = this.#copy.othersTime(usedAtMs)
-    const limit = maxInactiveMs(record)
-    if (limit !== undefined && usedAtMs - record.announcedAtMs >= this.granularityMs(limit)) this.#dirty.add(key)
+    // Without an idle limit, the limits of a disk still go by the last use.
+    const limit = maxInactiveMs(record) ?? Infinity
+    if (usedAtMs - record.announcedAtMs >= this.granularityMs(limit)) this.#dirty.add(key)
   }
 
   tick(): void {

@@ -40,8 +40,13 @@ export class TableMemory implements RecordMemory {
   unpacked = 0
   objectBytes = 0
 
+  /** Without the indexes, which passivation does not free. */
+  get valueBytes(): number {
+    return this.objectBytes + this.arena.liveBytes
+  }
+
   get bytes(): number {
-    return this.objectBytes + this.arena.liveBytes + (this.unpacked + this.arena.blocks) * INDEX_BYTES
+    return this.valueBytes + (this.unpacked + this.arena.blocks) * INDEX_BYTES
   }
 }
 

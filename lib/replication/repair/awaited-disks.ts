@@ -12,6 +12,8 @@ export class AwaitedDisks {
   isClient: ((id: MemberId) => boolean) | undefined
   /** The name of the process that wrote the copy. Undefined if nothing was restored. */
   formerName: string | undefined
+  /** Whether this member could not read its own disk yet. */
+  lacksOwnDisk = false
   readonly #copy: LocalCopy
   readonly #peers: Peers
   readonly #untilMs: number
@@ -24,6 +26,18 @@ export class AwaitedDisks {
     this.#copy = copy
     this.#peers = peers
     this.#untilMs = copy.env.monotonic() + AWAITED_MS
+  }
+
+  /** The present members. `own`: other processes of this server, which share its disk during a reload. */
+  get present(): { own: MemberId[]; others: MemberId[] } {
+    const ids = { own: [] as MemberId[], others: [] as MemberId[] }
+    for (const { id, name } of this.#peers.present()) ids[name === this.#copy.env.name ? 'own' : 'others'].push(id)
+    return ids
+  }
+
+  /** Whether this process has met another server. */
+  get hasMetOthers(): boolean {
+    return [...this.#peers.all()].some(peer => peer.name !== this.#copy.env.name && peer.presentSinceMs > -Infinity)
   }
 
   /** The known members that store no sessions. */
@@ -41,8 +55,9 @@ export class AwaitedDisks {
 
   /** Whether a confirmed record may be missing here, because too few disks are back. Once it is over, it stays so. */
   get isInDoubt(): boolean {
+    const { seen, env, counters } = this.#copy
+    if (this.lacksOwnDisk && counters.startedAlone > 0) return env.monotonic() < this.#untilMs
     if (!this.#isInDoubt) return false
-    const { seen, env } = this.#copy
     const isBehind = this.#peers.ready().some(({ digest }) => digest === undefined || !seen.covers(digest))
     this.#isInDoubt = env.monotonic() < this.#untilMs && (isBehind || this.#areTooFew())
     return this.#isInDoubt
@@ -51,7 +66,9 @@ export class AwaitedDisks {
   /** Takes the members of a header. The last one has written it. */
   restore(members: readonly KnownMember[], clients: readonly MemberId[]): void {
     this.formerName = members.at(-1)?.name
-    this.#members = members.filter(({ name, awayMs }) => name !== this.formerName && awayMs < AWAITED_MS)
+    this.#members = members.filter(
+      ({ id, name, awayMs }) => id !== this.#copy.env.id && name !== this.formerName && awayMs < AWAITED_MS,
+    )
     this.#formerClients = new Set(clients)
   }
 

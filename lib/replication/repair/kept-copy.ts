@@ -6,6 +6,7 @@ import type { DeltaWriter } from '../copy/delta-writer.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Merger } from '../copy/merger.js'
 import type { Peers } from '../copy/peers.js'
+import type { Expiry } from '../endings/expiry.js'
 import { isAhead } from '../endings/origin-retirement.js'
 import { readKnown, readTombstone, writeKnown, writeTombstone } from '../messages/entry-codec.js'
 import type { Known } from '../messages/messages.js'
@@ -14,8 +15,11 @@ import type { Glance } from '../model/record-store.js'
 import { SeenSet } from '../model/seen-set.js'
 import type { Dot } from '../model/stamp.js'
 import { PackedRecord } from '../records/packed-record.js'
+import { salvageTorn } from '../records/torn-record.js'
 import { AwaitedDisks } from './awaited-disks.js'
 import type { DigestExchange } from './digest-exchange.js'
+import type { StallFence } from './stall-fence.js'
+import type { ValueRepair } from './value-repair.js'
 
 /** Each record begins with its hash, and the group's time of its last use. */
 const RECORD_HEADER_BYTES = 16
@@ -24,6 +28,11 @@ const TOMBSTONE: Buffer = Buffer.alloc(RECORD_HEADER_BYTES, 0xff)
 /** The field of the header that lists members without sessions. No message uses this number. */
 const CLIENTS_FIELD = 63
 
+/** Whether an entry is a record, and not a tombstone. */
+export function isRecordEntry(entry: Uint8Array): boolean {
+  return entry[RECORD_HEADER_BYTES - 1] !== 0xff || !TOMBSTONE.equals(entry.subarray(0, RECORD_HEADER_BYTES))
+}
+
 /** The parts of a replica that a {@link KeptCopy} uses. */
 export interface KeptCopyParts {
   readonly copy: LocalCopy
@@ -31,6 +40,9 @@ export interface KeptCopyParts {
   readonly peers: Peers
   readonly digestExchange: DigestExchange
   readonly deltaWriter: DeltaWriter
+  readonly expiry: Expiry
+  readonly fence: StallFence
+  readonly valueRepair: ValueRepair
 }
 
 /**
@@ -46,6 +58,7 @@ export class KeptCopy {
   readonly #members: { inherit(known: Known): void }
   readonly #returned: (waits: () => boolean) => void
   #header: Known | undefined
+  #hasLostValues = false
 
   /**
    * @param members - takes over what the header of a state transfer tells about members
@@ -114,6 +127,21 @@ export class KeptCopy {
     return this.#parts.copy.records.memoryBytes
   }
 
+  /** Copies that share their memory return the same object, which counts them all. */
+  get memory(): { readonly valueBytes: number } {
+    return this.#parts.copy.limits.records
+  }
+
+  /** How many records there are, including the expired ones. */
+  get size(): number {
+    return this.#parts.copy.records.size
+  }
+
+  /** False while the copy is catching up with other members. */
+  get isCurrent(): boolean {
+    return this.#parts.copy.ready && !this.#parts.fence.up
+  }
+
   has(key: RecordKey): boolean {
     return this.#parts.copy.records.has(key)
   }
@@ -142,6 +170,12 @@ export class KeptCopy {
     return usedAtMs === undefined ? undefined : copy.now() - usedAtMs
   }
 
+  /** How long a record was not used, in milliseconds. Undefined if it has ended. */
+  idleMsOf(key: RecordKey): number | undefined {
+    const record = this.glance(key)
+    return record && this.#parts.copy.now() - record.usedAtMs
+  }
+
   /** A quick look at a record that has not expired. */
   glance(key: RecordKey): Glance | undefined {
     return this.#parts.copy.glance(key)
@@ -163,7 +197,9 @@ export class KeptCopy {
   /** The entry of a record that rests is lost. Asks another member for the record. */
   recover(key: RecordKey): void {
     const { copy, peers, digestExchange } = this.#parts
+    if (!this.rests(key)) return
     copy.blank(key)
+    copy.altered(key)
     const [donor] = peers.ready()
     if (donor !== undefined) digestExchange.fetch(key, donor.id)
   }
@@ -171,6 +207,11 @@ export class KeptCopy {
   /** Ends a record on all members. */
   end(key: RecordKey): void {
     if (!this.#parts.copy.expired.has(key)) this.#parts.deltaWriter.invalidate(key)
+  }
+
+  /** See {@link Expiry.propose}. */
+  expireUnlimited(key: RecordKey, isMeant: () => boolean): void {
+    this.#parts.expiry.propose(key, isMeant)
   }
 
   /** What must be kept under this key. Undefined: nothing. */
@@ -213,21 +254,47 @@ export class KeptCopy {
   restoreEntry(entry: Buffer): void {
     const { merger } = this.#parts
     if (entry.length <= RECORD_HEADER_BYTES) throw new ProtocolError('An entry is too short')
-    if (TOMBSTONE.equals(entry.subarray(0, RECORD_HEADER_BYTES))) {
+    if (!isRecordEntry(entry)) {
       const reader = new FieldReader(entry, RECORD_HEADER_BYTES)
       if (reader.next(entry.length) !== 5) throw new ProtocolError('An entry is neither a record nor a tombstone')
       merger.takeTombstone(...readTombstone(reader), true)
       return
     }
     const hash = { high: entry.readUInt32LE(), low: entry.readUInt32LE(4) }
-    const ageMs = Math.max(0, Math.floor(this.clusterTime() - entry.readDoubleLE(8)))
-    const record = new PackedRecord(entry, ageMs, hash, RECORD_HEADER_BYTES)
-    if (!merger.mergePacked(record)) throw new ProtocolError('The clock was set back since then')
+    this.#take(new PackedRecord(entry, this.#ageMs(entry), hash, RECORD_HEADER_BYTES))
+  }
+
+  /** Brings back what is left of a torn record; see {@link salvageTorn}. Returns false for any other entry. */
+  restoreTorn(entry: Buffer): boolean {
+    const rest = salvageTorn(entry.subarray(RECORD_HEADER_BYTES))
+    if (rest === undefined) return false
+    this.#take(new PackedRecord(rest, this.#ageMs(entry)))
+    this.#hasLostValues = true
+    return true
+  }
+
+  /**
+   * Like `restore`, for a copy that is in use. After all entries, call the result with their keys. It removes the records that
+   * the kept copy has removed. @throws {ProtocolError}
+   */
+  merge(header: Uint8Array): (found: ReadonlySet<RecordKey>) => void {
+    const { copy, merger } = this.#parts
+    const known = readKnown(new MessageFields(new FieldReader(header)))
+    if (isAhead(copy, known.digest)) throw new ProtocolError('The clock was set back since then')
+    this.#members.inherit(known)
+    return found => {
+      const seen = SeenSet.from(known.digest)
+      const closedOriginsDiffer = copy.seen.isAtOdds(known.digest)
+      for (const key of [...copy.records.keys()]) {
+        if (!found.has(key) && copy.provesRemoval(seen, key)) merger.drop(key, seen, closedOriginsDiffer)
+      }
+      this.#claim(known)
+    }
   }
 
   /** Ends what `restore` began, after all entries. The copy is complete after {@link AwaitedDisks.wait}. */
   restored(awaited: readonly string[], waitMs: number, alone: (missing: string[]) => void): void {
-    if (this.#header !== undefined) this.#parts.copy.seen.claim(this.#header.digest)
+    if (this.#header !== undefined) this.#claim(this.#header)
     this.#end()
     this.#returned(this.awaited.wait(awaited, waitMs, alone))
   }
@@ -236,6 +303,23 @@ export class KeptCopy {
   giveUp(): void {
     this.#end()
     this.#parts.copy.empty()
+  }
+
+  #ageMs(entry: Buffer): number {
+    return Math.max(0, Math.floor(this.clusterTime() - entry.readDoubleLE(8)))
+  }
+
+  #take(record: PackedRecord): void {
+    const { copy, merger } = this.#parts
+    if (!merger.mergePacked(record)) throw new ProtocolError('The clock was set back since then')
+    copy.records.pack()
+  }
+
+  #claim({ digest }: Known): void {
+    const { copy, valueRepair } = this.#parts
+    if (!copy.seen.claim(digest)) copy.incomplete = true
+    if (this.#hasLostValues) valueRepair.begin()
+    this.#hasLostValues = false
   }
 
   #end(): void {

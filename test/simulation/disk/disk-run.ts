@@ -1,4 +1,5 @@
 import { Disk, type DiskOptions } from '../../../lib/disk/disk.js'
+import { KeptFileError } from '../../../lib/disk/kept-file.js'
 import { type Cluster, createCluster } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
@@ -60,16 +61,24 @@ export async function runDisk(seed: number, kind: DiskKind): Promise<string[]> {
   const random = new SimRandom(`disk ${seed}`)
   const disks = new Map(NAMES.map(name => [name as string, new Map<string, Buffer>()]))
   const told: string[] = []
+  // Only the receipt of a stored write tells that the disks could be written.
+  let mayBeFull = kind === 'stored'
   const placing = kind === 'backup' ? ({ manager: 'backup', partitions: 8, backupCopies: 1 } as const) : {}
   const cluster = new SimCluster<Cluster>({
     seed,
     launch: ({ name, runtime }) => {
       const files = random.fork(name)
+      // The member then runs without its file at first, and must merge it later.
+      let failures = mayBeFull ? random.pick([0, 0, 1, 8]) : 0
+      const problem = failures === 1 ? 'unusable' : 'in use'
       const disk = {
         clock: runtime.clock,
         options: DISK_OPTIONS,
         waitingMax: files.pick([2, 1_000]),
-        open: async () => new SimFile(disks.get(name)!, runtime.clock, files),
+        open: async () => {
+          if (failures-- > 0) throw new KeptFileError(problem, 'Not now')
+          return new SimFile(disks.get(name)!, runtime.clock, files)
+        },
         setAside: async () => 'away',
         tell: (text: string) => void told.push(`${name}: ${text}`),
       }
@@ -94,6 +103,7 @@ export async function runDisk(seed: number, kind: DiskKind): Promise<string[]> {
     await clients.use()
   }
   clients.kill(NAMES.filter(name => cluster.member(name).state !== 'dead'))
+  mayBeFull = false
   for (const name of random.shuffle(NAMES)) cluster.start(name)
   await cluster.runUntil(() => clients.ready().length === NAMES.length, {
     within: 60_000,

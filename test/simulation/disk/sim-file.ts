@@ -56,6 +56,14 @@ export class SimFile implements KeptFile {
     return [...this.#content.values()].reduce((sum, { length }) => sum + length, 0)
   }
 
+  async compact(): Promise<void> {
+    await this.#wait()
+  }
+
+  async resume(): Promise<boolean> {
+    return true
+  }
+
   async close(): Promise<void> {}
 
   #apply(changes: readonly KeptChange[]): void {

@@ -39,3 +39,28 @@ test('a folder of format 1 is still read: its sessions are there, and the one th
     ],
   )
 })
+
+test('of a folder with torn large values, every session and every other attribute is read, and written back', async t => {
+  const folder = await mkdtemp(path.join(tmpdir(), 'tribeline-'))
+  t.teardown(() => rm(folder, { recursive: true, force: true }))
+  await cp(path.join(FOLDER, '../disk-1-torn'), folder, { recursive: true })
+  for (const id of ['e', 'f']) {
+    const storage = diskStorage({ path: folder }).open(createNodeRuntime().clock)
+    // Its server never had peers, so its age does not matter.
+    const { replica } = loneReplica(id.repeat(32), WRITTEN_MS + 7 * 86_400_000)
+    await storage.scope('all').open(replica.kept)
+    await storage.close()
+    const sessions = [...replica.keys()].sort().map(key =>
+      ['a', 'b', 'c'].map(name => {
+        const bytes = replica.attribute(key, name)
+        return bytes && (OWN_CODEC.decode(bytes) as string).length
+      }),
+    )
+    t.deepEqual(sessions, [
+      [1, 2, 3],
+      [1, undefined, 3],
+      [undefined, 2, undefined],
+      [5_000, 5_000, 3],
+    ])
+  }
+})

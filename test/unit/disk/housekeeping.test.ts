@@ -9,7 +9,6 @@ const NO_LIMITS: HousekeepingLimits = {
   memoryMaxBytes: 0,
   passivationRatio: 0.2,
   removeAfterMs: 0,
-  maxBytes: 0,
 }
 
 /** A copy whose records are all on a disk, in a map. */
@@ -17,7 +16,6 @@ class Kept {
   readonly lone: LoneReplica = loneReplica('00000000000000000000000000000001', 1_700_000_000_000)
   readonly entries = new Map<string, Buffer>()
   readonly housekeeping: Housekeeping
-  fileBytes = 0
   #nowMs = 0
 
   constructor(limits: Partial<HousekeepingLimits>) {
@@ -27,8 +25,6 @@ class Kept {
       { ...NO_LIMITS, ...limits },
       {
         scopes: () => [{ copy: kept, has: key => this.entries.has(key) }],
-        bytes: async () => this.fileBytes,
-        tell: () => {},
       },
     )
   }
@@ -45,10 +41,10 @@ class Kept {
     return key
   }
 
-  async pass(ms: number): Promise<void> {
+  pass(ms: number): void {
     for (const endMs = this.#nowMs + ms; this.#nowMs < endMs; this.#nowMs += 1_000) {
       this.lone.pass(1_000)
-      await this.housekeeping.tick(this.#nowMs)
+      this.housekeeping.tick(this.#nowMs)
     }
   }
 
@@ -57,12 +53,12 @@ class Kept {
   }
 }
 
-test('a session that nobody uses leaves the memory, and comes back whole when somebody asks for it', async t => {
+test('a session that nobody uses leaves the memory, and comes back whole when somebody asks for it', t => {
   const kept = new Kept({ passivateAfterMs: 10_000 })
   const [idle, used] = [kept.create(1_000), kept.create(1_000)]
   for (let i = 0; i < 15; i++) {
     kept.lone.replica.touch(used)
-    await kept.pass(1_000)
+    kept.pass(1_000)
   }
   t.true(kept.rests(idle))
   t.false(kept.rests(used))
@@ -72,66 +68,50 @@ test('a session that nobody uses leaves the memory, and comes back whole when so
   t.deepEqual([...kept.lone.replica.attributes(idle)!.keys()].sort(), [MAX_INACTIVE, PUBLIC_ID, 'x', 'y'].sort())
 })
 
-test('a session that changed since it was written stays in memory', async t => {
+test('a session that changed since it was written stays in memory', t => {
   const kept = new Kept({ passivateAfterMs: 10_000 })
   const key = kept.create(10)
   kept.entries.delete(key)
-  await kept.pass(20_000)
+  kept.pass(20_000)
   t.false(kept.rests(key))
 })
 
-test('above the limit for memory, the sessions leave first that were not used for longest', async t => {
+test('above the limit for memory, the sessions leave first that were not used for longest', t => {
   const kept = new Kept({ memoryMaxBytes: 60_000 })
   const keys: string[] = []
   for (let i = 0; i < 10; i++) {
     keys.push(kept.create(10_000))
-    await kept.pass(1_000)
+    kept.pass(1_000)
   }
-  await kept.pass(5_000)
+  kept.pass(5_000)
   const resting = keys.filter(key => kept.rests(key))
   t.deepEqual(resting, keys.slice(0, resting.length))
   t.true(kept.lone.replica.kept.memoryBytes <= 60_000)
   t.true(resting.length < 8)
 })
 
-test('the limit for memory also holds while many sessions are created', async t => {
+test('the limit for memory also holds while many sessions are created', t => {
   const kept = new Kept({ memoryMaxBytes: 2_000_000 })
   let most = 0
   for (let second = 0; second < 30; second++) {
     for (let i = 0; i < 400; i++) kept.create(1_000)
-    await kept.pass(1_000)
+    kept.pass(1_000)
     most = Math.max(most, kept.lone.replica.kept.memoryBytes)
   }
   t.true(most < 4_000_000, `${most} bytes of 12,000 sessions are in memory`)
 })
 
-test('only sessions without an idle limit end after removeAfterMs', async t => {
+test('only sessions without an idle limit end after removeAfterMs', t => {
   const kept = new Kept({ removeAfterMs: 3_600_000 })
   const [forEver, limited] = [kept.create(10, '0'), kept.create(10, '10000000')]
   const signOn = kept.lone.replica.create(new Map([['user', Buffer.from('ann')]])).key
-  await kept.pass(3_590_000)
+  kept.pass(3_590_000)
   t.true(kept.lone.replica.has(forEver))
-  await kept.pass(30_000)
+  kept.pass(30_000)
   t.deepEqual(
     [forEver, limited, signOn].map(key => kept.lone.replica.has(key)),
     [false, true, true],
   )
-})
-
-test('if the file is too large, the sessions end that were not used for longest', async t => {
-  const kept = new Kept({ maxBytes: 1_000 })
-  const keys: string[] = []
-  for (let i = 0; i < 10; i++) {
-    keys.push(kept.create(10))
-    await kept.pass(60_000)
-  }
-  kept.fileBytes = 1_001
-  await kept.pass(1_000)
-  kept.fileBytes = 900
-  await kept.pass(5_000)
-  const left = keys.filter(key => kept.lone.replica.has(key))
-  t.true(left.length < 10 && left.length >= 5, `${left.length} are left`)
-  t.deepEqual(left, keys.slice(-left.length))
 })
 
 test('a session whose values cannot be read any more is taken from another member', t => {

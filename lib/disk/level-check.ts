@@ -1,0 +1,94 @@
+import { readdir, readFile, rm, truncate } from 'node:fs/promises'
+import path from 'node:path'
+import { ClassicLevel } from 'classic-level'
+import { KeptFileError } from './kept-file.js'
+import { isTableIntact, type Manifest, readLog, readManifest } from './level-format.js'
+
+/** The name of a write-ahead log. */
+export const LOG_NAME: RegExp = /^\d{6,}\.log$/
+/** The name of a log or a table. */
+export const DATA_NAME: RegExp = /^\d{6,}\.(log|ldb)$/
+
+/**
+ * Verifies a database before LevelDB opens it. LevelDB would skip a damaged block of a log and apply the later ones, take a folder
+ * without `CURRENT` for empty, and abort the process on some damaged tables.
+ *
+ * A log is cut at its first damage. What is left is a state that the database once had.
+ *
+ * @returns whether the last writes are missing
+ * @throws {KeptFileError}
+ */
+export async function checkDatabase(folder: string): Promise<boolean> {
+  await assertUnlocked(folder)
+  const names = await readdir(folder)
+  if (!names.some(name => DATA_NAME.test(name) || name === 'CURRENT')) return false
+  // Another process may have opened the database meanwhile. Its changes are no damage.
+  const cuts = await findCuts(folder, names).finally(() => assertUnlocked(folder))
+  // The newest log first, so that a crash leaves no gap.
+  for (const [name, end] of cuts.reverse()) {
+    await (end === undefined ? rm(path.join(folder, name)) : truncate(path.join(folder, name), end))
+  }
+  return cuts.length > 0
+}
+
+/** @throws {KeptFileError} if another process has the database open */
+export async function assertUnlocked(folder: string): Promise<void> {
+  // With these options LevelDB takes its lock, and then fails before it reads anything.
+  await new ClassicLevel(folder, { createIfMissing: false, errorIfExists: true }).open().catch(({ cause }) => {
+    if (cause?.code === 'LEVEL_LOCKED') throw new KeptFileError('in use', cause.message)
+    if (cause?.code === 'LEVEL_IO_ERROR') throw new KeptFileError('unusable', cause.message)
+  })
+}
+
+/** The current manifest among these files, if there is one. */
+export async function manifestIn(folder: string, names: readonly string[]): Promise<Manifest | undefined> {
+  if (!names.includes('CURRENT')) return undefined
+  const current = await readFile(path.join(folder, 'CURRENT'), 'latin1')
+  const name = names.find(each => `${each}\n` === current)
+  return name === undefined ? undefined : readManifest(await readFile(path.join(folder, name)))
+}
+
+/** The name of a log or a table. */
+export function fileName(number: number, ending: 'log' | 'ldb'): string {
+  return `${String(number).padStart(6, '0')}.${ending}`
+}
+
+/** A log, and the length that it must be cut to. Without a length it must go. */
+type Cut = [name: string, end?: number]
+
+async function findCuts(folder: string, names: readonly string[]): Promise<Cut[]> {
+  const manifest = await manifestIn(folder, names)
+  if (manifest === undefined) throw new KeptFileError('damaged', 'CURRENT names no manifest')
+  // Only the manifest with which a database is created names no log. Another one without a log was cut.
+  if (manifest.log === 0 && !names.includes('MANIFEST-000001'))
+    throw new KeptFileError('damaged', 'The manifest is incomplete')
+  const tables = Array.from(manifest.tables, number => fileName(number, 'ldb'))
+  const needed = manifest.log === 0 ? tables : [...tables, fileName(manifest.log, 'log')]
+  const present = new Set(names)
+  for (const name of needed) if (!present.has(name)) throw new KeptFileError('damaged', `${name} is missing`)
+  for (const name of tables) {
+    if (!isTableIntact(await readFile(path.join(folder, name))))
+      throw new KeptFileError('damaged', `A checksum in ${name} is wrong`)
+  }
+  const numbers = names.filter(name => LOG_NAME.test(name)).map(name => Number.parseInt(name, 10))
+  const logs = numbers.filter(number => number >= manifest.log).sort((a, b) => a - b)
+  return await cutsOfLogs(
+    folder,
+    logs.map(number => fileName(number, 'log')),
+  )
+}
+
+async function cutsOfLogs(folder: string, logs: readonly string[]): Promise<Cut[]> {
+  const from = (index: number): Cut[] => logs.slice(index).map(name => [name])
+  let next: bigint | undefined
+  for (const [index, name] of logs.entries()) {
+    const bytes = await readFile(path.join(folder, name))
+    const { records, end } = readLog(bytes)
+    // A write begins with the sequence number of its first change, and the count of its changes.
+    const [first, last] = [records[0], records.at(-1)]
+    if (next !== undefined && first !== undefined && first.readBigUInt64LE() !== next) return from(index)
+    if (last === undefined || end < bytes.length) return [[name, end], ...from(index + 1)]
+    next = last.readBigUInt64LE() + BigInt(last.readUInt32LE(8))
+  }
+  return []
+}

@@ -1,0 +1,91 @@
+/**
+ * Decides where below `path` the database is. LevelDB deletes every file beside it with a name like its own, such as `20240131.log`.
+ * So it is in `path` itself only while nothing else is there. Earlier releases look for it there.
+ */
+import { chmod, mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
+import path from 'node:path'
+import { assertUnlocked, fileName, LOG_NAME, manifestIn } from './level-check.js'
+import { readLog } from './level-format.js'
+
+const INNER = 'tribeline-sessions'
+const DAMAGED = 'tribeline-damaged'
+const PRIVATE = 0o700
+const MANIFEST_NAME = /^MANIFEST-\d{6,}$/
+const OWN_NAME = /^(LOCK|LOG|LOG\.old|\d{6,}\.(ldb|dbtmp))$/
+/** LevelDB begins a new log after 4 MiB. A much larger file is not read to find out whose it is. */
+const LOG_BYTES_MAX = 67_108_864
+
+/** Makes a folder and its parents, if they are missing. Only the folder itself is private. */
+export async function makeFolder(folder: string): Promise<void> {
+  await mkdir(path.dirname(folder), { recursive: true })
+  await mkdir(folder, { recursive: true, mode: PRIVATE })
+}
+
+/** The folder of the database, which only this user can enter. Moves a database away from other files. */
+export async function databaseFolder(root: string): Promise<string> {
+  const own = await ownFiles(root)
+  const isShared = (await readdir(root)).some(name => name !== 'lost+found' && !own.includes(name))
+  // The mode of a mount point may not be ours to change.
+  if (!isShared && own.length > 0) await chmod(root, PRIVATE).catch(() => {})
+  if (!isShared && ((await stat(root)).mode & 0o777) === PRIVATE) return root
+  return await moveInside(root, own)
+}
+
+/** Moves a damaged database to where somebody can look at it. It replaces the last one there. Returns that folder. */
+export async function setAside(root: string): Promise<string> {
+  await moveInside(root, await ownFiles(root))
+  return await discardInner(root)
+}
+
+async function discardInner(root: string): Promise<string> {
+  const [inner, aside] = [path.join(root, INNER), path.join(root, DAMAGED)]
+  await assertUnlocked(inner)
+  await rm(aside, { recursive: true, force: true })
+  await rename(inner, aside)
+  await makeFolder(inner)
+  return aside
+}
+
+async function moveInside(root: string, own: readonly string[]): Promise<string> {
+  const inner = path.join(root, INNER)
+  await makeFolder(inner)
+  await chmod(inner, PRIVATE).catch(() => {})
+  // If there are two databases, an earlier release has run since the move, and the outer one is newer.
+  const hasCurrent = async (folder: string): Promise<boolean> => (await readdir(folder)).includes('CURRENT')
+  if (own.length > 0 && (await hasCurrent(inner)) && (await hasCurrent(root))) await discardInner(root)
+  for (const name of own) await rename(path.join(root, name), path.join(inner, name))
+  return inner
+}
+
+/** The files of a database directly in `root`. The manifest is last, so that a move that broke off goes on at the next start. */
+async function ownFiles(root: string): Promise<string[]> {
+  if (!(await hasDatabase(root))) return []
+  await assertUnlocked(root)
+  const names = await readdir(root)
+  const manifest = await manifestIn(root, names)
+  const first = manifest?.log ? fileName(manifest.log, 'log') : undefined
+  // A log may be empty or damaged. Its name then tells, unless it could be a date.
+  const isExpected = (name: string): boolean =>
+    first !== undefined && (name === first || (name > first && /^0\d{5}\./.test(name)))
+  const own = names.filter(name => OWN_NAME.test(name))
+  for (const name of names) {
+    if (LOG_NAME.test(name) && (isExpected(name) || (await isLog(path.join(root, name))))) own.push(name)
+  }
+  return [...own, ...names.filter(name => name === 'CURRENT'), ...names.filter(name => MANIFEST_NAME.test(name))]
+}
+
+async function hasDatabase(root: string): Promise<boolean> {
+  const names = await readdir(root)
+  if (names.some(name => MANIFEST_NAME.test(name))) return true
+  return MANIFEST_NAME.test((await readFile(path.join(root, 'CURRENT'), 'latin1').catch(() => '')).trim())
+}
+
+async function isLog(file: string): Promise<boolean> {
+  try {
+    const stats = await stat(file)
+    return stats.isFile() && stats.size <= LOG_BYTES_MAX && readLog(await readFile(file)).end > 0
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EACCES') return false
+    throw error
+  }
+}
