@@ -121,7 +121,8 @@ export class Disk implements MemberStorage, ScopeDisk {
     this.#scopes.delete(name)
     if (!wasRead) return
     this.kept.delete(name)
-    this.#dropped.add(name)
+    // In a reload it goes to the next process, which has no other disk.
+    if (!this.#isReloading()) this.#dropped.add(name)
   }
 
   async close(): Promise<void> {
@@ -132,7 +133,9 @@ export class Disk implements MemberStorage, ScopeDisk {
     await this.#whileInUse(PREDECESSOR_MS, async () => {
       isStored ||= await this.stored()
     })
-    if (!isStored) this.tell('This member stops, and could not write its last changes')
+    if (this.#trouble?.problem === 'in use')
+      this.tell('This member stops, and leaves the writing to the process that uses it')
+    else if (!isStored) this.tell('This member stops, and could not write its last changes')
     this.#scopes.clear()
     this.#writing = Promise.resolve(false)
     await this.#leaveFile()

@@ -380,7 +380,7 @@ export class Partitions implements TopicListener {
     if (now >= this.#compareAtMs) this.#look()
     const steadyMs = now - this.#viewSinceMs
     if (steadyMs >= OPEN_AFTER_MS && this.introductions.isComplete && this.#parts.mayOpen()) this.#open()
-    if (steadyMs >= (this.#isLeaving ? OPEN_AFTER_MS : SETTLE_MS)) {
+    if (steadyMs >= (this.#isLeaving ? OPEN_AFTER_MS : SETTLE_MS) && !this.#hasDiskOfSuccessor()) {
       for (const partition of this.copies.keys()) {
         if (!this.wanted(partition).includes(this.local.id)) this.#parts.surplus(partition)
       }
@@ -393,6 +393,12 @@ export class Partitions implements TopicListener {
       this.#compare()
     }
     this.#parts.ticked()
+  }
+
+  /** In a reload, the new process gets the disk only when this one stops. Until then the copies here keep it up to date. */
+  #hasDiskOfSuccessor(): boolean {
+    if (!this.#parts.kept.hasDisk || this.#isStopping) return false
+    return this.topic.members.some(({ id, name }) => name === this.local.name && id > this.local.id)
   }
 
   #look(): void {

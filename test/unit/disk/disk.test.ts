@@ -337,6 +337,29 @@ for (const sessions of [{ manager: 'delta' }, { manager: 'backup', partitions: 4
     })
   }
 
+  test(`${manager}: a kill of the new process at the end of a reload loses nothing`, async t => {
+    const member = memberOf()
+    const old = await member.start()
+    const [node] = await member.cluster.started('a2')
+    const ids = [await storedSession(member, node!)]
+    Object.assign(member, { error: FULL, failing: /^open/ })
+    await member.done(old.drain({ graceMs: 0 }))
+    member.cluster.crash('a2')
+    member.error = undefined
+    t.deepEqual(await valuesOf(member, await member.restart(), ids), [1])
+  })
+
+  test(`${manager}: a server that dies loses nothing, and does not bring back a session that ended meanwhile`, async t => {
+    const member = memberOf()
+    const [a, b] = await member.cluster.started('a', 'b')
+    const ids = [await storedSession(member, a!), await storedSession(member, a!)]
+    member.cluster.crash('a')
+    await member.cluster.run(5_000)
+    t.deepEqual(await valuesOf(member, b!, ids), [1, 1])
+    await member.done(b!.sessions.invalidate(b!.sessions.find(ids[0]!)!))
+    t.deepEqual(await valuesOf(member, await member.start(), ids), [undefined, 1])
+  })
+
   test(`${manager}: memoryMaxBytes counts all sessions of the process`, async t => {
     const member = memberOf({ memoryMaxBytes: 200_000 })
     const node = await member.start()
