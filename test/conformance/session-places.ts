@@ -6,7 +6,6 @@ import type { Cluster } from '../../lib/cluster/cluster.js'
 import { diskStorage } from '../../lib/disk/index.js'
 import type { SessionHost } from '../../lib/http/requests/session-host.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
-import { patientRuntime } from '../helpers/patient-runtime.js'
 import { oneManager, twoManagers } from '../helpers/session-managers.js'
 import type { EmbeddedSetUp } from './set-ups.js'
 
@@ -29,7 +28,6 @@ const GROUPS_MAX = 16
 
 /** Members of a set-up, with real sockets and disks. */
 export function placeOf({ kind, servers, isDurable, sessionsOf }: EmbeddedSetUp): SessionPlace {
-  const runtime = patientRuntime()
   const turns = new Map<ExecutionContext, Promise<void>>()
   return {
     async members(t, count) {
@@ -46,7 +44,6 @@ export function placeOf({ kind, servers, isDurable, sessionsOf }: EmbeddedSetUp)
         const sessions = { ...sessionsOf(name), ...(kind === 'delta' ? {} : { partitions: 2 }) }
         const hasDisk = isDurable && sessions.weight !== 0
         return start(name, {
-          runtime,
           replication,
           sessions: hasDisk ? { ...sessions, storage: diskStorage({ path: path.join(folder, name) }) } : sessions,
         })

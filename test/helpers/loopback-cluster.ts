@@ -2,6 +2,7 @@ import { randomBytes, randomInt } from 'node:crypto'
 import { threadId } from 'node:worker_threads'
 import type { ExecutionContext } from 'ava'
 import { type Cluster, type ClusterOptions, createCluster } from '../../lib/index.js'
+import { patientRuntime } from './patient-runtime.js'
 
 const PORTS_PER_FILE = 250
 let portCount = randomInt(PORTS_PER_FILE)
@@ -15,8 +16,11 @@ export function multicastPort(): number {
 export function loopbackGroup(t: ExecutionContext): (name: string, more?: ClusterOptions) => Promise<Cluster> {
   const group = `test-${randomBytes(6).toString('hex')}`
   const port = multicastPort()
+  const runtime = patientRuntime()
   return async (name, more = {}) => {
     const cluster = await createCluster({
+      // Redis goes by the real time, so its members must, too.
+      ...(more.sessions?.home === undefined && { runtime }),
       ...more,
       name,
       group,

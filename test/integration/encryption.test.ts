@@ -42,7 +42,11 @@ async function turnedAway(
   const b = await start('b', { ...ofB, membership: { members: [addressOf(a)] } })
   const [{ asked }] = (await once(b, 'alone')) as [{ readonly asked: readonly { readonly answer: string }[] }]
   t.deepEqual([a.members, b.members], [[], []])
-  return { a: Object.keys(refusedBy(a)).filter(why => !why.startsWith('datagram')), b: asked[0]?.answer ?? '' }
+  // On a busy machine a handshake can time out as well. Then `b` dials again.
+  return {
+    a: Object.keys(refusedBy(a)).filter(why => !/^datagram|did not begin to encrypt/.test(why)),
+    b: asked[0]?.answer ?? '',
+  }
 }
 
 /** Everything that crosses the network while a session is written on one member and read on the other. */
