@@ -21,12 +21,17 @@ export class RedisProcess {
     for (const signal of SIGNALS) process.once(signal, this.#interrupted)
   }
 
-  /** Undefined where `redis-server` is not installed. `port`: one that is free. `more`: further arguments. */
-  static async start(port?: number, more: readonly string[] = []): Promise<RedisProcess | undefined> {
+  /** Undefined where `redis-server` is not installed. `port`: one that is free. `more`: further arguments. `first`: those that must lead. */
+  static async start(
+    port?: number,
+    more: readonly string[] = [],
+    first: readonly string[] = [],
+  ): Promise<RedisProcess | undefined> {
     const { status, stdout } = spawnSync('redis-server', ['--version'], { encoding: 'utf8' })
     if (status !== 0) return undefined
     const own = port ?? (await freePort())
     const flags = [
+      ...first,
       '--port',
       String(own),
       '--bind',

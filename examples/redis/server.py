@@ -70,6 +70,8 @@ class Handler(BaseHTTPRequestHandler):
             life = int(fields[b"~maxInactive"]) * 1100
             if b"~principal" in fields:
                 relist(keys=[b"tl:user:" + fields[b"~principal"]], args=[name, int(time.time() * 1000) + 2 * life])
+                if 0 <= store.pttl("tl:users") < life:
+                    store.pexpire("tl:users", 2 * life)
             store.pexpire(key, life)
         _, action, *rest = self.path.split("/")
         if action == "logout":

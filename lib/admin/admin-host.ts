@@ -1,4 +1,5 @@
 import type { SessionIndex } from '../backend/session-index.js'
+import type { ExternalStatus } from '../backend/topology.js'
 import type { Rebalancer } from '../balance/rebalancer.js'
 import type { Channel } from '../channel/channel.js'
 import type { ClusterState } from '../http/service/readiness.js'
@@ -37,6 +38,8 @@ export interface AdminHost {
     readonly replication: ReplicaStats
     /** Unset: every member holds every session. */
     readonly placement?: PlacementStatus | undefined
+    /** Unset: the sessions are not in Redis. */
+    readonly redis?: ExternalStatus | undefined
   }
   drain(options?: { readonly graceMs?: number }): Promise<unknown>
   /** Changes the share of sessions that this member takes. Unset: members have no weight. */

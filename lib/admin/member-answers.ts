@@ -72,7 +72,7 @@ export class MemberAnswers implements Answers {
     const host = this.#host
     const { channel } = host
     const sessions = host.sessions.stats()
-    const { placement, replication } = host.stats()
+    const { placement, replication, redis } = host.stats()
     const counts = new Counts(channel.stats())
     return {
       id: channel.local.id,
@@ -90,6 +90,7 @@ export class MemberAnswers implements Answers {
       writesPerSecond,
       written: placement === undefined ? this.#written() : undefined,
       placement: placement && placementOf(placement),
+      redis,
       rebalancing: host.rebalancer?.stats(),
       clock: { settled: channel.clockSettled, aheadMs: Math.round(host.sessions.wallMs() - channel.clusterTime()) },
       load,

@@ -78,6 +78,17 @@ export const MEMBER_METRICS: readonly MemberMetric[] = [
             [rebalancing.returned, { direction: 'back' }],
           ],
   },
+  one(
+    'redis_up',
+    'Whether Redis answers the member and takes its commands',
+    ({ redis }) => redis && Number(redis.problem === undefined),
+  ),
+  one(
+    'redis_tracking',
+    'Whether Redis reports changed sessions to the member',
+    ({ redis }) => redis && Number(redis.isTracked),
+  ),
+  one('redis_pending_sessions', 'Sessions with changes that Redis has not confirmed', ({ redis }) => redis?.pending),
   one('silent_members', 'Members that do not answer this one', ({ silent }) => silent.length),
   {
     name: 'network_bytes_total',
@@ -132,6 +143,13 @@ export const BEHIND: MemberMetric = {
   read: (_status, { behind }) => (behind === undefined ? [] : [[behind]]),
 }
 
-function one(name: string, help: string, read: (status: MemberStatus) => number): MemberMetric {
-  return { name, help, read: status => [[read(status)]] }
+function one(name: string, help: string, read: (status: MemberStatus) => number | undefined): MemberMetric {
+  return {
+    name,
+    help,
+    read: status => {
+      const value = read(status)
+      return value === undefined ? [] : [[value]]
+    },
+  }
 }

@@ -1,3 +1,4 @@
+import type { ExternalStatus } from '../backend/topology.js'
 import type { RebalanceStats } from '../balance/rebalancer.js'
 import type { ClusterState } from '../http/service/readiness.js'
 import type { Member } from '../membership/member.js'
@@ -74,6 +75,8 @@ export interface MemberStatus {
   readonly written: WritesOfOrigin | undefined
   /** Undefined if every member holds every session. */
   readonly placement: PlacementStatus | undefined
+  /** How the member reaches Redis. Undefined if the sessions are not there. */
+  readonly redis?: ExternalStatus | undefined
   /** How clients move between the members. Undefined without the option `rebalance`. */
   readonly rebalancing?: RebalanceStats | undefined
   readonly clock: ClockStatus

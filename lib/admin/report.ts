@@ -100,6 +100,7 @@ function problemsOf({ name, status, behind = 0 }: MemberReport, writesPerSecond:
   // At rest every write must be everywhere. Under load, some are always under way.
   if (behind > writesPerSecond && state === 'ready') problems.push(`${name} lacks ${behind} writes of the others`)
   if (!fresh) problems.push(`${name} stood still and is catching up`)
+  if (status.redis?.problem !== undefined) problems.push(`${name} has a problem with Redis: ${status.redis.problem}`)
   for (const other of silent) problems.push(`${name} gets no answer from ${other}`)
   if (rebalancing?.stopped !== undefined) {
     problems.push(`${name} does not move clients any more. ${rebalancing.stopped}`)

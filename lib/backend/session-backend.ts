@@ -79,6 +79,7 @@ export interface BackendContext {
   keyOf(id: string): RecordKey | undefined
   /** The cluster's options `sessions`. */
   readonly sessions: {
+    readonly copies: number | 'all'
     readonly onShortfall: 'report' | 'throw'
     readonly maxInactiveInterval: number
     readonly maxLifetime: number

@@ -21,6 +21,18 @@ export interface Topology {
   setWeight(weight: number): void
   /** Undefined if there are no partitions. */
   placement(): PlacementStats | undefined
+  /** Only if the kind is `external`. */
+  external?(): ExternalStatus
+}
+
+/** How a member reaches the store outside of the members. */
+export interface ExternalStatus {
+  /** Why some or all sessions cannot be read or written. Undefined: all is well. */
+  readonly problem: string | undefined
+  /** Sessions with changes that the store has not confirmed. */
+  readonly pending: number
+  /** Whether the store reports changes, so that reads need no round trip. */
+  readonly isTracked: boolean
 }
 
 /** How a member owns a record. */

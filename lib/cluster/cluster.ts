@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { AdminService } from '../admin/admin-service.js'
 import type { SessionBackend } from '../backend/session-backend.js'
-import type { PlacementStats } from '../backend/topology.js'
+import type { ExternalStatus, PlacementStats } from '../backend/topology.js'
 import { Rebalancer } from '../balance/rebalancer.js'
 import { Channel } from '../channel/channel.js'
 import { Emitter } from '../emitter.js'
@@ -64,6 +64,8 @@ export interface ClusterStats {
   readonly sessions: SessionStats
   /** Where the sessions are stored. Undefined if every member holds all of them. */
   readonly placement: PlacementStats | undefined
+  /** How this member reaches Redis. Missing if the sessions are not there. */
+  readonly redis?: ExternalStatus
   /** Replication of the sessions. Each map has its own figures. */
   readonly replication: ScopeStats
 }
@@ -229,6 +231,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
       channel: this.channel.stats(),
       sessions: this.#layer.sessions.stats(),
       placement: this.#backend.topology.placement(),
+      ...(this.#backend.topology.external && { redis: this.#backend.topology.external() }),
       replication: this.#backend.stats(),
     }
   }

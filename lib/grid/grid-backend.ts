@@ -18,9 +18,6 @@ import { GridStore } from './grid-store.js'
 import { nextId } from './layout.js'
 import { writerIn } from './write-name.js'
 
-/** How long a member waits for its first connection before it serves requests. */
-const CONNECT_MS = 2_000
-
 /** The options of `redisHome`, checked. */
 export interface GridSettings
   extends Pick<GridStoreDeps, 'client' | 'layout' | 'tracking' | 'cachedSessions' | 'queueBytes'> {
@@ -43,7 +40,14 @@ const EXTERNAL: Topology = {
 export class GridBackend implements SessionBackend {
   readonly store: CompositeStore
   readonly index: GridIndex
-  readonly topology: Topology = EXTERNAL
+  readonly topology: Topology = {
+    ...EXTERNAL,
+    external: () => ({
+      problem: this.#sessions.link.problem,
+      pending: this.#sessions.pending,
+      isTracked: this.#sessions.link.epoch !== 0,
+    }),
+  }
   readonly freshness: Freshness
   readonly hasAllLocally = false
   readonly ready: Promise<void>
@@ -60,7 +64,7 @@ export class GridBackend implements SessionBackend {
       clock,
       writer: writerIn(channel.local.id),
       former: reads && {
-        key: id => reads.key(id),
+        keys: id => prefixed(reads.key(id), settings.client.keyPrefix),
         read: (id, text) =>
           reads.read(id, text, { ...sessions, codec, wallMs: clock.wall(), clusterMs: channel.clusterTime() }),
       },
@@ -70,7 +74,11 @@ export class GridBackend implements SessionBackend {
       isPresent: writer => channel.members.some(({ id }) => writerIn(id) === writer),
       changed: replicated.emit,
     })
-    this.index = new GridIndex(this.#sessions, settings.layout)
+    this.index = new GridIndex(
+      this.#sessions,
+      settings.layout,
+      typeof sessions.copies === 'number' ? Math.max(1, sessions.copies) : 1,
+    )
     replicated.onChange(change => {
       if (change.kind !== 'removed' || change.reason === 'moved') return
       const id = idIn(change.before)
@@ -80,10 +88,7 @@ export class GridBackend implements SessionBackend {
     this.store = replicated.store
     this.store.attach(this.#sessions, writes => writes.has(PUBLIC_ID))
     this.freshness = replicated.scope
-    this.ready = Promise.all([
-      replicated.scope.ready,
-      pollUntil(clock, () => this.#sessions.link.isOpen, CONNECT_MS),
-    ]).then()
+    this.ready = Promise.all([replicated.scope.ready, this.#sessions.link.ready]).then()
   }
 
   load(id: string, seen: readonly Dot[]): Promise<SessionState> | undefined {
@@ -135,4 +140,9 @@ export class GridBackend implements SessionBackend {
     this.#replicated.close()
     await this.#sessions.close()
   }
+}
+
+/** The other library has written through the application's client. The application may have put its `keyPrefix` into the key. */
+function prefixed(key: string, keyPrefix: string): string[] {
+  return keyPrefix !== '' && key.startsWith(keyPrefix) ? [keyPrefix + key, key] : [keyPrefix + key]
 }

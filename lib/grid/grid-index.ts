@@ -9,7 +9,6 @@ import type {
   SparedSession,
 } from '../backend/session-index.js'
 import { NO_RESPONSE, principalsPage } from '../backend/session-index.js'
-import type { SendReceipt } from '../channel/topic.js'
 import { mapLimited } from '../collections/map-limited.js'
 import type { RecordChange, WriteOptions } from '../replication/model/record-store.js'
 import { whyOf } from '../session/session-ending.js'
@@ -21,15 +20,18 @@ import type { GridLayout } from './layout.js'
 /** How many keys a server looks at in one step. It responds to nobody else meanwhile, for less than a millisecond. */
 const STEP_KEYS = '1000'
 
-/** How far a scan is: all primaries at its start, the number of the one that is scanned, and its cursor. */
+/** How far a scan is: all primaries at its start, how many pairs of a prefix and a primary are done, and the cursor of the next. */
 type ScanPosition = [primaries: readonly string[], at: number, cursor: string]
 
 /** Finds sessions in the grid: by the lists of the principals, or by scanning the keys of every primary. */
 export class GridIndex implements SessionIndex {
   readonly #store: GridStore
   readonly #layout: GridLayout
+  readonly #copies: number
 
-  constructor(store: GridStore, layout: GridLayout) {
+  /** `copies`: how many servers must have a write by default. */
+  constructor(store: GridStore, layout: GridLayout, copies: number) {
+    this.#copies = copies
     this.#store = store
     this.#layout = layout
   }
@@ -54,17 +56,19 @@ export class GridIndex implements SessionIndex {
   }
 
   revoke(principal: string, except: SparedSession | undefined, send: WriteOptions): void {
-    const settle = (outcome: SendReceipt['outcome'], isLost = false): void => {
-      const copies = outcome === 'met' ? 1 : 0
-      send.settled?.({ outcome, wanted: 1, received: copies, applied: copies, faulty: [] }, isLost)
+    const wanted = typeof send.copies === 'number' ? send.copies : this.#copies
+    const settle = (copies: number, isLost = false): void => {
+      const outcome = copies >= wanted ? 'met' : copies > 0 || isLost ? 'short' : 'unknown'
+      send.settled?.({ outcome, wanted, received: copies, applied: copies, faulty: [] }, isLost)
     }
     this.#end(
       principal,
       'forced',
       ({ id, signOn }) => id !== except?.id && (signOn === undefined || signOn !== except?.signOn),
+      { ...send, copies: wanted },
     ).then(
-      isConfirmed => settle(isConfirmed ? 'met' : 'unknown'),
-      () => settle('short', true),
+      all => settle(all.reduce((least, copies) => Math.min(least, copies), wanted)),
+      () => settle(0, true),
     )
   }
 
@@ -77,33 +81,40 @@ export class GridIndex implements SessionIndex {
     this.#end(decodeText(subject), why, ({ signOn }) => signOn === change.key).catch(() => {})
   }
 
-  /** Resolves to whether the grid has confirmed the end of each selected session. */
+  /** Resolves to how many servers have confirmed the end of each selected session. */
   async #end(
     principal: string,
     why: string,
     selects: (session: Pick<SessionSummary, 'id' | 'signOn'>) => boolean,
-  ): Promise<boolean> {
+    send?: WriteOptions,
+  ): Promise<number[]> {
     // The lists do not have the logins that are still on their way from this member.
     const all = [...this.#store.unsentOf(principal), ...(await this.#store.users.sessions(principal))]
-    const ended = await mapLimited(new Set(all.filter(selects).map(({ id }) => id)), id => this.#store.end(id, why))
-    return !ended.includes(false)
+    return await mapLimited(new Set(all.filter(selects).map(({ id }) => id)), id => this.#store.end(id, why, send))
   }
 
   async #scan({ idPrefix, cursor }: ScanQuery): Promise<Page<string>> {
     const { link, hasBacklog } = this.#store
-    const [primaries, at, from]: ScanPosition = cursor === undefined ? [link.primaries(), 0, '0'] : JSON.parse(cursor)
-    const pattern = `${escaped(this.#layout.sessions)}*}${escaped(idPrefix)}*`
+    const [primaries, at, from]: ScanPosition =
+      cursor === undefined ? [await link.primaries(), 0, '0'] : JSON.parse(cursor)
+    const { all } = this.#layout
+    const layout = all[Math.floor(at / primaries.length)] ?? this.#layout
+    const pattern = `${escaped(layout.sessions)}*}${escaped(idPrefix)}*`
     const command = ['SCAN', from, 'MATCH', pattern, 'COUNT', STEP_KEYS]
-    const [next, found] = (await link.send({ primary: primaries[at] ?? '' }, command)) as [Buffer, readonly Buffer[]]
+    const [next, found] = (await link.sendTo(primaries[at % primaries.length] ?? '', command)) as [
+      Buffer,
+      readonly Buffer[],
+    ]
     const keys = found.map(String)
     // The key of a session stays for some time after its end.
-    const exists = await mapLimited(keys, key => link.send(key, ['HEXISTS', key, '~v']))
+    const exists = await mapLimited(keys, key => link.send(['HEXISTS', key, '~v']))
     const ids = keys.filter((_, place) => Number(exists[place]) === 1).map(key => this.#layout.idOf(key))
     const position: ScanPosition = [primaries, String(next) === '0' ? at + 1 : at, String(next)]
+    const isLast = position[1] >= all.length * primaries.length
     return {
       items: ids.filter(id => id.startsWith(idPrefix)),
-      cursor: position[1] < primaries.length ? JSON.stringify(position) : undefined,
-      isComplete: !hasBacklog && link.primaries().join() === primaries.join(),
+      cursor: isLast ? undefined : JSON.stringify(position),
+      isComplete: !hasBacklog && (!isLast || (await link.primaries()).join() === primaries.join()),
     }
   }
 }

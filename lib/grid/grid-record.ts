@@ -2,13 +2,14 @@ import { Buffer } from 'node:buffer'
 import type { RecordKey } from '../replication/model/record-key.js'
 import { type AttributeWrites, MAX_INACTIVE } from '../replication/model/record-store.js'
 import type { Dot, Stamp } from '../replication/model/stamp.js'
+import { PRINCIPAL } from '../session/principal.js'
 import { PUBLIC_ID } from '../session/session.js'
 import { sameBytes } from '../session/session-delta.js'
 import { readNumber } from '../session/session-numbers.js'
 import { decodeText, encodeText } from '../wire/text.js'
-import type { GridAnswer } from './grid-link.js'
 import type { GridReceipt } from './grid-receipt.js'
 import { nameOf } from './layout.js'
+import type { GridAnswer } from './link/grid-link.js'
 import { isWriteTo, writerOf } from './write-name.js'
 
 /** A write on its way to the grid. */
@@ -25,6 +26,7 @@ export interface GridWrite {
 export interface Sent {
   readonly epoch: number
   readonly marks: number
+  readonly version: string
 }
 
 type Attributes = ReadonlyMap<string, Uint8Array>
@@ -93,6 +95,11 @@ export class GridRecord {
     return this.#shown
   }
 
+  /** The principal that the grid has. */
+  get storedPrincipal(): Uint8Array | undefined {
+    return this.#confirmed.get(PRINCIPAL)
+  }
+
   get isBusy(): boolean {
     return this.waiting.length + this.sending.length > 0
   }
@@ -123,7 +130,7 @@ export class GridRecord {
 
   /** Call before a command whose answer may make the copy current. */
   sent(epoch: number): Sent {
-    return { epoch, marks: this.#marks }
+    return { epoch, marks: this.#marks, version: this.version }
   }
 
   /** Others have changed the session. `isLost`: the grid itself may have lost changes, so that its versions say nothing. */
@@ -160,6 +167,7 @@ export class GridRecord {
    */
   confirm(answer: GridAnswer, sent: Sent, isWritten: boolean, nowMs: number): string[] {
     const [kind, version, ttl, writers] = answer
+    if (this.version !== sent.version && Number(version) < Number(this.version)) return this.#overtaken(isWritten)
     const isNext = Number(version) === Number(this.known) + 1 && (this.known !== '' || this.version === '')
     const isAlone = isWritten && isNext && answer.length === FIELDS_AT
     if (isAlone && this.waiting.length === 0 && this.id === this.storedId) {
@@ -191,6 +199,14 @@ export class GridRecord {
   rename(id: string): void {
     this.storedId = id
     this.#show(changed(this.#confirmed, new Map([[PUBLIC_ID, encodeText(id)]])))
+  }
+
+  /** A later answer came first, over another connection. It has all that this one has, except for a new id. */
+  #overtaken(isWritten: boolean): string[] {
+    if (!isWritten) return NO_NAMES
+    const id = this.sending.findLast(({ writes }) => writes.has(PUBLIC_ID))?.writes.get(PUBLIC_ID)
+    if (id !== undefined) this.rename(decodeText(id))
+    return this.rollBack()
   }
 
   #show(confirmed: Attributes): string[] {

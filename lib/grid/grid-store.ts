@@ -19,13 +19,14 @@ import { WHY } from '../session/session-ending.js'
 import { readNumber } from '../session/session-numbers.js'
 import { SIGN_ON } from '../users/user-records.js'
 import { decodeText } from '../wire/text.js'
-import { CopiedWrites } from './copied-writes.js'
-import { type GridAnswer, GridLink } from './grid-link.js'
+import type { GridClient } from './clients/redis-client.js'
 import { GridReceipt } from './grid-receipt.js'
 import type { GridRecord, Sent } from './grid-record.js'
 import { GridWriter } from './grid-writer.js'
 import type { GridLayout } from './layout.js'
-import type { GridClient } from './redis-client.js'
+import { warn } from './link/grid-errors.js'
+import type { GridAnswer } from './link/grid-link.js'
+import { GridLink } from './link/grid-link.js'
 import { READ } from './scripts.js'
 import { keyOf, SessionCache } from './session-cache.js'
 import { checkSize } from './size-limits.js'
@@ -51,7 +52,9 @@ export interface GridStoreDeps {
   /** Whether the server tells which copies are old. Otherwise it is asked each time. */
   readonly tracking: boolean
   /** Sessions of another library that are taken over. */
-  readonly former: { key(id: string): string; read(id: string, text: Buffer): AttributeWrites | undefined } | undefined
+  readonly former:
+    | { keys(id: string): readonly string[]; read(id: string, text: Buffer): AttributeWrites | undefined }
+    | undefined
   /** Names this member in the grid. */
   readonly writer: string
   /** Number of sessions in the cache, and bytes of writes that can wait for the grid. */
@@ -73,7 +76,6 @@ export class GridStore implements RecordStore {
   readonly users: UserLists
   readonly #deps: GridStoreDeps
   readonly #cache: SessionCache
-  readonly #copied: CopiedWrites
   readonly #writer: GridWriter
   readonly #reads = new Map<string, Promise<LoadOutcome>>()
   /** Questions that are no uses. */
@@ -94,6 +96,7 @@ export class GridStore implements RecordStore {
     this.link = new GridLink({
       clock,
       client,
+      probeKey: layout.probe,
       isTracked: deps.tracking,
       invalid: key => this.#outdate(key),
       // The grid itself may lose changes now, so that its versions say nothing.
@@ -101,18 +104,14 @@ export class GridStore implements RecordStore {
         for (const record of this.#cache.all()) record.known = ''
       },
       back: () => this.#writer?.resume(),
-      failed: why => {
-        process.emitWarning(`The sessions in Redis are not available: ${why}`, { code: 'TRIBELINE_REDIS' })
-      },
     })
     const { link } = this
     const clusterMs = (): number => deps.clusterMs()
-    this.users = new UserLists({ link, layout, clusterMs, keyOf: id => this.keyOf(id) })
-    this.#copied = new CopiedWrites({ clock, client })
+    this.users = new UserLists({ clock, link, layout, clusterMs, keyOf: id => this.keyOf(id) })
     this.#writer = new GridWriter({
       ...deps,
       link,
-      copied: this.#copied,
+      formerKeys: id => deps.former?.keys(id) ?? [],
       clusterMs,
       cache: this.#cache,
       users: this.users,
@@ -243,13 +242,13 @@ export class GridStore implements RecordStore {
     return issued
   }
 
-  /** Ends a session by its id, whether it is here or not. Resolves to false if the grid has not answered in time. */
-  end(id: string, why: string): Promise<boolean> {
+  /** Ends a session by its id, whether it is here or not. Resolves to the number of servers that have confirmed it. */
+  end(id: string, why: string, send?: WriteOptions): Promise<number> {
     const { clock } = this.#deps
     const known = this.#cache.find(id)
     return new Promise(resolve => {
-      const settled: WriteOptions['settled'] = ({ outcome }) => resolve(outcome === 'met')
-      const receipt = new GridReceipt(clock, { ack: 'applied', settled })
+      const settled: WriteOptions['settled'] = ({ applied }) => resolve(applied)
+      const receipt = new GridReceipt(clock, { ...send, ack: 'applied', settled })
       this.#writer.end(known ?? this.#cache.begin(id, clock.monotonic()), why, receipt)
       if (known !== undefined) this.#cache.end(known, 'local', why)
     })
@@ -275,11 +274,10 @@ export class GridStore implements RecordStore {
     this.#isClosed = true
     await pollUntil(this.#deps.clock, () => this.pending === 0, CLOSE_MS)
     if (this.pending > 0) {
-      const warning = `This member has left, and Redis has not confirmed the last changes of ${this.pending} sessions.`
-      process.emitWarning(warning, { code: 'TRIBELINE_REDIS' })
+      warn(`This member has left, and Redis has not confirmed the last changes of ${this.pending} sessions.`)
     }
     this.#writer.close()
-    this.#copied.close()
+    this.users.close()
     this.link.close()
   }
 
@@ -362,7 +360,7 @@ export class GridStore implements RecordStore {
     const stored = known?.storedId ?? id
     try {
       const time = isUse ? String(Math.floor(clusterMs())) : ''
-      const answer = await this.link.run(READ, [layout.session(stored)], [known?.known ?? '', time])
+      const answer = await this.link.run(layout.call(READ, stored, [known?.known ?? '', time]))
       // The copy has ended or was evicted meanwhile. Only the grid knows which, and its answer has only the changes.
       if (known !== undefined && this.#cache.get(known.key) !== known) return await this.#ask(id, isUse)
       if (known !== undefined && sent !== undefined) return this.#renewed(known, answer, sent)
@@ -391,18 +389,14 @@ export class GridStore implements RecordStore {
   async #takeOver(id: string): Promise<LoadOutcome> {
     const { former, clock } = this.#deps
     if (former === undefined) return 'none'
-    const key = former.key(id)
-    const text = (await this.link.send(key, ['GET', key])) as Buffer | null
-    const writes = text === null ? undefined : former.read(id, text)
+    const texts = await Promise.all(former.keys(id).map(key => this.link.send(['GET', key]) as Promise<Buffer | null>))
+    const text = texts.find(one => one !== null)
+    const writes = text && former.read(id, text)
     if (writes === undefined) return 'none'
     if (this.#cache.find(id) !== undefined) return 'here'
     const record = this.#cache.begin(id, clock.monotonic())
     record.isTakenOver = true
-    // From now on only our key counts. Otherwise a logout would bring the old one back.
-    const settled: WriteOptions['settled'] = ({ outcome }) => {
-      if (outcome === 'met') this.link.send(key, ['DEL', key]).catch(() => {})
-    }
-    this.#create(record, writes, { ack: 'applied', settled })
+    this.#create(record, writes, { ack: 'applied' })
     return 'here'
   }
 
@@ -411,7 +405,7 @@ export class GridStore implements RecordStore {
     const [kind, why, to] = answer
     const nowMs = this.#deps.clock.monotonic()
     this.#cache.use(record.key)
-    if (String(kind) === 'none' && record.version === '') return 'here'
+    if (String(kind) === 'none' && sent.version === '') return 'here'
     if (String(kind) === 'none')
       return this.#gone(record, nowMs >= record.expiresAtMs - EXPIRY_MS ? 'expired' : undefined)
     const before = [record.id, record.storedId]

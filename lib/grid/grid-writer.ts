@@ -2,14 +2,15 @@ import { Buffer } from 'node:buffer'
 import type { AttributeWrites } from '../replication/model/record-store.js'
 import type { Clock, Timer } from '../runtime/runtime.js'
 import { PRINCIPAL } from '../session/principal.js'
-import { PUBLIC_ID } from '../session/session.js'
+import { ENDS_AT, PUBLIC_ID } from '../session/session.js'
 import { decodeText } from '../wire/text.js'
-import type { CopiedWrites } from './copied-writes.js'
-import { type GridLink, GridRefusedError } from './grid-link.js'
+import type { CommandPart } from './clients/redis-client.js'
 import type { GridReceipt } from './grid-receipt.js'
 import type { GridRecord, GridWrite } from './grid-record.js'
 import { fieldOf, type GridLayout } from './layout.js'
-import type { CommandPart } from './redis-client.js'
+import { GridRefusedError, ignoreRefusal } from './link/grid-errors.js'
+import type { GridLink } from './link/grid-link.js'
+import type { ScriptCall } from './scripts.js'
 import { END, WRITE } from './scripts.js'
 import type { SessionCache } from './session-cache.js'
 import type { UserLists } from './user-lists.js'
@@ -26,15 +27,13 @@ interface Ending {
   readonly ids: Set<string>
   readonly why: string
   readonly receipt: GridReceipt
-  readonly principal: string | undefined
+  isSending: boolean
 }
 
 /** What a GridWriter needs. */
 export interface GridWriterParts {
   readonly clock: Clock
   readonly link: GridLink
-  /** For writes that must also be on replicas. */
-  readonly copied: CopiedWrites
   readonly layout: GridLayout
   readonly cache: SessionCache
   readonly users: UserLists
@@ -45,6 +44,8 @@ export interface GridWriterParts {
   readonly failsFast: boolean
   /** Milliseconds on the group's common clock. */
   clusterMs(): number
+  /** The keys under which another library may have a session. */
+  formerKeys(id: string): readonly string[]
 }
 
 /**
@@ -60,6 +61,8 @@ export class GridWriter {
   /** By each id that the session has or had. */
   readonly #endings = new Map<string, Ending>()
   #queuedBytes = 0
+  /** Batches that are written and wait for replicas. */
+  #copying = 0
   #retry: Timer | undefined
   #isResuming = false
   #isClosed = false
@@ -70,7 +73,7 @@ export class GridWriter {
 
   /** How many sessions have changes that the grid does not have. */
   get pending(): number {
-    return this.#running.size + this.#held.size + this.#endings.size
+    return this.#running.size + this.#held.size + this.#endings.size + this.#copying
   }
 
   /** Whether changes from an outage have not reached the grid yet. */
@@ -107,11 +110,10 @@ export class GridWriter {
   /** Ends a session in the grid. Its writes that have not been sent are dropped. */
   end(record: GridRecord, why: string, receipt: GridReceipt): void {
     this.drop(record)
-    const principal = record.attributes.get(PRINCIPAL)
     const ids = new Set([record.storedId, record.id])
-    const ending = { ids, why, receipt, principal: principal === undefined ? undefined : decodeText(principal) }
+    const ending = { ids, why, receipt, isSending: false }
     for (const id of ids) this.#endings.set(id, ending)
-    void this.#end(ending, record.storedId)
+    void this.#end(ending)
   }
 
   /** Call when there is a connection again. */
@@ -130,7 +132,7 @@ export class GridWriter {
 
   async #resume(): Promise<void> {
     this.#isResuming = true
-    await Promise.all([...new Set(this.#endings.values())].map(ending => this.#end(ending, [...ending.ids][0] ?? '')))
+    await Promise.all([...new Set(this.#endings.values())].map(ending => this.#end(ending)))
     // Each one once: a server that is still starting refuses all of them.
     const held = [...this.#held]
     while (held.length > 0 && this.#parts.link.isOpen) {
@@ -174,14 +176,13 @@ export class GridWriter {
       batch.length === 1 && first !== undefined ? first.writes : new Map(batch.flatMap(one => [...one.writes]))
     const wanted = Math.max(...batch.map(({ receipt }) => receipt.wanted))
     const timeoutMs = Math.max(...batch.map(({ receipt }) => (receipt.wanted > 1 ? receipt.timeoutMs : 0)))
-    const sent = record.sent(link.epoch)
+    const sent = record.sent(wanted > 1 ? 0 : link.epoch)
+    const { storedId, storedPrincipal } = record
     try {
       await this.#list(record, writes)
-      const [keys, rest] = this.#command(record, writes, batch)
-      const [answer, copies] =
-        wanted > 1
-          ? await this.#parts.copied.run(WRITE, keys, rest, { wanted, timeoutMs })
-          : [await link.run(WRITE, keys, rest), 1]
+      const call = this.#call(record, writes, batch)
+      const [answer, copies] = wanted > 1 ? await link.runCopied(call, { wanted, timeoutMs }) : [await link.run(call)]
+      if (record.isTakenOver && sent.version === '') await this.#deleteFormer(storedId).catch(ignoreRefusal)
       if (record.sending !== batch) return true
       const [kind, why, to] = answer
       if (String(kind) === 'ended' && String(why) === 'moved') {
@@ -198,7 +199,10 @@ export class GridWriter {
       const before = [record.id, record.storedId]
       cache.changed(record, record.confirm(answer, sent, true, clock.monotonic()), 'remote', before)
       this.#forget(batch)
-      for (const { receipt } of batch) receipt.stored(copies)
+      if (storedPrincipal !== undefined && storedId !== record.storedId)
+        this.#parts.users.remove(decodeText(storedPrincipal), storedId)
+      if (copies === undefined) for (const { receipt } of batch) receipt.stored(1)
+      else void this.#count(batch, copies)
     } catch (error) {
       if (record.sending !== batch) return true
       // A writer that waited for no copy was told that its write is kept.
@@ -210,6 +214,20 @@ export class GridWriter {
       this.#refused(record, batch)
     }
     return true
+  }
+
+  /** The next write of the session does not wait for this. */
+  async #count(batch: readonly GridWrite[], counted: Promise<number>): Promise<void> {
+    for (const { receipt } of batch) if (receipt.wanted <= 1) receipt.stored(1)
+    this.#copying++
+    const copies = await counted
+    this.#copying--
+    for (const { receipt } of batch) receipt.stored(copies)
+  }
+
+  /** Otherwise the session would be taken over again after its logout. */
+  async #deleteFormer(id: string): Promise<void> {
+    for (const key of this.#parts.formerKeys(id)) await this.#parts.link.send(['DEL', key])
   }
 
   #refused(record: GridRecord, batch: readonly GridWrite[]): void {
@@ -233,11 +251,11 @@ export class GridWriter {
 
   /** The list of the principal's sessions comes first. An entry without a session does no harm, but one must not be missing. */
   async #list(record: GridRecord, writes: AttributeWrites): Promise<void> {
-    if (writes.has(PRINCIPAL) || writes.has(PUBLIC_ID)) record.listedUntilMs = 0
+    if (writes.has(PRINCIPAL) || writes.has(PUBLIC_ID) || writes.has(ENDS_AT)) record.listedUntilMs = 0
     await this.#parts.users.list(record)
   }
 
-  #command(record: GridRecord, writes: AttributeWrites, batch: readonly GridWrite[]): [string[], CommandPart[]] {
+  #call(record: GridRecord, writes: AttributeWrites, batch: readonly GridWrite[]): ScriptCall {
     const { layout, writer, clusterMs } = this.#parts
     const id = writes.get(PUBLIC_ID)
     const newId = id === undefined ? undefined : decodeText(id)
@@ -261,33 +279,49 @@ export class GridWriter {
       String(batch.at(-1)?.seq),
       mode,
     ]
-    const keys = [layout.session(record.storedId), ...(isRename ? [layout.session(newId)] : [])]
-    return [
-      keys,
-      [...head, String(removed.length), origins.join(''), ...(isRename ? [newId] : []), ...removed, ...changed],
+    const args = [
+      ...head,
+      String(removed.length),
+      origins.join(''),
+      ...(isRename ? [newId] : []),
+      ...removed,
+      ...changed,
     ]
+    return layout.call(WRITE, record.storedId, args, isRename ? newId : undefined)
   }
 
-  async #end(ending: Ending, id: string): Promise<void> {
-    const { link, layout, users } = this.#parts
-    const { receipt, why, principal } = ending
+  async #end(ending: Ending): Promise<void> {
+    if (ending.isSending) return
+    ending.isSending = true
+    const { receipt } = ending
     try {
-      const [kind, cause, to] = await link.run(END, [layout.session(id)], [why])
-      if (String(kind) === 'ended' && String(cause) === 'moved') {
-        ending.ids.add(String(to))
-        this.#endings.set(String(to), ending)
-        return await this.#end(ending, String(to))
-      }
-      receipt.stored(1)
-      if (principal !== undefined) users.remove(principal, id)
+      receipt.stored(await this.#endId(ending, [...ending.ids][0] ?? ''))
     } catch (error) {
       if (!(error instanceof GridRefusedError)) {
+        ending.isSending = false
         receipt.unconfirmed()
         return this.#retryLater()
       }
       receipt.lost()
     }
     for (const one of ending.ids) if (this.#endings.get(one) === ending) this.#endings.delete(one)
+  }
+
+  /** Follows the session to its new ids. Resolves to the number of servers that have its end. */
+  async #endId(ending: Ending, id: string): Promise<number> {
+    const { link, layout, users } = this.#parts
+    const { receipt, why } = ending
+    const call = layout.call(END, id, [why])
+    await this.#deleteFormer(id)
+    const [[kind, detail, to], copies] =
+      receipt.wanted > 1 ? await link.runCopied(call, receipt) : [await link.run(call), 1]
+    if (String(kind) === 'ended' && String(detail) === 'moved') {
+      ending.ids.add(String(to))
+      this.#endings.set(String(to), ending)
+      return await this.#endId(ending, String(to))
+    }
+    if (String(kind) === 'done' && detail) users.remove(String(detail), id)
+    return await copies
   }
 
   /** Call when a session has ended. Nobody needs its writes any more. `isLost`: their writers get an error. */

@@ -1,5 +1,7 @@
 import { RESERVED_PREFIX } from '../session/attribute-scope.js'
 import { decodeText } from '../wire/text.js'
+import type { CommandPart } from './clients/redis-client.js'
+import type { ScriptCall, SessionScript } from './scripts.js'
 
 /** In place of the NUL character with which the names of reserved attributes begin. Other names that begin so get two. */
 const MARK = '~'
@@ -11,9 +13,17 @@ export class GridLayout {
   readonly sessions: string
   /** The principals that have sessions: a sorted set. */
   readonly principals: string
+  /** Never exists. */
+  readonly probe: string
+  /** The layout of the fallback prefix, if there is one, and this one. */
+  readonly all: readonly GridLayout[]
   readonly #prefix: string
+  readonly #fallback: GridLayout | undefined
 
-  constructor(prefix: string) {
+  constructor(prefix: string, fallbackPrefix: string = prefix) {
+    this.#fallback = fallbackPrefix === prefix ? undefined : new GridLayout(fallbackPrefix)
+    this.all = this.#fallback === undefined ? [this] : [this.#fallback, this]
+    this.probe = `${prefix}probe`
     this.#prefix = prefix
     this.sessions = `${prefix}{`
     this.principals = `${prefix}users`
@@ -24,9 +34,16 @@ export class GridLayout {
     return `${this.sessions}${tagOf(id)}}${id}`
   }
 
+  /** The call of a script for a session. `newId`: the id that the session gets. */
+  call(script: SessionScript, id: string, args: readonly CommandPart[], newId?: string): ScriptCall {
+    const keys = newId === undefined ? [this.session(id)] : [this.session(id), this.session(newId)]
+    if (this.#fallback === undefined) return { script, keys, args }
+    return { script: script.withFallback, keys: [...keys, this.#fallback.session(id)], args }
+  }
+
   /** The id in the key of a session. */
   idOf(key: string): string {
-    return key.slice(key.indexOf('}', this.sessions.length) + 1)
+    return key.slice(key.indexOf('}') + 1)
   }
 
   /** The ids of a principal's sessions: a sorted set. */

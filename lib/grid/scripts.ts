@@ -1,9 +1,22 @@
 import { createHash } from 'node:crypto'
+import type { CommandPart } from './clients/redis-client.js'
 
 /** A Lua script for the grid. */
 export interface GridScript {
   readonly text: string
   readonly sha: string
+}
+
+/** A script with its keys and arguments. */
+export interface ScriptCall {
+  readonly script: GridScript
+  readonly keys: readonly string[]
+  readonly args: readonly CommandPart[]
+}
+
+/** A script for one session. `withFallback` takes one more key: that of the session under the fallback prefix. */
+export interface SessionScript extends GridScript {
+  readonly withFallback: GridScript
 }
 
 function script(text: string): GridScript {
@@ -23,8 +36,6 @@ function script(text: string): GridScript {
  * - `~end`: the session has ended, and why. If it got a new id, that is in `~to`. Such a hash is kept for 30 seconds.
  */
 const COMMON = `
-local key = KEYS[1]
-
 local function ended(why)
   return {'ended', why, redis.call('HGET', key, '~to')}
 end
@@ -86,13 +97,29 @@ local function changes(known, own)
 end
 `
 
+/** `isUse`: a condition in Lua. Only a use moves a session from the fallback prefix, which another application may share. */
+function sessionScript(isUse: string, body: string): SessionScript {
+  const fallback = `
+local key, newKey, fallback = KEYS[1], KEYS[3] and KEYS[2], KEYS[#KEYS]
+if redis.call('EXISTS', key) == 0 and redis.call('EXISTS', fallback) == 1 then
+  if ${isUse} and redis.call('HEXISTS', fallback, '~v') == 1 then redis.call('RENAME', fallback, key) else key = fallback end
+end`
+  return {
+    ...script(`local key, newKey = KEYS[1], KEYS[2]${COMMON}${body}`),
+    withFallback: script(fallback + COMMON + body),
+  }
+}
+
 /** Arguments: the version that the caller has or `''`, and the time in milliseconds if this is a use of the session. */
-export const READ: GridScript = script(`${COMMON}
+export const READ: SessionScript = sessionScript(
+  "ARGV[2] ~= ''",
+  `
 local why = redis.call('HGET', key, '~end')
 if why then return ended(why) end
 if ARGV[2] ~= '' then renew(tonumber(ARGV[2]), false) end
 return changes(ARGV[1], {})
-`)
+`,
+)
 
 /**
  * Arguments: the version that the caller has, 0 or `''`, the time, the member, the number of its write, how, the number of removed
@@ -102,9 +129,12 @@ return changes(ARGV[1], {})
  * The origin of a field is `VERSION:TIME`: which version its writer had seen, and when it wrote. A write can arrive late after an
  * outage. It does not replace a value that its writer had not seen and that was written later.
  *
- * A write that comes a second time, because the answer to the first was lost, changes nothing.
+ * A write that comes a second time, because the answer to the first was lost, changes nothing. It still sets a field, because
+ * `WAIT` only counts what was written over its own connection.
  */
-export const WRITE: GridScript = script(`${COMMON}
+export const WRITE: SessionScript = sessionScript(
+  'true',
+  `
 local head = redis.call('HMGET', key, '~v', '~l', '~w', '~end', '~t')
 if head[4] then return ended(head[4]) end
 if not head[1] and ARGV[5] == '' then return {'none'} end
@@ -115,7 +145,7 @@ local own = {}
 local known = ''
 if (not last or tonumber(last) < tonumber(number)) and not (head[1] and ARGV[5] == 'first') then
   known = ARGV[1]
-  local i = KEYS[2] and 9 or 8
+  local i = newKey and 9 or 8
   local firstValue = i + tonumber(ARGV[6])
   local version = string.format('%d', (tonumber(head[1] or '') or 0) + 1)
   local entry, removed, values = {tonumber(version)}, {}, {}
@@ -150,6 +180,8 @@ if (not last or tonumber(last) < tonumber(number)) and not (head[1] and ARGV[5] 
   if #writers > 400 then writers = string.match(string.sub(writers, 1, 400), '^(.*) ') end
   redis.call('HSET', key, '~v', version, '~l', log, '~w', writers, '~t', cmsgpack.pack(times), unpack(values))
   head[1] = version
+else
+  redis.call('HSET', key, '~v', head[1])
 end
 renew(tonumber(ARGV[2]), true)
 local answer
@@ -160,35 +192,69 @@ if next(own) and tonumber(head[1]) == (tonumber(known) or -2) + 1 then
 else
   answer = changes(known, own)
 end
-if KEYS[2] and answer[1] ~= 'none' then
-  redis.call('RENAME', key, KEYS[2])
+if newKey and answer[1] ~= 'none' then
+  redis.call('RENAME', key, newKey)
   redis.call('HSET', key, '~end', 'moved', '~to', ARGV[8])
   redis.call('PEXPIRE', key, 30000)
-  redis.call('HGET', KEYS[2], '~v')
+  redis.call('HGET', newKey, '~v')
 end
 return answer
-`)
+`,
+)
 
-/** Ends a session. Argument: why. The note that it has ended also stops a creation that arrives late. */
-export const END: GridScript = script(`${COMMON}
-local why = redis.call('HGET', key, '~end')
-if why then return ended(why) end
+/**
+ * Ends a session, and returns its principal. Argument: why. The note that it has ended also stops a creation that arrives late. If
+ * the note is there, it is written again for `WAIT`.
+ */
+export const END: SessionScript = sessionScript(
+  'false',
+  `
+local head = redis.call('HMGET', key, '~end', '~principal')
+if head[1] then
+  redis.call('HSET', key, '~end', head[1])
+  return ended(head[1])
+end
 redis.call('DEL', key)
 redis.call('HSET', key, '~end', ARGV[1])
 redis.call('PEXPIRE', key, 30000)
-return {'done'}
-`)
+return {'done', head[2]}
+`,
+)
 
-/** Adds a session to the list of its principal. Arguments: the id, until when it may live, and the time. */
+/** Returns how long a session still lives, and the fields that the arguments name. */
+export const FIELDS: SessionScript = sessionScript(
+  'false',
+  `
+return {redis.call('PTTL', key), unpack(redis.call('HMGET', key, unpack(ARGV)))}
+`,
+)
+
+/**
+ * Changes the list of a principal, and lets it live as long as its last entry. Arguments: the id of a session, until when it may live
+ * or 0 to remove it, and the time. Returns `PTTL` of the list.
+ */
 export const LIST: GridScript = script(`
-redis.call('ZREMRANGEBYSCORE', KEYS[1], '-inf', ARGV[3])
 local listed = tonumber(redis.call('ZSCORE', KEYS[1], ARGV[1]) or '0')
+if ARGV[2] == '0' then redis.call('ZREM', KEYS[1], ARGV[1]) end
 if listed < tonumber(ARGV[2]) then redis.call('ZADD', KEYS[1], ARGV[2], ARGV[1]) end
-local last = tonumber(redis.call('ZREVRANGE', KEYS[1], 0, 0, 'WITHSCORES')[2])
+redis.call('ZREMRANGEBYSCORE', KEYS[1], '-inf', ARGV[3])
+local last = tonumber(redis.call('ZREVRANGE', KEYS[1], 0, 0, 'WITHSCORES')[2] or '')
 if last == math.huge then
   redis.call('PERSIST', KEYS[1])
-else
-  redis.call('PEXPIREAT', KEYS[1], string.format('%d', last))
+elseif last then
+  redis.call('PEXPIRE', KEYS[1], string.format('%d', last - tonumber(ARGV[3])))
 end
-return {'done'}
+return {redis.call('PTTL', KEYS[1])}
+`)
+
+/** Adds a name to the principals, which then live at least as long as its list. Arguments: the name, and `PTTL` of its list. */
+export const NAME: GridScript = script(`
+local left = redis.call('PTTL', KEYS[1])
+redis.call('ZADD', KEYS[1], 0, ARGV[1])
+if ARGV[2] == '-1' then
+  redis.call('PERSIST', KEYS[1])
+elseif left ~= -1 and left < tonumber(ARGV[2]) then
+  redis.call('PEXPIRE', KEYS[1], ARGV[2])
+end
+return {}
 `)

@@ -1,26 +1,35 @@
-import type { Buffer } from 'node:buffer'
+import { Buffer } from 'node:buffer'
 import type { PrincipalCount, SessionSummary } from '../backend/session-index.js'
 import { PAGE_MAX } from '../backend/session-index.js'
 import { mapLimited } from '../collections/map-limited.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import { MAX_INACTIVE } from '../replication/model/record-store.js'
 import type { Stamp } from '../replication/model/stamp.js'
+import type { Clock } from '../runtime/runtime.js'
 import { LOGIN, PRINCIPAL } from '../session/principal.js'
-import { CREATED } from '../session/session.js'
+import { CREATED, ENDS_AT } from '../session/session.js'
 import { readNumber } from '../session/session-numbers.js'
 import { decodeLogin } from '../users/login-policy.js'
 import { distinct } from '../users/session-summaries.js'
 import { SIGN_ON } from '../users/user-records.js'
 import { decodeText } from '../wire/text.js'
-import type { GridLink } from './grid-link.js'
 import type { GridRecord } from './grid-record.js'
 import { fieldOf, type GridLayout } from './layout.js'
-import { LIST } from './scripts.js'
+import { ANSWER_MS } from './link/connection.js'
+import type { GridLink } from './link/grid-link.js'
+import { PrincipalNames } from './principal-names.js'
+import { FIELDS, LIST } from './scripts.js'
 
-const FIELDS = [PRINCIPAL, LOGIN, CREATED, SIGN_ON, MAX_INACTIVE].map(fieldOf).concat('~to')
+const SUMMARY = [PRINCIPAL, LOGIN, CREATED, SIGN_ON, MAX_INACTIVE].map(fieldOf).concat('~to')
+
+/** For how many intervals of its session an entry must still be valid after a use. The session lives for 1.1. */
+const NEEDED = 1.2
+/** For how many it is written, so that not every use must write it. */
+const WRITTEN = 1.4
 
 /** What the lists need. */
 export interface UserListsParts {
+  readonly clock: Clock
   readonly link: GridLink
   readonly layout: GridLayout
   clusterMs(): number
@@ -34,9 +43,11 @@ export interface UserListsParts {
  */
 export class UserLists {
   readonly #parts: UserListsParts
+  readonly #names: ReadonlyMap<GridLayout, PrincipalNames>
 
   constructor(parts: UserListsParts) {
     this.#parts = parts
+    this.#names = new Map(parts.layout.all.map(layout => [layout, new PrincipalNames(parts.clock, parts.link, layout)]))
   }
 
   /**
@@ -46,75 +57,69 @@ export class UserLists {
   list(record: GridRecord): Promise<void> | undefined {
     const principal = record.attributes.get(PRINCIPAL)
     if (principal === undefined) return undefined
-    const neededMs = this.#parts.clusterMs() + 1.2 * (record.intervalMs ?? Number.POSITIVE_INFINITY)
+    const neededMs = this.#parts.clusterMs() + NEEDED * (record.intervalMs ?? Number.POSITIVE_INFINITY)
     return record.listedUntilMs >= neededMs ? undefined : this.#add(decodeText(principal), record)
   }
 
-  async #add(principal: string, record: GridRecord): Promise<void> {
-    const { link, layout, clusterMs } = this.#parts
-    const nowMs = clusterMs()
-    // Twice as long as it may be unused, so that not every use must be noted.
-    const untilMs = record.intervalMs === undefined ? Number.POSITIVE_INFINITY : nowMs + 2.2 * record.intervalMs
-    const until = untilMs === Number.POSITIVE_INFINITY ? 'inf' : String(Math.ceil(untilMs))
-    const added = link.run(LIST, [layout.principal(principal)], [record.id, until, String(Math.floor(nowMs))])
-    const named = link.send(layout.principals, ['ZADD', layout.principals, '0', principal])
-    await Promise.all([added, named])
-    record.listedUntilMs = untilMs
-  }
-
+  /** Call it when an id is not valid any more. If this fails, the entry expires. */
   remove(principal: string, id: string): void {
-    const { link, layout } = this.#parts
-    const key = layout.principal(principal)
-    // The entry does no harm.
-    link.send(key, ['ZREM', key, id]).catch(() => {})
+    for (const layout of this.#parts.layout.all) this.#write(layout, principal, id, 0).catch(() => {})
   }
 
   /** All sessions of a principal, the latest login first. */
   async sessions(principal: string): Promise<SessionSummary[]> {
-    const { link, layout } = this.#parts
-    const key = layout.principal(principal)
     const ids = new Set<string>()
-    let cursor = '0'
-    do {
-      const [next, entries] = (await link.send(key, ['ZSCAN', key, cursor, 'COUNT', String(PAGE_MAX)])) as [
-        Buffer,
-        Buffer[],
-      ]
-      for (let at = 0; at < entries.length; at += 2) ids.add(String(entries[at]))
-      cursor = String(next)
-    } while (cursor !== '0')
+    for (const layout of this.#parts.layout.all) {
+      let cursor = '0'
+      do {
+        const reply = await this.#parts.link.send([
+          'ZSCAN',
+          layout.principal(principal),
+          cursor,
+          'COUNT',
+          String(PAGE_MAX),
+        ])
+        const [next, entries] = reply as [Buffer, Buffer[]]
+        for (let at = 0; at < entries.length; at += 2) ids.add(String(entries[at]))
+        cursor = String(next)
+      } while (cursor !== '0')
+    }
     const all = await mapLimited(ids, id => this.#session(principal, id))
     return distinct(all.filter(session => session !== undefined))
   }
 
-  /** The first principals behind `after`, with the number of sessions in their lists. */
+  /** The first principals behind `after`, with the number of their sessions. */
   async principals(after: string, most: number): Promise<PrincipalCount[]> {
-    const { link, layout } = this.#parts
-    const command = [
-      'ZRANGEBYLEX',
-      layout.principals,
-      after === '' ? '-' : `(${after}`,
-      '+',
-      'LIMIT',
-      '0',
-      String(most),
-    ]
-    const names = ((await link.send(layout.principals, command)) as Buffer[]).map(String)
-    return Promise.all(names.map(name => this.#count(name)))
+    const pages = await Promise.all([...this.#names.values()].map(names => names.page(after, most)))
+    const names = [...new Set(pages.flat().sort(Buffer.compare).map(String))].slice(0, most)
+    return await mapLimited(names, async (name): Promise<PrincipalCount> => [name, (await this.sessions(name)).length])
   }
 
-  async #count(principal: string): Promise<PrincipalCount> {
-    const { link, layout, clusterMs } = this.#parts
-    const key = layout.principal(principal)
-    const count = Number(await link.send(key, ['ZCOUNT', key, String(Math.floor(clusterMs())), '+inf']))
-    if (count === 0) link.send(layout.principals, ['ZREM', layout.principals, principal]).catch(() => {})
-    return [principal, count]
+  close(): void {
+    for (const names of this.#names.values()) names.close()
+  }
+
+  async #add(principal: string, record: GridRecord): Promise<void> {
+    const untilMs = this.#parts.clusterMs() + WRITTEN * (record.intervalMs ?? Number.POSITIVE_INFINITY)
+    const endsAtMs = readNumber(record.attributes.get(ENDS_AT)) ?? Number.POSITIVE_INFINITY
+    await this.#write(this.#parts.layout, principal, record.id, Math.min(untilMs, endsAtMs + ANSWER_MS))
+    record.listedUntilMs = untilMs
+  }
+
+  async #write(layout: GridLayout, principal: string, id: string, untilMs: number): Promise<void> {
+    const { link, clusterMs } = this.#parts
+    const until = untilMs === Number.POSITIVE_INFINITY ? 'inf' : String(Math.ceil(untilMs))
+    const [ttlMs] = await link.run({
+      script: LIST,
+      keys: [layout.principal(principal)],
+      args: [id, until, String(Math.floor(clusterMs()))],
+    })
+    await this.#names.get(layout)?.update(principal, Number(ttlMs))
   }
 
   async #session(principal: string, id: string, follows = true): Promise<SessionSummary | undefined> {
     const { link, layout, keyOf } = this.#parts
-    const key = layout.session(id)
-    const [values, ttl] = await Promise.all([link.send(key, ['HMGET', key, ...FIELDS]), link.send(key, ['PTTL', key])])
+    const [ttl, ...values] = await link.run(layout.call(FIELDS, id, SUMMARY))
     const [owner, login, created, signOn, interval, newId] = values as (Buffer | null)[]
     // The session may have got a new id since the list was read.
     if (newId && follows) return await this.#session(principal, String(newId), false)

@@ -1,12 +1,7 @@
 import test from 'ava'
-import type { Cluster, Session } from '../../lib/index.js'
+import type { Session } from '../../lib/index.js'
 import { until } from '../helpers/loopback-cluster.js'
-import { clientOf, gridGroup, PACKAGES } from './grid-group.js'
-
-async function open(cluster: Cluster, id: string): Promise<Session | undefined> {
-  await cluster.sessions.load?.(id)
-  return cluster.sessions.find(id)
-}
+import { clientOf, gridGroup, open, PACKAGES } from './grid-group.js'
 
 for (const client of PACKAGES) {
   test.serial(`${client}: without Redis, cached sessions are stale, others unavailable, and writes wait`, async t => {
@@ -69,8 +64,9 @@ test.serial('the queue is bounded', async t => {
 test.serial('a Redis that hangs is like none, and goes on where it was', async t => {
   const { redis, member } = await gridGroup(t)
   const [a, b] = await Promise.all([member('a'), member('b')])
-  const session = a.sessions.create({ attributes: [['n', 1]] })
-  await open(b, session.id)
+  const session = a.sessions.create({ deferred: true })
+  await a.sessions.commit(session.set('n', 1))
+  t.is((await open(b, session.id))?.get('n'), 1)
   process.kill(redis.pid as number, 'SIGSTOP')
   t.like(await a.sessions.commit(session.set('n', 2)), { outcome: 'unknown' })
   t.like(await a.sessions.commit(session.set('m', 3)), { outcome: 'unknown' })

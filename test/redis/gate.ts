@@ -6,6 +6,8 @@ export class Gate {
   /** Bytes to the server, and back. */
   readonly bytes: [number, number] = [0, 0]
   readonly port: number
+  /** The port to which new connections lead. */
+  target: number
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
   #isShut = false
@@ -13,11 +15,12 @@ export class Gate {
   readonly #dead = new Set<Socket>()
 
   private constructor(server: Server, target: number) {
+    this.target = target
     this.#server = server
     this.port = (server.address() as AddressInfo).port
     server.on('connection', near => {
       if (this.#isShut) return near.destroy()
-      const far = connect(target, '127.0.0.1')
+      const far = connect(this.target, '127.0.0.1')
       this.#join(near, far, 0)
       this.#join(far, near, 1)
     })
@@ -30,15 +33,19 @@ export class Gate {
     return new Gate(server, target)
   }
 
+  get connections(): number {
+    return this.#sockets.size / 2
+  }
+
   /** Ends all connections, and refuses new ones. */
   shut(): void {
     this.#isShut = true
     for (const socket of this.#sockets) socket.destroy()
   }
 
-  /** From now on, the connections carry nothing, and do not end either. New ones work. */
-  swallow(): void {
-    for (const socket of this.#sockets) this.#dead.add(socket)
+  /** From now on, the connections carry nothing, and do not end either. New ones work. `ports`: as the server sees them. */
+  swallow(ports?: readonly number[]): void {
+    for (const socket of this.#sockets) if (ports?.includes(socket.localPort ?? 0) !== false) this.#dead.add(socket)
   }
 
   open(): void {

@@ -3,7 +3,7 @@ import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { RedisProcess } from '../../bench/redis-process.js'
 import { type AnyRedisClient, type RedisHomeOptions, redisHome } from '../../lib/grid/index.js'
-import type { Cluster, ClusterOptions, SessionsOptions } from '../../lib/index.js'
+import type { Cluster, ClusterOptions, Session, SessionsOptions } from '../../lib/index.js'
 import { loopbackGroup } from '../helpers/loopback-cluster.js'
 import { Gate } from './gate.js'
 
@@ -61,4 +61,10 @@ export async function scriptCalls(admin: Redis): Promise<number> {
   const stats = await admin.info('commandstats')
   const calls = [...stats.matchAll(/cmdstat_eval(?:sha)?:calls=(\d+)/g)]
   return calls.reduce((sum, [, count]) => sum + Number(count), 0)
+}
+
+/** Finds a session as a request does. */
+export async function open(cluster: Cluster, id: string): Promise<Session | undefined> {
+  await cluster.sessions.load?.(id)
+  return cluster.sessions.find(id)
 }

@@ -1,0 +1,72 @@
+import type { Buffer } from 'node:buffer'
+
+/** A client of the package `redis` or `ioredis`, connected or not. The sessions get connections of their own, made from it. */
+export interface AnyRedisClient {
+  duplicate(...overrides: never[]): object
+}
+
+/** A part of a command. */
+export type CommandPart = string | Buffer
+
+/** Where a server listens. */
+export interface ServerAddress {
+  readonly host: string
+  readonly port: number
+}
+
+/** One socket to one server. It never reconnects and never repeats a command, so `WAIT` counts the writes that were sent before. */
+export interface ClientSocket {
+  readonly host: string
+  /** Texts in the reply are Buffers. */
+  send(command: readonly CommandPart[]): Promise<unknown>
+  subscribe(channel: string, listener: (keys: readonly Buffer[] | null) => void): Promise<unknown>
+}
+
+/** A server, with the application's settings for it. */
+export interface Endpoint {
+  /** Equal for the same server. */
+  readonly name: string
+  /** `signal` closes the socket, also while it opens. `lost` is called if the socket fails. */
+  open(signal: AbortSignal, lost: (error: unknown) => void): Promise<ClientSocket>
+}
+
+/** A client for one address. */
+export interface SingleClient {
+  readonly kind: 'single'
+  readonly endpoint: Endpoint
+}
+
+/** A client that asks Sentinels for the primary. */
+export interface SentinelClient {
+  readonly kind: 'sentinel'
+  /** The name under which the Sentinels monitor the primary. */
+  readonly name: string
+  readonly seeds: readonly Endpoint[]
+  /** Undefined: the application does not want further Sentinels to be used. */
+  readonly sentinel: ((address: ServerAddress) => Endpoint) | undefined
+  server(address: ServerAddress): Endpoint
+}
+
+/** A client for a Redis Cluster. */
+export interface ClusterClient {
+  readonly kind: 'cluster'
+  readonly seeds: readonly Endpoint[]
+  server(address: ServerAddress): Endpoint
+}
+
+/** The settings of the application's client, in the same form for both packages. */
+export type GridClient = (SingleClient | SentinelClient | ClusterClient) & { readonly keyPrefix: string }
+
+/** `natMap` of `ioredis`, or `nodeAddressMap` of `redis`. */
+export type AddressMap = Readonly<Record<string, ServerAddress>> | ((name: string) => ServerAddress | null | undefined)
+
+/** An address as text. */
+export function addressName({ host, port }: ServerAddress): string {
+  return `${host}:${port}`
+}
+
+/** The address under which this process reaches a server that has announced `address`. */
+export function mapped(address: ServerAddress, map: AddressMap | undefined): ServerAddress {
+  const name = addressName(address)
+  return (typeof map === 'function' ? map(name) : map?.[name]) ?? address
+}

@@ -1,0 +1,50 @@
+import type { Endpoint } from '../clients/redis-client.js'
+import type { ConnectionParts } from './connection.js'
+import { Connection } from './connection.js'
+
+/** At most one connection for each server. */
+export class ConnectionSet {
+  readonly #parts: ConnectionParts
+  readonly #connections = new Map<string, Connection>()
+  #isClosed = false
+
+  constructor(parts: ConnectionParts) {
+    this.#parts = parts
+  }
+
+  get all(): Connection[] {
+    return [...this.#connections.values()]
+  }
+
+  /** The connection to a server. It is opened at the first call. */
+  to(endpoint: Endpoint): Connection {
+    let connection = this.#connections.get(endpoint.name)
+    if (connection === undefined) {
+      connection = new Connection(endpoint, this.#parts)
+      this.#connections.set(endpoint.name, connection)
+      if (this.#isClosed) connection.close()
+    }
+    return connection
+  }
+
+  /** Closes the connections to all other servers. */
+  retain(endpoints: readonly Endpoint[]): void {
+    const names = new Set(endpoints.map(({ name }) => name))
+    for (const [name, connection] of this.#connections) {
+      if (names.has(name)) continue
+      this.#connections.delete(name)
+      connection.close()
+    }
+  }
+
+  /** Connects to exactly these servers. */
+  set(endpoints: readonly Endpoint[]): void {
+    this.retain(endpoints)
+    for (const endpoint of endpoints) this.to(endpoint)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.retain([])
+  }
+}
