@@ -5,7 +5,8 @@ import type { OwnResponse } from '../requests/refusal.js'
 import { refusalOf, replaceResponse } from '../requests/refusal.js'
 import type { Callback } from './callbacks.js'
 
-const guards = new WeakMap<ServerResponse, ResponseGuard>()
+/** Not a WeakMap, whose entries outlive the cheap garbage collections and would keep each response alive. */
+const GUARD = Symbol('guard')
 
 /** The response of a request. Express puts it on the request. With Connect and Fastify only the socket knows it. */
 export function responseOf(req: IncomingMessage | undefined): ServerResponse | undefined {
@@ -42,13 +43,9 @@ export function guardResponse(res: ServerResponse, beforeEarlyHeaders: () => voi
   guardOf(res).beforeEarlyHeaders = beforeEarlyHeaders
 }
 
-function guardOf(res: ServerResponse): ResponseGuard {
-  let guard = guards.get(res)
-  if (guard === undefined) {
-    guard = new ResponseGuard(res)
-    guards.set(res, guard)
-  }
-  return guard
+function guardOf(res: ServerResponse & { [GUARD]?: ResponseGuard }): ResponseGuard {
+  res[GUARD] ??= new ResponseGuard(res)
+  return res[GUARD]
 }
 
 class ResponseGuard {
