@@ -10,6 +10,8 @@ export class GridReceipt {
   /** How many copies the writer waits for. */
   readonly wanted: number
   readonly timeoutMs: number
+  /** Whether the writer was told that its write is kept. Then it must not be given up. */
+  isPromised = false
   readonly #settled: WriteOptions['settled']
   readonly #timer: Timer | undefined
   readonly #failsFast: boolean
@@ -43,6 +45,7 @@ export class GridReceipt {
   settle(outcome: SendReceipt['outcome'], copies: number, isLost = false): void {
     if (this.#isSettled) return
     this.#isSettled = true
+    this.isPromised = !isLost
     this.#timer?.cancel()
     this.#settled?.({ outcome, wanted: this.wanted, received: copies, applied: copies, faulty: [] }, isLost)
   }

@@ -8,7 +8,7 @@ import type { CommandPart } from './clients/redis-client.js'
 import type { GridReceipt } from './grid-receipt.js'
 import type { GridRecord, GridWrite } from './grid-record.js'
 import { fieldOf, type GridLayout } from './layout.js'
-import { GridRefusedError, ignoreRefusal } from './link/grid-errors.js'
+import { GridRefusedError, ignoreRefusal, isFinal } from './link/grid-errors.js'
 import type { GridLink } from './link/grid-link.js'
 import type { ScriptCall } from './scripts.js'
 import { END, WRITE } from './scripts.js'
@@ -18,6 +18,8 @@ import type { UserLists } from './user-lists.js'
 const RETRY_MS = 200
 /** How many sessions are written at the same time when the grid is back. */
 const RESUMED_MAX = 200
+/** The same limit in bytes, so that reads do not wait long behind them. */
+const RESUMED_BYTES = 262_144
 /** What a queued write needs besides its values, in bytes. */
 const OVERHEAD = 200
 
@@ -65,6 +67,8 @@ export class GridWriter {
   #copying = 0
   #retry: Timer | undefined
   #isResuming = false
+  /** After a refusal the other held writes wait for the next retry. */
+  #wasRefused = false
   #isClosed = false
 
   constructor(parts: GridWriterParts) {
@@ -135,8 +139,9 @@ export class GridWriter {
     await Promise.all([...new Set(this.#endings.values())].map(ending => this.#end(ending)))
     // Each one once: a server that is still starting refuses all of them.
     const held = [...this.#held]
-    while (held.length > 0 && this.#parts.link.isOpen) {
-      const some = held.splice(0, RESUMED_MAX).filter(record => this.#held.has(record))
+    this.#wasRefused = false
+    while (held.length > 0 && !this.#wasRefused && this.#parts.link.isOpen) {
+      const some = held.splice(0, portionOf(held)).filter(record => this.#held.has(record))
       for (const record of some) {
         this.#held.delete(record)
         this.#running.add(record)
@@ -205,9 +210,8 @@ export class GridWriter {
       else void this.#count(batch, copies)
     } catch (error) {
       if (record.sending !== batch) return true
-      // A writer that waited for no copy was told that its write is kept.
-      const givesUp = this.#parts.failsFast && batch.every(({ receipt }) => receipt.wanted > 0)
-      if (!(error instanceof GridRefusedError) && !givesUp) {
+      this.#wasRefused ||= error instanceof GridRefusedError
+      if (isRepeated(error, [...batch, ...(record.version === '' ? record.waiting : [])], this.#parts.failsFast)) {
         for (const { receipt } of batch) receipt.unconfirmed()
         return false
       }
@@ -297,7 +301,7 @@ export class GridWriter {
     try {
       receipt.stored(await this.#endId(ending, [...ending.ids][0] ?? ''))
     } catch (error) {
-      if (!(error instanceof GridRefusedError)) {
+      if (isRepeated(error, [ending], false)) {
         ending.isSending = false
         receipt.unconfirmed()
         return this.#retryLater()
@@ -340,4 +344,23 @@ export class GridWriter {
   #forget(batch: readonly GridWrite[]): void {
     for (const { bytes } of batch) this.#queuedBytes -= bytes + OVERHEAD
   }
+}
+
+function isRepeated(
+  error: unknown,
+  changes: readonly { readonly receipt: GridReceipt }[],
+  failsFast: boolean,
+): boolean {
+  const isPromised = changes.some(({ receipt }) => receipt.isPromised)
+  return error instanceof GridRefusedError ? isPromised && !isFinal(error) : isPromised || !failsFast
+}
+
+/** How many of the first sessions are written together. */
+function portionOf(held: readonly GridRecord[]): number {
+  let [count, bytes] = [0, 0]
+  for (const { sending, waiting } of held) {
+    for (const write of [...sending, ...waiting]) bytes += write.bytes
+    if (++count === RESUMED_MAX || bytes >= RESUMED_BYTES) break
+  }
+  return count
 }

@@ -8,6 +8,8 @@ export class Gate {
   readonly port: number
   /** The port to which new connections lead. */
   target: number
+  /** Limits the speed towards the server. 0: no limit. */
+  bytesPerMs = 0
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
   #isShut = false
@@ -65,6 +67,9 @@ export class Gate {
       if (this.#dead.has(from)) return
       this.bytes[way] += data.length
       to.write(data)
+      if (way === 1 || this.bytesPerMs === 0) return
+      from.pause()
+      setTimeout(() => from.resume(), data.length / this.bytesPerMs)
     })
     from.on('close', () => {
       this.#sockets.delete(from)

@@ -1,5 +1,6 @@
 import { once } from 'node:events'
 import test from 'ava'
+import { createClient } from 'redis'
 import { RedisProcess } from '../../bench/redis-process.js'
 import { until } from '../helpers/loopback-cluster.js'
 import { clientOf, gridGroup, open } from './grid-group.js'
@@ -51,4 +52,56 @@ test.serial('a forced logout needs as many copies as a write', async t => {
   const a = await member('a', { sessions: { copies: 2, ackTimeoutMs: 100 } })
   await a.users.login(a.sessions.create({ deferred: true }), 'ann')
   t.like(await a.users.endAll('ann'), { outcome: 'short', wanted: 2, applied: 1 })
+  t.is(a.stats().redis?.problem, 'only 0 of 1 replicas confirm writes in time')
+})
+
+for (const setting of ['min-replicas-to-write', 'maxmemory']) {
+  test.serial(`changes and logouts that wait outlast a refusal because of ${setting}`, async t => {
+    const { gate, admin, member } = await gridGroup(t)
+    const a = await member('a')
+    const [changed, ended] = [a.sessions.create({ deferred: true }), a.sessions.create({ deferred: true })]
+    for (const session of [changed, ended]) await a.sessions.commit(session.set('n', 1))
+    gate.shut()
+    t.like(await a.sessions.commit(changed.set('n', 2)), { outcome: 'unknown' })
+    t.like(await ended.invalidate(), { outcome: 'unknown' })
+    await admin.config('SET', setting, '1')
+    gate.open()
+    await until(() => /^(NOREPLICAS|OOM)/.test(a.stats().redis?.problem ?? ''))
+    await admin.config('SET', setting, '0')
+    await until(() => a.stats().redis?.pending === 0)
+    const b = await member('b')
+    t.is((await open(b, changed.id))?.get('n'), 2)
+    t.is(await open(b, ended.id), undefined)
+  })
+}
+
+test.serial('a slow link gets the changes that waited once', async t => {
+  const { gate, member } = await gridGroup(t)
+  const a = await member('a')
+  gate.shut()
+  await until(() => a.stats().redis?.problem !== undefined)
+  await Promise.all(
+    Array.from({ length: 100 }, () =>
+      a.sessions.commit(a.sessions.create({ deferred: true }).set('text', 'x'.repeat(50_000))),
+    ),
+  )
+  gate.bytesPerMs = 2_000
+  gate.open()
+  await until(() => a.stats().redis?.pending === 0)
+  t.true(gate.bytes[0] < 6_500_000)
+})
+
+test.serial('a password that is wrong or missing fails each write, and one that is not needed does not', async t => {
+  const { redis, admin, member } = await gridGroup(t)
+  const write = async (name: string, login: string): Promise<unknown> => {
+    const { sessions } = await member(name, {
+      home: { client: createClient({ url: `redis://${login}127.0.0.1:${redis.port}` }) },
+    })
+    return await sessions.commit(sessions.create({ deferred: true }).set('n', 1))
+  }
+  t.like(await write('needless', ':word@'), { outcome: 'met' })
+  await admin.config('SET', 'requirepass', 'sesame')
+  await Promise.all(
+    [write('wrong', ':word@'), write('missing', '')].map(one => t.throwsAsync(one, { code: 'SESSION_UNAVAILABLE' })),
+  )
 })

@@ -142,7 +142,8 @@ function endpointOf(name: string, make: () => IoRedis | Promise<IoRedis>): Endpo
     await redis.connect()
     return {
       host: redis.options.host,
-      send: command => redis.callBuffer(...command),
+      // Early versions recognize a command only in lower case.
+      send: ([name, ...args]) => redis.callBuffer(String(name).toLowerCase(), ...args),
       subscribe(channel, listener) {
         redis.on('messageBuffer', (_channel: Buffer, keys: Buffer[] | null) => listener(keys))
         return redis.subscribe(channel)

@@ -13,6 +13,7 @@ import type {
 import { addressName, mapped } from './redis-client.js'
 
 interface ServerOptions {
+  readonly url?: string | undefined
   readonly socket?: Partial<ServerAddress> & { readonly signal?: AbortSignal; readonly [name: string]: unknown }
 }
 
@@ -36,6 +37,8 @@ export interface NodeRedis {
   /** From version 6 on. */
   readonly _keyPrefix?: string | Buffer
   on(event: string, listener: (...values: never[]) => void): unknown
+  off(event: string, listener: unknown): unknown
+  listeners(event: string): unknown[]
   duplicate(overrides?: object): NodeRedis
   connect(): Promise<NodeRedis>
   sendCommand(command: readonly CommandPart[], options: object): Promise<unknown>
@@ -102,10 +105,17 @@ function clusterOf(client: NodeRedis): ClusterClient {
   const { rootNodes, defaults, nodeAddressMap } = settingsOf<ClusterSettings>(client)
   const at = (name: string, node: ServerOptions): Endpoint =>
     endpointOf(name, merged(defaults, node), own => {
-      const { host, port = 6_379 } = own.socket ?? {}
-      return client
-        .duplicate({ ...OWN, defaults: own, nodeAddressMap: undefined })
-        .nodeClient({ host, port, address: name })
+      const target: ServerOptions['socket'] & { client?: NodeRedis } = {
+        ...own.socket,
+        port: own.socket?.port ?? 6_379,
+        address: name,
+      }
+      const connected = client.duplicate({ ...OWN, defaults: own, nodeAddressMap: undefined }).nodeClient(target)
+      // Early versions print each error.
+      const [theirs] = target.client?.listeners('error') ?? []
+      target.client?.on('error', () => {})
+      if (theirs !== undefined) target.client?.off('error', theirs)
+      return connected
     })
   return {
     kind: 'cluster',
@@ -173,7 +183,16 @@ function endpointOf(
   connected: (own: ServerOptions, signal: AbortSignal) => Promise<NodeRedis>,
 ): Endpoint {
   const open: Endpoint['open'] = async (signal, lost) => {
-    const redis = await connected(ownOptions(options, signal), signal)
+    const redis = await connected(ownOptions(options, signal), signal).catch(error => {
+      // The application's client may use the newer protocol, in which a password that Redis does not need is no error.
+      if (!/without any password configured/.test(String(error))) throw error
+      const none = {
+        url: options?.url?.replace(/\/\/[^/]*@/, '//'),
+        password: undefined,
+        credentialsProvider: undefined,
+      }
+      return connected(ownOptions({ ...options, ...none }, signal), signal)
+    })
     if (signal.aborted) void destroy(redis)
     signal.addEventListener('abort', () => void destroy(redis))
     redis.on('error', lost)

@@ -37,7 +37,8 @@ export class Connection {
   /** One for each socket that is open or opening, the oldest first. */
   #attempts: AbortController[] = []
   #socket: ClientSocket | undefined
-  #problem: string | undefined = 'there is no connection yet'
+  /** What commands fail with. A refused login is a refusal, so that no writer is told that its change only waits. */
+  #error: Error | undefined = new GridAwayError('there is no connection yet')
   #refusal: string | undefined
   #endFirstAttempt: (() => void) | undefined
   /** For the next attempt, the next probe, or the end of a silent socket. */
@@ -59,7 +60,7 @@ export class Connection {
 
   /** Why commands fail at once. Undefined: they are sent. */
   get problem(): string | undefined {
-    return this.#problem
+    return this.#error?.message
   }
 
   /** Why the server has refused the last probe. */
@@ -68,7 +69,7 @@ export class Connection {
   }
 
   get isOpen(): boolean {
-    return this.#problem === undefined
+    return this.#error === undefined
   }
 
   /** Changes with each reconnect. */
@@ -80,7 +81,7 @@ export class Connection {
   send(command: readonly CommandPart[], timeoutMs: number = ANSWER_MS): Promise<unknown> {
     if (this.#endFirstAttempt !== undefined) return this.tried.then(() => this.send(command, timeoutMs))
     const socket = this.#socket
-    if (socket === undefined || !this.isOpen) return Promise.reject(new GridAwayError(this.#problem))
+    if (socket === undefined || !this.isOpen) return Promise.reject(this.#error)
     return new Promise((resolve, reject) => {
       const answers = this.#answers
       let isOver = false
@@ -116,7 +117,7 @@ export class Connection {
 
   close(): void {
     this.#isClosed = true
-    this.#problem = 'the connection was closed'
+    this.#error = new GridAwayError('the connection was closed')
     this.#socket = undefined
     this.#timer?.cancel()
     this.#keep(() => false)
@@ -151,7 +152,7 @@ export class Connection {
     if (socket !== this.#socket) return
     this.#answers++
     if (this.isOpen) return
-    this.#problem = undefined
+    this.#error = undefined
     this.#noteTried()
     this.#probeLater()
     this.#parts.up?.(this)
@@ -186,7 +187,7 @@ export class Connection {
 
   #down(error: Error): void {
     if (this.#isClosed) return
-    this.#problem = error.message
+    this.#error = error
     this.#refusal = undefined
     this.#noteTried()
     this.#parts.down?.(this, error)

@@ -1,5 +1,6 @@
 import type { Clock } from '../../runtime/runtime.js'
 import { ANSWER_MS, type Connection } from './connection.js'
+import { GridRefusedError } from './grid-errors.js'
 
 /** The longest time for which one `WAIT` holds up later writes. */
 const WAIT_MAX_MS = 1_000
@@ -73,7 +74,11 @@ export class CopiedWrites {
       const copies =
         1 + Number(await this.#connection.send(['WAIT', String(replicas), String(waitMs)], waitMs + ANSWER_MS))
       for (const waiter of this.#waiters) waiter.copies = Math.max(waiter.copies, copies)
-      this.#settle(waiter => waiter.copies >= waiter.wanted || waiter.endMs <= startMs + waitMs)
+      this.#settle(waiter => waiter.copies >= waiter.wanted)
+      const isLate = (waiter: Waiter): boolean => waiter.endMs <= startMs + waitMs
+      if (this.#waiters.some(isLate))
+        this.#failed(new GridRefusedError(`only ${copies - 1} of ${replicas} replicas confirm writes in time`))
+      this.#settle(isLate)
     } catch (error) {
       this.#failed(error as Error)
       this.#settle(() => true)

@@ -1,7 +1,14 @@
 /** Replies after which another server, or the same one a moment later, can execute the command. */
 const PASSING = /^(CLUSTERDOWN|TRYAGAIN|MOVED|ASK)\b/
 /** The same, if the connection is of no use any more. Redis 6 puts other text before an error in a script. */
-const UNUSABLE = /(^| -)(READONLY|LOADING|MASTERDOWN|BUSY|UNBLOCKED|NOAUTH)\b/
+const UNUSABLE = /(^| -)(READONLY|LOADING|MASTERDOWN|BUSY|UNBLOCKED)\b/
+/** The key has another type, or a script cannot handle its data. */
+const FINAL = /WRONGTYPE|^ERR (?!.* -[A-Z]{3})(?!.*(ACL|can't)).*user_script/
+const HINTS: readonly (readonly [RegExp, string])[] = [
+  [/^MOVED /, 'A Redis Cluster needs a client for clusters'],
+  [/cluster support disabled|unknown command .SENTINEL/i, 'This server needs another kind of client'],
+  [/unknown command .(EVALSHA|PERSIST)/i, 'If this is a Sentinel, it needs a client for Sentinel'],
+]
 const REPLY = /^-?[A-Z]{3,} /
 
 /** The grid has not answered. If there was a connection, it may still have executed the command. */
@@ -23,12 +30,23 @@ export function gridErrorOf(error: unknown): Error {
 
 /** Whether a new connection should replace the one that got this error. After a failover it reaches the new primary. */
 export function needsReconnect({ message }: Error): boolean {
-  return UNUSABLE.test(message)
+  return UNUSABLE.test(message) || message.startsWith('NOAUTH')
+}
+
+/** Whether a refusal is caused by the command itself. Others end when Redis has memory, replicas or other rights. */
+export function isFinal({ message }: Error): boolean {
+  return FINAL.test(message)
+}
+
+/** Adds the remedy to the description of a problem, if one is known. */
+export function withHint(problem: string): string {
+  const hint = HINTS.find(([pattern]) => pattern.test(problem))
+  return hint === undefined ? problem : `${problem}. ${hint[1]}`
 }
 
 /** For `catch`: a refusal counts as an answer. */
 export function ignoreRefusal(error: unknown): undefined {
-  if (!(error instanceof GridRefusedError)) throw error
+  if (!(error instanceof GridRefusedError) || needsReconnect(error)) throw error
 }
 
 /** Tells the operator of a fault or a mistake that concerns Redis. */

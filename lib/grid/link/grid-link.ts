@@ -3,18 +3,20 @@ import { pollUntil } from '../../runtime/waiting.js'
 import type { CommandPart, Endpoint, GridClient } from '../clients/redis-client.js'
 import type { ScriptCall } from '../scripts.js'
 import { ClusterDiscovery } from './cluster-discovery.js'
-import { type Connection, PING } from './connection.js'
+import { ANSWER_MS, type Connection, PING } from './connection.js'
 import { ConnectionSet } from './connection-set.js'
 import type { CopiesWanted } from './copied-writes.js'
 import { CopiedWrites } from './copied-writes.js'
 import type { Discovery, DiscoveryParts } from './discovery.js'
-import { GridAwayError, GridRefusedError, warn } from './grid-errors.js'
+import { GridAwayError, GridRefusedError, warn, withHint } from './grid-errors.js'
 import { SentinelDiscovery } from './sentinel-discovery.js'
 import type { TrackingParts } from './tracking.js'
 import { Tracking } from './tracking.js'
 
 /** How long a member waits for its first connection before it serves requests. */
 const CONNECT_MS = 2_000
+/** A command gets more time for each so many bytes. Otherwise a slow link would get it again and again. */
+const LARGE_BYTES = 262_144
 const REDIRECTS_MAX = 5
 /** How long an error of the server counts as a problem. */
 const ERROR_MS = 5_000
@@ -88,7 +90,8 @@ export class GridLink {
     const recent = this.#parts.clock.monotonic() < (this.#error?.untilMs ?? 0) ? this.#error?.message : undefined
     // The right to `PING` is not needed.
     const probed = this.#parts.client.kind === 'cluster' ? undefined : this.#connections.all[0]?.refusal
-    return this.#outage ?? recent ?? probed ?? this.#waiting.all.find(({ isOpen }) => !isOpen)?.problem
+    const problem = this.#outage ?? recent ?? probed ?? this.#waiting.all.find(({ isOpen }) => !isOpen)?.problem
+    return problem && withHint(problem)
   }
 
   /** Names of the servers that together have all keys, sorted. */
@@ -156,7 +159,7 @@ export class GridLink {
       } catch (error) {
         const next = this.#discovery.redirect?.(error as Error, connection)
         if (next === undefined || redirects === REDIRECTS_MAX) {
-          this.#failed(error as Error)
+          if (connection.isOpen) this.#failed(error as Error)
           throw error
         }
         target = next
@@ -190,11 +193,11 @@ export class GridLink {
     const { message } = error
     if (!(error instanceof GridRefusedError) && !/^(CLUSTERDOWN|MOVED) /.test(message)) return
     this.#error = { message, untilMs: this.#parts.clock.monotonic() + ERROR_MS }
-    this.#warnOnce(message.replace(/ .*/s, ''), `Redis has refused a command for the sessions: ${message}`)
+    this.#warnOnce(message.replace(/ .*/s, ''), `Redis has not done what the sessions need: ${withHint(message)}`)
   }
 
   #warnOfOutage(): void {
-    if (this.#outage !== undefined) this.#warnOnce('', `The sessions in Redis are not available: ${this.#outage}`)
+    if (this.#outage !== undefined) this.#warnOnce('', `The sessions in Redis are not available: ${this.problem}`)
   }
 
   #warnOnce(kind: string, message: string): void {
@@ -211,8 +214,10 @@ function discoveryOf(client: GridClient, parts: DiscoveryParts): Discovery {
 }
 
 function send(to: Connection, command: readonly CommandPart[], isAsking: boolean): Promise<unknown> {
-  if (!isAsking) return to.send(command)
-  return Promise.all([to.send(['ASKING']), to.send(command)]).then(([, answer]) => answer)
+  const timeoutMs =
+    ANSWER_MS + Math.floor(command.reduce((bytes, part) => bytes + part.length, 0) / LARGE_BYTES) * ANSWER_MS
+  if (!isAsking) return to.send(command, timeoutMs)
+  return Promise.all([to.send(['ASKING']), to.send(command, timeoutMs)]).then(([, answer]) => answer)
 }
 
 /** Redis forgets its scripts when it restarts. */
