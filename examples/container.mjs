@@ -14,7 +14,7 @@ const { CLUSTER_SECRET: secret, CLUSTER_DNS: dns, CLUSTER_ADDRESS: address = 'au
 const [name = HOSTNAME, port = '8080'] = process.argv.slice(2)
 const cluster = await createCluster({
   name,
-  // Encrypts the traffic between servers, and signs the cookies. To change it, set "old,fresh" first: see lib/SECURITY.md.
+  // Encrypts the traffic between servers, and signs the cookies. To change it, set "old,fresh" first: see lib/docs/security.md.
   secret: secret?.split(','),
   membership: { service: 'static', dns },
   receiver: { address },

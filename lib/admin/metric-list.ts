@@ -4,7 +4,7 @@ import type { ClusterReport, MemberReport } from './report.js'
 /** One value of a metric, with its labels besides `member`. */
 type Value = readonly [value: number, labels?: Readonly<Record<string, string>>]
 
-/** A metric of each member. Names and labels are those of the table in ADMIN.md. */
+/** A metric of each member. Names and labels are those of the table in admin.md. */
 export interface MemberMetric {
   readonly name: string
   readonly help: string

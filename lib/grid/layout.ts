@@ -7,7 +7,7 @@ import type { ScriptCall, SessionScript } from './scripts.js'
 const MARK = '~'
 const TAG_LENGTH = 4
 
-/** The names of keys and hash fields in the grid. `lib/REDIS.md` describes them for programs in other languages. */
+/** The names of keys and hash fields in the grid. `lib/docs/redis.md` describes them for programs in other languages. */
 export class GridLayout {
   /** All keys of sessions begin with this, and no other keys. */
   readonly sessions: string

@@ -10,7 +10,7 @@ import { StoredSessions } from '../../lib/http/stores/stored-sessions.js'
 import { PLACEMENT_DEFAULTS } from '../../lib/placement/placement-options.js'
 import { oneManager } from '../helpers/session-managers.js'
 
-const manual = readFileSync(new URL('../../../lib/OPTIONS.md', import.meta.url), 'utf8')
+const manual = readFileSync(new URL('../../../lib/docs/options.md', import.meta.url), 'utf8')
 
 /** Options of replication that no symptom tells a user to change, and those that are for tests. */
 const UNDOCUMENTED = new Set(
@@ -73,7 +73,7 @@ async function knownNames(call: () => unknown): Promise<string[]> {
   return []
 }
 
-test('OPTIONS.md has the options of createCluster with their defaults, and no others', t => {
+test('options.md has the options of createCluster with their defaults, and no others', t => {
   const { channel, replication, sessions, limit, users } = resolveClusterOptions({}, 'node')
   const { interceptors: _interceptors, security: _security, ...plain } = channel
   const { rules: _rules, ...tuning } = replication
@@ -104,7 +104,7 @@ const calls: readonly [heading: string, call: () => unknown, elsewhere: readonly
   ['createAjpServer', () => createAjpServer(() => {}, wrong), []],
 ]
 for (const [heading, call, elsewhere] of calls) {
-  test(`OPTIONS.md has all options under "${heading}"`, async t => {
+  test(`options.md has all options under "${heading}"`, async t => {
     const known = await knownNames(call)
     t.true(known.length > 0)
     const table = [...documented(heading).keys()].filter(name => !name.includes('.'))
