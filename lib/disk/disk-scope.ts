@@ -24,6 +24,8 @@ export interface ScopeDisk {
   readonly kept: ReadonlySet<string>
   /** See {@link ScopeHeader}. */
   hadPeers: boolean
+  /** Whether this process has found a file damaged. */
+  readonly wasDamaged: boolean
   /** Opens the file, if that was not done yet. Never rejects. */
   opened(): Promise<void>
   stored(): Promise<boolean>
@@ -80,6 +82,7 @@ export class DiskScope implements RecordKeeper {
       }
     }
     copy.awaited.lacksOwnDisk = !this.#isRead
+    copy.awaited.hasLostOwnDisk = this.#disk.wasDamaged
     this.copy = copy
     copy.watch(key => this.#note(key))
   }

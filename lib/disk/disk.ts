@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer'
 import type { MemberStorage, RecordKeeper } from '../replication/record-keeper.js'
+import { isRecordEntry } from '../replication/repair/kept-copy.js'
 import type { Clock, Timer } from '../runtime/runtime.js'
 import { sleep } from '../runtime/waiting.js'
 import { DiskScope, type ScopeDisk } from './disk-scope.js'
@@ -18,6 +19,8 @@ const RETRY_MS = 5_000
 const START_WAIT_MS = 300
 /** How long a stop waits for such a process, and how long it may have the file without a warning. */
 const PREDECESSOR_MS = 5_000
+/** How often it checks that nobody has deleted the file. */
+const VERIFY_MS = 1_000
 const LOOK_MS = 100
 const HOUSEKEEPING_MS = 50
 /** The size is checked this often. After a compaction the pause is some times as long as that took. */
@@ -62,6 +65,7 @@ export class Disk implements MemberStorage, ScopeDisk {
   readonly waitingMax: number
   readonly housekeeping: Housekeeping
   hadPeers = false
+  wasDamaged = false
   readonly #parts: DiskParts
   readonly #scopes = new Map<string, DiskScope>()
   /** Scopes whose records must be deleted. */
@@ -69,6 +73,7 @@ export class Disk implements MemberStorage, ScopeDisk {
   #opened: Promise<void> | undefined
   #file: KeptFile | undefined
   #openings = 0
+  #verifyAtMs = 0
   /** Why the file cannot be written, since when, and when it is tried again. It may still be readable. */
   #trouble: { readonly problem: FileProblem; readonly sinceMs: number; readonly retryAtMs: number } | undefined
   /** Resolves when a damaged file is out of the way. */
@@ -125,6 +130,22 @@ export class Disk implements MemberStorage, ScopeDisk {
     if (!this.#isReloading()) this.#dropped.add(name)
   }
 
+  async reportUnused(names: readonly string[]): Promise<void> {
+    try {
+      for (const name of names) {
+        for await (const some of this.#file?.entries(`${name}/`) ?? []) {
+          if (!some.some(([, entry]) => isRecordEntry(entry))) continue
+          return this.tell(
+            'It has sessions that this member does not use, because sessions.manager or sessions.partitions has changed. ' +
+              'To get them back, start with the earlier values',
+          )
+        }
+      }
+    } catch {
+      // The member works without these records, so it need not be able to read them.
+    }
+  }
+
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
@@ -152,6 +173,7 @@ export class Disk implements MemberStorage, ScopeDisk {
     const isBrief = problem === 'in use' || (problem === 'damaged' && isNew)
     this.#trouble = { problem, sinceMs, retryAtMs: isBrief ? now : now + RETRY_MS }
     if (problem === 'damaged') {
+      this.wasDamaged = true
       this.#settingAside = this.#setAside(why)
       await this.#settingAside
     } else if (problem !== 'in use') this.#warn(problem, why)
@@ -263,6 +285,10 @@ export class Disk implements MemberStorage, ScopeDisk {
     if (file === undefined || this.#trouble !== undefined) return false
     const { startupClearAfterMs } = this.options
     try {
+      if (this.#isClosed || this.clock.monotonic() >= this.#verifyAtMs) {
+        this.#verifyAtMs = this.clock.monotonic() + VERIFY_MS
+        await file.verify?.()
+      }
       for (const name of this.#dropped) {
         await file.write([[HEADERS + name, undefined]])
         await file.clear(`${name}/`)

@@ -25,6 +25,8 @@ export interface KeptFile {
    * stays readable. If it rejects, the file is closed.
    */
   resume(): Promise<boolean>
+  /** Rejects if a part of it was deleted since it was opened. Writes do not notice that. */
+  verify?(): Promise<void>
   close(): Promise<void>
 }
 

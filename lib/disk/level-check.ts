@@ -48,6 +48,22 @@ export async function manifestIn(folder: string, names: readonly string[]): Prom
   return name === undefined ? undefined : readManifest(await readFile(path.join(folder, name)))
 }
 
+/** A file that an open database needs and lacks, if there is one. */
+export async function missingFile(folder: string): Promise<string | undefined> {
+  const before = await manifestIn(folder, await readdir(folder))
+  const names = await readdir(folder)
+  const after = await manifestIn(folder, names)
+  if (before === undefined || after === undefined) return 'The manifest'
+  // A compaction may add and delete files meanwhile, so only those count that both manifests name.
+  const [needed, present] = [new Set(filesOf(after)), new Set(names)]
+  return filesOf(before).find(name => needed.has(name) && !present.has(name))
+}
+
+function filesOf({ tables, log }: Manifest): string[] {
+  const names = Array.from(tables, number => fileName(number, 'ldb'))
+  return log === 0 ? names : [...names, fileName(log, 'log')]
+}
+
 /** The name of a log or a table. */
 export function fileName(number: number, ending: 'log' | 'ldb'): string {
   return `${String(number).padStart(6, '0')}.${ending}`
@@ -62,11 +78,10 @@ async function findCuts(folder: string, names: readonly string[]): Promise<Cut[]
   // Only the manifest with which a database is created names no log. Another one without a log was cut.
   if (manifest.log === 0 && !names.includes('MANIFEST-000001'))
     throw new KeptFileError('damaged', 'The manifest is incomplete')
-  const tables = Array.from(manifest.tables, number => fileName(number, 'ldb'))
-  const needed = manifest.log === 0 ? tables : [...tables, fileName(manifest.log, 'log')]
+  const needed = filesOf(manifest)
   const present = new Set(names)
   for (const name of needed) if (!present.has(name)) throw new KeptFileError('damaged', `${name} is missing`)
-  for (const name of tables) {
+  for (const name of needed.filter(each => !LOG_NAME.test(each))) {
     if (!isTableIntact(await readFile(path.join(folder, name))))
       throw new KeptFileError('damaged', `A checksum in ${name} is wrong`)
   }

@@ -4,7 +4,7 @@ import path from 'node:path'
 import { crc32 } from 'node:zlib'
 import { ClassicLevel } from 'classic-level'
 import { type FileProblem, type KeptChange, type KeptFile, KeptFileError } from './kept-file.js'
-import { checkDatabase, DATA_NAME } from './level-check.js'
+import { checkDatabase, DATA_NAME, missingFile } from './level-check.js'
 import { databaseFolder, makeFolder } from './level-folder.js'
 
 /** Each value begins with the CRC-32 of its key and itself, because LevelDB does not check what it reads. */
@@ -31,6 +31,8 @@ export class LevelFile implements KeptFile {
   /** Why a write failed. LevelDB would append the next one to half a record, where it cannot be read back. */
   #failure: KeptFileError | undefined
   #closed: Promise<void> | undefined
+  /** The listing of the folder when it was last verified. The manifest can be large, so it is read only after a change. */
+  #verified: string | undefined
 
   private constructor(level: ClassicLevel<string, Buffer>, root: string, isRolledBack: boolean) {
     this.#level = level
@@ -114,12 +116,27 @@ export class LevelFile implements KeptFile {
 
   async resume(): Promise<boolean> {
     if (this.#failure === undefined) return true
+    await this.verify()
     if (!(await this.#hasRoomToOpen())) return false
     await attempt(() => this.#level.close())
     if (this.#closed !== undefined) return false
     await attempt(() => this.#level.open({ createIfMissing: false }))
     this.#failure = undefined
     return true
+  }
+
+  async verify(): Promise<void> {
+    const { location } = this.#level
+    let missing: string | undefined
+    try {
+      const listing = (await readdir(location)).join()
+      if (listing !== this.#verified) missing = await missingFile(location)
+      if (missing === undefined) this.#verified = listing
+    } catch (error) {
+      // Other errors, such as too many open files, prove nothing.
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') missing = 'The database'
+    }
+    if (missing !== undefined) throw new KeptFileError('damaged', `${missing} is missing`)
   }
 
   close(): Promise<void> {

@@ -33,6 +33,7 @@ export async function databaseFolder(root: string): Promise<string> {
 
 /** Moves a damaged database to where somebody can look at it. It replaces the last one there. Returns that folder. */
 export async function setAside(root: string): Promise<string> {
+  await makeFolder(root)
   await moveInside(root, await ownFiles(root))
   return await discardInner(root)
 }

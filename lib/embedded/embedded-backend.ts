@@ -4,6 +4,7 @@ import { isOfPartition } from '../backend/partition-mark.js'
 import type { BackendContext, SessionBackend, SessionState } from '../backend/session-backend.js'
 import type { Topic, TopicListener } from '../channel/topic.js'
 import type { InvalidOptionError } from '../errors.js'
+import { KeptPartitions } from '../placement/kept-partitions.js'
 import { encodeNote, optionsOf } from '../placement/notes.js'
 import { partitionOfOrigin } from '../placement/opening-id.js'
 import type { PartitionCopy } from '../placement/partition-copy.js'
@@ -286,6 +287,7 @@ export class EmbeddedBackend implements SessionBackend {
     await this.#until(() => difference() !== undefined || (isCopied && isInSync()))
     const error = difference()
     if (error !== undefined) throw error
+    new KeptPartitions(this.#deps.storage).reportBeyond(this.#partitioned?.partitions.options.partitions ?? 0)
   }
 
   /** Asks the others whether they have partitions, and waits until one that does has said which. */

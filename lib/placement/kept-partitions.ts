@@ -20,6 +20,12 @@ export class KeptPartitions {
     return this.#storage?.kept.has(nameOf(partition)) === true
   }
 
+  /** Warns of sessions in partitions that do not exist if there are only `count` of them. */
+  reportBeyond(count: number): void {
+    const names = [...(this.#storage?.kept ?? [])].filter(name => /^p\d+$/.test(name) && Number(name.slice(1)) >= count)
+    void this.#storage?.reportUnused?.(names)
+  }
+
   keeper(partition: number): RecordKeeper | undefined {
     return this.#storage?.scope(nameOf(partition))
   }

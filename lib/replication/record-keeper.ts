@@ -19,6 +19,8 @@ export interface MemberStorage {
   /** Names of the scopes that an earlier process has kept, without those dropped since. They are known when the first one is open. */
   readonly kept: ReadonlySet<string>
   scope(name: string): RecordKeeper
+  /** Warns if one of these scopes has records, because this member will not open them. Never rejects. */
+  reportUnused?(names: readonly string[]): Promise<void>
   /** Keeps the last changes, and then no more. Never rejects. */
   close(): Promise<void>
 }

@@ -1,4 +1,5 @@
 import { execFileSync } from 'node:child_process'
+import { rmSync } from 'node:fs'
 import { cp, mkdtemp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
@@ -145,4 +146,43 @@ test.serial('on a full disk the database stays readable, and loses nothing that 
     start: 'unusable',
     left: ['before', 'after'],
   })
+})
+
+for (const [what, pattern] of Object.entries({
+  folder: undefined,
+  log: /\.log$/,
+  table: /\.ldb$/,
+  manifest: /^MANIFEST/,
+})) {
+  test(`a server whose ${what} is deleted while it runs writes its sessions again`, async t => {
+    const [folder] = await folders(t)
+    const group = loopbackGroup(t)
+    const start = (): Promise<Cluster> => group('a', { sessions: { storage: diskStorage({ path: folder }) } })
+    const first = await start()
+    const { id } = first.sessions.create({ attributes: [['cart', 'tea']] })
+    await first.leave()
+    const second = await start()
+    const names = pattern === undefined ? [''] : (await readdir(folder)).filter(name => pattern.test(name))
+    t.not(names.length, 0)
+    for (const name of names) rmSync(path.join(folder, name), { recursive: true })
+    await second.leave()
+    const third = await start()
+    t.is(third.sessions.find(id)?.get('cart'), 'tea')
+    await third.leave()
+  })
+}
+
+test('files that a compaction deletes do not count as missing', async t => {
+  const [folder] = await folders(t)
+  const file = await LevelFile.open(folder)
+  t.teardown(() => file.close())
+  for (let round = 0; round < 20; round++) {
+    await file.write([[`key/${round}`, Buffer.alloc(4_000)]])
+    let isDone = false
+    const compacted = file.compact().finally(() => {
+      isDone = true
+    })
+    while (!isDone) await t.notThrowsAsync(file.verify())
+    await compacted
+  }
 })

@@ -14,6 +14,8 @@ export class AwaitedDisks {
   formerName: string | undefined
   /** Whether this member could not read its own disk yet. */
   lacksOwnDisk = false
+  /** Whether its disk was damaged at the start, so that it does not know whom to await. Ends when it has another member's records. */
+  hasLostOwnDisk = false
   readonly #copy: LocalCopy
   readonly #peers: Peers
   readonly #untilMs: number
@@ -56,7 +58,8 @@ export class AwaitedDisks {
   /** Whether a confirmed record may be missing here, because too few disks are back. Once it is over, it stays so. */
   get isInDoubt(): boolean {
     const { seen, env, counters } = this.#copy
-    if (this.lacksOwnDisk && counters.startedAlone > 0) return env.monotonic() < this.#untilMs
+    this.hasLostOwnDisk &&= !this.#hasCopyOfPeer()
+    if ((this.lacksOwnDisk || this.hasLostOwnDisk) && counters.startedAlone > 0) return env.monotonic() < this.#untilMs
     if (!this.#isInDoubt) return false
     const isBehind = this.#peers.ready().some(({ digest }) => digest === undefined || !seen.covers(digest))
     this.#isInDoubt = env.monotonic() < this.#untilMs && (isBehind || this.#areTooFew())
@@ -93,6 +96,12 @@ export class AwaitedDisks {
       if (missing.length > 0) alone(missing)
       return false
     }
+  }
+
+  #hasCopyOfPeer(): boolean {
+    return this.#peers
+      .ready()
+      .some(({ id, digest }) => this.isClient?.(id) !== true && digest !== undefined && this.#copy.seen.covers(digest))
   }
 
   /** A confirmed write is on two disks, so one may be missing. Not the only other one, whose member may have run alone. */

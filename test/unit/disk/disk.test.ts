@@ -464,3 +464,40 @@ test('a value that an earlier release has torn comes from a peer before the memb
   t.is((await member.restart()).sessions.find(id)?.get('large'), large)
   t.regex(member.told.join(), /^An earlier release has damaged/)
 })
+
+for (const sessions of [{ manager: 'delta' }, { manager: 'backup', partitions: 1 }] as const) {
+  test(`${sessions.manager}: partitions on disk that the options leave out cause a warning, and stay`, async t => {
+    const member = new DiskMember()
+    const earlier = { manager: 'backup', partitions: 4 } as const
+    const restartWith = async (options: SessionsOptions): Promise<Cluster> => {
+      await member.cluster.run(2_000)
+      member.sessions = options
+      return await member.restart()
+    }
+    member.sessions = earlier
+    await member.start()
+    await restartWith(sessions)
+    const node = await restartWith(earlier)
+    t.deepEqual(member.told, [], 'empty partitions do not count')
+    const ids = Array.from({ length: 12 }, () => node.sessions.create({ attributes: [['n', 1]] }).id)
+    await restartWith(sessions)
+    t.deepEqual(await valuesOf(member, await restartWith(earlier), ids), Array(12).fill(1))
+    t.is(member.told.length, 1)
+    t.regex(member.told.join(), /sessions\.manager or sessions\.partitions/)
+  })
+
+  for (const end of ['a peer is back', 'a minute is over']) {
+    test(`${sessions.manager}: after a start alone with a damaged file, unknown ids wait until ${end}`, async t => {
+      const member = Object.assign(new DiskMember(), { sessions })
+      member.error = new KeptFileError('damaged', 'A checksum is wrong')
+      const node = await member.start()
+      const id = await storedSession(member, node)
+      await member.done(
+        t.throwsAsync(async () => await node.sessions.load?.('unknown'), { name: 'SessionUnavailableError' }),
+      )
+      if (end === 'a peer is back') await member.cluster.started('b')
+      await member.cluster.run(end === 'a peer is back' ? 3_000 : 60_000)
+      t.deepEqual(await valuesOf(member, node, [id, 'unknown']), [1, undefined])
+    })
+  }
+}
