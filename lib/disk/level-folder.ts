@@ -23,18 +23,20 @@ export async function makeFolder(folder: string): Promise<void> {
 
 /** The folder of the database, which only this user can enter. Moves a database away from other files. */
 export async function databaseFolder(root: string): Promise<string> {
-  const own = await ownFiles(root)
-  const isShared = (await readdir(root)).some(name => name !== 'lost+found' && !own.includes(name))
+  // One listing for both, because another process that waits for the folder may add files at any time.
+  const names = await readdir(root)
+  const own = await ownFiles(root, names)
+  const isShared = names.some(name => name !== 'lost+found' && !own.includes(name))
   // The mode of a mount point may not be ours to change.
   if (!isShared && own.length > 0) await chmod(root, PRIVATE).catch(() => {})
   if (!isShared && ((await stat(root)).mode & 0o777) === PRIVATE) return root
-  return await moveInside(root, own)
+  return await moveInside(root)
 }
 
 /** Moves a damaged database to where somebody can look at it. It replaces the last one there. Returns that folder. */
 export async function setAside(root: string): Promise<string> {
   await makeFolder(root)
-  await moveInside(root, await ownFiles(root))
+  await moveInside(root)
   return await discardInner(root)
 }
 
@@ -47,7 +49,10 @@ async function discardInner(root: string): Promise<string> {
   return aside
 }
 
-async function moveInside(root: string, own: readonly string[]): Promise<string> {
+async function moveInside(root: string): Promise<string> {
+  // The listing is complete only after the last process has closed the database, and the check of its lock can add files.
+  if (await hasDatabase(root, await readdir(root))) await assertUnlocked(root)
+  const own = await ownFiles(root, await readdir(root))
   const inner = path.join(root, INNER)
   await makeFolder(inner)
   await chmod(inner, PRIVATE).catch(() => {})
@@ -59,10 +64,14 @@ async function moveInside(root: string, own: readonly string[]): Promise<string>
 }
 
 /** The files of a database directly in `root`. The manifest is last, so that a move that broke off goes on at the next start. */
-async function ownFiles(root: string): Promise<string[]> {
-  if (!(await hasDatabase(root))) return []
+async function ownFiles(root: string, names: readonly string[]): Promise<string[]> {
+  if (!(await hasDatabase(root, names))) return []
   await assertUnlocked(root)
-  const names = await readdir(root)
+  // Another process may have opened the database meanwhile.
+  return await databaseFiles(root, names).finally(() => assertUnlocked(root))
+}
+
+async function databaseFiles(root: string, names: readonly string[]): Promise<string[]> {
   const manifest = await manifestIn(root, names)
   const first = manifest?.log ? fileName(manifest.log, 'log') : undefined
   // A log may be empty or damaged. Its name then tells, unless it could be a date.
@@ -75,8 +84,7 @@ async function ownFiles(root: string): Promise<string[]> {
   return [...own, ...names.filter(name => name === 'CURRENT'), ...names.filter(name => MANIFEST_NAME.test(name))]
 }
 
-async function hasDatabase(root: string): Promise<boolean> {
-  const names = await readdir(root)
+async function hasDatabase(root: string, names: readonly string[]): Promise<boolean> {
   if (names.some(name => MANIFEST_NAME.test(name))) return true
   return MANIFEST_NAME.test((await readFile(path.join(root, 'CURRENT'), 'latin1').catch(() => '')).trim())
 }

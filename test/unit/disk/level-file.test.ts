@@ -1,11 +1,12 @@
 import { randomBytes } from 'node:crypto'
+import { renameSync } from 'node:fs'
 import { chmod, mkdir, mkdtemp, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import type { KeptFileError } from '../../../lib/disk/kept-file.js'
 import { LevelFile } from '../../../lib/disk/level-file.js'
-import { setAside } from '../../../lib/disk/level-folder.js'
+import { databaseFolder, setAside } from '../../../lib/disk/level-folder.js'
 
 async function folder(t: ExecutionContext): Promise<string> {
   const made = await mkdtemp(path.join(tmpdir(), 'tribeline-'))
@@ -158,4 +159,19 @@ test('a compaction frees the room of deleted keys, and leaves a database that is
   const again = await LevelFile.open(where)
   t.false(again.isRolledBack)
   await again.close()
+})
+
+test("files that another process's LevelDB makes meanwhile are no reason to move the database", async t => {
+  const where = await folder(t)
+  await (await LevelFile.open(where)).close()
+  let number = 100_000
+  const table = (): string => path.join(where, `${number}.ldb`)
+  await writeFile(table(), '')
+  let timer = setImmediate(function replace() {
+    const old = table()
+    number++
+    renameSync(old, table())
+    timer = setImmediate(replace)
+  })
+  t.is(await databaseFolder(where).finally(() => clearImmediate(timer)), where)
 })
