@@ -24,9 +24,9 @@ export async function ownFile(name: string): Promise<PageFile> {
   return await read(path.join(FOLDER, name), 'This build of the application lacks the files of tribeline/admin')
 }
 
-/** Returns a file of uPlot, which draws the charts. Throws a RefusedRequest if the package is not installed. */
+/** Returns a file of uPlot, which draws the charts. Throws a RefusedRequest if a bundler left it out. */
 export async function uplotFile(name: string): Promise<PageFile> {
-  const missing = 'The charts need the package uplot: npm install uplot'
+  const missing = 'This build of the application lacks the package uplot'
   let file: string
   try {
     file = createRequire(path.join(here, 'folder.cjs')).resolve(`uplot/dist/${name}`)
