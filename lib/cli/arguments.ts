@@ -1,9 +1,11 @@
-import { parseArgs } from 'node:util'
 import { type AnyValues, type Call, type Command, UsageError } from './command.js'
 
+/** An id can begin with dashes, too. It differs from an option by its capitals, digits or final dots. */
+const OPTION = /^--([a-z-]+|[\w-]{1,5}|[\w-]+=.*)$/s
+
 /**
- * Reads the arguments of a command. `parseArgs` splits them; the checks are made here, so that each error says which option
- * it is about, what is allowed, and what came.
+ * Reads the arguments of a command. Each error says which option it is about, what is allowed, and what came. Node's
+ * `parseArgs` does not fit, because it takes an id such as `-zv0Baz1` for eight options.
  *
  * @throws {UsageError}
  */
@@ -11,36 +13,31 @@ export function readArguments(
   { name: command, flags, operands: expected = [] }: Command,
   args: readonly string[],
 ): Pick<Call, 'values' | 'operands'> {
-  const options = Object.fromEntries(
-    Object.entries(flags).map(([name, { value, multiple = false }]) => [
-      name,
-      { type: value === undefined ? ('boolean' as const) : ('string' as const), multiple },
-    ]),
-  )
-  const { values, positionals, tokens } = parseArgs({
-    args: [...args],
-    options,
-    strict: false,
-    allowPositionals: true,
-    tokens: true,
-  })
-  const seen = new Set<string>()
-  for (const token of tokens) {
-    if (token.kind !== 'option') continue
-    const { name, rawName, value, inlineValue } = token
+  const values: Record<string, AnyValues[string]> = {}
+  const positionals: string[] = []
+  const rest = [...args]
+  const nextValue = (): string | undefined => (rest[0]?.startsWith('--') === false ? rest.shift() : undefined)
+  for (let arg = rest.shift(); arg !== undefined; arg = rest.shift()) {
+    if (!(expected.length > 0 ? OPTION.test(arg) : arg.startsWith('-')) || arg === '--') {
+      positionals.push(...(arg === '--' ? rest.splice(0) : [arg]))
+      continue
+    }
+    const [rawName = '', inline] = arg.split(/=(.*)/s)
+    const name = rawName.replace(/^--/, '')
     const flag = Object.hasOwn(flags, name) ? flags[name] : undefined
     if (flag === undefined) {
       const known = Object.keys(flags).map(one => `--${one}`)
       throw new UsageError(`"${command}" has no option ${rawName}. It has ${listed([...known, '--help'])}`)
     }
-    if (flag.value === undefined && value !== undefined) {
-      throw new UsageError(`--${name} takes no value; got ${JSON.stringify(value)}`)
+    if (flag.value === undefined && inline !== undefined) {
+      throw new UsageError(`--${name} takes no value; got ${JSON.stringify(inline)}`)
     }
-    if (flag.value !== undefined && (value === undefined || (!inlineValue && value.startsWith('--')))) {
-      throw new UsageError(`--${name} needs a value: --${name} ${flag.value}`)
-    }
-    if (flag.multiple !== true && seen.has(name)) throw new UsageError(`--${name} is given twice; it takes one value`)
-    seen.add(name)
+    const before = values[name]
+    if (flag.multiple !== true && before !== undefined)
+      throw new UsageError(`--${name} is given twice; it takes one value`)
+    const read = (text = nextValue()): AnyValues[string] => (flag.multiple ? listOf(before, text, nextValue) : text)
+    values[name] = flag.value === undefined || read(inline)
+    if (values[name] === undefined) throw new UsageError(`--${name} needs a value: --${name} ${flag.value}`)
   }
   const least = expected.filter(one => !one.startsWith('[')).length
   if (positionals.length < least) throw new UsageError(`"${command}" needs ${expected[positionals.length]}`)
@@ -48,7 +45,7 @@ export function readArguments(
     const takes = expected.length === 0 ? 'only options' : expected.join(' ')
     throw new UsageError(`"${command}" takes ${takes}; got also ${JSON.stringify(positionals[expected.length])}`)
   }
-  return { values: values as AnyValues, operands: positionals }
+  return { values, operands: positionals }
 }
 
 /**
@@ -60,6 +57,18 @@ export function wholeNumberOf(name: string, text: string, least: number, most: n
   const number = /^\d{1,15}$/.test(text) ? Number(text) : Number.NaN
   if (number >= least && number <= most) return number
   throw new UsageError(`--${name} must be a whole number from ${least} to ${most}; got ${JSON.stringify(text)}`)
+}
+
+/** Adds the items of a list such as `a:1, b:2`. Without quotes the shell has split it after the comma. Undefined: it is empty. */
+function listOf(
+  before: AnyValues[string],
+  first: string | undefined,
+  next: () => string | undefined,
+): string[] | undefined {
+  let text = first ?? ''
+  while (text.endsWith(',')) text += ` ${next() ?? ''}`
+  const items = text.match(/[^\s,]+/g)
+  return items === null ? undefined : [...(Array.isArray(before) ? before : []), ...items]
 }
 
 function listed(names: readonly string[]): string {

@@ -15,7 +15,7 @@ export const GROUP_FLAGS = {
   member: {
     value: 'HOST:PORT',
     multiple: true,
-    about: 'Address of another member. One that runs is enough',
+    about: 'Addresses of other members, with commas. One that runs is enough',
     sets: 'membership.members',
   },
   dns: {
@@ -68,9 +68,9 @@ export function clusterOptionsOf(flags: Flags, values: Values<typeof GROUP_FLAGS
     const [block = '', name] = path.split('.')
     options[block] = name === undefined ? value : { ...(options[block] as object), [name]: value }
   }
-  for (const [name, { sets }] of Object.entries(flags)) {
+  for (const [name, { sets, value: kind = '' }] of Object.entries(flags)) {
     const value = (values as AnyValues)[name]
-    if (sets !== undefined && value !== undefined) set(sets, numberOrText(value))
+    if (sets !== undefined && value !== undefined) set(sets, NUMERIC.has(kind) ? numberOrText(value) : value)
   }
   const { member, dns, multicast, interface: bind } = values
   if (multicast !== undefined) {
@@ -104,6 +104,9 @@ const FLAGS_OF: Readonly<Record<string, string>> = {
   'membership.address': 'multicast',
   'membership.port': 'multicast',
 }
+
+/** All other values stay text, because a name can consist of digits. */
+const NUMERIC: ReadonlySet<string> = new Set(['PORT', 'COUNT', 'NUMBER'])
 
 function numberOrText(value: unknown): unknown {
   return typeof value === 'string' && /^\d{1,15}$/.test(value) ? Number(value) : value

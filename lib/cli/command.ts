@@ -20,9 +20,9 @@ export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode]
 
 /** An option on the command line. */
 export interface Flag {
-  /** What stands for the value in the help, such as `FILE`. Unset: the option has no value. */
+  /** What stands for the value in the help, such as `FILE`. `PORT`, `COUNT` and `NUMBER` are numbers. Unset: the option has no value. */
   readonly value?: string
-  /** Whether the option can be repeated. */
+  /** Whether the option can be repeated, and takes a list with commas or spaces. */
   readonly multiple?: true
   /** For the help: a sentence without a full stop. */
   readonly about: string

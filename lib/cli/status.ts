@@ -6,7 +6,7 @@ import { CONNECTION_FLAGS, connected } from './connection.js'
 import { countOf, durationOf, numberOf } from './figures.js'
 import { aborted } from './stopping.js'
 import { type Column, tableOf } from './table.js'
-import { printable, type Terminal } from './terminal.js'
+import { jsonOf, printable, type Terminal } from './terminal.js'
 
 const FLAGS = {
   ...CONNECTION_FLAGS,
@@ -36,7 +36,7 @@ async function showStatus(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
   const { values, terminal, runtime, stop } = call
   const code = await connected(call, FLAGS, 'status', async ({ admin }) => {
     const show = (report: ClusterReport): void => {
-      if (values.json === true) terminal.print(JSON.stringify(report, undefined, values.watch === true ? 0 : 2))
+      if (values.json === true) terminal.print(jsonOf(report, values.watch === true ? 0 : 2))
       else if (values.watch === true) terminal.repaint(textOf(report, terminal))
       else terminal.print(textOf(report, terminal))
     }

@@ -80,3 +80,11 @@ export function wrap(text: string, columns: number): string[] {
 export function printable(text: string): string {
   return text.replace(/\p{C}/gu, '?')
 }
+
+/** JSON that is safe to print. `JSON.stringify` leaves control characters above U+001F and direction marks as they are. */
+export function jsonOf(value: unknown, indent = 2): string {
+  const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
+  return JSON.stringify(value, undefined, indent).replace(/(?!\n)[\p{C}\p{Zl}\p{Zp}]/gu, found =>
+    found.split('').map(escaped).join(''),
+  )
+}

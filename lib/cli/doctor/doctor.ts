@@ -3,7 +3,7 @@ import { addressText } from '../../membership/address-text.js'
 import { clusterOptionsOf, explained, GROUP_FLAGS, RECEIVER_FLAGS } from '../cluster-flags.js'
 import { type Call, type Command, ExitCode, type Values } from '../command.js'
 import { aborted } from '../stopping.js'
-import { printable } from '../terminal.js'
+import { jsonOf, printable } from '../terminal.js'
 import { type Diagnosis, diagnose } from './diagnosis.js'
 import type { Answer, Evidence } from './evidence.js'
 import { examine } from './examination.js'
@@ -39,7 +39,7 @@ async function runDoctor({ values, terminal, runtime, stop }: Call<Values<typeof
   const [summary = '', ...rest] = linesOf(diagnosis, channel.group).map(printable)
   if (values.json === true) {
     const { findings, others } = diagnosis
-    terminal.print(JSON.stringify({ well: isWell, summary, findings, others, tried: triedIn(evidence) }, undefined, 2))
+    terminal.print(jsonOf({ well: isWell, summary, findings, others, tried: triedIn(evidence) }))
     return isWell ? ExitCode.done : ExitCode.failed
   }
   terminal.print(terminal.style(isWell ? 'green' : 'red', summary))
