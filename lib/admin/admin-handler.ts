@@ -7,6 +7,7 @@ import { checkNames } from '../options.js'
 import type { AdminHost } from './admin-host.js'
 import { type AdminRequest, RefusedRequest } from './admin-request.js'
 import { AdminService } from './admin-service.js'
+import { DrainRefusedError } from './drain-check.js'
 import type { PageFile } from './page-files.js'
 import { type AdminPermission, ROUTES } from './routes.js'
 
@@ -124,6 +125,7 @@ function refusal(error: unknown): Answer {
 function statusOf(error: unknown): number {
   if (error instanceof RefusedRequest) return error.status
   if (error instanceof InvalidOptionError) return 400
+  if (error instanceof DrainRefusedError) return 409
   return error instanceof TribelineError ? 503 : 500
 }
 

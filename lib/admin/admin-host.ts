@@ -9,7 +9,7 @@ import type { ReplicaStats } from '../replication/model/stats.js'
 import type { Clock } from '../runtime/runtime.js'
 import type { SessionManager } from '../session/session-manager.js'
 import type { Users } from '../users/users.js'
-import type { PlacementStatus } from './questions.js'
+import type { MemberStatus, PlacementStatus } from './questions.js'
 
 /** The part of a cluster that an administrator sees. Pass the result of `createCluster`. */
 export interface AdminHost {
@@ -40,7 +40,11 @@ export interface AdminHost {
     readonly placement?: PlacementStatus | undefined
     /** Unset: the sessions are not in Redis. */
     readonly redis?: ExternalStatus | undefined
+    /** Unset: the sessions are not on disk. */
+    readonly disk?: MemberStatus['disk']
   }
+  /** Names of the members that hold a session. */
+  holders?(id: string): readonly string[]
   drain(options?: { readonly graceMs?: number }): Promise<unknown>
   /** Changes the share of sessions that this member takes. Unset: members have no weight. */
   setWeight?(weight: number): unknown
@@ -57,6 +61,8 @@ export interface AdminHost {
 export interface AdminStore {
   keys(): Iterable<string>
   attribute(key: string, name: string): Uint8Array | undefined
+  /** Milliseconds since the last use. Unset: a search opens each session to learn it. */
+  idleMs?(key: string): number | undefined
 }
 
 /** Finds sessions in a data grid, such as Redis. The grid has all sessions. A member has only copies of the sessions it uses. */
@@ -81,4 +87,14 @@ export interface AdminParts {
   readonly external?: Pick<SessionIndex, 'scan' | 'byPrincipal'> | undefined
   /** Finds the sessions of a host of your own that stores them in a data grid. */
   readonly grid?: AdminGrid | undefined
+  /** How long a server that is gone counts as missing. Default: one hour. */
+  readonly forgetAfterMs?: number
+  /** The option `sessions.weight` of the member with this id. Undefined: it is not known yet. Default: 1. */
+  weightOf?(id: string): number | undefined
+  /** Whether sessions may exist that no present member has. Default: false. */
+  lacksSessions?(): boolean
+  /** What this member waits for, if its start takes long. */
+  waitsFor?(): string | undefined
+  /** Calls `listener` when `Users.end` or `Users.endAll` has ended a session on this member. */
+  onForcedLogout?(listener: (principal: string | undefined) => void): void
 }

@@ -5,19 +5,18 @@ import type { Member } from '../membership/member.js'
 import { createNodeRuntime } from '../runtime/node-runtime.js'
 import type { Clock } from '../runtime/runtime.js'
 import type { AdminHost, AdminParts } from './admin-host.js'
+import { checkDrain } from './drain-check.js'
 import { type ClusterHistory, mergedHistory } from './history.js'
 import { MemberAnswers } from './member-answers.js'
 import { type ClusterEvent, type MergedSession, mergedEvents, mergedSessions } from './merged-answers.js'
-import { checkedQuestion, isQuestion } from './question-rules.js'
+import { checkedQuestion, isQuestion, LIMIT_MAX, limitOf } from './question-rules.js'
 import type { AdminQuestions, MemberAnswer, QuestionName, SessionQuery } from './questions.js'
-import { type ClusterReport, reportOf } from './report.js'
+import { type ClusterReport, NO_SERVER, reportOf } from './report.js'
 import { indexFinder } from './session-finders.js'
 
 const RPC = '~admin'
 /** A member may need a second to measure its load, and two to search its sessions. */
 const TIMEOUT_MS = 3_000
-/** The most sessions that can be listed. */
-const COUNTED_MAX = 500
 
 /** Sessions of the whole cluster. */
 export interface SessionList {
@@ -25,6 +24,8 @@ export interface SessionList {
   readonly sessions: readonly MergedSession[]
   /** Whether there may be more sessions than the listed ones. */
   readonly more: boolean
+  /** Why sessions may be missing, apart from the limit, as plain sentences. Unset: the search was complete. */
+  readonly problems?: readonly string[]
 }
 
 /** What {@link AdminService.endUser} did. */
@@ -68,10 +69,13 @@ export class AdminService {
     const channel = 'channel' in target ? target.channel : target
     let service = services.get(channel)
     if (service === undefined) {
-      const { clock = createNodeRuntime().clock, store, external, grid } = parts
+      const { clock = createNodeRuntime().clock, external, grid } = parts
       const own =
         'channel' in target
-          ? new MemberAnswers(target, clock, store, grid ?? (external && indexFinder(target, external, clock)))
+          ? new MemberAnswers(target, clock, {
+              ...parts,
+              grid: grid ?? (external && indexFinder(target, external, clock)),
+            })
           : undefined
       service = new AdminService(channel, own, clock)
       services.set(channel, service)
@@ -123,13 +127,22 @@ export class AdminService {
 
   /** Finds sessions on all members. @throws {InvalidOptionError} for a value that is not allowed */
   async sessions(query: SessionQuery = {}): Promise<SessionList> {
-    // In a data grid, each member finds all sessions.
-    const pages = await this.ask('sessions', query, this.#own?.isInGrid ? [this.#channel.local] : this.#members())
+    const checked = checkedQuestion('sessions', query)
+    const idPrefix = checked.idPrefix?.trim().replace(/(…|\.{3})$/, '') ?? ''
+    // Also with Redis all members are asked, because only they know the exact time of a use.
+    const pages = await this.ask('sessions', { ...checked, idPrefix })
     const sessions = mergedSessions(pages)
-    const { limit = sessions.length } = query
+    const limit = limitOf(checked)
+    const problems = new Set(
+      pages.flatMap(({ member, answer, problem }) =>
+        answer === undefined ? `${member.name} ${problem}` : (answer.problems ?? []),
+      ),
+    )
+    if (pages.length === 0) problems.add(NO_SERVER)
     return {
       sessions: sessions.slice(0, limit),
-      more: sessions.length > limit || pages.some(({ answer, isSilent }) => answer?.more === true || isSilent === true),
+      more: sessions.length > limit || problems.size > 0 || pages.some(({ answer }) => answer?.more === true),
+      ...(problems.size > 0 && { problems: [...problems] }),
     }
   }
 
@@ -159,7 +172,7 @@ export class AdminService {
    * @throws {AdminActionError} if no member could do it
    */
   async endUser(principal: string): Promise<EndUserResult> {
-    const { sessions } = await this.sessions({ principal, limit: COUNTED_MAX })
+    const { sessions } = await this.sessions({ principal, limit: LIMIT_MAX })
     const confirmed = await this.#act('endUser', { principal }, this.#members())
     return { sessions: sessions.length, confirmed }
   }
@@ -167,11 +180,20 @@ export class AdminService {
   /**
    * Begins the planned stop of the member with this name or id.
    *
+   * @throws {DrainRefusedError} with `ifSafe`, if sessions would be lost
    * @throws {InvalidOptionError} if there is no such member
    * @throws {AdminActionError} if it did not answer
    */
-  async drain(member: string, options: { readonly graceMs?: number } = {}): Promise<void> {
-    await this.#act('drain', options, [this.#named(member)])
+  async drain(member: string, options: { readonly graceMs?: number; readonly ifSafe?: boolean } = {}): Promise<void> {
+    const target = this.#named(member)
+    const { ifSafe = false } = options
+    if (typeof ifSafe !== 'boolean') throw new InvalidOptionError('ifSafe', 'true or false', ifSafe)
+    if (ifSafe)
+      checkDrain(
+        target,
+        (await this.ask('status', {})).flatMap(({ answer }) => answer ?? []),
+      )
+    await this.#act('drain', options, [target])
   }
 
   /**

@@ -2,6 +2,9 @@ import type { AdminHost } from './admin-host.js'
 import type { MemberEvent, RepairStatus } from './questions.js'
 
 const EVENTS_MAX = 200
+/** So that a mass logout does not push all other events out. */
+const LOGOUTS_MAX = 100
+const LOGOUT = 'Forced logout of '
 /** Clients move by the thousand. So the log counts events of the same kind within this time as one. */
 const ONE_EVENT_MS = 10_000
 
@@ -38,20 +41,27 @@ export class EventLog {
     const { name, rebalancer } = host
     this.#host = host
     this.#nowMs = () => host.channel.clusterTime()
-    host.on('memberAdded', ({ name }) => this.#add('info', `${name} joined`))
-    host.on('memberDisappeared', ({ name, isGuest }, reason) => {
-      this.silent.delete(name)
-      this.#add(reason === 'dead' && isGuest !== true ? 'problem' : 'info', `${name} ${GONE[reason]}`)
+    // Commands come and go as guests. That says nothing about the servers.
+    host.on('memberAdded', ({ name, isGuest }) => {
+      if (!isGuest) this.#add('info', `${name} joined`)
     })
-    host.on('memberSilent', ({ name }) => {
+    host.on('memberDisappeared', ({ name, isGuest }, reason) => {
+      if (isGuest) return
+      this.silent.delete(name)
+      this.#add(reason === 'dead' ? 'problem' : 'info', `${name} ${GONE[reason]}`)
+    })
+    host.on('memberSilent', ({ name, isGuest }) => {
+      if (isGuest) return
       this.silent.add(name)
       this.#add('problem', `${name} is connected but does not answer`)
     })
-    host.on('memberAnswers', ({ name }) => {
+    host.on('memberAnswers', ({ name, isGuest }) => {
+      if (isGuest) return
       this.silent.delete(name)
       this.#add('info', `${name} answers again`)
     })
-    host.on('clockDivergence', ({ name }, aheadMs) => {
+    host.on('clockDivergence', ({ name, isGuest }, aheadMs) => {
+      if (isGuest) return
       const seconds = Math.round(Math.abs(aheadMs) / 1_000)
       this.#add('problem', `${name} was refused: its clock is ${seconds} s ${aheadMs > 0 ? 'ahead' : 'behind'}`)
     })
@@ -80,6 +90,14 @@ export class EventLog {
       .slice(-limit)
       .reverse()
       .map(({ atMs, level, text, count }) => ({ atMs, level, text: typeof text === 'string' ? text : text(count) }))
+  }
+
+  /** Logs a forced logout, once for all sessions of the principal. */
+  noteLogout(principal: string | undefined): void {
+    const text = LOGOUT + (principal ?? 'a session without a user')
+    this.#count(text, 'info', 1, () => text)
+    const isLogout = ({ kind }: Entry): boolean => kind?.startsWith(LOGOUT) === true
+    if (this.#events.filter(isLogout).length > LOGOUTS_MAX) this.#events.splice(this.#events.findIndex(isLogout), 1)
   }
 
   /** Logs the repairs since the last call. It leaves out requests for single changes, because healthy groups have them, too. */

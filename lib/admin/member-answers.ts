@@ -2,11 +2,12 @@ import { InvalidStateError } from '../errors.js'
 import { SeenSet } from '../replication/model/seen-set.js'
 import type { ReplicaStats } from '../replication/model/stats.js'
 import type { Clock } from '../runtime/runtime.js'
-import type { AdminGrid, AdminHost, AdminStore } from './admin-host.js'
+import type { AdminHost, AdminParts } from './admin-host.js'
 import { EventLog } from './event-log.js'
 import { History } from './history.js'
 import { holdingOf } from './holdings.js'
 import { LoadWatch } from './load-watch.js'
+import { MissingServers } from './missing-servers.js'
 import type {
   AdminQuestions,
   MemberHistory,
@@ -22,6 +23,7 @@ import { SessionSearch } from './session-search.js'
 import { VERSION } from './version.js'
 
 const EVENTS = 50
+const LACKS_SESSIONS = 'Some sessions may be on servers that are away'
 
 type Answers = {
   readonly [Name in QuestionName]: (
@@ -40,11 +42,17 @@ export class MemberAnswers implements Answers {
   readonly #load: LoadWatch
   readonly #history: History
   readonly #search: SessionSearch
+  readonly #missing: MissingServers
+  readonly #parts: AdminParts
 
-  constructor(host: AdminHost, clock: Clock, store: AdminStore = host.replication.replica, grid?: AdminGrid) {
+  constructor(host: AdminHost, clock: Clock, parts: AdminParts) {
+    const { store = host.replication.replica, grid } = parts
+    this.#parts = parts
+    this.#missing = new MissingServers(host, clock, parts)
     this.#host = host
     this.isInGrid = grid !== undefined
     this.#log = new EventLog(host)
+    parts.onForcedLogout?.(principal => this.#log.noteLogout(principal))
     this.#load = new LoadWatch(clock, () => host.sessions.stats().committed)
     this.#search = new SessionSearch(host, store, clock, grid)
     this.#history = new History(
@@ -72,7 +80,7 @@ export class MemberAnswers implements Answers {
     const host = this.#host
     const { channel } = host
     const sessions = host.sessions.stats()
-    const { placement, replication, redis } = host.stats()
+    const { placement, replication, redis, disk } = host.stats()
     const counts = new Counts(channel.stats())
     return {
       id: channel.local.id,
@@ -84,6 +92,11 @@ export class MemberAnswers implements Answers {
       uptimeSeconds: Math.round(process.uptime()),
       viewHash: channel.viewHash(),
       silent: [...this.#log.silent],
+      servers: [channel.local, ...channel.hosts].map(({ name }) => name).sort(),
+      missing: this.#missing.list(),
+      waitsFor: this.#parts.waitsFor?.(),
+      weight: this.#parts.weightOf?.(channel.local.id),
+      disk,
       sessions: sessions.sessions,
       isInGrid: this.isInGrid,
       writes: sessions.committed,
@@ -108,7 +121,8 @@ export class MemberAnswers implements Answers {
   }
 
   async sessions(query: AdminQuestions['sessions']['ask']): Promise<AdminQuestions['sessions']['answer']> {
-    return { ...(await this.#search.find(query)), isInGrid: this.isInGrid }
+    const page = await this.#search.find(query)
+    return { ...page, problems: [...(page.problems ?? []), ...this.#unreached()], isInGrid: this.isInGrid }
   }
 
   events({ limit = EVENTS }: AdminQuestions['events']['ask']): AdminQuestions['events']['answer'] {
@@ -122,7 +136,9 @@ export class MemberAnswers implements Answers {
   async endSession({ ref }: AdminQuestions['endSession']['ask']): Promise<boolean> {
     const session = await this.#search.byRef(ref)
     if (session === undefined) return false
-    await this.#host.users.end(session.id)
+    const { id, principal } = session
+    await this.#host.users.end(id)
+    this.#log.noteLogout(principal)
     return true
   }
 
@@ -130,6 +146,7 @@ export class MemberAnswers implements Answers {
     const { channel, users } = this.#host
     const isAlone = channel.hosts.length === 0 && !this.isInGrid
     const { outcome } = await users.endAll(principal, { copies: 'all' })
+    this.#log.noteLogout(principal)
     return isAlone || outcome === 'met'
   }
 
@@ -153,6 +170,14 @@ export class MemberAnswers implements Answers {
     if (rebalancer === undefined) throw new InvalidStateError("a member with the option 'rebalance'", 'one without')
     rebalancer.setOn(isOn)
     return true
+  }
+
+  /** Why there may be sessions that no present member can list. */
+  #unreached(): string[] {
+    if (this.isInGrid) return []
+    const missing = this.#missing.list().filter(({ replacedBy }) => replacedBy === undefined)
+    const lacksSessions = this.#parts.lacksSessions?.() === true
+    return [...missing.map(({ name }) => `${name} is missing`), ...(lacksSessions ? [LACKS_SESSIONS] : [])]
   }
 
   #written(): WritesOfOrigin {

@@ -19,9 +19,11 @@ export interface ClusterEvent extends MemberEvent {
 export function mergedSessions(pages: readonly MemberAnswer<'sessions'>[]): MergedSession[] {
   const merged = new Map<string, MergedSession>()
   for (const { member, answer } of pages) {
-    for (const session of answer?.sessions ?? []) {
+    for (const [at, session] of answer?.sessions.entries() ?? []) {
       const known = merged.get(session.ref)
-      const members = answer?.isInGrid ? [] : [...(known?.members ?? []), member.name]
+      // A holder that has not heard of the last use may not list the session itself.
+      const holders = new Set([...(known?.members ?? []), member.name, ...(answer?.holders?.[at] ?? [])])
+      const members = answer?.isInGrid ? [] : [...holders]
       // The member that saw the last use has the newest state.
       const newest = known === undefined || session.idleMs < known.idleMs ? session : known
       merged.set(session.ref, { ...newest, members })

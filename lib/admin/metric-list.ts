@@ -89,6 +89,13 @@ export const MEMBER_METRICS: readonly MemberMetric[] = [
     ({ redis }) => redis && Number(redis.isTracked),
   ),
   one('redis_pending_sessions', 'Sessions with changes that Redis has not confirmed', ({ redis }) => redis?.pending),
+  one('disk_up', 'Whether the member can write to its disk', ({ disk }) => disk && Number(disk.problem === undefined)),
+  one('incomplete_partitions', 'Partitions with too few copies', ({ placement }) => placement?.incomplete),
+  one(
+    'missing_members',
+    'Servers that are gone without a goodbye, and not replaced',
+    ({ missing }) => missing?.filter(({ replacedBy }) => replacedBy === undefined).length,
+  ),
   one('silent_members', 'Members that do not answer this one', ({ silent }) => silent.length),
   {
     name: 'network_bytes_total',

@@ -37,10 +37,12 @@ export async function metricsText(
   const registers = [registry]
   const report = await (scope === 'cluster' ? service.report() : service.ownReport())
   const metrics = scope === 'cluster' ? [...MEMBER_METRICS, BEHIND] : MEMBER_METRICS
+  // In a reload two processes have one name. Their sum would fall when the old one ends, so only the new one counts.
+  const members = new Map(report.members.map(member => [member.name, member]))
   for (const { name, help, labels = [], read } of metrics) {
     const settings = { name: PREFIX + name, help, labelNames: ['member', ...labels], registers }
     const metric = name.endsWith('_total') ? new Counter(settings) : new Gauge(settings)
-    for (const member of report.members) {
+    for (const member of members.values()) {
       if (member.status === undefined) continue
       for (const [value, more] of read(member.status, member)) metric.inc({ member: member.name, ...more }, value)
     }

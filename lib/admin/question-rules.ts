@@ -1,11 +1,16 @@
 import { InvalidOptionError } from '../errors.js'
 import { custom, flag, type OptionRule, pick, text, wholeNumber } from '../options.js'
 import { PRINCIPAL_BYTES_MAX } from '../session/principal.js'
-import type { AdminQuestions, QuestionName } from './questions.js'
+import type { AdminQuestions, QuestionName, SessionQuery } from './questions.js'
 
 const PRINCIPAL = text('', /^.{1,256}$/s, `1 to ${PRINCIPAL_BYTES_MAX} bytes`)
 const REF = text('', /^[^\s#]{1,96}#\d{1,16}$/, 'the ref of a listed session')
 const WRITTEN_MAX = 4_096
+const LIMIT = 50
+/** The most sessions that can be listed. */
+export const LIMIT_MAX = 500
+/** Decoding attributes takes time. */
+const WITH_ATTRIBUTES_MAX = 20
 
 const RULES: { readonly [Name in QuestionName]: Readonly<Record<string, OptionRule<unknown>>> } = {
   status: {},
@@ -15,7 +20,7 @@ const RULES: { readonly [Name in QuestionName]: Readonly<Record<string, OptionRu
     principal: PRINCIPAL,
     idPrefix: text('', /^.{0,512}$/s, 'up to 512 characters'),
     attributes: flag(false),
-    limit: wholeNumber(50, 1, 500),
+    limit: wholeNumber(LIMIT, 1, LIMIT_MAX),
   },
   events: { limit: wholeNumber(50, 1, 200) },
   history: {},
@@ -52,6 +57,11 @@ export function checkedQuestion<Name extends QuestionName>(name: Name, fields: u
     throw new InvalidOptionError(required, 'given', undefined)
   }
   return checked as AdminQuestions[Name]['ask']
+}
+
+/** How many sessions a query lists at most. */
+export function limitOf({ limit = LIMIT, attributes }: SessionQuery): number {
+  return Math.min(limit, attributes === true ? WITH_ATTRIBUTES_MAX : LIMIT_MAX)
 }
 
 function isWritten(value: unknown): boolean {

@@ -63,6 +63,16 @@ export interface MemberStatus {
   readonly viewHash: string
   /** Names of the members that do not answer this one, although they are connected. */
   readonly silent: readonly string[]
+  /** Names of the servers that this member sees, itself included, in order. Older versions do not report it. */
+  readonly servers?: readonly string[]
+  /** Servers that it has seen go without a goodbye. Older versions do not report it. */
+  readonly missing?: readonly MissingServer[]
+  /** What it waits for, if its start takes long. */
+  readonly waitsFor?: string | undefined
+  /** Its share of the sessions, compared with other members. 0: it takes none. */
+  readonly weight?: number | undefined
+  /** Undefined if it keeps no sessions on disk. `problem`: why it cannot write there. */
+  readonly disk?: { readonly problem: string | undefined } | undefined
   /** Sessions on this member. */
   readonly sessions: number
   /** Whether the sessions lie in Redis or Valkey. Those on this member are copies of the ones that it uses. */
@@ -84,6 +94,12 @@ export interface MemberStatus {
   readonly receipts: ReceiptStatus
   readonly repairs: RepairStatus
   readonly network: NetworkStatus
+}
+
+/** A server that is gone without a goodbye. */
+export interface MissingServer extends Member {
+  /** The id of the member that has come in its place. That one may still be copying sessions. */
+  readonly replacedBy?: string | undefined
 }
 
 /** Where the sessions lie, as far as a member knows, if each member holds only some. */
@@ -166,13 +182,13 @@ export interface NetworkStatus {
   readonly refused: number
 }
 
-/** Which sessions to find. With none of `ref`, `principal` and `idPrefix`, any sessions. */
+/** Which sessions to find. With none of `ref`, `principal` and `idPrefix`, those used last. */
 export interface SessionQuery {
   /** The `ref` of a session that was listed before. */
   readonly ref?: string
   /** The user that the sessions belong to. */
   readonly principal?: string
-  /** The first characters of the id; a whole id is found at once. */
+  /** The first characters of the id, also with the final dots of a listed one. A whole id is found at once. */
   readonly idPrefix?: string
   /** Whether to show the attributes. At most 20 sessions are then listed. Default: false. */
   readonly attributes?: boolean
@@ -185,6 +201,10 @@ export interface SessionPage {
   readonly sessions: readonly FoundSession[]
   /** Whether there may be more sessions than the listed ones. */
   readonly more: boolean
+  /** Why sessions may be missing, apart from the limit, as plain sentences. */
+  readonly problems?: readonly string[]
+  /** For each session, the names of the members that hold it. */
+  readonly holders?: readonly (readonly string[])[]
   /** Whether they lie in Redis or Valkey, and not on the member. */
   readonly isInGrid?: boolean
 }

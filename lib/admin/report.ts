@@ -7,6 +7,9 @@ const CLOCK_OFF_MS = 1_000
 const DELAY_MS = 250
 const HEAP_SHARE = 0.9
 
+/** The problem of a process with only a channel, after all servers have left. */
+export const NO_SERVER = 'No server is running'
+
 /** How the cluster is. */
 export interface ClusterReport {
   /** Milliseconds since the epoch, on the group's clock. */
@@ -55,19 +58,22 @@ export function reportOf(
     isSilent,
     behind: behind.find(one => one.member.id === member.id)?.answer,
   }))
-  const missing = channel.absent.filter(
-    ({ name, isGuest }) => isGuest !== true && !answers.some(({ member }) => member.name === name),
-  )
+  const asked = new Set(members.map(({ name }) => name))
+  const missing = missingOf(statuses, channel.absent).filter(({ name }) => !asked.has(name))
+  const known = new Set([...members, ...missing, ...channel.members].map(({ name }) => name))
+  const unreached = new Set(statuses.flatMap(({ servers = [] }) => servers).filter(name => !known.has(name)))
   const problem = 'is missing: it ended without saying goodbye, or the network to it is cut'
   return {
     atMs: channel.clusterTime(),
     askedBy: channel.local.name,
     problems: [
       ...missing.map(({ name }) => `${name} ${problem}`),
+      ...(members.length + missing.length === 0 ? [NO_SERVER] : []),
+      ...[...unreached].map(name => `${name} cannot be reached from ${channel.local.name}`),
       ...answers.filter(({ isSilent }) => isSilent).map(({ member, problem }) => `${member.name} ${problem}`),
       ...members.flatMap(member => problemsOf(member, writesPerSecond)),
       ...incompleteOf(statuses),
-      ...(new Set(statuses.map(({ viewHash }) => viewHash)).size > 1 ? ['The members do not all see each other'] : []),
+      ...(doViewsDiffer(statuses) ? ['The members do not all see each other'] : []),
     ],
     sessions: totalSessions(ready.length > 0 ? ready : statuses.map(holdingOf)),
     writesPerSecond,
@@ -76,6 +82,24 @@ export function reportOf(
       ...missing.map(member => ({ ...placeOf(member), status: undefined, problem, isSilent: true, behind: undefined })),
     ].sort(compareMembers),
   }
+}
+
+/** The servers that a member misses. What the asking process has seen counts only if no member can tell. */
+function missingOf(statuses: readonly MemberStatus[], absent: readonly Member[]): Member[] {
+  // A member is ready only when all copies are back.
+  const isJoining = (id: string): boolean => statuses.some(status => status.id === id && status.state === 'joining')
+  const all = statuses.some(({ missing }) => missing !== undefined)
+    ? statuses
+        .flatMap(({ missing = [] }) => missing)
+        .filter(({ replacedBy }) => replacedBy === undefined || isJoining(replacedBy))
+    : absent.filter(({ isGuest }) => isGuest !== true)
+  return [...new Map(all.map(member => [member.name, member])).values()]
+}
+
+/** The hash also covers commands that are just connecting, so it is used only with older members. */
+function doViewsDiffer(statuses: readonly MemberStatus[]): boolean {
+  const views = statuses.map(({ servers }) => servers?.join())
+  return new Set(views.includes(undefined) ? statuses.map(({ viewHash }) => viewHash) : views).size > 1
 }
 
 function placeOf({ id, name, host, port }: Member): Member {
@@ -101,6 +125,8 @@ function problemsOf({ name, status, behind = 0 }: MemberReport, writesPerSecond:
   if (behind > writesPerSecond && state === 'ready') problems.push(`${name} lacks ${behind} writes of the others`)
   if (!fresh) problems.push(`${name} stood still and is catching up`)
   if (status.redis?.problem !== undefined) problems.push(`${name} has a problem with Redis: ${status.redis.problem}`)
+  if (status.disk?.problem !== undefined) problems.push(`${name} cannot write to its disk: ${status.disk.problem}`)
+  if (status.waitsFor !== undefined) problems.push(`${name} has not started: it waits for ${status.waitsFor}`)
   for (const other of silent) problems.push(`${name} gets no answer from ${other}`)
   if (rebalancing?.stopped !== undefined) {
     problems.push(`${name} does not move clients any more. ${rebalancing.stopped}`)

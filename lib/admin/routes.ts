@@ -67,8 +67,11 @@ export const ROUTES: Readonly<Record<string, Route>> = {
     throw new RefusedRequest(404, 'There is no such session any more')
   }),
   'POST /api/end-user': act((service, { principal }) => service.endUser(principal as string)),
-  'POST /api/drain': act(async (service, { member, graceMs }) => {
-    await service.drain(member as string, graceMs === undefined ? {} : { graceMs: graceMs as number })
+  'POST /api/drain': act(async (service, { member, graceMs, ifSafe = false }) => {
+    await service.drain(member as string, {
+      ifSafe: ifSafe as boolean,
+      ...(graceMs !== undefined && { graceMs: graceMs as number }),
+    })
     return { draining: true }
   }),
   'POST /api/weight': act(async (service, { member, weight }) => {

@@ -1,17 +1,35 @@
-import { LocalScans } from '../backend/local-scans.js'
 import type { SessionIndex } from '../backend/session-index.js'
 import { SessionUnavailableError } from '../errors.js'
 import type { Clock } from '../runtime/runtime.js'
 import { PUBLIC_ID } from '../session/session.js'
 import { decodeText } from '../wire/text.js'
 import type { AdminGrid, AdminHost, AdminStore } from './admin-host.js'
+import { LIMIT_MAX } from './question-rules.js'
 
 const SEARCH_MS = 2_000
+/** How long a search may block the event loop in one turn. */
+const TURN_MS = 0.5
+/** Records between two readings of the clock. */
+const STEP_KEYS = 32
 
+type Use = { readonly id: string; readonly idleMs: number }
 type Host = Pick<AdminHost, 'sessions' | 'users'>
-type Matches = Awaited<ReturnType<AdminGrid['search']>>
 
-/** Finds the sessions of a backend that stores them outside of the members. A search rejects if the backend does not respond. */
+/** The ids that a search has found. */
+export interface Matches {
+  readonly ids: readonly string[]
+  readonly more: boolean
+  /** Whether the time was up before the search was done. */
+  readonly isCutShort?: boolean
+}
+
+/** Finds the sessions on this member that were used last. */
+export type LocalFinder = (principal: string | undefined, idPrefix: string, limit: number) => Promise<Matches>
+
+/**
+ * Finds the sessions of a backend that stores them outside of the members. The backend has no order of use, so a search returns
+ * as many as can be listed, for the caller to choose from. It rejects if the backend does not respond.
+ */
 export function indexFinder(
   { sessions }: Host,
   index: Pick<SessionIndex, 'scan' | 'byPrincipal'>,
@@ -19,38 +37,57 @@ export function indexFinder(
 ): AdminGrid {
   return {
     look: async id => void (await sessions.peek?.(id)?.catch(() => {})),
-    async search(principal, idPrefix, limit) {
-      if (principal === undefined) return await scanned(index, idPrefix, limit, deadline(clock))
+    async search(principal, idPrefix) {
+      if (principal === undefined) return await scanned(index, idPrefix, LIMIT_MAX, deadline(clock))
       const {
         items: [found = []],
         isComplete,
       } = await index.byPrincipal([principal])
       if (!isComplete) throw new SessionUnavailableError()
-      return matching(found, idPrefix, limit)
+      return matching(found, idPrefix, LIMIT_MAX)
     },
   }
 }
 
-/** Finds the sessions that are on this member. */
-export function localFinder({ sessions, users }: Host, store: AdminStore, clock: Clock): AdminGrid {
-  function* ids(): IterableIterator<string> {
-    for (const key of store.keys()) yield idOf(store, key) ?? ''
+/** Searches in short steps, between which requests are served. */
+export function localFinder({ sessions, users }: Host, store: AdminStore, clock: Clock): LocalFinder {
+  async function usedLast(idPrefix: string, limit: number, isLate: () => boolean): Promise<Matches> {
+    if (isLate()) return { ids: [], more: true, isCutShort: true }
+    const startMs = clock.monotonic()
+    let best: Use[] = []
+    let [count, turnMs, worstMs] = [0, startMs, Number.POSITIVE_INFINITY]
+    for (const key of store.keys()) {
+      if (++count % STEP_KEYS === 0 && clock.monotonic() - turnMs >= TURN_MS) {
+        if (isLate()) return { ...matching(best, '', limit), more: true, isCutShort: true }
+        await new Promise<void>(resolve => clock.soon(resolve))
+        turnMs = clock.monotonic()
+      }
+      if (idPrefix !== '' && idOf(store, key)?.startsWith(idPrefix) !== true) continue
+      const idleNowMs = store.idleMs?.(key) ?? sessions.find(idOf(store, key) ?? '')?.idleMs ?? Number.POSITIVE_INFINITY
+      // Sessions grow older during the search.
+      const idleMs = idleNowMs - (turnMs - startMs)
+      const id = idleMs < worstMs ? idOf(store, key) : undefined
+      if (id === undefined || best.push({ id, idleMs }) <= 2 * limit) continue
+      best = best.sort(byUse).slice(0, limit + 1)
+      worstMs = best.at(-1)?.idleMs ?? worstMs
+    }
+    return matching(best, '', limit)
   }
-  const exists = (id: string): boolean => sessions.find(id) !== undefined
-  const scans = new LocalScans(clock, ids, exists)
   let last: Promise<unknown> = Promise.resolve()
-  return {
-    look: async () => {},
-    async search(principal, idPrefix, limit) {
-      if (principal !== undefined) return matching(users.sessions(principal), idPrefix, limit)
-      if (exists(idPrefix)) return { ids: [idPrefix], more: false }
-      const isLate = deadline(clock)
-      // One search after the other, so that many at a time delay requests no longer than one does.
-      const matches = last.then(() => scanned(scans, idPrefix, limit, isLate))
-      last = matches.catch(() => {})
-      return await matches
-    },
+  return async (principal, idPrefix, limit) => {
+    if (principal !== undefined) return matching(users.sessions(principal), idPrefix, limit)
+    if (sessions.find(idPrefix) !== undefined) return { ids: [idPrefix], more: false }
+    const isLate = deadline(clock)
+    // One search after the other, so that many at a time delay requests no longer than one does.
+    const matches = last.then(() => usedLast(idPrefix, limit, isLate))
+    last = matches.catch(() => {})
+    return await matches
   }
+}
+
+/** Puts the session that was used last first. */
+export function byUse(a: { readonly idleMs: number }, b: { readonly idleMs: number }): number {
+  return a.idleMs - b.idleMs
 }
 
 /** The session id of a record. */
@@ -64,8 +101,11 @@ function deadline(clock: Clock): () => boolean {
   return () => clock.monotonic() > endMs
 }
 
-function matching(sessions: readonly { readonly id: string }[], idPrefix: string, limit: number): Matches {
-  const ids = sessions.map(({ id }) => id).filter(id => id.startsWith(idPrefix))
+function matching(sessions: readonly Use[], idPrefix: string, limit: number): Matches {
+  const ids = sessions
+    .toSorted(byUse)
+    .map(({ id }) => id)
+    .filter(id => id.startsWith(idPrefix))
   return { ids: ids.slice(0, limit), more: ids.length > limit }
 }
 
@@ -75,7 +115,6 @@ async function scanned(
   limit: number,
   isLate: () => boolean,
 ): Promise<Matches> {
-  if (isLate()) return { ids: [], more: true }
   const ids = new Set<string>()
   let cursor: string | undefined
   do {
@@ -84,5 +123,9 @@ async function scanned(
     for (const id of page.items) ids.add(id)
     cursor = page.cursor
   } while (cursor !== undefined && ids.size <= limit && !isLate())
-  return { ids: [...ids].slice(0, limit), more: cursor !== undefined || ids.size > limit }
+  return {
+    ids: [...ids].slice(0, limit),
+    more: cursor !== undefined || ids.size > limit,
+    isCutShort: cursor !== undefined && ids.size <= limit,
+  }
 }

@@ -5,13 +5,12 @@ import { LRUCache } from 'lru-cache'
 import type { Clock } from '../runtime/runtime.js'
 import type { Session } from '../session/session.js'
 import type { AdminGrid, AdminHost, AdminStore } from './admin-host.js'
+import { limitOf } from './question-rules.js'
 import type { FoundSession, SessionPage, SessionQuery } from './questions.js'
-import { idOf, localFinder } from './session-finders.js'
+import { byUse, idOf, type LocalFinder, localFinder, type Matches } from './session-finders.js'
 
-const LIMIT = 50
-const LIMIT_MAX = 500
-/** Decoding attributes takes time. */
-const WITH_ATTRIBUTES_MAX = 20
+/** A data grid must respond in this time, so that the member can still answer the one that has asked. */
+const GRID_MS = 2_600
 const NAMES_MAX = 64
 const TEXT_MAX = 1_000
 /** Members refuse messages above 1 MiB, unless their option `receiver.maxFrameBytes` says otherwise. */
@@ -21,35 +20,53 @@ const SHOWN_MAX = 8
 /** Listed sessions of a data grid that an administrator can still end. */
 const REFS_MAX = 10_000
 
+type Host = Pick<AdminHost, 'name' | 'sessions' | 'users' | 'holders'>
+
+/** The idle time is read at once, because a cache can evict the session. */
+interface Hit {
+  readonly session: Session
+  readonly idleMs: number
+}
+
+interface Found {
+  readonly hits: readonly Hit[]
+  readonly more: boolean
+  readonly problems: readonly string[]
+}
+
 /** Finds sessions, and describes them for an administrator. */
 export class SessionSearch {
-  readonly #host: Pick<AdminHost, 'sessions' | 'users'>
+  readonly #host: Host
+  readonly #clock: Clock
   readonly #store: AdminStore
-  readonly #local: AdminGrid
+  readonly #local: LocalFinder
   readonly #grid: AdminGrid | undefined
   /** Ids of listed sessions by their `ref`. Only for a data grid, where the key of a session has its id in it. */
   readonly #refs = new LRUCache<string, string>({ max: REFS_MAX })
 
-  constructor(host: Pick<AdminHost, 'sessions' | 'users'>, store: AdminStore, clock: Clock, grid?: AdminGrid) {
+  constructor(host: Host, store: AdminStore, clock: Clock, grid?: AdminGrid) {
     this.#host = host
+    this.#clock = clock
     this.#store = store
     this.#local = localFinder(host, store, clock)
     this.#grid = grid
   }
 
   async find(query: SessionQuery): Promise<SessionPage> {
-    const most = query.attributes === true ? WITH_ATTRIBUTES_MAX : LIMIT_MAX
-    const limit = Math.min(Math.max(1, query.limit ?? LIMIT), most)
-    const { found, more } = await this.#matches(query, limit)
+    const limit = limitOf(query)
+    const { hits, more, problems } = await this.#matches(query, limit)
     const sessions: FoundSession[] = []
+    const holders: (readonly string[])[] = []
     let room = ANSWER_BYTES_MAX
-    for (const session of found) {
-      const described = describe(session, this.#refOf(session), query.attributes === true)
-      room -= Buffer.byteLength(JSON.stringify(described))
-      if (room < 0) return { sessions, more: true }
+    for (const hit of hits.toSorted(byUse).slice(0, limit)) {
+      const described = describe(hit, this.#refOf(hit.session), query.attributes === true)
+      const names = this.#host.holders?.(hit.session.id) ?? []
+      room -= Buffer.byteLength(JSON.stringify([described, names]))
+      if (room < 0) break
       sessions.push(described)
+      holders.push(names)
     }
-    return { sessions, more }
+    return { sessions, holders, more: more || hits.length > sessions.length, problems }
   }
 
   /** The session with this `ref`, if it is here. */
@@ -61,19 +78,35 @@ export class SessionSearch {
     return session !== undefined && this.#refOf(session) === ref ? session : undefined
   }
 
-  async #matches(query: SessionQuery, limit: number): Promise<{ found: Session[]; more: boolean }> {
-    const { ref, principal, idPrefix = '' } = query
-    if (ref !== undefined) {
-      const session = await this.byRef(ref)
-      return { found: session === undefined ? [] : [session], more: false }
+  async #matches({ ref, principal, idPrefix = '' }: SessionQuery, limit: number): Promise<Found> {
+    if (ref !== undefined) return { hits: hitsOf(await this.byRef(ref)), more: false, problems: [] }
+    const local = await this.#local(principal, idPrefix, limit)
+    const grid = this.#grid
+    if (grid === undefined) return await this.#open(local)
+    // The sessions that this member has used last are in its cache.
+    const search = async (): Promise<Found> => {
+      const stored = await grid.search(principal, idPrefix, limit)
+      return await this.#open({ ...stored, ids: [...new Set([...local.ids, ...stored.ids])] }, grid)
     }
-    const search = async (finder: AdminGrid): Promise<{ found: Session[]; more: boolean }> => {
-      const { ids, more } = await finder.search(principal, idPrefix, limit)
-      const views = await Promise.all(ids.map(id => finder.look(id).then(() => this.#view(id) ?? [])))
-      return { found: views.flat(), more }
-    }
-    // If the grid does not respond, this member still has some copies.
-    return await search(this.#grid ?? this.#local).catch(async () => ({ ...(await search(this.#local)), more: true }))
+    const found = await new Promise<Found | undefined>(resolve => {
+      const timer = this.#clock.setTimer(GRID_MS, () => resolve(undefined))
+      void search()
+        .then(resolve, () => resolve(undefined))
+        .finally(() => timer.cancel())
+    })
+    const problem = `${this.#host.name} cannot search Redis now, and lists only the sessions in its cache`
+    return found ?? { ...(await this.#open(local)), more: true, problems: [problem] }
+  }
+
+  async #open({ ids, more, isCutShort }: Matches, grid?: AdminGrid): Promise<Found> {
+    const hits = await Promise.all(
+      ids.map(async id => {
+        await grid?.look(id)
+        return hitsOf(this.#view(id))
+      }),
+    )
+    const problem = `${this.#host.name} could not search all sessions in time. A search by user is faster`
+    return { hits: hits.flat(), more, problems: isCutShort === true ? [problem] : [] }
   }
 
   #refOf({ key = '', id }: Session): string {
@@ -88,9 +121,13 @@ export class SessionSearch {
   }
 }
 
-function describe(session: Session, ref: string, withValues: boolean): FoundSession {
+function hitsOf(session: Session | undefined): Hit[] {
+  return session === undefined ? [] : [{ session, idleMs: session.idleMs }]
+}
+
+function describe({ session, idleMs }: Hit, ref: string, withValues: boolean): FoundSession {
   const names = session.names().slice(0, NAMES_MAX)
-  const { id, principal, createdAt, idleMs, maxInactiveInterval } = session
+  const { id, principal, createdAt, maxInactiveInterval } = session
   return {
     ref,
     id: `${id.slice(0, Math.min(SHOWN_MAX, Math.floor(id.length / 4)))}…`,

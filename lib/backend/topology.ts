@@ -21,6 +21,10 @@ export interface Topology {
   setWeight(weight: number): void
   /** Undefined if there are no partitions. */
   placement(): PlacementStats | undefined
+  /** The weight of the member with this id, or undefined until it has announced it. Not if the kind is `external`. */
+  weightOf?(id: string): number | undefined
+  /** Whether each partition has an owner that is present and in sync. Not if the kind is `external`. */
+  readonly isCovered?: boolean
   /** Only if the kind is `external`. */
   external?(): ExternalStatus
 }

@@ -24,6 +24,7 @@ export interface Connection {
 const FIND_MS = 10_000
 /** Members that are found tell of the others. Nobody new for this long means that all are there. */
 const QUIET_MS = 500
+const HINT_MS = 4_000
 const LOOK_MS = 50
 
 /**
@@ -45,9 +46,13 @@ export async function connected(
     runtime: isSecured ? runtime : onThisHost(runtime),
   }
   const channel = await explained(flags, () => createChannel(options))
+  const hint = runtime.clock.setTimer(HINT_MS, () => {
+    if (channel.hosts.length === 0) terminal.warn(`Waiting for a server of the group ${options.group ?? 'tribeline'}`)
+  })
   try {
     await channel.start()
     const isFound = await Promise.race([membersFound(channel, runtime.clock), aborted(stop)])
+    hint.cancel()
     if (isFound === undefined) return ExitCode.interrupted
     if (!isFound) {
       const where = isSecured ? '' : ' on this host. Without --secret-file, other hosts are not asked'
@@ -58,6 +63,7 @@ export async function connected(
     const code = await Promise.race([use({ channel, admin: AdminService.of(channel) }), aborted(stop)])
     return code ?? ExitCode.interrupted
   } finally {
+    hint.cancel()
     await channel.stop()
   }
 }

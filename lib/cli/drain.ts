@@ -1,10 +1,13 @@
+import { DrainRefusedError } from '../admin/index.js'
 import { wholeNumberOf } from './arguments.js'
 import { type Call, type Command, ExitCode, UsageError, type Values } from './command.js'
 import { CONNECTION_FLAGS, connected } from './connection.js'
+import { printable } from './terminal.js'
 
 const FLAGS = {
   ...CONNECTION_FLAGS,
   grace: { value: 'SECONDS', about: 'How long it goes on serving, until load balancers have noticed. Default: 5' },
+  force: { about: 'Also if sessions are lost by it' },
 } as const
 
 /** Has a member leave in order. */
@@ -14,12 +17,13 @@ export const drain: Command = {
   about: [
     'The server tells load balancers, finishes its requests, gives its sessions to the others, and leaves the group. Whether ' +
       'its process ends then, and starts again, is up to the application and to what runs it.',
+    'The command refuses if sessions would be lost, for example because no other server could take them.',
   ],
   operands: ['NAME'],
   flags: FLAGS,
   exitCodes: {
     [ExitCode.done]: 'the server has left',
-    [ExitCode.failed]: 'it could not be asked, or ended without a goodbye',
+    [ExitCode.failed]: 'sessions would be lost, or it could not be asked, or ended without a goodbye',
     [ExitCode.nobody]: 'no server was found',
   },
   example: 'web2 --group shop --secret-file /etc/tribeline/secret',
@@ -42,8 +46,14 @@ async function drainMember(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> 
         if (id === member.id) resolve(reason)
       }),
     )
-    await admin.drain(member.id, { graceMs })
-    terminal.print(`${member.name} finishes its requests and gives its sessions to the others`)
+    try {
+      await admin.drain(member.id, { graceMs, ifSafe: values.force !== true })
+    } catch (error) {
+      if (!(error instanceof DrainRefusedError)) throw error
+      terminal.warn(`${printable(error.message)}. It stays in service. To take it out anyway, add --force`)
+      return ExitCode.failed
+    }
+    terminal.print(`${member.name} finishes its requests and leaves`)
     const isOrderly = (await gone) !== 'dead'
     if (isOrderly) terminal.print(`${member.name} has left`)
     else terminal.warn(`${member.name} ended without a goodbye`)

@@ -8,6 +8,7 @@ import type { SessionsOptions } from '../cluster/sessions-options.js'
 import { ListenError } from '../errors.js'
 import { readyHandler } from '../http/service/readiness.js'
 import { addressText, parseAddress } from '../membership/address-text.js'
+import type { Member } from '../membership/member.js'
 import type { Endpoint } from '../runtime/runtime.js'
 import { wholeNumberOf } from './arguments.js'
 import { clusterOptionsOf, explained, GROUP_FLAGS, RECEIVER_FLAGS } from './cluster-flags.js'
@@ -156,7 +157,7 @@ async function runServer(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
     throw error
   }
   const { local } = cluster.channel
-  const others = cluster.members.map(({ name }) => name).join(', ')
+  const others = cluster.channel.hosts.map(({ name }) => name).join(', ')
   terminal.print(
     `Ready: ${local.name} at ${addressText(local)}, ${others === '' ? 'no other member yet' : `with ${others}`}`,
   )
@@ -185,10 +186,13 @@ async function storageOf({ disk, memory }: Values<typeof DISK_FLAGS>): Promise<P
 }
 
 function tellOfMembers(cluster: Cluster, terminal: Terminal): void {
-  cluster.on('memberAdded', member => terminal.print(`${member.name} at ${addressText(member)} joined`))
-  cluster.on('memberDisappeared', ({ name }, reason) => terminal.print(`${name} ${GONE[reason]}`))
-  cluster.on('memberSilent', ({ name }) => terminal.print(`${name} does not answer`))
-  cluster.on('memberAnswers', ({ name }) => terminal.print(`${name} answers again`))
+  const print = ({ name, isGuest }: Member, text: string): void => {
+    if (isGuest !== true) terminal.print(`${name} ${text}`)
+  }
+  cluster.on('memberAdded', member => print(member, `at ${addressText(member)} joined`))
+  cluster.on('memberDisappeared', (member, reason) => print(member, GONE[reason]))
+  cluster.on('memberSilent', member => print(member, 'does not answer'))
+  cluster.on('memberAnswers', member => print(member, 'answers again'))
   cluster.on('clockDivergence', ({ name }, aheadMs) => {
     const seconds = Math.round(Math.abs(aheadMs) / 1_000)
     terminal.print(`${name} was refused: its clock is ${seconds} s ${aheadMs > 0 ? 'ahead' : 'behind'}`)

@@ -1,9 +1,11 @@
 import type { MergedSession } from '../admin/index.js'
+import { LIMIT_MAX, limitOf } from '../admin/question-rules.js'
 import { wholeNumberOf } from './arguments.js'
 import { type Call, type Command, ExitCode, type Values } from './command.js'
 import { CONNECTION_FLAGS, connected } from './connection.js'
 import { durationOf } from './figures.js'
 import { type Column, tableOf } from './table.js'
+import { jsonOf, printable } from './terminal.js'
 
 const FLAGS = {
   ...CONNECTION_FLAGS,
@@ -20,7 +22,7 @@ export const sessions: Command = {
   about: [],
   operands: ['[ID]'],
   flags: FLAGS,
-  exitCodes: { [ExitCode.failed]: 'there is no such session', [ExitCode.nobody]: 'no server was found' },
+  exitCodes: { [ExitCode.failed]: 'no session was found', [ExitCode.nobody]: 'no server was found' },
   example: '--user ann --attributes --group shop --secret-file /etc/tribeline/secret',
   run: listSessions,
 }
@@ -33,17 +35,20 @@ async function listSessions(call: Call<Values<typeof FLAGS>>): Promise<ExitCode>
     attributes,
     ...(idPrefix === undefined ? {} : { idPrefix }),
     ...(user === undefined ? {} : { principal: user }),
-    ...(limit === undefined ? {} : { limit: wholeNumberOf('limit', limit, 1, 500) }),
+    ...(limit === undefined ? {} : { limit: wholeNumberOf('limit', limit, 1, LIMIT_MAX) }),
   }
   return await connected(call, FLAGS, 'sessions', async ({ admin }) => {
     const found = await admin.sessions(query)
-    if (json === true) terminal.print(JSON.stringify(found, undefined, 2))
+    if (json === true) terminal.print(jsonOf(found))
     else if (found.sessions.length === 0) terminal.print('No session was found')
     else {
       const columns = attributes ? [...COLUMNS, VALUES] : [...COLUMNS, NAMES]
       for (const line of tableOf(columns, found.sessions, terminal)) terminal.print(line)
-      if (found.more) terminal.warn('There may be more: raise --limit, or search for an id or a --user')
+      const canRaise = found.sessions.length < limitOf({ attributes, limit: LIMIT_MAX })
+      if (found.more && found.problems === undefined)
+        terminal.warn(`There are more: ${canRaise ? 'raise --limit, or ' : ''}search for an id or a --user`)
     }
+    for (const problem of found.problems ?? []) terminal.warn(`The list may be incomplete: ${printable(problem)}`)
     return found.sessions.length > 0 ? ExitCode.done : ExitCode.failed
   })
 }

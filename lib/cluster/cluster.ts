@@ -28,7 +28,9 @@ import {
 import { Departures } from './departures.js'
 import { type DrainOptions, type DrainReport, drain, type ResolvedDrainOptions, resolveDrainOptions } from './drain.js'
 import { DuplicateNames } from './duplicate-names.js'
+import { adminPartsOf, awaitedAtStart } from './health.js'
 import { SessionLayer } from './session-layer.js'
+import { StartWatch } from './start-watch.js'
 
 const MAP_TOPIC_PREFIX = '~map:'
 
@@ -66,6 +68,8 @@ export interface ClusterStats {
   readonly placement: PlacementStats | undefined
   /** How this member reaches Redis. Missing if the sessions are not there. */
   readonly redis?: ExternalStatus
+  /** Missing if the sessions are not on disk. `problem`: why this member cannot write there. */
+  readonly disk?: { readonly problem: string | undefined }
   /** Replication of the sessions. Each map has its own figures. */
   readonly replication: ScopeStats
 }
@@ -78,6 +82,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   readonly #options: ResolvedClusterOptions
   readonly #maps = new Map<string, ReplicatedMap<unknown>>()
   readonly #departures: Departures
+  readonly #start: StartWatch
   readonly #layer: SessionLayer
   readonly #backend: SessionBackend
   /** Names the member to which a session's clients should go. Only if not every member holds every session. */
@@ -118,8 +123,13 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     this.#backend = backend
     this.routeOf = backend.topology.kind === 'partitioned' ? id => backend.topology.routeOf(id) : undefined
     this.rebalancer = options.rebalance && new Rebalancer(this, runtime, options.rebalance)
-    const external = backend.topology.kind === 'external' ? backend.index : undefined
-    AdminService.of(this, { clock: runtime.clock, store: backend.store, external })
+    this.#start = new StartWatch(runtime.clock, this.name, () => awaitedAtStart(this.#layer, channel))
+    AdminService.of(this, {
+      ...adminPartsOf(this.#layer),
+      clock: runtime.clock,
+      forgetAfterMs: options.channel.membership.forgetMemberAfterMs,
+      waitsFor: () => this.#start.waitsFor,
+    })
     backend.ready.then(
       () => {
         if (this.#state === 'joining') this.#become('ready')
@@ -309,6 +319,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
 
   #become(state: ClusterState): void {
     this.#state = state
+    this.#start.stop()
     try {
       this.emit('stateChanged', state)
     } catch (error) {

@@ -7,6 +7,7 @@ import { SessionLimit } from '../embedded/limit/session-limit.js'
 import type { MemberId } from '../membership/member.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import { Outbox } from '../replication/outbox.js'
+import type { MemberStorage } from '../replication/record-keeper.js'
 import type { Clock, Runtime } from '../runtime/runtime.js'
 import { sleep } from '../runtime/waiting.js'
 import { DeltaManager } from '../session/delta-manager.js'
@@ -27,6 +28,8 @@ export class SessionLayer {
   readonly backend: SessionBackend
   readonly sessions: DeltaManager
   readonly users: Users
+  /** Undefined if the sessions are not on disk. */
+  readonly storage: MemberStorage | undefined
   readonly #clock: Clock
   /** Undefined if the members own no sessions. */
   readonly #limit: SessionLimit | undefined
@@ -73,6 +76,7 @@ export class SessionLayer {
     const { index, topology, freshness } = backend
     const environment = { clock, random, store, stored, onChange, clusterMs: () => channel.clusterTime() }
     this.#clock = clock
+    this.storage = storage
     this.#outbox = outbox
     this.replicated = replicated
     this.backend = backend

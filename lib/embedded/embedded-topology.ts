@@ -81,6 +81,10 @@ export class EmbeddedTopology implements Topology {
     this.#partitioned?.partitions.weigh(weight)
   }
 
+  weightOf(id: MemberId): number | undefined {
+    return this.#partitioned === undefined ? 1 : this.#partitioned.partitions.weightOf(id)
+  }
+
   placement(): PlacementStats | undefined {
     if (this.#partitioned === undefined) return undefined
     const { partitions, cached } = this.#partitioned

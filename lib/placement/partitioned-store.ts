@@ -32,7 +32,14 @@ import { idWithin, partitionOf, partitionOfKey } from './opening-id.js'
 import type { PartitionCopy } from './partition-copy.js'
 import { Partitions } from './partitions.js'
 import type { Place, PlacementOptions } from './placement.js'
-import { type LoadCounts, type PartitionedStats, SHARED_BY_COPIES, sumOf } from './placement-stats.js'
+import {
+  type LoadCounts,
+  NOTHING,
+  type PartitionedStats,
+  SHARED_BY_COPIES,
+  sumOf,
+  withClosed,
+} from './placement-stats.js'
 import { isPromiseRequest, Promises } from './promises.js'
 import type { Ending } from './recent-endings.js'
 import { ALL_PLACEMENT_RULES, type PlacementRules } from './rules.js'
@@ -90,6 +97,7 @@ export class PartitionedStore implements RecordStore {
   readonly #lost = new LRUCache<string, true>({ max: LOST_MAX })
   /** Why the last records ended here, by their texts. A logout is final. But another owner may know of a use after an expiry. */
   readonly #reasons = new LRUCache<string, RemovalReason>({ max: REASONS_MAX })
+  #closedStats = NOTHING
 
   constructor(parts: PartitionedStoreParts) {
     const { clock, random, hybridClock = new HybridClock(), place, options, replication } = parts
@@ -111,7 +119,10 @@ export class PartitionedStore implements RecordStore {
       hasEnded: id => parts.hasEnded(id),
       changed: change => this.#copyChanged(change),
       completed: partition => this.#evictCached(partition),
-      closes: (partition, copy) => this.#keepWatched(partition, copy),
+      closes: (partition, copy) => {
+        this.#closedStats = withClosed(this.#closedStats, copy.stats())
+        this.#keepWatched(partition, copy)
+      },
       surplus: partition => this.#promises.ask(partition),
       ticked: () => {
         this.#guests.tick()
@@ -283,10 +294,7 @@ export class PartitionedStore implements RecordStore {
       watched: this.#uses.watched.size,
       loads: { ...this.#loads },
       guestWritesFailed: this.#guests.failedWrites,
-      replication: sumOf(
-        copies.map(copy => copy.stats()),
-        SHARED_BY_COPIES,
-      ),
+      replication: sumOf([this.#closedStats, ...copies.map(copy => copy.stats())], SHARED_BY_COPIES),
     }
   }
 

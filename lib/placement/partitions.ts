@@ -167,6 +167,11 @@ export class Partitions implements TopicListener {
     return announcement?.place.weight === 0 && announcement.open.size === 0
   }
 
+  /** The weight that a member has announced last. */
+  weightOf(id: MemberId): number | undefined {
+    return this.#announcements.get(id)?.place.weight
+  }
+
   /** Whether a member has announced that it leaves. */
   isLeaving(id: MemberId): boolean {
     return this.#announcements.get(id)?.isLeaving === true

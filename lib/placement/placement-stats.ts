@@ -30,7 +30,7 @@ export interface PartitionedStats {
   readonly loads: Readonly<LoadCounts>
   /** Writes to partitions that are not here, which too few holders acknowledged in time. */
   readonly guestWritesFailed: number
-  /** The sums of the copies that are open now. If a copy is closed, its part is missing from then on. */
+  /** The sums of all copies. Closed ones add only their counters. */
   readonly replication: ScopeStats
 }
 
@@ -39,8 +39,7 @@ export const PAUSES: readonly (keyof ScopeStats)[] = ['stalls', 'fencedMs', 'fen
 /** The copies of partitions also share their memory, and each one reports all of it. */
 export const SHARED_BY_COPIES: readonly (keyof ScopeStats)[] = [...PAUSES, 'ringBytes', 'packedBytes']
 
-const NOTHING: ScopeStats = {
-  ...new ReplicaCounters(),
+const NO_GAUGES = {
   records: 0,
   unpacked: 0,
   packedBytes: 0,
@@ -51,6 +50,12 @@ const NOTHING: ScopeStats = {
   checking: 0,
   touchesPending: 0,
   reconciling: false,
+}
+
+/** The figures of no scope. */
+export const NOTHING: ScopeStats = {
+  ...new ReplicaCounters(),
+  ...NO_GAUGES,
   catchUpWaits: 0,
   catchUpTimeouts: 0,
   fencedMs: 0,
@@ -72,4 +77,9 @@ export function sumOf(all: readonly ScopeStats[], shared: readonly (keyof ScopeS
     }
   }
   return sum as unknown as ScopeStats
+}
+
+/** Adds the counters of a scope that closes to those of earlier ones. They stay in the sum, because a counter must never fall. */
+export function withClosed(earlier: ScopeStats, closing: ScopeStats): ScopeStats {
+  return { ...sumOf([earlier, closing], PAUSES), ...NO_GAUGES }
 }

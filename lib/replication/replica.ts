@@ -217,7 +217,7 @@ export class Replica implements RecordStore {
   }
 
   idleMs(key: RecordKey): number | undefined {
-    const record = this.#copy.visible(key)
+    const record = this.#copy.glance(key)
     return record === undefined ? undefined : Math.max(0, this.#copy.lastNow - record.usedAtMs)
   }
 

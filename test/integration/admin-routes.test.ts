@@ -259,3 +259,18 @@ test('errors of authorize are not shown to the client', async t => {
   t.is((await fetch(`${sloppy}/api/report`)).status, 500)
   t.throws(() => adminHandler(a, {} as AdminHandlerOptions), { message: /authorize/ })
 })
+
+test('with ifSafe, the drain of the last server is refused', async t => {
+  const a = await loopbackGroup(t)('a')
+  a.sessions.create()
+  let drained = 0
+  const url = await serveAdmin(t, a, { drain: async () => drained++ })
+  t.regex(
+    String((await ask(t, url, '/api/drain', { member: 'a', ifSafe: true }))['error']),
+    /^a would lose one session/,
+  )
+  t.is((await post(`${url}/api/drain`, { member: 'a', ifSafe: 'yes' })).status, 400)
+  t.is(drained, 0)
+  await ask(t, url, '/api/drain', { member: 'a' })
+  t.is(drained, 1)
+})

@@ -85,6 +85,8 @@ inBrowser('the page shows the cluster, and what goes wrong', async (t, browser) 
   b.channel.destroy()
   await page.getByText('b is missing').waitFor()
   await page.getByText('b does not answer any more').waitFor()
+  await page.getByRole('button', { name: 'Find' }).click()
+  await page.getByText('The list may be incomplete: b is missing').waitFor()
   t.deepEqual(faults, [])
 })
 
@@ -110,6 +112,9 @@ inBrowser('everything can be done by keyboard', async (t, browser) => {
   t.is(drained, 0)
   await press('Take out')
   await press('Take out a')
+  await page.getByText('a would lose 3 sessions').waitFor()
+  t.is(drained, 0)
+  await press('Take it out and lose sessions')
   await until(() => drained === 1)
 
   await page.getByLabel('User').focus()
@@ -117,7 +122,7 @@ inBrowser('everything can be done by keyboard', async (t, browser) => {
   await page.getByLabel('Show what is in them').focus()
   await keyboard.press('Space')
   await press('Find')
-  await page.getByText('3 sessions').waitFor()
+  await page.getByText('3 sessions', { exact: true }).waitFor()
   // What visitors stored is text, also if it looks like HTML.
   await page.getByText("[ '<b>tea</b>' ]").first().waitFor()
   t.false((await page.content()).includes(sessions[0]!.id))
@@ -128,7 +133,7 @@ inBrowser('everything can be done by keyboard', async (t, browser) => {
   await press(/^Log out$/)
   await until(() => a.sessions.size === 0)
   await page.getByText('No sessions').waitFor()
-  t.deepEqual(faults, [])
+  t.regex(faults.join('\n'), /^.* 409 .*$/, 'the browser logs the refused drain, and nothing else')
 })
 
 inBrowser('rebalancing can be switched off and on again, and a member gets another weight', async (t, browser) => {
@@ -153,22 +158,28 @@ inBrowser('rebalancing can be switched off and on again, and a member gets anoth
 })
 
 for (const colorScheme of ['light', 'dark'] as const) {
-  inBrowser(`the page is readable in ${colorScheme} colours, on a screen and on a phone`, async (t, browser) => {
-    const a = await loopbackGroup(t)('a', { rebalance: {} })
-    void a.users.login(a.sessions.create({ attributes: [['cart', 'x'.repeat(300)]] }), 'ada')
-    const { page } = await open(t, browser, a, { colorScheme })
-    await page.getByLabel('Show what is in them').check()
-    await page.getByRole('button', { name: 'Find' }).click()
-    await page.getByText('One session').waitFor()
-    await page.evaluate(AXE)
-    for (const width of [1_280, 320]) {
-      await page.setViewportSize({ width, height: 800 })
-      // The charts follow the new width a moment later. If the page still scrolls sideways then, this fails.
-      await until(() => page.evaluate<boolean>('document.documentElement.scrollWidth <= innerWidth'))
-      const violations = await page.evaluate(
-        'axe.run().then(({ violations }) => violations.map(({ id, nodes }) => [id, nodes[0].html]))',
-      )
-      t.deepEqual(violations, [], String(width))
-    }
-  })
+  inBrowser(
+    `the page is readable in ${colorScheme} colours, on a screen and on a phone, with long names`,
+    async (t, browser) => {
+      const a = await loopbackGroup(t)('W'.repeat(64), { rebalance: {} })
+      const user = 'W'.repeat(256)
+      await AdminService.of(a).endUser('M'.repeat(256))
+      void a.users.login(a.sessions.create({ attributes: [['c'.repeat(200), 'x'.repeat(300)]] }), user)
+      const { page } = await open(t, browser, a, { colorScheme })
+      await page.getByLabel('User').fill(user)
+      await page.getByLabel('Show what is in them').check()
+      await page.getByRole('button', { name: 'Find' }).click()
+      await page.getByText('One session').waitFor()
+      await page.evaluate(AXE)
+      for (const width of [1_280, 320]) {
+        await page.setViewportSize({ width, height: 800 })
+        // The charts follow the new width a moment later. If the page still scrolls sideways then, this fails.
+        await until(() => page.evaluate<boolean>('document.documentElement.scrollWidth <= innerWidth'))
+        const violations = await page.evaluate(
+          'axe.run().then(({ violations }) => violations.map(({ id, nodes }) => [id, nodes[0].html]))',
+        )
+        t.deepEqual(violations, [], String(width))
+      }
+    },
+  )
 }

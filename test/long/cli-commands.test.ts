@@ -106,7 +106,7 @@ test.serial('sessions finds those of a user, or by the beginning of an id, and s
   t.is(await ofAnn.ended, 0)
   t.regex(ofAnn.output(), /^\S+ +ann +\d+ s +web1 +cart=/m)
   t.false(ofAnn.output().includes('bob') || ofAnn.output().includes('\u001b'))
-  const byId = group.run('sessions', '--json', '--', ofBob.id)
+  const byId = group.run('sessions', '--json', `${ofBob.id.slice(0, 8)}…`)
   t.is(await byId.ended, 0)
   t.is((JSON.parse(byId.output()) as SessionList).sessions[0]?.principal, 'bob')
   for (const id of ids) t.false((ofAnn.output() + byId.output()).includes(id))
@@ -141,6 +141,29 @@ test.serial('drain takes a server out of service; a session server ends', async 
   t.is(await group.run('drain', 's1').ended, 0)
   t.is(await server.ended, 0)
 })
+
+test.serial(
+  'after one of two servers is killed, the commands say so, and the other is drained only by force',
+  async t => {
+    const group = new Group(t)
+    const web1 = await group.start('web1')
+    const web2 = await group.start('web2')
+    await login(web1, 'ann', 'tea')
+    web2.channel.destroy()
+    await until(() => web1.members.length === 0)
+    const status = group.run('status')
+    t.is(await status.ended, 1)
+    t.regex(status.output(), /web2 is missing/)
+    const sessions = group.run('sessions')
+    await sessions.ended
+    t.regex(sessions.errors(), /^The list may be incomplete: web2 is missing$/m)
+    t.notRegex(sessions.errors(), /--limit/)
+    const drain = group.run('drain', 'web1', '--grace', '0')
+    t.deepEqual([await drain.ended, web1.state], [1, 'ready'])
+    t.regex(drain.errors(), /web1 would lose one session.*--force/)
+    t.is(await group.run('drain', 'web1', '--grace', '0', '--force').ended, 0)
+  },
+)
 
 for (const ack of ['applied', 'received'] as const) {
   test.serial(`a command copies no sessions, and a write is never ${ack} there`, async t => {

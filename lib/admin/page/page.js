@@ -1,7 +1,7 @@
 // @ts-check
 import { Chart } from './charts.js'
 import { MemberTable } from './member-table.js'
-import { ago, bytes, element, part, rounded, span, time } from './text.js'
+import { ago, bytes, element, part, rounded, span, time, visible } from './text.js'
 
 /**
  * @typedef {import('../report.js').ClusterReport & { permissions: readonly string[] }} Report
@@ -11,6 +11,7 @@ import { ago, bytes, element, part, rounded, span, time } from './text.js'
  */
 
 const REFRESH_MS = 2_000
+const CONFLICT = 409
 const ID_LETTERS = 12
 const STATES = { joining: 'joining', ready: 'ready', draining: 'leaving soon', left: 'has left' }
 
@@ -29,7 +30,7 @@ const clientTable = new MemberTable('clients', ({ status }) => {
 })
 
 /**
- * Asks the server. Rejects with a sentence for people.
+ * Asks the server. Rejects with a sentence for people, and the status as its cause.
  *
  * @param {string} path
  * @param {object} [body] given: something is to be done
@@ -38,7 +39,7 @@ async function ask(path, body) {
   const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
   const response = await fetch(path, body === undefined ? {} : init)
   const answer = await response.json().catch(() => ({ error: `The server answered with ${response.status}` }))
-  if (!response.ok) throw new Error(answer.error)
+  if (!response.ok) throw new Error(answer.error, { cause: response.status })
   return answer
 }
 
@@ -179,7 +180,16 @@ async function drain({ id, name }) {
   const text =
     `Take ${name} out of service? It stops taking visitors, hands over its sessions, and leaves. ` +
     'It comes back when its process is started again.'
-  await act(text, `Take out ${name}`, () => ask('api/drain', { member: id }))
+  await act(text, `Take out ${name}`, async () => {
+    try {
+      await ask('api/drain', { member: id, ifSafe: true })
+    } catch (error) {
+      if (!(error instanceof Error) || error.cause !== CONFLICT) throw error
+      await act(`${error.message}. It is still in service.`, 'Take it out and lose sessions', () =>
+        ask('api/drain', { member: id }),
+      )
+    }
+  })
 }
 
 /** @param {MemberReport} member */
@@ -202,11 +212,14 @@ async function weigh({ id, name }) {
  */
 async function act(question, yes, run) {
   const dialog = /** @type {HTMLDialogElement} */ (part('confirm'))
-  part('confirm-text').textContent = question
+  const closed = () => new Promise(resolve => dialog.addEventListener('close', resolve, { once: true }))
+  // A refusal can arrive while another question is open. One click must not answer both.
+  while (dialog.open) await closed()
+  part('confirm-text').textContent = visible(question)
   part('confirm-yes').textContent = yes
   dialog.returnValue = 'no'
   dialog.showModal()
-  await new Promise(resolve => dialog.addEventListener('close', resolve, { once: true }))
+  await closed()
   if (dialog.returnValue !== 'yes') return
   part('notice').textContent = ''
   try {
@@ -226,6 +239,7 @@ async function find() {
   fields.set(
     'idPrefix',
     String(fields.get('idPrefix'))
+      .trim()
       .replace(/^s(:|%3A)/i, '')
       .slice(0, ID_LETTERS),
   )
@@ -233,26 +247,25 @@ async function find() {
   const query = new URLSearchParams([['limit', '20'], ...given])
   const user = String(fields.get('principal') ?? '')
   try {
-    const { sessions, more } = await ask(`api/sessions?${query}`)
-    showSessions(sessions, more, user)
+    showSessions(await ask(`api/sessions?${query}`), user)
   } catch (error) {
     part('found').textContent = error instanceof Error ? error.message : String(error)
   }
 }
 
 /**
- * @param {readonly MergedSession[]} sessions
- * @param {boolean} more
+ * @param {import('../admin-service.js').SessionList} list
  * @param {string} user
  */
-function showSessions(sessions, more, user) {
+function showSessions({ sessions, more, problems }, user) {
   const count = sessions.length === 1 ? 'One session' : `${sessions.length || 'No'} sessions`
-  const rest = sessions.length > 0 ? 'There are more' : 'Not all were searched: give the user instead'
+  const rest = problems === undefined ? 'There are more' : `The list may be incomplete: ${problems.join('. ')}`
+  part('found').classList.toggle('problem', problems !== undefined)
   part('found').textContent = more ? `${count}. ${rest}` : count
   part('found-table').hidden = sessions.length === 0
   const all = /** @type {HTMLButtonElement} */ (part('end-user'))
   all.hidden = user === '' || !permissions.includes('act')
-  all.textContent = `Log out ${user} everywhere`
+  all.textContent = `Log out ${visible(user)} everywhere`
   all.onclick = () =>
     act(`Log out ${user} on all members? All sessions of this user end.`, 'Log out', async () => {
       await ask('api/end-user', { principal: user })

@@ -8,8 +8,17 @@
  */
 export function element(tag, ...content) {
   const made = document.createElement(tag)
-  made.append(...content)
+  made.append(...content.map(one => (typeof one === 'string' ? visible(one) : one)))
   return made
+}
+
+/**
+ * Replaces direction marks, with which a user's name could reverse the text around it.
+ *
+ * @param {string} text
+ */
+export function visible(text) {
+  return text.replace(/\p{Bidi_Control}/gu, '\ufffd')
 }
 
 /**

@@ -146,6 +146,7 @@ export class RecordTable {
 
   /** A quick look at a record. A packed record stays packed. Valid only until the record changes. */
   glance(key: RecordKey): Glance | undefined {
+    if (this.#last?.key === key) return this.#last
     const entry = this.#entries.get(key)
     return typeof entry === 'number' ? this.#look(key, entry) : entry
   }

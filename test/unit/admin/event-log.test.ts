@@ -97,12 +97,24 @@ test('the log knows who does not answer, and forgets old events', t => {
     log.last(1).map(({ text }) => text),
     ['b answers again'],
   )
-  for (const isGuest of [undefined, true]) cluster.emit('memberDisappeared', { name: 'b', isGuest }, 'dead')
-  t.deepEqual(
-    log.last(2).map(({ level }) => level),
-    ['info', 'problem'],
-    'nobody misses a process that had only a channel',
-  )
+  cluster.emit('memberDisappeared', { name: 'b' }, 'dead')
+  t.like(log.last(1), [{ level: 'problem' }])
   for (let n = 0; n < 300; n++) cluster.emit('memberAdded', { name: `n${n}` })
   t.is(log.last(1_000).length, 200)
+})
+
+test('visits of commands are no events', t => {
+  const { log, cluster } = host()
+  for (const event of ['memberAdded', 'memberAnswers', 'memberDisappeared', 'memberSilent']) {
+    cluster.emit(event, { name: 'status-1', isGuest: true }, 'dead')
+  }
+  t.deepEqual([log.last(9), log.silent.size], [[], 0])
+})
+
+test('a mass logout leaves room for other events', t => {
+  const { log, cluster } = host()
+  cluster.emit('memberAdded', { name: 'b' })
+  for (let n = 0; n < 300; n++) log.noteLogout(`user${n}`)
+  const texts = log.last(200).map(({ text }) => text)
+  t.deepEqual([texts[0], texts.at(-1)], ['Forced logout of user299', 'b joined'])
 })

@@ -34,8 +34,13 @@ test('a search takes many short steps, and tells if it did not see everything', 
   t.deepEqual(
     [first, second],
     [
-      { sessions: [], more: false },
-      { sessions: [], more: true },
+      { sessions: [], holders: [], more: false, problems: [] },
+      {
+        sessions: [],
+        holders: [],
+        more: true,
+        problems: ['a could not search all sessions in time. A search by user is faster'],
+      },
     ],
   )
 })

@@ -1,0 +1,33 @@
+import { TribelineError } from '../errors.js'
+import type { Member } from '../membership/member.js'
+import { holdingOf } from './holdings.js'
+import type { MemberStatus } from './questions.js'
+
+/** A drain with `ifSafe` has not begun, because it would lose sessions. */
+export class DrainRefusedError extends TribelineError {
+  constructor(message: string) {
+    super('DRAIN_REFUSED', message, { retriable: true })
+  }
+}
+
+/** Throws a DrainRefusedError unless the sessions outlive this member: on other members, on its disk, or in Redis. */
+export function checkDrain({ id, name }: Member, statuses: readonly MemberStatus[]): void {
+  const own = statuses.find(status => status.id === id)
+  if (own === undefined) throw new DrainRefusedError(`${name} does not answer, so sessions may be lost`)
+  const { redis, disk, isInGrid, silent, servers } = own
+  if (redis?.problem !== undefined && redis.pending > 0) {
+    throw new DrainRefusedError(`${name} would lose changes that Redis has not stored: ${redis.problem}`)
+  }
+  const { sessions } = holdingOf(own)
+  if (isInGrid === true || sessions <= 0 || (disk !== undefined && disk.problem === undefined)) return
+  const isReached = (other: MemberStatus): boolean =>
+    !silent.includes(other.name) && servers?.includes(other.name) !== false
+  if (statuses.some(other => other !== own && isReached(other) && takesSessions(other))) return
+  const count = sessions === 1 ? 'one session' : `${sessions} sessions`
+  throw new DrainRefusedError(`${name} would lose ${count}, because no other server is ready to take over`)
+}
+
+/** Older versions do not report their weight. */
+function takesSessions({ state, weight, placement }: MemberStatus): boolean {
+  return state === 'ready' && (weight ?? placement?.held ?? 1) > 0
+}

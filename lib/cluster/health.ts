@@ -1,0 +1,44 @@
+import type { AdminParts } from '../admin/admin-host.js'
+import type { Channel } from '../channel/channel.js'
+import { PRINCIPAL } from '../session/principal.js'
+import { idIn } from '../session/session.js'
+import { whyOf } from '../session/session-ending.js'
+import { decodeText } from '../wire/text.js'
+import type { SessionLayer } from './session-layer.js'
+
+const NAMED_MAX = 5
+
+/** What the administration needs to know of the backend. */
+export function adminPartsOf({ backend, replicated }: SessionLayer): AdminParts {
+  const { store, index, topology } = backend
+  return {
+    store,
+    external: topology.kind === 'external' ? index : undefined,
+    weightOf: id => (topology.weightOf === undefined ? 1 : topology.weightOf(id)),
+    lacksSessions: () => (topology.placement() === undefined ? !backend.hasAllLocally : topology.isCovered === false),
+    // A listener of the users' event `ended` would make this member watch every session in its near cache.
+    onForcedLogout: listener =>
+      replicated.onChange(change => {
+        if (change.kind !== 'removed' || whyOf(change) !== 'forced' || idIn(change.before) === undefined) return
+        const principal = change.before?.get(PRINCIPAL)
+        listener(principal && decodeText(principal))
+      }),
+  }
+}
+
+/** What a member that has not started waits for, as the end of a sentence. */
+export function awaitedAtStart(
+  { backend: { topology }, replicated }: SessionLayer,
+  { local, hosts }: Channel,
+): string {
+  const { replica } = replicated.scope
+  const owners = [local, ...hosts].filter(({ id }) => topology.weightOf?.(id) !== 0)
+  if (owners.length === 0) return 'a session server, because every member that it has found has sessions.weight 0'
+  const donors = (replica.ready ? owners : hosts).filter(({ id }) => id !== local.id).map(({ name }) => name)
+  return donors.length === 0 ? 'other members to respond' : `${listed(donors)} to respond and to finish copying`
+}
+
+function listed(names: readonly string[]): string {
+  const rest = names.length - NAMED_MAX
+  return names.slice(0, NAMED_MAX).join(', ') + (rest > 0 ? ` and ${rest} more` : '')
+}

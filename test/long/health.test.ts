@@ -1,0 +1,148 @@
+import test from 'ava'
+import { AdminService, metricsText } from '../../lib/admin/index.js'
+import { type Cluster, createCluster, type SessionsOptions } from '../../lib/index.js'
+import { SimCluster } from '../../lib/testing/index.js'
+
+const warnings: string[] = []
+process.on('warning', ({ message }) => warnings.push(message))
+
+/** Simulated servers. Those whose name begins with `web` hold no sessions, and those with `delta` hold all. */
+class Group extends SimCluster<Cluster> {
+  constructor(manager: 'delta' | 'backup') {
+    const sessionsOf = (name: string): SessionsOptions =>
+      manager === 'delta' || name.startsWith('delta')
+        ? {}
+        : { manager, partitions: 8, weight: name.startsWith('web') ? 0 : 1 }
+    super({ seed: 1, launch: ({ name, runtime }) => createCluster({ name, runtime, sessions: sessionsOf(name) }) })
+  }
+
+  admin(name: string): AdminService {
+    return AdminService.of(this.node(name))
+  }
+
+  async done<T>(work: Promise<T>): Promise<T> {
+    let isDone = false
+    void Promise.allSettled([work]).then(() => {
+      isDone = true
+    })
+    await this.runUntil(() => isDone, { within: 60_000 })
+    return await work
+  }
+
+  async kill(name: string): Promise<void> {
+    this.crash(name)
+    await this.run(5_000)
+  }
+
+  /** Without overload, which is measured on the real clock. */
+  async problems(asker: string): Promise<string[]> {
+    const { problems } = await this.done(this.admin(asker).report())
+    return problems.filter(text => !text.includes('overloaded')).map(text => text.replace(/:.*/, ''))
+  }
+}
+
+for (const manager of ['delta', 'backup'] as const) {
+  test(`${manager}: each killed server is a problem until another one has come in its place`, async t => {
+    const group = new Group(manager)
+    await group.started('a', 'b', 'c', 'd')
+    await group.kill('c')
+    await group.kill('d')
+    await group.done(group.node('b').drain())
+    await group.started('b2')
+    t.deepEqual(await group.problems('b2'), ['c is missing', 'd is missing'], 'b2 only replaces b')
+    t.deepEqual((await group.done(group.admin('b2').sessions())).problems?.slice(0, 2), [
+      'c is missing',
+      'd is missing',
+    ])
+    await group.started('c')
+    t.deepEqual(await group.problems('a'), ['d is missing'])
+    t.regex((await metricsText(group.admin('a'))).text, /missing_members\{member="a"\} 1/)
+    await group.started('e')
+    await group.run(1_000)
+    t.deepEqual(await group.problems('a'), [])
+    await group.done(group.node('e').drain())
+    await group.run(5_000)
+    t.deepEqual(await group.problems('a'), [])
+  })
+
+  test(`${manager}: the list has the sessions that were used last, on whichever member`, async t => {
+    const group = new Group(manager)
+    await group.started('a', 'b', 'c')
+    const ids = Array.from({ length: 300 }, () => group.node('a').sessions.create().id)
+    const used = [ids[200]!, ids[7]!, ids[120]!]
+    const { sessions } = group.node('c')
+    for (const id of used) {
+      await group.run(2_000)
+      await group.done(Promise.resolve(sessions.load?.(id)))
+      sessions.find(id)?.touch()
+    }
+    const list = await group.done(group.admin('b').sessions())
+    const shown = used.toReversed().map(id => `${id.slice(0, 8)}…`)
+    t.deepEqual(
+      list.sessions.slice(0, 3).map(({ id }) => id),
+      shown,
+    )
+    t.deepEqual([list.sessions.length, list.more, list.problems], [50, true, undefined])
+    t.true(list.sessions.every(({ members }) => members.length >= (manager === 'delta' ? 3 : 2)))
+    t.is((await group.done(group.admin('b').sessions({ idPrefix: shown[0]! }))).sessions.length, 1)
+    group.pause('c')
+    t.regex(String((await group.done(group.admin('b').sessions())).problems), /^c /)
+  })
+
+  test(`${manager}: forced logouts are events, whether an administrator or the application asks`, async t => {
+    const group = new Group(manager)
+    await group.started('a', 'b', 'c')
+    const { users, sessions } = group.node('a')
+    for (const user of ['ann', 'ann', 'bob', 'eve'])
+      await group.done(Promise.resolve(users.login(sessions.create(), user)))
+    await group.done(group.admin('b').endUser('ann'))
+    await group.done(users.endAll('bob'))
+    void users.logout(users.sessions('eve')[0]!)
+    await group.run(2_000)
+    const texts = (await group.done(group.admin('c').events())).map(({ text }) => text)
+    t.deepEqual(texts.filter(text => text.includes('logout')).sort(), ['Forced logout of ann', 'Forced logout of bob'])
+  })
+
+  test(`${manager}: a safe drain is refused if no server that stays takes sessions`, async t => {
+    const group = new Group(manager)
+    await group.started('a', 'b', ...(manager === 'backup' ? ['web'] : []))
+    group.node('a').sessions.create()
+    await group.done(group.admin('a').drain('b', { ifSafe: true }))
+    await t.throwsAsync(group.done(group.admin('a').drain('a', { ifSafe: true })), { code: 'DRAIN_REFUSED' })
+    t.deepEqual([group.node('a').state, group.node('b').state], ['ready', 'draining'])
+  })
+}
+
+test('a web server does not replace a session server', async t => {
+  const group = new Group('backup')
+  await group.started('a', 'b')
+  await group.kill('b')
+  await group.started('web')
+  t.deepEqual(await group.problems('web'), ['b is missing'])
+})
+
+test('a web server says once that it waits for a session server, and so does the report', async t => {
+  const group = new Group('backup')
+  await group.started('a', 'web')
+  await group.done(group.node('a').leave())
+  t.regex(String((await group.done(group.admin('web').sessions())).problems), /servers that are away/)
+  group.start('web-late')
+  await group.run(16_000)
+  t.true((await group.problems('web')).includes('web-late has not started'))
+  await new Promise(resolve => setImmediate(resolve))
+  t.is(warnings.filter(text => /web-late .* waits for a session server/.test(text)).length, 1)
+})
+
+test('counters do not fall when partitions move away, or are closed for good', async t => {
+  const group = new Group('backup')
+  await group.started('a')
+  await group.started('b')
+  const watch = async (name: string, isOver: (cluster: Cluster) => boolean): Promise<void> => {
+    const cluster = group.node(name)
+    const before = cluster.stats().replication.reconciles
+    await group.runUntil(() => isOver(cluster), { within: 60_000 })
+    t.true(before > 1 && cluster.stats().replication.reconciles >= before, name)
+  }
+  group.node('b').setWeight(0)
+  await watch('b', cluster => cluster.stats().placement?.held === 0)
+})
