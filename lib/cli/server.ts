@@ -121,7 +121,7 @@ export const server: Command = {
   flags: FLAGS,
   exitCodes: {
     [ExitCode.done]: 'stopped as asked; no session is lost',
-    [ExitCode.failed]: 'could not start, or some sessions were on no other member at the end',
+    [ExitCode.failed]: 'could not start, or some sessions were neither on another member nor on disk at the end',
   },
   example: '--group shop --secret-file /etc/tribeline/secret --dns shop:4000',
   run: runServer,
@@ -171,7 +171,8 @@ async function runServer(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
     handOverTimeoutMs: timeoutMs,
     signal: call.stopNow,
   })
-  return tellOfEnd(report, terminal)
+  const { disk } = cluster.stats()
+  return tellOfEnd(report, disk !== undefined && disk.problem === undefined, terminal)
 }
 
 /** The package for the disk is only loaded if it is needed. */
@@ -199,9 +200,13 @@ function tellOfMembers(cluster: Cluster, terminal: Terminal): void {
   })
 }
 
-function tellOfEnd({ handOverMs, undelivered }: DrainReport, terminal: Terminal): ExitCode {
+function tellOfEnd({ handOverMs, undelivered }: DrainReport, isOnDisk: boolean, terminal: Terminal): ExitCode {
   if (undelivered === 0) {
     terminal.print(`Stopped: nothing is lost (${(handOverMs / 1_000).toFixed(1)} s)`)
+    return ExitCode.done
+  }
+  if (isOnDisk) {
+    terminal.print(`Stopped: ${countOf(undelivered, 'session')} may be only on its disk, until it starts again`)
     return ExitCode.done
   }
   terminal.warn(`Stopped: ${countOf(undelivered, 'session')} may be on no other member, and lost`)

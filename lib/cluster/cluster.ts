@@ -242,6 +242,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
       sessions: this.#layer.sessions.stats(),
       placement: this.#backend.topology.placement(),
       ...(this.#backend.topology.external && { redis: this.#backend.topology.external() }),
+      ...(this.#layer.storage && { disk: { problem: this.#layer.storage.problem } }),
       replication: this.#backend.stats(),
     }
   }

@@ -28,10 +28,13 @@ export function adminPartsOf({ backend, replicated }: SessionLayer): AdminParts 
 
 /** What a member that has not started waits for, as the end of a sentence. */
 export function awaitedAtStart(
-  { backend: { topology }, replicated }: SessionLayer,
+  { backend: { topology }, replicated, storage }: SessionLayer,
   { local, hosts }: Channel,
 ): string {
   const { replica } = replicated.scope
+  if (storage?.isReading === true) return 'its disk to be read'
+  const disks = replica.kept.awaited.pending
+  if (disks.length > 0) return `${listed(disks)}, whose disk may have newer sessions (option awaitMembersMs)`
   const owners = [local, ...hosts].filter(({ id }) => topology.weightOf?.(id) !== 0)
   if (owners.length === 0) return 'a session server, because every member that it has found has sessions.weight 0'
   const donors = (replica.ready ? owners : hosts).filter(({ id }) => id !== local.id).map(({ name }) => name)

@@ -81,8 +81,8 @@ export class Disk implements MemberStorage, ScopeDisk {
   readonly #timers = new Set<Timer>()
   #writing: Promise<boolean> | undefined
   #isClosed = false
-  /** The problem that was told last. Empty once the file can be written again. */
-  #problem = ''
+  /** The problem that was told last. Undefined once the file can be written again. */
+  #problem: { readonly kind: FileProblem; readonly why: string } | undefined
   /** What `tell` has told. */
   readonly #told = new Set<string>()
 
@@ -96,6 +96,14 @@ export class Disk implements MemberStorage, ScopeDisk {
 
   get file(): KeptFile | undefined {
     return this.#file
+  }
+
+  get problem(): string | undefined {
+    return this.#problem?.why
+  }
+
+  get isReading(): boolean {
+    return [...this.#scopes.values()].some(({ copy }) => copy === undefined)
   }
 
   /** Tells the same only once, because each scope may meet the same problem. */
@@ -304,7 +312,7 @@ export class Disk implements MemberStorage, ScopeDisk {
       }
       if (headers.length > 0) await file.write(headers.map(([scope, header]) => scope.headerChange(header)))
       for (const [scope, header] of headers) scope.written(header, now)
-      this.#problem = ''
+      this.#problem = undefined
       return true
     } catch (error) {
       await this.failed(error, file)
@@ -318,8 +326,8 @@ export class Disk implements MemberStorage, ScopeDisk {
   }
 
   #warn(problem: FileProblem, why: string): void {
-    if (this.#problem === problem) return
-    this.#problem = problem
+    if (this.#problem?.kind === problem) return
+    this.#problem = { kind: problem, why }
     this.#parts.tell(`${why}. Until that changes, this member keeps its sessions in memory alone`)
   }
 

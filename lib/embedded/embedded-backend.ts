@@ -11,7 +11,7 @@ import type { PartitionCopy } from '../placement/partition-copy.js'
 import { handOverPartitions } from '../placement/partition-hand-over.js'
 import { PartitionedStore } from '../placement/partitioned-store.js'
 import type { Place, PlacementOptions } from '../placement/placement.js'
-import { PAUSES, sumOf } from '../placement/placement-stats.js'
+import { NOTHING, PAUSES, sumOf, withClosed } from '../placement/placement-stats.js'
 import type { ReplicaOptionsInput } from '../replication/model/options.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import type { Dot } from '../replication/model/stamp.js'
@@ -69,6 +69,7 @@ export class EmbeddedBackend implements SessionBackend {
   readonly #absent = new AbsentIds()
   /** Listens for members that use partitions, while there are none here. */
   #lookout: Topic | undefined
+  #closedStats = NOTHING
   #hasHandedOver = false
   #isClosed = false
 
@@ -170,10 +171,10 @@ export class EmbeddedBackend implements SessionBackend {
   }
 
   stats(): ScopeStats {
-    const replicated = this.#replicated.stats()
-    return this.#partitioned === undefined
-      ? replicated
-      : sumOf([replicated, this.#partitioned.stats().replication], PAUSES)
+    return sumOf(
+      [this.#replicated.stats(), this.#partitioned?.stats().replication ?? NOTHING, this.#closedStats],
+      PAUSES,
+    )
   }
 
   /** Gives all partitions to other members. What cannot be given away in time is counted. */
@@ -253,6 +254,7 @@ export class EmbeddedBackend implements SessionBackend {
   async #closeUnused(partitioned: PartitionedStore): Promise<void> {
     await this.#until(() => partitioned.ready && !partitioned.partitions.introductions.areUsing)
     if (this.#isClosed) return
+    this.#closedStats = withClosed(this.#closedStats, partitioned.stats().replication)
     partitioned.close()
     this.topology.partitioned = undefined
     this.store.detach()

@@ -18,6 +18,10 @@ export interface RecordKeeper {
 export interface MemberStorage {
   /** Names of the scopes that an earlier process has kept, without those dropped since. They are known when the first one is open. */
   readonly kept: ReadonlySet<string>
+  /** Why changes cannot be kept at present. Undefined: they can. */
+  readonly problem?: string | undefined
+  /** Whether the records of an earlier process are still being read. */
+  readonly isReading?: boolean
   scope(name: string): RecordKeeper
   /** Warns if one of these scopes has records, because this member will not open them. Never rejects. */
   reportUnused?(names: readonly string[]): Promise<void>

@@ -54,7 +54,7 @@ test('with --disk, sessions outlive the end of all session servers', async t => 
   const both = (): Promise<CommandProcess[]> =>
     Promise.all([
       start(t, 's1', port, port + 1, [...args, '--disk', path.join(folder, 's1'), '--memory', '100']),
-      start(t, 's2', port + 1, port, [...args, '--disk', path.join(folder, 's2')]),
+      start(t, 's2', port + 1, port, [...args, '--disk', path.join(folder, 's2'), '--drain-timeout', '1']),
     ])
   const servers = await both()
   const reader = await web(t, 'web1', [port, port + 1])
@@ -65,7 +65,7 @@ test('with --disk, sessions outlive the end of all session servers', async t => 
   await delay(500)
   for (const server of servers) server.signal('SIGKILL')
   await Promise.all(servers.map(server => server.ended))
-  await both()
+  const [first, last] = await both()
   const next = await web(t, 'web2', [port, port + 1])
   await load(next, ids)
   t.deepEqual(
@@ -73,6 +73,11 @@ test('with --disk, sessions outlive the end of all session servers', async t => 
     ids.map((_, n) => n),
   )
   await next.leave()
+  first!.signal('SIGKILL')
+  await last!.said(/^s1 does not answer and was taken out/m)
+  last!.signal('SIGTERM')
+  t.is(await last!.ended, 0)
+  t.regex(last!.output(), /may be only on its disk/)
 })
 
 test('session servers hold what web servers write, and one that is stopped gives its sessions to the others', async t => {

@@ -145,4 +145,7 @@ test('counters do not fall when partitions move away, or are closed for good', a
   }
   group.node('b').setWeight(0)
   await watch('b', cluster => cluster.stats().placement?.held === 0)
+  await group.started('delta')
+  for (const name of ['a', 'b']) void group.node(name).drain()
+  await watch('delta', cluster => cluster.stats().placement === undefined)
 })

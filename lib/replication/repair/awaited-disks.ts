@@ -16,6 +16,8 @@ export class AwaitedDisks {
   lacksOwnDisk = false
   /** Whether its disk was damaged at the start, so that it does not know whom to await. Ends when it has another member's records. */
   hasLostOwnDisk = false
+  /** Names of the members for which the start is waiting now. */
+  pending: readonly string[] = []
   readonly #copy: LocalCopy
   readonly #peers: Peers
   readonly #untilMs: number
@@ -90,8 +92,10 @@ export class AwaitedDisks {
       const waitedMs = copy.now() - sinceMs
       // The others may be there and not connected yet. The file may not even know them.
       const isEarly = this.#peers.present().length === 0 && waitedMs < copy.options.joinTimeoutMs
+      this.pending = missing
       if (isEarly || (missing.length > 0 && waitedMs < waitMs)) return true
       isOver = true
+      this.pending = []
       this.#isInDoubt = this.#areTooFew()
       if (missing.length > 0) alone(missing)
       return false

@@ -1,4 +1,5 @@
 import test from 'ava'
+import { AdminService, metricsText } from '../../../lib/admin/index.js'
 import { Disk, type DiskOptions } from '../../../lib/disk/disk.js'
 import { type KeptFile, KeptFileError } from '../../../lib/disk/kept-file.js'
 import { type Cluster, createCluster, type SessionsOptions } from '../../../lib/index.js'
@@ -108,6 +109,34 @@ test('a session is there again after the member was killed', async t => {
   const id = await storedSession(member, await member.start())
   t.is((await member.restart()).sessions.find(id)?.get('n'), 1)
   t.deepEqual(member.told, [])
+})
+
+test('a disk that cannot be written is a problem, and the last server is not drained until it works', async t => {
+  const member = new DiskMember()
+  const node = await member.start()
+  const admin = AdminService.of(node)
+  member.error = new KeptFileError('unusable', 'No space left')
+  await storedSession(member, node)
+  t.true((await member.done(admin.report())).problems.includes('a cannot write to its disk: No space left'))
+  t.regex((await metricsText(admin)).text, /disk_up\{member="a"\} 0/)
+  t.regex(String(await member.done(admin.drain('a', { ifSafe: true }).catch(String))), /would lose one session/)
+  member.error = undefined
+  await member.cluster.run(6_000)
+  t.deepEqual(node.stats().disk, { problem: undefined })
+  await member.done(admin.drain('a', { ifSafe: true }))
+  t.is(node.state, 'draining')
+})
+
+test('a start that waits for the disk of another member names it', async t => {
+  const member = new DiskMember({ awaitMembersMs: 8_000 })
+  const [node] = await member.cluster.started('a', 'z')
+  await storedSession(member, node!)
+  const warnings: string[] = []
+  process.on('warning', ({ message }) => warnings.push(message))
+  member.cluster.crash('z')
+  await member.restart()
+  await new Promise(resolve => setImmediate(resolve))
+  t.regex(warnings.join(), /waits for z, whose disk may have newer sessions/)
 })
 
 test('a session ends while its member is down if it was idle for too long', async t => {
