@@ -63,6 +63,7 @@ export {
   type ReplicatedMapStats,
 } from './replication/replicated-map.js'
 export type * from './runtime/runtime.js'
+export { readSecrets, type SecretSource } from './security/secrets.js'
 export type { SecurityOptions } from './security/security-options.js'
 export { AttributeScope, type AttributeScopeOptions } from './session/attribute-scope.js'
 export { DeltaManager } from './session/delta-manager.js'

@@ -1,4 +1,6 @@
 import { readFileSync, statSync } from 'node:fs'
+import { InvalidOptionError } from '../errors.js'
+import { readSecrets as secretsIn, secretsInFile, withTrimmed } from '../security/secrets.js'
 import { UsageError } from './command.js'
 import type { Terminal } from './terminal.js'
 
@@ -7,25 +9,26 @@ const CONTAINER_SECRETS = '/run/secrets/'
 const OTHERS_READ = 0o004
 
 /**
- * The secrets of the group: one in each line of the file, of which the first one encrypts and all are accepted. Without a
- * file, the variable `CLUSTER_SECRET`.
+ * The secrets of the group, from the file or else from the variable `CLUSTER_SECRET`. The last ones are the whole text, because
+ * a server may have been given that.
  *
- * @throws {UsageError} if the file cannot be read or is empty. No error contains a part of it
+ * @throws {UsageError} if there is no usable secret. No error contains a part of one
  */
-export function readSecrets(file: string | undefined, terminal: Terminal): string | readonly string[] | undefined {
-  if (file === undefined) return process.env['CLUSTER_SECRET'] || undefined
-  let text: string
+export function readSecrets(file: string | undefined, terminal: Terminal): readonly string[] | undefined {
+  const variable = process.env['CLUSTER_SECRET']
   try {
-    text = readFileSync(file, 'utf8')
+    if (file === undefined) return variable ? withTrimmed([...secretsIn(variable), variable]) : undefined
+    // Only once, because it may be a pipe.
+    const bytes = readFileSync(file)
     if ((statSync(file).mode & OTHERS_READ) !== 0 && !file.startsWith(CONTAINER_SECRETS)) {
       terminal.warn(`Warning: every user of this host can read ${file}, and with it all sessions: chmod 600 ${file}`)
     }
+    return withTrimmed([...secretsInFile(bytes, file), bytes.toString()])
   } catch (error) {
-    throw new UsageError(`--secret-file cannot be read: ${(error as Error).message}`)
+    const { message } = error as Error
+    if (!(error instanceof InvalidOptionError)) throw new UsageError(`--secret-file cannot be read: ${message}`)
+    throw new UsageError(
+      message.replace('Option secret', `${file === undefined ? 'CLUSTER_SECRET' : '--secret-file'}: the secret`),
+    )
   }
-  const secrets = text.split('\n').flatMap(line => line.trim() || [])
-  if (secrets.length > 0) return secrets
-  throw new UsageError(
-    `--secret-file must have a secret; ${file} is empty. Make one: openssl rand -base64 32 > ${file}`,
-  )
 }

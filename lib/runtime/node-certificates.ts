@@ -1,76 +1,88 @@
-import { readFileSync, statSync } from 'node:fs'
+import { statSync } from 'node:fs'
 import { performance } from 'node:perf_hooks'
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls'
+import type { Certificates } from './certificate-files.js'
+import { isPem, readCertificates } from './certificate-files.js'
 import type { CertificateFiles } from './runtime.js'
 
-/** Files are looked at this often at most, and only when a connection is made. */
-const LOOK_MS = 1_000
-const PEM = '-----BEGIN '
+/** Connections cause a check of the files this often at most. */
+const CHECK_MS = 1_000
+/** How often they are checked without a new connection, so that a bad renewal is reported soon. */
+const WATCH_MS = 5_000
+
+/** Certificates that are ready for use. */
+export interface LoadedCertificates extends Certificates {
+  readonly options: SecureContextOptions
+  readonly context: SecureContext
+}
 
 /** Reads certificates, and reads them again when a file has changed, because they are renewed while the process runs. */
 export class CertificateLoader {
   readonly #files: CertificateFiles
   readonly #options: SecureContextOptions
-  #loaded: SecureContextOptions
-  #context: SecureContext
+  #loaded: LoadedCertificates
   #stamp: string
-  #lookedMs = 0
-  #hasWarned = false
+  #checkedMs = Number.NEGATIVE_INFINITY
+  #warning: string | undefined
 
-  /** @throws if a file cannot be read, or if key and certificate do not belong together */
+  /** @throws {InvalidOptionError} if a file cannot be used */
   constructor(files: CertificateFiles, options: SecureContextOptions) {
     this.#files = files
     this.#options = options
-    this.#stamp = this.#changed()
+    this.#stamp = stampOf(files)
     this.#loaded = this.#load()
-    this.#context = createSecureContext(this.#loaded)
   }
 
   /** The present certificates. The object is another one if they were renewed. */
-  current(): { readonly options: SecureContextOptions; readonly context: SecureContext } {
+  current(): LoadedCertificates {
     const nowMs = performance.now()
-    if (nowMs - this.#lookedMs >= LOOK_MS) {
-      this.#lookedMs = nowMs
-      this.#renew()
-    }
-    return { options: this.#loaded, context: this.#context }
+    if (nowMs - this.#checkedMs < CHECK_MS) return this.#loaded
+    this.#checkedMs = nowMs
+    const failure = this.#renew()
+    const warning = failure
+      ? `The renewed certificates cannot be used, and the old ones stay: ${failure}`
+      : this.#loaded.flawAt(Date.now())
+    if (warning !== undefined && warning !== this.#warning)
+      process.emitWarning(warning, { code: 'TRIBELINE_CERTIFICATE' })
+    this.#warning = warning
+    return this.#loaded
   }
 
-  /** Between two writes of a renewal, key and certificate may not fit. The old ones are used until they do. */
-  #renew(): void {
+  /** Checks the files regularly, until the returned function is called. */
+  watch(): () => void {
+    const timer = setInterval(() => this.current(), WATCH_MS).unref()
+    return () => clearInterval(timer)
+  }
+
+  /** Returns why changed files are not used. Between two writes of a renewal, key and certificate do not fit. */
+  #renew(): string | undefined {
+    const stamp = stampOf(this.#files)
+    if (stamp === this.#stamp) return undefined
     try {
-      const stamp = this.#changed()
-      if (stamp === this.#stamp) return
       const loaded = this.#load()
-      this.#context = createSecureContext(loaded)
+      const flaw = loaded.flawAt(Date.now())
+      if (flaw !== undefined && this.#loaded.flawAt(Date.now()) === undefined) return flaw
       this.#loaded = loaded
       this.#stamp = stamp
-      this.#hasWarned = false
+      return undefined
     } catch (error) {
-      if (this.#hasWarned) return
-      this.#hasWarned = true
-      process.emitWarning(
-        `The renewed certificates cannot be used, and the old ones stay: ${(error as Error).message}`,
-        {
-          code: 'TRIBELINE_CERTIFICATE',
-        },
-      )
+      return (error as Error).message
     }
   }
 
-  #load(): SecureContextOptions {
-    const { key, cert, ca } = this.#files
-    return { ...this.#options, key: contentOf(key), cert: contentOf(cert), ca: contentOf(ca) }
-  }
-
-  #changed(): string {
-    return Object.values(this.#files)
-      .filter(value => !value.includes(PEM))
-      .map(file => statSync(file).mtimeMs)
-      .join()
+  #load(): LoadedCertificates {
+    const certificates = readCertificates(this.#files)
+    const options = { ...this.#options, ...certificates.pem }
+    return { ...certificates, options, context: createSecureContext(options) }
   }
 }
 
-function contentOf(value: string): string {
-  return value.includes(PEM) ? value : readFileSync(value, 'utf8')
+/** Changes with the files. Tools that copy files often keep the time of modification. */
+function stampOf({ key, cert, ca }: CertificateFiles): string {
+  try {
+    const all = [key, cert, ca].filter(value => !isPem(value)).map(file => statSync(file))
+    return all.map(({ ino, size, ctimeMs }) => [ino, size, ctimeMs]).join()
+  } catch {
+    return 'missing'
+  }
 }

@@ -1,4 +1,5 @@
 import type { Buffer } from 'node:buffer'
+import { X509Certificate } from 'node:crypto'
 import type { OnReadOpts, Socket } from 'node:net'
 import {
   type ConnectionOptions,
@@ -32,7 +33,7 @@ const HANDSHAKE_MS = 2_000
 const UNPROVEN_MAX = 64
 /** Encrypted bytes leave in the next turn of the event loop only, so more of them may wait than in clear text. */
 const UNSENT_BYTES = 262_144
-const PLAIN_ENDS_MAX = 1_024
+const ENDS_MAX = 1_024
 /** First byte of a connection that begins with TLS. A frame in clear text never begins with it. */
 const HANDSHAKE_BYTE = 0x16
 
@@ -44,6 +45,8 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
   readonly #keyContext = createSecureContext(WITH_KEYS)
   /** Ends that had no encryption when they were dialled last. */
   readonly #plainEnds = new Set<string>()
+  /** Which key to offer to ends that have refused the first. They may have the secret in another form. */
+  readonly #nextKeys = new Map<string, number>()
   /** The certificates that the server shows. To load them again takes as long as a handshake. */
   #served: SecureContextOptions | undefined
 
@@ -67,8 +70,13 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
       const stream = new NodeStream(open, remoteOf(socket), true)
       stream.attach(accept(stream))
     }
-    const server = this.#server().on('secureConnection', accepted)
-    return await serve(endpoint, isShared, socket => {
+    const server = this.#server().on('secureConnection', socket => {
+      const error = this.#checkIssuer(socket.getPeerX509Certificate())
+      if (error === undefined) return accepted(socket)
+      this.#security.refused(remoteOf(socket), this.#whyOf(error))
+      socket.destroy()
+    })
+    const listener = await serve(endpoint, isShared, socket => {
       const name = nameOf(remoteOf(socket))
       unproven.set(name, socket)
       socket.on('close', () => unproven.delete(name)).on('error', () => {})
@@ -84,21 +92,31 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
       })
       socket.resume()
     })
+    const unwatch = this.#certificates?.watch()
+    return {
+      endpoint: listener.endpoint,
+      close() {
+        unwatch?.()
+        listener.close()
+      },
+    }
   }
 
   connect(endpoint: Endpoint, timeoutMs: number, handlers: StreamHandlers): Stream {
     const name = nameOf(endpoint)
     if (this.#plainEnds.has(name)) return this.#connectPlain(endpoint, timeoutMs, handlers)
+    const keyIndex = this.#nextKeys.get(name) ?? 0
     let state: 'dialled' | 'reached' | 'proven' = 'dialled'
     const failed = (error: NodeJS.ErrnoException): void => {
       if (state === 'dialled') return
+      if (state === 'reached' && error.code !== 'ECONNRESET') this.#offerNext(name, keyIndex)
       if (state === 'reached' && this.#security.acceptsPlain) this.#rememberPlain(name)
       // A process that ends resets its connections, too.
       else if (error.code !== 'ECONNRESET') this.#security.refused(endpoint, this.#whyOf(error))
     }
     const stream = new NodeStream(
       onread =>
-        connect(this.#dialOptions(endpoint, onread))
+        connect(this.#dialOptions(endpoint, onread, keyIndex))
           .setNoDelay(true)
           .once('connect', () => (state = 'reached'))
           .once('secureConnect', () => (state = 'proven'))
@@ -110,8 +128,20 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
     return stream
   }
 
+  #offerNext(name: string, refusedIndex: number): void {
+    if (this.#nextKeys.size >= ENDS_MAX) this.#nextKeys.clear()
+    if (refusedIndex + 1 < this.#security.keys.length) this.#nextKeys.set(name, refusedIndex + 1)
+    else this.#nextKeys.delete(name)
+  }
+
+  #checkIssuer(peer: X509Certificate | undefined): NodeJS.ErrnoException | undefined {
+    if (this.#certificates === undefined || (peer !== undefined && this.#certificates.current().admits(peer)))
+      return undefined
+    return Object.assign(new Error('Its authority is not in tls.ca'), { code: 'CERT_UNTRUSTED' })
+  }
+
   #rememberPlain(name: string): void {
-    if (this.#plainEnds.size >= PLAIN_ENDS_MAX) this.#plainEnds.clear()
+    if (this.#plainEnds.size >= ENDS_MAX) this.#plainEnds.clear()
     this.#plainEnds.add(name)
   }
 
@@ -157,15 +187,19 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
     server.emit('connection', socket)
   }
 
-  #dialOptions(endpoint: Endpoint, onread: OnReadOpts): ConnectionOptions & { onread: OnReadOpts } {
+  #dialOptions(endpoint: Endpoint, onread: OnReadOpts, keyIndex: number): ConnectionOptions & { onread: OnReadOpts } {
     // Said aloud, because a variable of the environment can change the default.
     const options = { ...endpoint, onread, highWaterMark: UNSENT_BYTES, rejectUnauthorized: true }
     if (this.#certificates !== undefined) {
       // A certificate counts because of its authority, not for the name in it: members are dialled by address.
-      return { ...options, secureContext: this.#certificates.current().context, checkServerIdentity: () => undefined }
+      return {
+        ...options,
+        secureContext: this.#certificates.current().context,
+        checkServerIdentity: (_name, { raw }) => this.#checkIssuer(new X509Certificate(raw)),
+      }
     }
-    const [first] = this.#security.keys
-    const proof = first === undefined ? null : { identity: first.id, psk: first.key }
+    const key = this.#security.keys[keyIndex]
+    const proof = key === undefined ? null : { identity: key.id, psk: key.key }
     return {
       ...options,
       secureContext: this.#keyContext,

@@ -109,7 +109,7 @@ export class SecureNetwork implements Network {
     try {
       return this.#network.secured(security)
     } catch (error) {
-      if (security.certificates === undefined) throw error
+      if (security.certificates === undefined || error instanceof InvalidOptionError) throw error
       throw new InvalidOptionError(
         'tls',
         'files with a certificate, its key and its authority',

@@ -2,6 +2,7 @@ import { InvalidOptionError } from '../errors.js'
 import { checkNames } from '../options.js'
 import type { CertificateFiles } from '../runtime/runtime.js'
 import { GroupKeys } from './group-keys.js'
+import { readSecrets, SECRET_LENGTH_MIN, withTrimmed } from './secrets.js'
 import type { GroupSecurity } from './secure-network.js'
 
 /** How the members of a group protect their traffic. Without `secret` and `tls`, everything is sent in clear text. */
@@ -10,6 +11,8 @@ export interface SecurityOptions {
    * Text that all members of the group share, at least 16 characters: `openssl rand -base64 32` makes one. Connections and
    * heartbeats are encrypted with keys derived from it, and no process without it becomes a member. The session middleware
    * uses it for its cookies if it has no `secret` of its own.
+   *
+   * A string is used exactly as it is, and its trimmed form is accepted too. `readSecrets` reads files and variables.
    *
    * To change it, restart the members one by one with `[old, new]`, then with `[new, old]`, then with `[new]`: the first
    * encrypts, and all are accepted.
@@ -27,7 +30,6 @@ export interface SecurityOptions {
   readonly plain?: 'refuse' | 'accept'
 }
 
-const SECRET_LENGTH_MIN = 16
 const TLS_NAMES = ['key', 'cert', 'ca'] as const
 
 /**
@@ -50,9 +52,11 @@ export function resolveSecurity(options: SecurityOptions, group: string): GroupS
 
 /** A variable of the environment that is not set must not switch encryption off, so `undefined` is refused, too. */
 function secretsOf(secret: unknown): readonly string[] {
-  const secrets: readonly unknown[] = Array.isArray(secret) ? secret : [secret]
+  const secrets: readonly unknown[] = [secret]
+    .flat()
+    .flatMap(one => (one instanceof Uint8Array ? readSecrets(one) : [one]))
   const wrong = secrets.findIndex(one => typeof one !== 'string' || one.length < SECRET_LENGTH_MIN)
-  if (secrets.length > 0 && wrong === -1) return secrets as readonly string[]
+  if (secrets.length > 0 && wrong === -1) return withTrimmed(secrets as readonly string[])
   const one = secrets[wrong]
   const got = typeof one === 'string' ? `${one.length} characters` : typeof one
   throw new InvalidOptionError(

@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { copyFile, mkdtemp, rm } from 'node:fs/promises'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -19,6 +20,13 @@ const certificates = fileURLToPath(new URL('../../../test/fixtures/certificates/
 
 function certificateOf(name: string, ca = 'authority'): NonNullable<ClusterOptions['tls']> {
   return { key: `${certificates}${name}.key`, cert: `${certificates}${name}.crt`, ca: `${certificates}${ca}.crt` }
+}
+
+/** The root has two intermediate authorities: one for shops, and one for printers. */
+function ofShops(name: string, ...authorities: string[]): ClusterOptions {
+  return {
+    tls: { ...certificateOf(name), ca: authorities.map(one => readFileSync(`${certificates}${one}.crt`)).join('') },
+  }
 }
 
 const certified: ClusterOptions = { tls: certificateOf('member') }
@@ -141,6 +149,13 @@ for (const [what, options, why] of [
   })
 }
 
+for (const authorities of [['shops'], ['shops', 'root']]) {
+  test(`with ${authorities.join(' and ')} as authority, a certificate of another intermediate one is refused`, async t => {
+    const { a } = await turnedAway(t, ofShops('shop', ...authorities), ofShops('printer', 'root'))
+    t.regex(a.join(), /^has no certificate that is accepted here/)
+  })
+}
+
 test('a member that dials nobody says which certificate it refused', async t => {
   const { a } = await turnedAway(
     t,
@@ -161,6 +176,8 @@ for (const [what, ofA, ofB] of [
     { secret: [other, secret] },
     { secret: [secret, other] },
   ],
+  ['whose secret has a line end and one whose secret has none', { secret: `${secret}\n` }, { secret }],
+  ['of an intermediate authority and another one', ofShops('shop', 'shops'), ofShops('shop', 'shops', 'root')],
   ['with both secrets and one with the new one', { secret: [other, secret] }, { secret: other }],
 ] as const) {
   test(`a member ${what} share sessions`, async t => {

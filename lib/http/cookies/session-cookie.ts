@@ -4,6 +4,7 @@ import { sign, unsign } from 'cookie-signature'
 import { LRUCache } from 'lru-cache'
 import { InvalidOptionError } from '../../errors.js'
 import { checkNames, custom, flag, type OptionRule, oneOf, pick } from '../../options.js'
+import { withTrimmed } from '../../security/secrets.js'
 import { cookiesIn, isRepeated, plainCookie } from './cookie-header.js'
 import { lifeSeconds } from './cookie-life.js'
 import { isSecureName, type SessionCookieOptions } from './cookie-options.js'
@@ -223,7 +224,7 @@ export function secretsOf(
     const got: unknown = typeof secret === 'number' ? 'number' : secret
     throw new InvalidOptionError('secret', 'a string, or a list of them, unless createCluster has a secret', got)
   }
-  return secrets as readonly string[]
+  return withTrimmed(secrets as readonly string[])
 }
 
 /** Makes a `Set-Cookie` value. `maxAgeMs`: 0 deletes the cookie; null: the browser keeps it until it closes. */

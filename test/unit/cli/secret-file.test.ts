@@ -4,16 +4,22 @@ import { readSecrets } from '../../../lib/cli/secret-file.js'
 import { secretFile } from '../../integration/cli-helpers.js'
 import { MemoryTerminal } from './memory-terminal.js'
 
-test('each line of the file is a secret', t => {
+test('each line of the file is a secret, and so is the whole text', t => {
   const terminal = new MemoryTerminal()
-  t.deepEqual(readSecrets(secretFile(t, 'old secret\r\n\n  new secret\n'), terminal), ['old secret', 'new secret'])
+  const text = '# managed by a tool\nthe secret that is old\r\n\n  the secret that is new\n'
+  t.deepEqual(readSecrets(secretFile(t, text), terminal), [
+    'the secret that is old',
+    'the secret that is new',
+    text,
+    text.trim(),
+  ])
   t.deepEqual(terminal.warned, [])
 })
 
 test('a file that every user can read brings a warning, which says what to do', t => {
   const terminal = new MemoryTerminal()
-  const file = secretFile(t, 'a secret', 0o644)
-  t.deepEqual(readSecrets(file, terminal), ['a secret'])
+  const file = secretFile(t, 'a secret of the group', 0o644)
+  t.deepEqual(readSecrets(file, terminal), ['a secret of the group'])
   t.is(terminal.warned.length, 1)
   t.regex(terminal.warned[0] ?? '', /^Warning: every user of this host can read .*: chmod 600 \//)
 })
@@ -26,6 +32,6 @@ test('a file that is missing or empty is an error', t => {
   })
   t.throws(() => readSecrets(secretFile(t, ' \n'), terminal), {
     instanceOf: UsageError,
-    message: /is empty. Make one: openssl/,
+    message: /Make one: openssl.*only empty lines/,
   })
 })
