@@ -5,6 +5,8 @@ export interface OptionRule<T> {
   readonly expected: string
   readonly fallback: T
   readonly accepts: (value: unknown) => boolean
+  /** Converts a value as the environment has it, before it is checked. */
+  readonly parse?: (value: unknown) => unknown
 }
 
 /** Types of an option's value. An option of any other type is a block of further options. */
@@ -30,6 +32,23 @@ export function wholeNumber(fallback: number, least: number, most: number): Opti
     expected: `a whole number from ${least} to ${most}`,
     fallback,
     accepts: value => Number.isInteger(value) && (value as number) >= least && (value as number) <= most,
+  }
+}
+
+/** A port from `least` on, also as a string of digits. */
+export function portNumber(fallback: number, least: number): OptionRule<number> {
+  return {
+    ...wholeNumber(fallback, least, 65_535),
+    parse: value => (typeof value === 'string' && /^\s*\d+\s*$/.test(value) ? Number(value) : value),
+  }
+}
+
+/** A list whose items can also be in one string, separated by commas or spaces. */
+export function separated<T>(rule: OptionRule<T>): OptionRule<T> {
+  const split = (item: unknown): unknown[] => (typeof item === 'string' ? (item.match(/[^\s,]+/g) ?? []) : [item])
+  return {
+    ...rule,
+    parse: value => (Array.isArray(value) ? value.flatMap(split) : typeof value === 'string' ? split(value) : value),
   }
 }
 
@@ -83,8 +102,9 @@ export function resolve<Options>(rules: RulesOf<Options>, given: Given<Options> 
 
 /** Returns the value if the rule allows it. Throws an InvalidOptionError if not. */
 export function accepted(rule: OptionRule<unknown>, value: unknown, name: string): unknown {
-  if (!rule.accepts(value)) throw new InvalidOptionError(name, rule.expected, value)
-  return value
+  const parsed = rule.parse === undefined ? value : rule.parse(value)
+  if (!rule.accepts(parsed)) throw new InvalidOptionError(name, rule.expected, value)
+  return parsed
 }
 
 /** Whether a value can be a block of options. */

@@ -2,7 +2,7 @@ import type { Buffer } from 'node:buffer'
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { createServer, type RequestListener, Server } from 'node:http'
 import { InvalidOptionError, ListenError } from '../errors.js'
-import { checkNames, custom, type RulesOf, resolve, text, wholeNumber } from '../options.js'
+import { checkNames, custom, portNumber, type RulesOf, resolve, text, wholeNumber } from '../options.js'
 import { createNodeRuntime } from '../runtime/node-runtime.js'
 import type { Endpoint, Listener, Runtime, Stream, StreamHandlers, Timer } from '../runtime/runtime.js'
 import { AjpConnection, type AjpContext, type AjpCounters, noCounts } from './ajp-connection.js'
@@ -50,7 +50,7 @@ type ResolvedOptions = Required<Omit<AjpServerOptions, 'allowedRequestAttributes
 
 const RULES: RulesOf<ResolvedOptions> = {
   host: text('127.0.0.1', /^[\w.:%-]{1,255}$/, 'an IP address or a host name'),
-  port: wholeNumber(8_009, 0, 65_535),
+  port: portNumber(8_009, 0),
   secret: custom('', 'a text that is not empty', value => typeof value === 'string' && value !== ''),
   packetSize: wholeNumber(8_192, 8_192, 65_536),
   maxConnections: wholeNumber(1_024, 1, 65_536),

@@ -1,4 +1,4 @@
-import { accepted, oneOf, type RulesOf, resolve, text, wholeNumber } from '../options.js'
+import { accepted, oneOf, portNumber, type RulesOf, resolve, text, wholeNumber } from '../options.js'
 
 /** How clients move between the members. */
 export interface RebalanceOptions {
@@ -24,7 +24,7 @@ const RULES: RulesOf<Required<RebalanceOptions>> = {
   how: oneOf('cookie', 'cookie', 'redirect'),
   weight: wholeNumber(1, 0, 100),
   waitMs: wholeNumber(100, 0, 60_000),
-  agentPort: wholeNumber(0, 0, 65_535),
+  agentPort: portNumber(0, 0),
   agentHost: text('127.0.0.1', /^[\w.:%-]{1,255}$/, 'an IP address or a host name'),
 }
 

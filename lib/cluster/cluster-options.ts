@@ -6,7 +6,18 @@ import { tcpFailureDetector } from '../channel/interceptors/tcp-failure-detector
 import { InvalidOptionError } from '../errors.js'
 import { isWildcard, parseAddress } from '../membership/address-text.js'
 import { WORKER } from '../membership/worker-name.js'
-import { checkNames, custom, isBlock, oneOf, type RulesOf, resolve, text, wholeNumber } from '../options.js'
+import {
+  checkNames,
+  custom,
+  isBlock,
+  oneOf,
+  portNumber,
+  type RulesOf,
+  resolve,
+  separated,
+  text,
+  wholeNumber,
+} from '../options.js'
 import { type ReplicaOptionsInput, resolveReplicaOptions } from '../replication/model/options.js'
 import type { Runtime } from '../runtime/runtime.js'
 import { resolveSecurity, type SecurityOptions } from '../security/security-options.js'
@@ -36,16 +47,14 @@ const CHANNEL_RULES: RulesOf<
       new RegExp(`^2(2[4-9]|3\\d)(\\.${BYTE}){3}$`),
       'an IPv4 multicast address, 224.0.0.0 to 239.255.255.255',
     ),
-    port: wholeNumber(45_564, 1, 65_535),
+    port: portNumber(45_564, 1),
     bind: text('auto', new RegExp(`^(auto|${BYTE}(\\.${BYTE}){3})$`), "'auto' or the IPv4 address of an interface"),
     ttl: wholeNumber(1, 0, 255),
     frequency: wholeNumber(500, 10, 60_000),
     dropTime: wholeNumber(3_000, 20, 600_000),
-    members: custom<readonly string[]>([], "a list of 'host:port', 1,024 at most", isSeedList),
-    dns: custom<string | readonly string[]>(
-      [],
-      "'name:port' or a name with SRV records, or a list of them",
-      isNameList,
+    members: separated(custom<readonly string[]>([], "a list of 'host:port', 1,024 at most", isSeedList)),
+    dns: separated(
+      custom<string | readonly string[]>([], "'name:port' or a name with SRV records, or a list of them", isNameList),
     ),
     suspicionMs: wholeNumber(1_500, 0, 600_000),
     hungGraceMs: wholeNumber(10_000, 0, 3_600_000),
@@ -54,7 +63,7 @@ const CHANNEL_RULES: RulesOf<
   receiver: {
     address: text('auto', /^[\w.:%-]{1,255}$/, "'auto', an IP address or a host name"),
     announce: custom('auto', "'auto', 'host' or 'host:port' (of IPv6 '[address]:port')", isAnnounced),
-    port: wholeNumber(4_000, 0, 65_535),
+    port: portNumber(4_000, 0),
     autoBind: wholeNumber(100, 1, 10_000),
     maxFrameBytes: wholeNumber(1_048_576, 65_536, 67_108_864),
   },
@@ -177,6 +186,7 @@ export function resolveClusterOptions(
     const expected = `at least twice membership.frequency (${membership.frequency})`
     throw new InvalidOptionError('membership.dropTime', expected, membership.dropTime)
   }
+  if (membership.members.length + membership.dns.length === 0) warnOfNoAddresses(options.membership ?? {})
   checkInterceptors(interceptors)
   const codec = given === 'json' ? JSON_CODEC : given
   if (codec !== undefined && (typeof codec?.encode !== 'function' || typeof codec.decode !== 'function')) {
@@ -207,6 +217,19 @@ export function resolveClusterOptions(
     rebalance: rebalance === undefined ? undefined : resolveRebalance(rebalance),
     codec,
   }
+}
+
+/** A variable that is not set would leave each server alone, and each would look healthy. `members: []` says that this is meant. */
+function warnOfNoAddresses(given: Partial<MembershipOptions>): void {
+  const named = (['dns', 'members'] as const).filter(name => name in given)
+  const unset = named.filter(name => !Array.isArray(given[name]) || given[name].length > 0)
+  const isStatic = given.service === 'static'
+  if (unset.length === 0 && (named.length > 0 || !isStatic)) return
+  process.emitWarning(
+    `The option membership.${unset[0] ?? 'dns or membership.members'} is not set, so this member ` +
+      `${isStatic ? 'looks for no others' : 'can find others by multicast only'}. If that is meant, give an empty list.`,
+    { code: 'TRIBELINE_NO_ADDRESSES' },
+  )
 }
 
 /** PM2 numbers its processes. Otherwise the number follows from the port, when the member listens. */

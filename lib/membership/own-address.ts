@@ -5,10 +5,12 @@ const LOOPBACK = '127.0.0.1'
 
 /**
  * The first address of this host that others may reach, IPv4 before IPv6, or loopback. Link-local IPv6 addresses do not
- * count, because they need the name of an interface.
+ * count, because they need the name of an interface. Link-local IPv4 addresses come last: in clouds they lead only to the host.
  */
 export function ownAddress(network: Pick<Network, 'addresses'>): string {
-  return outsideAddress(network, 'IPv4') ?? outsideAddress(network, 'IPv6') ?? LOOPBACK
+  return (
+    preferred([outsideAddress(network, 'IPv4'), outsideAddress(network, 'IPv6')].flatMap(one => one ?? [])) ?? LOOPBACK
+  )
 }
 
 /**
@@ -41,7 +43,12 @@ export function multicastGroup(address: string, ttl: number, network: Pick<Netwo
 }
 
 function outsideAddress(network: Pick<Network, 'addresses'>, wanted: 'IPv4' | 'IPv6'): string | undefined {
-  return network
+  const outside = network
     .addresses()
-    .find(({ address, family, internal }) => family === wanted && !internal && !/^fe[89ab]/i.test(address))?.address
+    .filter(({ address, family, internal }) => family === wanted && !internal && !/^fe[89ab]/i.test(address))
+  return preferred(outside.map(({ address }) => address))
+}
+
+function preferred(addresses: readonly string[]): string | undefined {
+  return addresses.find(address => !address.startsWith('169.254.')) ?? addresses[0]
 }

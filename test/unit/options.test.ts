@@ -106,8 +106,8 @@ const isFunction = (value: unknown): boolean => typeof value === 'function'
 
 /** Values of `NONSENSE` that these options allow. */
 const MAKES_SENSE: Readonly<Record<string, (value: unknown) => boolean>> = {
-  'membership.members': isList,
-  'membership.dns': value => value === 'x' || isList(value),
+  'membership.members': value => typeof value === 'string' || isList(value),
+  'membership.dns': value => typeof value === 'string' || isList(value),
   'sessions.merge': isFunction,
   'sessions.exclude': value => isList(value) || isFunction(value) || typeof value === 'string',
   'sessions.application': value => value === '',
@@ -216,7 +216,8 @@ const wrongClusters: readonly (readonly [options: unknown, message: RegExp])[] =
   [{ interceptors: [dispatch] }, /^Option interceptors\[0\] must be an interceptor: .*; got a function$/],
   [{ interceptors: [dispatch(), null] }, /^Option interceptors\[1\] must be an interceptor: .*; got null$/],
   [{ interceptors: [{ name: 'mine', send: 1 }] }, /^Option interceptors\[0\]\.send must be a function; got 1$/],
-  [{ membership: { members: 'a:1' } }, /^Option membership\.members must be a list of 'host:port'/],
+  [{ membership: { members: 'a:1, b' } }, /^Option membership\.members\[1\] must be 'host:port' .*; got "b"$/],
+  [{ membership: { members: 1 } }, /^Option membership\.members must be a list of 'host:port'/],
   [{ membership: { members: ['a:1', 'b'] } }, /^Option membership\.members\[1\] must be 'host:port' .*; got "b"$/],
   [{ membership: { members: ['http://a:1'] } }, /^Option membership\.members\[0\] must be .*; got "http:\/\/a:1"$/],
   [{ membership: { members: ['::1:4000'] } }, /^Option membership\.members\[0\] must be .*; got "::1:4000"$/],
