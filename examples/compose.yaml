@@ -6,6 +6,9 @@
 #   docker compose up --build
 #   curl -c jar -b jar localhost:8080                     # then with 8081 and 8082: the counter goes on
 #
+# The sessions outlive the end of one container, but NOT an update: "docker compose up" replaces all containers together. To keep
+# them, add session servers that you do not update with the shop (lib/docs/session-servers.md).
+#
 # Tested: container.mjs with this environment, on two hosts with a DNS server, and the commands that build the image. The
 # file itself was only checked against the schema of Compose. No container was started from it.
 services:
@@ -24,7 +27,7 @@ services:
       replicas: 3
     environment:
       CLUSTER_SECRET: ${CLUSTER_SECRET:?Set it to the output of "openssl rand -base64 32"}
-      # The name of the service leads to the addresses of all its containers.
+      # The name of the service leads to the addresses of all its containers. In Swarm it is tasks.shop:4000.
       CLUSTER_DNS: shop:4000
     ports:
       - 8080-8082:8080

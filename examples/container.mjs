@@ -1,23 +1,26 @@
 /**
  * A server for containers: its configuration is one secret and one DNS name, both from the environment.
- * Install: npm install tribeline express
- * Start, in two terminals, after "export CLUSTER_SECRET=a-secret-of-at-least-16-characters CLUSTER_DNS=localhost:4000":
+ * Install: npm install ./tribeline-*.tgz express
+ * Set CLUSTER_SECRET in both terminals to the same output of "openssl rand -base64 32", and CLUSTER_DNS to localhost:4000.
+ * Start, in two terminals:
  *   node container.mjs node1 8080
  *   node container.mjs node2 8081
  * Then run "curl -c jar -b jar localhost:8080" and "curl -c jar -b jar localhost:8081" in turn: the counter goes on.
  */
 import express from 'express'
-import { createCluster } from 'tribeline'
+import { createCluster, readSecrets } from 'tribeline'
 import { clusterSession, readyHandler } from 'tribeline/http'
 
-const { CLUSTER_SECRET: secret, CLUSTER_DNS: dns, CLUSTER_ADDRESS: address = 'auto', HOSTNAME } = process.env
+const { CLUSTER_DNS: dns, CLUSTER_ADDRESS: address = 'auto', CLUSTER_LOCATION: location, HOSTNAME } = process.env
 const [name = HOSTNAME, port = '8080'] = process.argv.slice(2)
 const cluster = await createCluster({
   name,
   // Encrypts the traffic between servers, and signs the cookies. To change it, set "old,fresh" first: see lib/docs/security.md.
-  secret: secret?.split(','),
+  secret: readSecrets(process.env.CLUSTER_SECRET),
   membership: { service: 'static', dns },
   receiver: { address },
+  // Containers of one machine fail together. If you add `manager: 'backup'`, the backups are at other locations.
+  sessions: { location },
 })
 
 const app = express()

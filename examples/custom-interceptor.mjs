@@ -1,8 +1,9 @@
 /**
  * An interceptor, a function that sees every message between members. This one counts the bytes from each sender.
- * Install: npm install tribeline
+ * Install: npm install ./tribeline-*.tgz
  * Start: node custom-interceptor.mjs
  */
+import { randomBytes } from 'node:crypto'
 import { createCluster, dispatch, tcpFailureDetector } from 'tribeline'
 
 const bytes = new Map()
@@ -14,12 +15,13 @@ const byteCounter = {
   },
 }
 
+const secret = randomBytes(32).toString('base64')
 // Keeps the cluster on this machine. Leave both out to join members on other machines.
 const here = { membership: { bind: '127.0.0.1' }, receiver: { address: '127.0.0.1' } }
-const left = await createCluster({ name: 'left', ...here })
+const left = await createCluster({ name: 'left', secret, ...here })
 // A list of interceptors replaces the default one, so it names the two default interceptors as well.
 const interceptors = [byteCounter, dispatch(), tcpFailureDetector()]
-const right = await createCluster({ name: 'right', ...here, interceptors })
+const right = await createCluster({ name: 'right', secret, ...here, interceptors })
 
 const session = left.sessions.create()
 for (let count = 1; count <= 10; count++) await left.sessions.commit(session.set('count', count), { ack: 'applied' })

@@ -1,6 +1,6 @@
 /**
  * Members that share a secret, and a stranger that does not have it.
- * Install: npm install tribeline
+ * Install: npm install ./tribeline-*.tgz
  * Start: node encrypted.mjs
  */
 import { randomBytes } from 'node:crypto'

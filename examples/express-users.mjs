@@ -1,6 +1,7 @@
 /**
  * Logins with express-session: each user has at most two, and one request logs a user out on all servers.
- * Install: npm install tribeline express express-session
+ * Install: npm install ./tribeline-*.tgz express express-session
+ * Set CLUSTER_SECRET in both terminals to the same output of "openssl rand -base64 32".
  * Start, in two terminals: node express-users.mjs node1 8080
  *                          node express-users.mjs node2 8081
  * Then: curl -c jar -b jar localhost:8080/login/ann
@@ -10,13 +11,13 @@
 import { promisify } from 'node:util'
 import express from 'express'
 import session from 'express-session'
-import { createCluster } from 'tribeline'
+import { createCluster, readSecrets } from 'tribeline'
 import { routeCookie, sessionOf, TribelineStore } from 'tribeline/express'
 
 const [name = 'node1', port = '8080'] = process.argv.slice(2)
-const secret = process.env.SESSION_SECRET ?? 'only for this example'
 const cluster = await createCluster({
   name,
+  secret: readSecrets(process.env.CLUSTER_SECRET),
   users: { maxSessions: 2 },
   // These two lines keep the cluster on this machine. Leave them out to join servers on other machines.
   membership: { bind: '127.0.0.1' },
@@ -25,8 +26,15 @@ const cluster = await createCluster({
 const { users } = cluster
 
 const app = express()
-app.use(routeCookie({ cluster, secret }))
-app.use(session({ secret, store: new TribelineStore({ cluster }), resave: false, saveUninitialized: false }))
+app.use(routeCookie({ cluster }))
+app.use(
+  session({
+    secret: cluster.cookieSecrets,
+    store: new TribelineStore({ cluster }),
+    resave: false,
+    saveUninitialized: false,
+  }),
+)
 app.get('/', (req, res) => {
   const user = sessionOf(req)?.principal
   res.send(user === undefined ? `${name}: not logged in\n` : `${name}: ${user}, ${users.count(user)} logins\n`)

@@ -1,20 +1,21 @@
 /**
  * An Express server with express-session. Its sessions are on all servers.
- * Install: npm install tribeline express express-session
+ * Install: npm install ./tribeline-*.tgz express express-session
+ * Set CLUSTER_SECRET in both terminals to the same output of "openssl rand -base64 32".
  * Start, in two terminals: node express.mjs node1 8080
  *                          node express.mjs node2 8081
  * Then run "curl -c jar -b jar localhost:8080" and "curl -c jar -b jar localhost:8081" in turn: the counter goes on.
  */
 import express from 'express'
 import session from 'express-session'
-import { createCluster } from 'tribeline'
+import { createCluster, readSecrets } from 'tribeline'
 import { routeCookie, TribelineStore } from 'tribeline/express'
 import { readyHandler } from 'tribeline/http'
 
 const [name = 'node1', port = '8080'] = process.argv.slice(2)
-const secret = process.env.SESSION_SECRET ?? 'only for this example'
 const cluster = await createCluster({
   name,
+  secret: readSecrets(process.env.CLUSTER_SECRET),
   // These two lines keep the cluster on this machine. Leave them out to join servers on other machines.
   membership: { bind: '127.0.0.1' },
   receiver: { address: '127.0.0.1' },
@@ -23,8 +24,15 @@ const cluster = await createCluster({
 const app = express()
 app.get('/ready', readyHandler(cluster))
 // Tells a load balancer which server has answered, and each server which write of this client it must have.
-app.use(routeCookie({ cluster, secret }))
-app.use(session({ secret, store: new TribelineStore({ cluster }), resave: false, saveUninitialized: false }))
+app.use(routeCookie({ cluster }))
+app.use(
+  session({
+    secret: cluster.cookieSecrets,
+    store: new TribelineStore({ cluster }),
+    resave: false,
+    saveUninitialized: false,
+  }),
+)
 app.get('/', (req, res) => {
   req.session.visits = (req.session.visits ?? 0) + 1
   res.send(`${name}: visit ${req.session.visits}\n`)

@@ -1,18 +1,20 @@
 /**
  * A Koa server. Its sessions are on all servers.
- * Install: npm install tribeline koa
+ * Install: npm install ./tribeline-*.tgz koa
+ * Set CLUSTER_SECRET in both terminals to the same output of "openssl rand -base64 32".
  * Start, in two terminals: node koa.mjs node1 8080
  *                          node koa.mjs node2 8081
  * Then run "curl -c jar -b jar localhost:8080" and "curl -c jar -b jar localhost:8081" in turn: the counter goes on.
  */
 import Koa from 'koa'
-import { createCluster } from 'tribeline'
+import { createCluster, readSecrets } from 'tribeline'
 import { readyAnswer } from 'tribeline/http'
 import { koaSession } from 'tribeline/koa'
 
 const [name = 'node1', port = '8080'] = process.argv.slice(2)
 const cluster = await createCluster({
   name,
+  secret: readSecrets(process.env.CLUSTER_SECRET),
   // These two lines keep the cluster on this machine. Leave them out to join servers on other machines.
   membership: { bind: '127.0.0.1' },
   receiver: { address: '127.0.0.1' },
@@ -26,7 +28,7 @@ app.use((ctx, next) => {
   ctx.set(headers)
   ctx.body = body
 })
-app.use(koaSession({ cluster, secret: process.env.SESSION_SECRET ?? 'only for this example' }))
+app.use(koaSession({ cluster }))
 app.use(ctx => {
   if (ctx.path === '/logout') {
     ctx.session.invalidate()

@@ -1,6 +1,7 @@
 /**
  * A logout on one server closes the open connections of that user on all servers.
- * Install: npm install tribeline express
+ * Install: npm install ./tribeline-*.tgz express
+ * Set CLUSTER_SECRET in both terminals to the same output of "openssl rand -base64 32".
  * Start, in two terminals: node live-logout.mjs node1 8080
  *                          node live-logout.mjs node2 8081
  * Then: curl -c jar -b jar localhost:8080/login/ann
@@ -8,12 +9,13 @@
  *       curl localhost:8080/end-all/ann
  */
 import express from 'express'
-import { createCluster } from 'tribeline'
+import { createCluster, readSecrets } from 'tribeline'
 import { clusterSession } from 'tribeline/http'
 
 const [name = 'node1', port = '8080'] = process.argv.slice(2)
 const cluster = await createCluster({
   name,
+  secret: readSecrets(process.env.CLUSTER_SECRET),
   // A third login of the same user ends the first one.
   users: { maxSessions: 2 },
   // These two lines keep the cluster on this machine. Leave them out to join servers on other machines.
@@ -23,7 +25,7 @@ const cluster = await createCluster({
 cluster.users.on('ended', ({ principal, why }) => console.log(`${name}: a session of ${principal} ended (${why})`))
 
 const app = express()
-app.use(clusterSession({ cluster, secret: process.env.SESSION_SECRET ?? 'only for this example' }))
+app.use(clusterSession({ cluster }))
 app.get('/login/:user', async (req, res) => {
   await req.session.login(req.params.user)
   res.send(`${name}: hello ${req.params.user}\n`)

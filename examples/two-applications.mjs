@@ -1,18 +1,20 @@
 /**
  * Two applications that share a session: both know the user, and each has a counter of its own.
- * Install: npm install tribeline express
+ * Install: npm install ./tribeline-*.tgz express
+ * Set CLUSTER_SECRET in both terminals to the same output of "openssl rand -base64 32".
  * Start, in two terminals: node two-applications.mjs shop 8080
  *                          node two-applications.mjs forum 8081
  * Then: curl -c jar -b jar localhost:8080/login/ann
  *       curl -c jar -b jar localhost:8081
  */
 import express from 'express'
-import { createCluster } from 'tribeline'
+import { createCluster, readSecrets } from 'tribeline'
 import { clusterSession } from 'tribeline/http'
 
 const [application = 'shop', port = '8080'] = process.argv.slice(2)
 const cluster = await createCluster({
   name: `${application}-1`,
+  secret: readSecrets(process.env.CLUSTER_SECRET),
   // These two lines keep the cluster on this machine. Leave them out to join servers on other machines.
   membership: { bind: '127.0.0.1' },
   receiver: { address: '127.0.0.1' },
@@ -22,8 +24,7 @@ const app = express()
 app.use(
   clusterSession({
     cluster,
-    // Both applications need the same secret and the same cookie. On different subdomains, set `cookie.domain` as well.
-    secret: process.env.SESSION_SECRET ?? 'only for this example',
+    // Both applications need the same cookie. On different subdomains, set `cookie.domain` as well.
     // Each application has its own attributes. Only the attributes named in `shared` are common to both.
     application,
     shared: ['user'],

@@ -1,6 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
+import { blocksOf, manualBlocks } from './examples/manual-blocks.js'
 
 /** From left to right: a room imports only from itself and from rooms to its left. */
 const ROOMS = [
@@ -162,6 +163,18 @@ test('links between pages lead to files and headings that exist', t => {
     }),
   )
   t.deepEqual(wrong, [])
+})
+
+test('programs for users have a secret, but no fixed one, and install no package of our name from a registry', t => {
+  const examples = files('examples', '.mjs').map(name => ({ name, code: read(name) }))
+  const wrong = [...blocksOf(root, 'README.md'), ...manualBlocks(root), ...examples].filter(
+    ({ code }) =>
+      /secret\w* ?(:|=|\?\?) ?['"]\w|npm install tribeline/i.test(code) || /createCluster\((?![^)]*secret)/.test(code),
+  )
+  t.deepEqual(
+    wrong.map(({ name }) => name),
+    [],
+  )
 })
 
 /** The headings of a page as links name them. */

@@ -21,6 +21,17 @@ spec:
       # After SIGTERM a server answers for 5 more seconds, until no new request comes. Then it finishes its requests and hands
       # over what only it has. This takes at most 20 seconds by default, and needs no preStop hook.
       terminationGracePeriodSeconds: 30
+      # If all pods ran on one node, its failure would end all sessions. With one node, they still start.
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: DoNotSchedule
+          nodeTaintsPolicy: Honor
+          labelSelector:
+            matchLabels:
+              app: shop
+          # Pods of the release that is being replaced do not count.
+          matchLabelKeys: [pod-template-hash]
       containers:
         - name: shop
           image: shop:1
@@ -38,6 +49,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            - name: CLUSTER_LOCATION
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
           ports:
             - name: http
               containerPort: 8080

@@ -8,8 +8,8 @@
 #
 # The image is that of ../compose.yaml. Push it to your registry, and change `image`.
 #
-# Tested: container.mjs with the environment of these files, on two hosts with a DNS server. The files themselves were only
-# checked against the schema of Kubernetes. They were not applied to a cluster.
+# Tested: container.mjs with the environment of these files, on two hosts with a DNS server. The files themselves have not been
+# applied to a cluster.
 
 # The servers find each other by this name. It leads to the addresses of all pods.
 apiVersion: v1

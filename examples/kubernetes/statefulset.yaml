@@ -19,6 +19,15 @@ spec:
       # After SIGTERM a server answers for 5 more seconds, until no new request comes. Then it finishes its requests and hands
       # over what only it has. This takes at most 20 seconds by default, and needs no preStop hook.
       terminationGracePeriodSeconds: 30
+      # If all pods ran on one node, its failure would end all sessions. With one node, they still start.
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: DoNotSchedule
+          nodeTaintsPolicy: Honor
+          labelSelector:
+            matchLabels:
+              app: shop
       containers:
         - name: shop
           image: shop:1
@@ -36,6 +45,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            - name: CLUSTER_LOCATION
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
           ports:
             - name: http
               containerPort: 8080

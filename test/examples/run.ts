@@ -160,7 +160,8 @@ async function runServers(file: string, { names = ['node1', 'node2'], steps }: S
 /** @throws if the line "Install: npm install …" does not name exactly the packages that the example imports */
 function checkInstallLine(file: string): void {
   const text = readFileSync(file, 'utf8')
-  const named = /^ \* Install: npm install (.+)$/m.exec(text)?.[1]?.split(' ') ?? []
+  const named =
+    /^ \* Install: npm install (.+)$/m.exec(text)?.[1]?.replace('./tribeline-*.tgz', 'tribeline').split(' ') ?? []
   const imports = [...text.matchAll(/^import .* from '((?:@[^/']+\/)?[^/']+)/gm)].map(([, name = '']) => name)
   const needed = new Set(imports.filter(name => !name.startsWith('node:')))
   if (named.length !== needed.size || !named.every(name => needed.has(name))) {

@@ -1,0 +1,134 @@
+/** Runs the blocks of the README or of the manual. `manual.ts` starts it in the folder where the package is installed. */
+import assert from 'node:assert/strict'
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
+import { once } from 'node:events'
+import { rmSync, writeFileSync } from 'node:fs'
+import { type Block, blocksOf, manualBlocks } from './manual-blocks.js'
+
+const ROOT = 'node_modules/tribeline'
+const blocks = manualBlocks(ROOT).filter(({ language }) => language === 'js' || language === 'sh')
+const codeOf = (name: string): string =>
+  blocks.find(block => block.name === name)?.code ?? assert.fail(`There is no ${name}`)
+
+const APP = "import express from 'express'\nconst app = express()\n"
+const SESSIONS = "import { clusterSession } from 'tribeline/http'\napp.use(clusterSession({ cluster }))\n"
+const COUNTER = `app.get('/', (req, res) => res.send('visit ' + (req.session.visits = (req.session.visits ?? 0) + 1)))
+const server = app.listen(process.env.PORT)\n`
+/** Completes a block that only makes a cluster. */
+const served = (code: string): string => code + APP + SESSIONS + COUNTER
+const SHOP = served(codeOf('discovery.md js 1').replace('secret,', 'secret, name: process.env.NAME, rebalance: {},'))
+
+/** How a block is tried. By default it runs as two servers, which must count the same visits. */
+interface Trial {
+  /** The program, if the block is only a part of one. */
+  readonly program?: (code: string) => string
+  /** A command that runs beside the servers. */
+  readonly beside?: string
+  /** A further check, when the visits are counted. */
+  readonly check?: (code: string) => void
+  readonly isAlone?: boolean
+}
+
+const REDIS = "redis-server --bind 127.0.0.1 --save ''"
+const answers = (path: string, pattern: RegExp) => (): void => assert.match(curl(`localhost:8080${path}`), pattern)
+
+const TRIALS: Readonly<Record<string, Trial>> = {
+  'admin.md js 1': {
+    program: code => `${SHOP}const isAdministrator = () => true\n${code}`,
+    check: answers('/admin/api/report', /"web2"/),
+  },
+  'admin.md js 2': {
+    program: code =>
+      codeOf('frameworks.md js 3').replace(
+        'await app.listen',
+        `import { adminHandler } from 'tribeline/admin'\n{ const fastify = app, authorize = () => ['read']\n${code}}\nawait app.listen`,
+      ),
+    check: answers('/admin/api/report', /"members"/),
+  },
+  'commands.md sh 1': {
+    program: () => `${SHOP}await cluster.users.login(cluster.sessions.create(), 'ann')`,
+    check: code => assert.match(shell(code), /ann/),
+  },
+  'frameworks.md js 9': {
+    program: code => codeOf('frameworks.md js 8') + code.replace('const over =', 'socket.end()\nconst over ='),
+    check: () => {
+      const headers = [
+        'Connection: Upgrade',
+        'Upgrade: websocket',
+        'Sec-WebSocket-Version: 13',
+        `Sec-WebSocket-Key: ${'A'.repeat(22)}==`,
+      ]
+      assert.match(curl(`${headers.map(header => `-H '${header}'`).join(' ')} localhost:8081 || true`), /visits: 3/)
+    },
+  },
+  'logins.md js 1': {
+    program: code => `${SHOP}app.get('/try', async (req, res) => {\n${code}res.send('done') })`,
+    check: answers('/try', /^done$/),
+  },
+  'operations.md js 1': { program: code => SHOP + code, check: answers('/ready', /ready/) },
+  'rebalancing.md js 1': { program: code => SHOP + code },
+  'redis.md js 1': { beside: REDIS },
+  'redis.md js 2': {
+    beside: REDIS,
+    program: code =>
+      `${APP}import session from 'express-session'\nconst client = (await import('redis')).createClient()\n${code}${COUNTER}`,
+  },
+  'session-servers.md js 1': { beside: codeOf('session-servers.md sh 1') },
+  'testing.md js 1': { isAlone: true },
+}
+
+/** On a busy machine, `status` and `doctor` rightly report a problem. Every other command must succeed. */
+function shell(script: string): string {
+  const trap = `trap 'code=$?; [[ $code = 1 && $BASH_COMMAND =~ tribeline\\ (status|doctor) ]] || exit $code' ERR`
+  return execFileSync('bash', ['-c', `${trap}\n${script}`], { encoding: 'utf8', timeout: 180_000 })
+}
+
+function curl(rest: string): string {
+  return shell(`curl -s --retry 60 --retry-connrefused --retry-delay 1 -c jar -b jar ${rest}`).trim()
+}
+
+function tryReadme(): void {
+  const [, , program, ...rest] = blocksOf(ROOT, 'README.md')
+  writeFileSync('server.mjs', program?.code ?? '')
+  const script = rest.map(({ code }) => code).join('')
+  const output = shell(script)
+  assert.deepEqual(output.match(/^node\d: visit \d$/gm), script.match(/node\d: visit \d$/gm) ?? 'some visits')
+  assert.match(output, /^node1 +\S.*\nnode2 +\S/m, '`status` shows both servers')
+  console.log('PASS README.md')
+}
+
+async function tryBlock({ name, code }: Block): Promise<void> {
+  const { program = code.includes('process.env.PORT') ? String : served, beside, check, isAlone } = TRIALS[name] ?? {}
+  const children: ChildProcess[] = []
+  const start = (command: string, env = {}): number =>
+    children.push(
+      spawn('bash', ['-c', command], {
+        env: { ...process.env, ...env },
+        detached: true,
+        stdio: ['ignore', 'ignore', 'inherit'],
+      }),
+    )
+  writeFileSync('server.mjs', program(code))
+  rmSync('jar', { force: true })
+  try {
+    if (beside !== undefined) start(beside)
+    for (const [visit, server] of (isAlone ? [0, 0] : [0, 1, 0]).entries()) {
+      if (visit === server) start('node server.mjs', { PORT: 8_080 + server, NAME: `web${server + 1}` })
+      assert.equal(curl(`localhost:${8_080 + server}`), `visit ${visit + 1}`, name)
+    }
+    check?.(code)
+    console.log(`PASS ${name}`)
+  } finally {
+    const running = children.filter(({ exitCode }) => exitCode === null)
+    for (const { pid } of running) process.kill(-pid!, 'SIGKILL')
+    await Promise.all(running.map(child => once(child, 'exit')))
+  }
+}
+
+if (process.argv[2] === 'readme') tryReadme()
+else {
+  Object.assign(process.env, { CLUSTER_SECRET: randomUUID(), SESSION_SECRET: randomUUID() })
+  for (const block of blocks)
+    if (!Object.values(TRIALS).some(({ beside }) => beside === block.code)) await tryBlock(block)
+}

@@ -1,0 +1,75 @@
+/**
+ * Installs the package as the README says, and runs the blocks of all pages. They use the default ports and multicast, so they get
+ * a network namespace of their own. Their processes end with it.
+ */
+import assert from 'node:assert/strict'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join, resolve } from 'node:path'
+import { blocksOf } from './manual-blocks.js'
+
+const ISOLATED = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
+const ADDRESS = '10.99.0.1'
+const NETWORK = `ip link set lo up
+ip link add here type veth peer name there
+ip address add ${ADDRESS}/24 dev here && ip link set here up && ip link set there up
+ip route add 224.0.0.0/4 dev here
+until ip link show here | grep -q 'state UP'; do sleep 0.1; done
+mount --bind hosts /etc/hosts`
+/** What the pages need besides the packages of the README. */
+const PACKAGES =
+  'fastify @fastify/cookie @fastify/session koa koa-session hono @hono/node-server ws redis classic-level'.split(' ')
+
+function checkLinks(root: string): void {
+  const pages = readdirSync(root, { recursive: true, encoding: 'utf8' }).filter(name =>
+    /^(?!node_modules).*\.md$/.test(name),
+  )
+  const broken = pages.flatMap(page =>
+    [...readFileSync(join(root, page), 'utf8').matchAll(/\]\((?!\w+:)([^)#]+)/g)].flatMap(([, target = '']) =>
+      existsSync(join(root, dirname(page), target)) ? [] : `${page}: ${target}`,
+    ),
+  )
+  assert.deepEqual(broken, [], 'links in the installed package')
+}
+
+function main(folder: string): void {
+  const [clone, shop] = [join(folder, 'tribeline'), join(folder, 'shop')]
+  const [first, install] = blocksOf('.', 'README.md')
+  // These are steps of their own in `.ci/run`.
+  assert.equal(first?.code, 'npm ci && npm run demo\nnpm cit\n')
+  cpSync('.', clone, { recursive: true, filter: path => !/(^|\/)(node_modules|dist|\.git)$/.test(path) })
+  symlinkSync(resolve('node_modules'), join(clone, 'node_modules'))
+  const env = {
+    ...process.env,
+    npm_config_audit: 'false',
+    npm_config_update_notifier: 'false',
+    npm_config_loglevel: 'error',
+  }
+  execFileSync('bash', ['-ec', install?.code ?? 'false'], { cwd: clone, env })
+  checkLinks(join(shop, 'node_modules/tribeline'))
+  writeFileSync(join(shop, 'hosts'), `127.0.0.1 localhost cache\n${ADDRESS} shop sessions\n`)
+  const run = (part: string): unknown =>
+    execFileSync(
+      'unshare',
+      [...ISOLATED, 'bash', '-ec', `${NETWORK}\nnode "$0" ${part}`, resolve('dist/test/examples/manual-programs.js')],
+      {
+        cwd: shop,
+        env,
+        stdio: 'inherit',
+      },
+    )
+  run('readme')
+  const { devDependencies } = JSON.parse(readFileSync('package.json', 'utf8'))
+  execFileSync('npm', ['install', ...PACKAGES.map(name => `${name}@${devDependencies[name] ?? 'latest'}`)], {
+    cwd: shop,
+    env,
+  })
+  run('manual')
+}
+
+if (spawnSync('unshare', [...ISOLATED, 'ip', 'link', 'add', 'type', 'veth']).status === 0) {
+  const folder = mkdtempSync(join(tmpdir(), 'manual-'))
+  process.on('exit', () => rmSync(folder, { recursive: true }))
+  main(folder)
+} else console.log('SKIP: namespaces cannot be made here')
