@@ -244,7 +244,8 @@ export class GridRecord {
     }
     // The grid waits a tenth longer than the interval. If less than the interval is left, somebody must have used it since.
     this.renewAtMs = nowMs + (ttlMs > intervalMs ? ttlMs - intervalMs : intervalMs / 10)
-    this.usedAtMs = Math.max(this.usedAtMs, nowMs - Math.max(0, intervalMs - ttlMs))
+    // The last renewal is the last use that the grid knows of.
+    this.usedAtMs = Math.max(this.usedAtMs, nowMs - Math.max(0, intervalMs * 1.1 - ttlMs))
   }
 }
 

@@ -364,22 +364,25 @@ export class GridStore implements RecordStore {
       // The copy has ended or was evicted meanwhile. Only the grid knows which, and its answer has only the changes.
       if (known !== undefined && this.#cache.get(known.key) !== known) return await this.#ask(id, isUse)
       if (known !== undefined && sent !== undefined) return this.#renewed(known, answer, sent)
-      return await this.#found(id, answer, epoch)
+      return await this.#found(id, answer, epoch, isUse)
     } catch {
       return this.#cache.find(id)?.survivesOutage(this.#deps.clock.monotonic()) === true ? 'old' : 'busy'
     }
   }
 
-  #found(id: string, answer: GridAnswer, epoch: number): LoadOutcome | Promise<LoadOutcome> {
+  #found(id: string, answer: GridAnswer, epoch: number, isUse: boolean): LoadOutcome | Promise<LoadOutcome> {
     const [kind] = answer
     if (String(kind) === 'none') return this.#takeOver(id)
     if (String(kind) === 'ended' || this.#writer.isEnding(id)) return 'gone'
     if (this.#cache.find(id) !== undefined) return 'here'
     const nowMs = this.#deps.clock.monotonic()
-    const record = this.#cache.begin(id, nowMs)
+    const record = this.#cache.begin(id, isUse ? nowMs : Number.NEGATIVE_INFINITY)
     // Another member may have changed the session while the answer was on its way.
     const isMissed = this.#missed.delete(id)
     record.confirm(answer, record.sent(isMissed ? 0 : epoch), false, nowMs)
+    // Of a session that never expires, the grid knows only when it began.
+    const ageMs = this.#deps.clock.wall() - (readNumber(record.attributes.get(CREATED)) ?? 0)
+    if (!Number.isFinite(record.usedAtMs)) record.usedAtMs = nowMs - Math.max(0, ageMs)
     this.#cache.add(record, 'remote')
     this.#relist(record)
     return 'here'

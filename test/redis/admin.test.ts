@@ -58,3 +58,27 @@ test('without Redis, an administrator sees the copies, and that there may be mor
   await until(() => a.stats().redis?.problem !== undefined)
   await t.throwsAsync(service.drain('a', { ifSafe: true }), { message: /changes that Redis has not stored/ })
 })
+
+test('the list begins with the sessions that were used last, and listing is no use', async t => {
+  const { member, admin } = await gridGroup(t)
+  const before = await member('before')
+  const ids = Array.from(
+    { length: 20 },
+    () => before.sessions.create({ attributes: [['n', 1]], maxInactiveInterval: 36_000 }).id,
+  )
+  await before.drain({ graceMs: 0 })
+  for (const [at, id] of ids.entries()) {
+    const [key = ''] = await admin.keys(`*${id}`)
+    await admin.pexpire(key, 39_000_000 - at * 600_000)
+  }
+  const [a, b] = await Promise.all([member('a'), member('b')])
+  await b.sessions.load?.(ids[3]!)
+  b.sessions.find(ids[3]!)?.touch()
+  for (const asker of [a, b]) {
+    const { sessions } = await AdminService.of(asker).sessions({ limit: 3 })
+    t.deepEqual(
+      sessions.map(({ id }) => id),
+      [3, 0, 1].map(at => `${ids[at]?.slice(0, 8)}…`),
+    )
+  }
+})
