@@ -36,7 +36,7 @@ export type {
   TopicSendOptions,
 } from './channel/topic.js'
 export { Cluster, type ClusterEvents, type ClusterStats, createChannel, createCluster } from './cluster/cluster.js'
-export type { ClusterOptions } from './cluster/cluster-options.js'
+export type { ClusterOptions, ClusterOptionsInput } from './cluster/cluster-options.js'
 export type { DrainOptions, DrainReport } from './cluster/drain.js'
 export type { BackupTimeOptions, SessionsOptions } from './cluster/sessions-options.js'
 export type { SessionLimitOptions } from './embedded/limit/limit-options.js'

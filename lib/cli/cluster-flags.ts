@@ -2,7 +2,7 @@ import type { ClusterOptions } from '../cluster/cluster-options.js'
 import { InvalidOptionError } from '../errors.js'
 import { parseAddress } from '../membership/address-text.js'
 import { type AnyValues, type Flags, UsageError, type Values } from './command.js'
-import { readSecrets } from './secret-file.js'
+import { commandSecrets } from './secret-file.js'
 import type { Terminal } from './terminal.js'
 
 /** Which group it is, and how to find its members. All commands have these. */
@@ -80,7 +80,7 @@ export function clusterOptionsOf(flags: Flags, values: Values<typeof GROUP_FLAGS
   }
   const hasAddresses = member !== undefined || dns !== undefined
   if (hasAddresses && multicast === undefined && bind === undefined) set('membership.service', 'static')
-  const secrets = readSecrets(values['secret-file'], terminal)
+  const secrets = commandSecrets(values['secret-file'], terminal)
   if (secrets !== undefined) set('secret', secrets)
   return options
 }

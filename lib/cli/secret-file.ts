@@ -1,6 +1,6 @@
 import { readFileSync, statSync } from 'node:fs'
 import { InvalidOptionError } from '../errors.js'
-import { readSecrets as secretsIn, secretsInFile, withTrimmed } from '../security/secrets.js'
+import { readSecrets, secretsInFile, withTrimmed } from '../security/secrets.js'
 import { UsageError } from './command.js'
 import type { Terminal } from './terminal.js'
 
@@ -14,10 +14,10 @@ const OTHERS_READ = 0o004
  *
  * @throws {UsageError} if there is no usable secret. No error contains a part of one
  */
-export function readSecrets(file: string | undefined, terminal: Terminal): readonly string[] | undefined {
+export function commandSecrets(file: string | undefined, terminal: Terminal): readonly string[] | undefined {
   const variable = process.env['CLUSTER_SECRET']
   try {
-    if (file === undefined) return variable ? withTrimmed([...secretsIn(variable), variable]) : undefined
+    if (file === undefined) return variable ? withTrimmed([...readSecrets(variable), variable]) : undefined
     // Only once, because it may be a pipe.
     const bytes = readFileSync(file)
     if ((statSync(file).mode & OTHERS_READ) !== 0 && !file.startsWith(CONTAINER_SECRETS)) {

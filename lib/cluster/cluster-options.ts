@@ -127,6 +127,26 @@ export interface ClusterOptions extends SecurityOptions {
   readonly runtime?: Runtime
 }
 
+/** {@link ClusterOptions} with values as files and the environment have them. */
+export interface ClusterOptionsInput extends Omit<ClusterOptions, 'secret' | 'membership' | 'receiver'> {
+  /** See {@link ClusterOptions.secret}. Bytes are read as a file of secrets. */
+  readonly secret?: ClusterOptions['secret'] | Uint8Array
+  /** See {@link ClusterOptions.membership}. */
+  readonly membership?: {
+    readonly [Name in keyof MembershipOptions]?:
+      | MembershipOptions[Name]
+      | (Name extends 'port' | 'members' ? string : never)
+      | undefined
+  }
+  /** See {@link ClusterOptions.receiver}. */
+  readonly receiver?: {
+    readonly [Name in keyof ReceiverOptions]?:
+      | ReceiverOptions[Name]
+      | (Name extends 'port' ? string : never)
+      | undefined
+  }
+}
+
 /** All options, checked and with defaults filled in. */
 export interface ResolvedClusterOptions extends ResolvedSessionsOptions {
   readonly channel: ChannelOptions

@@ -19,6 +19,7 @@ import type { Runtime } from '../runtime/runtime.js'
 import type { DeltaManager } from '../session/delta-manager.js'
 import type { SessionStats } from '../session/session-manager.js'
 import type { Users } from '../users/users.js'
+import type { ClusterOptionsInput } from './cluster-options.js'
 import {
   type ClusterOptions,
   checkClusterOptions,
@@ -348,7 +349,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
  * @throws {ListenError} if no port in the range is free, or if the address or multicast interface does not belong to
  *   this host
  */
-export async function createCluster(options: ClusterOptions = {}): Promise<Cluster> {
+export async function createCluster(options: ClusterOptionsInput = {}): Promise<Cluster> {
   const { runtime, channel, resolved } = channelOf(options)
   await channel.start()
   const cluster = new Cluster(runtime, channel, resolved)
@@ -366,14 +367,16 @@ export async function createCluster(options: ClusterOptions = {}): Promise<Clust
  *
  * @throws {InvalidOptionError} for an unknown name or a value that is not allowed
  */
-export function createChannel(options: Omit<ClusterOptions, 'sessions' | 'replication'> = {}): Channel {
+export function createChannel(options: Omit<ClusterOptionsInput, 'sessions' | 'replication'> = {}): Channel {
   return channelOf(options, true).channel
 }
 
 function channelOf(
-  options: ClusterOptions,
+  input: ClusterOptionsInput,
   isGuest: boolean = false,
 ): { runtime: Runtime; channel: Channel; resolved: ResolvedClusterOptions } {
+  // The rules of the options convert strings and bytes.
+  const options = input as ClusterOptions
   checkClusterOptions(options)
   const runtime = options.runtime ?? createNodeRuntime()
   const defaultName = `node-${Buffer.from(runtime.random.bytes(4)).toString('hex')}`

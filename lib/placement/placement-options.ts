@@ -40,8 +40,9 @@ export interface SessionPlacement {
 
 type Resolved = Required<SessionPlacementOptions>
 
-const NAME = /^[^\p{Cc}]{0,64}$/u
-const NAME_EXPECTED = 'a text of 1 to 64 letters'
+/** Both forms fit into an announcement. */
+const NAME = /^([^\p{Cc}]{0,64}|[\w.-]{0,253})$/u
+const NAME_EXPECTED = 'a text of 1 to 64 letters, or the name of a host'
 
 const RULES: RulesOf<Resolved> = {
   manager: oneOf('delta', 'delta', 'backup') as RulesOf<Resolved>['manager'],
@@ -88,7 +89,7 @@ export function resolvePlacement(
   )
   const location = own.location || hostName
   if (manager === 'delta') {
-    const odd = PLACEMENT_NAMES.find(name => name !== 'manager' && given[name] !== undefined)
+    const odd = PLACEMENT_NAMES.find(name => name !== 'manager' && name !== 'location' && given[name] !== undefined)
     if (odd !== undefined)
       throw new InvalidOptionError(`sessions.${odd}`, "left out without manager: 'backup'", given[odd])
     return {

@@ -54,3 +54,9 @@ test('a link-local address is chosen last', t => {
   t.is(chosen('169.254.7.2', 'fd00::5'), 'fd00::5')
   t.is(chosen('fe80::1', '169.254.7.2'), '169.254.7.2')
 })
+
+test('the name of any host can be the location, with both managers', t => {
+  const location = 'n'.repeat(253)
+  for (const manager of ['delta', 'backup'] as const)
+    t.like(resolveClusterOptions({ sessions: { manager, location } }, 'node').placement.place, { location })
+})
