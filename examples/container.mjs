@@ -12,7 +12,7 @@ import { createCluster, readSecrets } from 'tribeline'
 import { clusterSession, readyHandler } from 'tribeline/http'
 
 const { CLUSTER_DNS: dns, CLUSTER_ADDRESS: address = 'auto', CLUSTER_LOCATION: location, HOSTNAME } = process.env
-const [name = HOSTNAME, port = '8080'] = process.argv.slice(2)
+const [name = HOSTNAME?.split('.')[0], port = '8080'] = process.argv.slice(2)
 const cluster = await createCluster({
   name,
   // Encrypts the traffic between servers, and signs the cookies. To change it, set "old,fresh" first: see lib/docs/security.md.

@@ -16,6 +16,7 @@ const OTHERS_READ = 0o004
  */
 export function commandSecrets(file: string | undefined, terminal: Terminal): readonly string[] | undefined {
   const variable = process.env['CLUSTER_SECRET']
+  if (file === undefined && variable === '') terminal.warn('Warning: CLUSTER_SECRET is empty, so no secret is used')
   try {
     if (file === undefined) return variable ? withTrimmed([...readSecrets(variable), variable]) : undefined
     // Only once, because it may be a pipe.
@@ -25,6 +26,8 @@ export function commandSecrets(file: string | undefined, terminal: Terminal): re
     }
     return withTrimmed([...secretsInFile(bytes, file), bytes.toString()])
   } catch (error) {
+    // A long secret may be wrapped, with a short last line.
+    if (file === undefined && variable && /^[A-Za-z\d+/]{64,}\r?\n/.test(variable)) return withTrimmed([variable])
     const { message } = error as Error
     if (!(error instanceof InvalidOptionError)) throw new UsageError(`--secret-file cannot be read: ${message}`)
     throw new UsageError(

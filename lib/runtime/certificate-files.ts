@@ -11,6 +11,9 @@ const BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----([^-]*)-----END \1-----/g
  * Node's option for this, `allowPartialTrustChain`, does not reach the contexts of servers.
  */
 const TRUSTED = Buffer.from('3016301406082b0601050507030106082b06010505070302', 'hex')
+/** `serverAuth` and `clientAuth`. */
+const USAGES = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2']
+const CURVES = /^(prime256v1|secp384r1|secp521r1|brainpool)/
 
 /** The option `tls`, read and checked. */
 export interface Certificates {
@@ -34,7 +37,7 @@ export function readCertificates(files: CertificateFiles): Certificates {
   const authorities = blocksOf(files, 'ca', pem => new X509Certificate(pem))
   const [own] = chain
   if (!own.checkPrivateKey(key)) {
-    const expected = `files that fit, with the key of the first certificate in ${nameOf(files.cert)}. Check ${nameOf(files.key)}`
+    const expected = `a certificate with its own key. Check the first certificate in ${nameOf(files.cert)}, and ${nameOf(files.key)}`
     throw new InvalidOptionError('tls', expected, 'another key')
   }
   const isIssued = (one: X509Certificate): boolean =>
@@ -51,9 +54,20 @@ export function readCertificates(files: CertificateFiles): Certificates {
     admits: peer => hasOnlyRoots || isIssued(peer),
     flawAt(wallMs) {
       const which = `The certificate in ${nameOf(files.cert)}`
-      if (wallMs < Date.parse(own.validFrom)) return `${which} is not valid before ${own.validFrom}`
-      if (wallMs > Date.parse(own.validTo)) return `${which} has expired on ${own.validTo}`
-      return (hasOnlyRoots ? chain : [own]).some(isIssued)
+      const path = chain.slice(0, chain.findIndex(isIssued) + 1)
+      for (const one of [own, ...path]) {
+        const what = one === own ? which : `An authority in ${nameOf(files.cert)}`
+        if (wallMs < Date.parse(one.validFrom)) return `${what} is not valid before ${one.validFrom}`
+        if (wallMs > Date.parse(one.validTo)) return `${what} has expired on ${one.validTo}`
+      }
+      if (authorities.every(({ validTo }) => wallMs > Date.parse(validTo)))
+        return `The authority in ${nameOf(files.ca)} has expired`
+      if (own.keyUsage && !USAGES.every(usage => own.keyUsage.includes(usage)))
+        return `${which} is not for both servers and clients`
+      const curve = key.asymmetricKeyDetails?.namedCurve
+      if (curve !== undefined && !CURVES.test(curve))
+        return `${which} has the curve ${curve}, which TLS 1.3 does not use`
+      return path.length === 1 || (hasOnlyRoots && path.length > 0)
         ? undefined
         : `${which} is not from an authority in ${nameOf(files.ca)}`
     },

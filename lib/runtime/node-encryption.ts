@@ -12,6 +12,8 @@ import {
 } from 'node:tls'
 import { CertificateLoader } from './node-certificates.js'
 import { NodeStream, readSecuredInto, remoteOf, serve } from './node-stream.js'
+import type { Dial } from './redialled-stream.js'
+import { RedialledStream } from './redialled-stream.js'
 import type { Endpoint, Listener, Network, Stream, StreamHandlers, StreamSecurity } from './runtime.js'
 
 const PROTOCOL: SecureContextOptions = { minVersion: 'TLSv1.3', maxVersion: 'TLSv1.3' }
@@ -103,6 +105,23 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
   }
 
   connect(endpoint: Endpoint, timeoutMs: number, handlers: StreamHandlers): Stream {
+    const attemptsMax = this.#proofs * (this.#security.acceptsPlain ? 2 : 1)
+    if (attemptsMax === 1) return this.#dial(endpoint, timeoutMs, handlers)
+    const name = nameOf(endpoint)
+    const way = (): unknown => this.#plainEnds.has(name) || this.#nextKeys.get(name)
+    const dial: Dial = own => {
+      const tried = way()
+      return { stream: this.#dial(endpoint, timeoutMs, own), hasAlternative: () => way() !== tried }
+    }
+    return new RedialledStream(dial, attemptsMax, handlers)
+  }
+
+  /** In how many ways this member can prove itself. */
+  get #proofs(): number {
+    return this.#certificates === undefined ? Math.max(1, this.#security.keys.length) : 1
+  }
+
+  #dial(endpoint: Endpoint, timeoutMs: number, handlers: StreamHandlers): Stream {
     const name = nameOf(endpoint)
     if (this.#plainEnds.has(name)) return this.#connectPlain(endpoint, timeoutMs, handlers)
     const keyIndex = this.#nextKeys.get(name) ?? 0
@@ -112,7 +131,8 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
       if (state === 'reached' && error.code !== 'ECONNRESET') this.#offerNext(name, keyIndex)
       if (state === 'reached' && this.#security.acceptsPlain) this.#rememberPlain(name)
       // A process that ends resets its connections, too.
-      else if (error.code !== 'ECONNRESET') this.#security.refused(endpoint, this.#whyOf(error))
+      else if (error.code !== 'ECONNRESET' && keyIndex + 1 === this.#proofs)
+        this.#security.refused(endpoint, this.#whyOf(error))
     }
     const stream = new NodeStream(
       onread =>
@@ -130,7 +150,7 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
 
   #offerNext(name: string, refusedIndex: number): void {
     if (this.#nextKeys.size >= ENDS_MAX) this.#nextKeys.clear()
-    if (refusedIndex + 1 < this.#security.keys.length) this.#nextKeys.set(name, refusedIndex + 1)
+    if (refusedIndex + 1 < this.#proofs) this.#nextKeys.set(name, refusedIndex + 1)
     else this.#nextKeys.delete(name)
   }
 

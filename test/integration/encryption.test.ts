@@ -198,6 +198,20 @@ for (const [what, ofA, ofB] of [
   })
 }
 
+for (const [what, ofA, ofB] of [
+  ['only its third secret', { secret }, { secret: [other, `x${other}`, secret] }],
+  ['no certificate yet', { secret, plain: 'accept' }, { secret, ...certified, plain: 'accept' }],
+  ['no secret yet', {}, { secret, plain: 'accept' }],
+] as const) {
+  test(`a member starts with the sessions of a peer that has ${what}`, async t => {
+    const start = loopbackGroup(t)
+    const a = await start('a', { ...ofA, membership: { service: 'static', members: [] } })
+    const { id } = a.sessions.create({ attributes: [['n', 1]] })
+    const b = await start('b', { ...ofB, membership: { service: 'static', members: [addressOf(a)] } })
+    t.is(b.sessions.find(id)?.get('n'), 1)
+  })
+}
+
 test('members with certificates find each other, and use renewed files for new connections', async t => {
   const folder = await mkdtemp(join(tmpdir(), 'certificates-'))
   t.teardown(() => rm(folder, { recursive: true }))

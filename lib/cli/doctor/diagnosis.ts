@@ -199,7 +199,9 @@ function aboutFailure(
     return { cause: 'program', problem: `At ${where} is another program, not a server of tribeline`, change }
   }
   const why = refusal ?? (hasSecret ? 'does not accept the secret' : 'wants a secret, and here is none')
-  const change = 'Give all servers the same secret and the same group: the keys are made of both'
+  const change = why.includes('certificate')
+    ? 'Give all servers valid certificates, and the same authority as tls.ca'
+    : 'Give all servers the same secret and the same group: the keys are made of both'
   return { cause: 'secret', problem: `The server at ${where} ${why}`, change }
 }
 

@@ -66,3 +66,15 @@ for (const [name, content, cause] of [
     await until(() => warnings.some(text => text.includes('the old ones stay') && text.includes(files[name])))
   })
 }
+
+test('a certificate that peers would refuse has a flaw', t => {
+  const flawOf = (files: Partial<CertificateFiles>, year: string): string =>
+    readCertificates({ ...GOOD, ...files }).flawAt(Date.parse(year)) ?? ''
+  t.is(flawOf({}, '2030'), '')
+  t.regex(flawOf({}, '2000'), /not valid before/)
+  t.regex(flawOf({}, '2200'), /has expired/)
+  t.regex(
+    flawOf({ cert: fixture('server-only.crt'), ca: fixture('server-only.crt') }, '2030'),
+    /both servers and clients/,
+  )
+})

@@ -16,6 +16,8 @@ for (const [value, secrets] of [
   [`${OLD}\n`, [OLD]],
   [`${OLD}, x${OLD},`, [OLD, `x${OLD}`]],
   [FRESH, [FRESH]],
+  [`;Ansible managed: do not edit\n//managed by a tool\n${OLD}`, [OLD]],
+  [`-----BEGIN PRIVATE KEY-----\n${OLD}`, [`-----BEGIN PRIVATE KEY-----\n${OLD}`]],
   [`#${OLD}`, [`#${OLD}`]],
   [`# Ansible managed\n${OLD}`, [OLD]],
 ] as const) {
@@ -25,9 +27,13 @@ for (const [value, secrets] of [
 for (const [source, message] of [
   [undefined, /must be set/],
   ['./test/fixtures/certificates/member.key', /the name of a file/],
+  [Buffer.from(`$ANSIBLE_VAULT;1.1;AES256\n${OLD}`), /header/],
+  ['$(CLUSTER_SECRET)', /placeholder/],
+  [JSON.stringify([OLD, OLD]), /JSON/],
+  [{ file: OLD }, /looks like a secret/],
   [' ', /only empty lines/],
   [Buffer.from('# Ansible managed\n'), /comments/],
-  [Buffer.from(`${OLD}\nshort`), /line 2 of the bytes; got "5 characters"$/],
+  [Buffer.from(`${OLD}\nshort`), /line 2 of the Buffer; got "5 characters"$/],
   [Buffer.alloc(32, 0x81), /binary data/],
   [{ file: '/no/such/file' }, /\/no\/such\/file.*ENOENT/],
 ] as const) {
