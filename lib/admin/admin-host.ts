@@ -93,6 +93,8 @@ export interface AdminParts {
   weightOf?(id: string): number | undefined
   /** Whether sessions may exist that no present member has. Default: false. */
   lacksSessions?(): boolean
+  /** Whether this member has no room for new sessions. */
+  isFull?(): boolean | undefined
   /** What this member waits for, if its start takes long. */
   waitsFor?(): string | undefined
   /** Calls `listener` when `Users.end` or `Users.endAll` has ended a session on this member. */

@@ -138,6 +138,10 @@ export class AdminService {
         answer === undefined ? `${member.name} ${problem}` : (answer.problems ?? []),
       ),
     )
+    const asked = new Set(pages.map(({ member }) => member.name))
+    for (const name of pages.flatMap(({ answer }) => answer?.servers ?? [])) {
+      if (!asked.has(name)) problems.add(`${name} cannot be reached from ${this.#channel.local.name}`)
+    }
     if (pages.length === 0) problems.add(NO_SERVER)
     return {
       sessions: sessions.slice(0, limit),

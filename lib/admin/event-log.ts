@@ -1,5 +1,6 @@
 import type { AdminHost } from './admin-host.js'
 import type { MemberEvent, RepairStatus } from './questions.js'
+import type { StorageProblem } from './storage-problems.js'
 
 const EVENTS_MAX = 200
 /** So that a mass logout does not push all other events out. */
@@ -36,14 +37,17 @@ export class EventLog {
   readonly #events: Entry[] = []
   readonly #host: AdminHost
   #repairs: RepairStatus | undefined
+  #storage: readonly StorageProblem[] = []
 
   constructor(host: AdminHost) {
     const { name, rebalancer } = host
     this.#host = host
     this.#nowMs = () => host.channel.clusterTime()
     // Commands come and go as guests. That says nothing about the servers.
-    host.on('memberAdded', ({ name, isGuest }) => {
-      if (!isGuest) this.#add('info', `${name} joined`)
+    host.on('memberAdded', ({ id, name, isGuest }) => {
+      // Ids begin with the time of the start.
+      const wasThere = host.state === 'joining' && id < host.channel.local.id
+      if (!isGuest && !wasThere) this.#add('info', `${name} joined`)
     })
     host.on('memberDisappeared', ({ name, isGuest }, reason) => {
       if (isGuest) return
@@ -116,6 +120,14 @@ export class EventLog {
       this.#add('problem', `${name} found that its copy differed from that of another member, and repaired it`)
     }
     if (now.stalls > before.stalls) this.#add('problem', `${name} stood still for more than a second`)
+  }
+
+  /** Logs the problems that have begun or ended since the last call. */
+  noteStorage(now: readonly StorageProblem[]): void {
+    const before = this.#storage
+    this.#storage = now
+    for (const { text, over } of now) if (!before.some(old => old.over === over)) this.#add('problem', text)
+    for (const { over } of before) if (!now.some(problem => problem.over === over)) this.#add('info', over)
   }
 
   /** Things of the same kind within ten seconds are one event. */

@@ -19,7 +19,9 @@ import type {
   RepairStatus,
   WritesOfOrigin,
 } from './questions.js'
+import { placeOf } from './report.js'
 import { SessionSearch } from './session-search.js'
+import { storageProblemsOf } from './storage-problems.js'
 import { VERSION } from './version.js'
 
 const EVENTS = 50
@@ -59,7 +61,10 @@ export class MemberAnswers implements Answers {
       clock,
       () => host.channel.clusterTime(),
       () => {
-        const { placement, replication } = host.stats()
+        const { placement, replication, redis, disk } = host.stats()
+        // At the start, Redis is not connected yet.
+        if (host.state === 'ready')
+          this.#log.noteStorage(storageProblemsOf({ name: host.name, redis, disk, isFull: parts.isFull?.() }))
         this.#log.noteRepairs(repairsOf(replication))
         return {
           ...holdingOf({ sessions: host.sessions.size, placement, isInGrid: this.isInGrid }),
@@ -92,11 +97,13 @@ export class MemberAnswers implements Answers {
       uptimeSeconds: Math.round(process.uptime()),
       viewHash: channel.viewHash(),
       silent: [...this.#log.silent],
-      servers: [channel.local, ...channel.hosts].map(({ name }) => name).sort(),
+      silentServers: channel.hosts.filter(({ name }) => this.#log.silent.has(name)).map(placeOf),
+      servers: this.#servers(),
       missing: this.#missing.list(),
       waitsFor: this.#parts.waitsFor?.(),
       weight: this.#parts.weightOf?.(channel.local.id),
       disk,
+      isFull: host.state === 'joining' ? undefined : this.#parts.isFull?.(),
       sessions: sessions.sessions,
       isInGrid: this.isInGrid,
       writes: sessions.committed,
@@ -122,7 +129,12 @@ export class MemberAnswers implements Answers {
 
   async sessions(query: AdminQuestions['sessions']['ask']): Promise<AdminQuestions['sessions']['answer']> {
     const page = await this.#search.find(query)
-    return { ...page, problems: [...(page.problems ?? []), ...this.#unreached()], isInGrid: this.isInGrid }
+    return {
+      ...page,
+      problems: [...(page.problems ?? []), ...this.#unreached()],
+      servers: this.#servers(),
+      isInGrid: this.isInGrid,
+    }
   }
 
   events({ limit = EVENTS }: AdminQuestions['events']['ask']): AdminQuestions['events']['answer'] {
@@ -178,6 +190,11 @@ export class MemberAnswers implements Answers {
     const missing = this.#missing.list().filter(({ replacedBy }) => replacedBy === undefined)
     const lacksSessions = this.#parts.lacksSessions?.() === true
     return [...missing.map(({ name }) => `${name} is missing`), ...(lacksSessions ? [LACKS_SESSIONS] : [])]
+  }
+
+  #servers(): string[] {
+    const { local, hosts } = this.#host.channel
+    return [local, ...hosts].map(({ name }) => name).sort()
   }
 
   #written(): WritesOfOrigin {

@@ -89,6 +89,9 @@ export const MEMBER_METRICS: readonly MemberMetric[] = [
     ({ redis }) => redis && Number(redis.isTracked),
   ),
   one('redis_pending_sessions', 'Sessions with changes that Redis has not confirmed', ({ redis }) => redis?.pending),
+  one('full', 'Whether the member has no room for new sessions', ({ isFull }) =>
+    isFull === undefined ? undefined : Number(isFull),
+  ),
   one('disk_up', 'Whether the member can write to its disk', ({ disk }) => disk && Number(disk.problem === undefined)),
   one('incomplete_partitions', 'Partitions with too few copies', ({ placement }) => placement?.incomplete),
   one(

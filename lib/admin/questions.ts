@@ -63,6 +63,8 @@ export interface MemberStatus {
   readonly viewHash: string
   /** Names of the members that do not answer this one, although they are connected. */
   readonly silent: readonly string[]
+  /** The same members, with their addresses. Older versions do not report it. */
+  readonly silentServers?: readonly Member[]
   /** Names of the servers that this member sees, itself included, in order. Older versions do not report it. */
   readonly servers?: readonly string[]
   /** Servers that it has seen go without a goodbye. Older versions do not report it. */
@@ -73,6 +75,8 @@ export interface MemberStatus {
   readonly weight?: number | undefined
   /** Undefined if it keeps no sessions on disk. `problem`: why it cannot write there. */
   readonly disk?: { readonly problem: string | undefined } | undefined
+  /** Whether it has no room for new sessions. Undefined with Redis, and while it starts. */
+  readonly isFull?: boolean | undefined
   /** Sessions on this member. */
   readonly sessions: number
   /** Whether the sessions lie in Redis or Valkey. Those on this member are copies of the ones that it uses. */
@@ -203,6 +207,8 @@ export interface SessionPage {
   readonly more: boolean
   /** Why sessions may be missing, apart from the limit, as plain sentences. */
   readonly problems?: readonly string[]
+  /** Names of the servers that the member sees. The asking process may not reach them all. */
+  readonly servers?: readonly string[]
   /** For each session, the names of the members that hold it. */
   readonly holders?: readonly (readonly string[])[]
   /** Whether they lie in Redis or Valkey, and not on the member. */

@@ -1,14 +1,19 @@
 import type { Channel } from '../channel/channel.js'
-import { compareMembers, type Member } from '../membership/member.js'
+import { compareMembers, type Member, startedAtMs } from '../membership/member.js'
 import { holdingOf, totalSessions } from './holdings.js'
 import type { MemberAnswer, MemberStatus } from './questions.js'
+import { storageProblemsOf } from './storage-problems.js'
 
 const CLOCK_OFF_MS = 1_000
 const DELAY_MS = 250
 const HEAP_SHARE = 0.9
 
+/** For this long, an equal name is no mistake: at a restart, the new process may run beside the old one. */
+export const OVERLAP_MS = 60_000
+
 /** The problem of a process with only a channel, after all servers have left. */
 export const NO_SERVER = 'No server is running'
+const NO_OWNER = 'No session server is running: all members have sessions.weight 0, so new sessions get status 503'
 
 /** How the cluster is. */
 export interface ClusterReport {
@@ -62,6 +67,8 @@ export function reportOf(
   const missing = missingOf(statuses, channel.absent).filter(({ name }) => !asked.has(name))
   const known = new Set([...members, ...missing, ...channel.members].map(({ name }) => name))
   const unreached = new Set(statuses.flatMap(({ servers = [] }) => servers).filter(name => !known.has(name)))
+  const silent = new Map(statuses.flatMap(({ silentServers = [] }) => silentServers).map(one => [one.name, one]))
+  const notReached = `cannot be reached from ${channel.local.name}`
   const problem = 'is missing: it ended without saying goodbye, or the network to it is cut'
   return {
     atMs: channel.clusterTime(),
@@ -69,17 +76,20 @@ export function reportOf(
     problems: [
       ...missing.map(({ name }) => `${name} ${problem}`),
       ...(members.length + missing.length === 0 ? [NO_SERVER] : []),
-      ...[...unreached].map(name => `${name} cannot be reached from ${channel.local.name}`),
+      ...[...unreached].map(name => `${name} ${notReached}`),
       ...answers.filter(({ isSilent }) => isSilent).map(({ member, problem }) => `${member.name} ${problem}`),
       ...members.flatMap(member => problemsOf(member, writesPerSecond)),
-      ...incompleteOf(statuses),
+      ...(lacksOwners(statuses) ? [NO_OWNER] : incompleteOf(statuses)),
+      ...withoutRedis(statuses),
+      ...duplicateNamesOf(statuses, channel.clusterTime()),
       ...(doViewsDiffer(statuses) ? ['The members do not all see each other'] : []),
     ],
     sessions: totalSessions(ready.length > 0 ? ready : statuses.map(holdingOf)),
     writesPerSecond,
     members: [
       ...members,
-      ...missing.map(member => ({ ...placeOf(member), status: undefined, problem, isSilent: true, behind: undefined })),
+      ...missing.map(member => withoutStatus(member, problem)),
+      ...[...unreached].flatMap(name => silent.get(name) ?? []).map(member => withoutStatus(member, notReached)),
     ].sort(compareMembers),
   }
 }
@@ -102,8 +112,38 @@ function doViewsDiffer(statuses: readonly MemberStatus[]): boolean {
   return new Set(views.includes(undefined) ? statuses.map(({ viewHash }) => viewHash) : views).size > 1
 }
 
-function placeOf({ id, name, host, port }: Member): Member {
+/** Only the fields of a member that reports show. */
+export function placeOf({ id, name, host, port }: Member): Member {
   return { id, name, host, port }
+}
+
+function withoutStatus(member: Member, problem: string): MemberReport {
+  return { ...placeOf(member), status: undefined, problem, isSilent: true, behind: undefined }
+}
+
+/** A server that has not answered may be an owner. */
+function lacksOwners(statuses: readonly MemberStatus[]): boolean {
+  return (
+    statuses.length > 0 &&
+    statuses.every(
+      ({ weight, placement, servers }) => weight === 0 && placement?.held === 0 && servers?.length === statuses.length,
+    )
+  )
+}
+
+function withoutRedis(statuses: readonly MemberStatus[]): string[] {
+  if (!statuses.some(({ isInGrid }) => isInGrid === true)) return []
+  return statuses
+    .filter(({ isInGrid }) => isInGrid === false)
+    .map(({ name }) => `${name} does not use Redis, but other servers do: it lacks their sessions (sessions.home)`)
+}
+
+function duplicateNamesOf(statuses: readonly MemberStatus[], nowMs: number): string[] {
+  const names = statuses
+    .filter(({ id, state }) => state === 'ready' && nowMs - startedAtMs(id) > OVERLAP_MS)
+    .map(({ name }) => name)
+  const duplicates = new Set(names.filter((name, at) => names.indexOf(name) < at))
+  return [...duplicates].map(name => `Several servers have the name ${name}: give each its own`)
 }
 
 function incompleteOf(statuses: readonly MemberStatus[]): string[] {
@@ -123,9 +163,8 @@ function problemsOf({ name, status, behind = 0 }: MemberReport, writesPerSecond:
   const problems: string[] = []
   // At rest every write must be everywhere. Under load, some are always under way.
   if (behind > writesPerSecond && state === 'ready') problems.push(`${name} lacks ${behind} writes of the others`)
-  if (!fresh) problems.push(`${name} stood still and is catching up`)
-  if (status.redis?.problem !== undefined) problems.push(`${name} has a problem with Redis: ${status.redis.problem}`)
-  if (status.disk?.problem !== undefined) problems.push(`${name} cannot write to its disk: ${status.disk.problem}`)
+  if (!fresh && state !== 'joining') problems.push(`${name} stood still and is catching up`)
+  problems.push(...storageProblemsOf(status).map(({ text }) => text))
   if (status.waitsFor !== undefined) problems.push(`${name} has not started: it waits for ${status.waitsFor}`)
   for (const other of silent) problems.push(`${name} gets no answer from ${other}`)
   if (rebalancing?.stopped !== undefined) {

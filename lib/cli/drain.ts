@@ -1,4 +1,5 @@
 import { DrainRefusedError } from '../admin/index.js'
+import { addressText } from '../membership/address-text.js'
 import { wholeNumberOf } from './arguments.js'
 import { type Call, type Command, ExitCode, UsageError, type Values } from './command.js'
 import { CONNECTION_FLAGS, connected } from './connection.js'
@@ -37,7 +38,11 @@ async function drainMember(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> 
   return await connected(call, FLAGS, 'drain', async ({ admin, channel }) => {
     const members = channel.hosts.filter(member => member.name === name || member.id === name)
     const [member] = members
-    if (member === undefined || members.length > 1) {
+    if (members.length > 1) {
+      const ids = members.map(one => `${one.id} (${addressText(one)})`).join(', ')
+      throw new UsageError(`Several servers have the name ${name}. Give one of their ids as NAME: ${ids}`)
+    }
+    if (member === undefined) {
       const names = channel.hosts.map(one => one.name).join(', ')
       throw new UsageError(`NAME must be one server of the group (${names}); got ${JSON.stringify(name)}`)
     }

@@ -1,8 +1,6 @@
+import { OVERLAP_MS } from '../admin/report.js'
 import type { Member } from '../membership/member.js'
 import type { Clock } from '../runtime/runtime.js'
-
-/** For this long, an equal name is no mistake: at a restart, the new process may run beside the old one. */
-const OVERLAP_MS = 60_000
 
 /** What {@link DuplicateNames} asks its cluster. */
 export interface DuplicateNamesDeps {

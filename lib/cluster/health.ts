@@ -9,12 +9,13 @@ import type { SessionLayer } from './session-layer.js'
 const NAMED_MAX = 5
 
 /** What the administration needs to know of the backend. */
-export function adminPartsOf({ backend, replicated }: SessionLayer): AdminParts {
+export function adminPartsOf({ backend, replicated, limit }: SessionLayer): AdminParts {
   const { store, index, topology } = backend
   return {
     store,
     external: topology.kind === 'external' ? index : undefined,
     weightOf: id => (topology.weightOf === undefined ? 1 : topology.weightOf(id)),
+    isFull: () => limit?.isFull,
     lacksSessions: () => (topology.placement() === undefined ? !backend.hasAllLocally : topology.isCovered === false),
     // A listener of the users' event `ended` would make this member watch every session in its near cache.
     onForcedLogout: listener =>

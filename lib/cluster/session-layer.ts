@@ -30,9 +30,9 @@ export class SessionLayer {
   readonly users: Users
   /** Undefined if the sessions are not on disk. */
   readonly storage: MemberStorage | undefined
-  readonly #clock: Clock
   /** Undefined if the members own no sessions. */
-  readonly #limit: SessionLimit | undefined
+  readonly limit: SessionLimit | undefined
+  readonly #clock: Clock
   /** Undefined if changes are sent at once. */
   readonly #outbox: Outbox | undefined
 
@@ -82,7 +82,7 @@ export class SessionLayer {
     this.backend = backend
     if (topology.kind !== 'external') {
       const limits = limitsOf(options.limit, memoryLimits)
-      this.#limit = new SessionLimit({
+      this.limit = new SessionLimit({
         ...options.limit,
         clock,
         channel,
@@ -97,7 +97,7 @@ export class SessionLayer {
         ...environment,
         backend,
         freshness,
-        room: this.#limit,
+        room: this.limit,
         codec,
         copiesMax: topology.copiesMax,
         ...(topology.kind === 'replicated' ? {} : { replaced: this.#announceReplaced(channel) }),
@@ -129,7 +129,7 @@ export class SessionLayer {
     // A member that the others do not accept must not end their sessions.
     if (hasJoined) await this.sessions.stop()
     this.users.stop()
-    this.#limit?.close()
+    this.limit?.close()
     if (this.#outbox !== undefined) {
       this.#outbox.flush()
       await sleep(this.#clock, LAST_CHANGES_MS)

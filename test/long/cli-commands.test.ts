@@ -124,6 +124,14 @@ test.serial('logout ends all sessions of one user', async t => {
   t.deepEqual([web1.users.count('ann'), web1.users.count('bob')], [0, 1])
 })
 
+test.serial('drain lists the ids of servers with the same name', async t => {
+  const group = new Group(t)
+  const twins = [await group.start('web'), await group.start('web')]
+  const drain = group.run('drain', 'web')
+  t.is(await drain.ended, 2)
+  for (const { channel } of twins) t.true(drain.errors().includes(channel.local.id))
+})
+
 test.serial('drain takes a server out of service; a session server ends', async t => {
   const group = new Group(t, { secret: SECRET, sessions: { manager: 'backup' } })
   const web1 = await group.start('web1')

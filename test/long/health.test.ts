@@ -1,5 +1,7 @@
 import test from 'ava'
 import { AdminService, metricsText } from '../../lib/admin/index.js'
+import type { MemberStatus } from '../../lib/admin/questions.js'
+import { reportOf } from '../../lib/admin/report.js'
 import { type Cluster, createCluster, type SessionsOptions } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/index.js'
 
@@ -8,12 +10,15 @@ process.on('warning', ({ message }) => warnings.push(message))
 
 /** Simulated servers. Those whose name begins with `web` hold no sessions, and those with `delta` hold all. */
 class Group extends SimCluster<Cluster> {
-  constructor(manager: 'delta' | 'backup') {
+  constructor(manager: 'delta' | 'backup', more: SessionsOptions = {}) {
     const sessionsOf = (name: string): SessionsOptions =>
       manager === 'delta' || name.startsWith('delta')
         ? {}
         : { manager, partitions: 8, weight: name.startsWith('web') ? 0 : 1 }
-    super({ seed: 1, launch: ({ name, runtime }) => createCluster({ name, runtime, sessions: sessionsOf(name) }) })
+    super({
+      seed: 1,
+      launch: ({ name, runtime }) => createCluster({ name, runtime, sessions: { ...sessionsOf(name), ...more } }),
+    })
   }
 
   admin(name: string): AdminService {
@@ -32,6 +37,10 @@ class Group extends SimCluster<Cluster> {
   async kill(name: string): Promise<void> {
     this.crash(name)
     await this.run(5_000)
+  }
+
+  async events(asker: string): Promise<string[]> {
+    return (await this.done(this.admin(asker).events())).map(({ text }) => text)
   }
 
   /** Without overload, which is measured on the real clock. */
@@ -103,6 +112,21 @@ for (const manager of ['delta', 'backup'] as const) {
     t.deepEqual(texts.filter(text => text.includes('logout')).sort(), ['Forced logout of ann', 'Forced logout of bob'])
   })
 
+  test(`${manager}: a full server is a problem and an event, until it has room again`, async t => {
+    const group = new Group(manager, { maxActiveSessions: 1 })
+    await group.started('a', ...(manager === 'backup' ? ['web'] : []))
+    const { sessions, users } = group.node('a')
+    const { id } = sessions.create()
+    await group.run(25_000)
+    t.deepEqual(await group.problems('a'), ['a is full'])
+    t.regex((await metricsText(group.admin('a'))).text, /_full\{member="a"\} 1/)
+    await group.done(Promise.resolve(users.end(id)))
+    await group.run(25_000)
+    t.deepEqual(await group.problems('a'), [])
+    const events = (await group.events('a')).flatMap(text => /a is full|a has room again/.exec(text) ?? [])
+    t.deepEqual(events, ['a has room again', 'a is full'])
+  })
+
   test(`${manager}: a safe drain is refused if no server that stays takes sessions`, async t => {
     const group = new Group(manager)
     await group.started('a', 'b', ...(manager === 'backup' ? ['web'] : []))
@@ -126,6 +150,7 @@ test('a web server says once that it waits for a session server, and so does the
   await group.started('a', 'web')
   await group.done(group.node('a').leave())
   t.regex(String((await group.done(group.admin('web').sessions())).problems), /servers that are away/)
+  t.deepEqual(await group.problems('web'), ['No session server is running'])
   group.start('web-late')
   await group.run(16_000)
   t.true((await group.problems('web')).includes('web-late has not started'))
@@ -149,3 +174,60 @@ test('counters do not fall when partitions move away, or are closed for good', a
   for (const name of ['a', 'b']) void group.node(name).drain()
   await watch('delta', cluster => cluster.stats().placement === undefined)
 })
+
+test('a new server does not log the old ones as joined', async t => {
+  const group = new Group('delta')
+  await group.started('a')
+  await group.started('b')
+  t.deepEqual(
+    (await group.events('b')).filter(text => text.endsWith('joined')),
+    ['b joined'],
+  )
+})
+
+test('a command that comes while a server is paused counts it, and knows that its list may be incomplete', async t => {
+  const group = new Group('backup')
+  await group.started('a', 'b')
+  group.pause('b')
+  group.node('a').sessions.create()
+  await group.run(3_000)
+  const { channel } = group.node('a')
+  // Such a command never gets a handshake from b.
+  const view = {
+    local: { ...channel.local, id: 'command', name: 'command' },
+    hosts: [channel.local],
+    members: [channel.local],
+    absent: [],
+    clusterTime: () => channel.clusterTime(),
+    rpc: () => ({
+      request: async ({ ask, ...question }: { ask: 'status' }) => ({
+        replies: (await group.admin('a').ask(ask, question, [channel.local])).map(value => ({ value })),
+      }),
+    }),
+  }
+  const admin = AdminService.of(view as unknown as typeof channel)
+  const { problems } = await group.done(admin.sessions())
+  const { members } = await group.done(admin.report())
+  t.deepEqual([problems, members.map(({ name }) => name)], [['b cannot be reached from command'], ['a', 'b']])
+})
+
+const reports = test.macro(async (t, change: Partial<MemberStatus>, afterMs: number, expected: string[]) => {
+  const group = new Group('delta')
+  await group.started('a', 'b')
+  await group.run(afterMs)
+  const answers = (await group.done(group.admin('a').ask('status', {}))).map(({ member, answer }) => ({
+    member,
+    answer: { ...answer!, load: { ...answer!.load, delayMs: 0 }, ...(member.name === 'b' && change) },
+  }))
+  t.deepEqual(
+    reportOf(group.node('a').channel, answers, []).problems.map(text => text.replace(/:.*/, '')),
+    expected,
+  )
+})
+
+test('a server without Redis beside one with it is a problem', reports, { isInGrid: true }, 0, [
+  'a does not use Redis, but other servers do',
+])
+test('a server that starts has not stood still', reports, { state: 'joining', fresh: false }, 0, [])
+test('an equal name is no problem during a reload', reports, { name: 'a' }, 0, [])
+test('an equal name is a problem after a minute', reports, { name: 'a' }, 61_000, ['Several servers have the name a'])

@@ -121,7 +121,7 @@ function textsOf({ status, problem, behind }) {
   if (status === undefined) return [problem ?? '']
   const { load } = status
   return [
-    status.fresh ? STATES[status.state] : 'catching up',
+    status.fresh || status.state === 'joining' ? STATES[status.state] : 'catching up',
     copyOf(status, behind),
     status.sessions.toLocaleString(),
     rounded(status.writesPerSecond),

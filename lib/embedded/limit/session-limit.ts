@@ -61,6 +61,11 @@ export class SessionLimit implements SessionRoom {
     })
   }
 
+  /** Whether new sessions are refused because of this member. */
+  get isFull(): boolean {
+    return this.#deps.backend.topology.placement()?.held !== 0 && this.#room() === 'full'
+  }
+
   hasRoom(id: string): boolean {
     return this.#crowdedOwners(id).length === 0
   }

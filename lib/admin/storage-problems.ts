@@ -1,0 +1,25 @@
+import type { MemberStatus } from './questions.js'
+
+/** A reason why a member cannot store sessions. */
+export interface StorageProblem {
+  readonly text: string
+  /** What to say when it is over. The same for all problems of one kind. */
+  readonly over: string
+}
+
+/** The report and the event log both show these. */
+export function storageProblemsOf({
+  name,
+  redis,
+  disk,
+  isFull,
+}: Pick<MemberStatus, 'name' | 'redis' | 'disk' | 'isFull'>): StorageProblem[] {
+  const problems: StorageProblem[] = []
+  const add = (text: string, over: string): number =>
+    problems.push({ text: `${name} ${text}`, over: `${name} ${over}` })
+  if (redis?.problem !== undefined) add(`has a problem with Redis: ${redis.problem}`, 'can use Redis again')
+  if (disk?.problem !== undefined) add(`cannot write to its disk: ${disk.problem}`, 'can write to its disk again')
+  if (isFull === true)
+    add('is full: new sessions get status 503 (sessions.maxActiveSessions or maxMemoryBytes)', 'has room again')
+  return problems
+}
