@@ -159,7 +159,7 @@ export class MemberAnswers implements Answers {
     const isAlone = channel.hosts.length === 0 && !this.isInGrid
     const { outcome } = await users.endAll(principal, { copies: 'all' })
     this.#log.noteLogout(principal)
-    return isAlone || outcome === 'met'
+    return (isAlone || outcome === 'met') && this.#unreached().length === 0
   }
 
   drain(options: AdminQuestions['drain']['ask']): true {

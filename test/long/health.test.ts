@@ -231,3 +231,11 @@ test('a server without Redis beside one with it is a problem', reports, { isInGr
 test('a server that starts has not stood still', reports, { state: 'joining', fresh: false }, 0, [])
 test('an equal name is no problem during a reload', reports, { name: 'a' }, 0, [])
 test('an equal name is a problem after a minute', reports, { name: 'a' }, 61_000, ['Several servers have the name a'])
+
+test('a logout is not confirmed while a server is missing, because it may only be cut off', async t => {
+  const group = new Group('backup')
+  await group.started('a', 'web')
+  t.true((await group.done(group.admin('web').endUser('ann'))).confirmed)
+  await group.kill('a')
+  t.false((await group.done(group.admin('web').endUser('ann'))).confirmed)
+})
