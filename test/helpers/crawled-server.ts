@@ -15,7 +15,7 @@ const warnings: unknown[] = []
 process.on('warning', ({ code }: NodeJS.ErrnoException) => warnings.push(code))
 const cluster = await createCluster({
   secret: 'only for this test of the memory',
-  membership: { service: 'static' },
+  membership: { service: 'static', members: [] },
   receiver: { address: '127.0.0.1', port: 0 },
   sessions: process.argv.includes('unlimited') ? { maxMemoryBytes: 0 } : {},
 })

@@ -35,6 +35,11 @@ test.serial('a write can wait for replicas, and says how many have it', async t 
     await new Promise(resolve => setImmediate(resolve))
   const receipt = await a.sessions.commit(session.set('n', 3), { copies: 2, ackTimeoutMs: 5_000 })
   t.like(receipt, { outcome: 'met', applied: 2 })
+  // The first step of a planned failover with Sentinel. The old primary still takes writes.
+  const promoted = new Redis({ host: '127.0.0.1', port: replica!.port })
+  t.teardown(() => promoted.disconnect())
+  await promoted.replicaof('NO', 'ONE')
+  t.like(await a.sessions.commit(session.set('n', 4), { copies: 2 }), { outcome: 'short', applied: 1 })
 })
 
 const behindSentinel: Readonly<Record<string, (port: number) => AnyRedisClient>> = {
