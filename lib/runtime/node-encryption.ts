@@ -10,6 +10,7 @@ import {
   type Server,
   TLSSocket,
 } from 'node:tls'
+import { InvalidOptionError } from '../errors.js'
 import { CertificateLoader } from './node-certificates.js'
 import { NodeStream, readSecuredInto, remoteOf, serve } from './node-stream.js'
 import type { Dial } from './redialled-stream.js'
@@ -52,8 +53,13 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
   /** The certificates that the server shows. To load them again takes as long as a handshake. */
   #served: SecureContextOptions | undefined
 
-  /** @throws if the certificates cannot be read */
+  /** @throws if the certificates cannot be read, or are missing in Bun */
   constructor(network: Pick<Network, 'connect'>, security: StreamSecurity) {
+    if (security.certificates === undefined && process.versions['bun'] !== undefined) {
+      const why =
+        'given in Bun, which cannot encrypt connections with `secret` alone (no TLS-PSK): use `tls` here, on all members'
+      throw new InvalidOptionError('tls', why, undefined)
+    }
     this.#network = network
     this.#security = security
     if (security.certificates) this.#certificates = new CertificateLoader(security.certificates, PROTOCOL)

@@ -131,12 +131,12 @@ function otherEnd({ code = '' }: NodeJS.ErrnoException, opened: boolean): Stream
 
 /**
  * A new socket for an accepted connection, which reads into the given memory. `createServer` has no option for that, so the
- * handle is taken out of the accepted socket. If a later Node keeps it elsewhere, the accepted socket is used as it is.
+ * handle is taken out of the accepted socket. If it is not Node's kind of handle, as in Bun, the accepted socket is used as it is.
  */
 export function readInto(onread: OnReadOpts, accepted: Socket): Socket {
-  const owner = accepted as unknown as { _handle?: object | null }
+  const owner = accepted as unknown as { _handle?: { useUserBuffer?: unknown } | null }
   const handle = owner._handle
-  if (handle === undefined || handle === null) return accepted.resume()
+  if (handle?.useUserBuffer === undefined) return accepted.resume()
   owner._handle = null
   accepted.destroy()
   return new Socket({ handle, onread } as unknown as SocketConstructorOpts)
