@@ -1,4 +1,5 @@
 import type { FaultyMember } from './channel/topic.js'
+import { brand } from './library-copies.js'
 
 /** Base class of every error of this library. Test `code`, never the message: messages may change. */
 export class TribelineError extends Error {
@@ -147,6 +148,23 @@ export class SessionOvertakenError extends TribelineError {
     this.names = names
   }
 }
+
+brand({
+  TribelineError,
+  InvalidOptionError,
+  InvalidStateError,
+  ListenError,
+  SendError,
+  MessageTooLargeError,
+  ProtocolError,
+  SessionInvalidError,
+  SessionEndedError,
+  LoginRefusedError,
+  SessionReadOnlyError,
+  SessionUnavailableError,
+  SessionValueError,
+  SessionOvertakenError,
+})
 
 function describe(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(value.length > 80 ? `${value.slice(0, 80)}…` : value)

@@ -39,6 +39,7 @@ export { Cluster, type ClusterEvents, type ClusterStats, createChannel, createCl
 export type { ClusterOptions, ClusterOptionsInput } from './cluster/cluster-options.js'
 export type { DrainOptions, DrainReport } from './cluster/drain.js'
 export type { BackupTimeOptions, SessionsOptions } from './cluster/sessions-options.js'
+export { type SharedCluster, sharedCluster } from './cluster/shared-cluster.js'
 export type { SessionLimitOptions } from './embedded/limit/limit-options.js'
 export * from './errors.js'
 export type { ClientMover } from './http/cookies/better-route.js'

@@ -41,7 +41,7 @@ const LAST_ROOMS = ['testing', 'cli']
 /** The only file that writes to the terminal. */
 const TERMINAL = 'lib/cli/terminal.ts'
 /** Any file may import these. */
-const LEAVES = ['emitter', 'errors', 'options']
+const LEAVES = ['emitter', 'errors', 'library-copies', 'options']
 /** Rooms to the left of these files may import their types. */
 const SHARED_TYPES = ['channel/topic', 'membership/member']
 const LINE_LENGTH_MAX = 140

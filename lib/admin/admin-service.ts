@@ -1,6 +1,7 @@
 import type { Channel } from '../channel/channel.js'
 import type { RpcChannel } from '../channel/rpc-channel.js'
 import { InvalidOptionError, TribelineError } from '../errors.js'
+import { brand, processWide } from '../library-copies.js'
 import type { Member } from '../membership/member.js'
 import { createNodeRuntime } from '../runtime/node-runtime.js'
 import type { Clock } from '../runtime/runtime.js'
@@ -43,7 +44,9 @@ export class AdminActionError extends TribelineError {
   }
 }
 
-const services = new WeakMap<Channel, AdminService>()
+brand({ AdminActionError })
+
+const services = processWide('adminServices', () => new WeakMap<Channel, AdminService>())
 
 /**
  * Answers questions about the whole cluster, and acts on it. Every member that runs `createCluster` takes part. A process

@@ -1,4 +1,5 @@
 import { TribelineError } from '../errors.js'
+import { brand } from '../library-copies.js'
 import type { Member } from '../membership/member.js'
 import { holdingOf } from './holdings.js'
 import type { MemberStatus } from './questions.js'
@@ -9,6 +10,8 @@ export class DrainRefusedError extends TribelineError {
     super('DRAIN_REFUSED', message, { retriable: true })
   }
 }
+
+brand({ DrainRefusedError })
 
 /** Throws a DrainRefusedError unless the sessions outlive this member: on other members, on its disk, or in Redis. */
 export function checkDrain({ id, name }: Member, statuses: readonly MemberStatus[]): void {

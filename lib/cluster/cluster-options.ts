@@ -25,6 +25,9 @@ import { JSON_CODEC, type SessionCodec } from '../session/session-codec.js'
 import { type LoginPolicy, resolveLoginPolicy, type UsersOptions } from '../users/login-policy.js'
 import { type ResolvedSessionsOptions, resolveSessionsOptions, type SessionsOptions } from './sessions-options.js'
 
+/** The group of members that name none. */
+export const DEFAULT_GROUP = 'tribeline'
+
 const BYTE = '(25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)'
 
 /** Rules for the options of the channel: how members find and reach each other. */
@@ -39,7 +42,7 @@ const CHANNEL_RULES: RulesOf<
     /^(?=.{1,64}$)[\w-]*(\{worker\}[\w-]*)?$/,
     '1 to 64 letters, digits, - or _, with {worker} at most once',
   ),
-  group: text('tribeline', /^[\w.:/-]{1,128}$/, '1 to 128 letters, digits or ._:/-'),
+  group: text(DEFAULT_GROUP, /^[\w.:/-]{1,128}$/, '1 to 128 letters, digits or ._:/-'),
   membership: {
     service: oneOf('multicast', 'multicast', 'static'),
     address: text(

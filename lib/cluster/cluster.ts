@@ -8,6 +8,7 @@ import { Emitter } from '../emitter.js'
 import { InvalidOptionError, InvalidStateError } from '../errors.js'
 import type { SessionHost } from '../http/requests/session-host.js'
 import type { ClusterState } from '../http/service/readiness.js'
+import { brand } from '../library-copies.js'
 import type { AloneReport } from '../membership/discovery/solitude.js'
 import type { Member } from '../membership/member.js'
 import { checkWeight } from '../placement/placement-options.js'
@@ -338,6 +339,8 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     return { clock, random, isLeaving, openTopic: listener => this.channel.topic(topic, listener, false) }
   }
 }
+
+brand({ Cluster })
 
 /**
  * Joins the group. Resolves when this member has a copy of all sessions, and the last writes of the other members or

@@ -1,5 +1,6 @@
 import type { SendReceipt } from '../channel/topic.js'
 import { InvalidOptionError, SendError, SessionUnavailableError } from '../errors.js'
+import { processWide } from '../library-copies.js'
 import type { WriteOptions } from '../replication/model/record-store.js'
 import type { StoredReceipt } from '../replication/stored-writes.js'
 import { type CommitOptions, checkOverride, type DeltaManagerOptions } from './delta-manager-options.js'
@@ -8,7 +9,7 @@ import { type CommitOptions, checkOverride, type DeltaManagerOptions } from './d
 export type ReceiptOptions = Pick<Required<DeltaManagerOptions>, 'ack' | 'copies' | 'ackTimeoutMs' | 'onShortfall'>
 
 /** Promises that were already resolved when they were created. There are few, because they are shared. */
-const atOnce = new WeakSet<Promise<unknown>>()
+const atOnce = processWide('resolvedReceipts', () => new WeakSet<Promise<unknown>>())
 
 /** Whether the promise was already resolved when it was created, so that the caller need not wait for it. */
 export function isAtOnce(receipt: Promise<unknown>): boolean {

@@ -1,3 +1,4 @@
+import { processWide } from '../library-copies.js'
 import type { AttributeWrites } from '../replication/model/record-store.js'
 import type { Session } from './session.js'
 
@@ -9,7 +10,7 @@ export interface SessionRoom {
   claim(id: string, writes: AttributeWrites): void
 }
 
-const successors = new WeakSet<Session>()
+const successors = processWide('successors', () => new WeakSet<Session>())
 
 /** Marks a new session that takes the place of a stored one, as after `regenerate`. It needs no further room. */
 export function markSuccessor(session: Session): void {

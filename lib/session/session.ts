@@ -1,6 +1,7 @@
 import { type InspectOptions, inspect } from 'node:util'
 import type { SendReceipt } from '../channel/topic.js'
 import { SessionEndedError, SessionInvalidError, SessionReadOnlyError } from '../errors.js'
+import { brand, processWide } from '../library-copies.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import type { AttributeWrites } from '../replication/model/record-store.js'
 import { MAX_INACTIVE } from '../replication/model/record-store.js'
@@ -28,14 +29,14 @@ export function idIn(attributes: AttributeWrites | undefined): string | undefine
   return id === undefined ? undefined : decodeText(id)
 }
 
-const SELF: unique symbol = Symbol('tribeline.session')
+const SELF: unique symbol = Symbol.for('tribeline.session')
 
 /** Returns the session itself for `req.session`, a proxy on which an attribute can hide a method. */
 export function sessionBehind(session: Session): Session {
   return (session as { [SELF]?: Session })[SELF] ?? session
 }
 
-const withoutPrincipal = new WeakSet<Session>()
+const withoutPrincipal = processWide('withoutPrincipal', () => new WeakSet<Session>())
 
 /** Has a request's view show no principal until one is set. The stored session keeps its principal. */
 export function hidePrincipal(session: Session): void {
@@ -366,6 +367,8 @@ export class Session {
     if (!this.#valid) throw new SessionInvalidError(this.#id)
   }
 }
+
+brand({ Session })
 
 Object.defineProperty(Session.prototype, SELF, {
   get(this: Session): Session {

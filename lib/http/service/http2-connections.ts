@@ -1,5 +1,6 @@
 import type { IncomingMessage } from 'node:http'
 import type { Http2ServerRequest, ServerHttp2Session } from 'node:http2'
+import { processWide } from '../../library-copies.js'
 
 interface Watchable {
   on(event: 'session', listener: (session: ServerHttp2Session) => void): unknown
@@ -9,7 +10,7 @@ interface Watchable {
 const LAST_STREAM_ID = 2 ** 31 - 1
 
 /** Servers whose HTTP/2 connections are known. Node has no list of them, and Node 20 and 22 never close idle ones. */
-const WATCHED = new WeakMap<object, Http2Connections>()
+const WATCHED = processWide('http2Connections', () => new WeakMap<object, Http2Connections>())
 
 /** The open HTTP/2 connections of one server. A server without HTTP/2 has none. */
 export class Http2Connections {

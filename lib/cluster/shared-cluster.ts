@@ -1,0 +1,106 @@
+import { createHash } from 'node:crypto'
+import { InvalidStateError, SessionUnavailableError } from '../errors.js'
+import { processWide } from '../library-copies.js'
+import { type Cluster, createCluster } from './cluster.js'
+import { type ClusterOptions, type ClusterOptionsInput, checkClusterOptions, DEFAULT_GROUP } from './cluster-options.js'
+import { type DrainOptions, type DrainReport, resolveDrainOptions } from './drain.js'
+
+/** The function that {@link sharedCluster} returns. */
+export interface SharedCluster {
+  /**
+   * Returns this process's member of the group. The first call joins; if that fails, the next call tries again. A member
+   * that has left is not replaced, so a late request cannot bring a stopping process back into the group.
+   *
+   * Rejects as `createCluster` does, with an InvalidStateError during `next build`, and with a SessionUnavailableError if
+   * `drain` was called before the process joined.
+   */
+  (): Promise<Cluster>
+  /** As `Cluster.drain`, after a join that is under way. Without a member, it closes no server and resolves with undefined. */
+  drain(options?: DrainOptions): Promise<DrainReport | undefined>
+}
+
+/** What this process has of one group. */
+interface Slot {
+  member?: { readonly joined: Promise<Cluster>; optionsHash: string } | undefined
+  isStopped?: boolean
+}
+
+const slots = processWide('clusters', () => new Map<string, Slot>())
+
+/**
+ * Gives a process one member for each group, however often this module is loaded: by hot reloads, or in several bundles.
+ * Nothing happens until the returned function is called.
+ *
+ * ```ts
+ * export const getCluster = sharedCluster(() => ({ group: 'shop', secret: readSecrets(process.env.CLUSTER_SECRET) }))
+ * ```
+ *
+ * A function for the options lets a build run without secrets. Each loaded copy calls it, so it should open no connections.
+ * The options of the first join stay in force; other ones cause the warning `TRIBELINE_OPTIONS_CHANGED`.
+ */
+export function sharedCluster(
+  options: ClusterOptionsInput | (() => ClusterOptionsInput | PromiseLike<ClusterOptionsInput>) = {},
+): SharedCluster {
+  let found: Promise<[Slot, ClusterOptionsInput]> | undefined
+  let joined: Promise<Cluster> | undefined
+
+  const forget = (error: unknown): never => {
+    found = joined = undefined
+    throw error
+  }
+  const find = async (): Promise<[Slot, ClusterOptionsInput]> => {
+    const input = await (typeof options === 'function' ? options() : options)
+    checkClusterOptions(input as ClusterOptions)
+    const { group = DEFAULT_GROUP } = input
+    const slot = slots.get(group) ?? {}
+    slots.set(group, slot)
+    return [slot, input]
+  }
+  const join = async (): Promise<Cluster> => {
+    if (process.env['NEXT_PHASE'] === 'phase-production-build') {
+      throw new InvalidStateError(
+        'a running server',
+        '`next build`, which must not join the group. Ask for the cluster in a request, after `await connection()`',
+      )
+    }
+    return await memberOf(...(await (found ??= find())))
+  }
+  const drain: SharedCluster['drain'] = async drainOptions => {
+    resolveDrainOptions(drainOptions)
+    const [slot] = await (found ??= find()).catch(forget)
+    slot.isStopped = true
+    // Whoever asked for the cluster gets the error of the join.
+    const cluster = await slot.member?.joined.catch(() => undefined)
+    return await cluster?.drain(drainOptions)
+  }
+  return Object.assign(() => (joined ??= join().catch(forget)), { drain })
+}
+
+function memberOf(slot: Slot, options: ClusterOptionsInput): Promise<Cluster> {
+  // A hash, because the options hold the secret.
+  const optionsHash = createHash('sha256')
+    .update(JSON.stringify(dataOf(options, 3)))
+    .digest('hex')
+  if (slot.member === undefined) {
+    if (slot.isStopped) throw new SessionUnavailableError('This process is stopping, and does not join the group')
+    slot.member = { joined: createCluster(options), optionsHash }
+    slot.member.joined.catch(() => (slot.member = undefined))
+  } else if (slot.member.optionsHash !== optionsHash) {
+    slot.member.optionsHash = optionsHash
+    process.emitWarning(
+      `The options for group ${options.group ?? DEFAULT_GROUP} have changed. They apply after a restart of this process.`,
+      { code: 'TRIBELINE_OPTIONS_CHANGED' },
+    )
+  }
+  return slot.member.joined
+}
+
+/** The plain data in a value. Functions and instances are new after each reload, so they cannot be compared. */
+function dataOf(value: unknown, depth: number): unknown {
+  if (typeof value === 'function') return null
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return String(value)
+  if (depth === 0 || (!Array.isArray(value) && value.constructor?.name !== 'Object')) return null
+  return Object.keys(value)
+    .sort()
+    .map(name => [name, dataOf(Reflect.get(value, name), depth - 1)])
+}
