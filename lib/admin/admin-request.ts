@@ -20,13 +20,16 @@ export interface AdminRequest extends IncomingMessage {
   readonly originalUrl?: string
 }
 
+/** Headers and body of a request in any framework. */
+export interface RequestContent extends Pick<AdminRequest, 'headers' | 'body'>, AsyncIterable<Uint8Array> {}
+
 /**
  * Refuses a request if it comes from a page of another web site. Browsers say in one of two headers where a request comes from.
  * Other programs send neither header, so their requests are accepted.
  *
  * @throws {RefusedRequest}
  */
-export function checkOrigin({ headers }: IncomingMessage): void {
+export function checkOrigin({ headers }: RequestContent): void {
   const site = headers['sec-fetch-site']
   // Browsers send it over HTTPS and to localhost only.
   const isOwn = site === undefined ? isOwnOrigin(headers) : site === 'same-origin' || site === 'none'
@@ -38,7 +41,7 @@ export function checkOrigin({ headers }: IncomingMessage): void {
  *
  * @throws {RefusedRequest}
  */
-export async function readJson(req: AdminRequest): Promise<Readonly<Record<string, unknown>>> {
+export async function readJson(req: RequestContent): Promise<Readonly<Record<string, unknown>>> {
   if (!/^application\/json\s*(;|$)/i.test(req.headers['content-type'] ?? '')) {
     throw new RefusedRequest(415, 'The body must have the type application/json')
   }
@@ -55,10 +58,10 @@ function isOwnOrigin({ origin, host, 'x-forwarded-host': forwarded }: IncomingMe
   return URL.canParse(origin) && [host, forwarded].includes(new URL(origin).host)
 }
 
-async function readText(req: IncomingMessage): Promise<string> {
-  const chunks: Buffer[] = []
+async function readText(req: RequestContent): Promise<string> {
+  const chunks: Uint8Array[] = []
   let bytes = 0
-  for await (const chunk of req as AsyncIterable<Buffer>) {
+  for await (const chunk of req) {
     bytes += chunk.length
     if (bytes > BODY_BYTES_MAX) throw new RefusedRequest(413, `The body must not exceed ${BODY_BYTES_MAX} bytes`)
     chunks.push(chunk)

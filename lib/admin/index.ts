@@ -1,6 +1,6 @@
 /** Everything that applications import from `tribeline/admin`. */
 
-export { type AdminHandlerOptions, adminHandler } from './admin-handler.js'
+export { type AdminFetchOptions, type AdminHandlerOptions, adminFetch, adminHandler } from './admin-handler.js'
 export type { AdminGrid, AdminHost, AdminParts, AdminStore } from './admin-host.js'
 export type { AdminRequest } from './admin-request.js'
 export { AdminActionError, AdminService, type EndUserResult, type SessionList } from './admin-service.js'

@@ -1,8 +1,5 @@
-import { readFile } from 'node:fs/promises'
-import { createRequire } from 'node:module'
-import path from 'node:path'
-import { RefusedRequest } from './admin-request.js'
-import here from './page/folder.cjs'
+import { Buffer } from 'node:buffer'
+import { extname } from 'node:path'
 
 /** A file of the page. */
 export interface PageFile {
@@ -10,8 +7,6 @@ export interface PageFile {
   readonly bytes: Uint8Array
 }
 
-/** The files are published beside the compiled code, in `lib`. */
-const FOLDER = path.join(here, '../../../../lib/admin')
 const TYPES: Readonly<Record<string, string>> = {
   '.css': 'text/css; charset=utf-8',
   '.html': 'text/html; charset=utf-8',
@@ -19,27 +14,8 @@ const TYPES: Readonly<Record<string, string>> = {
   '.json': 'application/json',
 }
 
-/** Returns a file of this folder. Throws a RefusedRequest if it is missing, because a bundler left it out. */
-export async function ownFile(name: string): Promise<PageFile> {
-  return await read(path.join(FOLDER, name), 'This build of the application lacks the files of tribeline/admin')
-}
-
-/** Returns a file of uPlot, which draws the charts. Throws a RefusedRequest if a bundler left it out. */
-export async function uplotFile(name: string): Promise<PageFile> {
-  const missing = 'This build of the application lacks the package uplot'
-  let file: string
-  try {
-    file = createRequire(path.join(here, 'folder.cjs')).resolve(`uplot/dist/${name}`)
-  } catch {
-    throw new RefusedRequest(404, missing)
-  }
-  return await read(file, missing)
-}
-
-async function read(file: string, missing: string): Promise<PageFile> {
-  try {
-    return { type: TYPES[path.extname(file)] ?? 'text/plain', bytes: await readFile(file) }
-  } catch {
-    throw new RefusedRequest(404, missing)
-  }
+/** Returns a file of the page. The files are loaded at the first call. */
+export async function pageFile(name: string): Promise<PageFile> {
+  const { FILES } = await import('./page/embedded.js')
+  return { type: TYPES[extname(name)] as string, bytes: Buffer.from(FILES[name] as string) }
 }

@@ -1,7 +1,7 @@
-import { type AdminRequest, checkOrigin, RefusedRequest, readJson } from './admin-request.js'
+import { checkOrigin, RefusedRequest, type RequestContent, readJson } from './admin-request.js'
 import type { AdminService } from './admin-service.js'
 import { type MetricsOptions, metricsText } from './metrics.js'
-import { ownFile, type PageFile, uplotFile } from './page-files.js'
+import { type PageFile, pageFile } from './page-files.js'
 import type { SessionQuery } from './questions.js'
 
 /**
@@ -13,7 +13,7 @@ export type AdminPermission = 'read' | 'attributes' | 'act'
 /** What a route gets. */
 export interface RouteCall {
   readonly service: AdminService
-  readonly req: AdminRequest
+  readonly req: RequestContent
   readonly query: URLSearchParams
   readonly permissions: readonly AdminPermission[]
 }
@@ -28,15 +28,15 @@ type Act = (service: AdminService, body: Readonly<Record<string, unknown>>) => P
 
 /** All routes, by method and path below the one where the handler is mounted. `openapi.json` describes them. */
 export const ROUTES: Readonly<Record<string, Route>> = {
-  'GET /': file(() => ownFile('page/index.html')),
-  'GET /page.css': file(() => ownFile('page/page.css')),
-  'GET /page.js': file(() => ownFile('page/page.js')),
-  'GET /charts.js': file(() => ownFile('page/charts.js')),
-  'GET /member-table.js': file(() => ownFile('page/member-table.js')),
-  'GET /text.js': file(() => ownFile('page/text.js')),
-  'GET /uplot.js': file(() => uplotFile('uPlot.iife.min.js')),
-  'GET /uplot.css': file(() => uplotFile('uPlot.min.css')),
-  'GET /openapi.json': file(() => ownFile('openapi.json')),
+  'GET /': file('index.html'),
+  'GET /page.css': file('page.css'),
+  'GET /page.js': file('page.js'),
+  'GET /charts.js': file('charts.js'),
+  'GET /member-table.js': file('member-table.js'),
+  'GET /text.js': file('text.js'),
+  'GET /uplot.js': file('uplot.js'),
+  'GET /uplot.css': file('uplot.css'),
+  'GET /openapi.json': file('openapi.json'),
   'GET /api/report': {
     permission: 'read',
     run: async ({ service, permissions }) => ({ ...(await service.report()), permissions }),
@@ -84,8 +84,8 @@ export const ROUTES: Readonly<Record<string, Route>> = {
   }),
 }
 
-function file(read: () => Promise<PageFile>): Route {
-  return { permission: 'read', run: read }
+function file(name: string): Route {
+  return { permission: 'read', run: () => pageFile(name) }
 }
 
 /** The service checks the values of the body. */

@@ -8,6 +8,7 @@ import fastify, { type FastifyRequest } from 'fastify'
 import { Hono } from 'hono'
 import Koa from 'koa'
 import { fastifySession } from '../../lib/http/fastify.js'
+import { fetchSession } from '../../lib/http/fetch.js'
 import { type HonoSession, honoSession } from '../../lib/http/hono.js'
 import { clusterSession, type RequestSession, type SessionRequest } from '../../lib/http/index.js'
 import { koaSession } from '../../lib/http/koa.js'
@@ -171,6 +172,54 @@ const bareKoa: Adapter = {
   },
 }
 
+function listenFetch(t: ExecutionContext, fetch: (request: Request) => unknown): Promise<number> {
+  return new Promise(resolve => {
+    const server = serveHono(
+      { fetch, port: 0, hostname: '127.0.0.1', serverOptions: { keepAliveTimeout: KEEP_ALIVE_MS } },
+      ({ port }) => resolve(port),
+    )
+    t.teardown(() => {
+      server.close()
+      if ('closeAllConnections' in server) server.closeAllConnections()
+    })
+  })
+}
+
+/** Takes a piece only when the server asks for it. */
+function streamOf(pieces: AsyncIterable<string>): ReadableStream {
+  async function* bytes(): AsyncIterable<Buffer> {
+    for await (const piece of pieces) yield Buffer.from(piece)
+  }
+  return ReadableStream.from(bytes())
+}
+
+const onFetch: Adapter = {
+  name: 'fetch',
+  writesLate: true,
+  trustsProxies: false,
+  async serve(t, options, handler) {
+    const withSession = fetchSession(options)
+    return listenFetch(t, request =>
+      withSession(request, async (_, context) => {
+        const { pathname, search } = new URL(request.url)
+        try {
+          const reply = await handler({
+            url: pathname + search,
+            get session() {
+              return context.session
+            },
+            end: () => void context.session.invalidate(),
+          })
+          if (typeof reply === 'string') return new Response(reply)
+          return new Response(streamOf(reply), { headers: { 'Transfer-Encoding': 'chunked' } })
+        } catch {
+          return new Response('failed', { status: 500 })
+        }
+      }),
+    )
+  },
+}
+
 const onHono: Adapter = {
   name: 'Hono',
   writesLate: false,
@@ -191,20 +240,20 @@ const onHono: Adapter = {
       }
       const reply = await handler(visitOf(pathname + search, holder))
       if (typeof reply === 'string') return c.text(reply)
-      return c.body(Readable.toWeb(Readable.from(reply).map(piece => Buffer.from(piece))) as unknown as ReadableStream)
+      return c.body(streamOf(reply))
     })
-    return new Promise(resolve => {
-      const server = serveHono(
-        { fetch: app.fetch, port: 0, hostname: '127.0.0.1', serverOptions: { keepAliveTimeout: KEEP_ALIVE_MS } },
-        ({ port }) => resolve(port),
-      )
-      t.teardown(() => {
-        server.close()
-        if ('closeAllConnections' in server) server.closeAllConnections()
-      })
-    })
+    return listenFetch(t, app.fetch)
   },
 }
 
 /** Every adapter, in each way a reply may be written there. */
-export const adapters: readonly Adapter[] = [nodeHttp, onExpress, onFastify, hijackedFastify, onKoa, bareKoa, onHono]
+export const adapters: readonly Adapter[] = [
+  nodeHttp,
+  onExpress,
+  onFastify,
+  hijackedFastify,
+  onKoa,
+  bareKoa,
+  onHono,
+  onFetch,
+]

@@ -25,8 +25,16 @@ async function run(kind: 'module' | 'commonjs', code: string): Promise<string> {
   return stdout
 }
 
+/** Next.js is not installed here. The example for Next.js loads this module. */
+const NEEDS_NEXT = `${packageName}/next`
+
+test('without Next.js, its adapter names the missing package', async t => {
+  await t.throwsAsync(run('module', `await import('${NEEDS_NEXT}')`), { message: /Cannot find package 'next'/ })
+})
+
 test('import and require give the same modules, with the same classes', async t => {
-  const specifiers = JSON.stringify(modules.map(({ specifier }) => specifier))
+  const loadable = modules.filter(({ specifier }) => specifier !== NEEDS_NEXT)
+  const specifiers = JSON.stringify(loadable.map(({ specifier }) => specifier))
   const names = (load: string): string => `
     const main = async () => {
       const names = {}
@@ -39,7 +47,7 @@ test('import and require give the same modules, with the same classes', async t 
   const imported = JSON.parse(await run('module', names('await import'))) as Record<string, string[]>
   const required = JSON.parse(await run('commonjs', names('require'))) as Record<string, string[]>
   t.deepEqual(required, imported)
-  for (const { specifier } of modules) t.true((imported[specifier]?.length ?? 0) > 0, specifier)
+  for (const { specifier } of loadable) t.true((imported[specifier]?.length ?? 0) > 0, specifier)
   const same = await run(
     'commonjs',
     `const { TribelineError } = require('${packageName}')

@@ -1,8 +1,8 @@
 import type { IncomingMessage } from 'node:http'
 import type { Context, MiddlewareHandler } from 'hono'
+import { FetchExchange, responseOf } from '../requests/fetch-exchange.js'
 import type { RequestSession } from '../requests/request-session.js'
 import { endUse } from '../requests/running-uses.js'
-import { SessionExchange } from '../requests/session-exchange.js'
 import { SessionGate } from '../requests/session-gate.js'
 import type { SessionOptions } from '../requests/session-options.js'
 import { Http2Connections } from '../service/http2-connections.js'
@@ -17,34 +17,18 @@ export interface HonoSession {
 
 type SessionContext = Context<HonoSession>
 
-class HonoExchange extends SessionExchange<Context> {
-  override readonly request: SessionContext
-  protected override readonly areHeadersSent = false
-
+class HonoExchange extends FetchExchange<Context> {
   constructor(gate: SessionGate<Context>, c: SessionContext) {
-    super(gate, c.req.header('cookie'))
-    this.request = c
+    super(gate, c, c.req.raw)
     // Only `@hono/node-server` has a request of Node.
     Http2Connections.note((c.env as { incoming?: IncomingMessage } | undefined)?.incoming)
   }
 
-  override get method(): string {
-    return this.request.req.method
-  }
-
-  override header(name: string): string | undefined {
-    return this.request.req.header(name)
-  }
-
+  /** With the path that Hono routes by. */
   override get url(): string {
     const { path, url } = this.request.req
     const query = url.indexOf('?')
     return query === -1 ? path : path + url.slice(query)
-  }
-
-  override get isSecure(): boolean {
-    const { req } = this.request
-    return req.url.startsWith('https:') || this.gate.isForwardedSecure(req.header('x-forwarded-proto'))
   }
 
   protected override get isOver(): boolean {
@@ -95,12 +79,12 @@ export function honoSession(options: HonoSessionOptions): MiddlewareHandler<Hono
     const left = c.get('session') as RequestSession | null | undefined
     if (left == null) exchange.invalidate()
     else if (left !== exchange.facade) gate.report(new TypeError("c.set('session', …) takes nothing but null"), c)
-    const cookies = await new Promise<readonly string[]>(resolve => exchange.conclude(resolve))
+    const cookies = await exchange.finish()
     const refusal = exchange.refusal(c.res.status)
     if (refusal !== undefined) {
-      await c.res.body?.cancel()
+      const response = responseOf(refusal, c.res)
       c.res = undefined
-      c.res = new Response(null, refusal)
+      c.res = response
     }
     for (const cookie of cookies) c.header('Set-Cookie', cookie, { append: true })
   }

@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer'
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Lazy } from '../../collections/lazy.js'
 import { InvalidOptionError } from '../../errors.js'
 import { Http2Connections } from './http2-connections.js'
 
@@ -72,4 +73,12 @@ export function readyHandler(cluster: ReadinessHost): (req: IncomingMessage, res
     res.writeHead(status, { ...headers, 'content-length': Buffer.byteLength(body) })
     res.end(req.method === 'HEAD' ? undefined : body)
   }
+}
+
+/** {@link readyAnswer} as a `Response`. With the result of `sharedCluster`, the first check joins the group. */
+export async function readyResponse(cluster: Lazy<ReadinessHost>): Promise<Response> {
+  const host = typeof cluster === 'function' ? await cluster() : cluster
+  if (typeof host?.state !== 'string') throw new InvalidOptionError('cluster', 'a cluster', host)
+  const { body, status, headers } = readyAnswer(host)
+  return new Response(body, { status, headers: { ...headers } })
 }
