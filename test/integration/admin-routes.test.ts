@@ -10,6 +10,7 @@ import {
   type AdminHandlerOptions,
   type AdminPermission,
   AdminService,
+  adminFetch,
   adminHandler,
   type ClusterEvent,
   type ClusterReport,
@@ -273,4 +274,27 @@ test('with ifSafe, the drain of the last server is refused', async t => {
   t.is(drained, 0)
   await ask(t, url, '/api/drain', { member: 'a' })
   t.is(drained, 1)
+})
+
+test('it works with Request and Response, where a path cannot end with a slash', async t => {
+  const join = loopbackGroup(t)
+  const admin = adminFetch(() => join('a'), {
+    path: '/admin',
+    authorize: ({ headers }) => (headers.has('guest') ? [] : ALL),
+  })
+  const send = (path: string, init?: RequestInit): Promise<Response> =>
+    admin(new globalThis.Request(`http://shop.test/admin${path}`, init))
+  const logOut = (principal: string, more = {}): Promise<Response> =>
+    send('/api/end-user', {
+      method: 'POST',
+      headers: { 'content-type': 'application/json', origin: 'http://shop.test', ...more },
+      body: JSON.stringify({ principal }),
+    })
+  t.is((await send('')).headers.get('location'), './admin/index.html')
+  t.regex(await (await send('/index.html')).text(), /<title>/)
+  t.regex(await (await send('/uplot.js')).text(), /MIT License/)
+  t.is((await logOut('ann')).status, 200)
+  t.is((await logOut('ann', { guest: '1' })).status, 403)
+  t.is((await logOut('ann', { origin: 'http://other.test' })).status, 403)
+  t.is((await logOut('a'.repeat(5_000))).status, 413)
 })

@@ -1,7 +1,7 @@
 import { derive, type Lazy } from '../../collections/lazy.js'
 import { isTemporary } from '../../session/temporary.js'
 import { FetchExchange, responseOf } from '../requests/fetch-exchange.js'
-import { refusalOf } from '../requests/refusal.js'
+import { refusalOf, UNAVAILABLE } from '../requests/refusal.js'
 import type { RequestSession } from '../requests/request-session.js'
 import { SessionGate } from '../requests/session-gate.js'
 import type { SessionHost } from '../requests/session-host.js'
@@ -45,7 +45,8 @@ export function fetchSession(options: FetchSessionOptions): WithSession {
   return async function withSession(request, handler) {
     checkArguments(request, handler)
     if (running.has(request)) return await runWork(running.get(request), handler)
-    const gate = await getGate()
+    const gate = await getGate().catch(unlessTemporary)
+    if (gate === undefined) return responseOf(UNAVAILABLE)
     const run = (admitted: FetchExchange | undefined): Response | Promise<Response> => {
       running.set(request, admitted)
       return runWork(admitted, handler)
@@ -58,6 +59,10 @@ export function fetchSession(options: FetchSessionOptions): WithSession {
       running.delete(request),
     )
   }
+}
+
+function unlessTemporary(error: unknown): undefined {
+  if (!isTemporary(error)) throw error
 }
 
 /** Checks the options now, as far as that needs no cluster. */

@@ -50,8 +50,7 @@ export class FetchExchange<R = Request> extends SessionExchange<R> {
   /** Passes a body on. The session stays alive meanwhile, and its late changes are written before the body ends. */
   follow(body: ReadableStream<Uint8Array>): ReadableStream<Uint8Array> {
     const session = this.#current
-    // Its changes were discarded, and a second commit would report them again.
-    if (session?.isValid !== true || (session.key === undefined && session.names().length > 0)) return body
+    if (session === undefined || session.isInvalidated || wasDiscarded(session)) return body
     const reader = body.getReader()
     let isCancelled = false
     const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
@@ -83,6 +82,11 @@ export class FetchExchange<R = Request> extends SessionExchange<R> {
     if (hasChanges(this.#current)) this.commit()
     if (this.isAwaitingReceipts) await new Promise<void>(resolve => this.afterReceipts(resolve))
   }
+}
+
+/** Whether the commit has discarded the changes. A second one would report them again. */
+function wasDiscarded(session: Session): boolean {
+  return session.key === undefined ? session.names().length > 0 : !session.isValid && hasChanges(session)
 }
 
 function hasChanges(session: Session | undefined): boolean {
