@@ -13,14 +13,18 @@ import { diskStorage } from '../lib/disk/index.js'
 import { redisHome } from '../lib/grid/index.js'
 import { clusterSession } from '../lib/http/adapters/node.js'
 import { TribelineStore } from '../lib/http/express.js'
+import dropIn from '../lib/http/express-session.js'
 import { FastifySessionStore, fastifySession } from '../lib/http/fastify.js'
 import { type Cluster, createCluster, type SessionsOptions } from '../lib/index.js'
 import { type LoopbackGroup, loopbackOptions } from './loopback.js'
 import { attributesOf } from './sessions.js'
 import { serve } from './worker.js'
 
-/** The kind of session. `store`: the framework's session with our store. `middleware`: `clusterSession`. */
-export type HttpStack = 'none' | 'memory' | 'store' | 'middleware' | 'redis'
+/**
+ * The kind of session. `store`: the framework's session with our store.
+ * `middleware`: `clusterSession`. `drop-in`: `tribeline/express-session`.
+ */
+export type HttpStack = 'none' | 'memory' | 'store' | 'middleware' | 'drop-in' | 'redis'
 
 /** How a server is built. */
 export interface HttpServerConfig {
@@ -107,6 +111,8 @@ async function expressApp(config: HttpServerConfig): Promise<Express> {
   app.disable('x-powered-by')
   if (config.stack === 'middleware') {
     app.use(clusterSession({ cluster: await join(config), secret: SECRET }))
+  } else if (config.stack === 'drop-in') {
+    app.use(dropIn({ cluster: await join(config), secret: SECRET, resave: false, saveUninitialized: false }))
   } else if (config.stack !== 'none') {
     const store = await storeOf(config)
     app.use(session({ secret: SECRET, resave: false, saveUninitialized: false, ...(store ? { store } : {}) }))

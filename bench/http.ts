@@ -18,7 +18,7 @@ import { cpuMsOf, Worker } from './worker.js'
 
 type Framework = HttpServerConfig['framework']
 const FRAMEWORKS: readonly Framework[] = ['express', 'fastify']
-const STACKS: readonly HttpStack[] = ['none', 'memory', 'store', 'middleware', 'redis']
+const STACKS: readonly HttpStack[] = ['none', 'memory', 'store', 'middleware', 'drop-in', 'redis']
 const PATHS = ['read', 'write'] as const
 const NODES = [1, 3, 4]
 /** Requests per second of all clients, beside as many as they can. */
@@ -55,7 +55,8 @@ export const http: Bench = {
     'Keep-alive clients (32 connections, 1,024 sessions of ten strings of 100 characters) in a process of their own; ' +
     'read looks at the session, write counts in it, and every fifth request of mixed is a write. none: no session at all; ' +
     'memory: express-session or @fastify/session with their MemoryStore; store: the same with our store; redis: the same ' +
-    'with connect-redis; middleware: ours. CPU is that of all server processes and of Redis, without the clients. On ' +
+    'with connect-redis; middleware: ours; drop-in: tribeline/express-session. ' +
+    'CPU is that of all server processes and of Redis, without the clients. On ' +
     'several nodes each connection stays with one, and a write waits until another node has applied it. Every answer is ' +
     'checked.',
   measures: [
@@ -101,7 +102,8 @@ async function run({ quick, passes, pick, pickNumbers, progress }: BenchOptions)
         progress(`http ${framework}, ${nodes} nodes: starting`)
         const workers: { stop(): Promise<void> }[] = []
         try {
-          const sides = await Promise.all(stacks.map(stack => start({ framework, stack, nodes }, redis, workers)))
+          const possible = stacks.filter(stack => stack !== 'drop-in' || framework === 'express')
+          const sides = await Promise.all(possible.map(stack => start({ framework, stack, nodes }, redis, workers)))
           for (const side of sides) await warm(side, requests)
           for (let pass = 0; pass < passes; pass++) {
             progress(`http ${framework}, ${nodes} nodes: pass ${pass + 1}`)
@@ -150,7 +152,7 @@ async function start(
     ports.push(started.port)
   }
   await load.ask('prepare', { ports, connections: CONNECTIONS, sessions: SESSIONS })
-  if (stack === 'store' || stack === 'middleware') {
+  if (stack === 'store' || stack === 'middleware' || stack === 'drop-in') {
     const members = await Promise.all(servers.map(server => server.ask('members', undefined)))
     if (members.some(count => count !== nodes - 1)) throw new Error(`Members see ${members} others of ${nodes - 1}`)
   }
@@ -204,6 +206,12 @@ function targets(rows: readonly Row[]): Target[] {
         wanted: { atLeast: 1.1 },
         unit: 'x',
         measured: against('express', path, 'store', 'redis', 'perSecond'),
+      },
+      {
+        what: `tribeline/express-session against our middleware, CPU, ${path}`,
+        wanted: { atMost: 1.05 },
+        unit: 'x',
+        measured: against('express', path, 'drop-in', 'middleware', 'cpuUs'),
       },
     ]),
     {

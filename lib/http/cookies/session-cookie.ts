@@ -1,6 +1,5 @@
 import { Buffer } from 'node:buffer'
 import { parseCookie, stringifySetCookie } from 'cookie'
-import { sign, unsign } from 'cookie-signature'
 import { LRUCache } from 'lru-cache'
 import { InvalidOptionError } from '../../errors.js'
 import { checkNames, custom, flag, type OptionRule, oneOf, pick } from '../../options.js'
@@ -9,6 +8,7 @@ import { cookiesIn, isRepeated, plainCookie } from './cookie-header.js'
 import { lifeSeconds } from './cookie-life.js'
 import { isSecureName, type SessionCookieOptions } from './cookie-options.js'
 import { type CookieRouting, type CookieValue, readCookieValue, writeCookieValue } from './cookie-value.js'
+import { type IdSigner, idSigner } from './id-signer.js'
 
 /** How many verified cookies are remembered, because it is expensive to verify them. */
 const VERIFIED_MAX = 10_000
@@ -59,13 +59,13 @@ export class SessionCookie {
   /** Its attributes, as passed to the constructor. */
   readonly options: SessionCookieOptions
   readonly routing: CookieRouting
-  readonly #secrets: readonly string[]
+  readonly #signers: readonly IdSigner[]
   readonly #prefix: string
   /** By the value of the session cookie, without decoding. */
   readonly #verified = new LRUCache<string, Verified>({ max: VERIFIED_MAX })
 
   /**
-   * The first secret signs, all of them verify.
+   * The first secret signs, all of them verify. `signers` is for this library only.
    *
    * @throws {InvalidOptionError} if a secret is missing or empty, or a cookie cannot have this name or these attributes
    */
@@ -74,8 +74,9 @@ export class SessionCookie {
     secret: string | readonly string[],
     options: SessionCookieOptions = {},
     routing: CookieRouting = 'cookie',
+    signers: readonly IdSigner[] = secretsOf(secret).map(one => idSigner(one)),
   ) {
-    this.#secrets = secretsOf(secret)
+    this.#signers = signers
     checkNames(options, Object.keys(RULES), 'cookie.')
     pick(RULES, options, 'cookie.')
     const isCrossSite = options.sameSite === 'none' || options.partitioned === true
@@ -135,7 +136,7 @@ export class SessionCookie {
     leftMs: number = Infinity,
     maxAgeMs: number | null = this.options.maxAge ?? null,
   ): string {
-    const value = writeCookieValue(sign(id, this.#secrets[0] as string), this.routing, route)
+    const value = writeCookieValue((this.#signers[0] as IdSigner).sign(id), this.routing, route)
     // Whole seconds, rounded down: rounded up, the cookie would outlive the session.
     const lastsMs = maxAgeMs === null ? null : Math.min(maxAgeMs, Math.floor(leftMs / 1000) * 1000)
     return setCookie(this.name, value, secure, this.options, lastsMs)
@@ -181,9 +182,9 @@ export class SessionCookie {
   #verify(value: CookieValue | undefined): Pick<SentCookies, 'id' | 'isCurrent'> {
     if (value === undefined) return NO_COOKIES
     const isCurrent = value.routing === this.routing
-    for (const [place, secret] of this.#secrets.entries()) {
-      const id = unsign(value.signed, secret)
-      if (id !== false && id !== '') return { id, isCurrent: isCurrent && place === 0 }
+    for (const [place, signer] of this.#signers.entries()) {
+      const id = signer.verify(value.signed)
+      if (id !== undefined) return { id, isCurrent: isCurrent && place === 0 }
     }
     return { id: undefined, isCurrent }
   }

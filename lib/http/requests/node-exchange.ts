@@ -25,6 +25,11 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
     Http2Connections.note(req)
   }
 
+  /** Whether `req.session` is the {@link facade}. */
+  get showsFacade(): boolean {
+    return true
+  }
+
   override get method(): string | undefined {
     return this.request.method
   }

@@ -20,18 +20,18 @@ interface HookedResponse extends ServerResponse {
 }
 
 /** For each prototype: whether objects that have it get the hooks from it. */
-const requestPrototypes = new WeakMap<object, boolean>()
 const responsePrototypes = new WeakMap<object, boolean>()
 
 const SESSION: PropertyDescriptor & ThisType<HookedRequest> = {
   configurable: true,
   enumerable: true,
   get() {
-    return this[EXCHANGE]?.facade
+    const exchange = this[EXCHANGE]
+    return exchange?.showsFacade === true ? exchange.facade : undefined
   },
   set(value: unknown) {
     const exchange = this[EXCHANGE]
-    if (exchange === undefined) {
+    if (exchange?.showsFacade !== true) {
       // Another request of the same framework, whose sessions do not come from this middleware.
       Object.defineProperty(this, 'session', { value, writable: true, enumerable: true, configurable: true })
       return
@@ -52,9 +52,17 @@ export function assignSession(exchange: NodeExchange | undefined, value: unknown
 }
 
 /** Puts the session on the request as `req.session`. */
-export function exposeSession(req: IncomingMessage): void {
-  const shared = inherits(requestPrototypes, req, IncomingMessage.prototype, exposeOnPrototype)
-  if (!shared || Object.hasOwn(req, 'session')) Object.defineProperty(req, 'session', SESSION)
+export const exposeSession: (req: IncomingMessage) => void = requestAccessor('session', SESSION)
+
+/** Returns a function that gives a request this accessor, through its prototype if possible. */
+export function requestAccessor(name: string, accessor: PropertyDescriptor): (req: IncomingMessage) => void {
+  const prototypes = new WeakMap<object, boolean>()
+  const install = (prototype: object): boolean =>
+    !(name in prototype) && Reflect.defineProperty(prototype, name, accessor)
+  return req => {
+    const shared = inherits(prototypes, req, IncomingMessage.prototype, install)
+    if (!shared || Object.hasOwn(req, name)) Object.defineProperty(req, name, accessor)
+  }
 }
 
 /** Has the exchange called when the response's headers are sent and when it ends. */
@@ -105,12 +113,6 @@ function highestBelow(base: object, prototype: object): object | undefined {
     highest = at
   }
   return highest
-}
-
-function exposeOnPrototype(prototype: object): boolean {
-  if ('session' in prototype || !Object.isExtensible(prototype)) return false
-  Object.defineProperty(prototype, 'session', SESSION)
-  return true
 }
 
 function hookPrototype(prototype: object): boolean {

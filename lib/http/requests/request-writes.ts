@@ -9,8 +9,8 @@ export class RequestWrites {
   /** The session that was written last, and how many of its bytes are counted. */
   #session: Session | undefined
   #countedBytes = 0
-  /** Writes that were not acknowledged at once. */
-  #receipts: Promise<unknown>[] | undefined
+  /** Writes that were not acknowledged at once. Not a list, because the request of a WebSocket can write without end. */
+  #receipts: Promise<unknown> | undefined
   /** Whether no member has stored one of the writes. */
   #isLost = false
 
@@ -27,12 +27,10 @@ export class RequestWrites {
     this.#stats.bytes += bytes - this.#countedBytes
     this.#countedBytes = bytes
     if (isAtOnce(receipt)) return
-    this.#receipts ??= []
-    this.#receipts.push(
-      receipt.catch(error => {
-        if (isTemporary(error)) this.#isLost = true
-      }),
-    )
+    const settled = receipt.catch(error => {
+      if (isTemporary(error)) this.#isLost = true
+    })
+    this.#receipts = this.#receipts?.then(() => settled) ?? settled
   }
 
   /** Whether a write was lost, so that the response must not say that it was stored. */
@@ -46,7 +44,6 @@ export class RequestWrites {
 
   /** Resolves when all writes so far are acknowledged as the option `ack` asks. Never rejects. */
   async acknowledged(): Promise<void> {
-    const receipts = this.#receipts ?? []
-    await (receipts.length === 1 ? receipts[0] : Promise.all(receipts))
+    await this.#receipts
   }
 }

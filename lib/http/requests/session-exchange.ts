@@ -1,10 +1,12 @@
 import type { SendReceipt } from '../../channel/topic.js'
 import { InvalidStateError, SendError, SessionInvalidError, SessionOvertakenError } from '../../errors.js'
+import type { CommitOptions } from '../../session/delta-manager-options.js'
 import type { Session } from '../../session/session.js'
 import type { ViewOptions } from '../../session/session-manager.js'
 import { markSuccessor } from '../../session/session-room.js'
 import { isTemporary } from '../../session/temporary.js'
 import type { LoginOptions } from '../../users/users.js'
+import { TOKENS_MAX } from '../cookies/seen-cookie.js'
 import type { SentCookies } from '../cookies/session-cookie.js'
 import type { Admission, Admitted, GateRequest } from './admission.js'
 import { PROCEED } from './admission.js'
@@ -134,6 +136,25 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
   /** Called if the application has to see another session object, or none. For frameworks that keep the object. */
   protected facadeReplaced(_facade: RequestSession | undefined): void {}
 
+  /** The session behind {@link facade}; loads it. */
+  protected get current(): Session {
+    return this.#load()
+  }
+
+  /** Called when the client's session was found. */
+  protected use(session: Session): void {
+    session.touch()
+  }
+
+  /** Called before the response writes the changes. Returns how to write them, or undefined to leave them out. */
+  protected beforeCommit(_session: Session, send: CommitOptions): CommitOptions | undefined {
+    return send
+  }
+
+  protected sessionCookies(session: Session, sent: SentCookies): readonly string[] {
+    return this.gate.sessionCookies(session, sent, this)
+  }
+
   /** What must replace the application's response with this status, because a change was dropped. Later changes are dropped too. */
   refusal(status: number): OwnResponse | undefined {
     const refusal = this.#writes?.isLost === true ? UNAVAILABLE : this.#refusal
@@ -171,7 +192,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
   }
 
   #cookiesFor(session: Session): readonly string[] {
-    const own = this.gate.sessionCookies(session, this.#sentCookies(), this)
+    const own = this.sessionCookies(session, this.#sentCookies())
     const signOn = this.#signOn?.cookies(session, this)
     return signOn === undefined ? own : [...own, ...signOn]
   }
@@ -216,13 +237,15 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
       const session = this.#session
       if (session === undefined || session.isInvalidated) return
       if (this.#isSuperseded(session)) return gate.access.discard(session)
+      const how = this.beforeCommit(session, send)
+      if (how === undefined) return
       const isTooLate = session.key === undefined && this.areHeadersSent
       if (isTooLate && session.names().length === 0) return
       if (isTooLate)
         throw new Error('A session was begun after the headers were sent; its client cannot get the cookie')
       // After a pause of the process, the end of the response waits and then writes.
       if (!this.isFresh) return
-      this.#count(gate.sessions.commit(session, send))
+      this.#count(gate.sessions.commit(session, how))
     } catch (error) {
       this.#refusal = refusalOf(error)
       gate.report(error, this.request)
@@ -272,7 +295,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
   }
 
   invalidate(): void {
-    this.#end(this.#load())
+    this.endIfOpen(this.#load())
   }
 
   regenerate(old: Session, options: RegenerateOptions): RequestSession {
@@ -283,15 +306,15 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
     const names = typeof options.keep === 'object' ? options.keep : []
     const isThere = old.isValid || this.gate.access.needsReload(old)
     const kept = isThere ? names.filter(name => old.has(name)).map(name => [name, old.get(name)] as const) : []
-    this.#end(old)
+    this.endIfOpen(old)
     this.#isRenewed = true
-    const session = this.gate.create(this.#view, kept, this.#sentCookies().id)
+    const session = this.gate.create(this.request, this.#view, kept, this.#sentCookies().id)
     if (old.key !== undefined) markSuccessor(session)
     return this.#replace(old, session)
   }
 
   destroy(session: Session): Promise<unknown> | undefined {
-    const receipt = this.#end(session)
+    const receipt = this.endIfOpen(session)
     if (session !== this.#session) return receipt
     this.#isDestroyed = true
     this.facadeReplaced(undefined)
@@ -314,7 +337,8 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
   }
 
   #replace(old: Session, session: Session): RequestSession {
-    if (old.writeToken !== undefined) this.#earlierTokens = [...this.#earlierTokens, old.writeToken]
+    if (old.writeToken !== undefined) this.#earlierTokens = [...this.#earlierTokens, old.writeToken].slice(-TOKENS_MAX)
+    this.#isDestroyed = false
     this.#session = session
     this.#facade = undefined
     const { facade } = this
@@ -380,7 +404,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
   }
 
   /** Ends a session unless it has ended. If it must be loaded again for that, the response waits. */
-  #end(session: Session): Promise<unknown> | undefined {
+  protected endIfOpen(session: Session): Promise<unknown> | undefined {
     if (session.isValid) return this.endSession(session)
     const { access } = this.gate
     if (session.isInvalidated || !(access.needsReload(session) || access.isUnknown(session.id))) return undefined
@@ -424,7 +448,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
 
   #load(): Session {
     if (this.#session === undefined) {
-      this.#session = this.#find() ?? this.gate.create(this.#view)
+      this.#session = this.#find() ?? this.gate.create(this.request, this.#view)
       // After the headers the client could not get the new id. If a write is missing here, the user may be logged in
       // already.
       if (!this.#hasTakenCookies && !this.areHeadersSent && !this.stale) this.#signOn?.join(this.#session)
@@ -436,7 +460,8 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
     const { gate } = this
     const { loaded } = this.#admitted
     let session = gate.find(this.#sentCookies(), this.request, this.#view)
-    if (session === undefined && loaded !== undefined && gate.access.isUnknown(loaded.id)) session = loaded
+    if (session !== undefined) this.use(session)
+    else if (loaded !== undefined && gate.access.isUnknown(loaded.id)) session = loaded
     if (this.#view?.readOnly === true) session?.freeze()
     if (session !== undefined) this.#signOn?.hideUnapproved(session)
     return session

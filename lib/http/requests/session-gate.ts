@@ -5,11 +5,12 @@ import { type CommitOptions, overridesOf } from '../../session/delta-manager-opt
 import { digestOf, FORMER_ID } from '../../session/former-ids.js'
 import { checkCopies } from '../../session/receipts.js'
 import type { Session } from '../../session/session.js'
-import type { SessionManager, ViewOptions } from '../../session/session-manager.js'
+import type { CreateSessionOptions, SessionManager, ViewOptions } from '../../session/session-manager.js'
 import { encodeText } from '../../wire/text.js'
 import { BetterRoute } from '../cookies/better-route.js'
 import { cookieMaxAge, hasOwnMaxAge, lifeSeconds } from '../cookies/cookie-life.js'
 import { checkPrefix, type SessionCookieOptions } from '../cookies/cookie-options.js'
+import type { IdSigner } from '../cookies/id-signer.js'
 import { RouteBinding } from '../cookies/route-binding.js'
 import { SeenCookie } from '../cookies/seen-cookie.js'
 import type { ClientConnection, SentCookies } from '../cookies/session-cookie.js'
@@ -45,7 +46,7 @@ export class SessionGate<R> {
   readonly #options: SessionOptions<R>
   readonly #loader: 'gate' | 'store'
   readonly #path: string
-  readonly #route: RouteBinding
+  protected readonly route: RouteBinding
   /** Undefined if clients can stay at this member. */
   readonly #betterRoute: BetterRoute | undefined
   readonly #start: { readonly maxInactiveInterval?: number; readonly maxLifetime?: number }
@@ -60,10 +61,11 @@ export class SessionGate<R> {
 
   /**
    * `loader`: who loads the session. A store does it, if only another session library can read the cookie.
+   * `signers`: sign the session cookie in place of the option `secret`.
    *
    * @throws {InvalidOptionError} if an option is unknown or has a wrong value
    */
-  constructor(options: SessionOptions<R>, loader: 'gate' | 'store' = 'gate') {
+  constructor(options: SessionOptions<R>, loader: 'gate' | 'store' = 'gate', signers?: readonly IdSigner[]) {
     checkSessionOptions(options)
     const { cluster, name = 'tribeline.sid', seenCookie = 'tribeline_seen' } = options
     if (typeof cluster?.sessions?.find !== 'function') throw new InvalidOptionError('cluster', 'a cluster', cluster)
@@ -73,8 +75,8 @@ export class SessionGate<R> {
     this.sessions = cluster.sessions
     this.access = new SessionAccess(cluster.sessions)
     this.#loader = loader
-    this.#route = new RouteBinding(cluster.name, name, options)
-    this.cookie = new SessionCookie(name, secrets, cookie, this.#route.routing)
+    this.route = new RouteBinding(cluster.name, name, options)
+    this.cookie = new SessionCookie(name, secrets, cookie, this.route.routing, signers)
     const { routeOf } = cluster
     // Without a `seenCookie`, the next member could not wait for the client's last write.
     const rebalancer = seenCookie === false ? undefined : cluster.rebalancer
@@ -83,7 +85,7 @@ export class SessionGate<R> {
         ? undefined
         : new BetterRoute(cluster.name, { routeOf, rebalancer })
     cluster.serve?.()
-    if (this.#route.cookie !== undefined) this.cookie.companion(this.#route.cookie, cluster.name, true)
+    if (this.route.cookie !== undefined) this.cookie.companion(this.route.cookie, cluster.name, true)
     this.stats = options.stats ?? new SessionHttpStats()
     if (seenCookie !== false) this.cookie.companion(seenCookie, 'check', true)
     this.readYourWrites =
@@ -99,7 +101,7 @@ export class SessionGate<R> {
     this.signOn = (options.signOn ?? false) === false ? undefined : new SignOnGate(options)
     checkNames([
       ['name', name, cookie],
-      ['routeCookie', this.#route.cookie, cookie],
+      ['routeCookie', this.route.cookie, cookie],
       ...(this.readYourWrites?.cookie.names ?? []).map(one => ['seenCookie', one, cookie] as const),
       ['signOn.name', this.signOn?.cookie.name, this.signOn?.cookie.options],
     ])
@@ -156,7 +158,7 @@ export class SessionGate<R> {
     if (header === undefined) return admitted
     const tokens = this.readYourWrites?.tokens(header) ?? NONE
     if (this.#loader === 'store') return { ...admitted, tokens }
-    return this.#loadIds(this.cookie.ids(header, this.#route.cookie), tokens, admitted, LOADS_MAX)
+    return this.#loadIds(this.cookie.ids(header, this.route.cookie), tokens, admitted, LOADS_MAX)
   }
 
   #loadIds(
@@ -205,34 +207,33 @@ export class SessionGate<R> {
   }
 
   read(header: string | undefined): SentCookies {
-    const sent = this.cookie.read(header, this.#route.cookie, this.#chooseId)
-    const { member } = this.#route
+    const sent = this.cookie.read(header, this.route.cookie, this.#chooseId)
+    const { member } = this.route
     // After the application changed the route cookie's path or domain, browsers send the old one too.
-    const isBound = sent.route === undefined || sent.route === member || this.#route.isElsewhere(header)
+    const isBound = sent.route === undefined || sent.route === member || this.route.isElsewhere(header)
     return isBound ? sent : { ...sent, route: member }
   }
 
   /** Whether the client's route names another member. Cheap. */
   isBoundElsewhere(header: string | undefined): boolean {
-    return this.#route.isElsewhere(header)
+    return this.route.isElsewhere(header)
   }
 
-  /** The client's session, marked as used. Reports it to `onMoved` if the client comes from another member. */
+  /** The client's session. Reports it to `onMoved` if the client comes from another member. */
   find(sent: SentCookies, req: R, view: ViewOptions | undefined): Session | undefined {
     const session = sent.id === undefined ? undefined : this.sessions.find(sent.id, view)
     if (session === undefined) return undefined
-    session.touch()
     this.reportMove(sent, req)
     return session
   }
 
   /** Counts a client that comes from another member, and calls `onMoved`. */
   reportMove(sent: SentCookies, req: R): void {
-    const from = this.#route.from(sent)
+    const from = this.route.from(sent)
     if (from === undefined || sent.id === undefined) return
     this.stats.moves++
     try {
-      this.#options.onMoved?.({ id: sent.id, from, to: this.#route.member }, req)
+      this.#options.onMoved?.({ id: sent.id, from, to: this.route.member }, req)
     } catch (error) {
       this.report(error, req)
     }
@@ -243,19 +244,25 @@ export class SessionGate<R> {
    * only the library can read it.
    */
   routeCookies(sent: SentCookies, isSecure: boolean, id: string | undefined = sent.id): readonly string[] {
-    const { cookie } = this.#route
+    const { cookie } = this.route
     if (cookie === undefined) return NONE
-    const member = this.#memberFor(id, sent)
+    const member = this.memberFor(id, sent)
     return sent.route === member ? NONE : [this.cookie.companion(cookie, member, isSecure)]
+  }
+
+  /** How the new session of a request begins. */
+  protected startOf(_req: R): CreateSessionOptions {
+    return this.#start
   }
 
   /** Starts a session, which is not stored yet. `formerId`: the client's id that it replaces. */
   create(
+    req: R,
     view: ViewOptions | undefined,
     attributes: Iterable<readonly [string, unknown]> = [],
     formerId?: string,
   ): Session {
-    const session = this.sessions.create({ ...this.#start, ...view, attributes, deferred: true })
+    const session = this.sessions.create({ ...this.startOf(req), ...view, attributes, deferred: true })
     if (formerId !== undefined) session.setReserved(FORMER_ID, encodeText(digestOf(formerId)))
     return session
   }
@@ -265,13 +272,13 @@ export class SessionGate<R> {
     const { cookie } = this
     if (session.isInvalidated) return sent.id === undefined ? NONE : [cookie.clear(client.isSecure)]
     if (session.key === undefined) return NONE
-    const { cookie: routeCookie } = this.#route
-    const member = this.#memberFor(session.id, sent)
+    const { cookie: routeCookie } = this.route
+    const member = this.memberFor(session.id, sent)
     const maxAgeMs = cookieMaxAge(session, cookie.options)
     // If the cookie has a maximum age, every write of the session starts it anew.
     const isOwn = maxAgeMs !== null || hasOwnMaxAge(session)
     const renews = this.#options.rolling === true || (isOwn && session.writtenBytes > 0)
-    const tellsId = renews || session.id !== sent.id || this.#route.tellsId(sent, member)
+    const tellsId = renews || session.id !== sent.id || this.route.tellsId(sent, member)
     const tellsRoute = routeCookie !== undefined && (renews || sent.route !== member)
     if (!tellsId && !tellsRoute) return NONE
     // Another request has given the session a new id. Only that request's client may learn it.
@@ -284,8 +291,8 @@ export class SessionGate<R> {
   }
 
   /** The member that the client's route should name. */
-  #memberFor(id: string | undefined, { id: formerId, route }: SentCookies): string {
-    const { member } = this.#route
+  protected memberFor(id: string | undefined, { id: formerId, route }: SentCookies): string {
+    const { member } = this.route
     return id === undefined || this.#betterRoute === undefined ? member : this.#betterRoute.of(id, route, formerId)
   }
 
@@ -304,11 +311,11 @@ export class SessionGate<R> {
     const changes = this.readYourWrites?.after(unseen, written)
     if (changes === undefined || changes.length === 0) return NONE
     const cookies: string[] = []
-    for (const one of changes) cookies.push(this.#seenCookie(one, client.isSecure))
+    for (const one of changes) cookies.push(this.seenCookie(one, client))
     return cookies
   }
 
-  #seenCookie({ name, value }: SeenChange, isSecure: boolean): string {
+  protected seenCookie({ name, value }: SeenChange, { isSecure }: ClientConnection): string {
     if (value === '') return setCookie(name, '', isSecure, this.cookie.options, 0)
     const index = isSecure ? 1 : 0
     // The value needs no encoding, and the attributes are always the same.

@@ -33,7 +33,13 @@ import { SignOnVisit } from './sign-on.js'
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
  */
 export function upgradeSession(options: ClusterSessionOptions): (req: IncomingMessage) => Promise<Session | undefined> {
-  const gate = new SessionGate(options)
+  return upgradesThrough(new SessionGate(options))
+}
+
+/** See {@link upgradeSession}. */
+export function upgradesThrough(
+  gate: SessionGate<IncomingMessage>,
+): (req: IncomingMessage) => Promise<Session | undefined> {
   const { sessions } = gate
   return async function sessionOfUpgrade(req) {
     const { cookie } = req.headers

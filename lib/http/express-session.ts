@@ -1,0 +1,23 @@
+import { sessionOf } from './adapters/node.js'
+import { expressSession, upgradeSession } from './drop-in/middleware.js'
+
+/**
+ * Takes the place of express-session, and keeps the sessions in the cluster. It has the promises of `clusterSession`.
+ *
+ * ```ts
+ * import session from 'tribeline/express-session'
+ * app.use(session({ cluster, secret, saveUninitialized: false }))
+ * ```
+ *
+ * @throws {InvalidOptionError} if an option is unknown or has a wrong value
+ */
+const session: typeof expressSession & {
+  readonly sessionOf: typeof sessionOf
+  readonly upgradeSession: typeof upgradeSession
+} = Object.assign(expressSession, { sessionOf, upgradeSession })
+
+export type { Cookie, Session, SessionData } from 'express-session'
+export type { SessionHandler } from './adapters/node.js'
+export type { CookieOptions, ExpressSessionOptions as SessionOptions } from './drop-in/options.js'
+// `require` returns the export with the name `module.exports`.
+export { session as default, session as 'module.exports', sessionOf, upgradeSession }
