@@ -2,6 +2,7 @@ import type { ExecutionContext } from 'ava'
 import type { Cluster } from '../../lib/cluster/cluster.js'
 import { type Browser, secret } from './adapter-suite.js'
 import { adapters } from './adapters.js'
+import { serveDropIn } from './drop-in.js'
 import type { Bag } from './session-libraries.js'
 import { libraries } from './session-libraries.js'
 
@@ -49,6 +50,16 @@ export const frontEnds: readonly FrontEnd[] = [
         }),
     }),
   ),
+  {
+    name: 'tribeline/express-session',
+    breaks: false,
+    serve: (t, cluster, midway) =>
+      serveDropIn(t, { cluster, onError: () => {} }, async (req, bag) => {
+        if ((await handle(req.url, bag, midway)) === undefined) return { cart: bag.cart }
+        // Many applications ignore the error.
+        return await new Promise(resolve => req.session.destroy(() => resolve('bye')))
+      }),
+  },
   ...libraries.map(
     (library): FrontEnd => ({
       name: library.name,

@@ -9,8 +9,9 @@ import Koa from 'koa'
 import koaPassport from 'koa-passport'
 import passport from 'passport'
 import { Strategy } from 'passport-local'
+import dropIn from '../../lib/http/express-session.js'
 import { fastifySession, sessionOf as sessionOfFastify } from '../../lib/http/fastify.js'
-import { clusterSession, sessionOf } from '../../lib/http/index.js'
+import { clusterSession, type SessionHandler, sessionOf } from '../../lib/http/index.js'
 import { koaSession, sessionOf as sessionOfKoa } from '../../lib/http/koa.js'
 import type { SessionHost } from '../../lib/http/requests/session-host.js'
 import { oneManager, twoManagers } from '../helpers/session-managers.js'
@@ -44,37 +45,39 @@ async function listen(t: ExecutionContext, listener: RequestListener): Promise<n
   return (server.address() as AddressInfo).port
 }
 
-const onExpress: Serve = (t, cluster) => {
-  const auth = new passport.Passport()
-  auth.use(local())
-  auth.serializeUser((user, done) => done(null, (user as User).name))
-  auth.deserializeUser((name, done) => done(null, { name }))
-  const app = express()
-  app.use(clusterSession({ cluster, secret }))
-  app.use(flash())
-  app.use(auth.session())
-  app.get('/login', (req, res, next) => {
-    auth.authenticate('local', {
-      successRedirect: '/',
-      failureRedirect: '/',
-      failureFlash: true,
-      keepSessionInfo: keeps(req.url),
-    })(req, res, next)
-  })
-  app.get('/logout', (req, res, next) => {
-    req.logout({ keepSessionInfo: keeps(req.url) }, error => (error ? next(error) : res.redirect('/')))
-  })
-  app.get('/add', (req, res) => {
-    const session = sessionOf(req)!
-    session.cart = [...(session.cart ?? []), 'apples']
-    res.end()
-  })
-  app.get('/', (req, res) => {
-    const user = req.user as User | undefined
-    res.json({ user: user?.name, cart: sessionOf(req)?.cart, told: req.flash('error') })
-  })
-  return listen(t, app)
-}
+const onExpress =
+  (middleware: (cluster: SessionHost) => SessionHandler): Serve =>
+  (t, cluster) => {
+    const auth = new passport.Passport()
+    auth.use(local())
+    auth.serializeUser((user, done) => done(null, (user as User).name))
+    auth.deserializeUser((name, done) => done(null, { name }))
+    const app = express()
+    app.use(middleware(cluster))
+    app.use(flash())
+    app.use(auth.session())
+    app.get('/login', (req, res, next) => {
+      auth.authenticate('local', {
+        successRedirect: '/',
+        failureRedirect: '/',
+        failureFlash: true,
+        keepSessionInfo: keeps(req.url),
+      })(req, res, next)
+    })
+    app.get('/logout', (req, res, next) => {
+      req.logout({ keepSessionInfo: keeps(req.url) }, error => (error ? next(error) : res.redirect('/')))
+    })
+    app.get('/add', (req, res) => {
+      const session = sessionOf(req)!
+      session.cart = [...(session.cart ?? []), 'apples']
+      res.end()
+    })
+    app.get('/', (req, res) => {
+      const user = req.user as User | undefined
+      res.json({ user: user?.name, cart: sessionOf(req)?.cart, told: req.flash('error') })
+    })
+    return listen(t, app)
+  }
 
 const onFastify: Serve = async (t, cluster) => {
   const auth = new Authenticator()
@@ -144,7 +147,14 @@ async function shown(browser: Browser): Promise<unknown> {
   return JSON.parse((await browser.get('/')).text)
 }
 
-for (const [name, serve] of Object.entries({ Express: onExpress, Fastify: onFastify, Koa: onKoa })) {
+const applications = {
+  Express: onExpress(cluster => clusterSession({ cluster, secret })),
+  'tribeline/express-session': onExpress(cluster => dropIn({ cluster, secret, name: SID, saveUninitialized: false })),
+  Fastify: onFastify,
+  Koa: onKoa,
+}
+
+for (const [name, serve] of Object.entries(applications)) {
   test(`${name}: after a login with Passport the session has a new id and the next request knows the user`, async t => {
     const cluster = oneManager()
     const browser = new Browser(await serve(t, cluster))

@@ -202,6 +202,7 @@ const INTERNAL: readonly string[] = [
   'SessionBacking',
   'SessionStart',
   'SimLink',
+  'IdSigner',
   // The replica below the sessions, and what our own store and manager ask of a session.
   'ReplicaScope',
   'AttributeWrites',

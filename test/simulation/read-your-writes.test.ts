@@ -55,7 +55,7 @@ class Tour {
       await this.sim.runUntil(() => unseen !== undefined, { within: 10_000, what: 'the request goes on' })
     }
     const known = unseen ?? ALL_SEEN
-    const session = gate.find(gate.read(header), undefined, undefined) ?? gate.create(undefined)
+    const session = gate.find(gate.read(header), undefined, undefined) ?? gate.create(undefined, undefined)
     const step = { stale: known.lacking.length > 0, n: session.get<number>('n') ?? 0 }
     if (mayWrite(step)) {
       session.set('n', step.n + 1)

@@ -45,8 +45,9 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
       secret: keys.map(one => (typeof one === 'string' ? one : idSigner(one).sign('\u0000tribeline'))),
       saveUninitialized: Boolean(saveUninitialized),
       trustProxy: proxy === true,
+      ...(options.signOn && cookie && typeof cookie === 'object' && { cookie: forSignOn(cookie) }),
     }
-    super(translated as ClusterSessionOptions, 'gate', signers)
+    super(translated as unknown as ClusterSessionOptions, 'gate', signers)
     this.options = options
     this.prefix = prefix
     this.#signer = signers[0] as IdSigner
@@ -105,7 +106,9 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
   /** Adds the cookie to the session's next write if it has changed, and returns whether it has. Throws if it is invalid. */
   keepCookie(session: Session, cookie: Cookie): boolean {
     const stored = storedCookieOf(session)
-    if (stored !== undefined && sameButExpiry(stored.data, cookie.data) && !this.isCutShort(session)) return false
+    const isSameKind = typeof stored?.data.originalMaxAge === typeof cookie.originalMaxAge
+    if (stored !== undefined && isSameKind && sameButExpiry(stored.data, cookie.data) && !this.isCutShort(session))
+      return false
     attributeText(cookie)
     const { sessions } = this
     const { data, originalMaxAge } = restoredCookie(sessions, cookie.data, 0)
@@ -173,6 +176,12 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
     if (cookie.sameSite === 'auto') cookie.sameSite = client.isSecure ? 'none' : 'lax'
     return cookie
   }
+}
+
+/** The attributes that the cookie of a sign-on takes from the session cookie, in the words of `clusterSession`. */
+function forSignOn({ secure, partitioned, sameSite }: CookieOptions): object {
+  const site = sameSite === true ? 'strict' : String(sameSite).toLowerCase()
+  return { secure: secure || 'auto', partitioned, sameSite: site === 'strict' || site === 'none' ? site : 'lax' }
 }
 
 /** Browsers must send the `seenCookie` wherever they send the session cookie. */

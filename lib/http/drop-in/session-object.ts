@@ -112,6 +112,7 @@ export class SessionHandle implements ProxyHandler<object> {
 
   set(target: object, name: string | symbol, value: unknown): boolean {
     if (name === 'id' || name === 'req') return false
+    if (name === '__proto__') return true
     if (name === 'cookie') {
       this.usedCookie = this.owner.makeCookie(this.session, Object(value))
       return true
@@ -120,7 +121,7 @@ export class SessionHandle implements ProxyHandler<object> {
     if (own?.enumerable && own.writable) Reflect.deleteProperty(target, name)
     // JSON leaves these values out.
     const isStored = value !== undefined && typeof value !== 'function' && typeof value !== 'symbol'
-    if (!isData(target, name)) return name === '__proto__' || Reflect.set(target, name, value)
+    if (!isData(target, name)) return Reflect.set(target, name, value)
     if (isStored) this.#attributes.set(name, value)
     else this.#attributes.delete(name)
     return isStored || Reflect.set(target, name, value)

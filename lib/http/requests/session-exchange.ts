@@ -308,7 +308,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
     const kept = isThere ? names.filter(name => old.has(name)).map(name => [name, old.get(name)] as const) : []
     this.endIfOpen(old)
     this.#isRenewed = true
-    const session = this.gate.create(this.request, this.#view, kept, this.#sentCookies().id)
+    const session = this.gate.create(this.#view, this.request, kept, this.#sentCookies().id)
     if (old.key !== undefined) markSuccessor(session)
     return this.#replace(old, session)
   }
@@ -448,7 +448,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
 
   #load(): Session {
     if (this.#session === undefined) {
-      this.#session = this.#find() ?? this.gate.create(this.request, this.#view)
+      this.#session = this.#find() ?? this.gate.create(this.#view, this.request)
       // After the headers the client could not get the new id. If a write is missing here, the user may be logged in
       // already.
       if (!this.#hasTakenCookies && !this.areHeadersSent && !this.stale) this.#signOn?.join(this.#session)

@@ -257,8 +257,8 @@ export class SessionGate<R> {
 
   /** Starts a session, which is not stored yet. `formerId`: the client's id that it replaces. */
   create(
-    req: R,
     view: ViewOptions | undefined,
+    req: R,
     attributes: Iterable<readonly [string, unknown]> = [],
     formerId?: string,
   ): Session {
