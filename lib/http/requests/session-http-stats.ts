@@ -1,3 +1,5 @@
+import { brand } from '../../library-copies.js'
+
 /**
  * Counters of the session middleware, for the option `stats` of one or more middlewares. They count for this process
  * only, and leave out requests that `filter` excludes.
@@ -34,3 +36,5 @@ export class SessionHttpStats {
   /** Clients that came from another member, according to their route cookie. */
   moves = 0
 }
+
+brand({ SessionHttpStats })

@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { IncomingMessage } from 'node:http'
+import { processWide } from '../../library-copies.js'
 
 /** What a request's client knows of, and what a store found out. Session libraries do not pass the request to the store. */
 export interface ClientWrites {
@@ -9,8 +10,8 @@ export interface ClientWrites {
   isStale: boolean
 }
 
-const requests = new AsyncLocalStorage<ClientWrites>()
-const known = new WeakMap<IncomingMessage, ClientWrites>()
+const requests = processWide('client-writes.requests', () => new AsyncLocalStorage<ClientWrites>())
+const known = processWide('client-writes.known', () => new WeakMap<IncomingMessage, ClientWrites>())
 
 /**
  * Calls `next`, and lets the stores know the client's last writes. Without `tokens` that is left out, because

@@ -1,4 +1,5 @@
 import type { IncomingMessage } from 'node:http'
+import { processWide } from '../../library-copies.js'
 import { warnNotStored } from '../requests/refusal.js'
 import { hasAttributes } from './stored-sessions.js'
 import { viewOf } from './stored-view.js'
@@ -8,7 +9,7 @@ interface SessionRequest extends IncomingMessage {
   session?: (object & { save?(callback: (error?: unknown) => void): unknown }) | null
 }
 
-const reporters = new WeakMap<IncomingMessage, (error: unknown) => void>()
+const reporters = processWide('early-save.reporters', () => new WeakMap<IncomingMessage, (error: unknown) => void>())
 
 /** Says who gets the error of {@link saveEarly} for a request. Default: a process warning. */
 export function reportEarlySaves(req: IncomingMessage, report: (error: unknown) => void): void {

@@ -1,4 +1,5 @@
 import type { Context } from 'koa'
+import { processWide } from '../../library-copies.js'
 import type { Session } from '../../session/session.js'
 import { untilFresh } from '../requests/after-wait.js'
 import { keepAliveDuring } from '../requests/running-uses.js'
@@ -16,7 +17,7 @@ export interface KoaVisit {
   readonly written: Map<string, string>
 }
 
-const visits = new WeakMap<object, KoaVisit>()
+const visits = processWide('koa-session.visits', () => new WeakMap<object, KoaVisit>())
 
 /** `ctx`: the context of the request. */
 export function visitOf(ctx: object): KoaVisit {

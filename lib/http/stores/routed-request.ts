@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { processWide } from '../../library-copies.js'
 import type { Admitted } from '../requests/admission.js'
 import { addCookies } from '../requests/node-exchange.js'
 import type { NodeRequest } from '../requests/node-request.js'
@@ -34,7 +35,7 @@ export interface LibraryVisit {
   readonly written: readonly string[]
 }
 
-const staleRequests = new WeakSet<IncomingMessage>()
+const staleRequests = processWide('routed-request.staleRequests', () => new WeakSet<IncomingMessage>())
 
 /** True if this member still lacks a write that the client made at another one; see `routeCookie`. */
 export function isStale(req: IncomingMessage): boolean {
