@@ -1,5 +1,6 @@
-import { sessionOf } from './adapters/node.js'
+import { type SessionHandler, sessionOf } from './adapters/node.js'
 import { expressSession, upgradeSession } from './drop-in/middleware.js'
+import type { ExpressSessionOptions } from './drop-in/options.js'
 
 /**
  * Takes the place of express-session, and keeps the sessions in the cluster. It has the promises of `clusterSession`.
@@ -11,7 +12,8 @@ import { expressSession, upgradeSession } from './drop-in/middleware.js'
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
  */
-const session: typeof expressSession & {
+const session: {
+  (options: ExpressSessionOptions): SessionHandler
   readonly sessionOf: typeof sessionOf
   readonly upgradeSession: typeof upgradeSession
 } = Object.assign(expressSession, { sessionOf, upgradeSession })

@@ -53,7 +53,7 @@ type Step = (req: Request, bag: Bag, name: string, value: unknown) => unknown
 const modifying =
   (step: Step): Step =>
   (req, bag, name, value) => {
-    bag.modifiedBy = req.query.number
+    bag.changes = Number(bag.changes ?? 0) + 1
     return step(req, bag, name, value)
   }
 
@@ -120,12 +120,15 @@ export async function compareWithExpressSession(t: ExecutionContext, seed: numbe
     async (given, all) => {
       const optionsOf = (count = 0): object => ({ secret, genid: () => `id/${count++}`, ...given })
       const options = optionsOf()
-      middlewares = [...twoManagers().map(cluster => ours({ cluster, ...options })), theirs(optionsOf() as never)]
+      const members = twoManagers()
+      // These stores order their writes by the clock alone.
+      members[0].store.onChange(() => members[0].clock.nowMs++)
+      middlewares = [...members.map(cluster => ours({ cluster, ...options })), theirs(optionsOf() as never)]
       const [ourBrowser, theirBrowser] = [new Browser(port), new Browser(port)]
-      for (const [number, { steps, path, proto, server, streams }] of all.entries()) {
+      for (const { steps, path, proto, server, streams } of all) {
         const script = encodeURIComponent(JSON.stringify(steps.map(([step, name, value]) => ({ step, name, value }))))
         const ask = async (browser: Browser, server: number): Promise<unknown> => {
-          const url = `${path}?server=${server}&number=${number}&streams=${streams}&steps=${script}`
+          const url = `${path}?server=${server}&streams=${streams}&steps=${script}`
           const { status, text, set } = await browser.get(url, { 'x-forwarded-proto': proto })
           const sent = set.filter(one => !one.startsWith('tribeline_')).map(one => parseSetCookie(one))
           // With us, an id that was replaced gets no new session.

@@ -71,6 +71,8 @@ for (const prefix of ['', 'shop:']) {
   test(`it shares sessions with a TribelineStore that has the prefix '${prefix}'`, async t => {
     const [a, b] = twoManagers()
     const options = { secret, resave: false, saveUninitialized: false, cookie: { maxAge: HOUR_MS } }
+    // These stores order their writes by the clock alone.
+    a.store.onChange(() => a.clock.nowMs++)
     const store = new TribelineStore({ cluster: a, prefix })
     const before = await serveWith(t, [routeCookie({ cluster: a, secret }), theirs({ ...options, store })], shop)
     const after = await serveDropIn(t, { ...options, cluster: b, prefix }, shop)
@@ -109,6 +111,15 @@ for (const prefix of ['', 'shop:']) {
     t.is(cluster.sessions.size, 0)
   })
 }
+
+test('a sign-on reaches another application, with a cookie as strict as that of the session', async t => {
+  const options = { cluster: await loopbackGroup(t)('a'), signOn: true, cookie: { sameSite: true } }
+  const browser = new Browser(await serveDropIn(t, options, req => sessionOf(req)?.login('ann')))
+  const other = await serveDropIn(t, { ...options, name: 'other' }, req => sessionOf(req)?.principal)
+  t.is((await browser.get('/')).set.filter(one => one.includes('SameSite=Strict')).length, 4)
+  t.is(await textOf(browser.at(other, '/')), '"ann"')
+  t.true(browser.cookies.has('other'))
+})
 
 test('maxAge counts down from the last request, also if that did not look at its session', async t => {
   const cluster = oneManager()

@@ -196,7 +196,7 @@ for (const [name, serve] of Object.entries(applications)) {
   })
 }
 
-for (const [name, serve] of Object.entries({ Express: onExpress, Koa: onKoa })) {
+for (const [name, serve] of Object.entries(applications).filter(([name]) => name !== 'Fastify')) {
   test(`${name}: a logout with Passport keeps the other attributes with keepSessionInfo`, async t => {
     const browser = new Browser(await serve(t, oneManager()))
     await browser.get('/login?username=ann&password=open')

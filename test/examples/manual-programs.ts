@@ -50,6 +50,17 @@ const TRIALS: Readonly<Record<string, Trial>> = {
     program: () => `${SHOP}await cluster.users.login(cluster.sessions.create(), 'ann')`,
     check: code => assert.match(shell(code), /ann/),
   },
+  'express-session.md js 2': {
+    program: code => codeOf('express-session.md js 1') + code,
+    check: () => {
+      const url = 'localhost:8081/socket.io/?EIO=4&transport=polling'
+      const connection = `'${url}&sid=${JSON.parse(curl(`'${url}'`).slice(1)).sid}'`
+      curl(`-d 40 ${connection}`)
+      curl(connection)
+      curl(`-d '42["visit"]' ${connection}`)
+      assert.equal(curl(connection), '42["visits",4]')
+    },
+  },
   'frameworks.md js 9': {
     program: code => codeOf('frameworks.md js 8') + code.replace('const over =', 'socket.end()\nconst over ='),
     check: () => {

@@ -39,7 +39,7 @@ test('import and require give the same modules, with the same classes', async t 
     const main = async () => {
       const names = {}
       for (const specifier of ${specifiers}) {
-        names[specifier] = Object.keys(${load}(specifier)).filter(name => name !== '__esModule').sort()
+        names[specifier] = Object.keys(${load}(specifier)).filter(name => !/^(__esModule|default|module.exports)$/.test(name)).sort()
       }
       process.stdout.write(JSON.stringify(names))
     }
@@ -75,6 +75,27 @@ test('from CommonJS a cluster starts, stores a session and leaves, and the proce
     main()`,
   )
   t.is(told, 'function1')
+})
+
+test('tribeline/express-session loads neither express-session nor Express', async t => {
+  const loaded = await run(
+    'commonjs',
+    `const session = require('${packageName}/express-session')
+    process.stdout.write(typeof session + Object.keys(require.cache).filter(file => /node_modules.express/.test(file)))`,
+  )
+  t.is(loaded, 'function')
+})
+
+test('the types of tribeline/express-session follow SessionData', t => {
+  const program = (value: string): string => `
+    import express from 'express'
+    import session, { type SessionOptions } from '${packageName}/express-session'
+    declare module 'express-session' { interface SessionData { visits: number } }
+    declare const cluster: SessionOptions['cluster']
+    express().use(session({ cluster, genid: req => req.path })).get('/', req => { req.session.visits = ${value} })`
+  const problems = check({ 'shop.mts': program('1'), 'shop.cts': program('1'), 'bad.mts': program('req.sessionID') })
+  t.is(problems.length, 1, problems.join('\n'))
+  t.regex(problems[0] ?? '', /bad\.mts.*'string' is not assignable/)
 })
 
 test('files that the package does not export cannot be imported', async t => {
