@@ -257,7 +257,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
    * 2. `signal` aborts, and the given servers close. Running requests get time to finish.
    * 3. The member waits until the other members have all its sessions and map entries. Then it leaves.
    *
-   * Each step has a time limit. Tribeline installs no signal handlers; an application does:
+   * Each step has a time limit. A cluster installs no signal handlers; an application does:
    *
    * ```ts
    * process.once('SIGTERM', () => cluster.drain({ server }).then(() => process.exit(0)))

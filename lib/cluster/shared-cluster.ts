@@ -4,6 +4,7 @@ import { processWide } from '../library-copies.js'
 import { type Cluster, createCluster } from './cluster.js'
 import { type ClusterOptions, type ClusterOptionsInput, checkClusterOptions, DEFAULT_GROUP } from './cluster-options.js'
 import { type DrainOptions, type DrainReport, resolveDrainOptions } from './drain.js'
+import { onStopSignal } from './stop-signals.js'
 
 /** The function that {@link sharedCluster} returns. */
 export interface SharedCluster {
@@ -17,6 +18,13 @@ export interface SharedCluster {
   (): Promise<Cluster>
   /** As `Cluster.drain`, after a join that is under way. Without a member, it closes no server and resolves with undefined. */
   drain(options?: DrainOptions): Promise<DrainReport | undefined>
+  /**
+   * For frameworks that hide their HTTP server. At SIGTERM, drains all shared clusters of this process with the HTTP/1 servers
+   * that have had a request since this call, and ends the process. At SIGINT it does so without `graceMs`.
+   *
+   * @throws {InvalidOptionError} for an unknown name or a value that is not allowed
+   */
+  drainOnSignal(options?: Omit<DrainOptions, 'server'>): void
 }
 
 /** What this process has of one group. */
@@ -68,12 +76,21 @@ export function sharedCluster(
   const drain: SharedCluster['drain'] = async drainOptions => {
     resolveDrainOptions(drainOptions)
     const [slot] = await (found ??= find()).catch(forget)
-    slot.isStopped = true
-    // Whoever asked for the cluster gets the error of the join.
-    const cluster = await slot.member?.joined.catch(() => undefined)
-    return await cluster?.drain(drainOptions)
+    return await drainSlot(slot, drainOptions)
   }
-  return Object.assign(() => (joined ??= join().catch(forget)), { drain })
+  return Object.assign(() => (joined ??= join().catch(forget)), { drain, drainOnSignal })
+}
+
+function drainOnSignal(options: DrainOptions = {}): void {
+  resolveDrainOptions(options)
+  onStopSignal(atSignal => Promise.all([...slots.values()].map(slot => drainSlot(slot, { ...options, ...atSignal }))))
+}
+
+async function drainSlot(slot: Slot, options?: DrainOptions): Promise<DrainReport | undefined> {
+  slot.isStopped = true
+  // Whoever asked for the cluster gets the error of the join.
+  const cluster = await slot.member?.joined.catch(() => undefined)
+  return await cluster?.drain(options)
 }
 
 function memberOf(slot: Slot, options: ClusterOptionsInput): Promise<Cluster> {
