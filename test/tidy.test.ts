@@ -207,7 +207,7 @@ function sources(folder: string): Source[] {
 function files(folder: string, ending: string): string[] {
   const names = readdirSync(root + folder, { recursive: true, encoding: 'utf8' })
   return names
-    .filter(name => name.endsWith(ending))
+    .filter(name => name.endsWith(ending) && !/\/(node_modules|\.next)\//.test(name))
     .sort()
     .map(name => `${folder}/${name}`)
 }

@@ -1,0 +1,5 @@
+declare namespace App {
+  interface Locals {
+    session: import('tribeline/fetch').RequestSession
+  }
+}

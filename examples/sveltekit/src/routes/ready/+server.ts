@@ -1,0 +1,4 @@
+import { readyResponse } from 'tribeline/fetch'
+import { getCluster } from '../../hooks.server'
+
+export const GET = () => readyResponse(getCluster)

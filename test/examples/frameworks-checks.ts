@@ -1,0 +1,277 @@
+/** Checks the installed project in the current folder. `frameworks.ts` runs it in a namespace, with which its processes end. */
+import assert from 'node:assert/strict'
+import { type ChildProcess, execSync, spawn } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
+import { once } from 'node:events'
+import { appendFileSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { setTimeout as delay } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import { chromium, type Page, request } from 'playwright-core'
+import { type ClusterOptions, createChannel, createCluster } from '../../lib/index.js'
+
+const PATIENCE_MS = 90_000
+const secret = randomUUID()
+const { scripts } = JSON.parse(readFileSync('package.json', 'utf8'))
+Object.assign(process.env, {
+  PATH: `${process.cwd()}/node_modules/.bin:${process.env['PATH']}`,
+  CLUSTER_SECRET: secret,
+  ADMIN_PASSWORD: secret,
+  HOSTNAME: '127.0.0.1',
+  NEXT_TELEMETRY_DISABLED: '1',
+  DO_NOT_TRACK: '1',
+  npm_config_update_notifier: 'false',
+})
+
+let nextPort = 3000
+
+class Program {
+  readonly url: string
+  /** Resolves with the exit code or the signal. */
+  readonly ended: Promise<unknown>
+  readonly child: ChildProcess
+  output = ''
+
+  constructor(command: string) {
+    const port = nextPort++
+    this.url = `http://127.0.0.1:${port}`
+    const env = { ...process.env, PORT: String(port), ORIGIN: this.url }
+    this.child = spawn('bash', ['-c', `exec env ${command}`], { env })
+    this.ended = once(this.child, 'close').then(([code, signal]) => code ?? signal)
+    for (const stream of [this.child.stdout, this.child.stderr]) {
+      stream?.on('data', text => {
+        this.output += text
+        process.stderr.write(text)
+      })
+    }
+  }
+
+  /** The status and the body, or why there is no response. */
+  get(path: string): Promise<string> {
+    return fetch(this.url + path, { headers: { connection: 'close' } })
+      .then(async response => `${response.status} ${await response.text()}`)
+      .catch(String)
+  }
+
+  ready(): Promise<void> {
+    return until(async () => {
+      assert.equal(this.child.exitCode, null)
+      return (await this.get('/ready')).startsWith('200')
+    })
+  }
+
+  stop(signal: NodeJS.Signals): Promise<unknown> {
+    this.child.kill(signal)
+    return Promise.race([this.ended, delay(PATIENCE_MS, 'still running')])
+  }
+}
+
+async function until(holds: () => boolean | Promise<boolean>): Promise<void> {
+  const end = performance.now() + PATIENCE_MS
+  while (!(await holds())) {
+    assert(performance.now() < end, `Never true: ${holds}`)
+    await delay(100)
+  }
+}
+
+async function start(command: string): Promise<Program> {
+  const server = new Program(command)
+  await server.ready()
+  return server
+}
+
+/** Watches the group. It holds no sessions, so only the servers can keep one alive. */
+async function watch(options: ClusterOptions = { group: 'shop', secret }) {
+  const channel = createChannel(options)
+  const [joined, left] = [new Set<string>(), new Set<string>()]
+  channel.on('memberAdded', ({ name }) => joined.add(name))
+  channel.on('memberDisappeared', ({ name }, reason) => reason === 'left' && left.add(name))
+  await channel.start()
+  return { channel, joined, left }
+}
+
+type Group = Awaited<ReturnType<typeof watch>>
+
+async function build(group: Group): Promise<void> {
+  assert.equal(await new Program('npm run build').ended, 0)
+  assert.equal(group.joined.size, 0, 'members during the build')
+}
+
+interface Visitor {
+  login(server: Program): Promise<unknown>
+  logout(server: Program): Promise<unknown>
+  nameAt(server: Program): Promise<unknown>
+  cookies(): Promise<{ name: string; value: string }[]>
+}
+
+async function openPage(): Promise<Page> {
+  const browser = await chromium.launch({ executablePath: String(execSync('command -v chromium')).trim() })
+  const page = await browser.newPage({ httpCredentials: { username: 'admin', password: secret } })
+  page.setDefaultTimeout(PATIENCE_MS)
+  return page
+}
+
+function withForms(page: Page): Visitor {
+  return {
+    async login({ url }) {
+      await page.goto(url, { waitUntil: 'networkidle' })
+      await page.getByLabel('Name').fill('ann')
+      await page.getByRole('button', { name: 'Log in' }).click()
+      await page.getByRole('heading', { name: 'Hello ann' }).waitFor()
+    },
+    async logout({ url }) {
+      await page.goto(url, { waitUntil: 'networkidle' })
+      await page.getByRole('button', { name: 'Log out' }).click()
+      await page.getByRole('heading', { name: 'Hello stranger' }).waitFor()
+    },
+    async nameAt({ url }) {
+      await page.goto(url)
+      return (await page.locator('h1').textContent())?.replace('Hello ', '')
+    },
+    cookies: () => page.context().cookies(),
+  }
+}
+
+async function withJson(): Promise<Visitor> {
+  const client = await request.newContext({ failOnStatusCode: true, extraHTTPHeaders: { connection: 'close' } })
+  return {
+    login: ({ url }) => client.post(`${url}/login/ann`),
+    logout: ({ url }) => client.post(`${url}/logout`),
+    nameAt: async ({ url }) => (await (await client.get(url)).json()).hello,
+    cookies: async () => (await client.storageState()).cookies,
+  }
+}
+
+/** Logs in on one server, kills it, and logs out on the other, which it returns. */
+async function failOver(command: string, visitor: Visitor): Promise<Program> {
+  const one = await start(command)
+  await visitor.login(one)
+  const two = await start(command)
+  // On a busy machine, a server can be ready before it has heard the other one's heartbeat.
+  const cookie = async (): Promise<string> => (await visitor.cookies()).map(c => `${c.name}=${c.value}`).join('; ')
+  const greeting = async (cookie: string): Promise<string | undefined> =>
+    /hello\W+(\w+)/i.exec(await (await fetch(two.url, { headers: { cookie, connection: 'close' } })).text())?.[1]
+  await until(async () => (await greeting(await cookie())) === 'ann')
+  await visitor.logout(two)
+
+  await visitor.login(one)
+  await one.stop('SIGKILL')
+  assert.equal(await visitor.nameAt(two), 'ann')
+  const stolen = await cookie()
+  await visitor.logout(two)
+  assert.equal(await visitor.nameAt(two), 'stranger')
+  assert.equal(await greeting(stolen), 'stranger')
+  return two
+}
+
+async function stopsCleanly(server: Program, group: Group, end: unknown = 0): Promise<void> {
+  const before = group.left.size
+  assert.equal(await server.stop('SIGTERM'), end)
+  await until(() => group.left.size > before)
+  assert.doesNotMatch(server.output, /TRIBELINE_(SIGNALS|OPTIONS_CHANGED)/)
+}
+
+const saysDraining = (server: Program): Promise<void> =>
+  until(async () => /^503 .*draining/.test(await server.get('/ready')))
+
+/** Edits the file that calls `sharedCluster` under a development server. */
+async function survivesEdits(command: string, file: string, page: Page, group: Group): Promise<void> {
+  group.joined.clear()
+  const server = await start(command)
+  const [, member] = (await server.get('/edition')).split(' ')
+  await page.context().clearCookies()
+  // The scripts of a development server may reload the page while the form is filled in.
+  await page.route('**/*', route => (route.request().resourceType() === 'script' ? route.abort() : route.continue()))
+  await withForms(page).login(server)
+  await page.goto('about:blank')
+  for (const edition of [1, 2, 3]) {
+    await until(async () => {
+      if ((await server.get('/edition')) === `200 ${member} ${edition}`) return true
+      // Again and again, because file watchers drop a change that follows another one closely.
+      appendFileSync(file, `Object.assign(getCluster, { edition: ${edition} })\n`)
+      return await delay(500, false)
+    })
+  }
+  await until(() => group.joined.size > 0)
+  assert.deepEqual([...group.joined], [member])
+  assert.match(await (await page.request.get(server.url)).text(), /Hello ann/)
+  assert.doesNotMatch(server.output, /TRIBELINE_OPTIONS_CHANGED/)
+}
+
+async function next(): Promise<void> {
+  const group = await watch()
+  await build(group)
+  // The standalone server must have all that it needs.
+  renameSync('node_modules', 'hidden')
+  const page = await openPage()
+  const visitor = withForms(page)
+  const two = await failOver(scripts.start, visitor)
+  const textAt = async ({ url }: Program, path: string): Promise<unknown> => (await page.goto(url + path))?.text()
+
+  assert.match(await two.get('/prerendered'), /next build/)
+  assert.match(String(await textAt(two, '/enter')), /Hello bob/)
+  assert.equal((await page.goto(`${two.url}/writes`))?.status(), 500)
+  await until(() => /SESSION_READ_ONLY/.test(two.output))
+  assert.equal(await textAt(two, '/visits'), '1')
+
+  const three = await start(scripts.start.replace('NEXT_MANUAL_SIG_HANDLE=true', ''))
+  await until(() => three.output.includes('TRIBELINE_SIGNALS'))
+  assert.equal(await two.get('/admin'), '401 ')
+  await page.goto(`${two.url}/admin`)
+  const [, member = ''] = (await three.get('/edition')).split(' ')
+  await page.getByRole('row', { name: `${member} 10.99.0.1` }).waitFor()
+  await page.locator('canvas').first().waitFor()
+
+  const slow = textAt(two, '/slow')
+  await until(() => two.output.includes('slow request began'))
+  await Promise.all([stopsCleanly(two, group), saysDraining(two)])
+  assert.equal(await slow, 'finished')
+  assert.equal(await textAt(three, '/visits'), '101')
+  await three.stop('SIGKILL')
+
+  // The proxy is optional.
+  rmSync('proxy.ts')
+  renameSync('hidden', 'node_modules')
+  await survivesEdits(`${scripts.dev} --hostname 127.0.0.1`, 'session.ts', page, group)
+}
+
+async function sveltekit(): Promise<void> {
+  const group = await watch()
+  await build(group)
+  const page = await openPage()
+  await stopsCleanly(await failOver(scripts.start, withForms(page)), group)
+  await survivesEdits(`${scripts.dev} --host 127.0.0.1 --port $PORT`, 'src/hooks.server.ts', page, group)
+}
+
+async function nestjs(): Promise<void> {
+  const group = await watch()
+  assert.equal(await new Program('npm test -- --cacheDirectory .jest').ended, 0)
+  await build(group)
+  const server = await failOver(scripts.start, await withJson())
+  // Nest raises the signal again after its hooks.
+  await Promise.all([stopsCleanly(server, group, 'SIGTERM'), saysDraining(server)])
+}
+
+async function bun(): Promise<void> {
+  const command = (options: ClusterOptions): string => `OPTIONS='${JSON.stringify(options)}' bun server.js`
+  const refused = new Program(command({ secret }))
+  assert.equal(await refused.ended, 1)
+  assert.match(refused.output, /Option tls must be .*use `tls` here/)
+
+  const file = (name: string): string =>
+    fileURLToPath(new URL(`../../../test/fixtures/certificates/${name}`, import.meta.url))
+  const tls = { key: file('member.key'), cert: file('member.crt'), ca: file('authority.crt') }
+  for (const options of [{ group: 'clear' }, { group: 'encrypted', tls, secret }]) {
+    const [group, visitor] = [await watch(options), await withJson()]
+    const server = await failOver(command(options), visitor)
+    const inNode = await createCluster(options)
+    await visitor.login(server)
+    await until(() => [...inNode.sessions].some(({ principal }) => principal === 'ann'))
+    await stopsCleanly(server, group)
+    await Promise.all([inNode.leave(), group.channel.stop()])
+  }
+}
+
+const check = [next, sveltekit, nestjs, bun].find(({ name }) => name === process.argv[2])
+assert(check, 'There is no such example')
+await check()
+process.exit()

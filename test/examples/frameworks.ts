@@ -1,0 +1,62 @@
+/**
+ * Installs the examples that are projects, with the packed package, and checks them: `frameworks.js PACKAGE_FILE [NAME...]`.
+ * Each is built and run in a network namespace of its own, because they use multicast and frameworks call their makers.
+ */
+import assert from 'node:assert/strict'
+import { execFile, spawnSync } from 'node:child_process'
+import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { promisify } from 'node:util'
+import { blocksOf } from './manual-blocks.js'
+
+const ISOLATED = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
+/** Without IPv6: an address that appears late makes Chromium abort its requests. */
+const NETWORK = `ip link set lo up
+ip link add here type veth peer name there
+for end in here there; do ip link set $end addrgenmode none || true; ip link set $end up; done
+ip address add 10.99.0.1/24 dev here
+ip route add 224.0.0.0/4 dev here
+until ip link show here | grep -q 'state UP'; do sleep 0.1; done`
+const GENERATED = /\/(node_modules|\.next|\.svelte-kit|build|dist|package-lock\.json)$/
+
+const run = promisify(execFile)
+const [packed = '', ...chosen] = process.argv.slice(2)
+
+async function check(name: string, cwd: string): Promise<void> {
+  for (const source of [`examples/${name}`, `test/fixtures/frameworks/${name}`].filter(existsSync)) {
+    cpSync(source, cwd, { recursive: true, filter: path => !GENERATED.test(path) })
+  }
+  await run('npm', ['install', '--no-audit', '--no-fund', resolve(packed)], { cwd })
+  const checks = resolve('dist/test/examples/frameworks-checks.js')
+  await run('unshare', [...ISOLATED, 'bash', '-ec', `${NETWORK}\nnode "$0" ${name}`, checks], { cwd })
+}
+
+async function work(names: string[], folder: string): Promise<void> {
+  for (let name = names.shift(); name !== undefined; name = names.shift()) {
+    try {
+      await check(name, join(folder, name))
+      console.log(`ok at ${Math.round(process.uptime())} s: ${name}`)
+    } catch (error) {
+      console.log(`FAILED: ${name}\n${(error as { stderr?: string }).stderr ?? error}`)
+      process.exitCode = 1
+    }
+  }
+}
+
+/** Each block of code in a page must equal the file that is linked above it. */
+function comparePage(page: string): void {
+  const links = readFileSync(join('lib/docs', page), 'utf8').matchAll(/\]\(([^)]+)\):\n\n```/g)
+  assert.deepEqual(
+    blocksOf('lib/docs', page).flatMap(({ language, code }) => (language === 'console' ? [] : code)),
+    [...links].map(([, file = '']) => readFileSync(join('lib/docs', file), 'utf8')),
+  )
+}
+
+for (const page of ['nextjs.md', 'sveltekit.md', 'nestjs.md']) comparePage(page)
+if (spawnSync('unshare', [...ISOLATED, 'ip', 'link', 'add', 'type', 'veth']).status === 0) {
+  const folder = mkdtempSync(join(tmpdir(), 'frameworks-'))
+  process.on('exit', () => rmSync(folder, { recursive: true }))
+  const names = chosen.length > 0 ? chosen : ['next', 'sveltekit', 'nestjs', 'bun']
+  await Promise.all([work(names, folder), work(names, folder)])
+} else console.log('SKIP: namespaces cannot be made here')
