@@ -8,10 +8,9 @@ const withSession = fetchSession({ cluster: getCluster })
 process.once('sveltekit:shutdown', () => getCluster.drain({ graceMs: 0 }))
 
 export const init = () => building || getCluster()
-export const handle: Handle = ({ event, resolve }) => {
-  if (building) return resolve(event)
-  return withSession(event.request, session => {
+const handleSession: Handle = ({ event, resolve }) =>
+  withSession(event.request, session => {
     event.locals.session = session
     return resolve(event)
   })
-}
+export const handle: Handle = input => (building ? input.resolve(input.event) : handleSession(input))
