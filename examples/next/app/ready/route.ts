@@ -1,4 +1,8 @@
+import { connection } from 'next/server'
 import { readyResponse } from 'tribeline/fetch'
 import { getCluster } from '../../session'
 
-export const GET = () => readyResponse(getCluster)
+export async function GET() {
+  await connection() // With `cacheComponents`, the build would otherwise prerender this route.
+  return readyResponse(getCluster)
+}
