@@ -51,17 +51,25 @@ export function fetchSession(options: FetchSessionOptions): WithSession {
       running.set(request, admitted)
       return runWork(admitted, handler)
     }
-    const reportLost = (cookies: readonly string[]): void => {
-      const known = [undefined, gate.read(request.headers.get('cookie') ?? undefined).id]
-      if (cookies.some(cookie => !known.includes(gate.read(cookie).id))) gate.report(new Error(LOST_COOKIE), request)
-    }
-    return await respond(new FetchExchange(gate, request, request), run, reportLost).finally(() =>
-      running.delete(request),
-    )
+    return await respond(new FetchExchange(gate, request, request), run, cookies =>
+      reportLost(gate, request, cookies),
+    ).finally(() => running.delete(request))
   }
 }
 
-function unlessTemporary(error: unknown): undefined {
+/** Whether these `Set-Cookie` values hold a session id that the client has not sent. */
+export function hasNewId(gate: SessionGate<Request>, request: Request, cookies: readonly string[]): boolean {
+  const known = [undefined, gate.read(request.headers.get('cookie') ?? undefined).id]
+  return cookies.some(cookie => !known.includes(gate.read(cookie).id))
+}
+
+/** Calls `onError` if the client needs one of these cookies, which will not be sent. */
+export function reportLost(gate: SessionGate<Request>, request: Request, cookies: readonly string[]): void {
+  if (hasNewId(gate, request, cookies)) gate.report(new Error(LOST_COOKIE), request)
+}
+
+/** Throws the error again, unless it stands for status 503. */
+export function unlessTemporary(error: unknown): undefined {
   if (!isTemporary(error)) throw error
 }
 
@@ -94,7 +102,7 @@ export function runWork<T>(exchange: FetchExchange | undefined, work: SessionWor
 export async function respond(
   exchange: FetchExchange,
   run: (admitted: FetchExchange | undefined) => Response | Promise<Response>,
-  onThrow: (cookies: readonly string[]) => void,
+  onThrow: (cookies: readonly string[], error: unknown) => void,
 ): Promise<Response> {
   const admission = await exchange.admit()
   if (admission.kind === 'skip') return await run(undefined)
@@ -109,7 +117,7 @@ export async function respond(
     // Frameworks also throw to redirect, and a redirect must not hide a dropped change.
     const refusal = exchange.refusal(200) ?? (isTemporary(error) ? refusalOf(error) : undefined)
     if (refusal !== undefined) return copyOf(responseOf(refusal), cookies)
-    onThrow(cookies)
+    onThrow(cookies, error)
     throw error
   }
   return await complete(exchange, response)

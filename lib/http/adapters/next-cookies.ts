@@ -13,7 +13,7 @@ export function isSealed(jar: CookieJar): boolean {
 }
 
 /** The `Cookie` header with the changes of this request, so that the page after a server action sees its login. */
-export function cookieHeader(jar: CookieJar, sent: string | null): string {
+export function cookieHeader(jar: Pick<CookieJar, 'getAll'>, sent: string | null): string {
   // The jar keeps only the last of several cookies with the same name.
   const pairs = (sent ?? '').split(';').flatMap(pair => Object.entries(parseCookie(pair)))
   const before = new Map(pairs)

@@ -1,13 +1,24 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { derive } from '../../collections/lazy.js'
 import { InvalidOptionError, InvalidStateError, SessionUnavailableError } from '../../errors.js'
-import { FetchExchange } from '../requests/fetch-exchange.js'
+import { FetchExchange, responseOf } from '../requests/fetch-exchange.js'
+import { UNAVAILABLE } from '../requests/refusal.js'
 import type { RequestSession } from '../requests/request-session.js'
 import { endUse } from '../requests/running-uses.js'
 import type { SessionGate } from '../requests/session-gate.js'
 import type { SessionHost } from '../requests/session-host.js'
-import { checkArguments, type FetchSessionOptions, lazyGate, respond, runWork, type SessionWork } from './fetch.js'
+import {
+  checkArguments,
+  type FetchSessionOptions,
+  lazyGate,
+  reportLost,
+  respond,
+  runWork,
+  type SessionWork,
+  unlessTemporary,
+} from './fetch.js'
 import { type CookieJar, cookieHeader, isSealed, setCookies } from './next-cookies.js'
+import { forwardNewSession } from './next-proxy.js'
 import { forRendering, freezeDeep } from './next-read-only.js'
 
 /** Options of `nextSession`. There is no `filter` or `readOnly`, because Next.js does not tell a page or an action its path. */
@@ -93,11 +104,19 @@ export function nextSessionOn(next: NextRequestApi, options: NextSessionOptions)
   async function inRoute(request: Request, handler: SessionWork<Response>): Promise<Response> {
     checkArguments(request, handler)
     const jar = await next.cookies()
-    return await respond(
-      await open(writing, request),
+    const exchange = await open(writing, request).catch(unlessTemporary)
+    if (exchange === undefined) return responseOf(UNAVAILABLE)
+    const gate = await writing()
+    const response = await respond(
+      exchange,
       admitted => share(admitted, handler),
-      cookies => setCookies(jar, cookies),
+      (cookies, error) => {
+        setCookies(jar, cookies)
+        if (!isRedirect(error)) reportLost(gate, request, cookies)
+      },
     )
+    forwardNewSession(gate, request, response.headers)
+    return response
   }
 
   async function withSession(first: Request | SessionWork<unknown>, handler: SessionWork<Response>): Promise<unknown> {
@@ -107,6 +126,11 @@ export function nextSessionOn(next: NextRequestApi, options: NextSessionOptions)
   }
 
   return { withSession: withSession as NextSession['withSession'], readSession }
+}
+
+/** Whether `redirect()` threw this. After other errors of a route handler, Next.js sends no cookies. */
+function isRedirect(error: unknown): boolean {
+  return error instanceof Error && error.message === 'NEXT_REDIRECT'
 }
 
 async function admit(exchange: FetchExchange): Promise<void> {

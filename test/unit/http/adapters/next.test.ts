@@ -1,5 +1,7 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import test from 'ava'
+import { SessionUnavailableError } from '../../../../lib/errors.js'
+import { fetchSession } from '../../../../lib/http/adapters/fetch.js'
 import { nextSessionOn } from '../../../../lib/http/adapters/next.js'
 import { type CookieJar, cookieHeader } from '../../../../lib/http/adapters/next-cookies.js'
 import type { RequestSession } from '../../../../lib/http/index.js'
@@ -89,6 +91,73 @@ test('calls inside withSession share its session', async t => {
     t.is((await readSession()).n, 2)
   })
   t.is(cluster.sessions.size, 1)
+})
+
+/** Logs in as `proxy.js` would. Returns the request headers that Next.js then passes on, if they are replaced. */
+async function loginInProxy(answer: Record<string, string>) {
+  const { withSession, cluster } = setUp()
+  const request = new Request('http://shop.test/', {
+    headers: { accept: 'text/html', cookie: 'a=b:c; tribeline.sid=old' },
+  })
+  const { headers } = await withSession(request, async session => {
+    await session.login('ann')
+    return new Response(null, { headers: answer })
+  })
+  const names = headers.get('x-middleware-override-headers')?.split(',') ?? []
+  return {
+    cluster,
+    passed: Object.fromEntries(names.map(name => [name, headers.get(`x-middleware-request-${name}`)!])),
+  }
+}
+
+test('the rest of the request gets the session that the proxy began', async t => {
+  for (const answer of [{ 'x-middleware-next': '1' }, { 'x-middleware-rewrite': 'http://shop.test/en' }]) {
+    const { cluster, passed } = await loginInProxy(answer)
+    t.is(passed['accept'], 'text/html')
+    t.regex(passed['cookie']!, /^a=b:c; tribeline\.sid=s/)
+    t.notRegex(passed['cookie']!, /tribeline_route/)
+    const request = new Request('http://shop.test/', { headers: passed })
+    const response = await fetchSession({ cluster, secret: 'keep it' })(
+      request,
+      ({ principal }) => new Response(principal),
+    )
+    t.is(await response.text(), 'ann')
+  }
+})
+
+test('the request headers that the proxy chose stay', async t => {
+  const { passed } = await loginInProxy({
+    'x-middleware-next': '1',
+    'x-middleware-override-headers': 'nonce',
+    'x-middleware-request-nonce': '7',
+  })
+  t.deepEqual(Object.keys(passed), ['nonce', 'cookie'])
+  t.is(passed['nonce'], '7')
+})
+
+test('request headers are passed on neither to another site nor to the client', async t => {
+  t.deepEqual((await loginInProxy({ 'x-middleware-rewrite': 'http://other.test/' })).passed, {})
+  t.deepEqual((await loginInProxy({})).passed, {})
+})
+
+test('a route handler reports a session cookie that is lost by an error', async t => {
+  for (const [message, expected] of Object.entries({ broken: 1, NEXT_REDIRECT: 0 })) {
+    let reports = 0
+    const response = setUp({ onError: () => reports++ }).withSession(
+      new Request('http://shop.test/'),
+      async session => {
+        await session.login('ann')
+        throw new Error(message)
+      },
+    )
+    await t.throwsAsync(response, { message })
+    t.is(reports, expected)
+  }
+})
+
+test('a route handler responds with 503 if the process stops before it has joined', async t => {
+  const { withSession } = setUp({ cluster: () => Promise.reject(new SessionUnavailableError()) })
+  t.is((await withSession(new Request('http://shop.test/'), () => new Response())).status, 503)
 })
 
 test('the cookie header keeps repeated cookies, and follows the changes of the request', t => {
