@@ -163,9 +163,9 @@ async function failOver(command: string, visitor: Visitor): Promise<Program> {
   return two
 }
 
-async function stopsCleanly(server: Program, group: Group, end: unknown = 0): Promise<void> {
+async function stopsCleanly(server: Program, group: Group): Promise<void> {
   const before = group.left.size
-  assert.equal(await server.stop('SIGTERM'), end)
+  assert.equal(await server.stop('SIGTERM'), 0)
   await until(() => group.left.size > before)
   assert.doesNotMatch(server.output, /TRIBELINE_(SIGNALS|OPTIONS_CHANGED)/)
 }
@@ -247,8 +247,7 @@ async function nestjs(): Promise<void> {
   assert.equal(await new Program('npm test -- --cacheDirectory .jest').ended, 0)
   await build(group)
   const server = await failOver(scripts.start, await withJson())
-  // Nest raises the signal again after its hooks.
-  await Promise.all([stopsCleanly(server, group, 'SIGTERM'), saysDraining(server)])
+  await Promise.all([stopsCleanly(server, group), saysDraining(server)])
 }
 
 async function bun(): Promise<void> {

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { Test } from '@nestjs/testing'
-import { Cluster, createCluster } from 'tribeline'
+import { createCluster } from 'tribeline'
+import { clusterSession } from 'tribeline/http'
 import { AppModule } from './app.module'
 
 test('a user stays logged in', async () => {
@@ -10,8 +11,8 @@ test('a user stays logged in', async () => {
     membership: { service: 'static', members: [] },
     receiver: { address: '127.0.0.1', port: 0 },
   })
-  const builder = Test.createTestingModule({ imports: [AppModule] })
-  const app = (await builder.overrideProvider(Cluster).useValue(cluster).compile()).createNestApplication()
+  const testing = await Test.createTestingModule({ imports: [AppModule] }).compile()
+  const app = testing.createNestApplication().use(clusterSession({ cluster }))
   try {
     await app.listen(0, '127.0.0.1')
     const url = await app.getUrl()
@@ -20,5 +21,6 @@ test('a user stays logged in', async () => {
     expect(await response.json()).toEqual({ hello: 'ann' })
   } finally {
     await app.close()
+    await cluster.leave()
   }
 }, 60_000)
