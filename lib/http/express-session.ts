@@ -1,6 +1,7 @@
+import type * as theirs from 'express-session'
 import { type SessionHandler, sessionOf } from './adapters/node.js'
 import { expressSession, upgradeSession } from './drop-in/middleware.js'
-import type { ExpressSessionOptions } from './drop-in/options.js'
+import type { ExpressSessionOptions, CookieOptions as OurCookieOptions } from './drop-in/options.js'
 
 /**
  * Takes the place of express-session, and keeps the sessions in the cluster. It has the promises of `clusterSession`.
@@ -17,6 +18,15 @@ const session: {
   readonly sessionOf: typeof sessionOf
   readonly upgradeSession: typeof upgradeSession
 } = Object.assign(expressSession, { sessionOf, upgradeSession })
+
+/** The types under the names that programs for express-session use, such as `session.SessionOptions`. */
+declare namespace session {
+  type SessionOptions = ExpressSessionOptions
+  type CookieOptions = OurCookieOptions
+  type Cookie = theirs.Cookie
+  type Session = theirs.Session
+  type SessionData = theirs.SessionData
+}
 
 export type { Cookie, Session, SessionData } from 'express-session'
 export type { SessionHandler } from './adapters/node.js'

@@ -278,3 +278,10 @@ test('the handshake of Socket.IO gets the cookie of a new session', async t => {
   res.writeHead()
   t.regex(res.setHeader.args.join(), /^Set-Cookie,connect.sid=/)
 })
+
+test('errors in the options say what to write', t => {
+  t.throws(() => session({ cluster: Promise.resolve() as never, secret }), { message: /await createCluster/ })
+  const { message } = t.throws(() => session({ cluster: oneManager(), secret, ...{ genId: 1 } }))
+  t.regex(message, /genid/)
+  t.notRegex(message, /trustProxy/)
+})

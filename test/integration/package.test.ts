@@ -92,6 +92,7 @@ test('the types of tribeline/express-session follow SessionData', t => {
     import session, { type SessionOptions } from '${packageName}/express-session'
     declare module 'express-session' { interface SessionData { visits: number } }
     declare const cluster: SessionOptions['cluster']
+    export const named: [session.SessionOptions, session.SessionData['visits']] = [{ cluster }, 1]
     express().use(session({ cluster, genid: req => req.path })).get('/', req => { req.session.visits = ${value} })`
   const problems = check({ 'shop.mts': program('1'), 'shop.cts': program('1'), 'bad.mts': program('req.sessionID') })
   t.is(problems.length, 1, problems.join('\n'))

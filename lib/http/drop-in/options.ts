@@ -3,9 +3,9 @@ import { KeyObject } from 'node:crypto'
 import type { Request } from 'express'
 import type { CookieOptions as TheirCookieOptions } from 'express-session'
 import { InvalidOptionError } from '../../errors.js'
-import { custom, oneOf, pick } from '../../options.js'
+import { checkNames, custom, oneOf, pick } from '../../options.js'
 import { secretsOf } from '../cookies/session-cookie.js'
-import type { SessionOptions } from '../requests/session-options.js'
+import { SESSION_OPTION_NAMES, type SessionOptions } from '../requests/session-options.js'
 
 /** The attributes of a new session's cookie, as in express-session. */
 export interface CookieOptions extends Omit<TheirCookieOptions, 'sameSite'> {
@@ -51,13 +51,20 @@ const RULES = {
   unset: oneOf('keep', 'keep', 'destroy'),
 }
 
+const OWN_NAMES = ['genid', 'key', 'prefix', 'proxy', 'resave', 'ttl', 'unset']
+const NAMES = [...SESSION_OPTION_NAMES.filter(name => name !== 'trustProxy'), ...OWN_NAMES]
+
 /** Throws an InvalidOptionError for wrong values that `clusterSession` and the stores do not know. */
 export function checkExpressOptions(options: ExpressSessionOptions): void {
   // The message must not show the store, which may hold a password.
   if (options?.store !== undefined)
     throw new InvalidOptionError('store', 'left out: the cluster stores the sessions', 'a store')
   if (options?.cluster === undefined) throw new InvalidOptionError('cluster', 'a cluster', undefined)
+  if (options.cluster instanceof Promise)
+    throw new InvalidOptionError('cluster', 'a cluster: await createCluster', 'a promise')
   pick(RULES, options)
+  const { store, trustProxy, ...others }: ExpressSessionOptions & { trustProxy?: undefined } = options
+  checkNames(others, NAMES)
   if (options.prefix && options.signOn) throw new InvalidOptionError('prefix', 'left out with signOn', options.prefix)
 }
 

@@ -153,10 +153,11 @@ const OTHERS: Readonly<Record<Exclude<keyof SessionOptions<never>, keyof typeof 
   shared: true,
 }
 
-const NAMES: readonly string[] = [...Object.keys(OTHERS), ...Object.keys(RULES)]
+/** The names of all options. */
+export const SESSION_OPTION_NAMES: readonly string[] = [...Object.keys(OTHERS), ...Object.keys(RULES)]
 
 /** Throws an InvalidOptionError for unknown names, and for wrong values that no other part checks. */
 export function checkSessionOptions(options: SessionOptions<never>): void {
-  checkNames(options, NAMES)
+  checkNames(options, SESSION_OPTION_NAMES)
   pick(RULES, options)
 }
