@@ -19,6 +19,19 @@ export function showAsSent(res: ServerResponse, isHeld: boolean): void {
   else Reflect.deleteProperty(res, 'headersSent')
 }
 
+/**
+ * Carries out an `end` that had to wait. Node throws for an invalid status or body. The handler has returned by now and
+ * cannot catch that, so it would end the process.
+ */
+export function endLate(res: ServerResponse, end: () => void): void {
+  try {
+    end()
+  } catch (error) {
+    breakResponse(res)
+    process.emitWarning(`A response could not be sent: ${String(error)}`, { code: 'TRIBELINE_RESPONSE_FAILED' })
+  }
+}
+
 /** Ends a response so that its client sees a failure. */
 export function breakResponse(res: ServerResponse): void {
   // Without an error, an HTTP/2 stream would end normally.

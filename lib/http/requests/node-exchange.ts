@@ -1,6 +1,6 @@
 import type { IncomingMessage, OutgoingHttpHeader, OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import { Http2Connections } from '../service/http2-connections.js'
-import { breakResponse, corkOutput, isResponseOver, showAsSent } from './held-response.js'
+import { breakResponse, corkOutput, endLate, isResponseOver, showAsSent } from './held-response.js'
 import { isSecureRequest, urlOf } from './node-request.js'
 import { replaceResponse, setHead } from './refusal.js'
 import { endUse } from './running-uses.js'
@@ -9,8 +9,8 @@ import type { SessionGate } from './session-gate.js'
 
 /** A request and response of `node:http`. `attach` has it called when the response is written. */
 export class NodeExchange extends SessionExchange<IncomingMessage> {
-  /** Whether the hooks are properties of this response, and not of its prototype. */
-  hasOwnHooks = false
+  /** The copy of the library whose hooks on the prototype call this. Undefined if the response has its own hooks. */
+  hookedBy: symbol | undefined
   override readonly request: IncomingMessage
   readonly #res: ServerResponse
   /** Whether `end` was called and waits. */
@@ -99,7 +99,7 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
     this.whenFresh(() => {
       showAsSent(this.#res, false)
       this.#held = false
-      this.#finish(original, args)
+      endLate(this.#res, () => this.#finish(original, args))
     })
   }
 
@@ -125,7 +125,7 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
         const left = this.withoutOutdated(cookies)
         if (left.length < cookies.length) res.setHeader('Set-Cookie', left)
       }
-      this.#send(original, args)
+      endLate(res, () => this.#send(original, args))
     })
   }
 

@@ -4,8 +4,10 @@ import type { NodeExchange } from './node-exchange.js'
 // The exchange is called when the application calls `res.writeHead` and `res.end`. Express gives requests and responses
 // a prototype of its own, for which V8 needs microseconds for every property that is added to an object. So there the
 // hooks are on that prototype. Elsewhere they are properties of each response.
-const EXCHANGE: unique symbol = Symbol('tribeline.exchange')
+const EXCHANGE: unique symbol = Symbol.for('tribeline.exchange')
 const OWN_HOOKS: unique symbol = Symbol('tribeline.hooks')
+/** All copies of the library see an exchange, and may hook the same prototype. Only one of these hooks may call it. */
+const THIS_COPY = Symbol('tribeline.copy')
 
 interface HookedRequest extends IncomingMessage {
   [EXCHANGE]?: NodeExchange
@@ -70,8 +72,10 @@ export function attach(exchange: NodeExchange, req: IncomingMessage, res: Server
   ;(req as HookedRequest)[EXCHANGE] = exchange
   const shared = res.req === req && inherits(responsePrototypes, res, ServerResponse.prototype, hookPrototype)
   // If other middleware has hooked this response, our hooks must run before its hooks.
-  if (shared && !Object.hasOwn(res, 'end') && !Object.hasOwn(res, 'writeHead')) return
-  exchange.hasOwnHooks = true
+  if (shared && !Object.hasOwn(res, 'end') && !Object.hasOwn(res, 'writeHead')) {
+    exchange.hookedBy = THIS_COPY
+    return
+  }
   ;(res as HookedResponse)[OWN_HOOKS] = { exchange, writeHead: res.writeHead, end: res.end }
   res.writeHead = writeHeadOfOwn as ServerResponse['writeHead']
   res.end = endOfOwn as ServerResponse['end']
@@ -121,7 +125,7 @@ function hookPrototype(prototype: object): boolean {
   const { writeHead, end } = response
   const exchangeFor = (res: ServerResponse): NodeExchange | undefined => {
     const exchange = exchangeOf(res.req)
-    return exchange === undefined || exchange.hasOwnHooks ? undefined : exchange
+    return exchange?.hookedBy === THIS_COPY ? exchange : undefined
   }
   response.writeHead = function writeHeadWithSession(this: ServerResponse, ...args: unknown[]): ServerResponse {
     const exchange = exchangeFor(this)

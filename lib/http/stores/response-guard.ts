@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { SendError, SessionUnavailableError } from '../../errors.js'
-import { breakResponse, corkOutput, isResponseOver, showAsSent } from '../requests/held-response.js'
+import { breakResponse, corkOutput, endLate, isResponseOver, showAsSent } from '../requests/held-response.js'
 import type { OwnResponse } from '../requests/refusal.js'
 import { refusalOf, replaceResponse } from '../requests/refusal.js'
 import type { Callback } from './callbacks.js'
@@ -101,7 +101,7 @@ class ResponseGuard {
       showAsSent(res, true)
       this.#delayedEnd = () => {
         showAsSent(res, false)
-        this.#end(original, args)
+        endLate(res, () => this.#end(original, args))
       }
       return res
     }

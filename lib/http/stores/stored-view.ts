@@ -1,3 +1,4 @@
+import { processWide } from '../../library-copies.js'
 import type { Session } from '../../session/session.js'
 
 /** Its constructor returns the given object, so that a subclass adds its private fields to that object. */
@@ -31,12 +32,15 @@ class Loaded extends Given {
   }
 }
 
+/** Only the class that added a private field can read it, so all copies of the library use the same class. */
+const views = processWide('stored-views', () => Loaded)
+
 /** Remembers the view that `data` was loaded from or saved to. */
 export function remember(data: object, view: Session): void {
-  Loaded.remember(data, view)
+  views.remember(data, view)
 }
 
 /** The view that a store's object was loaded from or last saved to. */
 export function viewOf(data: object | undefined): Session | undefined {
-  return typeof data === 'object' && data !== null ? Loaded.viewOf(data) : undefined
+  return typeof data === 'object' && data !== null ? views.viewOf(data) : undefined
 }

@@ -1,0 +1,76 @@
+import test, { type ExecutionContext } from 'ava'
+import type { RequestHandler } from 'express'
+import theirs from 'express-session'
+import sinon from 'sinon'
+import * as store from '../../lib/http/express.js'
+import session from '../../lib/http/express-session.js'
+import { clusterSession } from '../../lib/http/index.js'
+import type { Cluster } from '../../lib/index.js'
+import { Browser, secret } from '../conformance/adapter-suite.js'
+import { call, serveWith } from '../conformance/drop-in.js'
+import { libraryCopy } from '../helpers/library-copy.js'
+import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
+import { oneManager } from '../helpers/session-managers.js'
+
+const other = (await libraryCopy<{ default: typeof session }>('http/express-session.js')).default
+const otherStore = await libraryCopy<typeof store>('http/express.js')
+
+/** With a peer, responses wait for its acknowledgement. */
+async function memberWithPeer(t: ExecutionContext): Promise<Cluster> {
+  const start = loopbackGroup(t)
+  const [a, b] = await Promise.all([start('a'), start('b')])
+  const probe = a.sessions.create()
+  await until(() => b.sessions.find(probe.id) !== undefined)
+  return a
+}
+
+function withStore(options: store.TribelineStoreOptions): RequestHandler {
+  return theirs({ secret, store: new store.TribelineStore(options), resave: false, saveUninitialized: false })
+}
+
+test('two copies of the library share one Express, and see the sessions of each other', async t => {
+  const cluster = await memberWithPeer(t)
+  for (const middleware of [session, other, clusterSession, session]) {
+    const port = await serveWith(t, middleware({ cluster, secret }), (req, bag) => {
+      bag['visits'] = Number(bag['visits'] ?? 0) + 1
+      return [session, other].map(({ sessionOf }) => sessionOf(req)?.get('visits'))
+    })
+    const browser = new Browser(port)
+    t.is((await browser.get('/')).text, '[1,1]')
+    t.is((await browser.get('/')).text, '[2,2]')
+  }
+})
+
+test('sessionOf finds the session of a store from another copy', async t => {
+  const port = await serveWith(t, withStore({ cluster: oneManager() }), async (req, bag) => {
+    bag['visits'] = 1
+    await call(req.session, 'save')
+    return otherStore.sessionOf(req)?.get('visits')
+  })
+  t.is((await new Browser(port).get('/')).text, '1')
+})
+
+test.serial('an end that throws after it has waited breaks only its response', async t => {
+  const cluster = await memberWithPeer(t)
+  const warn = sinon.stub(process, 'emitWarning')
+  t.teardown(() => warn.restore())
+  for (const middleware of [
+    session({ cluster, secret }),
+    clusterSession({ cluster, secret }),
+    withStore({ cluster }),
+  ]) {
+    const port = await serveWith(t, middleware, (req, bag, res) => {
+      bag['path'] = req.path
+      if (req.path === '/') return 1
+      req.session.save(() => {})
+      res.statusCode = 5
+      return 0
+    })
+    const browser = new Browser(port)
+    await browser.get('/')
+    warn.resetHistory()
+    await t.throwsAsync(browser.get('/invalid'))
+    t.true(warn.calledWithMatch('Invalid status code', { code: 'TRIBELINE_RESPONSE_FAILED' }))
+    t.is((await browser.get('/')).text, '1')
+  }
+})
