@@ -1,0 +1,231 @@
+import { Buffer } from 'node:buffer'
+import { ByteReader, printable, UnreadableError } from '../bytes.js'
+import { decodeUtf } from './modified-utf8.js'
+import type {
+  JavaClass,
+  JavaContent,
+  JavaEnum,
+  JavaField,
+  JavaFieldValue,
+  JavaNode,
+  JavaObject,
+  JavaPart,
+  JavaString,
+} from './tree.js'
+import { DEPTH_MAX, FIRST_HANDLE, FLAG, lineageOf, MAGIC, TAG, WIDTHS } from './tree.js'
+
+const ANCESTORS_MAX = 64
+/** How many values a stream may have by default. Each takes up to 200 bytes of memory. */
+const VALUES_MAX = 1_000_000
+
+/** Java gave up writing a value, because a part of it is not serializable. */
+class Aborted extends UnreadableError {}
+
+/** Reads a stream of Java Object Serialization. Every method can throw an UnreadableError. */
+export class JavaReader {
+  readonly #input: ByteReader
+  #handles: JavaNode[] = []
+  #valuesLeft: number
+  /** Classes whose description is still being read. To use one would make a cycle of parents possible. */
+  readonly #unfinished = new Set<JavaClass>()
+  /** The last class that may have skipped its fields, which no reader can know without the class. */
+  #suspect: string | undefined
+
+  constructor(bytes: Buffer, valuesMax: number = VALUES_MAX) {
+    this.#input = new ByteReader(bytes)
+    this.#valuesLeft = valuesMax
+    if (this.#input.int() !== MAGIC) throw new UnreadableError('it is no Java stream')
+  }
+
+  get isAtEnd(): boolean {
+    return this.#input.left === 0
+  }
+
+  /** The next object. Undefined if Java could not write it. */
+  object(): JavaNode | undefined {
+    try {
+      this.#skipResets()
+      return this.#node(0)
+    } catch (error) {
+      if (error instanceof Aborted) return undefined
+      throw error instanceof UnreadableError ? this.failure(error.message) : error
+    }
+  }
+
+  /** All primitive values up to the next object. */
+  block(): ByteReader {
+    const blocks: Buffer[] = []
+    this.#skipResets()
+    while (this.#isAtBlock) blocks.push(this.#block())
+    return new ByteReader(blocks.length === 1 ? (blocks[0] as Buffer) : Buffer.concat(blocks))
+  }
+
+  /** An error that names the class which has probably caused it. */
+  failure(what: string): UnreadableError {
+    if (this.#suspect === undefined) return new UnreadableError(what)
+    return new UnreadableError(`${what}. Does writeObject of ${printable(this.#suspect)} call defaultWriteObject?`)
+  }
+
+  get #next(): number | undefined {
+    return this.#input.source[this.#input.at]
+  }
+
+  get #isAtBlock(): boolean {
+    return this.#next === TAG.block || this.#next === TAG.longBlock
+  }
+
+  #skipResets(): void {
+    for (; this.#next === TAG.reset; this.#input.skip(1)) this.#handles = []
+  }
+
+  #count(): void {
+    if (--this.#valuesLeft < 0) throw new UnreadableError('it has too many values')
+  }
+
+  #block(): Buffer {
+    this.#count()
+    const input = this.#input
+    return input.bytes(input.byte() === TAG.block ? input.byte() : input.int())
+  }
+
+  #utf(length: number = this.#input.short()): string {
+    this.#count()
+    return decodeUtf(this.#input.bytes(length))
+  }
+
+  #known<T extends JavaNode>(node: T): T {
+    this.#handles.push(node)
+    return node
+  }
+
+  #node(outer: number): JavaNode {
+    const depth = outer + 1
+    if (depth > DEPTH_MAX) throw new UnreadableError(`objects are nested deeper than ${DEPTH_MAX}`)
+    this.#count()
+    const input = this.#input
+    switch (input.byte()) {
+      case TAG.null:
+        return null
+      case TAG.reference:
+        return this.#handles[input.int() - FIRST_HANDLE] ?? unexpected('a reference to nothing')
+      case TAG.string:
+        return this.#known({ kind: 'string', text: this.#utf() })
+      case TAG.longString:
+        return this.#known({ kind: 'string', text: this.#utf(Number(input.long())) })
+      case TAG.class:
+        return this.#class({ name: this.#utf(), uid: input.long(), flags: input.byte() }, input.short(), depth)
+      case TAG.proxy:
+        return this.#proxy(depth)
+      case TAG.classObject:
+        return this.#known({ kind: 'classObject', type: this.#type(depth) })
+      case TAG.enum: {
+        const constant = this.#known<JavaEnum>({ kind: 'enum', type: this.#type(depth), name: null })
+        constant.name = this.#string(depth)
+        return constant
+      }
+      case TAG.array:
+        return this.#array(this.#type(depth), input.int(), depth)
+      case TAG.object: {
+        const object = this.#known<JavaObject>({ kind: 'object', type: this.#type(depth), parts: [] })
+        for (const type of lineageOf(object.type)) object.parts.push(this.#part(type, depth))
+        return object
+      }
+      case TAG.aborted:
+        // The exception stands between two resets.
+        this.#handles = []
+        this.#node(depth)
+        this.#handles = []
+        throw new Aborted()
+      default:
+        return unexpected('an unknown element')
+    }
+  }
+
+  #string(depth: number): JavaString {
+    const node = this.#node(depth)
+    return node?.kind === 'string' ? node : unexpected('no string where one belongs')
+  }
+
+  #type(depth: number): JavaClass {
+    const node = this.#node(depth)
+    return node?.kind === 'class' && !this.#unfinished.has(node) ? node : unexpected('no class where one belongs')
+  }
+
+  #proxy(depth: number): JavaClass {
+    const interfaces: string[] = []
+    for (let left = this.#input.int(); left > 0; left--) interfaces.push(this.#utf())
+    return this.#class({ name: 'java.lang.reflect.Proxy', uid: 0n, flags: FLAG.serializable, interfaces }, 0, depth)
+  }
+
+  #class(head: Pick<JavaClass, 'name' | 'uid' | 'flags' | 'interfaces'>, fields: number, depth: number): JavaClass {
+    const type = this.#known<JavaClass>({ kind: 'class', fields: [], annotation: [], parent: null, ...head })
+    this.#unfinished.add(type)
+    while (type.fields.length < fields) {
+      const code = String.fromCharCode(this.#input.byte())
+      type.fields.push({ code, name: this.#utf(), signature: code in WIDTHS ? undefined : this.#string(depth) })
+    }
+    type.annotation = this.#written(depth)
+    if (this.#next === TAG.null) this.#input.skip(1)
+    else type.parent = this.#type(depth)
+    let ancestors = 0
+    for (let one = type.parent; one !== null; one = one.parent)
+      if (++ancestors > ANCESTORS_MAX) unexpected('too many superclasses')
+    this.#unfinished.delete(type)
+    return type
+  }
+
+  #array(type: JavaClass, length: number, depth: number): JavaNode {
+    const width = WIDTHS[type.name.charAt(1)]
+    if (width !== undefined) return this.#known({ kind: 'array', type, items: this.#input.bytes(length * width) })
+    const items: JavaNode[] = []
+    const array = this.#known({ kind: 'array', type, items })
+    while (items.length < length) items.push(this.#node(depth))
+    return array
+  }
+
+  #part({ name, flags, fields }: JavaClass, depth: number): JavaPart {
+    this.#count()
+    if ((flags & FLAG.externalizable) !== 0) {
+      if ((flags & FLAG.blocks) === 0) unexpected(`${printable(name)} in the format of Java 1.1`)
+      return { values: [], written: this.#written(depth) }
+    }
+    const writes = (flags & FLAG.writes) !== 0
+    if (writes && fields.length > 0 && !name.startsWith('java.')) this.#suspect = name
+    const values: JavaFieldValue[] = []
+    for (const field of fields) {
+      if (field.signature === undefined) values.push(this.#primitive(field))
+      else if (writes && (this.#isAtBlock || this.#next === TAG.end)) break
+      else values.push(this.#node(depth))
+    }
+    return { values, written: writes ? this.#written(depth) : undefined }
+  }
+
+  #primitive({ code }: JavaField): number | bigint {
+    this.#count()
+    return readPrimitive(code, this.#input.source, this.#input.skip(WIDTHS[code] as number))
+  }
+
+  #written(depth: number): JavaContent[] {
+    const contents: JavaContent[] = []
+    while (this.#next !== TAG.end) contents.push(this.#isAtBlock ? this.#block() : this.#node(depth))
+    this.#input.skip(1)
+    return contents
+  }
+}
+
+/** Reads a value of the primitive type with this code. */
+export function readPrimitive(code: string, bytes: Buffer, at: number): number | bigint {
+  if (code === 'J') return bytes.readBigInt64BE(at)
+  if (code === 'D') return bytes.readDoubleBE(at)
+  if (code === 'F') return bytes.readFloatBE(at)
+  return code === 'C' ? bytes.readUInt16BE(at) : bytes.readIntBE(at, WIDTHS[code] as number)
+}
+
+/** Reads what Java's `writeUTF` has written. */
+export function readUtf(block: ByteReader): string {
+  return decodeUtf(block.bytes(block.short()))
+}
+
+function unexpected(what: string): never {
+  throw new UnreadableError(`the Java stream has ${what}`)
+}
