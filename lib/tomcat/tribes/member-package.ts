@@ -1,0 +1,82 @@
+import { Buffer } from 'node:buffer'
+import { isIPv4, SocketAddress } from 'node:net'
+import type { Endpoint } from '../../runtime/runtime.js'
+import { ByteReader, ByteWriter, UnreadableError } from '../bytes.js'
+
+const BEGIN = Buffer.from('TRIBES-B\x01\x00', 'latin1')
+const END = Buffer.from('TRIBES-E\x01\x00', 'latin1')
+const SHUTDOWN = Buffer.from('BABY-ALEX')
+const BYTES_MAX = 65_535
+
+/** How a member of Tribes describes itself: as its heartbeat, and in each of its messages. */
+export interface TribesMember extends Endpoint {
+  /** How long it has been running. */
+  readonly aliveMs: number
+  /** 16 bytes in hex. */
+  readonly uniqueId: string
+  /** Bytes, as Latin-1 text. */
+  readonly domain: string
+  readonly payload: string
+  /** Whether this is its goodbye. */
+  readonly isLeaving: boolean
+}
+
+/** Whether a datagram claims to be a heartbeat of Tribes. */
+export function isMemberPackage(bytes: Uint8Array): boolean {
+  return BEGIN.equals(bytes.subarray(0, BEGIN.length))
+}
+
+/** Encodes a member. Its host must be an IP address. */
+export function encodeMember({ aliveMs, host, port, uniqueId, domain, payload, isLeaving }: TribesMember): Buffer {
+  const address = addressBytes(host)
+  // It has no secure port and no UDP port.
+  const body = new ByteWriter().long(aliveMs).int(port).int(-1).int(-1).byte(address.length).bytes(address)
+  body.sized(isLeaving ? SHUTDOWN : Buffer.alloc(0)).sized(Buffer.from(domain, 'latin1'))
+  body.bytes(Buffer.from(uniqueId, 'hex')).sized(Buffer.from(payload, 'latin1'))
+  return new ByteWriter().bytes(BEGIN).sized(body.done()).bytes(END).done()
+}
+
+/** Decodes a member. Throws an UnreadableError. */
+export function decodeMember(bytes: Buffer): TribesMember {
+  const whole = new ByteReader(bytes)
+  if (bytes.length > BYTES_MAX || !BEGIN.equals(whole.bytes(BEGIN.length)))
+    throw new UnreadableError('it names no member')
+  const body = new ByteReader(whole.bytes())
+  const aliveMs = Number(body.long())
+  const port = body.int()
+  if (!END.equals(whole.bytes(END.length)) || port < 1 || port > 65_535) throw new UnreadableError('it names no member')
+  body.skip(8)
+  return {
+    aliveMs,
+    port,
+    host: addressText(body.bytes(body.byte())),
+    isLeaving: SHUTDOWN.equals(body.bytes()),
+    domain: body.bytes().toString('latin1'),
+    uniqueId: body.bytes(16).toString('hex'),
+    payload: body.bytes().toString('latin1'),
+  }
+}
+
+/** An endpoint as text. */
+export function addressOf({ host, port }: Endpoint): string {
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
+}
+
+/** An IP address in the spelling that {@link decodeMember} gives. */
+export function normalized(host: string): string {
+  return addressText(addressBytes(host))
+}
+
+function addressBytes(host: string): Buffer {
+  if (isIPv4(host)) return Buffer.from(host.split('.').map(Number))
+  // A URL writes an embedded IPv4 address in hex, too.
+  const halves = new URL(`tcp://[${host.replace(/%.*/, '')}]`).hostname.slice(1, -1).split('::')
+  const [head = '', tail = ''] = halves.map(half => half.replace(/(\w+):?/g, (_, word) => word.padStart(4, '0')))
+  return Buffer.from(head + tail.padStart(32 - head.length, '0'), 'hex')
+}
+
+function addressText(bytes: Buffer): string {
+  if (bytes.length === 4) return bytes.join('.')
+  if (bytes.length !== 16) throw new UnreadableError('its member has no IP address')
+  return new SocketAddress({ family: 'ipv6', address: bytes.toString('hex').replace(/.{4}(?!$)/g, '$&:') }).address
+}
