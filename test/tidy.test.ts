@@ -32,6 +32,7 @@ const ROOMS = [
   'http/stores',
   'http',
   'grid',
+  'tomcat',
   'disk',
   'admin',
   'cluster',

@@ -5,7 +5,7 @@ import type { RecordMemory } from '../replication/records/record-table.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
 import type { Freshness } from '../replication/repair/stall-fence.js'
 import type { ScopeStats } from '../replication/replica-scope.js'
-import type { Clock, Random } from '../runtime/runtime.js'
+import type { Clock, Random, Runtime } from '../runtime/runtime.js'
 import type { CompositeStore } from './composite-store.js'
 import type { ReplicatedRecords } from './replicated-records.js'
 import type { SessionIndex } from './session-index.js'
@@ -51,6 +51,8 @@ export interface SessionBackend {
   peek(id: string): Promise<SessionState> | undefined
   /** What this member knows without a request to others. Never remember it: a cache can evict the session at any time. */
   stateOf(id: string): SessionState
+  /** Whether a record has been unused for too long. Undefined: its idle limit decides. */
+  hasExpired?(key: RecordKey): boolean | undefined
   /** Changes a random id so that it leads to the right owners. `key`: the record that gets it, if it is stored. */
   placedId(id: string, key: RecordKey | undefined): string
   /** From now on this member learns when the record ends, wherever it is stored. */
@@ -70,6 +72,7 @@ export interface SessionBackend {
 export interface BackendContext {
   readonly clock: Clock
   readonly random: Random
+  readonly runtime: Runtime
   readonly channel: Channel
   /** The records that every member has, such as sign-ons. The backend closes it. */
   readonly replicated: ReplicatedRecords
@@ -87,8 +90,10 @@ export interface BackendContext {
   readonly codec: { encode(value: unknown): Uint8Array; decode(bytes: Uint8Array): unknown }
 }
 
-/** Where the sessions are stored if the members do not store them. Pass it as `sessions.home`. */
+/** Another way to store the sessions than the members' own replication. Pass it as `sessions.home`. */
 export interface SessionHome {
+  /** Whether every member holds all sessions, so that the limits of its memory apply. Default false. */
+  readonly isInMembers?: boolean
   /** For `createCluster`. */
   open(context: BackendContext): SessionBackend
 }

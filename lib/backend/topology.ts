@@ -27,6 +27,35 @@ export interface Topology {
   readonly isCovered?: boolean
   /** Only if the kind is `external`. */
   external?(): ExternalStatus
+  /** Only if servers of another product hold the sessions, too. */
+  readonly foreign?: { status(): ForeignStatus; readonly cookie: ForeignCookie }
+}
+
+/** How a member works with the servers of another product. */
+export interface ForeignStatus {
+  /** The name of the product. */
+  readonly product: string
+  /** Where this member listens for them. */
+  readonly address: string
+  /** Its servers, the oldest first. */
+  readonly members: readonly { readonly address: string; readonly isSilent: boolean }[]
+  /** How many sessions are kept in its protocol. */
+  readonly sessions: number
+  /** Whether new sessions are not kept in its protocol any more. */
+  readonly isLeaving: boolean
+  /** Messages that could not be read, or came from strangers. */
+  readonly dropped: number
+  /** Undefined: all is well. */
+  readonly problem: string | undefined
+}
+
+/** The session cookie of another product. */
+export interface ForeignCookie {
+  readonly name: string
+  readonly path: string
+  readonly domain: string | undefined
+  /** The id with its route, which is the value of the cookie. Undefined if the other product does not have the session. */
+  fullId(id: string): string | undefined
 }
 
 /** How a member reaches the store outside of the members. */

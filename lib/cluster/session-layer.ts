@@ -37,11 +37,12 @@ export class SessionLayer {
   readonly #outbox: Outbox | undefined
 
   constructor(
-    { clock, random, memoryLimits }: Runtime,
+    runtime: Runtime,
     channel: Channel,
     options: ResolvedClusterOptions,
     isLeaving: (id: MemberId) => boolean,
   ) {
+    const { clock, random, memoryLimits } = runtime
     const { collecting, placement, replication, codec = OWN_CODEC } = options
     const outbox = collecting && new Outbox(clock, collecting)
     const storage = options.storage?.open(clock)
@@ -63,7 +64,7 @@ export class SessionLayer {
       ownership: key => this.backend.topology.ownership(key),
     })
     const keyOf = (id: string): RecordKey | undefined => this.sessions.keyOf(id)
-    const context = { ...base, replicated, localIndex, keyOf, codec, sessions: options.sessions }
+    const context = { ...base, runtime, replicated, localIndex, keyOf, codec, sessions: options.sessions }
     const backend =
       options.home?.open(context) ??
       new EmbeddedBackend({

@@ -111,8 +111,9 @@ export function resolveSessionsOptions(given: SessionsOptions | undefined, hostN
 function homeOf(given: SessionsOptions): SessionHome | undefined {
   const { home, copies, expireSessionsOnShutdown } = given
   if (home === undefined) return undefined
-  if (typeof home?.open !== 'function') throw new InvalidOptionError('sessions.home', 'the result of redisHome', home)
-  const odd = [...PLACEMENT_NAMES, ...TIME_NAMES, ...LIMIT_NAMES].find(
+  if (typeof home?.open !== 'function')
+    throw new InvalidOptionError('sessions.home', 'the result of redisHome or tomcatHome', home)
+  const odd = [...PLACEMENT_NAMES, ...TIME_NAMES, ...(home.isInMembers ? [] : LIMIT_NAMES)].find(
     name => given[name as keyof SessionsOptions] !== undefined,
   )
   if (odd !== undefined) {
@@ -121,7 +122,8 @@ function homeOf(given: SessionsOptions): SessionHome | undefined {
   if (expireSessionsOnShutdown === true) {
     throw new InvalidOptionError('sessions.expireSessionsOnShutdown', 'false with sessions.home', true)
   }
-  if (copies === 'all') throw new InvalidOptionError('sessions.copies', 'a number with sessions.home', copies)
+  if (copies === 'all' && !home.isInMembers)
+    throw new InvalidOptionError('sessions.copies', 'a number with sessions.home', copies)
   return home
 }
 

@@ -2,6 +2,7 @@ import type { Buffer } from 'node:buffer'
 import type { LoadOutcome } from '../backend/absent-ids.js'
 import type { SessionState } from '../backend/session-backend.js'
 import type { SessionSummary } from '../backend/session-index.js'
+import { checkSize } from '../backend/size-limits.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import type {
   AttributeWrites,
@@ -29,7 +30,6 @@ import type { GridAnswer } from './link/grid-link.js'
 import { GridLink } from './link/grid-link.js'
 import { READ } from './scripts.js'
 import { keyOf, SessionCache } from './session-cache.js'
-import { checkSize } from './size-limits.js'
 import { loginStamp, UserLists } from './user-lists.js'
 import { isWriteTo, originOf, writerOf } from './write-name.js'
 

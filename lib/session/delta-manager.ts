@@ -41,7 +41,10 @@ const IDS_TRIED = 32
 
 /** The part of a backend that a DeltaManager uses. */
 export interface ManagerBackend
-  extends Pick<SessionBackend, 'hasAllLocally' | 'mayBeSplit' | 'load' | 'peek' | 'stateOf' | 'placedId' | 'watch'> {
+  extends Pick<
+    SessionBackend,
+    'hasAllLocally' | 'mayBeSplit' | 'load' | 'peek' | 'stateOf' | 'hasExpired' | 'placedId' | 'watch'
+  > {
   readonly index: Pick<SessionIndex, 'scan'>
 }
 
@@ -249,7 +252,7 @@ export class DeltaManager implements SessionManager {
     const state = this.#backend.hasAllLocally ? 'current' : this.#backend.stateOf(id)
     if (state === 'absent' || state === 'unavailable') return undefined
     const session = this.#view(id, options)
-    if (session === undefined || isOverdue(session.idleMs, session.maxInactiveInterval)) return undefined
+    if (session === undefined || this.#hasExpired(session)) return undefined
     if (session.endsInMs === 0) {
       if (session.key !== undefined && this.#unsubscribe !== undefined) this.#end(session.key)
       return undefined
@@ -343,7 +346,13 @@ export class DeltaManager implements SessionManager {
   /** Whether the session seems to have expired, but only as far as this member's old state tells. */
   #mayHaveBeenUsed(id: string): boolean {
     const session = this.#view(id)
-    return session === undefined || (isOverdue(session.idleMs, session.maxInactiveInterval) && session.endsInMs !== 0)
+    return session === undefined || (this.#hasExpired(session) && session.endsInMs !== 0)
+  }
+
+  #hasExpired(session: Session): boolean {
+    return (
+      this.#backend.hasExpired?.(session.key as RecordKey) ?? isOverdue(session.idleMs, session.maxInactiveInterval)
+    )
   }
 
   #checkStarted(): void {

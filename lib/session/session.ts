@@ -8,7 +8,7 @@ import { MAX_INACTIVE } from '../replication/model/record-store.js'
 import type { Dot } from '../replication/model/stamp.js'
 import { decodeText, encodeText } from '../wire/text.js'
 import type { CommitOptions } from './delta-manager-options.js'
-import { checkPrincipal, LOGIN, PRINCIPAL } from './principal.js'
+import { checkPrincipal, LOGIN, PRINCIPAL, ROLES } from './principal.js'
 import type { SessionCodec } from './session-codec.js'
 import { type DeltaTerms, SessionDelta } from './session-delta.js'
 import type { InvalidateOptions } from './session-ending.js'
@@ -248,6 +248,7 @@ export class Session {
     if (principal !== undefined) checkPrincipal(principal)
     this.setReserved(PRINCIPAL, principal === undefined ? undefined : encodeText(principal))
     this.setReserved(LOGIN, undefined)
+    this.setReserved(ROLES, undefined)
     withoutPrincipal.delete(this)
   }
 

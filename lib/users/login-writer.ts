@@ -4,7 +4,7 @@ import { SessionInvalidError, SessionUnavailableError } from '../errors.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import { type AttributeWrites, MAX_INACTIVE } from '../replication/model/record-store.js'
 import type { CommitOptions } from '../session/delta-manager-options.js'
-import { LOGIN, PRINCIPAL } from '../session/principal.js'
+import { LOGIN, PRINCIPAL, ROLES, writeRoles } from '../session/principal.js'
 import { ENDS_AT, PUBLIC_ID, type Session, sessionBehind } from '../session/session.js'
 import type { SessionEnvironment } from '../session/session-environment.js'
 import type { SessionManager } from '../session/session-manager.js'
@@ -22,6 +22,8 @@ export interface LoginWriteOptions extends Omit<CommitOptions, 'storeEmpty'> {
   readonly keepId?: boolean
   /** Whether this login is a sign-on, which sessions of other applications can join. Default: false. */
   readonly signOn?: boolean
+  /** The roles of the principal in this session; see `Users.rolesOf`. Default: none. */
+  readonly roles?: readonly string[]
 }
 
 /** What a LoginWriter needs from its `Users`. */
@@ -61,7 +63,7 @@ export class LoginWriter {
     session: Session,
     principal: string,
     policy: LoginPolicy,
-    { keepId, signOn, ...send }: LoginWriteOptions,
+    { keepId, signOn, roles = [], ...send }: LoginWriteOptions,
   ): Promise<SendReceipt> | undefined {
     const { clock, records, enforcement, sessions, store } = this.#parts
     const note = encodeLogin({ atMs: clock.wall(), policy })
@@ -72,6 +74,7 @@ export class LoginWriter {
     session.principal = principal
     const begun = signOn === true && !isSame ? this.#beginSignOn(principal, note, session) : undefined
     session.setReserved(LOGIN, note)
+    session.setReserved(ROLES, writeRoles(roles))
     if (!isSame) session.setReserved(SIGN_ON, begun === undefined ? undefined : encodeText(begun))
     // The new id goes into the same write as the login. So the old id never belongs to a session that is logged in.
     if (keepId !== true) session.renewId()
@@ -126,5 +129,5 @@ export class LoginWriter {
 
 /** What a login changes in a session. */
 export function loginAttributes(session: Session): AttributeWrites {
-  return new Map([PUBLIC_ID, PRINCIPAL, LOGIN, SIGN_ON].map(name => [name, session.reserved(name)]))
+  return new Map([PUBLIC_ID, PRINCIPAL, ROLES, LOGIN, SIGN_ON].map(name => [name, session.reserved(name)]))
 }

@@ -7,7 +7,7 @@ import { creationDot, type RecordKey } from '../replication/model/record-key.js'
 import { MAX_INACTIVE, type RecordChange } from '../replication/model/record-store.js'
 import type { StoredReceipt } from '../replication/stored-writes.js'
 import type { CommitOptions } from '../session/delta-manager-options.js'
-import { checkPrincipal } from '../session/principal.js'
+import { checkPrincipal, checkRoles, ROLES, readRoles } from '../session/principal.js'
 import { type ReceiptOptions, Receipts } from '../session/receipts.js'
 import { SafeEmitter } from '../session/safe-emitter.js'
 import { ENDS_AT, idIn, PUBLIC_ID, type Session, sessionBehind } from '../session/session.js'
@@ -177,10 +177,16 @@ export class Users {
   login(view: Session, principal: string, options: LoginOptions = {}): Promise<SendReceipt> | undefined {
     const session = sessionBehind(view)
     checkPrincipal(principal)
+    checkRoles(options.roles ?? [])
     const { maxSessions = this.#policy.maxSessions, whenFull = this.#policy.whenFull, ...rest } = options
     const policy = resolveLoginPolicy({ maxSessions, whenFull }, '')
     checkValid(this.#parts.sessions, session)
     return this.#strategy.login(session, principal, policy, rest)
+  }
+
+  /** The roles that the login of this session has named. */
+  rolesOf(session: Session): string[] {
+    return session.principal === undefined ? [] : readRoles(sessionBehind(session).reserved(ROLES))
   }
 
   /**

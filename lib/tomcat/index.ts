@@ -1,0 +1,8 @@
+/** Everything that applications import from `tribeline/tomcat`. */
+
+export type { JavaNumberType } from './java/classes.js'
+export type { JavaValue } from './java/to-javascript.js'
+export type { PrincipalOf } from './sessions/attributes.js'
+export { tomcatHome } from './tomcat-home.js'
+export { TomcatJoinError } from './tomcat-member.js'
+export type { TomcatHomeOptions, TomcatInterceptor, TomcatStaticMember } from './tomcat-options.js'
