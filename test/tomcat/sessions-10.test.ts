@@ -1,0 +1,4 @@
+import test from 'ava'
+import { sessionsSuite } from './sessions-suite.js'
+
+sessionsSuite(test.serial, 10)
