@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
-import { isIP } from 'node:net'
 import { InvalidOptionError } from '../errors.js'
+import { isAddress, isWildcard } from '../membership/address-text.js'
 import {
   accepted,
   checkNames,
@@ -37,7 +37,7 @@ export interface TomcatSettings extends TribesSettings {
 const optional = (expected: string, test: (value: string) => boolean): OptionRule<string | undefined> =>
   custom<string | undefined>(undefined, expected, value => typeof value === 'string' && test(value))
 const isHost = (value: string): boolean =>
-  (isIP(value) !== 0 || /^[\w.-]+$/.test(value)) && !['0.0.0.0', '::'].includes(value)
+  (URL.canParse(`tcp://[${value}]`) || /^[\w.-]+$/.test(value)) && !isWildcard(value)
 const HOST = optional('an address or a name that other members can reach', isHost)
 const DOMAIN = optional(
   'up to 1,000 Latin-1 characters',
@@ -62,7 +62,7 @@ const RULES = {
     members: custom<readonly TomcatStaticMember[]>([], 'a list of { host, port, uniqueId }', Array.isArray),
     address: text('228.0.0.4', /^(2(2[4-9]|3\d)(\.\d+){3}|ff[\da-f:]+)$/i, 'a multicast address'),
     port: portNumber(45_564, 1),
-    bind: optional('an IP address', value => isIP(value) !== 0),
+    bind: optional('an IP address', isAddress),
     ttl: wholeNumber(1, 0, 255),
     frequency: wholeNumber(500, 10, 60_000),
     dropTime: wholeNumber(3_000, 100, 3_600_000),

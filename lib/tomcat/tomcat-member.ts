@@ -2,7 +2,7 @@ import type { Buffer } from 'node:buffer'
 import type { BackendContext } from '../backend/session-backend.js'
 import type { ForeignStatus } from '../backend/topology.js'
 import { TribelineError } from '../errors.js'
-import { isLoopback } from '../membership/address-text.js'
+import { addressText, isLoopback } from '../membership/address-text.js'
 import type { Dot } from '../replication/model/stamp.js'
 import type { Timer } from '../runtime/runtime.js'
 import { endingOf } from '../session/session-ending.js'
@@ -19,7 +19,6 @@ import { StateDonor } from './sessions/state-donor.js'
 import { StateFetch } from './sessions/state-fetch.js'
 import { TomcatStore } from './sessions/tomcat-store.js'
 import type { TomcatSettings } from './settings.js'
-import { addressOf } from './tribes/member-package.js'
 import type { Peer } from './tribes/peer.js'
 import { TribesChannel } from './tribes/tribes-channel.js'
 
@@ -126,7 +125,7 @@ export class TomcatMember {
     const silent = this.broadcast.receivers.find(peer => peers.isSilent(peer))
     return {
       product: 'Tomcat',
-      address: addressOf(local),
+      address: addressText(local),
       members,
       sessions: this.table.byKey.size,
       isLeaving: this.#settings.leaving,
@@ -160,7 +159,8 @@ export class TomcatMember {
     if (!isLoopback(local.host) && this.#settings.chain.every(link => typeof link === 'string')) {
       this.#problems.warn(
         'CLEAR_TEXT',
-        `Whoever reaches ${addressOf(local)} can read and change all sessions. The secret does not protect this port: add Tomcat's EncryptInterceptor`,
+        `Whoever reaches ${addressText(local)} can read and change all sessions. ` +
+          "The secret does not protect this port: add Tomcat's EncryptInterceptor",
       )
     }
     const why = this.#whyAlone()
@@ -223,7 +223,8 @@ export class TomcatMember {
     for (const held of this.table.byKey.values()) held.ownedAtMs = undefined
     this.#problems.report(
       'RETURNED',
-      `${address} was running while it could not be reached. Tribes repairs nothing, so sessions and logouts can differ. Restart the member that was cut off`,
+      `${address} was running while it could not be reached. ` +
+        'Tribes repairs nothing, so sessions and logouts can differ. Restart the member that was cut off',
     )
   }
 }

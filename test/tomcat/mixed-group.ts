@@ -32,7 +32,8 @@ export async function mixedGroup(t: ExecutionContext, major: 9 | 10, wiring: Wir
   const membersXml = (own: string): string =>
     NAMES.map((name, at) => {
       const tag = name === own && wiring === 'staticInterceptor' ? 'LocalMember' : 'Member'
-      return `<${tag} className="${TRIBES}.membership.StaticMember" host="127.0.0.1" port="${portOf(name)}" domain="shop" uniqueId="{${Array(16).fill(at + 1)}}"/>`
+      return `<${tag} className="${TRIBES}.membership.StaticMember" host="127.0.0.1" port="${portOf(name)}"
+        domain="shop" uniqueId="{${Array(16).fill(at + 1)}}"/>`
     }).join('')
   const chain = [
     interceptor('GzipInterceptor'),

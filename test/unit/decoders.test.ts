@@ -19,6 +19,7 @@ import { decodeFrame, encodeFrame } from '../../lib/wire/codec.js'
 import { decodeDatagram, encodeDatagram } from '../../lib/wire/datagram.js'
 import { FrameDecoder, PREFIX_BYTES } from '../../lib/wire/frame.js'
 import { decodeValue, encodeValue } from '../../lib/wire/value-codec.js'
+import { TOMCAT_DECODERS } from './tomcat/decoders.js'
 
 /** Feeds invalid bytes to all code that reads from the network. */
 
@@ -78,6 +79,7 @@ const clock = new ClusterClock(1_750_000_000_123, 0)
 const context = { group: 'shop', local: member, incarnation: 0, stopping: false, table, clock, membersMax: 10 }
 
 const DECODERS: readonly Decoder[] = [
+  ...TOMCAT_DECODERS,
   {
     name: 'a frame, and the handshake it may be',
     samples: framed.map(bytes => bytes.subarray(PREFIX_BYTES)),

@@ -71,6 +71,8 @@ export function keeperFor({ length }: Buffer): (node: JavaNode | undefined) => S
     const value = node ? store(node) : undefined
     bytesLeft -= value?.length ?? 0
     if (bytesLeft < 0) throw new UnreadableError('too many of its values share large objects')
+    // The objects of a stream can refer to each other in ways that cannot stand alone. Nothing may fail when it is read later.
+    if (node?.kind !== 'string') restore(value)
     return value
   }
 }

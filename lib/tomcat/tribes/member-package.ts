@@ -1,5 +1,4 @@
 import { Buffer } from 'node:buffer'
-import { isIPv4, SocketAddress } from 'node:net'
 import type { Endpoint } from '../../runtime/runtime.js'
 import { ByteReader, ByteWriter, UnreadableError } from '../bytes.js'
 
@@ -49,7 +48,7 @@ export function decodeMember(bytes: Buffer): TribesMember {
   return {
     aliveMs,
     port,
-    host: addressText(body.bytes(body.byte())),
+    host: hostIn(body.bytes(body.byte())),
     isLeaving: SHUTDOWN.equals(body.bytes()),
     domain: body.bytes().toString('latin1'),
     uniqueId: body.bytes(16).toString('hex'),
@@ -57,26 +56,25 @@ export function decodeMember(bytes: Buffer): TribesMember {
   }
 }
 
-/** An endpoint as text. */
-export function addressOf({ host, port }: Endpoint): string {
-  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
-}
-
 /** An IP address in the spelling that {@link decodeMember} gives. */
 export function normalized(host: string): string {
-  return addressText(addressBytes(host))
+  return hostIn(addressBytes(host))
 }
 
 function addressBytes(host: string): Buffer {
-  if (isIPv4(host)) return Buffer.from(host.split('.').map(Number))
-  // A URL writes an embedded IPv4 address in hex, too.
-  const halves = new URL(`tcp://[${host.replace(/%.*/, '')}]`).hostname.slice(1, -1).split('::')
+  if (!host.includes(':')) return Buffer.from(host.split('.').map(Number))
+  const halves = shortened(host.replace(/%.*/, '')).split('::')
   const [head = '', tail = ''] = halves.map(half => half.replace(/(\w+):?/g, (_, word) => word.padStart(4, '0')))
   return Buffer.from(head + tail.padStart(32 - head.length, '0'), 'hex')
 }
 
-function addressText(bytes: Buffer): string {
+function hostIn(bytes: Buffer): string {
   if (bytes.length === 4) return bytes.join('.')
   if (bytes.length !== 16) throw new UnreadableError('its member has no IP address')
-  return new SocketAddress({ family: 'ipv6', address: bytes.toString('hex').replace(/.{4}(?!$)/g, '$&:') }).address
+  return shortened(bytes.toString('hex').replace(/.{4}(?!$)/g, '$&:'))
+}
+
+/** The shortest spelling of an IPv6 address, all in hex. */
+function shortened(host: string): string {
+  return new URL(`tcp://[${host}]`).hostname.slice(1, -1)
 }

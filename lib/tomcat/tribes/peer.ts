@@ -1,7 +1,8 @@
 import type { Buffer } from 'node:buffer'
+import { addressText } from '../../membership/address-text.js'
 import type { Clock } from '../../runtime/runtime.js'
 import { Lane, type LaneDeps } from './lane.js'
-import { addressOf, type TribesMember } from './member-package.js'
+import type { TribesMember } from './member-package.js'
 import { type NodeMark, readMark } from './node-mark.js'
 
 /** Sessions are spread over this many connections, so that one round trip does not limit all of them. */
@@ -24,7 +25,7 @@ export class Peer {
   #heardAtMs = 0
 
   constructor(member: TribesMember, deps: Omit<LaneDeps, 'to'>) {
-    this.address = addressOf(member)
+    this.address = addressText(member)
     this.#clock = deps.runtime.clock
     this.#lanes = Array.from({ length: SESSION_LANES + 2 }, () => new Lane({ ...deps, to: member }))
     this.heard(member)

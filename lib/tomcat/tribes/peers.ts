@@ -1,6 +1,7 @@
 import { LRUCache } from 'lru-cache'
+import { addressText } from '../../membership/address-text.js'
 import type { LaneDeps } from './lane.js'
-import { addressOf, type TribesMember } from './member-package.js'
+import type { TribesMember } from './member-package.js'
 import { Peer } from './peer.js'
 import { PING } from './rpc.js'
 
@@ -20,8 +21,8 @@ export interface PeersDeps extends Pick<LaneDeps, 'runtime' | 'frame'> {
 export class Peers {
   readonly #deps: PeersDeps
   readonly #all = new Map<string, Peer>()
-  /** When members were removed that may still be running. */
-  readonly #lostAtMs = new LRUCache<string, number>({ max: PEERS_MAX })
+  /** When members were removed, unless they said goodbye. */
+  readonly #lostAtMs = new LRUCache<string, number | 'left'>({ max: PEERS_MAX })
   /** From then on, a member that is older has sessions that this one has not asked for. */
   #joinedAtMs = Infinity
 
@@ -52,9 +53,9 @@ export class Peers {
 
   /** Notes a heartbeat or a message. */
   heard(member: TribesMember): Peer | undefined {
-    const known = this.#all.get(addressOf(member))
+    const known = this.#all.get(addressText(member))
     const isSame = known?.member.uniqueId === member.uniqueId
-    if (known !== undefined && isSame === member.isLeaving) this.remove(known)
+    if (known !== undefined && isSame === member.isLeaving) this.remove(known, 'left')
     if (member.isLeaving) return undefined
     if (!isSame) return this.#add(member)
     known.heard(member)
@@ -75,10 +76,10 @@ export class Peers {
     if (lane.queuedBytes === 0) lane.send(PING)
   }
 
-  remove(peer: Peer): void {
+  remove(peer: Peer, how?: 'left'): void {
     if (peer.isGone) return
     this.#all.delete(peer.address)
-    this.#lostAtMs.set(peer.address, this.#deps.runtime.clock.monotonic())
+    this.#lostAtMs.set(peer.address, how ?? this.#deps.runtime.clock.monotonic())
     peer.close()
   }
 
@@ -89,10 +90,11 @@ export class Peers {
     this.#all.set(peer.address, peer)
     const nowMs = runtime.clock.monotonic()
     const unknownSinceMs = this.#lostAtMs.get(peer.address) ?? this.#joinedAtMs
+    if (unknownSinceMs === 'left') return peer
     // A static member can give the date in place of its age.
     const hasAge = member.aliveMs < runtime.clock.wall() / 2
     const wasRunning = hasAge && member.aliveMs > Math.min(nowMs - unknownSinceMs + dropTime, GIVE_UP_MS)
-    // A late heartbeat can follow a goodbye. So the member must prove that it is still there.
+    // A late heartbeat can follow the end of a process. So the member must prove that it is still there.
     if (wasRunning && nowMs >= this.#joinedAtMs) peer.lane('control').send(PING, isThere => isThere && returned(peer))
     return peer
   }

@@ -51,8 +51,12 @@ export class Receiver {
       if (frames.heldBytes > 0 && readAtMs < oldestMs) stream.destroy()
   }
 
-  close(): void {
+  stopListening(): void {
     this.#listener?.close()
+  }
+
+  /** Closes the connections. */
+  close(): void {
     for (const stream of this.#connections.keys()) stream.destroy()
   }
 

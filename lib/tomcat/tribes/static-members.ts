@@ -1,4 +1,4 @@
-import { isIP } from 'node:net'
+import { addressText, isAddress } from '../../membership/address-text.js'
 import type { Endpoint, Network } from '../../runtime/runtime.js'
 import { pollUntil } from '../../runtime/waiting.js'
 import { ByteWriter, UnreadableError } from '../bytes.js'
@@ -7,7 +7,7 @@ import { JavaWriter } from '../java/stream-writer.js'
 import { isInstance, type JavaNode, type JavaObject, valuesOf } from '../java/tree.js'
 import { NOTICE } from './chain.js'
 import { Lane } from './lane.js'
-import { addressOf, encodeMember, normalized, type TribesMember } from './member-package.js'
+import { encodeMember, normalized, type TribesMember } from './member-package.js'
 import type { Membership, MembershipDeps } from './membership.js'
 import type { Peer } from './peer.js'
 import { encodeRpc, PING, readRequest } from './rpc.js'
@@ -39,7 +39,7 @@ interface Entry {
 
 /** The IP addresses of a listed member. */
 export async function endpointsOf({ host, port }: Endpoint, network: Network): Promise<Endpoint[]> {
-  const hosts = isIP(host) === 0 ? await network.lookup?.(host).catch(() => []) : [host]
+  const hosts = isAddress(host) ? [host] : await network.lookup?.(host).catch(() => [])
   return (hosts ?? []).map(one => ({ host: normalized(one), port }))
 }
 
@@ -60,7 +60,7 @@ export class StaticMembers implements Membership {
     this.#deps = deps
     this.#kind = kind
     this.#entries = others.map(listed => ({ listed, endpoints: [], isAsking: false, nextAtMs: -Infinity }))
-    this.where = `at ${others.map(addressOf).join(', ')}`
+    this.where = `at ${others.map(addressText).join(', ')}`
   }
 
   /** Rejects with an UnreadableError if members are running, but none answers. */
@@ -74,8 +74,8 @@ export class StaticMembers implements Membership {
     const mute = open().filter(({ isRunning }) => isRunning === true)
     if (mute.length === 0 || this.#deps.peers.all.some(peer => isMet(peer) && peer.node?.isReady !== false)) return
     throw new UnreadableError(
-      `${mute.map(({ listed }) => addressOf(listed)).join(', ')} takes messages but does not answer. Its server.xml must ` +
-        `list ${addressOf(this.#deps.local())} as a Member, and have the same interceptors, key and domain`,
+      `${mute.map(({ listed }) => addressText(listed)).join(', ')} takes messages but does not answer. Its server.xml must ` +
+        `list ${addressText(this.#deps.local())} as a Member, and have the same interceptors, key and domain`,
     )
   }
 
@@ -101,7 +101,7 @@ export class StaticMembers implements Membership {
     const content = request?.content ?? object
     if (!isInstance(content, MEMBER_MESSAGE)) return false
     const type = valuesOf(content).get('msgtype')
-    if (type === STOP) this.#deps.peers.remove(from)
+    if (type === STOP) this.#deps.peers.remove(from, 'left')
     else if (request !== undefined && typeof type === 'number') {
       // A reply would make us a member again.
       if (this.#isLeaving) return false
@@ -127,7 +127,7 @@ export class StaticMembers implements Membership {
   }
 
   #peerOf({ endpoints }: Entry): Peer | undefined {
-    return endpoints.map(one => this.#deps.peers.at(addressOf(one))).find(peer => peer !== undefined)
+    return endpoints.map(one => this.#deps.peers.at(addressText(one))).find(peer => peer !== undefined)
   }
 
   async #ask(entry: Entry): Promise<void> {

@@ -1,14 +1,15 @@
 import { Buffer } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import { InvalidOptionError } from '../../errors.js'
+import { addressText } from '../../membership/address-text.js'
 import type { Endpoint, Runtime, Timer } from '../../runtime/runtime.js'
-import { sleep } from '../../runtime/waiting.js'
+import { pollUntil, sleep } from '../../runtime/waiting.js'
 import { printable, UnreadableError } from '../bytes.js'
 import { JavaReader } from '../java/stream-reader.js'
 import type { JavaNode } from '../java/tree.js'
 import { Chain, type ChainLink } from './chain.js'
 import { type ChannelData, encodeData, frameOf, OPTION } from './frames.js'
-import { addressOf, decodeMember, encodeMember, type TribesMember } from './member-package.js'
+import { decodeMember, encodeMember, type TribesMember } from './member-package.js'
 import type { Membership } from './membership.js'
 import { type MulticastSettings, multicast } from './multicast.js'
 import { type NodeMark, writeMark } from './node-mark.js'
@@ -23,7 +24,8 @@ const USUAL_BYTES_MAX = 64 * 2 ** 20
 /** Replies wait for a member up to this size. Further requests of it are dropped. */
 const REPLY_BYTES_MAX = 2 ** 20
 /** After its goodbye a member still takes the messages that are on their way, or their senders would log errors. */
-const LINGER_MS = 500
+const LINGER_MS = 250
+const GOODBYE_MS = 1_000
 const FORWARD_TIMEOUT_MS = 3_000
 
 /** How this member takes part in the Tomcats' channel. */
@@ -105,7 +107,7 @@ export class TribesChannel {
       Array.from({ length: tries }, (_, more) => ({ host, port: port + more })),
     )
     // With a new id after a restart, Tomcat would keep the old member for ever, because its port still answers.
-    const uniqueId = own?.uniqueId ?? createHash('sha256').update(addressOf(endpoint)).digest('hex').slice(0, 32)
+    const uniqueId = own?.uniqueId ?? createHash('sha256').update(addressText(endpoint)).digest('hex').slice(0, 32)
     this.#self = { ...this.#self, ...endpoint, uniqueId }
     const deps = {
       runtime: this.#runtime,
@@ -153,19 +155,31 @@ export class TribesChannel {
   async close(): Promise<void> {
     this.#timer?.cancel()
     this.#self = { ...this.#self, isLeaving: true }
-    this.#membership?.leave()
-    if (this.#membership !== undefined) await sleep(this.#runtime.clock, this.peers.all.length > 0 ? LINGER_MS : 1)
+    await this.#sayGoodbye()
+    // Tomcat adds a static member again if its port answers.
+    this.#receiver.stopListening()
+    await this.#sayGoodbye()
     this.#membership?.close()
     this.#receiver.close()
     for (const peer of this.peers.all) this.peers.remove(peer)
+  }
+
+  async #sayGoodbye(): Promise<void> {
+    const { clock } = this.#runtime
+    this.#membership?.leave()
+    if (this.peers.all.length === 0) return
+    await pollUntil(clock, () => this.peers.all.every(peer => peer.lane('control').queuedBytes === 0), GOODBYE_MS)
+    await sleep(clock, LINGER_MS)
   }
 
   async #ownEntry(members: readonly ListedMember[], own: Endpoint): Promise<ListedMember> {
     for (const member of members.filter(({ port }) => port === own.port)) {
       if ((await endpointsOf(member, this.#runtime.network)).some(({ host }) => host === own.host)) return member
     }
-    const expected = `the address and port of one of the static members (${members.map(addressOf).join(', ')}). Each Tomcat must list each Node process`
-    throw new InvalidOptionError('receiver', expected, addressOf(own))
+    const expected =
+      `the address and port of one of the static members (${members.map(addressText).join(', ')}). ` +
+      'Each Tomcat must list each Node process'
+    throw new InvalidOptionError('receiver', expected, addressText(own))
   }
 
   #tick(): void {
@@ -205,7 +219,7 @@ export class TribesChannel {
     if (member.domain === onlyDomain && this.#membership.admits(member)) return true
     const why =
       member.domain === onlyDomain ? 'is none of the static members' : `has the domain "${printable(member.domain)}"`
-    this.#listener.dropped(`${addressOf(member)} is ignored, because it ${why}`, undefined)
+    this.#listener.dropped(`${addressText(member)} is ignored, because it ${why}`, undefined)
     return false
   }
 
@@ -215,7 +229,7 @@ export class TribesChannel {
     this.#guarded(sender, () => {
       const message = this.#chain.receive(data)
       if (message === undefined) return
-      const from = this.peers.heard({ ...sender, isLeaving: message === 'stop' })
+      const from = this.peers.heard({ ...sender, isLeaving: sender.isLeaving || message === 'stop' })
       if (from === undefined || typeof message === 'string') return
       const object = new JavaReader(message).object() ?? null
       from.isUnderstood = true
@@ -233,8 +247,8 @@ export class TribesChannel {
       read()
     } catch (error) {
       if (!(error instanceof UnreadableError)) throw error
-      const what = sender === undefined ? 'A heartbeat' : `A message from ${addressOf(sender)}`
-      this.#listener.dropped(`${what} cannot be read: ${error.message}`, sender && this.peers.at(addressOf(sender)))
+      const what = sender === undefined ? 'A heartbeat' : `A message from ${addressText(sender)}`
+      this.#listener.dropped(`${what} cannot be read: ${error.message}`, sender && this.peers.at(addressText(sender)))
     }
   }
 }
