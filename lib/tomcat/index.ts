@@ -2,7 +2,9 @@
 
 export type { JavaNumberType } from './java/classes.js'
 export type { JavaValue } from './java/to-javascript.js'
+export { fromServerXml, type ServerXmlOptions } from './server-xml/from-server-xml.js'
+export { ServerXmlError } from './server-xml/xml-file.js'
 export type { PrincipalOf } from './sessions/attributes.js'
 export { tomcatHome } from './tomcat-home.js'
 export { TomcatJoinError } from './tomcat-member.js'
-export type { TomcatHomeOptions, TomcatInterceptor, TomcatStaticMember } from './tomcat-options.js'
+export type { ServerXmlFacts, TomcatHomeOptions, TomcatInterceptor, TomcatStaticMember } from './tomcat-options.js'

@@ -77,6 +77,7 @@ const RULES = {
   },
   types: custom<Readonly<Record<string, JavaNumberType>>>({}, "an object such as { userId: 'long' }", isBlock),
   principalOf: custom<PrincipalOf | undefined>(undefined, 'a function', value => typeof value === 'function'),
+  serverXml: custom<unknown>(undefined, 'from fromServerXml', value => isBlock(value) && Array.isArray(value['notes'])),
   leaving: flag(false),
   catchUpMs: wholeNumber(250, 0, 60_000),
   stateTransferTimeoutMs: wholeNumber(60_000, 1, 3_600_000),

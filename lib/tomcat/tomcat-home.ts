@@ -18,5 +18,7 @@ import type { TomcatHomeOptions } from './tomcat-options.js'
  */
 export function tomcatHome(options: TomcatHomeOptions): SessionHome {
   const settings = settingsOf(options)
+  const notes = options.serverXml?.notes ?? []
+  if (notes.length > 0) process.emitWarning(notes.join('\n'), { code: 'TRIBELINE_TOMCAT_SERVER_XML' })
   return { isInMembers: true, open: context => new TomcatBackend(context, settings) }
 }

@@ -23,6 +23,16 @@ export interface TomcatStaticMember {
   readonly uniqueId?: string | undefined
 }
 
+/** What a server.xml says besides the options. */
+export interface ServerXmlFacts {
+  readonly sendOptions: number
+  /** The route and the port of that Tomcat. */
+  readonly jvmRoute: string | undefined
+  readonly port: number
+  /** What the operator should know, each with file and line. */
+  readonly notes: readonly string[]
+}
+
 /** Options of `tomcatHome`. They must agree with the Tomcats' server.xml, from which `fromServerXml` reads them. */
 export interface TomcatHomeOptions {
   /** The path of the web application, such as `/shop`. Empty for the root. */
@@ -76,4 +86,6 @@ export interface TomcatHomeOptions {
   readonly stateTransferTimeoutMs?: number
   /** The largest message. A Tomcat sends all sessions in one, unless `sendAllSessions` is false. Default 512 MiB. */
   readonly maxMessageBytes?: number
+  /** From `fromServerXml`. Its notes become one process warning. Default: none. */
+  readonly serverXml?: ServerXmlFacts | undefined
 }

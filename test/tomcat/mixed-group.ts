@@ -2,7 +2,7 @@ import type { ExecutionContext } from 'ava'
 import { freePorts } from '../../examples/demo/free-port.js'
 import { multicastXml, TomcatProcess, type TomcatSetUp, TRIBES } from '../../examples/tomcat/tomcat-process.js'
 import type { Cluster, Session } from '../../lib/index.js'
-import { type TomcatHomeOptions, tomcatHome } from '../../lib/tomcat/index.js'
+import { fromServerXml, type TomcatHomeOptions, tomcatHome } from '../../lib/tomcat/index.js'
 import { loopbackGroup, multicastPort } from '../helpers/loopback-cluster.js'
 
 export const KEY = '000102030405060708090a0b0c0d0e0f'
@@ -22,11 +22,6 @@ export async function mixedGroup(t: ExecutionContext, major: 9 | 10, wiring: Wir
   const port = multicastPort()
   const first = await freePorts(NAMES.length)
   const portOf = (name: string): number => first + NAMES.indexOf(name)
-  const members = NAMES.map((name, at) => ({
-    host: '127.0.0.1',
-    port: portOf(name),
-    uniqueId: `0${at + 1}`.repeat(16),
-  }))
   const interceptor = (name: string, rest = '', content = ''): string =>
     `<Interceptor className="${TRIBES}.group.interceptors.${name}" ${rest}>${content}</Interceptor>`
   const membersXml = (own: string): string =>
@@ -50,7 +45,7 @@ export async function mixedGroup(t: ExecutionContext, major: 9 | 10, wiring: Wir
       static: `<Membership className="${TRIBES}.membership.StaticMembershipService">${membersXml(name)}</Membership>${chain}`,
       staticInterceptor: chain + interceptor('StaticMembershipInterceptor', '', membersXml(name)),
     })[wiring]
-  let version: string | undefined
+  let settings: TomcatHomeOptions = { context: '/shop', membership: { port } }
   return {
     async tomcat(name, more) {
       const cluster = `channelSendOptions="6" channelStartOptions="${wiring === 'staticInterceptor' ? 3 : 15}"`
@@ -66,24 +61,15 @@ export async function mixedGroup(t: ExecutionContext, major: 9 | 10, wiring: Wir
         if (!t.passed) t.log(tomcat.log.replace(/^\tat .*\n/gm, ''))
         await tomcat.stop()
       })
-      version = (await tomcat.start()).version
+      const { version, serverXml } = await tomcat.start()
+      settings =
+        wiring === 'plain' ? { ...settings, version } : await fromServerXml(serverXml, { context: '/shop', version })
       return tomcat
     },
     node(name, more) {
       const home = tomcatHome({
-        context: '/shop',
-        version,
+        ...settings,
         receiver: { port: portOf(name) },
-        membership: wiring === 'plain' || wiring === 'multicast' ? { port } : { service: wiring, members },
-        interceptors:
-          wiring === 'plain'
-            ? []
-            : [
-                { type: 'gzip' },
-                { type: 'fragmentation' },
-                { type: 'encrypt', key: KEY },
-                { type: 'domainFilter', domain: 'shop' },
-              ],
         ...more,
       })
       // A Tomcat that has just started loads its classes first.
