@@ -129,9 +129,14 @@ async function complete(exchange: FetchExchange, response: Response): Promise<Re
   if (refusal !== undefined) return copyOf(responseOf(refusal, response), cookies)
   // Nobody can construct a copy of a network error or of an upgrade.
   if (response.status < 200) return response
-  const body = response.headers.has('content-length') || exchange.isClosed ? null : response.body
+  const body = isFixed(response) || exchange.isClosed ? null : response.body
   if (body !== null) return copyOf(response, cookies, exchange.follow(body))
   return cookies.length === 0 ? response : copyOf(response, cookies)
+}
+
+/** Whether a body is passed on untouched. Bun chooses a missing type by the body, and could not do so for a stream. */
+function isFixed({ headers }: Response): boolean {
+  return headers.has('content-length') || ('bun' in process.versions && !headers.has('content-type'))
 }
 
 /** The original may be immutable, or the application may send it to other clients too. */
