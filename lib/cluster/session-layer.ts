@@ -65,7 +65,7 @@ export class SessionLayer {
     })
     const keyOf = (id: string): RecordKey | undefined => this.sessions.keyOf(id)
     const context = { ...base, runtime, replicated, localIndex, keyOf, codec, sessions: options.sessions }
-    const backend =
+    const backend: SessionBackend =
       options.home?.open(context) ??
       new EmbeddedBackend({
         ...context,
@@ -101,6 +101,7 @@ export class SessionLayer {
         room: this.limit,
         codec,
         copiesMax: topology.copiesMax,
+        foreignCookie: topology.foreign?.cookie,
         ...(topology.kind === 'replicated' ? {} : { replaced: this.#announceReplaced(channel) }),
       },
       options.sessions,

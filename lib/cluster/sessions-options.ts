@@ -36,7 +36,7 @@ export interface SessionsOptions
     SessionPlacementOptions,
     SessionLimitOptions,
     BackupTimeOptions {
-  /** Keeps the sessions outside of the members: `redisHome` of `tribeline/redis`. Default: the members keep them. */
+  /** `redisHome` of `tribeline/redis`, or `tomcatHome` of `tribeline/tomcat`. Default: the members keep them. */
   readonly home?: SessionHome
   /**
    * Also keeps the sessions on this member's disk, so that they outlive the end of all members: `diskStorage` of

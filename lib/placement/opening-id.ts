@@ -1,3 +1,4 @@
+import { isHexId } from '../backend/hex-ids.js'
 import { PARTITION_MARK } from '../backend/partition-mark.js'
 import { hashText } from '../collections/hash64.js'
 import { firstIdAt, type MemberId } from '../membership/member.js'
@@ -53,18 +54,23 @@ export function partitionOf(text: string, partitions: number): number {
 
 const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
 const ENDS = LETTERS.length ** 3
+/** So many hex digits hold each of the ends. */
+const HEX_END = 5
 
 /**
- * An id like this one that lies in one of the wanted partitions, or the id itself if there is none. Only the last three
+ * An id like this one that lies in one of the wanted partitions, or the id itself if there is none. Only the last
  * letters of the id change, because one new random id costs more time than hundreds of such changes.
  */
 export function idWithin(id: string, wanted: ReadonlySet<number>, partitions: number): string {
   if (wanted.size === 0 || wanted.has(partitionOf(id, partitions))) return id
-  const start = id.slice(0, -3)
+  const isHex = isHexId(id)
+  const start = id.slice(0, isHex ? -HEX_END : -3)
   const first = hashText(id, 0) >>> 0
   for (let n = 0; n < ENDS; n++) {
     const end = (first + n) % ENDS
-    const near = `${start}${LETTERS[end >> 12]}${LETTERS[(end >> 6) & 63]}${LETTERS[end & 63]}`
+    const near = isHex
+      ? start + end.toString(16).toUpperCase().padStart(HEX_END, '0')
+      : `${start}${LETTERS[end >> 12]}${LETTERS[(end >> 6) & 63]}${LETTERS[end & 63]}`
     if (wanted.has(partitionOf(near, partitions))) return near
   }
   return id

@@ -1,7 +1,9 @@
 import { Buffer } from 'node:buffer'
+import { hexId, isHexId } from '../backend/hex-ids.js'
 import type { SessionBackend, SessionState } from '../backend/session-backend.js'
 import type { SessionIndex } from '../backend/session-index.js'
 import { scanAll } from '../backend/session-index.js'
+import type { ForeignCookie } from '../backend/topology.js'
 import type { SendReceipt } from '../channel/topic.js'
 import { InvalidOptionError, InvalidStateError, SessionUnavailableError } from '../errors.js'
 import type { RecordKey } from '../replication/model/record-key.js'
@@ -62,6 +64,7 @@ export interface DeltaManagerParts extends SessionEnvironment {
   readonly replaced?: (digest: string) => void
   /** The highest value of the option `copies`. Default: there is none. */
   readonly copiesMax?: number | undefined
+  readonly foreignCookie?: ForeignCookie | undefined
   /** Default: msgpackr with structured clone. All members must use the same codec. */
   readonly codec?: SessionCodec
 }
@@ -84,6 +87,7 @@ export class DeltaManager implements SessionManager {
   #unsubscribe: (() => void) | undefined
 
   readonly copiesMax: number | undefined
+  readonly foreignCookie?: ForeignCookie | undefined
 
   /** @throws {InvalidOptionError} for an unknown name or a value that is not allowed */
   constructor(parts: DeltaManagerParts, options: DeltaManagerOptions = {}) {
@@ -131,11 +135,12 @@ export class DeltaManager implements SessionManager {
       idOf: key => (index.shows(key) ? index.id(key) : undefined),
       touch: key => store.touch(key),
       invalidate: (session, how) => this.invalidate(session, how),
-      changeId: (session, options = {}) => this.#writer.changeId(session, this.#newId(session.key), options),
-      newId: key => this.#newId(key),
+      changeId: (session, options = {}) => this.#writer.changeId(session, this.#backing.newId(session), options),
+      newId: ({ id, key }) => this.#newId(isHexId(id), key),
       signals: new SessionSignals(parts.onChange, key => this.#backend.watch(key)),
     }
     this.copiesMax = parts.copiesMax
+    this.foreignCookie = parts.foreignCookie
   }
 
   get load(): SessionManager['load'] {
@@ -235,7 +240,7 @@ export class DeltaManager implements SessionManager {
     }
     checkOverride('maxLifetime', options.maxLifetime)
     const { maxLifetime = this.#options.maxLifetime } = options
-    const session = this.#open(options.id ?? this.#newId(), undefined, [], options)
+    const session = this.#open(options.id ?? this.#newId(options.hexId === true), undefined, [], options)
     session.setReserved(CREATED, writeNumber(Math.round(this.wallMs())))
     if (maxLifetime !== 0) {
       session.setReserved(ENDS_AT, writeNumber(Math.ceil(this.#clusterMs()) + maxLifetime * 1000))
@@ -360,9 +365,12 @@ export class DeltaManager implements SessionManager {
   }
 
   /** `key`: the record that gets the id, if it is stored. */
-  #newId(key?: RecordKey): string {
+  #newId(isHex: boolean, key?: RecordKey): string {
     const { random, room } = this.#parts
-    const randomId = (): string => Buffer.from(random.bytes(ID_BYTES)).toString('base64url')
+    const randomId = (): string =>
+      isHex || this.foreignCookie !== undefined
+        ? hexId(random)
+        : Buffer.from(random.bytes(ID_BYTES)).toString('base64url')
     const id = this.#backend.placedId(randomId(), key)
     if (key !== undefined || room === undefined || this.#backend.hasAllLocally || room.hasRoom(id)) return id
     return Array.from({ length: IDS_TRIED }, randomId).find(other => room.hasRoom(other)) ?? id

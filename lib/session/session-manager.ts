@@ -1,4 +1,5 @@
 import type { SessionState } from '../backend/session-backend.js'
+import type { ForeignCookie } from '../backend/topology.js'
 import type { SendReceipt } from '../channel/topic.js'
 import type { AttributeScope } from './attribute-scope.js'
 import type { CommitOptions, DeltaManagerOptions } from './delta-manager-options.js'
@@ -64,6 +65,8 @@ export interface CreateSessionOptions
     Pick<DeltaManagerOptions, 'maxInactiveInterval' | 'maxLifetime'> {
   /** The id: 1 to 512 bytes, not in use. Default: 24 random bytes as base64url text. */
   readonly id?: string
+  /** Whether its random ids are 32 hex digits, as `routing: 'tomcat'` needs them. Default: only with `tomcatHome`. */
+  readonly hexId?: boolean
   /** Attributes it begins with. Default: none. */
   readonly attributes?: Iterable<readonly [string, unknown]>
   /** If true, the session is stored only with its first commit. Default: false. */
@@ -123,6 +126,8 @@ export interface SessionManager extends Iterable<Session> {
   readonly size: number
   /** The highest value of the option `copies`, if not every member holds every session. */
   readonly copiesMax?: number | undefined
+  /** For the middleware: the cookie of another product that shares the sessions. */
+  readonly foreignCookie?: ForeignCookie | undefined
   /** Whether this member has copied the group's sessions. Until then, sessions may be missing. */
   readonly ready: boolean
   /** Whether this member's copy is up to date. False after a pause of the process, until the copy has caught up. */

@@ -54,8 +54,7 @@ export interface SessionBacking {
   touch(key: RecordKey): void
   invalidate(session: Session, options?: InvalidateOptions): Promise<SendReceipt> | undefined
   changeId(session: Session, options?: CommitOptions): Promise<SendReceipt> | undefined
-  /** `key`: the record that gets the id, if it is stored. */
-  newId(key: RecordKey | undefined): string
+  newId(session: Session): string
   readonly signals: SessionSignals
 }
 
@@ -322,7 +321,7 @@ export class Session {
 
   /** Gives the session a new id. The next commit writes it, together with the other changes. */
   renewId(): void {
-    this.#id = this.#backing.newId(this.#key)
+    this.#id = this.#backing.newId(this)
     if (this.#key !== undefined) this.setReserved(PUBLIC_ID, encodeText(this.#id))
   }
 

@@ -1,4 +1,3 @@
-import { Buffer } from 'node:buffer'
 import { LRUCache } from 'lru-cache'
 import type { CompositeStore } from '../backend/composite-store.js'
 import type { BackendContext, SessionBackend, SessionState } from '../backend/session-backend.js'
@@ -20,7 +19,6 @@ import { TomcatMember } from './tomcat-member.js'
 import type { Peer } from './tribes/peer.js'
 
 const AWAITED_MAX = 10_000
-const ID_BYTES = 16
 
 /** Keeps the sessions together with Tomcats. Records without a session id, such as sign-ons, stay among the Node members. */
 export class TomcatBackend implements SessionBackend {
@@ -100,7 +98,7 @@ export class TomcatBackend implements SessionBackend {
   }
 
   placedId(id: string): string {
-    return Buffer.from(id, 'base64url').toString('hex', 0, ID_BYTES).toUpperCase()
+    return id
   }
 
   watch(): void {}

@@ -125,7 +125,9 @@ export function backendSuite(test: SerialFn, setUp: SetUp): void {
         )
       // After the wait, a response may replace the cookie.
       const copyOf = ({ cookies }: Browser): Browser => new Browser(0, cookies)
-      const expected = { delta: ['old'], backup: ['503', 'old'], servers: ['503'], redis: ['503'] }[kind]
+      const expected = { delta: ['old'], tomcat: ['old'], backup: ['503', 'old'], servers: ['503'], redis: ['503'] }[
+        kind
+      ]
       t.deepEqual(await carts('/?seen=1'), expected)
       if (kind === 'backup') {
         await group.elapse(65_000)

@@ -10,12 +10,13 @@ import { Disk } from '../../lib/disk/disk.js'
 import type { SessionStorage } from '../../lib/replication/record-keeper.js'
 import { pollUntil, sleep } from '../../lib/runtime/waiting.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
+import { tomcatHome } from '../../lib/tomcat/index.js'
 import { SimFile } from '../simulation/disk/sim-file.js'
 
 /** A way to store sessions. */
 export interface SetUp {
   readonly name: string
-  readonly kind: 'delta' | 'backup' | 'servers' | 'redis'
+  readonly kind: 'delta' | 'backup' | 'servers' | 'redis' | 'tomcat'
   /** Whether the sessions outlive all members. */
   readonly isDurable: boolean
   /** Starts a group, which ends with the test. All its members get the options. */
@@ -88,6 +89,16 @@ export const EMBEDDED: readonly EmbeddedSetUp[] = (['delta', 'backup', 'servers'
     return setUp
   }),
 )
+
+/** Node members that speak Tomcat's protocol with each other. `test/tomcat` adds real Tomcats. */
+export const TOMCAT: EmbeddedSetUp = {
+  name: 'tomcat',
+  kind: 'tomcat',
+  isDurable: false,
+  servers: [],
+  sessionsOf: () => ({ home: tomcatHome({ context: '' }) }),
+  start: (_t, options = {}) => simulated(TOMCAT, options),
+}
 
 /** The first `fetch` compiles its parser on another thread. Within `settled`, simulated minutes could pass meanwhile. */
 async function warmUpFetch(): Promise<void> {

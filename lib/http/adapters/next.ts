@@ -63,8 +63,9 @@ export function nextSessionOn(next: NextRequestApi, options: NextSessionOptions)
     if (process.env.NEXT_PHASE === 'phase-production-build') {
       throw new InvalidStateError('a request for a session', 'a static route in `next build`')
     }
-    const request = given ?? requestOf(headers, options.cookie?.path)
-    return new FetchExchange(await getGate(), request, request, cookieHeader(jar, headers.get('cookie')))
+    const gate = await getGate()
+    const request = given ?? requestOf(headers, gate.cookie.options.path)
+    return new FetchExchange(gate, request, request, cookieHeader(jar, headers.get('cookie')))
   }
 
   async function share<T>(exchange: FetchExchange | undefined, work: SessionWork<T>): Promise<T> {

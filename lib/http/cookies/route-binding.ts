@@ -3,7 +3,7 @@ import { cookieIn, cookiesIn, isRepeated } from './cookie-header.js'
 import type { CookieRouting } from './cookie-value.js'
 import type { SentCookies } from './session-cookie.js'
 
-const ROUTINGS: readonly CookieRouting[] = ['cookie', 'suffix', 'jvmRoute']
+const ROUTINGS: readonly CookieRouting[] = ['cookie', 'suffix', 'jvmRoute', 'tomcat']
 const DEFAULT_COOKIE = 'tribeline_route'
 
 /** Tells the load balancer which member served a client last; see `SessionOptions.routing`. */
@@ -16,11 +16,15 @@ export class RouteBinding {
   readonly #carrier: string
   readonly #mine: string
 
-  /** `session`: name of the session cookie. Throws an InvalidOptionError for a wrong `routing` or `routeCookie`. */
+  /**
+   * `session`: name of the session cookie. `isFixed`: only Tomcats may change a route. Throws an InvalidOptionError for a wrong
+   * `routing` or `routeCookie`.
+   */
   constructor(
     member: string,
     session: string,
     { routing = 'cookie', routeCookie }: { routing?: CookieRouting; routeCookie?: string | false },
+    isFixed = false,
   ) {
     if (!ROUTINGS.includes(routing)) {
       throw new InvalidOptionError('routing', `one of ${ROUTINGS.map(name => `'${name}'`).join(', ')}`, routing)
@@ -31,7 +35,7 @@ export class RouteBinding {
     this.member = member
     this.routing = routing
     this.cookie = routing === 'cookie' && routeCookie !== false ? (routeCookie ?? DEFAULT_COOKIE) : undefined
-    this.#isOn = routing !== 'cookie' || this.cookie !== undefined
+    this.#isOn = !isFixed && (routing !== 'cookie' || this.cookie !== undefined)
     this.#carrier = `${this.cookie ?? session}=`
     this.#mine = routing === 'cookie' ? member : `${routing === 'suffix' ? '~' : '.'}${member}`
   }
@@ -58,6 +62,6 @@ export class RouteBinding {
    * should go.
    */
   tellsId({ route, isCurrent }: SentCookies, member: string): boolean {
-    return !isCurrent || (this.routing !== 'cookie' && route !== member)
+    return !isCurrent || (this.#isOn && this.routing !== 'cookie' && route !== member)
   }
 }

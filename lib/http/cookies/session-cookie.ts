@@ -7,7 +7,13 @@ import { withTrimmed } from '../../security/secrets.js'
 import { cookiesIn, isRepeated, plainCookie } from './cookie-header.js'
 import { lifeSeconds } from './cookie-life.js'
 import { isSecureName, type SessionCookieOptions } from './cookie-options.js'
-import { type CookieRouting, type CookieValue, readCookieValue, writeCookieValue } from './cookie-value.js'
+import {
+  type CookieRouting,
+  type CookieValue,
+  readCookieValue,
+  readTomcatValue,
+  writeCookieValue,
+} from './cookie-value.js'
 import { type IdSigner, idSigner } from './id-signer.js'
 
 /** How many verified cookies are remembered, because it is expensive to verify them. */
@@ -18,6 +24,7 @@ const VERIFIED_LENGTH_MAX = 1_024
 const VALUE_LENGTH_MAX = 4096
 /** The form of a member's name. Another route is ignored. */
 const ROUTE = /^[\w-]{1,64}$/
+const NOT_IN_COOKIE = /[^!-~]|[",;\\]/g
 
 const RULES: { readonly [Name in keyof Required<SessionCookieOptions>]: OptionRule<unknown> } = {
   path: custom<unknown>(undefined, "a path: '/' and what follows, without ;", isPath),
@@ -37,7 +44,7 @@ export interface ClientConnection {
 
 /** What a request's cookies say. */
 export interface SentCookies {
-  /** The session's id, if one of the secrets signed it. */
+  /** The session's id, if one of the secrets signed it or the cookie is Tomcat's. */
   readonly id: string | undefined
   /** Name of the member that served the client before. Not signed, so it is only a hint. */
   readonly route: string | undefined
@@ -136,9 +143,14 @@ export class SessionCookie {
     leftMs: number = Infinity,
     maxAgeMs: number | null = this.options.maxAge ?? null,
   ): string {
-    const value = writeCookieValue((this.#signers[0] as IdSigner).sign(id), this.routing, route)
     // Whole seconds, rounded down: rounded up, the cookie would outlive the session.
     const lastsMs = maxAgeMs === null ? null : Math.min(maxAgeMs, Math.floor(leftMs / 1000) * 1000)
+    if (this.routing === 'tomcat') {
+      // Tomcat does not decode the value.
+      const value = route === '' ? id : `${id}.${route.replace(NOT_IN_COOKIE, '')}`
+      return this.#prefix + value + setCookie(this.name, '', secure, this.options, lastsMs).slice(this.#prefix.length)
+    }
+    const value = writeCookieValue((this.#signers[0] as IdSigner).sign(id), this.routing, route)
     return setCookie(this.name, value, secure, this.options, lastsMs)
   }
 
@@ -171,11 +183,15 @@ export class SessionCookie {
   #parse(header: string, routeCookie: string | undefined, known?: SentCookies): SentCookies {
     const cookies = parseCookie(header)
     const sent = cookies[this.name]
+    if (this.routing === 'tomcat') {
+      const value = readTomcatValue(sent ?? '')
+      return { id: value?.id, route: memberIn(value?.route), isCurrent: true }
+    }
     const value = sent === undefined || sent.length > VALUE_LENGTH_MAX ? undefined : readCookieValue(sent)
     const companion = routeCookie === undefined ? undefined : cookies[routeCookie]
     const route = companion ?? value?.route
     const { id, isCurrent } = known ?? this.#verify(value)
-    return { id, route: route !== undefined && ROUTE.test(route) ? route : undefined, isCurrent }
+    return { id, route: memberIn(route), isCurrent }
   }
 
   /** The id is undefined if none of the secrets signed it. */
@@ -194,6 +210,10 @@ export class SessionCookie {
     const sent = { id: copied(id), route: route === undefined ? undefined : copied(route), isCurrent }
     this.#verified.set(copied(plain), { sent, routeCookie })
   }
+}
+
+function memberIn(route: string | undefined): string | undefined {
+  return route !== undefined && ROUTE.test(route) ? route : undefined
 }
 
 /** A copy of a text in its own memory. A slice would keep the whole `Cookie` header in memory. */

@@ -26,6 +26,7 @@ import type { HostUsers } from './session-host.js'
 import { SessionHttpStats } from './session-http-stats.js'
 import { checkSessionOptions, type SessionOptions } from './session-options.js'
 import { SignOnGate } from './sign-on.js'
+import { refuseTomcat, withTomcatCookie } from './tomcat-routing.js'
 
 /** How often a request loads its session, if other loads evict it from the cache in the same turn. */
 const LOADS_MAX = 3
@@ -49,7 +50,7 @@ export class SessionGate<R> {
   protected readonly route: RouteBinding
   /** Undefined if clients can stay at this member. */
   readonly #betterRoute: BetterRoute | undefined
-  readonly #start: { readonly maxInactiveInterval?: number; readonly maxLifetime?: number }
+  readonly #start: CreateSessionOptions
   /** How a request sees its session, if it is not read-only. */
   readonly #usualView: ViewOptions | undefined
   readonly #readOnlyView: ViewOptions
@@ -65,21 +66,24 @@ export class SessionGate<R> {
    *
    * @throws {InvalidOptionError} if an option is unknown or has a wrong value
    */
-  constructor(options: SessionOptions<R>, loader: 'gate' | 'store' = 'gate', signers?: readonly IdSigner[]) {
-    checkSessionOptions(options)
-    const { cluster, name = 'tribeline.sid', seenCookie = 'tribeline_seen' } = options
+  constructor(given: SessionOptions<R>, loader: 'gate' | 'store' = 'gate', signers?: readonly IdSigner[]) {
+    checkSessionOptions(given)
+    const { cluster, routing } = given
     if (typeof cluster?.sessions?.find !== 'function') throw new InvalidOptionError('cluster', 'a cluster', cluster)
-    const { saveUninitialized, trustProxy, cookie } = options
+    if (loader === 'store' || signers !== undefined) refuseTomcat(cluster.sessions, routing)
+    const options = withTomcatCookie(given)
+    const isShared = cluster.sessions.foreignCookie !== undefined
+    const { name = 'tribeline.sid', seenCookie = 'tribeline_seen', saveUninitialized, trustProxy, cookie } = options
     const secrets = secretsOf(options.secret, cluster.cookieSecrets)
     this.#options = options
     this.sessions = cluster.sessions
     this.access = new SessionAccess(cluster.sessions)
     this.#loader = loader
-    this.route = new RouteBinding(cluster.name, name, options)
+    this.route = new RouteBinding(cluster.name, name, options, isShared)
     this.cookie = new SessionCookie(name, secrets, cookie, this.route.routing, signers)
     const { routeOf } = cluster
     // Without a `seenCookie`, the next member could not wait for the client's last write.
-    const rebalancer = seenCookie === false ? undefined : cluster.rebalancer
+    const rebalancer = seenCookie === false || isShared ? undefined : cluster.rebalancer
     this.#betterRoute =
       routeOf === undefined && rebalancer === undefined
         ? undefined
@@ -113,6 +117,7 @@ export class SessionGate<R> {
     this.#start = {
       ...(cookie?.maxAge === undefined ? {} : { maxInactiveInterval: lifeSeconds(cookie.maxAge) }),
       ...(maxLifetime === undefined ? {} : { maxLifetime }),
+      ...(routing === 'tomcat' && { hexId: true }),
     }
     const scope = scopeOf(options)
     this.#usualView = scope === undefined ? undefined : { scope }
@@ -285,7 +290,9 @@ export class SessionGate<R> {
     if (!session.isValid || session.isRenamed) return NONE
     const { isSecure } = client
     const cookies: string[] = []
-    if (tellsId) cookies.push(cookie.issue(session.id, isSecure, member, undefined, maxAgeMs))
+    // Tomcat finds a session only by its id and route together.
+    const route = this.sessions.foreignCookie?.fullId(session.id)?.slice(session.id.length + 1) ?? member
+    if (tellsId) cookies.push(cookie.issue(session.id, isSecure, route, undefined, maxAgeMs))
     if (tellsRoute) cookies.push(cookie.companion(routeCookie, member, isSecure, maxAgeMs))
     return cookies
   }

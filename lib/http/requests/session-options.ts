@@ -34,17 +34,18 @@ export interface SessionOptions<R> extends Omit<CommitOptions, 'storeEmpty'>, At
    * key that follows from the `secret` of the cluster. Required if that has none.
    */
   readonly secret?: string | readonly string[]
-  /** Name of the session cookie. Default `tribeline.sid`. */
+  /** Name of the session cookie. Default `tribeline.sid`, or that of the Tomcats with `routing: 'tomcat'`. */
   readonly name?: string
   /** Attributes of the session cookie. */
   readonly cookie?: SessionCookieOptions
   /**
-   * How a load balancer finds out which member served a client last. You can change it without logging users out.
+   * How a load balancer finds out which member served a client last. A change among the first three logs nobody out.
    *
    * - `cookie` (default): from a cookie of its own, {@link routeCookie}.
    * - `suffix`: the session cookie ends with `~node1`. For Apache with `stickysession=tribeline.sid
    *   stickysessionsep=~`.
    * - `jvmRoute`: the session cookie ends with `.node1`. For Apache by default, mod_jk, JEUS.
+   * - `tomcat`: the unsigned `JSESSIONID`. `tomcatHome` requires it, and gives the cookie's name, path and domain.
    */
   readonly routing?: CookieRouting
   /** Name of the route cookie; false: no such cookie. Only with `routing: 'cookie'`. Default `tribeline_route`. */

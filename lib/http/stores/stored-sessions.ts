@@ -13,6 +13,7 @@ import { isNamed, REQUEST_TEST, type RequestTest } from '../requests/request-tes
 import { responsesUsing } from '../requests/running-uses.js'
 import { SessionAccess } from '../requests/session-access.js'
 import type { SessionHost } from '../requests/session-host.js'
+import { refuseTomcat } from '../requests/tomcat-routing.js'
 import { clientWrites } from './client-writes.js'
 import type { StoredCookie } from './stored-cookie.js'
 import {
@@ -138,6 +139,7 @@ export class StoredSessions<R = never> {
     if (typeof sessions?.find !== 'function') {
       throw new InvalidOptionError('cluster', 'a cluster (or give sessions)', options?.cluster ?? options?.sessions)
     }
+    refuseTomcat(sessions)
     // A cluster itself is accepted too, because it has a property `sessions`.
     if (Object.getPrototypeOf(options) === Object.prototype) checkNames(options, NAMES)
     const { prefix = '', ttl, touchAfterMs, detect, merge } = options
