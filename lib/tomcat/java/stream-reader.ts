@@ -127,7 +127,8 @@ export class JavaReader {
         return this.#array(this.#type(depth), input.int(), depth)
       case TAG.object: {
         const object = this.#known<JavaObject>({ kind: 'object', type: this.#type(depth), parts: [] })
-        for (const type of lineageOf(object.type)) object.parts.push(this.#part(type, depth))
+        // An array that grows by `push` takes room for 17 items, and a state transfer has a million objects.
+        object.parts = lineageOf(object.type).map(type => this.#part(type, depth))
         return object
       }
       case TAG.aborted:
@@ -158,7 +159,17 @@ export class JavaReader {
   }
 
   #class(head: Pick<JavaClass, 'name' | 'uid' | 'flags' | 'interfaces'>, fields: number, depth: number): JavaClass {
-    const type = this.#known<JavaClass>({ kind: 'class', fields: [], annotation: [], parent: null, ...head })
+    const { name, uid, flags, interfaces } = head
+    const type = this.#known<JavaClass>({
+      kind: 'class',
+      name,
+      uid,
+      flags,
+      interfaces,
+      fields: [],
+      annotation: [],
+      parent: null,
+    })
     this.#unfinished.add(type)
     while (type.fields.length < fields) {
       const code = String.fromCharCode(this.#input.byte())
@@ -197,7 +208,7 @@ export class JavaReader {
       else if (writes && (this.#isAtBlock || this.#next === TAG.end)) break
       else values.push(this.#node(depth))
     }
-    return { values, written: writes ? this.#written(depth) : undefined }
+    return { values: values.slice(), written: writes ? this.#written(depth) : undefined }
   }
 
   #primitive({ code }: JavaField): number | bigint {

@@ -20,7 +20,7 @@ export interface JavaObject {
   readonly kind: 'object'
   readonly type: JavaClass
   /** One for each class of {@link lineageOf}. */
-  readonly parts: JavaPart[]
+  parts: JavaPart[]
 }
 
 /** The data that one class adds to an object. */
@@ -58,7 +58,7 @@ export interface JavaClass {
   readonly flags: number
   readonly fields: JavaField[]
   /** Only for a dynamic proxy. */
-  readonly interfaces?: readonly string[]
+  readonly interfaces?: readonly string[] | undefined
   annotation: readonly JavaContent[]
   parent: JavaClass | null
 }

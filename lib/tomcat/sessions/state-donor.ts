@@ -1,10 +1,11 @@
 import type { Buffer } from 'node:buffer'
 import type { Clock } from '../../runtime/runtime.js'
+import { sleep } from '../../runtime/waiting.js'
 import type { Peer } from '../tribes/peer.js'
 import type { TribesChannel } from '../tribes/tribes-channel.js'
 import { encodeMessage, type SessionMessage } from './messages.js'
 import type { HeldSession, SessionTable } from './session-table.js'
-import { encodeState, type SessionInState } from './state.js'
+import { encodeState, SETTLE_MS, type SessionInState } from './state.js'
 
 /** The sessions go in messages of about this size, so that requests are served in between. */
 const BLOCK_BYTES = 2 ** 20
@@ -55,7 +56,12 @@ export class StateDonor {
   }
 
   async #transfer(asker: Peer): Promise<void> {
-    const { clock, table } = this.#deps
+    const { clock, table, channel } = this.#deps
+    // A Tomcat drops the changes that arrive before its request. Those of a third member may not be here yet.
+    if (asker.node === undefined && channel.peers.all.length > 1) {
+      // In steps, so that a busy process reads its sockets in between.
+      for (let step = 0; step < 4; step++) await sleep(clock, SETTLE_MS / 4)
+    }
     const rest = [...table.byKey.values()]
     this.#transfers.get(asker)?.splice(0)
     this.#transfers.set(asker, rest)

@@ -6,7 +6,7 @@ import type { Peers } from '../tribes/peers.js'
 import { detached, sizeOf } from './early-messages.js'
 import { dataOf, encodeMessage, isChange, type SessionMessage } from './messages.js'
 import type { SessionTable } from './session-table.js'
-import { decodeState } from './state.js'
+import { decodeState, SETTLE_MS } from './state.js'
 
 const POLL_MS = 10
 /** A member that sends nothing readable for this long probably cannot read us either. */
@@ -29,8 +29,9 @@ export interface StateFetchDeps {
 
 /** Gets all sessions from the oldest member that has them, and keeps the changes that arrive meanwhile. */
 export class StateFetch {
-  /** The changes to apply afterwards. */
-  readonly changes: SessionMessage[] = []
+  readonly #changes: { readonly message: SessionMessage; readonly atMs: number }[] = []
+  /** Since when all members send us their changes. */
+  #knownSinceMs = -Infinity
   readonly #deps: StateFetchDeps
   readonly #failures = new WeakMap<Peer, string>()
   #donor: Peer | undefined
@@ -42,9 +43,16 @@ export class StateFetch {
     this.#deps = deps
   }
 
+  /** The changes to apply afterwards. An earlier one could replace a newer value, from a member that did not know us yet. */
+  get changes(): SessionMessage[] {
+    return this.#changes.filter(({ atMs }) => atMs >= this.#knownSinceMs).map(({ message }) => message)
+  }
+
   /** Resolves with the member that gave them, or undefined if none has the context. Rejects with an UnreadableError. */
   async run(): Promise<Peer | undefined> {
-    const { peers, context, table } = this.#deps
+    const { clock, peers, context, table } = this.#deps
+    this.#knownSinceMs = Math.max(...peers.all.map(peer => peer.introducedAtMs ?? -Infinity))
+    if (this.#knownSinceMs > -Infinity) await sleep(clock, SETTLE_MS)
     const asked = new Set<string>()
     const failures: string[] = []
     const next = (): Peer | undefined =>
@@ -70,7 +78,7 @@ export class StateFetch {
     this.#keptBytes += sizeOf(message)
     if (this.#keptBytes > this.#deps.maxBytes) this.#isFull = true
     else if (isAnswer) this.#answers.push(message)
-    else this.changes.push(detached(message))
+    else this.#changes.push({ message: detached(message), atMs: this.#deps.clock.monotonic() })
   }
 
   /** This member cannot give the sessions, so nobody waits for it. */
@@ -82,6 +90,7 @@ export class StateFetch {
   async #fetch(donor: Peer): Promise<boolean> {
     const { clock, peers, context, timeoutMs } = this.#deps
     this.#answers = []
+    peers.lastLoss = undefined
     peers.ping(donor)
     let isAsked = false
     for (let waitedMs = 0; ; ) {
@@ -90,6 +99,7 @@ export class StateFetch {
         : this.#failures.get(donor)
       if (failure !== undefined) throw new UnreadableError(failure)
       const answer = this.#answers.shift()
+      if (answer?.kind === 'complete' && donor.node === undefined) await this.#checkWhole()
       // A Tomcat that is asking for the sessions itself drops our request.
       if (answer !== undefined && answer.kind !== 'state') return answer.kind === 'complete'
       if (answer !== undefined) {
@@ -114,6 +124,15 @@ export class StateFetch {
       await sleep(clock, POLL_MS)
       waitedMs += POLL_MS
     }
+  }
+
+  /** A Tomcat calls a transfer complete even if it could not send the sessions. */
+  async #checkWhole(): Promise<void> {
+    const { clock, peers } = this.#deps
+    // The end of the broken connection may not have been read yet.
+    await sleep(clock, POLL_MS)
+    if (peers.lastLoss === undefined) return
+    throw new UnreadableError(`${peers.lastLoss}. Raise that limit, or give Tomcat's Manager sendAllSessions="false"`)
   }
 
   async #take(message: SessionMessage): Promise<void> {

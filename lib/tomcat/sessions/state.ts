@@ -8,6 +8,9 @@ import { actionOf, keeperFor } from './delta.js'
 import { JavaSession } from './java-session.js'
 import { checkedId, checkedTime } from './messages.js'
 
+/** A change reaches the members at different times. A transfer waits this long for those that are on their way to the donor. */
+export const SETTLE_MS = 200
+
 /** A session in a state transfer. `usedAtMs` is by the sender's clock. */
 export type SessionInState = readonly [session: JavaSession, usedAtMs: number]
 

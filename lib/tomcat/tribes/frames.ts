@@ -43,6 +43,9 @@ export function decodeData(body: Buffer): ChannelData {
   }
 }
 
+/** A message exceeds the limit. */
+export class TooLargeError extends UnreadableError {}
+
 /** Cuts the bytes of one connection into frames. */
 export class FrameSplitter {
   readonly #head = Buffer.alloc(HEAD_BYTES)
@@ -80,7 +83,7 @@ export class FrameSplitter {
   #allocate(): Buffer {
     if (!START.equals(this.#head.subarray(0, START.length))) throw new UnreadableError('it is no frame of Tribes')
     const length = this.#head.readUInt32BE(START.length)
-    if (length > this.#maxBytes()) throw new UnreadableError(`a message of ${length} bytes exceeds maxMessageBytes`)
+    if (length > this.#maxBytes()) throw new TooLargeError(`a message of ${length} bytes exceeds maxMessageBytes`)
     return Buffer.allocUnsafe(length + END.length)
   }
 }

@@ -21,6 +21,7 @@ export interface LaneDeps {
 interface Queued {
   readonly message: Buffer
   readonly done: ((isApplied: boolean) => void) | undefined
+  readonly whenDue: (() => Buffer | undefined) | undefined
   next?: Queued
 }
 
@@ -33,6 +34,7 @@ export class Lane {
   #stream: Stream | undefined
   /** When the lane last made progress, or got work while it had none. */
   #movedAtMs = 0
+  #isHeldBack = false
   #isClosed = false
 
   constructor(deps: LaneDeps) {
@@ -41,21 +43,28 @@ export class Lane {
 
   /** How long the current message has waited for its acknowledgement. */
   get stuckMs(): number {
-    return this.#first === undefined ? 0 : this.#deps.runtime.clock.monotonic() - this.#movedAtMs
+    return this.#first === undefined || this.#isHeldBack ? 0 : this.#deps.runtime.clock.monotonic() - this.#movedAtMs
   }
 
-  send(message: Buffer, done?: (isApplied: boolean) => void): void {
+  /** `whenDue` holds the lane back until it returns the bytes to send in place of `message`. */
+  send(message: Buffer, done?: Queued['done'], whenDue?: Queued['whenDue']): void {
     if (this.#isClosed) return done?.(false)
-    const queued = { message, done }
+    const queued = { message, done, whenDue }
     this.queuedBytes += message.length + MESSAGE_OVERHEAD
     if (this.#last !== undefined) this.#last.next = queued
     this.#last = queued
     if (this.#first === undefined) this.#begin(queued)
   }
 
+  /** Checks whether a message that is held back is due now. */
+  resume(): void {
+    if (this.#isHeldBack) this.#begin(this.#first)
+  }
+
   /** Repeats a message whose connection has failed, or closes an unused connection. */
   tick(): void {
-    if (this.#stream === undefined) this.#write()
+    if (this.#isHeldBack) this.resume()
+    else if (this.#stream === undefined) this.#write()
     else if (this.#first === undefined && this.#deps.runtime.clock.monotonic() - this.#movedAtMs > IDLE_MS)
       this.#hangUp()
   }
@@ -85,13 +94,17 @@ export class Lane {
 
   #write(): void {
     if (this.#first === undefined) return
+    const { message, whenDue } = this.#first
+    const bytes = whenDue === undefined ? message : whenDue()
+    this.#isHeldBack = bytes === undefined
+    if (bytes === undefined) return
     this.#stream ??= this.#connect()
-    this.#stream.write(this.#deps.frame(this.#first.message))
+    this.#stream.write(this.#deps.frame(bytes))
   }
 
   #acknowledged(body: Buffer): void {
     const queued = this.#first
-    if (queued === undefined) return
+    if (queued === undefined || this.#isHeldBack) return
     this.queuedBytes -= queued.message.length + MESSAGE_OVERHEAD
     this.#begin(queued.next)
     queued.done?.(ACK.equals(body))

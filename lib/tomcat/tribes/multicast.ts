@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer'
 import { ListenError } from '../../errors.js'
 import type { DatagramSocket } from '../../runtime/runtime.js'
 import { sleep } from '../../runtime/waiting.js'
-import { encodeMember, isMemberPackage } from './member-package.js'
+import { encodeMember, isMemberPackage, type TribesMember } from './member-package.js'
 import type { Membership, MembershipDeps } from './membership.js'
 
 /** The settings of Tomcat's McastService. */
@@ -19,6 +19,7 @@ export function multicast({ runtime, local, heartbeat }: MembershipDeps, setting
   const { address, port, bind = local().host, ttl, frequency } = settings
   let socket: DatagramSocket | undefined
   let state: 'binding' | 'bound' | 'broken' | 'closed' = 'binding'
+  let isAnnounced = false
 
   async function open(): Promise<void> {
     state = 'binding'
@@ -36,7 +37,11 @@ export function multicast({ runtime, local, heartbeat }: MembershipDeps, setting
 
   function tick(): void {
     if (state === 'broken') open().catch(broke)
-    else if (state === 'bound') socket?.send(encodeMember(local()), { host: address, port })
+    else if (state === 'bound' && isAnnounced) send(local())
+  }
+
+  function send(member: TribesMember): void {
+    socket?.send(encodeMember(member), { host: address, port })
   }
 
   return {
@@ -48,9 +53,14 @@ export function multicast({ runtime, local, heartbeat }: MembershipDeps, setting
           error,
         )
       })
+      // The goodbye of a killed process with this address. Within dropTime, Tomcat would not take us for a new member,
+      // and its TcpFailureDetector would send us nothing for some seconds.
+      send({ ...local(), isLeaving: true })
+      await sleep(runtime.clock, frequency)
+      isAnnounced = true
       tick()
       // In steps, so that a pause of this process does not use the time up.
-      for (let beats = 0; beats < 3; beats++) await sleep(runtime.clock, frequency)
+      for (let beats = 0; beats < 2; beats++) await sleep(runtime.clock, frequency)
     },
     tick,
     admits: () => true,

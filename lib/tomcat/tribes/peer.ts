@@ -5,8 +5,8 @@ import { Lane, type LaneDeps } from './lane.js'
 import type { TribesMember } from './member-package.js'
 import { type NodeMark, readMark } from './node-mark.js'
 
-/** Sessions are spread over this many connections, so that one round trip does not limit all of them. */
-const SESSION_LANES = 4
+/** Sessions are spread over this many connections, because each carries only one message in a turn of the event loop. */
+const SESSION_LANES = 16
 
 /** Messages in one lane keep their order. A number stands for a session. */
 export type LaneName = number | 'control' | 'state'
@@ -14,12 +14,15 @@ export type LaneName = number | 'control' | 'state'
 /** Another member of the Tomcat cluster, and the connections to it. */
 export class Peer {
   readonly address: string
+  readonly knownSinceMs: number
   member!: TribesMember
   /** Undefined for a Tomcat. */
   node: NodeMark | undefined
   /** Whether a message of it could be read. */
   isUnderstood = false
   isGone = false
+  /** When a Tomcat with StaticMembershipService took our first reply. Only since then does it send us its changes. */
+  introducedAtMs: number | undefined
   readonly #clock: Clock
   readonly #lanes: readonly Lane[]
   #heardAtMs = 0
@@ -27,6 +30,7 @@ export class Peer {
   constructor(member: TribesMember, deps: Omit<LaneDeps, 'to'>) {
     this.address = addressText(member)
     this.#clock = deps.runtime.clock
+    this.knownSinceMs = this.#clock.monotonic()
     this.#lanes = Array.from({ length: SESSION_LANES + 2 }, () => new Lane({ ...deps, to: member }))
     this.heard(member)
   }

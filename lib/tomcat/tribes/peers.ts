@@ -19,6 +19,8 @@ export interface PeersDeps extends Pick<LaneDeps, 'runtime' | 'frame'> {
 
 /** The other members, by address. One is removed if it says goodbye, if its port is closed, or after a long silence. */
 export class Peers {
+  /** Why a message has last arrived only in part. Its sender is not known. */
+  lastLoss: string | undefined
   readonly #deps: PeersDeps
   readonly #all = new Map<string, Peer>()
   /** When members were removed, unless they said goodbye. */

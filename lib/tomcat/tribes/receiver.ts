@@ -2,7 +2,7 @@ import type { Buffer } from 'node:buffer'
 import { ListenError } from '../../errors.js'
 import type { Endpoint, Listener, Runtime, Stream, StreamHandlers } from '../../runtime/runtime.js'
 import { UnreadableError } from '../bytes.js'
-import { ACK, type ChannelData, decodeData, FrameSplitter, frameOf, OPTION } from './frames.js'
+import { ACK, type ChannelData, decodeData, FrameSplitter, frameOf, OPTION, TooLargeError } from './frames.js'
 
 /** A Tomcat opens up to 25. */
 const CONNECTIONS_MAX = 2_048
@@ -18,6 +18,8 @@ export interface ReceiverDeps {
   maxBytes(): number
   receive(data: ChannelData, body: Buffer): void
   dropped(from: Endpoint, why: string): void
+  /** A message has begun, but will not arrive. */
+  lost(why: string): void
 }
 
 /** Accepts the connections of other members, and acknowledges their messages. */
@@ -61,7 +63,7 @@ export class Receiver {
   }
 
   #accept(stream: Stream): StreamHandlers {
-    const { runtime, maxBytes, receive, dropped } = this.#deps
+    const { runtime, maxBytes, receive, dropped, lost } = this.#deps
     const frames = new FrameSplitter(() => Math.min(maxBytes(), 2 * maxBytes() - this.#heldBytes))
     const connection = { frames, readAtMs: runtime.clock.monotonic() }
     if (this.#connections.size >= CONNECTIONS_MAX) this.#evict()
@@ -82,6 +84,7 @@ export class Receiver {
           frames.push(bytes, onBody)
         } catch (error) {
           if (!(error instanceof UnreadableError)) throw error
+          if (error instanceof TooLargeError) lost(error.message)
           dropped(stream.remote, error.message)
           stream.destroy()
         } finally {
@@ -89,6 +92,8 @@ export class Receiver {
         }
       },
       closed: () => {
+        if (frames.heldBytes > 0)
+          lost(`a message of ${frames.heldBytes} bytes was broken off, probably by the timeout of Tomcat's Transport`)
         this.#heldBytes -= frames.heldBytes
         this.#connections.delete(stream)
       },

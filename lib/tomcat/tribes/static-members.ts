@@ -52,8 +52,6 @@ export class StaticMembers implements Membership {
   readonly #greetings = new Set<Lane>()
   /** The last request of each Tomcat's service. We answer with its classes, because they differ between versions. */
   readonly #requests = new WeakMap<Peer, JavaObject>()
-  /** The Tomcats that have taken our reply, and so send us their changes. */
-  readonly #introduced = new WeakSet<Peer>()
   #isLeaving = false
 
   constructor(deps: MembershipDeps, kind: StaticKind, others: readonly Endpoint[]) {
@@ -67,7 +65,7 @@ export class StaticMembers implements Membership {
   async start(): Promise<void> {
     const isMet = (peer: Peer | undefined): boolean =>
       peer?.isUnderstood === true &&
-      (this.#kind === 'interceptor' || peer.node !== undefined || this.#introduced.has(peer))
+      (this.#kind === 'interceptor' || peer.node !== undefined || peer.introducedAtMs !== undefined)
     const open = (): Entry[] => this.#entries.filter(entry => entry.isRunning !== false && !isMet(this.#peerOf(entry)))
     this.tick()
     await pollUntil(this.#deps.runtime.clock, () => open().length === 0, START_MS)
@@ -107,7 +105,7 @@ export class StaticMembers implements Membership {
       if (this.#isLeaving) return false
       const reply = encodeRpc('reply', { ...request, content: this.#ours(content, type) })
       this.#requests.set(from, content)
-      from.lane('control').send(reply, () => this.#introduced.add(from))
+      from.lane('control').send(reply, () => (from.introducedAtMs ??= this.#deps.runtime.clock.monotonic()))
     }
     return true
   }

@@ -81,6 +81,7 @@ export class TribesChannel {
       runtime,
       maxBytes,
       receive: (data, body) => this.#receive(data, body),
+      lost: why => (this.peers.lastLoss = why),
       dropped: ({ host }, why) => listener.dropped(`A message from ${host} cannot be read: ${why}`, undefined),
     })
   }
