@@ -30,6 +30,11 @@ public class Shop extends HttpServlet {
         HttpSession session = request.getSession();
         session.setAttribute("visits", session.getAttribute("visits") == null ? 1 : (Integer) session.getAttribute("visits") + 1);
       }
+      case "/upload" -> {
+        request.getSession().setAttribute("upload", value);
+        response.flushBuffer();
+        request.getInputStream().readAllBytes();
+      }
       case "/samples" -> samples().forEach(request.getSession()::setAttribute);
       case "/odd" -> request.getSession().setAttribute("odd", new Odd());
       case "/idle" -> request.getSession().setMaxInactiveInterval(Integer.parseInt(value));

@@ -1,15 +1,14 @@
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
-import { once } from 'node:events'
+import { execFileSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { delimiter, dirname, join } from 'node:path'
+import { basename, delimiter, dirname, join } from 'node:path'
 import { freePorts } from '../demo/free-port.js'
+import { ServerProcess } from './server-process.js'
 
 const JARS =
   'annotations-api api catalina catalina-ha coyote jaspic-api jni juli servlet-api tribes util util-scan el-api jsp-api'
 /** For a quick start. A benchmark passes its own. */
 const QUICK = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-Xmx512m']
-const START_MS = 120_000
 
 /** The package of the classes of Tribes. */
 export const TRIBES = 'org.apache.catalina.tribes'
@@ -26,7 +25,9 @@ export interface TomcatSetUp {
   readonly cluster?: string
   /** Default: a free one. */
   readonly tribesPort?: number
-  /** Each has the servlet `Shop`. Default: `/shop`. */
+  /** The source of the servlet, from the root of the repository. Default: `Shop.java` of this folder. */
+  readonly servlet?: string
+  /** Each has the servlet. Default: `/shop`. */
   readonly contexts?: readonly string[]
   readonly manager?: 'DeltaManager' | 'BackupManager'
   readonly javaOptions?: readonly string[]
@@ -37,23 +38,23 @@ export function multicastXml(port: number): string {
   return `<Membership className="${TRIBES}.membership.McastService" bind="127.0.0.1" port="${port}"/>`
 }
 
-/** A real Tomcat on 127.0.0.1, in a temporary folder. It ends with this process at the latest. */
-export class TomcatProcess {
-  readonly httpPort: number
-  readonly ajpPort: number
-  readonly tribesPort: number
+/** A sender whose `<Transport>` has these attributes. */
+export function senderXml(attributes: string): string {
+  return `<Sender className="${TRIBES}.transport.ReplicationTransmitter">
+    <Transport className="${TRIBES}.transport.nio.PooledParallelSender" ${attributes}/>
+  </Sender>`
+}
+
+/** A real Tomcat, in a temporary folder. */
+export class TomcatProcess extends ServerProcess {
+  readonly prefix = '/shop'
   readonly serverXml: string
-  /** What it has printed since its last start. */
-  log = ''
   readonly #setUp: TomcatSetUp
   readonly #base = mkdtempSync(join(workFolder(), 'base-'))
-  #child: ChildProcess | undefined
 
   private constructor(setUp: TomcatSetUp, firstPort: number) {
+    super(setUp.name, firstPort, setUp.tribesPort)
     this.#setUp = setUp
-    this.httpPort = firstPort
-    this.ajpPort = firstPort + 1
-    this.tribesPort = setUp.tribesPort ?? firstPort + 2
     this.serverXml = join(this.#base, 'conf/server.xml')
     write(this.serverXml, serverXml(setUp, this))
     write(
@@ -63,16 +64,14 @@ export class TomcatProcess {
     write(join(this.#base, 'conf/context.xml'), '<Context><JarScanner scanClassPath="false"/></Context>')
     write(join(this.#base, 'conf/catalina.properties'), 'common.loader=')
     for (const context of setUp.contexts ?? ['/shop'])
-      cpSync(application(setUp.major), join(this.#base, 'webapps', context), { recursive: true })
+      cpSync(application(setUp), join(this.#base, 'webapps', context), { recursive: true })
   }
 
   /** Writes its files. Call `start` next. */
   static async prepare(setUp: TomcatSetUp): Promise<TomcatProcess> {
+    const missing = missingTomcat(setUp.major)
+    if (missing !== undefined) throw new Error(missing)
     return new TomcatProcess(setUp, await freePorts(3))
-  }
-
-  get pid(): number | undefined {
-    return this.#child?.pid
   }
 
   /** Such as `10.1.60`. Known after the start. */
@@ -80,8 +79,7 @@ export class TomcatProcess {
     return /Apache Tomcat\/([\d.]+)/.exec(this.log)?.[1] ?? ''
   }
 
-  /** Resolves when it serves requests. */
-  async start(): Promise<this> {
+  start(): Promise<this> {
     const { major, javaOptions = QUICK } = this.#setUp
     const properties = {
       'catalina.home': this.#base,
@@ -96,40 +94,16 @@ export class TomcatProcess {
     )
     const defines = Object.entries(properties).map(([name, value]) => `-D${name}=${value}`)
     const main = ['-cp', classPath(major), 'org.apache.catalina.startup.Bootstrap', 'start']
-    const child = spawn('java', [...javaOptions, ...opens, ...defines, ...main], {
-      stdio: ['ignore', 'ignore', 'pipe'],
-    })
-    this.#child = child
-    this.log = ''
-    running.add(child.once('exit', () => running.delete(child)))
-    const timer = setTimeout(() => child.kill('SIGKILL'), START_MS)
-    await new Promise<void>((resolve, reject) => {
-      child.once('error', reject).once('close', () => reject(new Error(`Tomcat has not started:\n${this.log}`)))
-      child.stderr.setEncoding('utf8').on('data', text => {
-        this.log += text
-        if (this.log.includes('Server startup in', this.log.length - text.length - 20)) resolve()
-      })
-    }).finally(() => clearTimeout(timer))
-    return this
-  }
-
-  /** `SIGTERM` is a clean stop. It can start again afterwards. */
-  async stop(signal: 'SIGTERM' | 'SIGKILL' = 'SIGKILL'): Promise<void> {
-    const child = this.#child
-    if (child !== undefined && running.has(child) && child.kill(signal)) await once(child, 'close')
+    return this.run('java', [...javaOptions, ...opens, ...defines, ...main], 'Server startup in')
   }
 }
 
-const running = new Set<ChildProcess>()
 let work: string | undefined
 
 function workFolder(): string {
   if (work !== undefined) return work
   const folder = mkdtempSync(join(tmpdir(), 'tomcat-'))
-  process.once('exit', () => {
-    for (const child of running) child.kill('SIGKILL')
-    rmSync(folder, { recursive: true, force: true })
-  })
+  process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
   return (work = folder)
 }
 
@@ -139,24 +113,31 @@ function write(file: string, text: string): void {
 }
 
 function classPath(major: number): string {
-  const jars = JARS.split(' ').map(name => `/usr/share/java/tomcat${major}-${name}.jar`)
-  if (jars.every(jar => existsSync(jar))) return jars.join(delimiter)
-  throw new Error(`Tomcat is not installed: apt-get install default-jdk-headless libtomcat${major}-java`)
+  return JARS.split(' ')
+    .map(name => `/usr/share/java/tomcat${major}-${name}.jar`)
+    .join(delimiter)
+}
+
+/** How to install this Tomcat. Undefined if it is there. */
+export function missingTomcat(major: number): string | undefined {
+  if (classPath(major).split(delimiter).every(existsSync)) return undefined
+  return `Tomcat is not installed: apt-get install default-jdk-headless libtomcat${major}-java`
 }
 
 /** Compiles the web application once, and returns its folder. */
-function application(major: number): string {
-  const folder = join(workFolder(), `shop${major}`)
+function application({ major, servlet = 'examples/tomcat/Shop.java' }: TomcatSetUp): string {
+  const name = basename(servlet, '.java')
+  const folder = join(workFolder(), name + major)
   if (existsSync(folder)) return folder
-  const source = join(folder, 'WEB-INF/classes/Shop.java')
-  const text = readFileSync(new URL('../../../examples/tomcat/Shop.java', import.meta.url), 'utf8')
+  const source = join(folder, `WEB-INF/classes/${name}.java`)
+  const text = readFileSync(new URL(`../../../${servlet}`, import.meta.url), 'utf8')
   write(source, major < 10 ? text.replaceAll('jakarta.', 'javax.') : text)
   execFileSync('javac', [...QUICK.map(option => `-J${option}`), '-proc:none', '-cp', classPath(major), source])
   write(
     join(folder, 'WEB-INF/web.xml'),
     `<web-app version="4.0" metadata-complete="true">
   <distributable/>
-  <servlet><servlet-name>shop</servlet-name><servlet-class>Shop</servlet-class></servlet>
+  <servlet><servlet-name>shop</servlet-name><servlet-class>${name}</servlet-class></servlet>
   <servlet-mapping><servlet-name>shop</servlet-name><url-pattern>/</url-pattern></servlet-mapping>
   <security-role><role-name>buyer</role-name></security-role>
 </web-app>`,
@@ -168,8 +149,8 @@ function serverXml(setUp: TomcatSetUp, { httpPort, ajpPort, tribesPort }: Tomcat
   const { name, channel, cluster = 'channelSendOptions="6"', manager = 'DeltaManager' } = setUp
   return `<Server port="-1">
   <Service name="Catalina">
-    <Connector address="127.0.0.1" port="${httpPort}"/>
-    <Connector address="127.0.0.1" port="${ajpPort}" protocol="AJP/1.3" secretRequired="false"/>
+    <Connector address="127.0.0.1" port="${httpPort}" maxKeepAliveRequests="-1"/>
+    <Connector address="127.0.0.1" port="${ajpPort}" protocol="AJP/1.3" secretRequired="false" bindOnInit="false"/>
     <Engine name="Catalina" defaultHost="localhost" jvmRoute="${name}">
       <Realm className="org.apache.catalina.realm.MemoryRealm"/>
       <Cluster className="org.apache.catalina.ha.tcp.SimpleTcpCluster" ${cluster}>

@@ -1,0 +1,31 @@
+import { randomBytes } from 'node:crypto'
+import { fileURLToPath } from 'node:url'
+import { freePorts } from '../demo/free-port.js'
+import { ServerProcess } from './server-process.js'
+
+const PROGRAM = fileURLToPath(new URL('../../../examples/tomcat/server.mjs', import.meta.url))
+const ENV = {
+  CLUSTER_GROUP: `shop-${randomBytes(6).toString('hex')}`,
+  CLUSTER_SECRET: randomBytes(32).toString('base64'),
+}
+
+/** Runs `server.mjs`. */
+export class NodeProcess extends ServerProcess {
+  readonly prefix = '/shop/node'
+  readonly #serverXml: string
+
+  private constructor(name: string, serverXml: string, firstPort: number) {
+    super(name, firstPort)
+    this.#serverXml = serverXml
+  }
+
+  /** Chooses its ports. Call `start` next. */
+  static async prepare(name: string, serverXml: string): Promise<NodeProcess> {
+    return new NodeProcess(name, serverXml, await freePorts(3))
+  }
+
+  start(): Promise<this> {
+    const args = [PROGRAM, this.#serverXml, this.name, this.httpPort, this.ajpPort, this.tribesPort]
+    return this.run(process.execPath, args.map(String), `${this.name}: http`, ENV)
+  }
+}
