@@ -15,6 +15,7 @@ import { placement } from './placement.js'
 import { replication } from './replication.js'
 import { headOf, load, machine, type Report, type ReportPart, reportPart, textOf } from './report.js'
 import { scale } from './scale.js'
+import { tomcat } from './tomcat.js'
 import { transfer } from './transfer.js'
 
 const benches: readonly Bench[] = [
@@ -25,6 +26,7 @@ const benches: readonly Bench[] = [
   disk,
   membership,
   transfer,
+  tomcat,
   memory,
   scale,
   placement,

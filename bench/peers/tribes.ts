@@ -31,7 +31,7 @@ export class TribesPeer {
     )
     execFileSync('javac', ['-d', this.#folder, '-cp', jars.join(delimiter), ...sources], { stdio: ['ignore', 2, 2] })
     this.#classPath = [this.#folder, ...jars].join(delimiter)
-    const tribes = readdirSync(JARS).find(name => /^tomcat\d+-tribes-[\d.]+\.jar$/.test(name))
+    const tribes = installed().findLast(name => /^tomcat\d+-tribes-[\d.]+\.jar$/.test(name))
     this.version = `${/-([\d.]+)\.jar/.exec(tribes ?? '')?.[1] ?? '?'}, ${javaVersion()}`
   }
 
@@ -77,9 +77,13 @@ export class TribesPeer {
   }
 }
 
+/** The names of all jars. Those of the newest Tomcat come last. */
+function installed(): string[] {
+  return existsSync(JARS) ? readdirSync(JARS).sort(new Intl.Collator('en', { numeric: true }).compare) : []
+}
+
 function jarsOf(): string[] {
-  if (!existsSync(JARS)) return []
-  const names = readdirSync(JARS).sort()
+  const names = installed()
   return NEEDED.flatMap(pattern => names.findLast(name => pattern.test(name)) ?? []).map(name => join(JARS, name))
 }
 

@@ -1,0 +1,140 @@
+import { readFileSync } from 'node:fs'
+import { missingTomcat, multicastXml, senderXml, TomcatProcess } from '../examples/tomcat/tomcat-process.js'
+import { type Bench, find, medianRows, percentile, type Row, ratio, type Target } from './bench.js'
+import type { LoadOrders } from './http-load.js'
+import { loopbackGroup } from './loopback.js'
+import type { TomcatOrders } from './tomcat-member.js'
+import { Worker } from './worker.js'
+
+const TOMCAT = { joins: 'Tomcat', beside: 'Tomcat' }
+const NODE = { joins: 'Node', beside: 'Tomcat' }
+const BACK = { joins: 'Tomcat', beside: 'Node' }
+const WRITERS = 16
+
+type Values = Row['values']
+
+/** Measures a Node member of a Tomcat cluster, and a second Tomcat in its place. */
+export const tomcat: Bench = {
+  name: 'tomcat',
+  title: 'A Node member of a Tomcat cluster, and a second Tomcat in its place',
+  describe:
+    'One member has 100,000 sessions of 1 KiB, and a new process joins. take-over: from its request for the sessions until ' +
+    'it has them. start: from the start of the process. peak: its largest resident memory until then. The writes are ' +
+    'requests to the first Tomcat, which waits for the new member (send option 6).',
+  measures: [
+    { key: 'takeOverMs', title: 'take-over', unit: 'ms', better: 'less' },
+    { key: 'startMs', title: 'start', unit: 'ms', better: 'less' },
+    { key: 'peakMiB', title: 'peak', unit: 'MiB', better: 'less' },
+    { key: 'writeMs', title: '1 writer, p50', unit: 'ms', better: 'less' },
+    { key: 'perSecond', title: `${WRITERS} writers`, unit: '1/s', better: 'more' },
+  ],
+  async run({ quick, passes, pickNumbers, progress }) {
+    const note = missingTomcat(10)
+    if (note !== undefined) return { rows: [{ labels: TOMCAT, values: {}, note }] }
+    // With its defaults, a Tomcat cannot send so many sessions to anybody.
+    const channel = multicastXml(loopbackGroup(1).multicastPort) + senderXml('timeout="60000" directBuffer="true"')
+    const setUp = {
+      major: 10,
+      channel,
+      contexts: ['/ROOT'],
+      servlet: 'bench/peers/Counter.java',
+      javaOptions: [],
+    } as const
+    const first = await TomcatProcess.prepare({ ...setUp, name: 'java1' })
+    const second = await TomcatProcess.prepare({ ...setUp, name: 'java2' })
+    const requests = quick ? 500 : 40_000
+    const rows: Row[] = []
+    try {
+      await fill(await first.start(), pickNumbers('sessions')?.[0] ?? (quick ? 1_000 : 100_000))
+      progress('tomcat: warming up')
+      await withNode(first, () => writes(first, requests))
+      for (let pass = 1; pass <= passes; pass++) {
+        progress(`tomcat: pass ${pass}`)
+        const started = await start(second, await fill(first))
+        rows.push({ labels: TOMCAT, values: { ...started, ...(await writes(first, requests)) } })
+        await second.stop('SIGTERM')
+        await withNode(first, async joined => {
+          rows.push({ labels: NODE, values: { ...joined, ...(await writes(first, requests)) } })
+          // These come last, because the first Tomcat must stay warm for the others.
+          for (let left = pass === passes ? passes : 0; left > 0; left--) {
+            const sessions = await fill(first)
+            await first.stop()
+            rows.push({ labels: BACK, values: await start(first, sessions) })
+          }
+        })
+      }
+    } finally {
+      await Promise.all([first.stop(), second.stop()])
+    }
+    const medians = medianRows(rows)
+    return { rows: medians, targets: targetsOf(medians), versions: { Tomcat: first.version } }
+  },
+}
+
+function targetsOf(rows: readonly Row[]): Target[] {
+  const target = (what: string, labels: Row['labels'], key: string, wanted: Target['wanted']): Target => ({
+    what,
+    wanted,
+    unit: 'x',
+    measured: ratio(find(rows, labels, key), find(rows, TOMCAT, key)),
+  })
+  return [
+    target('time of the take-over, Node to Tomcat', NODE, 'takeOverMs', { atMost: 1.5 }),
+    target('peak memory, Node to Tomcat', NODE, 'peakMiB', { atMost: 1 }),
+    target('time of one write, with Node to with Tomcat', NODE, 'writeMs', { atMost: 1 }),
+    target('writes per second, with Node to with Tomcat', NODE, 'perSecond', { atLeast: 1 }),
+    target('start of a Tomcat, beside Node to beside Tomcat', BACK, 'startMs', { atMost: 1 }),
+  ]
+}
+
+/** Adds sessions, and resolves with the number of all. */
+async function fill({ httpPort }: TomcatProcess, more = 0): Promise<number> {
+  const response = await fetch(`http://127.0.0.1:${httpPort}/fill?${more}`, { headers: { connection: 'close' } })
+  return Number(await response.text())
+}
+
+async function start(java: TomcatProcess, sessions: number): Promise<Values> {
+  const startedAt = performance.now()
+  const { log, pid } = await java.start()
+  const takeOverMs = Number(/received in \[([\d,]+)\] ms/.exec(log)?.[1]?.replaceAll(',', ''))
+  const values = { takeOverMs, startMs: performance.now() - startedAt, peakMiB: peakMiB(pid) }
+  if ((await fill(java)) !== sessions) throw new Error(`The Tomcat lacks sessions:\n${log}`)
+  return values
+}
+
+async function withNode(java: TomcatProcess, use: (joined: Values) => Promise<unknown>): Promise<void> {
+  const startedAt = performance.now()
+  const node = new Worker<TomcatOrders>('tomcat-member.js')
+  try {
+    const { sessions, takeOverMs } = await node.ask('join', java.serverXml)
+    const values = { takeOverMs, startMs: performance.now() - startedAt, peakMiB: peakMiB(node.pid) }
+    if ((await fill(java)) !== sessions) throw new Error(`Node has only ${sessions} sessions:\n${java.log}`)
+    await use(values)
+    await node.ask('leave', undefined)
+  } finally {
+    await node.stop()
+  }
+}
+
+async function writes({ httpPort }: TomcatProcess, requests: number): Promise<Values> {
+  const load = new Worker<LoadOrders>('http-load.js')
+  const run = async (connections: number, count: number) => {
+    await load.ask('prepare', { ports: [httpPort], connections, sessions: connections })
+    const result = await load.ask('run', { path: '/write', requests: count })
+    if (result.wrong > 0) throw new Error(`${result.wrong} responses were wrong`)
+    return result
+  }
+  try {
+    // The new member compiles its code first.
+    await run(WRITERS, requests)
+    const { elapsedMs } = await run(WRITERS, requests / 2)
+    const { waits } = await run(1, requests / 10)
+    return { perSecond: (requests / 2 / elapsedMs) * 1_000, writeMs: percentile(waits, 0.5) }
+  } finally {
+    await load.stop()
+  }
+}
+
+function peakMiB(pid: number | undefined): number {
+  return Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1_024
+}
