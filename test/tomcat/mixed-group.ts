@@ -87,13 +87,22 @@ export class Visitor {
   }
 
   /** What the servlet shows. It is empty without a session. */
-  async java({ httpPort }: TomcatProcess, path = '/', context = '/shop'): Promise<Record<string, string>> {
+  async java({ httpPort }: { httpPort: number }, path = '/', context = '/shop'): Promise<Record<string, string>> {
     const headers = { cookie: `JSESSIONID=${this.fullId}`, connection: 'close' }
     const response = await fetch(`http://127.0.0.1:${httpPort}${context}${path}`, { headers })
     const text = await response.text()
     if (!response.ok) throw new Error(text)
-    this.fullId = /JSESSIONID=([^;]+)/.exec(response.headers.getSetCookie().at(-1) ?? '')?.[1] ?? this.fullId
+    this.fullId = /JSESSIONID=([^;]+)/.exec(response.headers.getSetCookie().reverse().join(';'))?.[1] ?? this.fullId
     return Object.fromEntries([...text.matchAll(/^(.+?)=(.*)$/gm)].map(match => match.slice(1)))
+  }
+
+  /** Asking keeps the session from expiring. */
+  async isGoneAt(tomcat: TomcatProcess): Promise<boolean> {
+    // A request fails if its session ends while it runs.
+    return await this.java(tomcat).then(
+      shown => Object.keys(shown).length === 0,
+      () => false,
+    )
   }
 
   /** The attributes in Node. */
@@ -114,5 +123,5 @@ export class Visitor {
 
 /** The errors in the log of a Tomcat. */
 export function errorsOf({ log }: TomcatProcess): string[] {
-  return log.match(/^SEVERE .*|^WARNING .*\n\S*Exception.*/gm) ?? []
+  return log.match(/^SEVERE .*(\n\S*Exception.*)?|^WARNING .*\n\S*Exception.*/gm) ?? []
 }

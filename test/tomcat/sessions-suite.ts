@@ -91,13 +91,13 @@ export function sessionsSuite(test: SerialFn, major: 9 | 10): void {
       await eve.node(one, session => session.invalidate())
       t.deepEqual(await eve.java(java), {})
 
-      // Each side ends the idle sessions that it served last.
+      // Each side ends the idle sessions that it served last. Node's limit is longer, so that Java's is surely over by then.
       await idleInJava.java(java, '/idle?value=2')
-      await idleInNode.node(one, session => (session.set('a', 1).maxInactiveInterval = 2))
+      await idleInNode.node(one, session => (session.set('a', 1).maxInactiveInterval = 3))
       await until(() => ends.has(idleInNode.id))
       t.deepEqual(await idleInJava.java(java), {})
       t.deepEqual([ends.get(idleInNode.id), ends.get(idleInJava.id)], ['expired', 'expired'])
-      t.deepEqual(await idleInNode.java(java), {})
+      await until(() => idleInNode.isGoneAt(java))
 
       await two.leave()
       await ann.java(java, '/set?name=none')
