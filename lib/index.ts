@@ -1,7 +1,7 @@
 /** Everything that applications import from `tribeline`. */
 
 export type { SessionHome, SessionState } from './backend/session-backend.js'
-export type { ExternalStatus, ForeignCookie, ForeignStatus, PlacementStats } from './backend/topology.js'
+export type { ExternalStatus, ForeignCookie, ForeignServer, ForeignStatus, PlacementStats } from './backend/topology.js'
 export type { RebalanceOptions } from './balance/options.js'
 export type { RebalanceEvents, Rebalancer, RebalanceStats } from './balance/rebalancer.js'
 export { Channel, type ChannelEvents, type ChannelSendOptions } from './channel/channel.js'

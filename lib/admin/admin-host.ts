@@ -1,5 +1,5 @@
 import type { SessionIndex } from '../backend/session-index.js'
-import type { ExternalStatus } from '../backend/topology.js'
+import type { ExternalStatus, ForeignStatus } from '../backend/topology.js'
 import type { Rebalancer } from '../balance/rebalancer.js'
 import type { Channel } from '../channel/channel.js'
 import type { ClusterState } from '../http/service/readiness.js'
@@ -40,6 +40,8 @@ export interface AdminHost {
     readonly placement?: PlacementStatus | undefined
     /** Unset: the sessions are not in Redis. */
     readonly redis?: ExternalStatus | undefined
+    /** Unset: no other product shares the sessions. */
+    readonly foreign?: ForeignStatus | undefined
     /** Unset: the sessions are not on disk. */
     readonly disk?: MemberStatus['disk']
   }
@@ -93,6 +95,8 @@ export interface AdminParts {
   weightOf?(id: string): number | undefined
   /** Whether sessions may exist that no present member has. Default: false. */
   lacksSessions?(): boolean
+  /** Whether another product shares this record, so that its key differs between members. Default: false. */
+  isForeign?(key: string): boolean
   /** Whether this member has no room for new sessions. */
   isFull?(): boolean | undefined
   /** What this member waits for, if its start takes long. */

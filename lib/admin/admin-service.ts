@@ -14,6 +14,7 @@ import { checkedQuestion, isQuestion, LIMIT_MAX, limitOf } from './question-rule
 import type { AdminQuestions, MemberAnswer, QuestionName, SessionQuery } from './questions.js'
 import { type ClusterReport, NO_SERVER, reportOf } from './report.js'
 import { indexFinder } from './session-finders.js'
+import { isHashedRef } from './session-search.js'
 
 const RPC = '~admin'
 /** A member may need a second to measure its load, and two to search its sessions. */
@@ -180,7 +181,10 @@ export class AdminService {
    */
   async endUser(principal: string): Promise<EndUserResult> {
     const { sessions } = await this.sessions({ principal, limit: LIMIT_MAX })
-    const confirmed = await this.#act('endUser', { principal }, this.#members())
+    // Only a member that holds the sessions of another product can end them.
+    const holders = sessions.find(({ ref }) => isHashedRef(ref))?.members ?? []
+    const able = this.#members().filter(({ name }) => holders.length === 0 || holders.includes(name))
+    const confirmed = await this.#act('endUser', { principal }, able)
     return { sessions: sessions.length, confirmed }
   }
 

@@ -13,11 +13,11 @@ export class DrainRefusedError extends TribelineError {
 
 brand({ DrainRefusedError })
 
-/** Throws a DrainRefusedError unless the sessions outlive this member: on other members, on its disk, or in Redis. */
+/** Throws a DrainRefusedError unless the sessions outlive this member: on other servers, on its disk, or in Redis. */
 export function checkDrain({ id, name }: Member, statuses: readonly MemberStatus[]): void {
   const own = statuses.find(status => status.id === id)
   if (own === undefined) throw new DrainRefusedError(`${name} does not answer, so sessions may be lost`)
-  const { redis, disk, isInGrid, silent, servers } = own
+  const { redis, foreign, disk, isInGrid, silent, servers } = own
   if (redis?.problem !== undefined && redis.pending > 0) {
     throw new DrainRefusedError(`${name} would lose changes that Redis has not stored: ${redis.problem}`)
   }
@@ -25,8 +25,13 @@ export function checkDrain({ id, name }: Member, statuses: readonly MemberStatus
   if (isInGrid === true || sessions <= 0 || (disk !== undefined && disk.problem === undefined)) return
   const isReached = (other: MemberStatus): boolean =>
     !silent.includes(other.name) && servers?.includes(other.name) !== false
-  if (statuses.some(other => other !== own && isReached(other) && takesSessions(other))) return
-  const count = sessions === 1 ? 'one session' : `${sessions} sessions`
+  const others = statuses.filter(other => other !== own && isReached(other) && takesSessions(other))
+  const shared = foreign?.sessions ?? 0
+  const areSharedKept =
+    others.some(other => other.foreign !== undefined) || foreign?.members.some(one => one.hasSessions && !one.isSilent)
+  const lost = (areSharedKept ? 0 : shared) + (others.length > 0 ? 0 : sessions - shared)
+  if (lost <= 0) return
+  const count = lost === 1 ? 'one session' : `${lost} sessions`
   throw new DrainRefusedError(`${name} would lose ${count}, because no other server is ready to take over`)
 }
 

@@ -5,6 +5,7 @@ export type { AdminGrid, AdminHost, AdminParts, AdminStore } from './admin-host.
 export type { AdminRequest } from './admin-request.js'
 export { AdminActionError, AdminService, type EndUserResult, type SessionList } from './admin-service.js'
 export { DrainRefusedError } from './drain-check.js'
+export type { ForeignReport } from './foreign-servers.js'
 export type { ClusterHistory } from './history.js'
 export type { ClusterEvent, MergedSession } from './merged-answers.js'
 export { type MetricsOptions, type MetricsText, metricsText } from './metrics.js'

@@ -56,15 +56,15 @@ export class MemberAnswers implements Answers {
     this.#log = new EventLog(host)
     parts.onForcedLogout?.(principal => this.#log.noteLogout(principal))
     this.#load = new LoadWatch(clock, () => host.sessions.stats().committed)
-    this.#search = new SessionSearch(host, store, clock, grid)
+    this.#search = new SessionSearch(host, store, clock, grid, parts.isForeign)
     this.#history = new History(
       clock,
       () => host.channel.clusterTime(),
       () => {
-        const { placement, replication, redis, disk } = host.stats()
+        const { placement, replication, redis, foreign, disk } = host.stats()
         // At the start, Redis is not connected yet.
         if (host.state === 'ready')
-          this.#log.noteStorage(storageProblemsOf({ name: host.name, redis, disk, isFull: parts.isFull?.() }))
+          this.#log.noteStorage(storageProblemsOf({ name: host.name, redis, foreign, disk, isFull: parts.isFull?.() }))
         this.#log.noteRepairs(repairsOf(replication))
         return {
           ...holdingOf({ sessions: host.sessions.size, placement, isInGrid: this.isInGrid }),
@@ -85,7 +85,7 @@ export class MemberAnswers implements Answers {
     const host = this.#host
     const { channel } = host
     const sessions = host.sessions.stats()
-    const { placement, replication, redis, disk } = host.stats()
+    const { placement, replication, redis, foreign, disk } = host.stats()
     const counts = new Counts(channel.stats())
     return {
       id: channel.local.id,
@@ -111,6 +111,7 @@ export class MemberAnswers implements Answers {
       written: placement === undefined ? this.#written() : undefined,
       placement: placement && placementOf(placement),
       redis,
+      foreign,
       rebalancing: host.rebalancer?.stats(),
       clock: { settled: channel.clockSettled, aheadMs: Math.round(host.sessions.wallMs() - channel.clusterTime()) },
       load,

@@ -89,6 +89,18 @@ export const MEMBER_METRICS: readonly MemberMetric[] = [
     ({ redis }) => redis && Number(redis.isTracked),
   ),
   one('redis_pending_sessions', 'Sessions with changes that Redis has not confirmed', ({ redis }) => redis?.pending),
+  one(
+    'foreign_up',
+    'Whether the member has no problem with the other product that shares the sessions',
+    ({ foreign }) => foreign && Number(foreign.problem === undefined),
+  ),
+  one(
+    'foreign_servers',
+    'Servers of the other product that respond',
+    ({ foreign }) => foreign?.members.filter(({ isSilent }) => !isSilent).length,
+  ),
+  one('foreign_sessions', 'Sessions in the protocol of the other product', ({ foreign }) => foreign?.sessions),
+  one('foreign_dropped_total', 'Messages in that protocol that were dropped', ({ foreign }) => foreign?.dropped),
   one('full', 'Whether the member has no room for new sessions', ({ isFull }) =>
     isFull === undefined ? undefined : Number(isFull),
   ),

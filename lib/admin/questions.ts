@@ -1,4 +1,4 @@
-import type { ExternalStatus } from '../backend/topology.js'
+import type { ExternalStatus, ForeignStatus } from '../backend/topology.js'
 import type { RebalanceStats } from '../balance/rebalancer.js'
 import type { ClusterState } from '../http/service/readiness.js'
 import type { Member } from '../membership/member.js'
@@ -91,6 +91,8 @@ export interface MemberStatus {
   readonly placement: PlacementStatus | undefined
   /** How the member reaches Redis. Undefined if the sessions are not there. */
   readonly redis?: ExternalStatus | undefined
+  /** How it works with the servers of another product. Undefined if none shares the sessions. */
+  readonly foreign?: ForeignStatus | undefined
   /** How clients move between the members. Undefined without the option `rebalance`. */
   readonly rebalancing?: RebalanceStats | undefined
   readonly clock: ClockStatus
@@ -217,7 +219,7 @@ export interface SessionPage {
 
 /** A session, without its id: whoever knows the id can use the session. */
 export interface FoundSession {
-  /** Names the session in questions and actions. It is no secret, and stays the same if the id changes. */
+  /** Names the session in questions and actions. It is no secret, and still works if the id changes. */
   readonly ref: string
   /** The first characters of the id. */
   readonly id: string

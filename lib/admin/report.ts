@@ -1,5 +1,6 @@
 import type { Channel } from '../channel/channel.js'
 import { compareMembers, type Member, startedAtMs } from '../membership/member.js'
+import { type ForeignReport, foreignReportOf, withoutForeign } from './foreign-servers.js'
 import { holdingOf, totalSessions } from './holdings.js'
 import type { MemberAnswer, MemberStatus } from './questions.js'
 import { storageProblemsOf } from './storage-problems.js'
@@ -29,6 +30,8 @@ export interface ClusterReport {
   readonly writesPerSecond: number
   /** Ordered by name. Includes members that are missing. */
   readonly members: readonly MemberReport[]
+  /** Missing if no other product shares the sessions. */
+  readonly foreign?: ForeignReport
 }
 
 /** One member, as it and the others see it. */
@@ -70,6 +73,7 @@ export function reportOf(
   const silent = new Map(statuses.flatMap(({ silentServers = [] }) => silentServers).map(one => [one.name, one]))
   const notReached = `cannot be reached from ${channel.local.name}`
   const problem = 'is missing: it ended without saying goodbye, or the network to it is cut'
+  const foreign = foreignReportOf(statuses)
   return {
     atMs: channel.clusterTime(),
     askedBy: channel.local.name,
@@ -81,6 +85,7 @@ export function reportOf(
       ...members.flatMap(member => problemsOf(member, writesPerSecond)),
       ...(lacksOwners(statuses) ? [NO_OWNER] : incompleteOf(statuses)),
       ...withoutRedis(statuses),
+      ...withoutForeign(statuses),
       ...duplicateNamesOf(statuses, channel.clusterTime()),
       ...(doViewsDiffer(statuses) ? ['The members do not all see each other'] : []),
     ],
@@ -91,6 +96,7 @@ export function reportOf(
       ...missing.map(member => withoutStatus(member, problem)),
       ...[...unreached].flatMap(name => silent.get(name) ?? []).map(member => withoutStatus(member, notReached)),
     ].sort(compareMembers),
+    ...(foreign && { foreign }),
   }
 }
 

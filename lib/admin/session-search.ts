@@ -15,10 +15,12 @@ const NAMES_MAX = 64
 const TEXT_MAX = 1_000
 /** Members refuse messages above 1 MiB, unless their option `receiver.maxFrameBytes` says otherwise. */
 const ANSWER_BYTES_MAX = 500_000
-/** What is shown of an id leaves at least 18 of the usual 24 random bytes unknown. */
+/** What is shown of an id leaves at least three quarters of it unknown. */
 const SHOWN_MAX = 8
-/** Listed sessions of a data grid that an administrator can still end. */
+/** Listed sessions that an administrator can still end, if their `ref` is a hash. */
 const REFS_MAX = 10_000
+/** A string in the text of `inspect`, with its name. The logins of other products can hold a password in clear text. */
+const PASSWORD = /((?:password|credentials)'?:\s+)(['"`])(?:\\.|(?!\2)[^\\])*\2/gi
 
 type Host = Pick<AdminHost, 'name' | 'sessions' | 'users' | 'holders'>
 
@@ -43,8 +45,18 @@ export class SessionSearch {
   readonly #grid: AdminGrid | undefined
   /** Ids of listed sessions by their `ref`. Only for a data grid, where the key of a session has its id in it. */
   readonly #refs = new LRUCache<string, string>({ max: REFS_MAX })
+  /** Keys of listed sessions by their `ref`, if their keys differ between members. */
+  readonly #keys = new LRUCache<string, string>({ max: REFS_MAX })
+  readonly #isForeign: (key: string) => boolean
 
-  constructor(host: Host, store: AdminStore, clock: Clock, grid?: AdminGrid) {
+  constructor(
+    host: Host,
+    store: AdminStore,
+    clock: Clock,
+    grid?: AdminGrid,
+    isForeign: (key: string) => boolean = () => false,
+  ) {
+    this.#isForeign = isForeign
     this.#host = host
     this.#clock = clock
     this.#store = store
@@ -59,7 +71,12 @@ export class SessionSearch {
     const holders: (readonly string[])[] = []
     let room = ANSWER_BYTES_MAX
     for (const hit of hits.toSorted(byUse).slice(0, limit)) {
-      const described = describe(hit, this.#refOf(hit.session), query.attributes === true)
+      const described = describe(
+        hit,
+        this.#refOf(hit.session),
+        query.attributes === true,
+        this.#isForeign(hit.session.key ?? ''),
+      )
       const names = this.#host.holders?.(hit.session.id) ?? []
       room -= Buffer.byteLength(JSON.stringify([described, names]))
       if (room < 0) break
@@ -71,11 +88,12 @@ export class SessionSearch {
 
   /** The session with this `ref`, if it is here. */
   async byRef(ref: string): Promise<Session | undefined> {
-    const id = this.#grid === undefined ? idOf(this.#store, ref) : this.#refs.get(ref)
+    const key = this.#keys.get(ref) ?? ref
+    const id = this.#grid === undefined ? idOf(this.#store, key) : this.#refs.get(ref)
     if (id === undefined) return undefined
     await this.#grid?.look(id)
     const session = this.#view(id)
-    return session !== undefined && this.#refOf(session) === ref ? session : undefined
+    return session !== undefined && (session.key === key || this.#refOf(session) === ref) ? session : undefined
   }
 
   async #matches({ ref, principal, idPrefix = '' }: SessionQuery, limit: number): Promise<Found> {
@@ -110,8 +128,13 @@ export class SessionSearch {
   }
 
   #refOf({ key = '', id }: Session): string {
+    if (this.#isForeign(key)) {
+      const ref = hashedRef(id)
+      this.#keys.set(ref, key)
+      return ref
+    }
     if (this.#grid === undefined) return key
-    const ref = `${createHash('sha256').update(key).digest('base64url')}#0`
+    const ref = hashedRef(key)
     this.#refs.set(ref, id)
     return ref
   }
@@ -121,11 +144,20 @@ export class SessionSearch {
   }
 }
 
+/** Whether a listed session is outside of the members' own replication, whose keys count from 1. */
+export function isHashedRef(ref: string): boolean {
+  return ref.endsWith('#0')
+}
+
+function hashedRef(text: string): string {
+  return `${createHash('sha256').update(text).digest('base64url')}#0`
+}
+
 function hitsOf(session: Session | undefined): Hit[] {
   return session === undefined ? [] : [{ session, idleMs: session.idleMs }]
 }
 
-function describe({ session, idleMs }: Hit, ref: string, withValues: boolean): FoundSession {
+function describe({ session, idleMs }: Hit, ref: string, withValues: boolean, isForeign: boolean): FoundSession {
   const names = session.names().slice(0, NAMES_MAX)
   const { id, principal, createdAt, maxInactiveInterval } = session
   return {
@@ -136,19 +168,22 @@ function describe({ session, idleMs }: Hit, ref: string, withValues: boolean): F
     idleMs: Math.round(idleMs),
     maxInactiveInterval,
     names,
-    ...(withValues ? { attributes: Object.fromEntries(names.map(name => [name, textOf(session, name)])) } : {}),
+    ...(withValues
+      ? { attributes: Object.fromEntries(names.map(name => [name, textOf(session, name, isForeign)])) }
+      : {}),
   }
 }
 
-function textOf(session: Session, name: string): string {
+function textOf(session: Session, name: string, isForeign: boolean): string {
   try {
-    const text = inspect(session.get(name), {
+    const whole = inspect(session.get(name), {
       depth: 4,
       maxArrayLength: 50,
       maxStringLength: TEXT_MAX,
       breakLength: 100,
       compact: true,
     })
+    const text = isForeign ? whole.replace(PASSWORD, '$1(hidden)') : whole
     return text.length > TEXT_MAX ? `${text.slice(0, TEXT_MAX)}…` : text
   } catch {
     return '(cannot be decoded)'

@@ -28,7 +28,20 @@ export interface Topology {
   /** Only if the kind is `external`. */
   external?(): ExternalStatus
   /** Only if servers of another product hold the sessions, too. */
-  readonly foreign?: { status(): ForeignStatus; readonly cookie: ForeignCookie }
+  readonly foreign?: {
+    status(): ForeignStatus
+    /** Whether a record is kept in its protocol. Each member has its own key for such a record. */
+    has(key: RecordKey): boolean
+    readonly cookie: ForeignCookie
+  }
+}
+
+/** A server of another product. */
+export interface ForeignServer {
+  readonly address: string
+  readonly isSilent: boolean
+  /** Whether it has shown that it runs the same application. */
+  readonly hasSessions: boolean
 }
 
 /** How a member works with the servers of another product. */
@@ -38,7 +51,7 @@ export interface ForeignStatus {
   /** Where this member listens for them. */
   readonly address: string
   /** Its servers, the oldest first. */
-  readonly members: readonly { readonly address: string; readonly isSilent: boolean }[]
+  readonly members: readonly ForeignServer[]
   /** How many sessions are kept in its protocol. */
   readonly sessions: number
   /** Whether new sessions are not kept in its protocol any more. */

@@ -4,6 +4,7 @@ import { sleep } from '../runtime/waiting.js'
 import { type Call, type Command, ExitCode, type Values } from './command.js'
 import { CONNECTION_FLAGS, connected } from './connection.js'
 import { countOf, durationOf, numberOf } from './figures.js'
+import { foreignLines } from './foreign-lines.js'
 import { aborted } from './stopping.js'
 import { type Column, tableOf } from './table.js'
 import { jsonOf, printable, type Terminal } from './terminal.js'
@@ -75,12 +76,14 @@ const COLUMNS: readonly Column<MemberReport>[] = [
   { title: 'VERSION', cell: ({ status: one }) => one?.version ?? '-' },
 ]
 
-function textOf({ members, problems, sessions, writesPerSecond }: ClusterReport, terminal: Terminal): string {
+function textOf(report: ClusterReport, terminal: Terminal): string {
+  const { members, problems, sessions, writesPerSecond } = report
   const verdict = problems.length === 0 ? terminal.style('green', 'All is well') : terminal.style('red', 'Problems')
   const rate = `${writesPerSecond.toFixed(1)} changes per second`
   return [
     `${verdict}: ${countOf(members.length, 'server')}, ${countOf(sessions, 'session')}, ${rate}`,
     ...problems.map(problem => `  ${terminal.style('red', printable(problem))}`),
+    ...foreignLines(report),
     '',
     ...tableOf(COLUMNS, members, terminal),
   ].join('\n')

@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { AdminService } from '../admin/admin-service.js'
 import type { SessionBackend } from '../backend/session-backend.js'
-import type { ExternalStatus, PlacementStats } from '../backend/topology.js'
+import type { ExternalStatus, ForeignStatus, PlacementStats } from '../backend/topology.js'
 import { Rebalancer } from '../balance/rebalancer.js'
 import { Channel } from '../channel/channel.js'
 import { Emitter } from '../emitter.js'
@@ -70,6 +70,8 @@ export interface ClusterStats {
   readonly placement: PlacementStats | undefined
   /** How this member reaches Redis. Missing if the sessions are not there. */
   readonly redis?: ExternalStatus
+  /** How this member works with the Tomcats. Missing without `tomcatHome`. */
+  readonly foreign?: ForeignStatus
   /** Missing if the sessions are not on disk. `problem`: why this member cannot write there. */
   readonly disk?: { readonly problem: string | undefined }
   /** Replication of the sessions. Each map has its own figures. */
@@ -244,6 +246,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
       sessions: this.#layer.sessions.stats(),
       placement: this.#backend.topology.placement(),
       ...(this.#backend.topology.external && { redis: this.#backend.topology.external() }),
+      ...(this.#backend.topology.foreign && { foreign: this.#backend.topology.foreign.status() }),
       ...(this.#layer.storage && { disk: { problem: this.#layer.storage.problem } }),
       replication: this.#backend.stats(),
     }

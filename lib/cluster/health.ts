@@ -16,7 +16,12 @@ export function adminPartsOf({ backend, replicated, limit }: SessionLayer): Admi
     external: topology.kind === 'external' ? index : undefined,
     weightOf: id => (topology.weightOf === undefined ? 1 : topology.weightOf(id)),
     isFull: () => limit?.isFull,
-    lacksSessions: () => (topology.placement() === undefined ? !backend.hasAllLocally : topology.isCovered === false),
+    isForeign: key => topology.foreign?.has(key) === true,
+    lacksSessions() {
+      if (topology.foreign !== undefined)
+        return !store.ready || topology.foreign.status().members.some(({ isSilent }) => isSilent)
+      return topology.placement() === undefined ? !backend.hasAllLocally : topology.isCovered === false
+    },
     // A listener of the users' event `ended` would make this member watch every session in its near cache.
     onForcedLogout: listener =>
       replicated.onChange(change => {
@@ -36,6 +41,10 @@ export function awaitedAtStart(
   if (storage?.isReading === true) return 'its disk to be read'
   const disks = replica.kept.awaited.pending
   if (disks.length > 0) return `${listed(disks)}, whose disk may have newer sessions (option awaitMembersMs)`
+  if (replica.ready && topology.foreign !== undefined) {
+    const { product, members } = topology.foreign.status()
+    return `the sessions of the ${product} cluster${members.length === 0 ? '' : ` (${listed(members.map(({ address }) => address))})`}`
+  }
   const owners = [local, ...hosts].filter(({ id }) => topology.weightOf?.(id) !== 0)
   if (owners.length === 0) return 'a session server, because every member that it has found has sessions.weight 0'
   const donors = (replica.ready ? owners : hosts).filter(({ id }) => id !== local.id).map(({ name }) => name)

@@ -50,7 +50,14 @@ export class TomcatBackend implements SessionBackend {
     this.topology = {
       kind: 'replicated',
       copiesMax: undefined,
-      owners: () => [channel.local.name, ...member.broadcast.receivers.map(nameOf)],
+      owners(id) {
+        const key = context.keyOf(id)
+        const isShared = key === undefined ? !settings.leaving : member.store.has(key)
+        return [
+          channel.local.name,
+          ...(isShared ? member.broadcast.receivers.map(nameOf) : channel.hosts.map(({ name }) => name)),
+        ]
+      },
       ownership: key => (this.store.has(key) ? { isPrimary: true, isInSync: true } : undefined),
       routeOf: () => undefined,
       serve: () => {},
@@ -58,6 +65,7 @@ export class TomcatBackend implements SessionBackend {
       placement: () => undefined,
       foreign: {
         status: () => member.status(),
+        has: key => member.store.has(key),
         cookie: { ...settings.cookie, fullId: id => member.table.find(id)?.session.fullId },
       },
     }

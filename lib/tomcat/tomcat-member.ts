@@ -5,6 +5,7 @@ import { TribelineError } from '../errors.js'
 import { addressText, isLoopback } from '../membership/address-text.js'
 import type { Dot } from '../replication/model/stamp.js'
 import type { Timer } from '../runtime/runtime.js'
+import { pollUntil } from '../runtime/waiting.js'
 import { endingOf } from '../session/session-ending.js'
 import { printable, UnreadableError } from './bytes.js'
 import { Problems } from './problems.js'
@@ -44,6 +45,8 @@ export class TomcatMember {
   readonly #expiry: Timer
   /** The members that have shown that they have the context, with the latest write of those that are Node. */
   readonly #holders = new WeakMap<Peer, Dot | undefined>()
+  /** Also those that have only asked for its sessions. */
+  readonly #withContext = new WeakSet<Peer>()
   /** Undefined after the start. */
   #fetch: StateFetch | undefined
   #isContextKnown = false
@@ -103,7 +106,11 @@ export class TomcatMember {
     })
     this.#expiry = startExpiry(clock, table, this.store, () => this.hearsAll)
     this.#fetch = new StateFetch({ ...parts, timeoutMs: settings.stateTransferTimeoutMs })
-    this.ready = this.#join(host, this.#fetch)
+    this.ready = this.#join(host, this.#fetch, async () => {
+      await replicated.scope.ready
+      const areHeard = (): boolean => channel.hosts.every(one => peers.all.some(({ node }) => node?.name === one.name))
+      await pollUntil(clock, areHeard, settings.membership.dropTime)
+    })
   }
 
   /** Whether no member is silent. */
@@ -121,7 +128,11 @@ export class TomcatMember {
 
   status(): ForeignStatus {
     const { peers, local } = this.#channel
-    const members = this.#tomcats.map(peer => ({ address: peer.address, isSilent: peers.isSilent(peer) }))
+    const members = this.#tomcats.map(peer => ({
+      address: peer.address,
+      isSilent: peers.isSilent(peer),
+      hasSessions: this.#withContext.has(peer),
+    }))
     const silent = this.broadcast.receivers.find(peer => peers.isSilent(peer))
     return {
       product: 'Tomcat',
@@ -143,11 +154,18 @@ export class TomcatMember {
     return this.#channel.peers.oldestFirst.filter(({ node }) => node === undefined)
   }
 
-  async #join(host: string, fetch: StateFetch): Promise<void> {
+  /** `awaitGroup` waits for the members of our own group. Tribes alone overlooks those that are too busy for a heartbeat. */
+  async #join(host: string, fetch: StateFetch, awaitGroup: () => Promise<void>): Promise<void> {
     try {
       await this.#channel.start(host)
+      let donor = await fetch.run()
+      if (donor === undefined) {
+        const asked = new Set(this.#channel.peers.all)
+        await awaitGroup()
+        if (this.#channel.peers.all.some(peer => !asked.has(peer))) donor = await fetch.run()
+      }
       // If a Node member gave the sessions, it has checked the name of the context.
-      if ((await fetch.run()) !== undefined) this.#isContextKnown = true
+      if (donor !== undefined) this.#isContextKnown = true
     } catch (error) {
       if (!(error instanceof UnreadableError)) throw error
       throw new TomcatJoinError([error.message, this.#problems.hint ?? []].flat().join('. '))
@@ -169,7 +187,13 @@ export class TomcatMember {
 
   #whyAlone(): string | undefined {
     const { leaving, context } = this.#settings
-    if (leaving || this.#fetch !== undefined) return undefined
+    if (this.#fetch !== undefined) return undefined
+    if (leaving) {
+      const running = this.#tomcats.find(peer => this.#withContext.has(peer))
+      return (
+        running && `The Tomcat at ${running.address} still runs, but gets no new sessions because of the option leaving`
+      )
+    }
     if (this.#tomcats.length === 0)
       return [`No Tomcat is found ${this.#channel.where}`, this.#problems.hint ?? []].flat().join('. ')
     if (this.#isContextKnown) return undefined
@@ -183,6 +207,8 @@ export class TomcatMember {
     if (kind === 'getAll') void this.#donor.answer(context, from, body)
     if (context !== this.#settings.context) return void (this.#otherContext = printable(context))
     if (kind !== 'noContext' && from.node === undefined) this.#isContextKnown = true
+    if (kind === 'noContext') this.#withContext.delete(from)
+    else this.#withContext.add(from)
     if (kind === 'getAll' || kind === 'noContext') this.#holders.delete(from)
     else this.#noteWrite(from, readLabel(message.label)?.dot)
     if (this.#fetch !== undefined) this.#fetch.receive(message, from)

@@ -7,7 +7,8 @@ import test, { type ExecutionContext } from 'ava'
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
 import { AdminService, adminHandler } from '../../lib/admin/index.js'
 import type { Cluster } from '../../lib/index.js'
-import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
+import { tomcatHome } from '../../lib/tomcat/index.js'
+import { loopbackGroup, multicastPort, until } from '../helpers/loopback-cluster.js'
 
 /** Checks of accessibility, contrast included. */
 const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
@@ -87,6 +88,16 @@ inBrowser('the page shows the cluster, and what goes wrong', async (t, browser) 
   await page.getByText('b does not answer any more').waitFor()
   await page.getByRole('button', { name: 'Find' }).click()
   await page.getByText('The list may be incomplete: b is missing').waitFor()
+  t.deepEqual(faults, [])
+})
+
+inBrowser('the page says that no Tomcat is found', async (t, browser) => {
+  const home = tomcatHome({ context: '', membership: { port: multicastPort() }, receiver: { port: 0 } })
+  const a = await loopbackGroup(t)('a', { sessions: { home } })
+  a.sessions.create()
+  const { page, faults } = await open(t, browser, a)
+  t.regex(String(await page.getByRole('region', { name: 'Tomcat servers' }).textContent()), /None\s+Shared sessions: 1/)
+  t.regex(String(await page.locator('#problems').textContent()), /No Tomcat is found/)
   t.deepEqual(faults, [])
 })
 

@@ -6,6 +6,7 @@ import { freePort } from '../../examples/demo/free-port.js'
 import { type Cluster, type ClusterOptions, createCluster } from '../../lib/index.js'
 import { createNodeRuntime } from '../../lib/runtime/node-runtime.js'
 import type { Clock, Network, Runtime } from '../../lib/runtime/runtime.js'
+import { tomcatHome } from '../../lib/tomcat/index.js'
 import { encodeFrame } from '../../lib/wire/codec.js'
 import { multicastPort } from '../helpers/loopback-cluster.js'
 import { command, dialledIn, runHere, secretFile } from '../integration/cli-helpers.js'
@@ -62,6 +63,15 @@ test.serial('all is well: the doctor names the server that a new one would find'
   t.is(await doctor.ended, 0)
   t.regex(doctor.output(), /^All is well: a server of the group "test-\w+" with these options finds web1\.\n/)
   t.is(doctor.errors(), '')
+})
+
+test.serial('with --tomcat, the doctor says why a server has no Tomcat', async t => {
+  const group = groupName()
+  const home = tomcatHome({ context: '', membership: { port: multicastPort() }, receiver: { port: 0 } })
+  const web = await member(t, 'web1', { group, sessions: { home } })
+  const verdict = await verdictOf(['--tomcat', '--group', group, '--member', at(web)])
+  t.deepEqual([verdict.code, verdict.causes], [1, ['tomcat']])
+  t.regex(verdict.firstLine, /^web1: No Tomcat is found/)
 })
 
 test.serial('all is well by multicast, also for a server that runs already', async t => {

@@ -69,6 +69,17 @@ test('a change that overtakes its session waits for five seconds, and a repeated
   ])
 })
 
+test('a start that waits for the sessions says so', async t => {
+  const { sim } = await scripted()
+  const warnings: string[] = []
+  process.on('warning', ({ message }) => warnings.push(message))
+  sim.crash('a')
+  sim.start('b')
+  await sim.run(40_000)
+  await new Promise(resolve => setImmediate(resolve))
+  t.regex(warnings.join(), /waits for the sessions of the Tomcat cluster/)
+})
+
 test('a request waits for an unknown id, but only once', async t => {
   const { sim, sessions, send } = await scripted()
   const found = ['A', 'B'].map(id => sessions.load?.(id)?.then(() => sessions.find(id)?.id))

@@ -76,6 +76,19 @@ function showReport(report) {
   memberCount = members.length
   memberTable.show(members)
   showRebalancing(members.filter(({ status }) => status?.rebalancing !== undefined))
+  showForeign(report)
+}
+
+/** @param {Report} report */
+function showForeign({ foreign }) {
+  part('foreign').hidden = foreign === undefined
+  if (foreign === undefined) return
+  const { product, members, sessions, isLeaving } = foreign
+  const servers = members.map(({ address, isSilent }) => visible(address) + (isSilent ? ' does not answer' : ''))
+  part('foreign-title').textContent = `${product} servers`
+  part('foreign-servers').replaceChildren(...(servers.length > 0 ? servers : ['None']).map(text => element('li', text)))
+  part('foreign-sessions').textContent =
+    `${isLeaving ? `Leaving ${product}. Old sessions left` : 'Shared sessions'}: ${sessions.toLocaleString()}`
 }
 
 /** @param {readonly MemberReport[]} members those that can move clients */
@@ -156,7 +169,8 @@ function finishRow(member, row) {
  * @param {NonNullable<MemberReport['status']>} status
  * @param {number | undefined} behind
  */
-function copyOf({ placement, isInGrid }, behind) {
+function copyOf({ placement, isInGrid, foreign }, behind) {
+  if (foreign !== undefined && !foreign.isLeaving) return `shared with ${foreign.product}`
   if (isInGrid === true) return 'those in use'
   if (placement !== undefined) return `${Math.round((placement.held * 100) / placement.partitions)} % of all sessions`
   if (behind === undefined) return '–'

@@ -25,6 +25,7 @@ export type Cause =
   | 'full'
   | 'apart'
   | 'nobody'
+  | 'tomcat'
 
 /** One problem, and what to do about it. */
 export interface Finding {

@@ -1,16 +1,21 @@
+import type { ClusterReport } from '../../admin/index.js'
 import { resolveClusterOptions } from '../../cluster/cluster-options.js'
 import { addressText } from '../../membership/address-text.js'
 import { clusterOptionsOf, explained, GROUP_FLAGS, RECEIVER_FLAGS } from '../cluster-flags.js'
 import { type Call, type Command, ExitCode, type Values } from '../command.js'
+import { connected } from '../connection.js'
+import { foreignLines } from '../foreign-lines.js'
 import { aborted } from '../stopping.js'
 import { jsonOf, printable } from '../terminal.js'
 import { type Diagnosis, diagnose } from './diagnosis.js'
 import type { Answer, Evidence } from './evidence.js'
 import { examine } from './examination.js'
+import { aboutTomcats } from './tomcats.js'
 
 const FLAGS = {
   ...GROUP_FLAGS,
   ...RECEIVER_FLAGS,
+  tomcat: { about: 'Also connects to the servers, as status does, and asks them about their Tomcats' },
   json: { about: 'Prints the result as JSON' },
 } as const
 
@@ -28,24 +33,40 @@ export const doctor: Command = {
   run: runDoctor,
 }
 
-async function runDoctor({ values, terminal, runtime, stop }: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
+async function runDoctor(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
+  const { values, terminal, runtime, stop } = call
   const options = clusterOptionsOf(FLAGS, values, terminal)
   const { channel } = await explained(FLAGS, () => resolveClusterOptions(options, 'doctor'))
   if (terminal.isInteractive) terminal.warn('Looking around for about three seconds …')
   const evidence = await Promise.race([examine(runtime, channel), aborted(stop)])
   if (evidence === undefined) return ExitCode.interrupted
-  const diagnosis = diagnose(evidence)
+  const canAsk = values.tomcat === true && evidence.port.error === undefined
+  const report = canAsk ? await reportOf(call) : undefined
+  if (stop.aborted) return ExitCode.interrupted
+  const ofGroup = diagnose(evidence)
+  const diagnosis = { ...ofGroup, findings: [...ofGroup.findings, ...(canAsk ? aboutTomcats(report) : [])] }
   const isWell = diagnosis.findings.length === 0
   const [summary = '', ...rest] = linesOf(diagnosis, channel.group).map(printable)
   if (values.json === true) {
     const { findings, others } = diagnosis
-    terminal.print(jsonOf({ well: isWell, summary, findings, others, tried: triedIn(evidence) }))
+    terminal.print(
+      jsonOf({ well: isWell, summary, findings, others, foreign: report?.foreign, tried: triedIn(evidence) }),
+    )
     return isWell ? ExitCode.done : ExitCode.failed
   }
   terminal.print(terminal.style(isWell ? 'green' : 'red', summary))
-  for (const line of rest) terminal.print(line)
+  for (const line of [...rest, ...(report === undefined ? [] : foreignLines(report))]) terminal.print(line)
   terminal.print(terminal.style('dim', `\n${['Tried:', ...triedIn(evidence).map(printable)].join('\n  ')}`))
   return isWell ? ExitCode.done : ExitCode.failed
+}
+
+async function reportOf(call: Call<Values<typeof FLAGS>>): Promise<ClusterReport | undefined> {
+  let report: ClusterReport | undefined
+  await connected(call, FLAGS, 'doctor', async ({ admin }) => {
+    report = await admin.report()
+    return ExitCode.done
+  })
+  return report
 }
 
 function linesOf({ findings, others }: Diagnosis, group: string): string[] {
