@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
-import { rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { type Block, blocksOf, manualBlocks } from './manual-blocks.js'
 
 const ROOT = 'node_modules/tribeline'
@@ -28,8 +28,13 @@ interface Trial {
   /** A further check, when the visits are counted. */
   readonly check?: (code: string) => void
   readonly isAlone?: boolean
+  /** Where the visits are counted. */
+  readonly path?: string
 }
 
+const SERVER_XML = `<Server><Service><Engine name="Catalina" defaultHost="localhost">
+<Cluster className="org.apache.catalina.ha.tcp.SimpleTcpCluster" channelSendOptions="6"/><Host name="localhost"/>
+</Engine></Service></Server>`
 const REDIS = "redis-server --bind 127.0.0.1 --save ''"
 const answers = (path: string, pattern: RegExp) => (): void => assert.match(curl(`localhost:8080${path}`), pattern)
 
@@ -87,6 +92,8 @@ const TRIALS: Readonly<Record<string, Trial>> = {
   },
   'session-servers.md js 1': { beside: codeOf('session-servers.md sh 1') },
   'testing.md js 1': { isAlone: true },
+  'tomcat.md js 1': { path: '/shop' },
+  'tomcat.md js 2': { path: '/shop', program: code => codeOf('tomcat.md js 1').replace(/^const home.*/m, code) },
 }
 
 /** On a busy machine, `status` and `doctor` rightly report a problem. Every other command must succeed. */
@@ -110,7 +117,13 @@ function tryReadme(): void {
 }
 
 async function tryBlock({ name, code }: Block): Promise<void> {
-  const { program = code.includes('process.env.PORT') ? String : served, beside, check, isAlone } = TRIALS[name] ?? {}
+  const {
+    program = code.includes('process.env.PORT') ? String : served,
+    beside,
+    check,
+    isAlone,
+    path = '',
+  } = TRIALS[name] ?? {}
   const children: ChildProcess[] = []
   const start = (command: string, env = {}): number =>
     children.push(
@@ -126,7 +139,7 @@ async function tryBlock({ name, code }: Block): Promise<void> {
     if (beside !== undefined) start(beside)
     for (const [visit, server] of (isAlone ? [0, 0] : [0, 1, 0]).entries()) {
       if (visit === server) start('node server.mjs', { PORT: 8_080 + server, NAME: `web${server + 1}` })
-      assert.equal(curl(`localhost:${8_080 + server}`), `visit ${visit + 1}`, name)
+      assert.equal(curl(`localhost:${8_080 + server}${path}`), `visit ${visit + 1}`, name)
     }
     check?.(code)
     console.log(`PASS ${name}`)
@@ -140,6 +153,8 @@ async function tryBlock({ name, code }: Block): Promise<void> {
 if (process.argv[2] === 'readme') tryReadme()
 else {
   Object.assign(process.env, { CLUSTER_SECRET: randomUUID(), SESSION_SECRET: randomUUID() })
+  mkdirSync('conf')
+  writeFileSync('conf/server.xml', SERVER_XML)
   for (const block of blocks)
     if (!Object.values(TRIALS).some(({ beside }) => beside === block.code)) await tryBlock(block)
 }
