@@ -1,7 +1,8 @@
 import type { IncomingMessage } from 'node:http'
-import type { ExecutionContext, TestFn } from 'ava'
+import type { ExecutionContext } from 'ava'
 import { sign } from 'cookie-signature'
-import type { RequestSession } from '../../lib/http/index.js'
+import type { CookieRouting, RequestSession } from '../../lib/http/index.js'
+import type { SessionHost } from '../../lib/http/requests/session-host.js'
 import type { SessionMove, SessionOptions } from '../../lib/http/requests/session-options.js'
 import { inMemory, type SessionPlace } from './session-places.js'
 
@@ -108,20 +109,33 @@ export function gate(): { readonly opened: Promise<void>; open(): void } {
   return { opened, open: () => open() }
 }
 
+/** Adds a test. */
+export type Register = (title: string, body: (t: ExecutionContext) => Promise<void>) => void
+
+/** The default routing, unless the cluster needs another. */
+export function routingOf({ sessions }: SessionHost): CookieRouting {
+  return sessions.foreignCookie === undefined ? 'cookie' : 'tomcat'
+}
+
 /** Tests that every adapter must pass, over real HTTP, wherever the sessions lie. */
-export function adapterSuite(test: TestFn, adapter: Adapter, place: SessionPlace = inMemory): void {
+export function adapterSuite(test: Register, adapter: Adapter, place: SessionPlace = inMemory): void {
   const check = (title: string, body: (t: ExecutionContext) => Promise<void>): void => {
     test(`${adapter.name}: ${title}`, body)
   }
-  const { serve } = adapter
+  const serve: Adapter['serve'] = (t, options, ...rest) =>
+    adapter.serve(t, { routing: routingOf(options.cluster), ...options }, ...rest)
 
   check('a new session can be read and written, and its cookie is sent once', async t => {
     const [cluster] = await place.members(t, 1)
     const browser = new Browser(await serve(t, { cluster, secret }, counting))
     const first = await browser.get('/')
     t.deepEqual([first.status, first.text], [200, '1'])
-    t.regex(String(named(first.set, SID)), /^tribeline\.sid=s%3A[^;]+; Path=\/; HttpOnly; SameSite=Lax$/)
-    t.regex(String(named(first.set, 'tribeline_route')), /^tribeline_route=node1; Path=\/; HttpOnly; SameSite=Lax$/)
+    if (routingOf(cluster) === 'tomcat')
+      t.regex(String(named(first.set, SID)), /=[\dA-F]{32}\.\w+; Path=\/; HttpOnly; SameSite=Lax$/)
+    else {
+      t.regex(String(named(first.set, SID)), /^tribeline\.sid=s%3A[^;]+; Path=\/; HttpOnly; SameSite=Lax$/)
+      t.regex(String(named(first.set, 'tribeline_route')), /^tribeline_route=node1; Path=\/; HttpOnly; SameSite=Lax$/)
+    }
     const second = await browser.get('/')
     t.deepEqual([second.text, second.set.length], ['2', 1])
     t.truthy(named(second.set, 'tribeline_seen'), 'the write')
@@ -153,7 +167,7 @@ export function adapterSuite(test: TestFn, adapter: Adapter, place: SessionPlace
       const { text, set } = await browser.get('/')
       t.is(text, expected)
       t.regex(String(named(set, SID)), /Max-Age=90/)
-      t.regex(String(named(set, 'tribeline_route')), /Max-Age=90/)
+      if (routingOf(cluster) === 'cookie') t.regex(String(named(set, 'tribeline_route')), /Max-Age=90/)
     }
     t.is([...cluster.sessions][0]?.maxInactiveInterval, 90)
   })

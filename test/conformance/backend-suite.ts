@@ -1,14 +1,14 @@
 import { isDeepStrictEqual, promisify } from 'node:util'
-import type { ExecutionContext, SerialFn } from 'ava'
+import type { ExecutionContext } from 'ava'
 import type { SessionData } from 'express-session'
 import type { Cluster } from '../../lib/cluster/cluster.js'
 import type { ClusterOptions } from '../../lib/cluster/cluster-options.js'
 import { mapLimited } from '../../lib/collections/map-limited.js'
 import { TribelineStore } from '../../lib/http/stores/express-session.js'
 import type { Session } from '../../lib/session/session.js'
-import { Browser, gate } from './adapter-suite.js'
+import { Browser, gate, type Register } from './adapter-suite.js'
 import type { FrontEnd } from './front-ends.js'
-import { cartAt, frontEnds, nextId } from './front-ends.js'
+import { cartAt, frontEndsOf, nextId } from './front-ends.js'
 import type { Group, SetUp } from './set-ups.js'
 
 const UNAVAILABLE = { code: 'SESSION_UNAVAILABLE' }
@@ -18,8 +18,9 @@ const IDS = Array.from({ length: 24 }, (_, n) => `session-${n * 7_919}`)
  * The promises of `lib/docs/promises.md`, for one set-up. Each title begins with the row of its table. Most tests write on one member,
  * act on a second one, and check on a third.
  */
-export function backendSuite(test: SerialFn, setUp: SetUp): void {
+export function backendSuite(test: Register, setUp: SetUp): void {
   const { kind, isDurable } = setUp
+  const hasAll = kind === 'delta' || kind === 'tomcat'
   const check = (
     title: string,
     body: (t: ExecutionContext, group: Group) => Promise<void>,
@@ -65,7 +66,7 @@ export function backendSuite(test: SerialFn, setUp: SetUp): void {
 
   check('dropped change: one that is too large gets 500 and changes nothing', async (t, group) => {
     const [a, b] = group.web
-    for (const front of frontEnds) {
+    for (const front of frontEndsOf(a)) {
       const [here, there] = [await front.serve(t, a), await front.serve(t, b)]
       const browser = new Browser(here)
       await group.settled(cartAt(browser, here, '/?cart=old'))
@@ -100,7 +101,7 @@ export function backendSuite(test: SerialFn, setUp: SetUp): void {
       group.heal()
       t.is(
         results.some(({ isRefused }) => isRefused),
-        kind !== 'delta',
+        !hasAll,
       )
       for (const { browser, ports, result, isRefused, isLogout } of results) {
         if (!isRefused) await eventually(t, group, () => group.settled(cartAt(browser, ports[0])), result)
@@ -251,12 +252,13 @@ export function backendSuite(test: SerialFn, setUp: SetUp): void {
     await logIn(group, a, IDS)
     group.isolate(b)
     await group.elapse(kind === 'redis' ? 0 : 20_000)
-    const store = storeOf(b)
-    if (kind === 'delta') t.is(await group.settled(store.length()), IDS.length)
-    else
+    if (hasAll) t.is([...(await group.settled(b.sessions.scan('')))].length, IDS.length)
+    else {
+      const store = storeOf(b)
       for (const call of [store.length, store.all, store.clear])
         await t.throwsAsync(group.settled<unknown>(call()), UNAVAILABLE)
-    t.is((await group.settled(b.users.listSessions('ann'))).isComplete, kind === 'delta')
+    }
+    t.is((await group.settled(b.users.listSessions('ann'))).isComplete, hasAll)
     t.not(await group.settled(b.users.endAll('ann').then(({ outcome }) => outcome, String)), 'met')
   })
 
@@ -289,12 +291,10 @@ export function backendSuite(test: SerialFn, setUp: SetUp): void {
         group,
         () =>
           group.settled(
-            storeOf(b)
-              .length()
-              .then(
-                () => true,
-                () => false,
-              ),
+            b.sessions.scan('').then(
+              () => true,
+              () => false,
+            ),
           ),
         true,
       )
@@ -380,7 +380,7 @@ function idsAround(t: ExecutionContext, member: Cluster): () => string {
 async function visitorsOf(t: ExecutionContext, group: Group, first: Cluster, second: Cluster) {
   let midway = (): unknown => undefined
   const all: { front: FrontEnd; browser: Browser; ports: readonly [number, number]; isLogout: boolean }[] = []
-  for (const front of frontEnds) {
+  for (const front of frontEndsOf(first)) {
     const ports = [
       await front.serve(t, first, undefined, idsAround(t, second)),
       await front.serve(t, second, () => midway()),

@@ -1,6 +1,6 @@
 import type { ExecutionContext } from 'ava'
 import type { Cluster } from '../../lib/cluster/cluster.js'
-import { type Browser, secret } from './adapter-suite.js'
+import { type Browser, routingOf, secret } from './adapter-suite.js'
 import { adapters } from './adapters.js'
 import { serveDropIn } from './drop-in.js'
 import type { Bag } from './session-libraries.js'
@@ -42,7 +42,7 @@ export const frontEnds: readonly FrontEnd[] = [
       name: adapter.name,
       breaks: false,
       serve: (t, cluster, midway) =>
-        adapter.serve(t, { cluster, secret, onError: () => {} }, async visit => {
+        adapter.serve(t, { cluster, secret, routing: routingOf(cluster), onError: () => {} }, async visit => {
           const { session } = visit
           if ((await handle(visit.url, session, midway)) === undefined) return JSON.stringify({ cart: session.cart })
           visit.end()
@@ -73,6 +73,11 @@ export const frontEnds: readonly FrontEnd[] = [
     }),
   ),
 ]
+
+/** Other session libraries cannot use the cookie of Tomcat. */
+export function frontEndsOf(cluster: Cluster): readonly FrontEnd[] {
+  return routingOf(cluster) === 'tomcat' ? frontEnds.slice(0, adapters.length) : frontEnds
+}
 
 /** The cart in a response, `none` without one, its status if it is an error, or `broken`. A 503 must say when to try again. */
 export async function cartAt(browser: Browser, port: number, path = '/'): Promise<string> {

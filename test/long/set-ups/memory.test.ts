@@ -1,11 +1,11 @@
 import test from 'ava'
 import { SessionUnavailableError } from '../../../lib/errors.js'
-import { Browser, secret } from '../../conformance/adapter-suite.js'
+import { Browser, routingOf, secret } from '../../conformance/adapter-suite.js'
 import { adapters } from '../../conformance/adapters.js'
 import { logIn, usersAt } from '../../conformance/backend-suite.js'
-import { cartAt, frontEnds } from '../../conformance/front-ends.js'
+import { cartAt, frontEndsOf } from '../../conformance/front-ends.js'
 import type { Group } from '../../conformance/set-ups.js'
-import { EMBEDDED } from '../../conformance/set-ups.js'
+import { EMBEDDED, TOMCAT } from '../../conformance/set-ups.js'
 
 const warnings: string[] = []
 process.removeAllListeners('warning').on('warning', ({ code, message }: NodeJS.ErrnoException) => {
@@ -32,12 +32,12 @@ function mostOwned({ all }: Group): number {
   return Math.max(...running.map(member => member.sessions.size - (member.stats().placement?.cached ?? 0)))
 }
 
-for (const setUp of EMBEDDED) {
+for (const setUp of [...EMBEDDED, TOMCAT]) {
   test.serial(`${setUp.name}: memory: at the limit new sessions get 503, and existing ones go on`, async t => {
     const group = await setUp.start(t, { sessions: { maxActiveSessions: 30 } })
     const [a] = group.web
     const visitors = await Promise.all(
-      frontEnds.map(async front => ({ front, port: await front.serve(t, a), browser: new Browser(0) })),
+      frontEndsOf(a).map(async front => ({ front, port: await front.serve(t, a), browser: new Browser(0) })),
     )
     for (const { browser, port } of visitors) await group.settled(cartAt(browser, port, '/?cart=old'))
     warnings.length = 0
@@ -50,7 +50,7 @@ for (const setUp of EMBEDDED) {
     t.true(warnings.length >= 1 && warnings.length <= group.all.length, 'one warning for each member at most')
     t.regex(warnings[0] ?? '', /maxActiveSessions \(30\)/)
     const { browser, port } = visitors[0]!
-    const renews = await adapters[0]!.serve(t, { cluster: a, secret }, ({ session }) =>
+    const renews = await adapters[0]!.serve(t, { cluster: a, secret, routing: routingOf(a) }, ({ session }) =>
       JSON.stringify({ cart: session.regenerate(['cart']).cart }),
     )
     t.is(await group.settled(cartAt(browser, renews)), 'new', 'a session can still be regenerated')
