@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http'
 import type { ExecutionContext } from 'ava'
 import { sign } from 'cookie-signature'
-import type { CookieRouting, RequestSession } from '../../lib/http/index.js'
+import type { RequestSession } from '../../lib/http/index.js'
 import type { SessionHost } from '../../lib/http/requests/session-host.js'
 import type { SessionMove, SessionOptions } from '../../lib/http/requests/session-options.js'
 import { inMemory, type SessionPlace } from './session-places.js'
@@ -113,7 +113,7 @@ export function gate(): { readonly opened: Promise<void>; open(): void } {
 export type Register = (title: string, body: (t: ExecutionContext) => Promise<void>) => void
 
 /** The default routing, unless the cluster needs another. */
-export function routingOf({ sessions }: SessionHost): CookieRouting {
+export function routingOf({ sessions }: SessionHost): 'cookie' | 'tomcat' {
   return sessions.foreignCookie === undefined ? 'cookie' : 'tomcat'
 }
 

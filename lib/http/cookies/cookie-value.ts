@@ -1,14 +1,11 @@
-import { isHexId } from '../../backend/hex-ids.js'
-
 /**
  * Where a client's cookies hold the name of the member that served it:
  *
  * - `cookie`: in a cookie of its own.
  * - `suffix`: in the session cookie, after a tilde. Apache reads it with `stickysessionsep=~`.
  * - `jvmRoute`: in the session cookie, after the first dot. Tomcat, JEUS, mod_jk and Apache by default read it there.
- * - `tomcat`: as `jvmRoute`, but the cookie is Tomcat's own, which has no signature.
  */
-export type CookieRouting = 'cookie' | 'suffix' | 'jvmRoute' | 'tomcat'
+export type CookieRouting = 'cookie' | 'suffix' | 'jvmRoute'
 
 /** The parts of a session cookie's value. */
 export interface CookieValue {
@@ -33,7 +30,7 @@ export function writeCookieValue(signed: string, routing: CookieRouting, route: 
   return `${/^[\w-]+$/.test(id) ? id : withoutDots(id)}~${mac}.${route}`
 }
 
-/** Reads a value in any of the signed formats, so that the option `routing` can be changed without logging users out. */
+/** Reads a value in any of the three formats, so that the option `routing` can be changed without logging users out. */
 export function readCookieValue(value: string): CookieValue | undefined {
   if (value.startsWith('s:')) {
     const suffixed = value.includes('~') ? SUFFIXED.exec(value) : null
@@ -46,14 +43,6 @@ export function readCookieValue(value: string): CookieValue | undefined {
   const id = decoded(text)
   if (id === undefined) return undefined
   return { signed: `${id}.${mac.replaceAll('-', '+').replaceAll('_', '/')}`, routing: 'jvmRoute', route }
-}
-
-/** Reads Tomcat's cookie. Nothing signs it, so it must not open the sessions of other routings, whose ids have another form. */
-export function readTomcatValue(
-  value: string,
-): { readonly id: string; readonly route: string | undefined } | undefined {
-  const [, id = '', route] = /^"?(\w+)(?:\.([^"]*))?"?$/.exec(value) ?? []
-  return isHexId(id) ? { id, route } : undefined
 }
 
 function withoutDots(id: string): string {

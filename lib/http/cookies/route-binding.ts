@@ -3,7 +3,7 @@ import { cookieIn, cookiesIn, isRepeated } from './cookie-header.js'
 import type { CookieRouting } from './cookie-value.js'
 import type { SentCookies } from './session-cookie.js'
 
-const ROUTINGS: readonly CookieRouting[] = ['cookie', 'suffix', 'jvmRoute', 'tomcat']
+const ROUTINGS: readonly string[] = ['cookie', 'suffix', 'jvmRoute', 'tomcat']
 const DEFAULT_COOKIE = 'tribeline_route'
 
 /** Tells the load balancer which member served a client last; see `SessionOptions.routing`. */
@@ -23,7 +23,7 @@ export class RouteBinding {
   constructor(
     member: string,
     session: string,
-    { routing = 'cookie', routeCookie }: { routing?: CookieRouting; routeCookie?: string | false },
+    { routing = 'cookie', routeCookie }: { routing?: CookieRouting | 'tomcat'; routeCookie?: string | false },
     isFixed = false,
   ) {
     if (!ROUTINGS.includes(routing)) {
@@ -33,7 +33,7 @@ export class RouteBinding {
       throw new InvalidOptionError('routeCookie', `unset with routing: '${routing}'`, routeCookie)
     }
     this.member = member
-    this.routing = routing
+    this.routing = routing === 'tomcat' ? 'jvmRoute' : routing
     this.cookie = routing === 'cookie' && routeCookie !== false ? (routeCookie ?? DEFAULT_COOKIE) : undefined
     this.#isOn = !isFixed && (routing !== 'cookie' || this.cookie !== undefined)
     this.#carrier = `${this.cookie ?? session}=`

@@ -7,13 +7,7 @@ import { withTrimmed } from '../../security/secrets.js'
 import { cookiesIn, isRepeated, plainCookie } from './cookie-header.js'
 import { lifeSeconds } from './cookie-life.js'
 import { isSecureName, type SessionCookieOptions } from './cookie-options.js'
-import {
-  type CookieRouting,
-  type CookieValue,
-  readCookieValue,
-  readTomcatValue,
-  writeCookieValue,
-} from './cookie-value.js'
+import { type CookieRouting, type CookieValue, readCookieValue, writeCookieValue } from './cookie-value.js'
 import { type IdSigner, idSigner } from './id-signer.js'
 
 /** How many verified cookies are remembered, because it is expensive to verify them. */
@@ -23,8 +17,7 @@ const VERIFIED_LENGTH_MAX = 1_024
 /** Longer cookie values are ignored. */
 const VALUE_LENGTH_MAX = 4096
 /** The form of a member's name. Another route is ignored. */
-const ROUTE = /^[\w-]{1,64}$/
-const NOT_IN_COOKIE = /[^!-~]|[",;\\]/g
+export const ROUTE = /^[\w-]{1,64}$/
 
 const RULES: { readonly [Name in keyof Required<SessionCookieOptions>]: OptionRule<unknown> } = {
   path: custom<unknown>(undefined, "a path: '/' and what follows, without ;", isPath),
@@ -44,7 +37,7 @@ export interface ClientConnection {
 
 /** What a request's cookies say. */
 export interface SentCookies {
-  /** The session's id, if one of the secrets signed it or the cookie is Tomcat's. */
+  /** The session's id, if one of the secrets signed it. */
   readonly id: string | undefined
   /** Name of the member that served the client before. Not signed, so it is only a hint. */
   readonly route: string | undefined
@@ -58,7 +51,8 @@ interface Verified {
   readonly routeCookie: string | undefined
 }
 
-const NO_COOKIES: SentCookies = { id: undefined, route: undefined, isCurrent: true }
+/** A request without a session cookie. */
+export const NO_COOKIES: SentCookies = { id: undefined, route: undefined, isCurrent: true }
 
 /** Reads and writes the session cookie, in the format of express-session or with a route; see {@link CookieValue}. */
 export class SessionCookie {
@@ -143,14 +137,9 @@ export class SessionCookie {
     leftMs: number = Infinity,
     maxAgeMs: number | null = this.options.maxAge ?? null,
   ): string {
+    const value = writeCookieValue((this.#signers[0] as IdSigner).sign(id), this.routing, route)
     // Whole seconds, rounded down: rounded up, the cookie would outlive the session.
     const lastsMs = maxAgeMs === null ? null : Math.min(maxAgeMs, Math.floor(leftMs / 1000) * 1000)
-    if (this.routing === 'tomcat') {
-      // Tomcat does not decode the value.
-      const value = route === '' ? id : `${id}.${route.replace(NOT_IN_COOKIE, '')}`
-      return this.#prefix + value + setCookie(this.name, '', secure, this.options, lastsMs).slice(this.#prefix.length)
-    }
-    const value = writeCookieValue((this.#signers[0] as IdSigner).sign(id), this.routing, route)
     return setCookie(this.name, value, secure, this.options, lastsMs)
   }
 
@@ -183,15 +172,11 @@ export class SessionCookie {
   #parse(header: string, routeCookie: string | undefined, known?: SentCookies): SentCookies {
     const cookies = parseCookie(header)
     const sent = cookies[this.name]
-    if (this.routing === 'tomcat') {
-      const value = readTomcatValue(sent ?? '')
-      return { id: value?.id, route: memberIn(value?.route), isCurrent: true }
-    }
     const value = sent === undefined || sent.length > VALUE_LENGTH_MAX ? undefined : readCookieValue(sent)
     const companion = routeCookie === undefined ? undefined : cookies[routeCookie]
     const route = companion ?? value?.route
     const { id, isCurrent } = known ?? this.#verify(value)
-    return { id, route: memberIn(route), isCurrent }
+    return { id, route: route !== undefined && ROUTE.test(route) ? route : undefined, isCurrent }
   }
 
   /** The id is undefined if none of the secrets signed it. */
@@ -212,12 +197,8 @@ export class SessionCookie {
   }
 }
 
-function memberIn(route: string | undefined): string | undefined {
-  return route !== undefined && ROUTE.test(route) ? route : undefined
-}
-
 /** A copy of a text in its own memory. A slice would keep the whole `Cookie` header in memory. */
-function copied(text: string): string {
+export function copied(text: string): string {
   return Buffer.from(text).toString()
 }
 

@@ -15,6 +15,7 @@ import { RouteBinding } from '../cookies/route-binding.js'
 import { SeenCookie } from '../cookies/seen-cookie.js'
 import type { ClientConnection, SentCookies } from '../cookies/session-cookie.js'
 import { SessionCookie, secretsOf, setCookie } from '../cookies/session-cookie.js'
+import { TomcatCookie } from '../cookies/tomcat-cookie.js'
 import type { Admission, Admitted, GateRequest } from './admission.js'
 import { isPageRequest, PROCEED, redirectTo, SKIP } from './admission.js'
 import { untilFresh } from './after-wait.js'
@@ -80,7 +81,8 @@ export class SessionGate<R> {
     this.access = new SessionAccess(cluster.sessions)
     this.#loader = loader
     this.route = new RouteBinding(cluster.name, name, options, isShared)
-    this.cookie = new SessionCookie(name, secrets, cookie, this.route.routing, signers)
+    const Cookie = routing === 'tomcat' ? TomcatCookie : SessionCookie
+    this.cookie = new Cookie(name, secrets, cookie, this.route.routing, signers)
     const { routeOf } = cluster
     // Without a `seenCookie`, the next member could not wait for the client's last write.
     const rebalancer = seenCookie === false || isShared ? undefined : cluster.rebalancer

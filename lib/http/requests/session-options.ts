@@ -47,7 +47,7 @@ export interface SessionOptions<R> extends Omit<CommitOptions, 'storeEmpty'>, At
    * - `jvmRoute`: the session cookie ends with `.node1`. For Apache by default, mod_jk, JEUS.
    * - `tomcat`: the unsigned `JSESSIONID`. `tomcatHome` requires it, and gives the cookie's name, path and domain.
    */
-  readonly routing?: CookieRouting
+  readonly routing?: CookieRouting | 'tomcat'
   /** Name of the route cookie; false: no such cookie. Only with `routing: 'cookie'`. Default `tribeline_route`. */
   readonly routeCookie?: string | false
   /**
