@@ -135,8 +135,9 @@ export class DeltaManager implements SessionManager {
       idOf: key => (index.shows(key) ? index.id(key) : undefined),
       touch: key => store.touch(key),
       invalidate: (session, how) => this.invalidate(session, how),
-      changeId: (session, options = {}) => this.#writer.changeId(session, this.#backing.newId(session), options),
-      newId: ({ id, key }) => this.#newId(isHexId(id), key),
+      changeId: (session, options = {}) =>
+        this.#writer.changeId(session, this.#backing.newId(session.key, session.id), options),
+      newId: (key, like = '') => this.#newId(isHexId(like), key),
       signals: new SessionSignals(parts.onChange, key => this.#backend.watch(key)),
     }
     this.copiesMax = parts.copiesMax

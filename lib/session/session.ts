@@ -54,7 +54,8 @@ export interface SessionBacking {
   touch(key: RecordKey): void
   invalidate(session: Session, options?: InvalidateOptions): Promise<SendReceipt> | undefined
   changeId(session: Session, options?: CommitOptions): Promise<SendReceipt> | undefined
-  newId(session: Session): string
+  /** `key`: the record that gets the id, if it is stored. `like`: an id whose form it keeps. */
+  newId(key: RecordKey | undefined, like?: string): string
   readonly signals: SessionSignals
 }
 
@@ -321,7 +322,7 @@ export class Session {
 
   /** Gives the session a new id. The next commit writes it, together with the other changes. */
   renewId(): void {
-    this.#id = this.#backing.newId(this)
+    this.#id = this.#backing.newId(this.#key, this.#id)
     if (this.#key !== undefined) this.setReserved(PUBLIC_ID, encodeText(this.#id))
   }
 

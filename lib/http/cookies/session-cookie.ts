@@ -17,7 +17,7 @@ const VERIFIED_LENGTH_MAX = 1_024
 /** Longer cookie values are ignored. */
 const VALUE_LENGTH_MAX = 4096
 /** The form of a member's name. Another route is ignored. */
-export const ROUTE = /^[\w-]{1,64}$/
+export const ROUTE: RegExp = /^[\w-]{1,64}$/
 
 const RULES: { readonly [Name in keyof Required<SessionCookieOptions>]: OptionRule<unknown> } = {
   path: custom<unknown>(undefined, "a path: '/' and what follows, without ;", isPath),
