@@ -20,7 +20,7 @@ export interface AdminHost {
     /** Brings a session here that other members hold. Unset: every member holds every session. */
     load?: ((id: string) => Promise<unknown> | undefined) | undefined
   }
-  readonly users: Users
+  readonly users: Pick<Users, 'end' | 'endAll' | 'sessions'>
   /** The records that every member holds. */
   readonly replication: {
     readonly replica: AdminStore & {
