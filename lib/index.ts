@@ -57,12 +57,6 @@ export type { ReplicationRules } from './replication/model/test-rules.js'
 export type { SessionStorage } from './replication/record-keeper.js'
 export type { HandOverReport } from './replication/repair/hand-over.js'
 export type { ScopeStats } from './replication/replica-scope.js'
-export {
-  type AckOptions,
-  ReplicatedMap,
-  type ReplicatedMapEvents,
-  type ReplicatedMapStats,
-} from './replication/replicated-map.js'
 export type * from './runtime/runtime.js'
 export { readSecrets, type SecretSource } from './security/secrets.js'
 export type { SecurityOptions } from './security/security-options.js'
@@ -87,6 +81,21 @@ export type {
   ViewOptions,
   WriteWhereabouts,
 } from './session/session-manager.js'
+export {
+  type Count,
+  type Counters,
+  type CountersOptions,
+  type CountOptions,
+  CountUnavailableError,
+} from './shared/counters.js'
+export type { Leader, LeaderEvents, LeaderOptions } from './shared/leader.js'
+export type { MapOptions, MapSetOptions } from './shared/replicated-map.js'
+export {
+  type AckOptions,
+  ReplicatedMap,
+  type ReplicatedMapEvents,
+  type ReplicatedMapStats,
+} from './shared/replicated-map.js'
 export type { MemberOutcome } from './transport/types.js'
 export type { LoginPolicy, UsersOptions, WhenFull } from './users/login-policy.js'
 export type { LoginWriteOptions } from './users/login-writer.js'

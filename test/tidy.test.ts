@@ -20,6 +20,8 @@ const ROOMS = [
   'replication/endings',
   'replication/repair',
   'replication',
+  'shared',
+  'deploy',
   'backend',
   'placement',
   'session',

@@ -5,20 +5,23 @@ import type { ExternalStatus, ForeignStatus, PlacementStats } from '../backend/t
 import { Rebalancer } from '../balance/rebalancer.js'
 import { Channel } from '../channel/channel.js'
 import { Emitter } from '../emitter.js'
-import { InvalidOptionError, InvalidStateError } from '../errors.js'
+import { InvalidStateError } from '../errors.js'
 import type { SessionHost } from '../http/requests/session-host.js'
 import type { ClusterState } from '../http/service/readiness.js'
 import { brand } from '../library-copies.js'
 import type { AloneReport } from '../membership/discovery/solitude.js'
 import type { Member } from '../membership/member.js'
 import { checkWeight } from '../placement/placement-options.js'
-import type { ReplicaScope, ScopeEnvironment, ScopeStats } from '../replication/replica-scope.js'
-import { ReplicatedMap } from '../replication/replicated-map.js'
+import type { ReplicaScope, ScopeStats } from '../replication/replica-scope.js'
 import { untilFlushed } from '../replication/until-flushed.js'
 import { createNodeRuntime } from '../runtime/node-runtime.js'
 import type { Runtime } from '../runtime/runtime.js'
 import type { DeltaManager } from '../session/delta-manager.js'
 import type { SessionStats } from '../session/session-manager.js'
+import type { Counters, CountersOptions } from '../shared/counters.js'
+import type { Leader, LeaderOptions } from '../shared/leader.js'
+import type { MapOptions, ReplicatedMap } from '../shared/replicated-map.js'
+import { SharedState } from '../shared/shared-state.js'
 import type { Users } from '../users/users.js'
 import type { ClusterOptionsInput } from './cluster-options.js'
 import {
@@ -33,8 +36,6 @@ import { DuplicateNames } from './duplicate-names.js'
 import { adminPartsOf, awaitedAtStart } from './health.js'
 import { SessionLayer } from './session-layer.js'
 import { StartWatch } from './start-watch.js'
-
-const MAP_TOPIC_PREFIX = '~map:'
 
 /** Events of a Cluster. It reports another member only after it has a working connection to that member. */
 export interface ClusterEvents {
@@ -84,7 +85,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   readonly channel: Channel
   readonly #runtime: Runtime
   readonly #options: ResolvedClusterOptions
-  readonly #maps = new Map<string, ReplicatedMap<unknown>>()
+  readonly #shared: SharedState
   readonly #departures: Departures
   readonly #start: StartWatch
   readonly #layer: SessionLayer
@@ -122,7 +123,10 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     channel.on('clockDivergence', (member, aheadMs) => this.emit('clockDivergence', member, aheadMs))
     channel.on('alone', report => this.emit('alone', report))
     this.#departures = new Departures(channel)
-    this.#layer = new SessionLayer(runtime, channel, options, this.#departures.isLeaving)
+    const { isLeaving } = this.#departures
+    const hasLeft = (): boolean => this.#left !== undefined
+    this.#shared = new SharedState({ runtime, channel, replication: options.replication, isLeaving, hasLeft })
+    this.#layer = new SessionLayer(runtime, channel, options, isLeaving)
     const { backend } = this.#layer
     this.#backend = backend
     this.routeOf = backend.topology.kind === 'partitioned' ? id => backend.topology.routeOf(id) : undefined
@@ -221,19 +225,21 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
    * Returns the replicated map with this name, which all members share; each call returns the same object. Await its
    * `ready` before you conclude that an entry does not exist.
    *
-   * @throws {InvalidOptionError} if the name is not 1 to 64 letters, digits or `-_.:`
+   * @throws {InvalidOptionError} if the name is not 1 to 64 letters, digits or `-_.:`, or an option differs from the first call
    * @throws {InvalidStateError} after `leave`, or if the channel already has 1,024 topics
    */
-  map<V>(name: string): ReplicatedMap<V> {
-    if (typeof name !== 'string' || !/^[\w.:-]{1,64}$/.test(name))
-      throw new InvalidOptionError('name', '1 to 64 letters, digits or -_.:', name)
-    if (this.#left !== undefined) throw new InvalidStateError('a running cluster', 'stopped')
-    let map = this.#maps.get(name)
-    if (map === undefined) {
-      map = new ReplicatedMap<unknown>(this.#environment(MAP_TOPIC_PREFIX + name), this.#options.replication)
-      this.#maps.set(name, map)
-    }
-    return map as ReplicatedMap<V>
+  map<V>(name: string, options?: MapOptions): ReplicatedMap<V> {
+    return this.#shared.map(name, options) as ReplicatedMap<V>
+  }
+
+  /** Returns the counters with this name, for rate limits. Names, repeated calls and errors are as with {@link map}. */
+  counters(name: string, options?: CountersOptions): Counters {
+    return this.#shared.counters(name, options)
+  }
+
+  /** Makes this member a candidate to lead under this name. Names, repeated calls and errors are as with {@link map}. */
+  leader(name: string, options?: LeaderOptions): Leader {
+    return this.#shared.leader(name, options)
   }
 
   /** Returns a copy of the current figures. Counters count since the start of this process. */
@@ -301,7 +307,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
         },
         endConnections: () => this.#ending.abort(),
         handOver: (timeoutMs, signal) =>
-          Promise.all([this.#backend, ...this.#maps.values()].map(part => part.handOver(timeoutMs, signal))),
+          Promise.all([this.#backend, ...this.#shared.replicated].map(part => part.handOver(timeoutMs, signal))),
         leave: () => this.leave(),
       },
       options,
@@ -315,10 +321,10 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     this.#ending.abort()
     // A drain has waited as long as its caller allows.
     const areMapsFlushed = (): boolean =>
-      this.#drained !== undefined || [...this.#maps.values()].every(map => map.flush())
+      this.#drained !== undefined || this.#shared.replicated.every(part => part.flush())
     await Promise.all([this.#layer.close(hasJoined), untilFlushed(this.#runtime.clock, areMapsFlushed)])
     this.rebalancer?.close()
-    for (const map of this.#maps.values()) map.close()
+    this.#shared.close()
     await this.channel.stop()
     this.#become('left')
   }
@@ -326,6 +332,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   #become(state: ClusterState): void {
     this.#state = state
     this.#start.stop()
+    if (state === 'draining') this.#shared.stopLeading()
     try {
       this.emit('stateChanged', state)
     } catch (error) {
@@ -334,12 +341,6 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
         throw error
       })
     }
-  }
-
-  #environment(topic: string): ScopeEnvironment {
-    const { clock, random } = this.#runtime
-    const { isLeaving } = this.#departures
-    return { clock, random, isLeaving, openTopic: listener => this.channel.topic(topic, listener, false) }
   }
 }
 

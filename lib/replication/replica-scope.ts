@@ -34,6 +34,8 @@ export interface ScopeListener {
   onChange?(change: RecordChange): void
   /** Called once, when the local copy is complete. */
   onReady?(): void
+  /** Called every `tickMs`. */
+  onTick?(): void
   /** Called for errors that no caller can catch. Default: the first ten become process warnings. */
   onError?(error: unknown, source: ScopeErrorSource): void
 }
@@ -62,6 +64,7 @@ export class ReplicaScope implements Freshness {
   readonly #clock: Clock
   readonly #isLeaving: ScopeEnvironment['isLeaving']
   readonly #tickMs: number
+  readonly #listener: ScopeListener
   #timer: Timer | undefined
   #closed = false
   #freshened: PromiseWithFulfil | undefined
@@ -69,6 +72,7 @@ export class ReplicaScope implements Freshness {
   /** @throws {InvalidOptionError} */
   constructor(env: ScopeEnvironment, options: ReplicaOptionsInput = {}, listener: ScopeListener = {}) {
     this.#clock = env.clock
+    this.#listener = listener
     this.#isLeaving = env.isLeaving
     this.#tickMs = resolveReplicaOptions(options).tickMs
     this.#errors = new ScopeErrors(listener.onError?.bind(listener))
@@ -175,7 +179,10 @@ export class ReplicaScope implements Freshness {
   }
 
   #tick(): void {
-    this.#errors.guard(undefined, () => this.replica.tick())
+    this.#errors.guard(undefined, () => {
+      this.replica.tick()
+      this.#listener.onTick?.()
+    })
   }
 }
 

@@ -36,6 +36,7 @@ import { DigestExchange } from './repair/digest-exchange.js'
 import { HandOver } from './repair/hand-over.js'
 import { Joining } from './repair/joining.js'
 import { KeptCopy } from './repair/kept-copy.js'
+import { Participants } from './repair/participants.js'
 import { StallFence } from './repair/stall-fence.js'
 import { TransferClient } from './repair/transfer-client.js'
 import { TransferDonor } from './repair/transfer-donor.js'
@@ -83,6 +84,7 @@ export class Replica implements RecordStore {
   readonly #awaitedPeers: AwaitedPeers
   readonly #originRetirement: OriginRetirement
   readonly #messageHandler: MessageHandler
+  readonly #participants: Participants | undefined
   #isComplete = false
   /** @throws {InvalidOptionError} */
   constructor(env: ReplicaEnvironment, options: ReplicaOptionsInput = {}, listener: ReplicaListener = {}) {
@@ -91,6 +93,7 @@ export class Replica implements RecordStore {
     this.#copy = copy
     const peers = new Peers({ id: env.id, name: env.name ?? env.id })
     this.#peers = peers
+    this.#participants = env.lacking && new Participants(copy, peers, env.lacking)
     this.#repeatedRemovals = new RepeatedRemovals(copy, peers, key => this.#deltaWriter.invalidate(key).dot)
     this.#merger = new Merger(copy, key => this.#objectToExpiry(key), this.#repeatedRemovals)
     this.#deltaWriter = new DeltaWriter(copy, this.#merger)
@@ -235,6 +238,12 @@ export class Replica implements RecordStore {
     return this.has(key) ? this.#deltaWriter.invalidate(key, last, send) : undefined
   }
 
+  /** Removes a record, unless another member has written to it later than this one knows. */
+  expire(key: RecordKey): void {
+    const access = this.#copy.visible(key)?.access
+    if (access !== undefined) this.#deltaWriter.expire(key, access)
+  }
+
   touch(key: RecordKey, ageMs = 0): void {
     this.#noticeStall()
     this.#touches.touch(key, ageMs)
@@ -263,11 +272,17 @@ export class Replica implements RecordStore {
     return this.#peers.writer(origin) !== undefined
   }
 
+  /** Whether another member is known to have opened this scope. */
+  isHeldBy(member: MemberId): boolean {
+    return this.#peers.get(member)?.heard === true
+  }
+
   /** Handles a message of another member, whose receipt depends on the result. `encoded` is the message as bytes. */
   receive(message: ReplicationMessage, from: MemberId, encoded?: readonly Uint8Array[]): DeliveryOutcome {
     const recentMs = this.#copy.env.recent?.()
     // If the clock was not read since the last message, both were already waiting then. No stall can lie between them.
     if (recentMs !== this.#copy.lookedAtMs) this.#noticeStall(recentMs)
+    if (message.kind === 'digest') this.#participants?.heard(from)
     const outcome =
       message.kind === 'delta'
         ? this.#receiveDelta(message.delta, from, encoded)
@@ -279,7 +294,8 @@ export class Replica implements RecordStore {
   }
 
   memberAdded(member: Member): void {
-    this.#peers.added(member, this.#copy.now())
+    const peer = this.#peers.added(member, this.#copy.now())
+    this.#participants?.ask(peer)
     this.#copy.env.send([member.id], this.#digestExchange.digestMessage())
     this.#fence.memberAdded(member.id)
   }
@@ -288,6 +304,7 @@ export class Replica implements RecordStore {
   memberDisappeared(member: Pick<Member, 'id'>, reason: DisappearedReason = 'dead'): void {
     this.#noticeStall()
     this.#peers.disappeared(member.id, reason !== 'dead', this.#copy.now())
+    this.#participants?.memberDisappeared(member.id)
     this.#digestExchange.memberDisappeared(member.id)
     this.#transferDonor.finished(member.id)
     this.#expiry.memberDisappeared(member.id)
@@ -309,6 +326,7 @@ export class Replica implements RecordStore {
     this.#noticeStall()
     const peer = this.#peers.get(from)
     if (peer === undefined || !peer.present) return
+    this.#participants?.heard(from)
     this.#digestExchange.advertised(bytes, peer)
     this.#joining.try()
   }
@@ -333,6 +351,7 @@ export class Replica implements RecordStore {
     this.handOver.tick()
     const now = this.#copy.now()
     this.#peers.forget(now, this.#copy.options.forgetMemberAfterMs)
+    this.#participants?.tick()
     this.#digestExchange.tick()
     this.#transferClient.tick()
     this.#valueRepair.tick()

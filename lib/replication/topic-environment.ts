@@ -27,6 +27,8 @@ export interface SharedEnvironment {
   readonly limits?: SharedLimits | undefined
   /** Collects writes that nobody waits for. Default: they are sent at once. */
   readonly outbox?: Outbox | undefined
+  /** The origin of its writes, if this process has had the scope before. Default: the id of the member. */
+  readonly origin?: MemberId | undefined
 }
 
 const NOTHING_WANTED: SendReceipt = { outcome: 'met', wanted: 0, received: 0, applied: 0, faulty: [] }
@@ -40,6 +42,8 @@ const URGENT = new Set<DeltaKind>(['expire', 'renew'])
 export class TopicEnvironment implements ReplicaEnvironment {
   readonly id: MemberId
   readonly name: string
+  readonly origin: MemberId | undefined
+  readonly lacking: Set<MemberId> | undefined
   readonly wholeBytes: number | undefined
   readonly random: Random
   readonly hybridClock: HybridClock | undefined
@@ -62,10 +66,16 @@ export class TopicEnvironment implements ReplicaEnvironment {
   /** Number of messages sent in parts. */
   #numbered = 0
 
-  constructor(topic: Topic, { clock, random, hybridClock, limits, outbox }: SharedEnvironment, isOptional = false) {
+  constructor(
+    topic: Topic,
+    { clock, random, hybridClock, limits, outbox, origin }: SharedEnvironment,
+    isOptional = false,
+  ) {
     this.id = topic.local.id
     this.name = topic.local.name
     this.wholeBytes = topic.payloadBytesMax
+    this.origin = origin
+    this.lacking = isOptional ? new Set() : undefined
     this.random = random
     this.hybridClock = hybridClock
     this.limits = limits
@@ -131,7 +141,7 @@ export class TopicEnvironment implements ReplicaEnvironment {
     const { ack, copies, timeoutMs, bulk } = options
     const rest = pieces.length === 1 ? undefined : pieces.slice(1)
     const key = keyOf(message)
-    const target = { to: to === 'all' ? undefined : to, ack, copies, timeoutMs, key, bulk, rest }
+    const target = { to: to === 'all' ? this.#participants() : to, ack, copies, timeoutMs, key, bulk, rest }
     const wholeBytesMax = Math.min(options.wholeBytes ?? 0, this.wholeBytes ?? 0, WHOLE_BYTES_MAX)
     if (bytesOf(pieces) <= Math.max(PART_BYTES, wholeBytesMax)) {
       return this.#topic.send(pieces[0] as Uint8Array, target, settled)
@@ -145,6 +155,12 @@ export class TopicEnvironment implements ReplicaEnvironment {
     const last = parts.pop() as Uint8Array
     for (const part of parts) this.#topic.send(part, { ...one, ack: 'none' })
     this.#topic.send(last, one, settled)
+  }
+
+  /** Undefined: all members. */
+  #participants(): MemberId[] | undefined {
+    const { lacking } = this
+    return lacking?.size ? this.#topic.members.map(({ id }) => id).filter(id => !lacking.has(id)) : undefined
   }
 
   close(): void {

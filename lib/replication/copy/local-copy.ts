@@ -35,6 +35,10 @@ export interface MessageSendOptions {
 
 /** Everything that a replica needs from outside: time, randomness, and a way to send. */
 export interface ReplicaEnvironment {
+  /** Only if members need not open the scope: the present ones that have not. Messages to `all` leave them out. */
+  readonly lacking?: Set<MemberId> | undefined
+  /** The origin of its writes, if this process has had the scope before. Default: `id`. */
+  readonly origin?: MemberId | undefined
   readonly id: MemberId
   /** The member's configured name. It decides in which order members take turns. Default: the id. */
   readonly name?: string
@@ -153,7 +157,7 @@ export class LocalCopy implements LimitedCopy {
 
   constructor(env: ReplicaEnvironment, options: ReplicaOptions, emit: (change: RecordChange) => void) {
     this.env = env
-    this.origin = env.id
+    this.origin = env.origin ?? env.id
     this.lookedAtMs = env.monotonic()
     this.options = options
     this.clock = env.hybridClock ?? new HybridClock()

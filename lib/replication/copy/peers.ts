@@ -18,6 +18,8 @@ export class Peer {
   ready = false
   /** Whether it has ever sent anything about this scope. Before that, `ready` means nothing. */
   heard = false
+  /** Whether it has refused a message, because it has not opened the scope; see `Participants`. */
+  lacksScope = false
   /** How much longer it awaits peers of its own, as it last said; see `AwaitedPeers`. */
   awaitsSeconds = 0
   presentSinceMs: number = -Infinity
@@ -94,8 +96,9 @@ export class Peers {
     return this.#peers.values()
   }
 
+  /** Without those that are known to lack the scope. */
   present(): Peer[] {
-    return [...this.#peers.values()].filter(peer => peer.present).sort(byName)
+    return [...this.#peers.values()].filter(peer => peer.present && !peer.lacksScope).sort(byName)
   }
 
   ready(): Peer[] {
@@ -119,7 +122,7 @@ export class Peers {
   /** Whether all known members are present and have seen nothing that this member has not. */
   allAgree(seen: SeenSet, rules: ReplicationRules): boolean {
     for (const peer of this.#peers.values()) {
-      if (peer.gone) continue
+      if (peer.gone || peer.lacksScope) continue
       if (!peer.present || peer.digest === undefined) return false
       // This member may know an absent member that is unknown here.
       if (rules.inheritAbsent && peer.membersHash !== this.hash) return false

@@ -226,7 +226,8 @@ export class StallFence {
 }
 
 /** Whether a member may hold deltas that are missing here. Others may know one that has not connected here yet. */
-function isAwaited({ present, heard, gone, presentSinceMs, awaySinceMs }: Peer, now: number): boolean {
+function isAwaited({ present, lacksScope, heard, gone, presentSinceMs, awaySinceMs }: Peer, now: number): boolean {
+  if (lacksScope) return false
   if (present) return heard || now - presentSinceMs < HEARD_WITHIN_MS
   return !gone && presentSinceMs === -Infinity && now - awaySinceMs < HEARD_WITHIN_MS
 }

@@ -1,29 +1,20 @@
-import { Buffer } from 'node:buffer'
 import { COPIES_RULE, RECEIPT_TIMEOUT_RULE } from '../channel/receipt-rules.js'
 import type { SendReceipt } from '../channel/topic.js'
-import { SmallMap } from '../collections/small-map.js'
-import { TextIndex } from '../collections/text-index.js'
 import { Emitter } from '../emitter.js'
 import { ProtocolError } from '../errors.js'
-import { oneOf, type RulesOf, resolve } from '../options.js'
-import { decodeText, encodeText } from '../wire/text.js'
+import { custom, oneOf, type RulesOf, resolve } from '../options.js'
+import type { ReplicaOptionsInput } from '../replication/model/options.js'
+import type { WriteOptions } from '../replication/model/record-store.js'
+import type { HandOverReport } from '../replication/repair/hand-over.js'
+import type { ReplicaScope, ScopeEnvironment, ScopeStats } from '../replication/replica-scope.js'
 import { decodeValue, encodeValue } from '../wire/value-codec.js'
-import type { DeltaWrites } from './model/delta.js'
-import type { ReplicaOptionsInput } from './model/options.js'
-import type { RecordKey } from './model/record-key.js'
-import type { RecordChange, WriteOptions } from './model/record-store.js'
-import { compareStamps } from './model/stamp.js'
-import type { HandOverReport } from './repair/hand-over.js'
-import { ReplicaScope, type ScopeEnvironment, type ScopeStats } from './replica-scope.js'
-
-const KEY = '\u0000key'
-const VALUE = 'value'
+import { MapEntries } from './map-entries.js'
 
 /** Events of a map. The cause is `remote` if another member made the change. */
 export interface ReplicatedMapEvents<V> {
   /** `get` now returns another value. */
   set: [key: string, value: V, cause: 'local' | 'remote']
-  /** The key was removed. */
+  /** The key was removed or evicted, or its time is over. Each member notices the last by itself, with the cause `local`. */
   delete: [key: string, cause: 'local' | 'remote']
   /** Emitted once, when the copy is complete. */
   ready: []
@@ -40,17 +31,38 @@ export interface ReplicatedMapStats extends ScopeStats {
   readonly undecodable: number
 }
 
-/** How many members must confirm a `setAcked`, and what. */
+/** How many members must confirm a `setAcked` or `deleteAcked`, and what. */
 export interface AckOptions {
   /** What each member confirms: that it received the value, or that it applied it. Default: `applied`. */
   readonly ack?: 'received' | 'applied'
-  /** How many other members must confirm. `all`: all that are present, and at least one. Default: 1. */
+  /** How many other members must confirm. `all`: all that have opened the map, and at least one. Default: 1. */
   readonly copies?: number | 'all'
   /** Milliseconds until the receipt says `unknown`. Default: 1,000. */
   readonly timeoutMs?: number
 }
 
-const ACK_RULES: RulesOf<Required<AckOptions>> = {
+/** Options of one `set`. */
+export interface MapSetOptions {
+  /** After so many milliseconds the key is gone on all members. Default: it stays. */
+  readonly ttlMs?: number | undefined
+}
+
+/** Options of a map. Give the same ones on all members. */
+export interface MapOptions {
+  /** The most keys. Above it, the key that was written longest ago is evicted on all members. Default 0: no limit. */
+  readonly maxSize?: number | undefined
+}
+
+const TTL_MS_MAX = 100 * 365 * 86_400_000
+const SET_RULES = {
+  ttlMs: custom(
+    Infinity,
+    'milliseconds above 0, up to 100 years',
+    value => typeof value === 'number' && value > 0 && value <= TTL_MS_MAX,
+  ),
+}
+/** The rules for {@link AckOptions}. */
+export const ACK_RULES: RulesOf<Required<AckOptions>> = {
   ack: oneOf('applied', 'received', 'applied'),
   copies: COPIES_RULE,
   timeoutMs: RECEIPT_TIMEOUT_RULE,
@@ -69,17 +81,25 @@ const ACK_RULES: RulesOf<Required<AckOptions>> = {
  */
 export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
   readonly #scope: ReplicaScope
-  readonly #index = new TextIndex()
+  readonly #entries: MapEntries
+  readonly #closed: (() => void) | undefined
   #listenerErrors = 0
   #undecodable = 0
 
-  /** @throws {InvalidOptionError} */
-  constructor(env: Omit<ScopeEnvironment, 'limits' | 'outbox'>, options: ReplicaOptionsInput = {}) {
+  /** For `Cluster.map`. Throws an InvalidOptionError. */
+  constructor(
+    env: Omit<ScopeEnvironment, 'limits' | 'outbox'>,
+    options: ReplicaOptionsInput = {},
+    maxSize: number = 0,
+    closed?: () => void,
+  ) {
     super()
-    this.#scope = new ReplicaScope({ ...env, isOptional: true }, options, {
-      onChange: change => this.#changed(change),
-      onReady: () => this.#guarded(() => this.emit('ready')),
+    this.#closed = closed
+    this.#entries = new MapEntries(env, options, maxSize, {
+      changed: (key, cause) => this.#guarded(() => this.#emitChange(key, cause)),
+      ready: () => this.#guarded(() => this.emit('ready')),
     })
+    this.#scope = this.#entries.scope
   }
 
   /** Fulfilled once the copy is complete. Never rejected; stays pending if the map is closed before. */
@@ -89,17 +109,17 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
 
   /** Number of keys, including those with an unreadable value. */
   get size(): number {
-    return this.#index.textCount
+    return this.#entries.size
   }
 
   /** Whether the map has this key. Its value may be unreadable. */
   has(key: string): boolean {
-    return this.#index.count(key) > 0
+    return this.#entries.has(key)
   }
 
   /** The value, or undefined if the key is missing or its value is unreadable. */
   get(key: string): V | undefined {
-    return this.#read(this.#winner(key))?.value
+    return this.#read(key)?.value
   }
 
   /**
@@ -107,13 +127,13 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
    * change.
    */
   keys(): IterableIterator<string> {
-    return this.#index.texts()
+    return this.#entries.keys()
   }
 
   /** All keys and values, without unreadable ones. */
   *entries(): IterableIterator<[string, V]> {
-    for (const key of this.#index.texts()) {
-      const found = this.#read(this.#winner(key))
+    for (const key of this.#entries.keys()) {
+      const found = this.#read(key)
       if (found !== undefined) yield [key, found.value]
     }
   }
@@ -129,8 +149,12 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
    * @throws {MessageTooLargeError} if the key or the encoded value is larger than 1 MiB; nothing has changed then
    * @throws {Error} if the value cannot be encoded, such as a symbol (a function arrives as undefined)
    */
-  set(key: string, value: V): void {
-    this.#set(key, value, {})
+  set(key: string, value: V, options?: MapSetOptions): void {
+    this.#set(
+      key,
+      value,
+      options === undefined ? Infinity : resolve<{ ttlMs: number }>(SET_RULES, options as never).ttlMs,
+    )
   }
 
   /**
@@ -139,25 +163,39 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
    *
    * Rejects with the errors of `set`, or with an InvalidOptionError; nothing has changed then.
    */
-  setAcked(key: string, value: V, options: AckOptions = {}): Promise<SendReceipt> {
+  setAcked(key: string, value: V, options: AckOptions & MapSetOptions = {}): Promise<SendReceipt> {
     return new Promise(fulfil => {
-      this.#set(key, value, { ...resolve(ACK_RULES, options), settled: fulfil })
+      const { ttlMs, ...send } = resolve<Required<AckOptions> & { ttlMs: number }>(
+        { ...ACK_RULES, ...SET_RULES },
+        options as never,
+      )
+      this.#set(key, value, ttlMs, { ...send, settled: fulfil })
     })
   }
 
   /**
    * Removes a key here and on all other members. Returns false if the key was not here.
    *
-   * A concurrent `set` of another member is lost if it replaced a value seen here. It stays if it created the key anew.
+   * A concurrent `set` of another member is lost if it replaced a value seen here. It stays if it created the key anew,
+   * or if one of the two values has a `ttlMs`.
    * After `close`, only this copy changes.
    */
   delete(key: string): boolean {
-    const winner = this.#winner(key)
-    if (winner === undefined) return false
-    // The winner goes last, so that no older value shows in between.
-    const others = this.#index.keys(key).filter(record => record !== winner)
-    for (const record of [...others, winner]) this.#scope.replica.invalidate(record)
-    return true
+    const wasHere = this.has(key)
+    this.#entries.delete(key)
+    return wasHere
+  }
+
+  /** Removes a key like `delete`, and tells how many members confirmed it. If the key was not here, the receipt has `wanted: 0`. */
+  async deleteAcked(key: string, options: AckOptions = {}): Promise<SendReceipt> {
+    const receipts = await Promise.all(this.#entries.delete(key, resolve(ACK_RULES, options)))
+    const nothing = { outcome: 'met', wanted: 0, received: 0, applied: 0, faulty: [] } as const
+    return receipts.find(({ outcome }) => outcome !== 'met') ?? receipts.at(-1) ?? nothing
+  }
+
+  /** Removes all keys that are here now, as `delete` does. */
+  clear(): void {
+    for (const key of [...this.keys()]) this.#entries.delete(key)
   }
 
   /** Waits until the other members have this copy. `Cluster.drain` calls it. */
@@ -181,42 +219,21 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
   }
 
   /**
-   * Sends and receives nothing more. Reads still work, and the other members keep the map. `Cluster.leave` calls it.
+   * Sends and receives nothing more. Reads still work, and the other members keep the map. `Cluster.map` then opens a new
+   * copy. `Cluster.leave` calls it.
    */
   close(): void {
     this.#scope.close()
+    this.#closed?.()
   }
 
-  /**
-   * Members that create a key at the same time make one record each. These stay until the key is deleted: a removal wins against
-   * every write, and another member may just be writing to the record that has lost here.
-   */
-  #set(key: string, value: V, options: WriteOptions): void {
-    const { replica } = this.#scope
-    const writes = new SmallMap([[VALUE, encodeValue(value)]])
-    const winner = this.#winner(key)
-    if (winner === undefined) {
-      const created: DeltaWrites = new SmallMap([[KEY, encodeText(key)], ...writes])
-      replica.create(created, options)
-    } else replica.write(winner, writes, options)
+  #set(key: string, value: V, ttlMs: number, send?: WriteOptions): void {
+    this.#entries.set(key, encodeValue(value), ttlMs === Infinity ? ttlMs : this.#entries.now() + ttlMs, send)
   }
 
-  /** If several records have this key, the one whose value was written last. It is the same on all members. */
-  #winner(key: string): RecordKey | undefined {
-    const { replica } = this.#scope
-    const [first, ...others] = this.#index.keys(key)
-    let winner = first
-    for (const record of others) {
-      const stamp = replica.stamp(record, VALUE)
-      const best = replica.stamp(winner as RecordKey, VALUE)
-      if (stamp !== undefined && (best === undefined || compareStamps(stamp, best) > 0)) winner = record
-    }
-    return winner
-  }
-
-  /** The value of a record, wrapped in an object because the value may be undefined. */
-  #read(record: RecordKey | undefined, failed?: (error: ProtocolError) => void): { readonly value: V } | undefined {
-    const bytes = record === undefined ? undefined : this.#scope.replica.attribute(record, VALUE)
+  /** The value, wrapped in an object because it may be undefined. */
+  #read(key: string, failed?: (error: ProtocolError) => void): { readonly value: V } | undefined {
+    const bytes = this.#entries.get(key)
     if (bytes === undefined) return undefined
     try {
       return { value: decodeValue(bytes) as V }
@@ -228,41 +245,11 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
     }
   }
 
-  #changed(change: RecordChange): void {
-    const before = this.#file(change)
-    const text = this.#index.text(change.key) ?? before
-    if (text === undefined) return
-    const winner = this.#winner(text)
-    if (winner === undefined) {
-      this.#guarded(() => this.emit('delete', text, change.cause))
-      return
-    }
-    const lostToAnother = change.kind === 'removed' && change.before !== undefined && !this.#wasWinner(change, winner)
-    if (lostToAnother || (change.kind !== 'removed' && winner !== change.key)) return
-    this.#emitSet(text, winner, change.cause)
-  }
-
-  /** Updates the index of keys. Returns the key that the record had before. */
-  #file({ key, kind, names }: RecordChange): string | undefined {
-    if (kind === 'removed') return this.#index.file(key, undefined)
-    if (!names.includes(KEY)) return this.#index.text(key)
-    const bytes = this.#scope.replica.attribute(key, KEY)
-    return this.#index.file(key, bytes === undefined ? undefined : decodeText(bytes))
-  }
-
-  /** Whether the removal of a record changed the value that `get` returns. */
-  #wasWinner(change: RecordChange, winner: RecordKey): boolean {
-    const before = change.before?.get(VALUE)
-    const now = this.#scope.replica.attribute(winner, VALUE)
-    return before !== undefined && now !== undefined && Buffer.compare(before, now) !== 0 && change.cause === 'remote'
-  }
-
-  #emitSet(key: string, record: RecordKey, cause: 'local' | 'remote'): void {
+  #emitChange(key: string, cause: 'local' | 'remote'): void {
+    if (!this.has(key)) return void this.emit('delete', key, cause)
     if (this.listenerCount('set') === 0) return
-    this.#guarded(() => {
-      const found = this.#read(record, error => this.emit('listenerError', error))
-      if (found !== undefined) this.emit('set', key, found.value, cause)
-    })
+    const found = this.#read(key, error => this.emit('listenerError', error))
+    if (found !== undefined) this.emit('set', key, found.value, cause)
   }
 
   /** Runs listeners. They are called during a merge, so an error must not escape. */

@@ -3,8 +3,8 @@ import type { SendReceipt, Topic, TopicListener } from '../../../lib/channel/top
 import { ProtocolError } from '../../../lib/errors.js'
 import type { Member } from '../../../lib/membership/member.js'
 import { ReplicaScope, type ScopeEnvironment } from '../../../lib/replication/replica-scope.js'
-import { ReplicatedMap } from '../../../lib/replication/replicated-map.js'
 import type { Timer } from '../../../lib/runtime/runtime.js'
+import { ReplicatedMap } from '../../../lib/shared/replicated-map.js'
 import { encodeValue } from '../../../lib/wire/value-codec.js'
 
 /** Topics of one group in one process. Messages arrive at once, and the test moves the time. */

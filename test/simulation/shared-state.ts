@@ -1,0 +1,121 @@
+import assert from 'node:assert/strict'
+import { type Cluster, createCluster } from '../../lib/index.js'
+import { SimCluster } from '../../lib/testing/sim-cluster.js'
+
+const STEPS = 800
+const WINDOW = { windowMs: 366 * 86_400_000 }
+
+/**
+ * One seed of counters, leaders and a map with cuts, pauses and restarts. Throws if a promise is broken. `quorumLess`: makes the
+ * quorum too small, to show that the check notices.
+ */
+export async function sharedStateRun(seed: number, quorumLess = 0): Promise<void> {
+  const names = ['a', 'b', 'c', 'd', 'e'].slice(0, seed % 4 === 0 ? 5 : 3)
+  const quorum = (names.length + 1) / 2 - quorumLess
+  let twoLeaders: string | undefined
+  const sim: SimCluster<Cluster> = new SimCluster({
+    seed,
+    async launch({ name, runtime }) {
+      const cluster = await createCluster({ name, runtime })
+      cluster.leader('one', { quorum }).on('elected', noteLeaders)
+      cluster.leader('any')
+      cluster.counters('hits', { flushMs: (seed % 2) * 20 })
+      return cluster
+    },
+  })
+  const random = sim.sim.random.fork('faults')
+  const below = (limit: number): number => random.uint32() % limit
+  const pick = <T>(items: readonly T[]): T => items[below(items.length)] as T
+  const running = (): Cluster[] => sim.members.flatMap(({ node, state }) => (node && state === 'running' ? [node] : []))
+  const leaders = (name: string): string[] =>
+    running()
+      .filter(node => node.leader(name).isLeader)
+      .map(node => node.name)
+  function noteLeaders(): void {
+    if (leaders('one').length > 1) twoLeaders ??= `two leaders at ${sim.sim.now}: ${leaders('one')}`
+  }
+  const suspended = new Set<string>()
+  const recover = (name: string): void => {
+    const { state } = sim.member(name)
+    if (suspended.delete(name)) sim.wake(name)
+    else if (state !== 'running') sim[state === 'dead' ? 'start' : 'resume'](name)
+  }
+  const faults: ((name: string, others: string[]) => unknown)[] = [
+    (name, others) => sim.partition([name], others),
+    (name, others) => sim.partition([name], [pick(others)]),
+    (name, others) => sim.cut([name], [pick(others)]),
+    () => sim.heal(),
+    () => sim.heal(),
+    name => sim.pause(name),
+    name => suspended.add(name) && sim.suspend(name),
+    name => sim.crash(name, { powerLoss: below(2) === 0 }),
+    name => {
+      sim.crash(name)
+      sim.start(name)
+    },
+    name => sim.member(name).node?.map('cache').close(),
+  ]
+
+  await sim.started(...names)
+  /** Each process also has a key of its own, whose count must be exact if it survives. */
+  const hits = new Map<string, number>()
+  const hit = (node: Cluster, key: string, exact: boolean): void => {
+    hits.set(key, (hits.get(key) ?? 0) + 1)
+    void Promise.allSettled([node.counters('hits').add(key, 1, { ...WINDOW, exact })])
+  }
+  const countsOf = (node: Cluster): number[] =>
+    [...hits.keys()].map(key => node.counters('hits').get(key, WINDOW).count)
+  const checkCounts = (node: Cluster): void => {
+    const made = [...hits.values()]
+    assert.ok(
+      countsOf(node).every((count, at) => count <= made[at]!),
+      `a hit counts twice on ${node.name}`,
+    )
+  }
+  for (let step = 0; step < STEPS; step++) {
+    const name = pick(names)
+    const { node, state } = sim.member(name)
+    if (state !== 'running') {
+      if (below(25) === 0) recover(name)
+    } else if (below(40) === 0)
+      pick(faults)(
+        name,
+        names.filter(other => other !== name),
+      )
+    else if (node !== undefined && step % 3 === 0) {
+      hit(node, node.channel.local.id, false)
+      hit(node, 'shared', below(2) === 0)
+      const ttlMs = pick([undefined, 300, 5_000, 1_000_000])
+      if (below(8) === 0) node.map('cache').delete(`key${below(4)}`)
+      else node.map('cache').set(`key${below(4)}`, ttlMs ?? step + 1_000_000, { ttlMs })
+      checkCounts(node)
+    }
+    noteLeaders()
+    await sim.run(below(150))
+  }
+
+  sim.heal()
+  names.forEach(recover)
+  await sim.runUntil(
+    () => running().filter(({ members }) => members.length === names.length - 1).length === names.length,
+    { within: 120_000 },
+  )
+  for (const node of running()) node.map('cache')
+  await sim.run(15_000)
+  assert.equal(twoLeaders, undefined)
+  const [oldest, ...others] = running().sort((a, b) => (a.channel.local.id < b.channel.local.id ? -1 : 1)) as [
+    Cluster,
+    ...Cluster[],
+  ]
+  assert.deepEqual([leaders('one'), leaders('any')], [[oldest.name], [oldest.name]])
+  checkCounts(oldest)
+  for (const [, value] of oldest.map<number>('cache')) assert.ok(value >= 1_000_000, 'an entry has outlived its time')
+  for (const node of others) {
+    const { id } = node.channel.local
+    assert.equal(oldest.counters('hits').get(id, WINDOW).count, hits.get(id) ?? 0)
+    assert.deepEqual(countsOf(node), countsOf(oldest))
+    assert.deepEqual(new Map(node.map('cache')), new Map(oldest.map('cache')))
+    assert.equal(node.map('cache').size, [...node.map('cache').keys()].length)
+    assert.equal(node.map('cache').stats().internalErrors + node.map('cache').stats().listenerErrors, 0)
+  }
+}
