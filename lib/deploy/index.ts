@@ -1,0 +1,13 @@
+/** Everything that applications import from `tribeline/deploy`. */
+
+export {
+  type DeployedFile,
+  type Deployer,
+  type DeployerEvents,
+  type DeployOptions,
+  type DeployProblem,
+  startDeployer,
+} from './deployer.js'
+export type { DeployChannel } from './exchange.js'
+export type { DeployKey } from './manifest.js'
+export { type SignOptions, signFile } from './sign-file.js'
