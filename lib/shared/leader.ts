@@ -58,6 +58,7 @@ export class Leader extends Emitter<LeaderEvents> {
   #leaseOffsetMs = 0
   #leaseTimer: Timer | undefined
   #askTimer: Timer | undefined
+  #stampMs = -Infinity
   #isClosed = false
   #hasWarned = false
 
@@ -87,11 +88,11 @@ export class Leader extends Emitter<LeaderEvents> {
   /** Ends this member's term, and frees its votes. For `Cluster.drain`; otherwise it asks again within a second. */
   resign(): void {
     if (this.#campaign === undefined) return
-    const nowMs = this.#parts.clock.monotonic()
+    const sentAtMs = this.#nextStamp()
     this.#campaign = undefined
     this.#endTerm()
-    this.#ballot.resigned(this.#topic.local.id, nowMs)
-    this.#send(RESIGN, nowMs)
+    this.#ballot.resigned(this.#topic.local.id, sentAtMs)
+    this.#send(RESIGN, sentAtMs)
   }
 
   /** This member neither leads nor votes any more. `Cluster.leader` can open the name again. */
@@ -110,6 +111,11 @@ export class Leader extends Emitter<LeaderEvents> {
     return nowMs < this.#leaseEndMs && clock.wall() - nowMs < this.#leaseOffsetMs + JUMP_MS
   }
 
+  /** Orders this member's messages, also within one tick of its clock. */
+  #nextStamp(): number {
+    return (this.#stampMs = Math.max(this.#parts.clock.monotonic(), this.#stampMs + 0.001))
+  }
+
   #askIn(delayMs: number): void {
     this.#askTimer?.cancel()
     this.#askTimer = this.#parts.clock.setTimer(delayMs, () => {
@@ -124,6 +130,7 @@ export class Leader extends Emitter<LeaderEvents> {
     const wallMs = clock.wall()
     const askedAtMs = clock.monotonic()
     if (!mayLead() || this.#ballot.isNew(askedAtMs) || this.#ballot.knowsOlder(local.id, askedAtMs)) return
+    const sentAtMs = this.#nextStamp()
     const campaign = (this.#campaign ??= {})
     // Without a quorum, it leads if no member objects.
     let missing = quorum || members.length + 1
@@ -131,11 +138,11 @@ export class Leader extends Emitter<LeaderEvents> {
       if (isFor && --missing === 0 && this.#campaign === campaign) this.#renew(askedAtMs, wallMs)
     }
     for (const { id } of members) {
-      this.#send(REQUEST, askedAtMs, id, ({ applied, faulty }) =>
+      this.#send(REQUEST, sentAtMs, id, ({ applied, faulty }) =>
         count(quorum > 0 ? applied > 0 : faulty[0]?.reason !== 'deferred'),
       )
     }
-    count(this.#ballot.vote(local.id, askedAtMs, askedAtMs))
+    count(this.#ballot.vote(local.id, sentAtMs, askedAtMs))
   }
 
   #renew(askedAtMs: number, wallMs: number): void {

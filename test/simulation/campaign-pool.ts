@@ -5,6 +5,7 @@ import { killMutant, type MutantResult, type RuleName } from './mutants.js'
 import type { PaceName } from './pace.js'
 import { type PlacedResult, runPlacedSeed } from './placement/placed-campaign.js'
 import { runSeed, type SeedResult } from './run-seed.js'
+import { runSharedSeed } from './shared-state.js'
 import type { StackName } from './sim-node.js'
 
 /** A piece of a campaign. */
@@ -30,6 +31,7 @@ export type Task =
       readonly rule: string | undefined
     }
   | { readonly kind: 'disk'; readonly seed: number }
+  | { readonly kind: 'shared'; readonly seed: number }
   | { readonly kind: 'http'; readonly seed: number }
 
 /** The result of a task. */
@@ -38,6 +40,7 @@ export type Outcome = SeedResult | MutantResult | PlacedResult
 /** Runs a task in this thread. */
 export function runTask(task: Task): Promise<Outcome> {
   if (task.kind === 'disk') return runDiskSeed(task.seed)
+  if (task.kind === 'shared') return runSharedSeed(task.seed)
   if (task.kind === 'http') return runHttpSeed(task.seed)
   if (task.kind === 'placed') return runPlacedSeed(task.seed, task.rule)
   if (task.kind === 'mutant') return killMutant(task.rule, task.stack, task.firstSeed, task.budget)

@@ -17,7 +17,8 @@ const USAGE = `npm run sim -- [options]
   --stack NAME     channel (default): the whole stack; replica: the replicas alone, which is faster; placement: sessions
                    on some members instead of all, with --seeds, --seed, --rule and --workers only; disk: members with
                    disks, which are killed; http: browsers that go through middleware and stores, in every set-up
-                   (DEBUG=sim:http shows each request); the last two with --seeds, --seed and --workers only
+                   (DEBUG=sim:http shows each request); shared: counters, leaders and maps;
+                   the last three with --seeds, --seed and --workers only
   --pace NAME      ${PACES.join(', ')}; default: each seed draws one of the first two
   --rule NAME      with this rule of the protocol switched off
   --mutants        instead: switches off each rule (or --rule) in turn, and looks for a seed that notices
@@ -52,7 +53,7 @@ for (const name of ['seeds', 'seed', 'hours', 'budget', 'workers'] as const) {
   if (value !== undefined && !(Number(value) > 0)) throw new Error(`--${name} must be a positive number; got ${value}`)
 }
 
-if (values.stack === 'placement' || values.stack === 'disk' || values.stack === 'http') {
+if (values.stack === 'placement' || values.stack === 'disk' || values.stack === 'http' || values.stack === 'shared') {
   if (values.rule !== undefined) oneOf('rule', values.stack === 'placement' ? PLACEMENT_RULES : [], values.rule)
   const placed = new PlacedReport(values.stack, values.rule)
   await runTasks(placedSeeds(values.stack), Number(values.workers), outcome => placed.seed(outcome as PlacedResult))
@@ -92,7 +93,7 @@ function* seeds(): Generator<Task> {
   }
 }
 
-function* placedSeeds(stack: 'placement' | 'disk' | 'http'): Generator<Task> {
+function* placedSeeds(stack: 'placement' | 'disk' | 'http' | 'shared'): Generator<Task> {
   const first = Number(values.seed)
   for (let seed = first; seed < first + Number(values.seeds); seed++) {
     yield stack === 'placement' ? { kind: 'placed', seed, rule: values.rule } : { kind: stack, seed }

@@ -5,6 +5,17 @@ import { SimCluster } from '../../lib/testing/sim-cluster.js'
 const STEPS = 800
 const WINDOW = { windowMs: 366 * 86_400_000 }
 
+/** For the campaign. */
+export async function runSharedSeed(seed: number): Promise<{ seed: number; faults: { what: string; atMs: number }[] }> {
+  return {
+    seed,
+    faults: await sharedStateRun(seed).then(
+      () => [],
+      error => [{ what: String(error), atMs: 0 }],
+    ),
+  }
+}
+
 /**
  * One seed of counters, leaders and a map with cuts, pauses and restarts. Throws if a promise is broken. `quorumLess`: makes the
  * quorum too small, to show that the check notices.

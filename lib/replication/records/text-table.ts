@@ -13,7 +13,7 @@ const TABLES = 128
  * Finds records by a text, for example a session id, and the text by the record. Several records can have the same
  * text, because members create records without asking each other.
  *
- * It takes about 120 bytes outside the heap for each record, and none in it. `TextIndex` takes 190 bytes of heap, but
+ * It takes about 120 bytes outside the heap for each record, and none in it. Two Maps take 190 bytes of heap, but
  * is faster, and keeps the order of the texts.
  */
 export class TextTable {
