@@ -28,6 +28,11 @@ export class NumberColumn {
     page[at] = value
   }
 
+  /** Frees all pages but the first. Call it when no row is in use. */
+  shrink(): void {
+    this.#pages.splice(1)
+  }
+
   #grow(index: number): Page {
     const before = this.#pages[index]
     const page = this.#newPage(before === undefined ? (index === 0 ? FIRST_ROWS : PAGE_ROWS) : 2 * before.length)

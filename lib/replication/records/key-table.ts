@@ -57,10 +57,14 @@ export class KeyTable {
     this.#seqOf.set(row, -2 - this.#free)
     this.#free = row
     this.#remember(key, -1)
+    if (this.size > 0) return
+    for (const column of [this.#originOf, this.#seqOf, this.#valueOf]) column.shrink()
+    this.#end = 0
+    this.#free = -1
   }
 
   isFree(row: number): boolean {
-    return this.#seqOf.get(row) < 0
+    return row >= this.#end || this.#seqOf.get(row) < 0
   }
 
   /** The key in a row, or undefined if the row is free. */
