@@ -213,7 +213,7 @@ test('a map that nobody else has opened is not waited for long', async t => {
   a.map<number>('mine').set('tea', 3)
   const report = await over(sim, a.drain({ graceMs: 0 }))
   t.deepEqual([report.undelivered, report.behind], [1, []])
-  t.true(report.handOverMs >= 1_500 && report.handOverMs <= 1_700, `${report.handOverMs}`)
+  t.true(report.handOverMs <= 200, `${report.handOverMs}`)
   await end(sim)
 })
 
