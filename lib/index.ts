@@ -13,6 +13,7 @@ export type {
   InterceptorContext,
   Suspicion,
 } from './channel/interceptor.js'
+export { type CompressOptions, compress } from './channel/interceptors/compress.js'
 export { type DispatchInterceptor, type DispatchOptions, dispatch } from './channel/interceptors/dispatch.js'
 export {
   type TcpFailureDetector,
@@ -28,7 +29,9 @@ export {
 export type { RpcChannel, RpcHandler, RpcReply, RpcRequestOptions, RpcResult } from './channel/rpc-channel.js'
 export type {
   AckMode,
+  ApplicationListener,
   DeliveryOutcome,
+  DroppedMessage,
   FaultyMember,
   SendReceipt,
   Topic,

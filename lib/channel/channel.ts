@@ -1,3 +1,4 @@
+import { inspect } from 'node:util'
 import { Emitter } from '../emitter.js'
 import { InvalidStateError, ProtocolError } from '../errors.js'
 import { warnAlone } from '../membership/discovery/alone-warning.js'
@@ -10,21 +11,36 @@ import type { MembershipService } from '../membership/membership-service.js'
 import { MulticastService } from '../membership/multicast-service.js'
 import { StaticService } from '../membership/static-service.js'
 import type { Network, Runtime } from '../runtime/runtime.js'
+import { sleep } from '../runtime/waiting.js'
 import { Refusals } from '../security/refusals.js'
 import { type GroupSecurity, SecureNetwork } from '../security/secure-network.js'
+import { FRAGMENTS, isApplicationTraffic } from '../transport/traffic.js'
 import { decodeValue, encodeValue } from '../wire/value-codec.js'
+import { APPLICATION, isApplicationTopic, outcomeOf } from './application-topics.js'
 import type { ChannelOptions, MembershipOptions } from './channel-options.js'
 import { warnOfClearText } from './clear-text-warning.js'
 import { ChannelCoordinator } from './coordinator.js'
-import { type ChainEnds, interceptorChain, takesWhole } from './interceptor.js'
+import { Fragments, MESSAGE_BYTES_MAX } from './fragments.js'
+import { type ChainEnds, interceptorChain, payloadBytes, takesWhole } from './interceptor.js'
 import { RpcChannel, type RpcHandler } from './rpc-channel.js'
-import type { DeliveryOutcome, SendReceipt, Topic, TopicListener, TopicSendOptions } from './topic.js'
+import type {
+  ApplicationListener,
+  DeliveryOutcome,
+  DroppedMessage,
+  SendReceipt,
+  Topic,
+  TopicListener,
+  TopicSendOptions,
+} from './topic.js'
 import { TopicHub } from './topic-hub.js'
 import { transportOf } from './transport-of.js'
 
 /** Bytes of a frame that are not payload, with room to spare. */
 const FRAME_OVERHEAD_BYTES = 1_024
-const APPLICATION = '~application'
+/** Without a listener, each kind of problem gives a warning at most this often. */
+const WARN_EVERY_MS = 60_000
+/** How long a member that leaves waits for the queued messages of the application. */
+const FLUSH_MS = 1_000
 
 /** What a channel tells. */
 export interface ChannelEvents {
@@ -38,6 +54,10 @@ export interface ChannelEvents {
   memberAnswers: [member: Member]
   /** A value another member gave to `send`. */
   message: [value: unknown, from: Member]
+  /** A message of the application has not reached a member, or may not have. Without a listener: a process warning. */
+  dropped: [message: DroppedMessage]
+  /** A listener for messages or receipts has thrown. Without a listener for this event: a process warning. */
+  listenerError: [error: unknown, topic: string]
   /** A member was turned away because its clock is `aheadMs` from the group's; no side may win by its clock. */
   clockDivergence: [member: Member, aheadMs: number]
   /** This member has met no other, though there are signs that it should; told once, also by a process warning. */
@@ -53,7 +73,7 @@ export interface ChannelSendOptions extends TopicSendOptions {
 /**
  * A group of processes that send each other messages: Tribes' GroupChannel. Messages of one topic and key keep their
  * order from one sender to one receiver, except bulk. None is delivered twice. What is lost with a broken connection is
- * not sent again, but the receipt says so.
+ * not sent again, but the receipt and the event `dropped` say so.
  */
 export class Channel extends Emitter<ChannelEvents> {
   readonly #runtime: Runtime
@@ -62,6 +82,8 @@ export class Channel extends Emitter<ChannelEvents> {
   readonly #hub: TopicHub
   readonly #application: Topic
   readonly #chain: ChainEnds
+  readonly #fragments: Fragments
+  readonly #warnedAtMs = new Map<string, number>()
   readonly #refusals: Refusals
   readonly #isSimulated: boolean
   #started: Promise<void> | undefined
@@ -81,6 +103,9 @@ export class Channel extends Emitter<ChannelEvents> {
     this.#refusals = new Refusals(() => this.local.name)
     const network = security === undefined ? runtime.network : this.#secured(security)
     const world = { clock, random, network }
+    const payloadBytesMax = receiver.maxFrameBytes - FRAME_OVERHEAD_BYTES
+    const messageBytesMax = receiver.maxMessageBytes ?? MESSAGE_BYTES_MAX
+    this.#fragments = new Fragments(clock, messageBytesMax)
     this.#hub = new TopicHub({
       clock,
       local: () => this.local,
@@ -90,8 +115,11 @@ export class Channel extends Emitter<ChannelEvents> {
       pollDiscovery: () => this.#coordinator.pollDiscovery(),
       running: () => this.#state === 'running' || this.#state === 'starting',
       send: message => this.#chain.send(message),
-      failed: error => this.#report(error),
-      payloadBytesMax: receiver.maxFrameBytes - FRAME_OVERHEAD_BYTES,
+      absent: () => this.absent,
+      failed: (error, topic) => this.#listenerFailed(error, topic),
+      dropped: message => this.#dropped(message),
+      payloadBytesMax,
+      messageBytesMax,
       whole: options.interceptors.some(takesWhole),
     })
     this.#coordinator = new ChannelCoordinator(
@@ -125,19 +153,31 @@ export class Channel extends Emitter<ChannelEvents> {
         ...(options.isGuest === true ? { isGuest: true } : {}),
       },
     )
-    this.#chain = interceptorChain(options.interceptors, {
-      send: message => this.#coordinator.send(message),
+    const send: ChainEnds['send'] = message => this.#coordinator.send(message)
+    const chain = interceptorChain(options.interceptors, {
+      send: message =>
+        payloadBytes(message) > payloadBytesMax && isApplicationTraffic(message.topic)
+          ? this.#fragments.send(message, send)
+          : send(message),
       receive: (message, from) => this.#hub.receive(message, from),
       memberAdded: member => {
         this.#hub.memberAdded(member)
         this.#tell(() => this.emit('memberAdded', member))
       },
       memberDisappeared: (member, reason) => {
+        this.#fragments.forget(member.id)
         this.#hub.memberDisappeared(member, reason)
         this.#tell(() => this.emit('memberDisappeared', member, reason))
       },
       memberSuspected: (_suspicion, verdict) => verdict('silent'),
     })
+    this.#chain = {
+      ...chain,
+      receive: (message, from) =>
+        message.topic === FRAGMENTS
+          ? this.#fragments.receive(message.payload, from, chain.receive)
+          : chain.receive(message, from),
+    }
     this.#application = this.#hub.open(APPLICATION, { receive: (payload, from) => this.#received(payload, from) })
   }
 
@@ -215,19 +255,19 @@ export class Channel extends Emitter<ChannelEvents> {
 
   /**
    * Opens a named stream of messages. The name must be the same on all members. Without guests, members that are only
-   * channels do not exist for this topic.
+   * channels do not exist for this topic. Names that begin with `~` belong to this library.
    *
    * @throws {InvalidOptionError} when the name is taken, empty, or longer than 128 bytes
    * @throws {InvalidStateError} when 1,024 topics are open
    */
-  topic(name: string, listener: TopicListener, withGuests: boolean = true): Topic {
-    return this.#hub.open(name, listener, withGuests)
+  topic(name: string, listener: ApplicationListener, withGuests: boolean = true): Topic {
+    return this.#hub.open(name, listener as TopicListener, withGuests)
   }
 
   /**
    * Sends a value, which arrives as a `message` event. Rejects with the signal's reason when aborted.
    *
-   * @throws {MessageTooLargeError} when the encoded value does not fit into a frame
+   * @throws {MessageTooLargeError} when the encoded value is larger than `receiver.maxMessageBytes`
    * @throws {InvalidStateError} when the channel is not running
    * @throws {Error} for a value that cannot be encoded, such as a symbol (a function arrives as undefined)
    */
@@ -242,6 +282,14 @@ export class Channel extends Emitter<ChannelEvents> {
         resolve(receipt)
       })
     })
+  }
+
+  /**
+   * Resolves when no message of the application waits in a queue. A loop that awaits it before each send never overflows one. It
+   * does not wait for a silent member.
+   */
+  async whenRoom(): Promise<void> {
+    await this.#coordinator.whenRoom()
   }
 
   /**
@@ -265,6 +313,7 @@ export class Channel extends Emitter<ChannelEvents> {
       members: this.members.length,
       viewHash: this.viewHash(),
       receiptsPending: this.#hub.pending,
+      fragmentBytes: this.#fragments.heldBytes,
       ...this.#hub.counts,
       ...this.#coordinator.stats(),
       refused: this.#refusals.counts,
@@ -294,7 +343,31 @@ export class Channel extends Emitter<ChannelEvents> {
       if (error instanceof ProtocolError) return 'rejected'
       throw error
     }
-    return this.emit('message', value, from) ? 'applied' : 'rejected'
+    const listeners = this.rawListeners('message') as ((value: unknown, from: Member) => unknown)[]
+    // `emit` would leave the rejection of an async listener unhandled.
+    for (const listener of listeners)
+      outcomeOf(listener.call(this, value, from), error => this.#listenerFailed(error, APPLICATION))
+    return listeners.length > 0 ? 'applied' : 'rejected'
+  }
+
+  #listenerFailed(error: unknown, topic: string): void {
+    if (!isApplicationTopic(topic)) return this.#report(error)
+    const text = (): string => `A listener of ${topic} has failed: ${inspect(error)}`
+    this.#tell(() => this.emit('listenerError', error, topic) || this.#warn('TRIBELINE_LISTENER_FAILED', text))
+  }
+
+  #dropped(message: DroppedMessage): void {
+    const { topic, member, reason } = message
+    const text = (): string =>
+      `A message of ${topic} to ${member.name || 'a member'} was dropped (${reason}). The event dropped reports each`
+    this.#tell(() => this.emit('dropped', message) || this.#warn('TRIBELINE_MESSAGE_DROPPED', text))
+  }
+
+  #warn(code: string, text: () => string): void {
+    const nowMs = this.#runtime.clock.monotonic()
+    if (nowMs - (this.#warnedAtMs.get(code) ?? -Infinity) < WARN_EVERY_MS) return
+    this.#warnedAtMs.set(code, nowMs)
+    process.emitWarning(text(), { code })
   }
 
   async #join(): Promise<void> {
@@ -318,6 +391,8 @@ export class Channel extends Emitter<ChannelEvents> {
     if (this.#hasEnded()) return
     this.#state = 'stopping'
     this.#stopInterceptors()
+    const room = this.#coordinator.whenRoom()
+    if (room !== undefined) await Promise.race([room, sleep(this.#runtime.clock, FLUSH_MS)])
     await this.#coordinator.stop()
     // What a start had under way is closed as it comes; its caller is told by `start`.
     await this.#started?.catch(() => {})

@@ -234,6 +234,10 @@ export class ChannelCoordinator {
     this.#close(true)
   }
 
+  whenRoom(): Promise<void> | undefined {
+    return this.#transport.whenRoom()
+  }
+
   send(message: ChannelMessage): void {
     const settled = message.settled ?? unheard
     const { to } = message

@@ -1,12 +1,14 @@
 import { ProtocolError } from '../errors.js'
 import type { Member, MemberId } from '../membership/member.js'
+import { oneOf, pick } from '../options.js'
 import type { Clock } from '../runtime/runtime.js'
 import { decodeValue, encodeValue } from '../wire/value-codec.js'
+import { MEMBER_IDS, MILLISECONDS } from './application-topics.js'
 import type { DeliveryOutcome, Topic, TopicListener } from './topic.js'
 
 /** How a request is sent. */
 export interface RpcRequestOptions {
-  /** Who is asked; unset: every member. */
+  /** Who is asked; unset: every member. One that is not present counts as one that does not answer. */
   readonly to?: readonly MemberId[]
   /** How many answers without error are waited for: one, more than half of those asked, or each. Default `all`. */
   readonly mode?: 'first' | 'majority' | 'all'
@@ -39,11 +41,18 @@ export type RpcHandler = (request: unknown, from: Member) => unknown
 
 interface Pending {
   readonly asked: Set<MemberId>
-  readonly needed: number
+  /** How many members count. */
+  total: number
+  readonly mode: NonNullable<RpcRequestOptions['mode']>
   readonly replies: RpcReply[]
   readonly finish: () => void
 }
 
+const RULES = {
+  to: MEMBER_IDS,
+  mode: oneOf('all', 'first', 'majority', 'all'),
+  timeoutMs: MILLISECONDS,
+}
 const TIMEOUT_MS = 3_000
 /** Requests waiting for answers, and answers being made, at once. */
 const OUTSTANDING_MAX = 4_096
@@ -77,16 +86,17 @@ export class RpcChannel {
    * Asks, and resolves when enough have answered, nobody is left to answer, or the time is up; at once and incomplete
    * when nobody is there or 4,096 requests are under way. Rejects with the signal's reason when aborted.
    *
-   * @throws {MessageTooLargeError} when the encoded request does not fit into a frame
+   * @throws {MessageTooLargeError} when the encoded request is larger than `receiver.maxMessageBytes`
    * @throws {InvalidStateError} when the channel is not running
    */
   async request(request: unknown, options: RpcRequestOptions = {}): Promise<RpcResult> {
     const { mode = 'all', timeoutMs = TIMEOUT_MS, signal, to } = options
     signal?.throwIfAborted()
-    const asked = this.#topic.members.filter(({ id }) => !to || to.includes(id)).map(({ id }) => id)
-    const total = asked.length
-    const needed = mode === 'first' ? Math.min(1, total) : mode === 'majority' ? Math.floor(total / 2) + 1 : total
-    if (total === 0 || this.#pending.size >= OUTSTANDING_MAX) return { complete: false, replies: [] }
+    pick(RULES, options)
+    const { local, members } = this.#topic
+    const asked = members.filter(({ id }) => !to || to.includes(id))
+    const total = to === undefined ? asked.length : new Set(to.filter(id => id !== local.id)).size
+    if (asked.length === 0 || this.#pending.size >= OUTSTANDING_MAX) return { complete: false, replies: [] }
     const id = this.#next
     this.#next = (this.#next + 1) % 0x1_0000_0000
     return await new Promise<RpcResult>((resolve, reject) => {
@@ -98,7 +108,7 @@ export class RpcChannel {
       }
       const finish = (): void => {
         end()
-        resolve({ complete: replies.filter(reply => reply.error === undefined).length >= needed, replies })
+        resolve({ complete: isComplete(pending), replies })
       }
       const abort = (): void => {
         end()
@@ -106,12 +116,18 @@ export class RpcChannel {
       }
       const timer = this.#clock.setTimer(timeoutMs, finish)
       signal?.addEventListener('abort', abort, { once: true })
-      const pending = { asked: new Set(asked), needed, replies, finish }
+      const pending = { asked: new Set(asked.map(({ id }) => id)), total, mode, replies, finish }
       this.#pending.set(id, pending)
       try {
-        this.#topic.send(encodeValue(['request', id, request]), { to: asked, ack: 'received' }, receipt => {
-          for (const { member, reason } of receipt.faulty) if (reason !== 'timeout') this.#without(pending, member.id)
-        })
+        const payload = encodeValue(['request', id, request])
+        // One receipt for all would be settled by the first failure, and say nothing of the others.
+        for (const member of asked) {
+          this.#topic.send(payload, { to: [member.id], ack: 'received' }, ({ faulty: [fault] }) => {
+            // A command such as `tribeline status` is a member for a moment, and has none of the application's handlers.
+            if (fault?.reason === 'rejected' && to === undefined && member.isGuest && !local.isGuest) pending.total--
+            if (fault !== undefined && fault.reason !== 'timeout') this.#without(pending, member.id)
+          })
+        }
       } catch (error) {
         end()
         reject(error)
@@ -171,7 +187,11 @@ export class RpcChannel {
 
   #without(pending: Pending, id: MemberId): void {
     if (!pending.asked.delete(id)) return
-    const good = pending.replies.filter(reply => reply.error === undefined).length
-    if (good >= pending.needed || pending.asked.size === 0) pending.finish()
+    if (isComplete(pending) || pending.asked.size === 0) pending.finish()
   }
+}
+
+function isComplete({ replies, total, mode }: Pending): boolean {
+  const needed = mode === 'first' ? 1 : mode === 'majority' ? Math.floor(total / 2) + 1 : Math.max(1, total)
+  return replies.filter(reply => reply.error === undefined).length >= needed
 }

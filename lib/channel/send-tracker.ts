@@ -16,7 +16,8 @@ type Known = 'nothing' | 'received' | 'applied' | 'faulty'
 export class SendTracker extends Dated {
   readonly #to: readonly Member[]
   readonly #ack: 'received' | 'applied'
-  readonly #wanted: number
+  #wanted: number
+  readonly #wantsAll: boolean
   readonly #settled: (receipt: SendReceipt) => void
   /** What is known of each of `#to`: mostly one or two members, for which lists are lighter than sets. */
   readonly #known: Known[]
@@ -39,6 +40,7 @@ export class SendTracker extends Dated {
     // A literal: to fill a list is a call into the engine, and most messages go to one member.
     this.#known = to.length === 1 ? ['nothing'] : new Array<Known>(to.length).fill('nothing')
     this.#ack = ack
+    this.#wantsAll = copies === 'all'
     this.#wanted = copies === 'all' ? Math.max(1, to.length) : copies
     this.#settled = settled
     this.#judge()
@@ -61,6 +63,15 @@ export class SendTracker extends Dated {
     if (outcome === 'applied') this.#applied++
     if (reason !== undefined) this.#faulty.push({ member, reason })
     this.#known[index] = reason !== undefined ? 'faulty' : outcome === 'applied' ? 'applied' : 'received'
+    this.#judge()
+  }
+
+  /** The message was not meant for this member, so it does not count. */
+  excuse(member: Member): void {
+    const index = indexOf(this.#to, member)
+    if (this.#done || this.#known[index] !== 'nothing') return
+    this.#known[index] = 'faulty'
+    if (this.#wantsAll) this.#wanted = Math.max(1, this.#wanted - 1)
     this.#judge()
   }
 

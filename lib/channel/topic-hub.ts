@@ -3,13 +3,24 @@ import { InvalidOptionError, InvalidStateError, MessageTooLargeError } from '../
 import type { Member, MemberId } from '../membership/member.js'
 import type { DisappearedReason } from '../membership/member-table-types.js'
 import type { Clock } from '../runtime/runtime.js'
+import { isApplicationTraffic } from '../transport/traffic.js'
 import type { MemberOutcome } from '../transport/types.js'
 import type { Advertisement } from '../wire/messages.js'
 import { AdvertisementBoard } from './advertisement-board.js'
+import { checkSend, isApplicationTopic, missingOf, outcomeOf, ownBytes } from './application-topics.js'
 import { Deadlines } from './deadlines.js'
 import { type ChannelMessage, type IncomingMessage, payloadBytes } from './interceptor.js'
 import { SendTracker } from './send-tracker.js'
-import type { AckMode, DeliveryOutcome, SendReceipt, Topic, TopicListener, TopicSendOptions } from './topic.js'
+import type {
+  AckMode,
+  DeliveryOutcome,
+  DroppedMessage,
+  FaultyMember,
+  SendReceipt,
+  Topic,
+  TopicListener,
+  TopicSendOptions,
+} from './topic.js'
 
 /** Topics per channel. */
 const TOPICS_MAX = 1_024
@@ -17,7 +28,9 @@ const NAME_BYTES_MAX = 128
 /** What all advertisements of one heartbeat may take, so that the datagram stays below 1,400 bytes. */
 const ADVERTISEMENT_BUDGET_BYTES = 900
 const TIMEOUT_MS = 1_000
-/** Receipts outstanding; beyond, a send is `short` at once. */
+/** A large message gets a millisecond more for so many bytes. */
+const BYTES_PER_MS = 4_096
+/** Receipts outstanding, of the library and of the application each; beyond, a send is `short` at once. */
 const TRACKERS_MAX = 65_536
 
 const NOTHING_WANTED: SendReceipt = Object.freeze({
@@ -39,9 +52,13 @@ export interface TopicHubParts {
   pollDiscovery(): readonly string[]
   running(): boolean
   send(message: ChannelMessage): void
+  absent(): readonly Member[]
   /** A listener threw. */
-  failed(error: unknown): void
+  failed(error: unknown, topic: string): void
+  dropped(message: DroppedMessage): void
   readonly payloadBytesMax: number
+  /** For the traffic of the application, which goes in pieces if it is large. */
+  readonly messageBytesMax: number
   /** Somebody on the way out looks at messages, so each has to be one. */
   readonly whole: boolean
 }
@@ -52,12 +69,17 @@ class OpenTopic implements Topic {
   readonly listener: TopicListener
   readonly payloadBytesMax: number
   readonly withGuests: boolean
+  readonly traffic: 'library' | 'application'
+  /** See {@link isApplicationTopic}. */
+  readonly isChecked: boolean
   readonly #hub: TopicHub
   readonly #parts: TopicHubParts
 
   constructor(name: string, listener: TopicListener, hub: TopicHub, parts: TopicHubParts, withGuests: boolean) {
     this.withGuests = withGuests
     this.name = name
+    this.traffic = isApplicationTraffic(name) ? 'application' : 'library'
+    this.isChecked = isApplicationTopic(name)
     this.listener = listener
     this.payloadBytesMax = parts.payloadBytesMax
     this.#hub = hub
@@ -96,6 +118,7 @@ export class TopicHub {
     received: 0,
     unknownTopic: 0,
     listenerErrors: 0,
+    dropped: 0,
     receiptsMet: 0,
     receiptsShort: 0,
     receiptsUnknown: 0,
@@ -111,6 +134,7 @@ export class TopicHub {
   readonly #board = new AdvertisementBoard(ADVERTISEMENT_BUDGET_BYTES)
   /** Of receipts not yet settled. */
   readonly #trackers: Deadlines<SendTracker>
+  readonly #outstanding = { library: 0, application: 0 }
 
   constructor(parts: TopicHubParts) {
     this.#parts = parts
@@ -137,6 +161,8 @@ export class TopicHub {
   open(name: string, listener: TopicListener, withGuests: boolean = true): Topic {
     const bytes = Buffer.byteLength(name)
     if (bytes < 1 || bytes > NAME_BYTES_MAX) throw new InvalidOptionError('topic', `1 to ${NAME_BYTES_MAX} bytes`, name)
+    if (typeof listener?.receive !== 'function')
+      throw new InvalidOptionError('listener', 'an object with receive', listener)
     if (this.#topics.has(name)) throw new InvalidOptionError('topic', 'a name not in use on this channel', name)
     if (this.#topics.size >= TOPICS_MAX) throw new InvalidStateError(`at most ${TOPICS_MAX} topics`, 'full')
     const topic = new OpenTopic(name, listener, this, this.#parts, withGuests)
@@ -151,7 +177,7 @@ export class TopicHub {
   }
 
   /**
-   * @throws {MessageTooLargeError} when the payload does not fit into a frame
+   * @throws {MessageTooLargeError} when the payload is larger than its limit
    * @throws {InvalidStateError} when the channel is not running
    */
   send(
@@ -160,7 +186,8 @@ export class TopicHub {
     options: TopicSendOptions = {},
     settled?: (receipt: SendReceipt) => void,
   ): void {
-    const { payloadBytesMax } = this.#parts
+    const payloadBytesMax = topic.traffic === 'library' ? this.#parts.payloadBytesMax : this.#parts.messageBytesMax
+    if (topic.isChecked) checkSend(payload, options)
     if (!this.#parts.running()) throw new InvalidStateError('a running channel', 'not started or stopped')
     if (options.rest !== undefined && (this.#parts.whole || options.rest.length === 0)) {
       const whole = options.rest.length === 0 ? payload : Buffer.concat([payload, ...options.rest])
@@ -169,6 +196,7 @@ export class TopicHub {
     const bytes = options.rest === undefined ? payload.length : payloadBytes({ payload, rest: options.rest })
     if (bytes > payloadBytesMax) throw new MessageTooLargeError('The message', bytes, payloadBytesMax)
     this.counts.sent++
+    if (topic.isChecked) return this.#sendChecked(topic, ownBytes(topic.name, payload), options, settled)
     const { ack = 'none', copies = 'all', timeoutMs = TIMEOUT_MS, key, bulk, rest } = options
     const { name } = topic
     const to = receivers(topic, options)
@@ -182,21 +210,67 @@ export class TopicHub {
       const wanted = copies === 'all' ? 1 : copies
       const receipt: SendReceipt = { ...NOTHING_WANTED, outcome: wanted === 0 ? 'met' : 'short', wanted }
       this.#count(receipt)
-      if (settled) this.#tell(settled, receipt)
+      if (settled) this.#tell(topic, settled, receipt)
       return
     }
-    if (this.#trackers.size >= TRACKERS_MAX) {
+    if (this.#outstanding[topic.traffic] >= TRACKERS_MAX) {
       this.#parts.send({ topic: name, payload, rest, to, ack: 'none', key, bulk })
       const faulty = to.map(member => ({ member, reason: 'queue-full' as const }))
       settled?.({ ...NOTHING_WANTED, outcome: 'short', wanted: copies === 'all' ? to.length : copies, faulty })
       return
     }
-    const tracker = this.#tracker(to, ack, copies, settled)
+    const tracker = this.#tracker(topic, to, ack, copies, settled)
     if (!tracker.done) this.#trackers.add(tracker, timeoutMs)
     // Sent even when the receipt is short already: what can arrive, should.
     this.#parts.send({ topic: name, payload, rest, to, ack, key, bulk, settled: wordTo(tracker) })
     const silent = this.#parts.silent()
     if (silent.size > 0 && !tracker.done) giveUp(tracker, silent)
+  }
+
+  /** The receipt counts every member that was named, and each message that does not arrive is reported. */
+  #sendChecked(
+    topic: OpenTopic,
+    payload: Uint8Array,
+    options: TopicSendOptions,
+    settled?: (receipt: SendReceipt) => void,
+  ): void {
+    const { ack = 'none', copies = 'all', key, bulk, rest } = options
+    const { name, local } = topic
+    const bytes = payloadBytes({ payload, rest })
+    const isLarge = bytes > this.#parts.payloadBytesMax
+    const present = receivers(topic, options)
+    const missing = options.to === undefined ? [] : missingOf(options.to, [local, ...present], this.#parts.absent)
+    const hasRoom = ack === 'none' || this.#outstanding.application < TRACKERS_MAX
+    const tracker = ack === 'none' ? undefined : this.#tracker(topic, [...present, ...missing], ack, copies, settled)
+    const faulty: FaultyMember[] = []
+    const told = (member: Member, outcome: MemberOutcome): void => {
+      // A command such as `tribeline status` is a member for a moment, and has none of the application's topics.
+      if (outcome === 'rejected' && options.to === undefined && isGuest(member) && !isGuest(local))
+        return tracker?.excuse(member)
+      tracker?.outcome(member, outcome)
+      if (outcome !== 'queue-full' && outcome !== 'disappeared' && !(outcome === 'rejected' && isLarge)) return
+      faulty.push({ member, reason: outcome })
+      this.counts.dropped++
+      this.#parts.dropped({ topic: name, member, reason: outcome })
+    }
+    if (tracker?.done === false)
+      this.#trackers.add(tracker, options.timeoutMs ?? TIMEOUT_MS + (isLarge ? Math.ceil(bytes / BYTES_PER_MS) : 0))
+    // Without an acknowledgement, nobody would know what a broken connection has lost.
+    const message = {
+      topic: name,
+      payload,
+      rest,
+      to: present,
+      ack: ack === 'none' ? 'received' : ack,
+      key,
+      bulk,
+      settled: told,
+    }
+    if (!hasRoom) for (const member of present) tracker?.outcome(member, 'queue-full')
+    if (present.length > 0) this.#parts.send(message)
+    for (const member of missing) told(member, 'disappeared')
+    if (tracker !== undefined) giveUp(tracker, this.#parts.silent())
+    else settled?.(faulty.length === 0 ? NOTHING_WANTED : { ...NOTHING_WANTED, outcome: 'short', faulty: [...faulty] })
   }
 
   /** To be called now and then while members are silent: receipts that wait for nobody else are settled. */
@@ -207,16 +281,19 @@ export class TopicHub {
 
   /** By itself, as functions made in `send` would cost messages as well that nobody acknowledges. */
   #tracker(
+    topic: OpenTopic,
     to: readonly Member[],
     ack: Exclude<AckMode, 'none'>,
     copies: number | 'all',
     settled: ((receipt: SendReceipt) => void) | undefined,
   ): SendTracker {
     let tracker: SendTracker | undefined
+    this.#outstanding[topic.traffic]++
     tracker = new SendTracker(to, ack, copies, receipt => {
+      this.#outstanding[topic.traffic]--
       if (tracker) this.#trackers.remove(tracker)
       this.#count(receipt)
-      if (settled) this.#tell(settled, receipt)
+      if (settled) this.#tell(topic, settled, receipt)
     })
     return tracker
   }
@@ -230,11 +307,16 @@ export class TopicHub {
     this.counts.received++
     try {
       const { listener } = topic
-      return listener.receive(listener.borrows === true ? message.payload : Buffer.from(message.payload), from)
+      const result = listener.receive(listener.borrows === true ? message.payload : Buffer.from(message.payload), from)
+      return result === 'applied' ? result : this.#outcomeOf(result, topic)
     } catch (error) {
-      this.#listenerFailed(error)
+      this.#listenerFailed(error, topic)
       return 'rejected'
     }
+  }
+
+  #outcomeOf(result: unknown, topic: OpenTopic): DeliveryOutcome {
+    return outcomeOf(result, error => this.#listenerFailed(error, topic))
   }
 
   #forgetLast(): void {
@@ -249,13 +331,13 @@ export class TopicHub {
   }
 
   memberAdded(member: Member): void {
-    for (const { listener } of this.#topicsWith(member)) this.#guard(undefined, () => listener.memberAdded?.(member))
+    for (const topic of this.#topicsWith(member)) this.#guard(topic, listener => listener.memberAdded?.(member))
   }
 
   memberDisappeared(member: Member, reason: DisappearedReason): void {
     for (const tracker of this.#trackers) tracker.outcome(member, 'disappeared')
-    for (const { listener } of this.#topicsWith(member))
-      this.#guard(undefined, () => listener.memberDisappeared?.(member, reason))
+    for (const topic of this.#topicsWith(member))
+      this.#guard(topic, listener => listener.memberDisappeared?.(member, reason))
   }
 
   #topicsWith(member: Member): OpenTopic[] {
@@ -263,23 +345,23 @@ export class TopicHub {
   }
 
   advertisements(): Advertisement[] {
-    const topics = [...this.#topics.values()].map(({ name, listener }) => ({
-      name,
-      advertise: () => this.#guard(undefined, () => listener.advertise?.()),
+    const topics = [...this.#topics.values()].map(topic => ({
+      name: topic.name,
+      advertise: () => this.#guard(topic, listener => listener.advertise?.()),
     }))
     return this.#board.collect(topics)
   }
 
   advertised(advertisements: readonly Advertisement[], from: Member): void {
-    for (const { topic, bytes } of advertisements) {
-      const listener = this.#topics.get(topic)?.listener
-      if (listener) this.#guard(undefined, () => listener.advertised?.(bytes, from))
+    for (const { topic: name, bytes } of advertisements) {
+      const topic = this.#topics.get(name)
+      if (topic) this.#guard(topic, listener => listener.advertised?.(bytes, from))
     }
   }
 
   refill(member: Member, name: string, keys: ReadonlySet<string>, lost: boolean): void {
-    const listener = this.#topics.get(name)?.listener
-    if (listener) this.#guard(undefined, () => listener.refill?.(member, keys, lost))
+    const topic = this.#topics.get(name)
+    if (topic) this.#guard(topic, listener => listener.refill?.(member, keys, lost))
   }
 
   /** The channel is over: what is outstanding will not be heard of. */
@@ -295,27 +377,27 @@ export class TopicHub {
     else this.counts.receiptsUnknown++
   }
 
-  #tell(settled: (receipt: SendReceipt) => void, receipt: SendReceipt): void {
+  #tell(topic: OpenTopic, settled: (receipt: SendReceipt) => void, receipt: SendReceipt): void {
     try {
       settled(receipt)
     } catch (error) {
-      this.#listenerFailed(error)
+      this.#listenerFailed(error, topic)
     }
   }
 
   /** A listener's error must not stop the protocol; nor may it be hidden. */
-  #guard<T>(otherwise: T, run: () => T): T {
+  #guard<T>(topic: OpenTopic, run: (listener: TopicListener) => T): T | undefined {
     try {
-      return run()
+      return run(topic.listener)
     } catch (error) {
-      this.#listenerFailed(error)
-      return otherwise
+      this.#listenerFailed(error, topic)
+      return undefined
     }
   }
 
-  #listenerFailed(error: unknown): void {
+  #listenerFailed(error: unknown, { name }: OpenTopic): void {
     this.counts.listenerErrors++
-    this.#parts.failed(error)
+    this.#parts.failed(error, name)
   }
 }
 

@@ -2,7 +2,8 @@ import type { Member, MemberId } from '../membership/member.js'
 import type { DisappearedReason } from '../membership/member-table-types.js'
 
 /**
- * What a send waits for at each receiver. `none`: nothing, the receipt says `met` at once. `received`: its process has
+ * What a send waits for at each receiver. `none`: nothing, the receipt says at once whether it was queued.
+ * `received`: its process has
  * the message, whatever its listener made of it. `applied`: its listener has merged it.
  */
 export type AckMode = 'none' | 'received' | 'applied'
@@ -21,6 +22,14 @@ export interface FaultyMember {
    * has not got yet. `timeout`: no answer in time.
    */
   readonly reason: 'disappeared' | 'queue-full' | 'rejected' | 'deferred' | 'timeout'
+}
+
+/** A message of the application that has not reached a member, or may not have. */
+export interface DroppedMessage {
+  readonly topic: string
+  readonly member: Member
+  /** As in {@link FaultyMember}. `rejected` is reported only for a message that went in pieces. */
+  readonly reason: 'disappeared' | 'queue-full' | 'rejected'
 }
 
 /** What became of one send, as of the moment it was known; a receipt does not change any more. */
@@ -42,13 +51,13 @@ export interface SendReceipt {
 
 /** How one message is to be sent. */
 export interface TopicSendOptions {
-  /** Receivers; unset: every member. */
+  /** Receivers; unset: every member. One that is not present counts as `disappeared`. */
   readonly to?: readonly MemberId[] | undefined
   /** What the receipt waits for. Default `none`. */
   readonly ack?: AckMode | undefined
   /** How many members must acknowledge; `all`: every receiver, and at least one. Default `all`. */
   readonly copies?: number | 'all' | undefined
-  /** Milliseconds until an unanswered receipt says `unknown`. Default 1,000. */
+  /** Milliseconds until an unanswered receipt says `unknown`. Default 1,000, and 1,000 more for each 4 MB of a large message. */
   readonly timeoutMs?: number | undefined
   /** Messages with one key keep their order, and an overflowing queue remembers the key instead of the message. */
   readonly key?: string | undefined
@@ -76,6 +85,12 @@ export interface TopicListener {
   refill?(member: Member, keys: ReadonlySet<string>, lost: boolean): void
 }
 
+/** A {@link TopicListener} whose `receive` may return nothing or a promise. Both count as `applied`, at once. */
+export interface ApplicationListener extends Omit<TopicListener, 'receive'> {
+  // biome-ignore lint/suspicious/noConfusingVoidType: a function without a result has this type.
+  receive(payload: Uint8Array, from: Member): DeliveryOutcome | void | Promise<unknown>
+}
+
 /** One named stream of messages within a channel. Order and loss are as `Channel` says. */
 export interface Topic {
   /** The same on all members. */
@@ -84,7 +99,7 @@ export interface Topic {
   readonly local: Member
   /** The others, ordered by name. */
   readonly members: readonly Member[]
-  /** Largest message that is sent, and taken here: `receiver.maxFrameBytes` less 1,024. Unset where nobody tells. */
+  /** Largest message that goes in one piece: `receiver.maxFrameBytes` less 1,024. Unset where nobody tells. */
   readonly payloadBytesMax?: number
   /** Milliseconds since the epoch on the clock the group agrees on; never steps back by more than its slew. */
   clusterTime(): number
@@ -96,7 +111,7 @@ export interface Topic {
   /**
    * Encoded once and sent to all in parallel. `settled` is called exactly once, possibly within the call.
    *
-   * @throws {MessageTooLargeError} when the payload is larger than `receiver.maxFrameBytes` less 1,024
+   * @throws {MessageTooLargeError} when the payload is larger than `receiver.maxMessageBytes`
    * @throws {InvalidStateError} when the channel is not running
    */
   send(payload: Uint8Array, options?: TopicSendOptions, settled?: (receipt: SendReceipt) => void): void

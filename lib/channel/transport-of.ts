@@ -3,6 +3,7 @@ import { workerName } from '../membership/worker-name.js'
 import type { Runtime } from '../runtime/runtime.js'
 import { ChannelReceiver } from '../transport/channel-receiver.js'
 import { ChannelSender } from '../transport/channel-sender.js'
+import { isApplicationTraffic } from '../transport/traffic.js'
 import type { ReceiverHandlers, SenderHandlers } from '../transport/types.js'
 import type { ChannelOptions } from './channel-options.js'
 import type { TransportPort } from './transport-port.js'
@@ -31,7 +32,8 @@ export function transportOf(
       // A dead one may still be talking to us (it is cut off one way); one that is final may not.
       if (reason !== 'dead') receiver.disconnect(member.id)
     },
-    send: (message, to, settled) => sender.send(to, message, settled),
+    send: (message, to, settled) => sender.send(to, message, settled, isApplicationTraffic(message.topic)),
+    whenRoom: () => sender.whenRoom(),
     control(member, frame) {
       sender.sendControl(member.id, frame)
     },

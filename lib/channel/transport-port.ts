@@ -18,6 +18,8 @@ export interface TransportPort {
   /** Closes what is open to the member and settles what is on its way as `disappeared`. */
   remove(member: Member, reason: DisappearedReason): void
   send(message: OutgoingMessage, to: readonly Member[], settled: (member: Member, outcome: MemberOutcome) => void): void
+  /** See `ChannelSender.whenRoom`. */
+  whenRoom(): Promise<void> | undefined
   /** Writes a frame to the member's control connection. */
   control(member: Member, frame: Frame): void
   /** Asks for the member's cluster time. Undefined: no answer in time. */

@@ -1,5 +1,6 @@
 import { type RebalanceOptions, resolveRebalance } from '../balance/options.js'
 import type { ChannelOptions, MembershipOptions, ReceiverOptions, SenderOptions } from '../channel/channel-options.js'
+import { MESSAGE_BYTES_MAX } from '../channel/fragments.js'
 import type { Interceptor } from '../channel/interceptor.js'
 import { dispatch } from '../channel/interceptors/dispatch.js'
 import { tcpFailureDetector } from '../channel/interceptors/tcp-failure-detector.js'
@@ -68,6 +69,7 @@ const CHANNEL_RULES: RulesOf<
     announce: custom('auto', "'auto', 'host' or 'host:port' (of IPv6 '[address]:port')", isAnnounced),
     port: portNumber(4_000, 0),
     autoBind: wholeNumber(100, 1, 10_000),
+    maxMessageBytes: wholeNumber(MESSAGE_BYTES_MAX, 65_536, 1_073_741_824),
     maxFrameBytes: wholeNumber(1_048_576, 65_536, 67_108_864),
   },
   sender: {

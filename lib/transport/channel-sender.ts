@@ -9,7 +9,8 @@ import { APART_BYTES, encodeHead, encodeMessage, NO_BYTES } from '../wire/hot-fr
 import type { ConnectionPurpose, Frame } from '../wire/messages.js'
 import { TRANSPORT_TICK_MS } from './answer-watch.js'
 import type { LaneItem } from './lane.js'
-import { MemberQueue, type MemberQueueOptions } from './member-queue.js'
+import type { QueueOptions } from './lane-set.js'
+import { MemberQueue } from './member-queue.js'
 import type { ReceiverOptions, SenderOptions } from './options.js'
 import { type DialContext, OutgoingConnection } from './outgoing-connection.js'
 import { ackNumber, type OutcomeListener, type OutgoingMessage, type SenderHandlers } from './types.js'
@@ -53,7 +54,7 @@ export class ChannelSender {
   readonly #clock: Clock
   readonly #random: Random
   readonly #handlers: SenderHandlers
-  readonly #options: MemberQueueOptions
+  readonly #options: QueueOptions
   readonly #context: DialContext
   readonly #members = new Map<MemberId, MemberQueue>()
   /** Members that have owed an answer for a second or more, and for how many milliseconds. */
@@ -64,6 +65,8 @@ export class ChannelSender {
   #lastQueues: readonly (MemberQueue | undefined)[] = []
   readonly #unclaimed = new Map<MemberId, { connection: OutgoingConnection; timer: Timer }>()
   readonly #echoes = new Map<number, PendingEcho>()
+  #room: Promise<void> | undefined
+  #roomCame: (() => void) | undefined
   readonly #stats = { messages: 0, messageBytes: 0, queueFull: 0, refills: 0, dials: 0, broken: 0 }
 
   constructor(
@@ -97,6 +100,7 @@ export class ChannelSender {
         this.#stats.refills += 1
         this.#handlers.refill(drained, topic, keys, lost)
       },
+      emptied: () => this.#wake(),
       answers: () => this.#judge(queue),
     })
     this.#members.set(member.id, queue)
@@ -120,6 +124,7 @@ export class ChannelSender {
     this.#toldSilent.delete(id)
     this.#lastTo = undefined
     queue.close(reason === 'left')
+    this.#wake()
     for (const [nonce, echo] of this.#echoes) if (echo.memberId === id) this.#settleEcho(nonce, undefined)
   }
 
@@ -129,9 +134,9 @@ export class ChannelSender {
    *
    * @throws {ProtocolError} when the topic's name is over its limit
    */
-  send(members: readonly Member[], message: OutgoingMessage, told: OutcomeListener): void {
+  send(members: readonly Member[], message: OutgoingMessage, told: OutcomeListener, isApplication = false): void {
     const ack = ackNumber(message.ack)
-    const { topic, payload, rest } = message
+    const { topic, payload, rest, fragment } = message
     const isApart = payload.length >= APART_BYTES
     const begin = isApart ? NO_BYTES : payload
     const body = isApart ? [payload, ...(rest ?? [])] : rest
@@ -140,13 +145,12 @@ export class ChannelSender {
       body === undefined ? encodeMessage(topic, ack, payload) : encodeHead(topic, ack, begin.length + bodyBytes, begin)
     const bytes = frame.length + bodyBytes
     const alone = members.length === 1
-    const item: LaneItem = { frame, body, bytes, topic, ack, told: ack === 0 ? undefined : told, alone }
+    const item: LaneItem = { frame, body, bytes, topic, ack, told: ack === 0 ? undefined : told, alone, fragment }
     const queues = members === this.#lastTo ? this.#lastQueues : this.#queuesOf(members)
-    const isBulk = message.bulk === true
     frames.inHand++
     try {
       for (let place = 0; place < members.length; place++) {
-        this.#put(item, queues[place], members[place] as Member, message.key, isBulk, told)
+        this.#put(item, queues[place], members[place] as Member, message, isApplication, told)
       }
     } finally {
       frames.inHand--
@@ -164,14 +168,14 @@ export class ChannelSender {
     item: LaneItem,
     queue: MemberQueue | undefined,
     member: Member,
-    key: string | undefined,
-    isBulk: boolean,
+    message: OutgoingMessage,
+    isApplication: boolean,
     told: OutcomeListener,
   ): void {
     if (queue === undefined || queue.closed) return told(member, 'disappeared', true)
     this.#stats.messages += 1
     this.#stats.messageBytes += item.bytes
-    if (queue.put(item, key, isBulk)) return
+    if (queue.put(item, message.key, message.bulk === true, isApplication)) return
     this.#stats.queueFull += 1
     told(member, 'queue-full', true)
   }
@@ -182,6 +186,24 @@ export class ChannelSender {
       queue.tick()
       this.#judge(queue)
     }
+    this.#wake()
+  }
+
+  /** Undefined if no message of the application waits for a member that answers. Otherwise it resolves when that is so. */
+  whenRoom(): Promise<void> | undefined {
+    if (this.#hasRoom()) return undefined
+    return (this.#room ??= new Promise(resolve => (this.#roomCame = resolve)))
+  }
+
+  #hasRoom(): boolean {
+    for (const [id, queue] of this.#members) if (queue.applicationBytes > 0 && !this.#toldSilent.has(id)) return false
+    return true
+  }
+
+  #wake(): void {
+    if (this.#room === undefined || !this.#hasRoom()) return
+    this.#room = undefined
+    this.#roomCame?.()
   }
 
   ask(id: MemberId): void {

@@ -9,7 +9,7 @@ import { memoryOf } from '../wire/view.js'
 import { AnswerWatch } from './answer-watch.js'
 import { type DialContext, OutgoingConnection, streamEndOf } from './outgoing-connection.js'
 import { SpareConnection } from './spare-connection.js'
-import type { OutcomeListener } from './types.js'
+import type { OutcomeListener, OutgoingMessage } from './types.js'
 
 /** Something on its way: the bytes, and who hears of its acknowledgement. The same for all members it goes to. */
 export interface LaneItem {
@@ -21,11 +21,12 @@ export interface LaneItem {
   readonly ack: 0 | 1 | 2
   readonly told: OutcomeListener | undefined
   readonly alone: boolean
+  readonly fragment?: OutgoingMessage['fragment']
 }
 
 /** What a lane tells its member queue. */
 export interface LaneHandlers {
-  dequeued(bytes: number): void
+  dequeued(item: LaneItem): void
   empty(): void
   /** An open connection broke, or a dial failed. `topics`: messages of these may be lost. */
   broken(end: StreamEnd, topics: ReadonlySet<string>): void
@@ -275,7 +276,7 @@ export class Lane {
       }
       this.#write(item)
       release(waiting)
-      this.#handlers.dequeued(item.bytes)
+      this.#handlers.dequeued(item)
     }
     if (this.queued > 0) return
     this.#queue = []

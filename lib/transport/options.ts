@@ -17,6 +17,8 @@ export interface ReceiverOptions {
   readonly autoBind: number
   /** Bytes; larger frames are refused on both sides: give all members the same. Default 1,048,576 (1 MiB). */
   readonly maxFrameBytes: number
+  /** The largest message of the application, in both directions. Above a frame it goes in pieces. Default 67,108,864 (64 MiB). */
+  readonly maxMessageBytes?: number
 }
 
 /** How messages leave; `poolSize` and `timeout` are named as in Tribes' PooledParallelSender. */
@@ -33,6 +35,6 @@ export interface SenderOptions {
    * and their keys are told to `TopicListener.refill` when there is room again. Default 8,388,608 (8 MiB).
    */
   readonly queueBytes: number
-  /** Milliseconds the oldest message may wait before the queue overflows. Default 2,000. */
+  /** Milliseconds the oldest message of the library may wait before the queue overflows. Default 2,000. */
   readonly queueAgeMs: number
 }

@@ -1,5 +1,6 @@
 import { custom, type RulesOf, resolve } from '../../options.js'
 import { BatchedRun } from '../../transport/batched-run.js'
+import { isApplicationTraffic } from '../../transport/traffic.js'
 import { type ChannelMessage, type Interceptor, type InterceptorContext, payloadBytes } from '../interceptor.js'
 
 /** Bounds of the background queue. */
@@ -42,6 +43,18 @@ export function dispatch(options: DispatchOptions = {}): DispatchInterceptor {
   return new Dispatch(messagesMax, bytesMax)
 }
 
+interface Waiting {
+  messages: number
+  bytes: number
+}
+
+function nothingWaiting(): [Waiting, Waiting] {
+  return [
+    { messages: 0, bytes: 0 },
+    { messages: 0, bytes: 0 },
+  ]
+}
+
 class Dispatch implements DispatchInterceptor {
   readonly name = 'dispatch'
   readonly takesRest = true
@@ -50,7 +63,8 @@ class Dispatch implements DispatchInterceptor {
   readonly #bytesMax: number
   #prompt: BatchedRun | undefined
   #queue: ChannelMessage[] = []
-  #bytes = 0
+  /** What waits of the library, and of the application. Each has the limits for itself. */
+  #waiting = nothingWaiting()
   #pass: (message: ChannelMessage) => void = () => {}
   #isPassing = false
 
@@ -84,9 +98,8 @@ class Dispatch implements DispatchInterceptor {
   }
 
   #wait(prompt: BatchedRun, message: ChannelMessage, next: (message: ChannelMessage) => void): void {
-    const size = payloadBytes(message)
-    const queue = this.#queue
-    const isFull = queue.length >= this.#messagesMax || (queue.length > 0 && this.#bytes + size > this.#bytesMax)
+    const { messages, bytes } = this.#waitingLike(message)
+    const isFull = messages >= this.#messagesMax || (messages > 0 && bytes + payloadBytes(message) > this.#bytesMax)
     if (isFull) {
       this.overflowed++
       for (const member of message.to) message.settled?.(member, 'queue-full')
@@ -94,16 +107,30 @@ class Dispatch implements DispatchInterceptor {
     }
     // The bytes are only valid during the call.
     const { payload, rest } = message
-    queue.push({ ...message, payload: Uint8Array.from(payload), rest: rest?.map(piece => Uint8Array.from(piece)) })
+    this.#queue.push({
+      ...message,
+      payload: Uint8Array.from(payload),
+      rest: rest?.map(piece => Uint8Array.from(piece)),
+    })
     this.#pass = next
-    this.#bytes += size
+    this.#count(message)
     prompt.ask()
+  }
+
+  #waitingLike({ topic }: ChannelMessage): Waiting {
+    return this.#waiting[isApplicationTraffic(topic) ? 1 : 0]
+  }
+
+  #count(message: ChannelMessage): void {
+    const waiting = this.#waitingLike(message)
+    waiting.messages++
+    waiting.bytes += payloadBytes(message)
   }
 
   #drain(): void {
     const waiting = this.#queue
     this.#queue = []
-    this.#bytes = 0
+    this.#waiting = nothingWaiting()
     this.#isPassing = true
     let passed = 0
     try {
@@ -116,7 +143,7 @@ class Dispatch implements DispatchInterceptor {
       // If one fails, the others are sent all the same.
       if (passed < waiting.length) {
         this.#queue = [...waiting.slice(passed), ...this.#queue]
-        this.#bytes = this.#queue.reduce((sum, message) => sum + payloadBytes(message), 0)
+        for (const message of waiting.slice(passed)) this.#count(message)
         this.#prompt?.ask()
       }
     }

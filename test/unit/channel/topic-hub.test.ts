@@ -35,7 +35,10 @@ function hub(
     failed: error => {
       throw error
     },
+    absent: () => [],
+    dropped() {},
     payloadBytesMax: 5,
+    messageBytesMax: 5,
     whole,
   })
   return { hub: made, topic: made.open('topic', { receive: () => 'applied' }), sent }

@@ -149,6 +149,7 @@ function setUp(options: { queueBytes?: number; dirtyKeyLimit?: number } = {}, he
     ended: (_member, end) => void log.push(`ended ${end}`),
     control: frame => void log.push(frame.kind),
     refill: (_member, topic, keys, lost) => void log.push(`refill ${topic} ${[...keys].join()} ${lost}`),
+    emptied() {},
     answers: () => void log.push('answers'),
   })
   const put = (text: string, key?: string, ack: 0 | 1 | 2 = 0, alone = true): boolean => {

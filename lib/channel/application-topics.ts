@@ -1,0 +1,66 @@
+import { Buffer } from 'node:buffer'
+import { InvalidOptionError } from '../errors.js'
+import type { Member, MemberId } from '../membership/member.js'
+import { accepted, custom, flag, type OptionRule, oneOf } from '../options.js'
+import { APART_BYTES } from '../wire/hot-frames.js'
+import type { DeliveryOutcome, TopicSendOptions } from './topic.js'
+
+/** The topic of `Channel.send`. */
+export const APPLICATION = '~application'
+
+const isAtLeastZero = (value: unknown): boolean => typeof value === 'number' && value >= 0
+const isBytes = (value: unknown): boolean => ArrayBuffer.isView(value) && (value as Uint8Array).BYTES_PER_ELEMENT === 1
+/** The rule for `to`. */
+export const MEMBER_IDS: OptionRule<unknown> = custom<unknown>(
+  [],
+  'a list of the ids of members',
+  value => Array.isArray(value) && value.every(id => typeof id === 'string'),
+)
+/** The rule for `timeoutMs`. */
+export const MILLISECONDS: OptionRule<unknown> = custom<unknown>(0, 'a number of milliseconds', isAtLeastZero)
+const RULES = Object.entries({
+  to: MEMBER_IDS,
+  ack: oneOf('none', 'none', 'received', 'applied'),
+  copies: custom<unknown>('all', "a number or 'all'", value => value === 'all' || isAtLeastZero(value)),
+  timeoutMs: MILLISECONDS,
+  key: custom<unknown>('', 'a string', value => typeof value === 'string'),
+  bulk: flag(false),
+  rest: custom<unknown>([], 'a list of Uint8Arrays', value => Array.isArray(value) && value.every(isBytes)),
+})
+
+/** Whether the application itself sends and listens on a topic. Nothing that it passes is trusted then. */
+export function isApplicationTopic(name: string): boolean {
+  return name === APPLICATION || /^(~rpc:)?[^~]/.test(name)
+}
+
+/** Throws an InvalidOptionError for a wrong payload or option. */
+export function checkSend(payload: unknown, options: TopicSendOptions): void {
+  if (!isBytes(payload))
+    throw new InvalidOptionError('payload', 'a Uint8Array. Channel.send takes any value', typeof payload)
+  for (const [name, rule] of RULES) {
+    const value = options[name as keyof TopicSendOptions]
+    if (value !== undefined) accepted(rule, value, name)
+  }
+}
+
+/** Bytes that the caller cannot change any more. The transport copies only small ones, and encoded values are ours already. */
+export function ownBytes(topic: string, payload: Uint8Array): Uint8Array {
+  return payload.length < APART_BYTES || topic.startsWith('~') ? payload : Buffer.from(payload)
+}
+
+/** What a listener means by its result. One that returns nothing, or a promise, has taken the message. */
+export function outcomeOf(result: unknown, failed: (error: unknown) => void): DeliveryOutcome {
+  if (result instanceof Promise) result.catch(failed)
+  return result === 'rejected' || result === 'deferred' ? result : 'applied'
+}
+
+/** The members that a sender has named and that are not present. One that is not remembered has no name or address. */
+export function missingOf(
+  named: readonly MemberId[],
+  present: readonly Member[],
+  remembered: () => readonly Member[],
+): Member[] {
+  return [...new Set(named)]
+    .filter(id => !present.some(member => member.id === id))
+    .map(id => remembered().find(member => member.id === id) ?? { id, name: '', host: '', port: 0 })
+}
