@@ -15,6 +15,7 @@ import { placement } from './placement.js'
 import { replication } from './replication.js'
 import { headOf, load, machine, type Report, type ReportPart, reportPart, textOf } from './report.js'
 import { scale } from './scale.js'
+import { shared } from './shared.js'
 import { tomcat } from './tomcat.js'
 import { transfer } from './transfer.js'
 
@@ -30,6 +31,7 @@ const benches: readonly Bench[] = [
   memory,
   scale,
   placement,
+  shared,
   codec,
   admin,
 ]

@@ -148,12 +148,18 @@ export class MapEntries {
     const key = decodeText(bytes)
     const entry = this.#entries.get(key)
     if (kind === 'removed') return this.#removed(key, entry, record, cause)
-    if (entry === undefined || entry.winner === record) return this.#show(key, record, cause)
+    if (entry === undefined) return this.#show(key, record, cause)
+    if (entry.winner === record) return this.#rewritten(key, entry, cause)
     const winner = this.#later(entry.winner, record)
     const loser = winner === record ? entry.winner : record
     entry.losers = (entry.losers ?? new Set<RecordKey>()).add(loser)
     if (this.#endOf(winner) !== Infinity || this.#endOf(loser) !== Infinity) this.#plan(loser, winner)
     if (winner === record) this.#show(key, record, cause)
+  }
+
+  #rewritten(key: string, { isOver }: Entry, cause: Cause): void {
+    if (this.#order.delete(key)) this.#order.add(key)
+    if (!isOver) this.#listener.changed(key, cause)
   }
 
   #removed(key: string, entry: Entry | undefined, record: RecordKey, cause: Cause): void {

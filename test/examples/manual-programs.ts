@@ -66,6 +66,11 @@ const TRIALS: Readonly<Record<string, Trial>> = {
       assert.equal(curl(connection), '42["visits",4]')
     },
   },
+  'deploy.md js 1': {
+    check: () =>
+      shell(`${codeOf('deploy.md sh 2')}until cmp -s prices.json web2/deployed/prices.json; do sleep 0.2; done
+        ${codeOf('deploy.md sh 3')}while [ -e web2/deployed/prices.json ]; do sleep 0.2; done`),
+  },
   'frameworks.md js 9': {
     program: code => codeOf('frameworks.md js 8') + code.replace('const over =', 'socket.end()\nconst over ='),
     check: () => {
@@ -150,11 +155,25 @@ async function tryBlock({ name, code }: Block): Promise<void> {
   }
 }
 
+/** Each block goes on from the first one of its page. A comment after `console.log` says what it prints. */
+function tryShared({ name, code }: Block): void {
+  const first = codeOf('shared-state.md js 1')
+  writeFileSync('shared.mjs', `${first}${code === first ? '' : code}await Promise.all([one.leave(), two.leave()])`)
+  const expected = [...code.matchAll(/console\.log.* \/\/ (.*\n)/g)].map(([, line]) => line)
+  assert.equal(shell('node shared.mjs'), expected.join(''), name)
+  console.log(`PASS ${name}`)
+}
+
 if (process.argv[2] === 'readme') tryReadme()
 else {
   Object.assign(process.env, { CLUSTER_SECRET: randomUUID(), SESSION_SECRET: randomUUID() })
   mkdirSync('conf')
   writeFileSync('conf/server.xml', SERVER_XML)
-  for (const block of blocks)
-    if (!Object.values(TRIALS).some(({ beside }) => beside === block.code)) await tryBlock(block)
+  shell(codeOf('deploy.md sh 1'))
+  for (const block of blocks) {
+    const isPart =
+      block.name.startsWith('deploy.md sh') || Object.values(TRIALS).some(({ beside }) => beside === block.code)
+    if (block.name.startsWith('shared-state.md')) tryShared(block)
+    else if (!isPart) await tryBlock(block)
+  }
 }

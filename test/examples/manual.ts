@@ -19,9 +19,9 @@ until ip link show here | grep -q 'state UP'; do sleep 0.1; done
 mount --bind hosts /etc/hosts`
 /** What the pages need besides the packages of the README. */
 const PACKAGES =
-  'express-session socket.io fastify @fastify/cookie @fastify/session koa koa-session hono @hono/node-server ws redis classic-level'.split(
-    ' ',
-  )
+  'keyv express-rate-limit express-session socket.io fastify @fastify/cookie @fastify/session koa koa-session hono '
+    .concat('@hono/node-server ws redis classic-level')
+    .split(' ')
 
 function checkLinks(root: string): void {
   const pages = readdirSync(root, { recursive: true, encoding: 'utf8' }).filter(name =>

@@ -13,8 +13,10 @@ type Step = readonly [server: 0 | 1, path: string, answer: RegExp]
 
 interface Servers {
   /** The first argument of each server. Default: `node1` and `node2`. */
-  readonly names?: readonly [string, string]
+  readonly names?: readonly string[]
   readonly steps: readonly Step[]
+  /** What follows the steps. `killFirst` ends the first server with SIGKILL. */
+  readonly more?: (urls: readonly string[], killFirst: () => void) => Promise<void>
 }
 
 const COUNTER: Servers = {
@@ -55,6 +57,27 @@ const EXAMPLES: Readonly<Record<string, Servers | RegExp>> = {
     ],
   },
   'replicated-map.mjs': /written: met\nright reads 120/,
+  'scheduled-job.mjs': {
+    names: ['node1', 'node2', 'node3'],
+    steps: [],
+    async more([, , third], killFirst) {
+      await answers(third, /^last run: node1/)
+      killFirst()
+      await answers(third, /^last run: node2/)
+    },
+  },
+  'socket-io.mjs': {
+    steps: [],
+    async more([first, second], killFirst) {
+      const url = `${second}/socket.io/?EIO=4&transport=polling`
+      const connection = `${url}&sid=${JSON.parse((await answers(url, /sid/)).slice(1)).sid}`
+      await fetch(connection, { method: 'POST', body: '40' })
+      await answers(first, /^node1: 2 servers, 1 clients/)
+      await answers(connection, /"hello","node1".*bAQ==/)
+      killFirst()
+      await answers(second, /^node2: 1 servers, 1 clients/)
+    },
+  },
   'two-applications.mjs': {
     names: ['shop', 'forum'],
     steps: [
@@ -65,6 +88,16 @@ const EXAMPLES: Readonly<Record<string, Servers | RegExp>> = {
     ],
   },
   'two-members.mjs': /left sees right\nwritten: met, on 1 other member\(s\)\nright reads Ada/,
+}
+
+/** Asks until the answer matches. */
+async function answers(url: string | undefined, pattern: RegExp): Promise<string> {
+  const signal = AbortSignal.timeout(PATIENCE_MS)
+  for (;;) {
+    const text = await (await fetch(url ?? '', { signal })).text()
+    if (pattern.test(text)) return text
+    await delay(100)
+  }
 }
 
 /** A client with cookies, as `curl -c jar -b jar` is. */
@@ -130,7 +163,7 @@ async function runProgram(file: string, output: RegExp): Promise<void> {
   }
 }
 
-async function runServers(file: string, { names = ['node1', 'node2'], steps }: Servers): Promise<void> {
+async function runServers(file: string, { names = ['node1', 'node2'], steps, more }: Servers): Promise<void> {
   const children: ChildProcess[] = []
   const urls: string[] = []
   try {
@@ -150,6 +183,7 @@ async function runServers(file: string, { names = ['node1', 'node2'], steps }: S
       await logout
       if (!expected.test(answer)) throw new Error(`${path} should answer ${expected}, and answered: ${answer}`)
     }
+    await more?.(urls, () => children.shift()?.kill('SIGKILL'))
     for (const child of children) child.kill('SIGINT')
     for (const child of children) await endOf(child)
   } finally {

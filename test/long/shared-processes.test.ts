@@ -1,0 +1,51 @@
+import { generateKeyPairSync, randomBytes } from 'node:crypto'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import test from 'ava'
+import { loopbackGroup } from '../../bench/loopback.js'
+import { Worker } from '../../bench/worker.js'
+import { signFile } from '../../lib/deploy/index.js'
+import { until } from '../helpers/loopback-cluster.js'
+import type { SharedMember } from '../helpers/shared-member.js'
+
+const LARGE = 64 * 2 ** 20 - 100
+
+test('messages, a cache, a rate limit, the leader and a deployment go on after kill -9', async t => {
+  const folder = mkdtempSync(`${tmpdir()}/shared-`)
+  t.teardown(() => rmSync(folder, { recursive: true }))
+  const { publicKey, privateKey } = generateKeyPairSync('ed25519')
+  // No window may end during the test.
+  const windowMs = [20, 21].map(days => days * 86_400_000 + 7).find(ms => ms - (Date.now() % ms) > 600_000) as number
+  const config = {
+    folder,
+    windowMs,
+    group: loopbackGroup(6, 'static'),
+    publicKeys: [String(publicKey.export({ type: 'spki', format: 'pem' }))],
+  }
+  const start = async (name: string): Promise<Worker<SharedMember>> => {
+    const member = new Worker<SharedMember>('../test/helpers/shared-member.js')
+    t.teardown(() => member.stop())
+    await member.ask('start', { ...config, name })
+    return member
+  }
+  const [a, b, c] = [await start('a'), await start('b'), await start('c')]
+  await until(async () => (await a.ask('read', null)).leads === true)
+  t.deepEqual(await a.ask('write', LARGE), ['met', 'met'])
+  await until(async () => (await b.ask('read', null)).hits === 1)
+
+  const content = randomBytes(30_000_000)
+  const isWhole = (name: string): boolean =>
+    existsSync(`${folder}/${name}/app`) && readFileSync(`${folder}/${name}/app`).equals(content)
+  writeFileSync(`${folder}/a-watch/app`, content)
+  await signFile(`${folder}/a-watch/app`, { privateKey })
+  await until(() => readdirSync(`${folder}/b/.tribeline`).length > 0)
+  a.kill()
+  await until(async () => (await b.ask('read', null)).leads === true)
+  for (const name of ['b', 'c']) t.is(existsSync(`${folder}/${name}/app`), isWhole(name), 'whole or not at all')
+  t.deepEqual(await c.ask('read', null), { sizes: [LARGE], cached: 'a', hits: 1, leads: false, sessions: 1 })
+
+  t.deepEqual(await b.ask('write', 10_000), ['met', 'met'])
+  const again = await start('a')
+  await until(async () => isWhole('b') && isWhole('c') && (await again.ask('read', null)).hits === 2)
+  t.deepEqual(await again.ask('read', null), { sizes: [], cached: 'b', hits: 2, leads: false, sessions: 2 })
+})
