@@ -1,10 +1,9 @@
 import type { ServerResponse } from 'node:http'
 import createDebug from 'debug'
-import type { Channel } from '../channel/channel.js'
 import { derive, type Lazy } from '../collections/lazy.js'
 import { InvalidOptionError } from '../errors.js'
 import { checkNames } from '../options.js'
-import type { AdminHost } from './admin-host.js'
+import type { AdminChannel, AdminCluster } from './admin-host.js'
 import type { AdminRequest } from './admin-request.js'
 import { AdminService } from './admin-service.js'
 import { httpAnswer } from './http-answer.js'
@@ -49,7 +48,7 @@ const debug = createDebug('tribeline:admin')
  * @throws {InvalidOptionError} without `authorize`, for an unknown name, or for a value that is not allowed
  */
 export function adminHandler(
-  cluster: AdminHost | Channel,
+  cluster: AdminCluster | AdminChannel,
   options: AdminHandlerOptions,
 ): (req: AdminRequest, res: ServerResponse) => void {
   checkOptions(options)
@@ -82,12 +81,12 @@ export function adminHandler(
  * URL. `cluster` may be the result of `sharedCluster`.
  */
 export function adminFetch(
-  cluster: Lazy<AdminHost | Channel>,
+  cluster: Lazy<AdminCluster | AdminChannel>,
   options: AdminFetchOptions,
 ): (request: Request) => Promise<Response> {
   checkOptions(options)
   const { authorize, path: mountPath = '' } = options
-  const getService = derive(cluster, (host: AdminHost | Channel) => serviceOf(host, options))
+  const getService = derive(cluster, (host: AdminCluster | AdminChannel) => serviceOf(host, options))
   return async function handleAdmin(request) {
     const { host, pathname, search } = new URL(request.url)
     const { body, ...init } = await httpAnswer(await getService(), {
@@ -118,7 +117,7 @@ function checkOptions(options: AdminHandlerOptions | AdminFetchOptions): void {
   }
 }
 
-function serviceOf(cluster: AdminHost | Channel, { drain }: Pick<AdminHandlerOptions, 'drain'>): AdminService {
+function serviceOf(cluster: AdminCluster | AdminChannel, { drain }: Pick<AdminHandlerOptions, 'drain'>): AdminService {
   const service = AdminService.of(cluster)
   if (drain !== undefined) service.onDrain(drain)
   return service

@@ -11,11 +11,17 @@ import type { SessionManager } from '../session/session-manager.js'
 import type { Users } from '../users/users.js'
 import type { MemberStatus, PlacementStatus } from './questions.js'
 
+/** The part of a channel that an administrator uses. Pass the result of `createChannel`. */
+export type AdminChannel = Pick<
+  Channel,
+  'absent' | 'clockSettled' | 'clusterTime' | 'hosts' | 'local' | 'members' | 'rpc' | 'stats' | 'viewHash'
+>
+
 /** The part of a cluster that an administrator sees. Pass the result of `createCluster`. */
-export interface AdminHost {
+export interface AdminCluster {
   readonly name: string
   readonly state: ClusterState
-  readonly channel: Channel
+  readonly channel: AdminChannel
   readonly sessions: SessionManager & {
     /** Brings a session here that other members hold. Unset: every member holds every session. */
     load?: ((id: string) => Promise<unknown> | undefined) | undefined
@@ -57,6 +63,12 @@ export interface AdminHost {
   on(event: 'clockDivergence', listener: (member: Member, aheadMs: number) => void): unknown
   on(event: 'alone', listener: () => void): unknown
   on(event: 'stateChanged', listener: (state: ClusterState) => void): unknown
+}
+
+/** An {@link AdminCluster} with its whole channel and all of `users`. */
+export interface AdminHost extends AdminCluster {
+  readonly channel: Channel
+  readonly users: Users
 }
 
 /** A member's copies of sessions, as records. */

@@ -1,11 +1,10 @@
-import type { Channel } from '../channel/channel.js'
 import type { RpcChannel } from '../channel/rpc-channel.js'
 import { InvalidOptionError, TribelineError } from '../errors.js'
 import { brand, processWide } from '../library-copies.js'
 import type { Member } from '../membership/member.js'
 import { createNodeRuntime } from '../runtime/node-runtime.js'
 import type { Clock } from '../runtime/runtime.js'
-import type { AdminHost, AdminParts } from './admin-host.js'
+import type { AdminChannel, AdminCluster, AdminParts } from './admin-host.js'
 import { checkDrain } from './drain-check.js'
 import { type ClusterHistory, mergedHistory } from './history.js'
 import { MemberAnswers } from './member-answers.js'
@@ -47,20 +46,20 @@ export class AdminActionError extends TribelineError {
 
 brand({ AdminActionError })
 
-const services = processWide('adminServices', () => new WeakMap<Channel, AdminService>())
+const services = processWide('adminServices', () => new WeakMap<AdminChannel, AdminService>())
 
 /**
  * Answers questions about the whole cluster, and acts on it. Every member that runs `createCluster` takes part. A process
  * that has only a channel can ask, too.
  */
 export class AdminService {
-  readonly #channel: Channel
+  readonly #channel: AdminChannel
   readonly #clock: Clock
   readonly #own: MemberAnswers | undefined
   readonly #rpc: RpcChannel
   #report: Promise<ClusterReport> | undefined
 
-  private constructor(channel: Channel, own: MemberAnswers | undefined, clock: Clock) {
+  private constructor(channel: AdminChannel, own: MemberAnswers | undefined, clock: Clock) {
     this.#channel = channel
     this.#clock = clock
     this.#own = own
@@ -69,7 +68,7 @@ export class AdminService {
   }
 
   /** Returns the service of a cluster, or of a channel without sessions. Each call returns the same one. */
-  static of(target: AdminHost | Channel, parts: AdminParts = {}): AdminService {
+  static of(target: AdminCluster | AdminChannel, parts: AdminParts = {}): AdminService {
     const channel = 'channel' in target ? target.channel : target
     let service = services.get(channel)
     if (service === undefined) {

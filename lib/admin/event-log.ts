@@ -1,4 +1,4 @@
-import type { AdminHost } from './admin-host.js'
+import type { AdminCluster } from './admin-host.js'
 import type { MemberEvent, RepairStatus } from './questions.js'
 import type { StorageProblem } from './storage-problems.js'
 
@@ -35,11 +35,11 @@ export class EventLog {
   readonly silent: Set<string> = new Set()
   readonly #nowMs: () => number
   readonly #events: Entry[] = []
-  readonly #host: AdminHost
+  readonly #host: AdminCluster
   #repairs: RepairStatus | undefined
   #storage: readonly StorageProblem[] = []
 
-  constructor(host: AdminHost) {
+  constructor(host: AdminCluster) {
     const { name, rebalancer } = host
     this.#host = host
     this.#nowMs = () => host.channel.clusterTime()

@@ -1,7 +1,7 @@
 /** Everything that applications import from `tribeline/admin`. */
 
 export { type AdminFetchOptions, type AdminHandlerOptions, adminFetch, adminHandler } from './admin-handler.js'
-export type { AdminGrid, AdminHost, AdminParts, AdminStore } from './admin-host.js'
+export type { AdminChannel, AdminCluster, AdminGrid, AdminHost, AdminParts, AdminStore } from './admin-host.js'
 export type { AdminRequest } from './admin-request.js'
 export { AdminActionError, AdminService, type EndUserResult, type SessionList } from './admin-service.js'
 export { DrainRefusedError } from './drain-check.js'

@@ -2,7 +2,7 @@ import { InvalidStateError } from '../errors.js'
 import { SeenSet } from '../replication/model/seen-set.js'
 import type { ReplicaStats } from '../replication/model/stats.js'
 import type { Clock } from '../runtime/runtime.js'
-import type { AdminHost, AdminParts } from './admin-host.js'
+import type { AdminCluster, AdminParts } from './admin-host.js'
 import { EventLog } from './event-log.js'
 import { History } from './history.js'
 import { holdingOf } from './holdings.js'
@@ -39,7 +39,7 @@ export class MemberAnswers implements Answers {
   stop: (options: { readonly graceMs?: number }) => Promise<unknown>
   /** Whether the sessions lie in a data grid. This member only has copies. */
   readonly isInGrid: boolean
-  readonly #host: AdminHost
+  readonly #host: AdminCluster
   readonly #log: EventLog
   readonly #load: LoadWatch
   readonly #history: History
@@ -47,7 +47,7 @@ export class MemberAnswers implements Answers {
   readonly #missing: MissingServers
   readonly #parts: AdminParts
 
-  constructor(host: AdminHost, clock: Clock, parts: AdminParts) {
+  constructor(host: AdminCluster, clock: Clock, parts: AdminParts) {
     const { store = host.replication.replica, grid } = parts
     this.#parts = parts
     this.#missing = new MissingServers(host, clock, parts)

@@ -1,6 +1,6 @@
 import type { Member, MemberId } from '../membership/member.js'
 import type { Clock } from '../runtime/runtime.js'
-import type { AdminHost, AdminParts } from './admin-host.js'
+import type { AdminCluster, AdminParts } from './admin-host.js'
 import type { MissingServer } from './questions.js'
 
 const LOSSES_MAX = 256
@@ -31,7 +31,7 @@ export class MissingServers {
   readonly #expected = { owner: 0, client: 0 }
   #losses: Loss[] = []
 
-  constructor(host: AdminHost, clock: Clock, parts: AdminParts) {
+  constructor(host: AdminCluster, clock: Clock, parts: AdminParts) {
     this.#clock = clock
     this.#parts = parts
     const isOther = ({ name, isGuest }: Member): boolean => isGuest !== true && name !== host.name

@@ -3,7 +3,7 @@ import { SessionUnavailableError } from '../errors.js'
 import type { Clock } from '../runtime/runtime.js'
 import { PUBLIC_ID } from '../session/session.js'
 import { decodeText } from '../wire/text.js'
-import type { AdminGrid, AdminHost, AdminStore } from './admin-host.js'
+import type { AdminCluster, AdminGrid, AdminStore } from './admin-host.js'
 import { LIMIT_MAX } from './question-rules.js'
 
 const SEARCH_MS = 2_000
@@ -13,7 +13,7 @@ const TURN_MS = 0.5
 const STEP_KEYS = 32
 
 type Use = { readonly id: string; readonly idleMs: number }
-type Host = Pick<AdminHost, 'sessions' | 'users'>
+type Host = Pick<AdminCluster, 'sessions' | 'users'>
 
 /** The ids that a search has found. */
 export interface Matches {

@@ -4,7 +4,7 @@ import { inspect } from 'node:util'
 import { LRUCache } from 'lru-cache'
 import type { Clock } from '../runtime/runtime.js'
 import type { Session } from '../session/session.js'
-import type { AdminGrid, AdminHost, AdminStore } from './admin-host.js'
+import type { AdminCluster, AdminGrid, AdminStore } from './admin-host.js'
 import { limitOf } from './question-rules.js'
 import type { FoundSession, SessionPage, SessionQuery } from './questions.js'
 import { byUse, idOf, type LocalFinder, localFinder, type Matches } from './session-finders.js'
@@ -22,7 +22,7 @@ const REFS_MAX = 10_000
 /** A string in the text of `inspect`, with its name. The logins of other products can hold a password in clear text. */
 const PASSWORD = /((?:password|credentials)'?:\s+)(['"`])(?:\\.|(?!\2)[^\\])*\2/gi
 
-type Host = Pick<AdminHost, 'name' | 'sessions' | 'users' | 'holders'>
+type Host = Pick<AdminCluster, 'name' | 'sessions' | 'users' | 'holders'>
 
 /** The idle time is read at once, because a cache can evict the session. */
 interface Hit {
