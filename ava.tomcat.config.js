@@ -2,5 +2,5 @@
 export default {
   files: ['dist/test/tomcat/**/*.test.js'],
   timeout: '3m',
-  concurrency: 2,
+  concurrency: 3,
 }

@@ -16,7 +16,7 @@ const cluster = await createCluster({
   name,
   group: process.env.CLUSTER_GROUP ?? 'shop',
   secret: readSecrets(process.env.CLUSTER_SECRET),
-  // A request fails if a member does not confirm its change. A Tomcat that has just started needs time for that.
+  // `save` fails if a member does not confirm the change. A Tomcat that has just started needs time for that.
   sessions: { home, onShortfall: 'throw', ackTimeoutMs: 10_000 },
   // These two lines keep the cluster on this machine. Leave them out to join servers on other machines.
   membership: { bind: '127.0.0.1' },
@@ -34,7 +34,11 @@ const app = express()
 app.use(clusterSession({ cluster, routing: 'tomcat' }))
 app.all('/shop/node/end', (req, res, next) => req.session.destroy(error => (error ? next(error) : res.end())))
 app.all('/shop/node/:action', async (req, res) => {
-  await actions.get(req.params.action)?.(req)
+  const action = actions.get(req.params.action)
+  if (action !== undefined) {
+    await action(req)
+    await req.session.save()
+  }
   const lines = [...req.session.entries()].map(([key, value]) => `${key}=${value}\n`)
   if (req.session.principal !== undefined) lines.unshift(`_user=${req.session.principal}\n`)
   res.type('text').send(lines.join(''))

@@ -13,7 +13,9 @@ import { Clients } from './load-client.js'
 import { errorsOf } from './mixed-group.js'
 
 const CLIENTS = 200
-const DROP_MS = 6_000
+const DROP_MS = 10_000
+/** The clients begin one by one, while the servers compile their code and open their connections. */
+const RAMP_MS = 5_000
 const LOAD_MS = Number(process.argv[2] ?? 60) * 1_000
 
 /** The example's mod_jk, with two servers of each kind. */
@@ -77,7 +79,10 @@ const targets = [
   { name: 'java', httpPort: apache.port, prefix: java1.prefix },
   { name: 'node', httpPort: apache.port, prefix: node1.prefix },
 ]
-const running = Array.from({ length: CLIENTS }, () => clients.run(targets, over.signal))
+const running = Array.from({ length: CLIENTS }, (_, n) =>
+  delay((n * RAMP_MS) / CLIENTS).then(() => clients.run(targets, over.signal)),
+)
+await delay(RAMP_MS)
 const enough = delay(LOAD_MS)
 await delay(LOAD_MS / 6)
 const errors = [java1, java2].flatMap(errorsOf)

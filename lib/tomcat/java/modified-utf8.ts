@@ -29,3 +29,10 @@ export function decodeUtf(bytes: Buffer): string {
   }
   return units.toString('utf16le', 0, length)
 }
+
+/** A faster {@link decodeUtf} for names, of which each message has twenty. Undefined if the text is long or not ASCII. */
+export function shortAscii(bytes: Buffer, start: number, length: number): string | undefined {
+  if (length > 100) return undefined
+  for (let at = start; at < start + length; at++) if ((bytes[at] as number) >= 0x80) return undefined
+  return bytes.toString('latin1', start, start + length)
+}

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { ByteReader, printable, UnreadableError } from '../bytes.js'
-import { decodeUtf } from './modified-utf8.js'
+import { decodeUtf, shortAscii } from './modified-utf8.js'
 import type {
   JavaClass,
   JavaContent,
@@ -90,7 +90,10 @@ export class JavaReader {
 
   #utf(length: number = this.#input.short()): string {
     this.#count()
-    return decodeUtf(this.#input.bytes(length))
+    const start = this.#input.skip(length)
+    return (
+      shortAscii(this.#input.source, start, length) ?? decodeUtf(this.#input.source.subarray(start, start + length))
+    )
   }
 
   #known<T extends JavaNode>(node: T): T {
