@@ -2,6 +2,7 @@
 
 export type { JavaNumberType } from './java/classes.js'
 export type { JavaValue } from './java/to-javascript.js'
+export { unwrapJava } from './java/unwrap-java.js'
 export { fromServerXml, type ServerXmlOptions } from './server-xml/from-server-xml.js'
 export { ServerXmlError } from './server-xml/xml-file.js'
 export type { PrincipalOf } from './sessions/attributes.js'

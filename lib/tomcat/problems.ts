@@ -6,7 +6,7 @@ const debug = createDebug('tribeline:tomcat')
 const SHOWN_MS = 600_000
 
 /** The end of the code of a warning. */
-export type ProblemKind = 'ALONE' | 'CLEAR_TEXT' | 'PRINCIPAL' | 'RETURNED' | 'UNREADABLE'
+export type ProblemKind = 'ALONE' | 'CLEAR_TEXT' | 'PAUSED' | 'PRINCIPAL' | 'RETURNED' | 'UNREADABLE'
 
 /** Tells the operator what has gone wrong with the Tomcats: by process warnings, and in the status. */
 export class Problems {

@@ -10,9 +10,10 @@ import { endingOf } from '../session/session-ending.js'
 import { printable, UnreadableError } from './bytes.js'
 import { Problems } from './problems.js'
 import { Attributes } from './sessions/attributes.js'
+import { BacklogOrder } from './sessions/backlog-order.js'
 import { Broadcast } from './sessions/broadcast.js'
 import { startExpiry } from './sessions/expiry.js'
-import { readLabel } from './sessions/label.js'
+import { CONTEXT_MISSING, readLabel } from './sessions/label.js'
 import { isChange, readMessage, type SessionMessage } from './sessions/messages.js'
 import { RemoteChanges } from './sessions/remote-changes.js'
 import { SessionTable } from './sessions/session-table.js'
@@ -43,6 +44,7 @@ export class TomcatMember {
   readonly #changes: RemoteChanges
   readonly #donor: StateDonor
   readonly #expiry: Timer
+  readonly #order: BacklogOrder
   /** The members that have shown that they have the context, with the latest write of those that are Node. */
   readonly #holders = new WeakMap<Peer, Dot | undefined>()
   /** Also those that have only asked for its sessions. */
@@ -80,7 +82,8 @@ export class TomcatMember {
     )
     const { peers } = this.#channel
     const broadcast = new Broadcast(clock, peers, context)
-    const parts = { clock, peers, table, attributes, broadcast, context, maxBytes }
+    this.#order = new BacklogOrder(clock, pauseMs => this.#resumed(pauseMs))
+    const parts = { clock, peers, table, attributes, broadcast, context, maxBytes, order: this.#order }
     let seq = 0
     this.#settings = settings
     this.#problems = problems
@@ -102,6 +105,7 @@ export class TomcatMember {
       ...parts,
       channel: this.#channel,
       state: () => (this.#fetch !== undefined ? 'joining' : this.#mayHaveMissed ? 'doubtful' : 'complete'),
+      isContextMissing: () => this.#tomcats.length > 0 && !this.#isContextKnown,
       holds: peer => this.#holders.has(peer),
     })
     this.#expiry = startExpiry(clock, table, this.store, () => this.hearsAll)
@@ -147,6 +151,7 @@ export class TomcatMember {
 
   async close(): Promise<void> {
     this.#expiry.cancel()
+    this.#order.close()
     await this.#channel.close()
   }
 
@@ -158,14 +163,12 @@ export class TomcatMember {
   async #join(host: string, fetch: StateFetch, awaitGroup: () => Promise<void>): Promise<void> {
     try {
       await this.#channel.start(host)
-      let donor = await fetch.run()
+      const donor = await fetch.run()
       if (donor === undefined) {
         const asked = new Set(this.#channel.peers.all)
         await awaitGroup()
-        if (this.#channel.peers.all.some(peer => !asked.has(peer))) donor = await fetch.run()
+        if (this.#channel.peers.all.some(peer => !asked.has(peer))) await fetch.run()
       }
-      // If a Node member gave the sessions, it has checked the name of the context.
-      if (donor !== undefined) this.#isContextKnown = true
     } catch (error) {
       if (!(error instanceof UnreadableError)) throw error
       throw new TomcatJoinError([error.message, this.#problems.hint ?? []].flat().join('. '))
@@ -207,6 +210,8 @@ export class TomcatMember {
     if (kind === 'getAll') void this.#donor.answer(context, from, body)
     if (context !== this.#settings.context) return void (this.#otherContext = printable(context))
     if (kind !== 'noContext' && from.node === undefined) this.#isContextKnown = true
+    // A Node member that gives its sessions has checked the name of the context.
+    if (kind === 'complete' && message.label !== CONTEXT_MISSING) this.#isContextKnown = true
     if (kind === 'noContext') this.#withContext.delete(from)
     else this.#withContext.add(from)
     if (kind === 'getAll' || kind === 'noContext') this.#holders.delete(from)
@@ -241,6 +246,15 @@ export class TomcatMember {
     this.#mayHaveMissed = true
     this.#problems.dropped++
     this.#problems.report('UNREADABLE', sentence)
+  }
+
+  /** Node members keep their messages for a silent member, but a Tomcat does not. */
+  #resumed(pauseMs: number): void {
+    if (pauseMs <= this.#settings.membership.dropTime || this.#fetch !== undefined || this.#tomcats.length === 0) return
+    this.#problems.report(
+      'PAUSED',
+      `This process did not run for ${Math.round(pauseMs / 1_000)} s, so it may lack changes and logouts of the Tomcats. Restart it`,
+    )
   }
 
   #returned({ address }: Peer): void {

@@ -1,8 +1,9 @@
 import test from 'ava'
 import { type Cluster, createCluster } from '../../lib/index.js'
+import { digestOf, FORMER_ID } from '../../lib/session/former-ids.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { type TomcatHomeOptions, tomcatHome } from '../../lib/tomcat/index.js'
-import { box, javaMap, javaString } from '../../lib/tomcat/java/classes.js'
+import { box, javaMap, javaString, javaStrings } from '../../lib/tomcat/java/classes.js'
 import { store } from '../../lib/tomcat/java/stored-value.js'
 import type { JavaNode } from '../../lib/tomcat/java/tree.js'
 import { actionOf, encodeDelta } from '../../lib/tomcat/sessions/delta.js'
@@ -50,8 +51,8 @@ async function scripted(options: Partial<TomcatHomeOptions> = {}) {
     channel.peers.all[0]!.lane(0).send(encodeMessage({ kind, context, fullId, data, atMs, label: '' }))
     await sim.run(50)
   }
-  const set = (fullId: string, value: JavaNode): Promise<void> =>
-    send('delta', fullId, encodeDelta(fullId, [actionOf('attribute', store(value), 'n')]))
+  const set = (fullId: string, value: JavaNode, atMs?: number): Promise<void> =>
+    send('delta', fullId, encodeDelta(fullId, [actionOf('attribute', store(value), 'n')]), atMs)
   return { sim, node, sessions: node.sessions, send, set, heard }
 }
 
@@ -147,6 +148,34 @@ test('a silent member delays no write, and gets the changes when it is back', as
   sim.resume('java')
   await sim.run(1_000)
   t.deepEqual(heard, ['created A.a', 'delta A.a'])
+})
+
+test('clocks order the changes that waited during a pause, and no others', async t => {
+  const { sim, sessions, send, set } = await scripted()
+  await send('created', 'A.x')
+  sim.pause('a')
+  for (const n of [5, 7, 6]) await set('A.x', box('int', n), n)
+  await sim.run(5_000)
+  sim.resume('a')
+  await sim.run(11_000)
+  t.is(sessions.find('A')?.get('n'), 7)
+  await set('A.x', box('int', 8), 1)
+  t.is(sessions.find('A')?.get('n'), 8)
+})
+
+test('a Java object can be copied within its session and to its successor, but not to a stranger', async t => {
+  const { sessions, send, set } = await scripted()
+  await send('created', 'A.x')
+  await set('A.x', javaStrings(['admin']))
+  const value = sessions.find('A')!.get('n')
+  void sessions.commit(sessions.find('A')!.set('copy', [value]))
+  t.deepEqual(sessions.find('A')!.get('copy'), [value])
+  void sessions.find('A')!.invalidate()
+  t.throws(() => sessions.commit(sessions.create({ deferred: true }).set('n', value)), { message: /another session/ })
+  const next = sessions.create({ deferred: true }).set('n', value).set('other', value)
+  next.setReserved(FORMER_ID, Buffer.from(digestOf('A')))
+  void sessions.commit(next)
+  t.deepEqual(Object.fromEntries(sessions.find(next.id)!.entries()), { n: value, other: value })
 })
 
 for (let seed = 1; seed <= SEEDS; seed++) {

@@ -48,8 +48,9 @@ test.serial('with the default send option 8, no first write is lost in either di
 test.serial('a member says why it cannot share the sessions', async t => {
   const group = await mixedGroup(t, 10)
   const java = await group.tomcat('java1')
-  await (await group.node('node1', { contextName: '/shop' })).leave()
-  await warned(/^No Tomcat has the context "\/shop"/)
+  const wrong = { contextName: '/shop' }
+  for (const member of [await group.node('node1', wrong), await group.node('node2', wrong)]) await member.leave()
+  await until(() => warnings.filter(text => text.startsWith('No Tomcat has the context "/shop"')).length === 2)
 
   const node = await group.node('node1')
   const visitor = new Visitor()

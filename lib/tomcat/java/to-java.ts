@@ -13,6 +13,8 @@ export interface ToJavaTerms {
   readonly name: string
   /** The value that is replaced. */
   readonly old: JavaNode
+  /** The other values of the same visitor, from which a JavaValue may be copied. */
+  others?(): readonly JavaNode[]
   /** By path: the name of the attribute and the keys below it, joined by dots. */
   readonly types: ReadonlyMap<string, JavaNumberType>
   /** The same text for equal values. */
@@ -25,22 +27,29 @@ interface Model {
   readonly isReplaced: boolean
 }
 
-/** Converts a value. Throws a TypeError if Java cannot take it. A value never chooses a class: a JavaValue must be part of `old`. */
-export function toJava(root: unknown, { name, old, types, fingerprint }: ToJavaTerms): JavaNode {
+/** Throws a TypeError if Java cannot take the value. A value never chooses a class: a JavaValue must be part of `old` or `others`. */
+export function toJava(root: unknown, { name, old, others, types, fingerprint }: ToJavaTerms): JavaNode {
   let valuesLeft = VALUES_MAX
   let originals: Map<string, JavaNode[]> | undefined
+  let copied: typeof originals
 
-  function original(value: object, path: string): JavaNode {
-    if (originals === undefined) {
-      const found = new Map<string, JavaNode[]>()
-      toJavaScript(old, (one, node) => {
+  function byFingerprint(nodes: readonly JavaNode[]): Map<string, JavaNode[]> {
+    const found = new Map<string, JavaNode[]>()
+    for (const outer of nodes) {
+      toJavaScript(outer, (one, node) => {
         const key = fingerprint(one)
         found.get(key)?.push(node) ?? found.set(key, [node])
       })
-      originals = found
     }
+    return found
+  }
+
+  function original(value: object, path: string): JavaNode {
+    const key = fingerprint(value)
     const equal =
-      originals.get(fingerprint(value)) ?? refuse(path, 'is a Java object that was changed or made in JavaScript')
+      (originals ??= byFingerprint([old])).get(key) ??
+      (copied ??= byFingerprint(others?.() ?? [])).get(key) ??
+      refuse(path, 'is a Java object that was changed or made in JavaScript, or is from another session')
     // Equal objects stay distinct objects.
     return (equal.length > 1 ? equal.shift() : equal[0]) as JavaNode
   }

@@ -3,6 +3,7 @@ import { LRUCache } from 'lru-cache'
 import { SessionValueError } from '../../errors.js'
 import { type AttributeWrites, MAX_INACTIVE } from '../../replication/model/record-store.js'
 import { RESERVED_PREFIX } from '../../session/attribute-scope.js'
+import { digestOf, FORMER_ID } from '../../session/former-ids.js'
 import { PRINCIPAL, ROLES, readRoles, writeRoles } from '../../session/principal.js'
 import { CREATED, PUBLIC_ID } from '../../session/session.js'
 import type { SessionCodec } from '../../session/session-codec.js'
@@ -58,6 +59,8 @@ export class Attributes {
     ...CACHE,
     sizeCalculation: (bytes, value) => bytes.length + value.length,
   })
+  /** By the digest of their id. */
+  readonly #ended = new LRUCache<string, JavaSession>({ ...CACHE, sizeCalculation: ({ bytes }) => bytes })
 
   constructor(deps: AttributesDeps) {
     this.#deps = deps
@@ -102,14 +105,21 @@ export class Attributes {
     return all
   }
 
+  /** Keeps the values of a session that ends here. The session that replaces it may take them over, with their Java types. */
+  keepForSuccessor(session: JavaSession): void {
+    this.#ended.set(digestOf(idOf(session.fullId)), session)
+  }
+
   /** What Java must do for these writes, without a new id. Changes nothing. Throws a SessionValueError. */
   actionsFor(session: JavaSession, writes: AttributeWrites): Action[] {
     const actions: Action[] = []
+    const formerId = writes.get(FORMER_ID) ?? this.get(session, FORMER_ID)
+    const former = formerId && this.#ended.peek(decodeText(formerId))
     for (const [name, bytes] of writes) {
       if (name === MAX_INACTIVE)
         actions.push(actionOf('maxInterval', store(box('int', Math.min(readNumber(bytes) ?? -1, INT_MAX)))))
       else if (!FIELDS.includes(name))
-        actions.push(actionOf('attribute', bytes && this.#stored(session, name, bytes), javaName(name)))
+        actions.push(actionOf('attribute', bytes && this.#stored(session, former, name, bytes), javaName(name)))
     }
     if (!writes.has(PRINCIPAL) && !writes.has(ROLES)) return actions
     const [name, roles] = [PRINCIPAL, ROLES].map(one => (writes.has(one) ? writes.get(one) : this.get(session, one)))
@@ -118,15 +128,22 @@ export class Attributes {
     return [...actions, actionOf('principal', values && store(javaObject(JAVA_PRINCIPAL, { values })))]
   }
 
-  #stored(session: JavaSession, name: string, bytes: Uint8Array): StoredValue | undefined {
+  #stored(
+    session: JavaSession,
+    former: JavaSession | undefined,
+    name: string,
+    bytes: Uint8Array,
+  ): StoredValue | undefined {
     if (name.startsWith(RESERVED_PREFIX)) return store(javaBytes(bytes))
     const { codec, types } = this.#deps
     try {
       if (name.startsWith(JAVA_PREFIX)) throw new TypeError(`names that begin with ${JAVA_PREFIX} are reserved`)
-      const old = session.attributes.get(name)
-      if (old !== undefined && sameBytes(bytes, this.#encoded(old))) return old
+      const model = session.attributes.get(name) ?? former?.attributes.get(name)
+      if (model !== undefined && sameBytes(bytes, this.#encoded(model))) return model
+      const others = (): JavaNode[] =>
+        [...session.attributes.values(), ...(former?.attributes.values() ?? [])].map(restore)
       const fingerprint = (value: unknown): string => Buffer.from(codec.encode(value)).toString('latin1')
-      const node = toJava(codec.decode(bytes), { name, old: restore(old), types, fingerprint })
+      const node = toJava(codec.decode(bytes), { name, old: restore(model), others, types, fingerprint })
       return node === null ? undefined : store(node)
     } catch (error) {
       throw new SessionValueError(name, error)

@@ -9,6 +9,9 @@ export interface Label {
   readonly why?: string | undefined
 }
 
+/** The label at the end of a state transfer, if the donor sees Tomcats and none of them has the context. */
+export const CONTEXT_MISSING = 'tribeline-context-missing'
+
 /** Encodes a label. */
 export function writeLabel({ dot, why }: Label): string {
   return `tribeline ${writeToken(dot)} ${why ?? ''}`

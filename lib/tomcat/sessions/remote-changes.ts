@@ -7,6 +7,7 @@ import { decodeText, encodeText } from '../../wire/text.js'
 import { UnreadableError } from '../bytes.js'
 import type { Attributes } from './attributes.js'
 import { javaName } from './attributes.js'
+import type { BacklogOrder } from './backlog-order.js'
 import type { Broadcast } from './broadcast.js'
 import { actionOf, decodeDelta } from './delta.js'
 import { EarlyMessages } from './early-messages.js'
@@ -25,6 +26,7 @@ export interface RemoteChangesDeps {
   readonly table: SessionTable
   readonly attributes: Attributes
   readonly broadcast: Broadcast
+  readonly order: BacklogOrder
   /** The idle limit of a new session until a change names one. */
   readonly maxIdleSeconds: number
   /** Java has ended the login of a session that belongs to this sign-on. */
@@ -104,9 +106,9 @@ export class RemoteChanges {
   }
 
   #changed(held: HeldSession, message: SessionMessage): void {
-    const { table, attributes, signedOff } = this.#deps
+    const { table, attributes, order, signedOff } = this.#deps
     table.checkRoom()
-    const actions = decodeDelta(dataOf(message))
+    const actions = order.admit(held.key, decodeDelta(dataOf(message)), message.atMs)
     const isJavaLogin = actions.some(({ type }) => type === 'principal') && readLabel(message.label) === undefined
     const signOn = isJavaLogin ? attributes.get(held.session, SIGN_ON) : undefined
     table.change(held, isJavaLogin ? [...actions, ...FORGET_LOGIN] : actions, 'remote')

@@ -3,6 +3,7 @@ import type { Clock } from '../../runtime/runtime.js'
 import { sleep } from '../../runtime/waiting.js'
 import type { Peer } from '../tribes/peer.js'
 import type { TribesChannel } from '../tribes/tribes-channel.js'
+import { CONTEXT_MISSING } from './label.js'
 import { encodeMessage, type SessionMessage } from './messages.js'
 import type { HeldSession, SessionTable } from './session-table.js'
 import { encodeState, SETTLE_MS, type SessionInState } from './state.js'
@@ -22,6 +23,8 @@ export interface StateDonorDeps {
   state(): 'joining' | 'doubtful' | 'complete'
   /** Whether a member is known to have the sessions of our context. */
   holds(peer: Peer): boolean
+  /** Whether Tomcats run, and none of them has our context. */
+  isContextMissing(): boolean
 }
 
 /** Answers the members that ask for all sessions. A Tomcat asks only the oldest member, and would wait a minute for a mute one. */
@@ -77,8 +80,9 @@ export class StateDonor {
       await asker.deliver('state', this.#message('state', { data: encodeState(block) }))
       if (asker.isGone || this.#transfers.get(asker) !== rest) return
     }
+    const label = this.#deps.isContextMissing() ? CONTEXT_MISSING : 'tribeline'
     // Tomcat drops the changes that it has kept if they are older than this time. With 0 it loses none, whatever the clocks say.
-    await asker.deliver('state', this.#message('complete', { atMs: 0 }))
+    await asker.deliver('state', this.#message('complete', { atMs: 0, label }))
   }
 
   #message(kind: SessionMessage['kind'], more: Partial<SessionMessage>): Buffer {

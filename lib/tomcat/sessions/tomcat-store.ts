@@ -14,6 +14,7 @@ import { decodeText, encodeText } from '../../wire/text.js'
 import { box } from '../java/classes.js'
 import { store } from '../java/stored-value.js'
 import type { Attributes } from './attributes.js'
+import type { BacklogOrder } from './backlog-order.js'
 import type { Broadcast, Outgoing } from './broadcast.js'
 import { type Action, actionOf, encodeDelta } from './delta.js'
 import { JavaSession } from './java-session.js'
@@ -35,6 +36,7 @@ export interface TomcatStoreDeps {
   readonly table: SessionTable
   readonly attributes: Attributes
   readonly broadcast: Broadcast
+  readonly order: BacklogOrder
   isReady(): boolean
   nextStamp(): Stamp
 }
@@ -109,7 +111,7 @@ export class TomcatStore implements RecordStore {
   }
 
   write(key: RecordKey, writes: AttributeWrites, send?: WriteOptions): IssuedDelta | undefined {
-    const { table, attributes, broadcast, nextStamp } = this.#deps
+    const { clock, table, attributes, broadcast, order, nextStamp } = this.#deps
     const held = this.#held.get(key)
     if (held === undefined) return undefined
     const { session } = held
@@ -121,18 +123,20 @@ export class TomcatStore implements RecordStore {
     // The new id goes first, so that the old one never belongs to a session that is logged in.
     const renamed: Outgoing[] = fullId === old ? [] : [{ kind: 'renamed', fullId: old, data: encodeNewId(fullId) }]
     const bytes = broadcast.send(held.lane, [...renamed, deltaOf(fullId, actions, stamp)], send)
+    order.admit(key, actions, clock.wall())
     table.change(held, actions, 'local', fullId)
     return { key, dot: stamp, stamp, bytes }
   }
 
   invalidate(key: RecordKey, send?: WriteOptions, last?: AttributeWrites): IssuedDelta | undefined {
-    const { table, broadcast, nextStamp } = this.#deps
+    const { table, attributes, broadcast, nextStamp } = this.#deps
     const held = this.#held.get(key)
     if (held === undefined) return undefined
     const stamp = nextStamp()
     const why = last?.get(WHY)
     const label = writeLabel({ dot: stamp, why: why && decodeText(why) })
     const bytes = broadcast.send(held.lane, [{ kind: 'expired', fullId: held.session.fullId, label }], send)
+    attributes.keepForSuccessor(held.session)
     table.end(held, 'invalidated', 'local', last)
     return { key, dot: stamp, stamp, bytes }
   }

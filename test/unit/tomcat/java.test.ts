@@ -17,6 +17,7 @@ import { JavaWriter } from '../../../lib/tomcat/java/stream-writer.js'
 import { toJava } from '../../../lib/tomcat/java/to-java.js'
 import { toJavaScript } from '../../../lib/tomcat/java/to-javascript.js'
 import type { JavaNode } from '../../../lib/tomcat/java/tree.js'
+import { unwrapJava } from '../../../lib/tomcat/java/unwrap-java.js'
 import { dataIn, vector, vectorNames } from './vectors.js'
 
 const read = (bytes: Buffer): JavaNode => new JavaReader(bytes).object() ?? null
@@ -123,4 +124,16 @@ test('a value that Java gave up is skipped, and the stream goes on', t => {
   )
   t.is(reader.object(), undefined)
   t.deepEqual(toJavaScript(reader.object()!), ['next', 'next'])
+})
+
+test('unwrapJava reads common classes of the JDK', t => {
+  const groups = toJavaScript(read(vector('ser_jdk_classes'))) as Record<string, unknown[]>
+  const expected = {
+    lists: Array(7).fill(['x']),
+    sets: Array(5).fill(new Set(['x'])),
+    maps: Array(6).fill(new Map([['a', 1]])),
+    others: ['12.50', '-0.05', '0', '1e3', 10n, '00000000-0000-0001-ffff-fffffffffffe', '2020-01-02', new Date(-1_500)],
+    unknown: groups['unknown'],
+  }
+  for (const [name, values] of Object.entries(expected)) t.deepEqual(groups[name]?.map(unwrapJava), values, name)
 })
