@@ -12,7 +12,8 @@ import { errorsOf, mixedGroup, Visitor } from './mixed-group.js'
 async function begun(t: ExecutionContext, sendOptions: 6 | 8) {
   const group = await mixedGroup(t, 10)
   const java = await group.tomcat('java1', { cluster: `channelSendOptions="${sendOptions}"` })
-  const node = await group.node('node1')
+  // The Tomcat must not count as silent, however long this thread is blocked.
+  const node = await group.node('node1', { membership: { dropTime: 60_000 } })
   const visitor = new Visitor()
   await visitor.node(node, session => session.set('a', 'old'))
   /** Blocks this thread during a request. So Node has not read the Tomcat's messages when the next statement runs. */
@@ -39,21 +40,20 @@ test.serial('a logout that crosses a new route ends the session in the Tomcat a 
   t.deepEqual([visitor.at(node), await visitor.java(java)], [undefined, {}])
 })
 
-test.serial(
-  'with send option 8 Node can read an old value, and two writes of one attribute leave different copies',
-  async t => {
-    const { java, node, unheard, visitor } = await begun(t, 8)
-    // A session of the Tomcat keeps its route.
-    visitor.fullId = ''
-    await visitor.java(java, '/set?name=a&value=old')
-    await until(() => visitor.at(node)?.a === 'old')
-    unheard('/set?name=a&value=java')
-    t.is(visitor.at(node)?.a, 'old')
-    await node.sessions.commit(node.sessions.find(visitor.id)!.set('a', 'node'))
-    await until(() => visitor.at(node)?.a === 'java')
-    t.is((await visitor.java(java)).a, 'node')
-  },
-)
+test.serial('with send option 8 Node can read an old value, and after a pause the later write wins', async t => {
+  const { java, node, unheard, visitor } = await begun(t, 8)
+  // A session of the Tomcat keeps its route.
+  visitor.fullId = ''
+  await visitor.java(java, '/set?name=userId&value=old')
+  await until(() => visitor.at(node)?.userId === 'old')
+  unheard('/samples')
+  // Long enough to count as a pause on any machine.
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_100)
+  t.is(visitor.at(node)?.userId, 'old')
+  await node.sessions.commit(node.sessions.find(visitor.id)!.set('userId', 'node'))
+  await until(() => visitor.at(node)?.cart !== undefined)
+  t.deepEqual([visitor.at(node)?.userId, (await visitor.java(java)).userId], ['node', 'node'])
+})
 
 test.serial(
   'a write in Node makes the Tomcat forget to send the changes of a running request, but a read does not',

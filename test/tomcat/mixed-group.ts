@@ -71,6 +71,7 @@ export async function mixedGroup(t: ExecutionContext, major: 9 | 10, wiring: Wir
         ...settings,
         receiver: { port: portOf(name) },
         ...more,
+        membership: { ...settings.membership, ...more?.membership },
       })
       // A Tomcat that has just started loads its classes first.
       return join(name, { sessions: { home, ackTimeoutMs: 20_000 } })
