@@ -1,7 +1,7 @@
 import { cp, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { inspect } from 'node:util'
 import test from 'ava'
@@ -75,7 +75,9 @@ test('importing tribeline/express without express-session gives an error that na
     await writeFile(join(folder, 'node_modules', name, 'package.json'), JSON.stringify({ name, exports: {} }))
   }
   for (const name of Object.keys(dependencies)) {
-    await symlink(join(root, 'node_modules', name), join(folder, 'node_modules', name))
+    const link = join(folder, 'node_modules', name)
+    await mkdir(dirname(link), { recursive: true })
+    await symlink(join(root, 'node_modules', name), link)
   }
   const load = (file: string): Promise<unknown> => import(pathToFileURL(join(folder, 'lib/http', file)).href)
   await t.throwsAsync(load('express.js'), { message: /express-session/ })
