@@ -56,7 +56,7 @@ class ChannelNode implements SimNode {
     this.channel = channel
     const { clock, random } = launch.runtime
     this.#scope = new ReplicaScope(
-      { clock, random, openTopic: listener => channel.topic('sessions', listener) },
+      { clock, random, openTopic: listener => channel.topic('~sessions', listener) },
       setup.replica,
       {
         onChange: change => setup.changed(this, change),

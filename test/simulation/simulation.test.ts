@@ -9,7 +9,7 @@ import { runSeed } from './run-seed.js'
 import type { SimNode, StackName } from './sim-node.js'
 
 /** How many seeds run here. CI runs many more with `npm run sim`. */
-const SEEDS: { readonly [stack in StackName]: number } = { channel: 3, replica: 4 }
+const SEEDS: { readonly [stack in StackName]: number } = { channel: 1, replica: 2 }
 
 for (const stack of ['channel', 'replica'] as const) {
   for (let seed = 1; seed <= SEEDS[stack]; seed++) {

@@ -24,7 +24,7 @@ import { TOMCAT_DECODERS } from './tomcat/decoders.js'
 /** Feeds invalid bytes to all code that reads from the network. */
 
 /** Number of inputs of each kind. `npm run fuzz` uses more. */
-const RUNS = Number(process.env['FUZZ_RUNS'] ?? 400)
+const RUNS = Number(process.env['FUZZ_RUNS'] ?? 100)
 /** Most memory that one input of a few kilobytes can take while it is read. */
 const GROWTH_BYTES_MAX = 16 * 1024 * 1024
 
