@@ -4,7 +4,7 @@ import { EventEmitter } from 'node:events'
 import { mapLimited } from '../collections/map-limited.js'
 import { InvalidOptionError } from '../errors.js'
 import { checkNames, resolve } from '../options.js'
-import { ACK_RULES, type AckOptions, type MapOptions, type ReplicatedMap } from './replicated-map.js'
+import { ACK_RULES, type AckOptions, type MapOptions, type ReplicatedMap, TTL_MS_MAX } from './replicated-map.js'
 
 /** Options of {@link KeyvTribeline}. By default a write waits for all members that have the map, for a second at most. */
 export interface KeyvTribelineOptions extends MapOptions, AckOptions {
@@ -44,7 +44,10 @@ export class KeyvTribeline extends EventEmitter {
   }
 
   async set(key: string, value: unknown, ttl?: number): Promise<void> {
-    await (await this.#map()).setAcked(this.#prefix + key, value, { ...this.#ack, ttlMs: ttl || undefined })
+    // A time such as `expiresAt - Date.now()` can be over already. To refuse it would keep the old value.
+    if (ttl !== undefined && ttl < 0) return void (await this.delete(key))
+    const ttlMs = !ttl || ttl > TTL_MS_MAX ? undefined : ttl
+    await (await this.#map()).setAcked(this.#prefix + key, value, { ...this.#ack, ttlMs })
   }
 
   async delete(key: string): Promise<boolean> {

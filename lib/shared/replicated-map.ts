@@ -1,7 +1,7 @@
 import { COPIES_RULE, RECEIPT_TIMEOUT_RULE } from '../channel/receipt-rules.js'
 import type { SendReceipt } from '../channel/topic.js'
 import { Emitter } from '../emitter.js'
-import { ProtocolError } from '../errors.js'
+import { InvalidOptionError, ProtocolError } from '../errors.js'
 import { custom, oneOf, type RulesOf, resolve } from '../options.js'
 import type { ReplicaOptionsInput } from '../replication/model/options.js'
 import type { WriteOptions } from '../replication/model/record-store.js'
@@ -53,7 +53,8 @@ export interface MapOptions {
   readonly maxSize?: number | undefined
 }
 
-const TTL_MS_MAX = 100 * 365 * 86_400_000
+/** The longest `ttlMs`: 100 years. */
+export const TTL_MS_MAX: number = 100 * 365 * 86_400_000
 const SET_RULES = {
   ttlMs: custom(
     Infinity,
@@ -228,6 +229,7 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
   }
 
   #set(key: string, value: V, ttlMs: number, send?: WriteOptions): void {
+    if (typeof key !== 'string') throw new InvalidOptionError('key', 'a string', key)
     this.#entries.set(key, encodeValue(value), ttlMs === Infinity ? ttlMs : this.#entries.now() + ttlMs, send)
   }
 

@@ -4,6 +4,7 @@ import { ProtocolError } from '../../../lib/errors.js'
 import type { Member } from '../../../lib/membership/member.js'
 import { ReplicaScope, type ScopeEnvironment } from '../../../lib/replication/replica-scope.js'
 import type { Timer } from '../../../lib/runtime/runtime.js'
+import { KeyvTribeline } from '../../../lib/shared/keyv.js'
 import { ReplicatedMap } from '../../../lib/shared/replicated-map.js'
 import { encodeValue } from '../../../lib/wire/value-codec.js'
 
@@ -263,4 +264,21 @@ test('undefined is a value like any other', t => {
   t.true(b.has('k'))
   t.deepEqual([...b], [['k', undefined]])
   t.deepEqual(events, [['set', 'k', undefined, 'remote']])
+})
+
+test('a key that is no string is refused', t => {
+  const map = new ReplicatedMap(new Group().join('a'))
+  for (const key of [1, undefined, ['a']]) t.throws(() => map.set(key as never, 1), { message: /key must be a string/ })
+  t.is(map.size, 0)
+})
+
+test('the store for Keyv replaces the old value also if the time is endless or over', async t => {
+  const group = new Group()
+  const map = new ReplicatedMap(group.join('a'))
+  group.advance(5_000)
+  const store = new KeyvTribeline({ cluster: { map: () => map as never } })
+  for (const ttl of [0, Infinity, Number.MAX_SAFE_INTEGER, -1]) {
+    await store.set('key', ttl, ttl)
+    t.is(await store.get('key'), ttl < 0 ? undefined : ttl)
+  }
 })
