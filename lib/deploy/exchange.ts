@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import type { Channel } from '../channel/channel.js'
-import type { RpcChannel, RpcResult } from '../channel/rpc-channel.js'
+import type { RpcChannel } from '../channel/rpc-channel.js'
 import type { Member, MemberId } from '../membership/member.js'
 import { type DeployFolder, NAMES_MAX } from './deploy-folder.js'
 import { PIECE_BYTES, piecesOf } from './files.js'
@@ -8,8 +8,6 @@ import { type Manifest, manifestOf } from './manifest.js'
 import type { Offer } from './offer.js'
 
 const PIECE_TIMEOUT_MS = 10_000
-/** So many pieces are on their way at a time. */
-const PIECES_AHEAD = 4
 
 /** The part of a channel that a deployer uses. */
 export type DeployChannel = Pick<Channel, 'local' | 'members' | 'rpc'>
@@ -65,13 +63,9 @@ export class Exchange {
   }
 
   async *#fetch({ id }: Member, { name, version, size }: Manifest): AsyncGenerator<Uint8Array> {
-    const requests: Promise<RpcResult>[] = []
-    for (let offset = 0; offset < size || requests.length > 0; ) {
-      for (; offset < size && requests.length < PIECES_AHEAD; offset += PIECE_BYTES) {
-        const request = this.#rpc.request(['piece', name, version, offset], { to: [id], timeoutMs: PIECE_TIMEOUT_MS })
-        requests.push(request.catch(() => ({ complete: false, replies: [] })))
-      }
-      const { replies } = await (requests.shift() as Promise<RpcResult>)
+    const options = { to: [id], timeoutMs: PIECE_TIMEOUT_MS }
+    for (let offset = 0; offset < size; offset += PIECE_BYTES) {
+      const { replies } = await this.#rpc.request(['piece', name, version, offset], options)
       const piece = replies[0]?.value
       if (!(piece instanceof Uint8Array)) throw new Error('that member has stopped sending it')
       yield piece
