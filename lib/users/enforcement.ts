@@ -16,6 +16,7 @@ export const ORPHAN_MS = 30_000
 const ORPHAN_MOST_MS = 40_000
 
 const PRINCIPAL_TASK = 'p'
+const REVOKED_TASK = 'r'
 const SIGN_ON_TASK = 's'
 const ORPHAN_TASK = 'o'
 
@@ -67,9 +68,10 @@ export class LocalEnforcement implements Enforcement {
     const { sessions, signOns, limited, revocations } = this.#records
     const isCrowded = limited.count(principal) > 0 && sessions.count(principal) > 1
     const isRevoked = revocations.size > 0 && revocations.count(principal) > 0
-    if ((isCrowded || isRevoked) && sessions.count(principal) + signOns.count(principal) > 0) {
-      this.#plan(PRINCIPAL_TASK + principal, cause)
-    }
+    if (!(isCrowded || isRevoked) || sessions.count(principal) + signOns.count(principal) === 0) return
+    // The receipt of a revocation says that the user is logged out, so no member may wait for another to do it.
+    if (isRevoked && cause !== 'local') this.#tasks.soon(REVOKED_TASK + principal)
+    this.#plan(PRINCIPAL_TASK + principal, cause)
   }
 
   linked(signOn: RecordKey, cause: SessionCause): void {
@@ -127,6 +129,7 @@ export class LocalEnforcement implements Enforcement {
   #run(task: string): void {
     const name = task.slice(1)
     if (task.startsWith(PRINCIPAL_TASK)) this.#checkPrincipal(name)
+    else if (task.startsWith(REVOKED_TASK)) this.#endRevoked(name)
     else if (task.startsWith(SIGN_ON_TASK)) this.#checkSignOn(name)
     else this.#checkOrphan(name)
   }
@@ -138,6 +141,12 @@ export class LocalEnforcement implements Enforcement {
       else if (login.sessions.length > 0) standing.push(login)
     }
     for (const login of surplusOf(standing)) this.end(login, 'limit')
+  }
+
+  #endRevoked(principal: string): void {
+    for (const key of this.#records.sessions.keys(principal)) {
+      if (this.#records.isRevokedSession(key)) this.#end(key, 'forced')
+    }
   }
 
   #checkSignOn(key: RecordKey): void {

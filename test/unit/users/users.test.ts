@@ -295,6 +295,16 @@ test('endAll ends all sessions except one and later logins, and stores one recor
   t.is(b.users.count('ann'), 0)
 })
 
+test('a member ends the sessions as soon as it has the revocation, because the receipt of endAll counts only that', t => {
+  const { a, b, clock } = pair()
+  login(a, 'ann')
+  clock.advance(1)
+  a.store.invalidate = () => undefined
+  void a.users.endAll('ann')
+  clock.advance(0)
+  t.is(b.sessions.size, 0)
+})
+
 test('end ends a session by its id, once', async t => {
   const { a, b } = pair()
   const session = login(a, 'ann')
