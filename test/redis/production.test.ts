@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto'
+import { setTimeout as delay } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import { AdminService, metricsText } from '../../lib/admin/index.js'
 import { redisHome } from '../../lib/grid/index.js'
@@ -192,10 +193,10 @@ const EVENTS: readonly (readonly [
     'all connections go silent',
     async (t, world) => {
       for (const gate of world.redis.gates) gate.swallow()
-      await Promise.all([
-        healed(t, world),
-        world.each(member => until(async () => (await write(member, COPIED)).outcome === 'met', HEAL_MS)),
-      ])
+      // Each failed try is queued. Without a pause, this one process would have thousands to send within the time limit.
+      const isCopied = async (member: Cluster): Promise<boolean> =>
+        (await write(member, COPIED)).outcome === 'met' || delay(100, false)
+      await Promise.all([healed(t, world), world.each(member => until(() => isCopied(member), HEAL_MS))])
     },
   ],
   [

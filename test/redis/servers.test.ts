@@ -131,9 +131,11 @@ for (const [name, clientOf] of Object.entries(clients)) {
     const ids = Array.from({ length: 30 }, () => a.sessions.create({ attributes: [['n', 0]] }).id)
     /** Writes as often as a client would try. */
     const write = async (cluster: Cluster, id: string, n: number, copies: number): Promise<void> => {
+      let tries = 0
       const isDone = async (): Promise<boolean> => {
         await cluster.sessions.load?.(id)?.catch(() => {})
-        const session = cluster.sessions.find(id)
+        // If an unconfirmed try has stored the value, the same value would be no change and get no receipt.
+        const session = cluster.sessions.find(id)?.set('tries', ++tries)
         const receipt = session && (await cluster.sessions.commit(session.set('n', n), { copies }))
         return receipt?.outcome === 'met'
       }
