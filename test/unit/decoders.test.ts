@@ -268,7 +268,7 @@ for (const { name, samples, decode } of DECODERS) {
   test(`${name}: the same for lengths above the number of bytes, at every place`, t => {
     let refused = 0
     for (const sample of samples) {
-      const step = Math.max(1, Math.floor(sample.length / 100))
+      const step = Math.max(1, Math.floor(sample.length / Math.min(100, RUNS / 4)))
       for (let at = 0; at <= sample.length; at += step) {
         for (const large of LARGE) {
           if (!accepts(joined(sample.subarray(0, at), large, sample.subarray(at + 1)))) refused++

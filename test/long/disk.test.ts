@@ -1,12 +1,12 @@
 import test from 'ava'
-import { AdminService, metricsText } from '../../../lib/admin/index.js'
-import { Disk, type DiskOptions } from '../../../lib/disk/disk.js'
-import { type KeptFile, KeptFileError } from '../../../lib/disk/kept-file.js'
-import { type Cluster, createCluster, type SessionsOptions } from '../../../lib/index.js'
-import { OWN_CODEC } from '../../../lib/session/session-codec.js'
-import { SimCluster } from '../../../lib/testing/sim-cluster.js'
-import { SimRandom } from '../../../lib/testing/sim-random.js'
-import { SimFile } from '../../simulation/disk/sim-file.js'
+import { AdminService, metricsText } from '../../lib/admin/index.js'
+import { Disk, type DiskOptions } from '../../lib/disk/disk.js'
+import { type KeptFile, KeptFileError } from '../../lib/disk/kept-file.js'
+import { type Cluster, createCluster, type SessionsOptions } from '../../lib/index.js'
+import { OWN_CODEC } from '../../lib/session/session-codec.js'
+import { SimCluster } from '../../lib/testing/sim-cluster.js'
+import { SimRandom } from '../../lib/testing/sim-random.js'
+import { SimFile } from '../simulation/disk/sim-file.js'
 
 const OPTIONS: DiskOptions = {
   syncMs: 100,

@@ -2,7 +2,7 @@ import test from 'ava'
 import { SessionOvertakenError } from '../../lib/errors.js'
 import { type Cluster, createCluster } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
-import { counts, increment, leave, SESSIONS, serve, start } from './counters.js'
+import { counts, increment, leave, SESSIONS, serve, start } from '../simulation/counters.js'
 
 const SEEDS = 8
 const TIMEOUT_MS = 1_000

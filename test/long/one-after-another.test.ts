@@ -1,8 +1,8 @@
 import test from 'ava'
 import fc from 'fast-check'
-import type { DeltaManagerOptions } from '../../../lib/session/delta-manager-options.js'
-import type { Session } from '../../../lib/session/session.js'
-import { oneManager } from '../../helpers/session-managers.js'
+import type { DeltaManagerOptions } from '../../lib/session/delta-manager-options.js'
+import type { Session } from '../../lib/session/session.js'
+import { oneManager } from '../helpers/session-managers.js'
 
 type Step =
   | { readonly kind: 'set'; readonly name: string; readonly size: number }
