@@ -1,4 +1,5 @@
 import type { Network, Stream, StreamHandlers } from '../lib/runtime/runtime.js'
+import { FrameDecoder, PREFIX_BYTES } from '../lib/wire/frame.js'
 
 /**
  * Hears how many bytes pass; each call is one read, one write, one datagram sent. `dialled`: over a connection of this
@@ -8,18 +9,27 @@ export interface NetworkTap {
   read?(bytes: number, dialled: boolean): void
   written?(bytes: number, dialled: boolean): void
   datagram?(bytes: number): void
+  /** A whole frame or a datagram has arrived. Only for clear text. */
+  received?(bytes: number): void
 }
 
 /** The same network, which also counts traffic. */
 export function tappedNetwork(network: Network, tap: NetworkTap): Network {
   return {
+    ...(network.hostName !== undefined && { hostName: network.hostName }),
     addresses: () => network.addresses(),
     listen: (endpoint, accept) =>
       network.listen(endpoint, stream => tappedHandlers(accept(tappedStream(stream, tap, false)), tap, false)),
     connect: (endpoint, timeoutMs, handlers) =>
       tappedStream(network.connect(endpoint, timeoutMs, tappedHandlers(handlers, tap, true)), tap, true),
     async bindDatagram(options, handlers) {
-      const socket = await network.bindDatagram(options, handlers)
+      const socket = await network.bindDatagram(options, {
+        failed: error => handlers.failed(error),
+        message: (bytes, from) => {
+          tap.received?.(bytes.length)
+          handlers.message(bytes, from)
+        },
+      })
       return {
         close: () => socket.close(),
         send: (bytes, to) => {
@@ -59,11 +69,15 @@ function tappedStream(stream: Stream, tap: NetworkTap, dialled: boolean): Stream
 }
 
 function tappedHandlers(handlers: StreamHandlers, tap: NetworkTap, dialled: boolean): StreamHandlers {
+  const frames = tap.received && new FrameDecoder()
   return {
     ...(handlers.borrows === true && { borrows: true }),
     opened: () => handlers.opened?.(),
     data: bytes => {
       tap.read?.(bytes.length, dialled)
+      frames?.push(bytes)
+      while (frames?.advance()) tap.received?.(PREFIX_BYTES + frames.end - frames.start)
+      frames?.keep()
       handlers.data(bytes)
     },
     drain: () => handlers.drain?.(),

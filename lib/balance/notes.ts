@@ -26,7 +26,20 @@ export interface ClientNote {
 
 /** Of each kind, a note can have so many clients. */
 export const NOTED_MAX = 1_000
+/** Well below the tolerance of a plan. */
+const NEWS_SHARE = 0.02
 const ID_BYTES_MAX = 256
+
+/** Whether a status differs enough from an earlier one to change the plans of other members. */
+export function isNews(status: Status, before: Status): boolean {
+  const differs = (key: 'clients' | 'weight'): boolean => Math.abs(status[key] - before[key]) > NEWS_SHARE * before[key]
+  return (
+    differs('clients') ||
+    differs('weight') ||
+    status.isReached !== before.isReached ||
+    status.decidedAtMs !== before.decidedAtMs
+  )
+}
 
 /** Encodes a status. */
 export function encodeStatus({ clients, weight, isReached, isOn, decidedAtMs }: Status): Uint8Array {

@@ -5,7 +5,15 @@ import type { Listener, Runtime, Timer, WaitMeter } from '../runtime/runtime.js'
 import { untilTick } from '../runtime/tick.js'
 import { serveAgent } from './agent.js'
 import { Clients } from './clients.js'
-import { decodeClientNote, decodeStatus, encodeClientNote, encodeStatus, NOTED_MAX, type Status } from './notes.js'
+import {
+  decodeClientNote,
+  decodeStatus,
+  encodeClientNote,
+  encodeStatus,
+  isNews,
+  NOTED_MAX,
+  type Status,
+} from './notes.js'
 import { checkClientWeight, type RebalanceOptions } from './options.js'
 import { planMoves, type ServerLoad } from './plan.js'
 import { Returns } from './returns.js'
@@ -73,6 +81,8 @@ export class Rebalancer extends Emitter<RebalanceEvents> {
   #noteTimer: Timer | undefined
   #roundTimer: Timer | undefined
   #agent: Listener | undefined
+  /** The last status that went to all members of a large group. */
+  #toldAll: Status | undefined
   #weight: number
   #hasWarnedOfAgent = false
   #isClosed = false
@@ -112,6 +122,7 @@ export class Rebalancer extends Emitter<RebalanceEvents> {
       receive: (payload, from) => this.#receive(payload, from),
       borrows: true,
       advertise: () => encodeStatus(this.#status()),
+      needsAll: () => this.#hasNews(),
       advertised: (bytes, from) => this.#learn(decodeStatus(bytes), from),
       memberDisappeared: ({ id, name }) => {
         this.#others.delete(id)
@@ -195,6 +206,14 @@ export class Rebalancer extends Emitter<RebalanceEvents> {
       isReached: this.#isReached,
       ...this.#decision,
     }
+  }
+
+  #hasNews(): boolean {
+    if (this.#topic.isOnRing !== true) return false
+    const status = this.#status()
+    if (this.#toldAll !== undefined && !isNews(status, this.#toldAll)) return false
+    this.#toldAll = status
+    return true
   }
 
   #round(): void {

@@ -4,8 +4,8 @@ import type { Advertisement } from '../wire/messages.js'
 /** The most one topic may advertise. */
 export const ADVERTISEMENT_BYTES_MAX = 64
 
-/** Advertisements in one heartbeat; the format allows one more, which the coordinator uses itself. */
-const ADVERTISEMENTS_MAX = 31
+/** Advertisements in one heartbeat; the format allows two more, for the marks of the channel. */
+const ADVERTISEMENTS_MAX = 30
 
 /** Rough cost on the wire of one advertisement besides its text and bytes. */
 const OVERHEAD_BYTES = 8

@@ -33,6 +33,8 @@ export interface MembershipOptions {
   readonly hungGraceMs: number
   /** How long a dead member is remembered and dialled again. Default 3,600,000. */
   readonly forgetMemberAfterMs: number
+  /** In a group with more members than this, each sends its heartbeats to a few neighbours instead of all. Default 16. */
+  readonly ringAbove?: number
 }
 
 /** Everything a Channel is told; resolved, so nothing is missing. */

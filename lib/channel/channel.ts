@@ -113,6 +113,7 @@ export class Channel extends Emitter<ChannelEvents> {
       silent: () => this.#coordinator.silent,
       clusterTime: () => this.clusterTime(),
       pollDiscovery: () => this.#coordinator.pollDiscovery(),
+      heartbeats: () => this.#coordinator,
       running: () => this.#state === 'running' || this.#state === 'starting',
       send: message => this.#chain.send(message),
       absent: () => this.absent,
@@ -132,6 +133,7 @@ export class Channel extends Emitter<ChannelEvents> {
         discovery: discoveryOf(network, membership),
         events: {
           advertisements: () => this.#hub.advertisements(),
+          needsAll: () => this.#hub.needsAll(),
           advertised: (advertisements, from) => this.#hub.advertised(advertisements, from),
           refill: (member, topic, keys, lost) => this.#hub.refill(member, topic, keys, lost),
           silent: (member, isSilent) =>
@@ -302,7 +304,7 @@ export class Channel extends Emitter<ChannelEvents> {
     return new RpcChannel(this.#runtime.clock, listener => this.#hub.open(`~rpc:${name}`, listener), handler)
   }
 
-  /** Sends the next heartbeat now, for an advertisement that cannot wait; rate-limited. */
+  /** Sends the next heartbeat to all members now, for an advertisement that cannot wait; rate-limited. */
   kick(): void {
     this.#coordinator.kick()
   }

@@ -11,6 +11,8 @@ import type { TransportPort } from './transport-port.js'
 /** What the coordinator tells the channel, apart from what goes up the chain. */
 export interface CoordinatorEvents {
   advertisements(): Advertisement[]
+  /** See `TopicListener.needsAll`. */
+  needsAll(): boolean
   advertised(advertisements: readonly Advertisement[], from: Member): void
   refill(member: Member, topic: string, keys: ReadonlySet<string>, lost: boolean): void
   clockDivergence(member: Member, aheadMs: number): void

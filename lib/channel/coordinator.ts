@@ -3,6 +3,8 @@ import { Search } from '../membership/discovery/search.js'
 import type { Member, MemberId } from '../membership/member.js'
 import { MemberTable } from '../membership/member-table.js'
 import { type HeardVia, type MemberEffect, memberTableDefaults } from '../membership/member-table-types.js'
+import { Ring } from '../membership/ring.js'
+import { RingWatch } from '../membership/ring-watch.js'
 import { viewHash } from '../membership/view-hash.js'
 import { LastTick } from '../runtime/last-tick.js'
 import type { Clock, Timer } from '../runtime/runtime.js'
@@ -13,6 +15,7 @@ import type { ReceiverHandlers, SenderHandlers } from '../transport/types.js'
 import type { Frame, Heartbeat } from '../wire/messages.js'
 import { ClockReader } from './clock-reader.js'
 import type { CoordinatorParts } from './coordinator-types.js'
+import { alarmIn, withoutMarks } from './heartbeat-marks.js'
 import { Heartbeats } from './heartbeats.js'
 import type { ChainEnds, ChannelMessage, InterceptorContext } from './interceptor.js'
 import { Introductions } from './introductions.js'
@@ -35,9 +38,11 @@ export class ChannelCoordinator {
   readonly #heartbeats: Heartbeats
   readonly #introductions: Introductions
   readonly #search: Search
+  readonly #ring: Ring
   readonly #timers = new Set<Timer>()
   #chain: ChainEnds | undefined
   #table: MemberTable | undefined
+  #ringWatch: RingWatch | undefined
   #local: Member
   #stalls = 0
   #state: 'new' | 'running' | 'stopping' | 'stopped' = 'new'
@@ -52,6 +57,7 @@ export class ChannelCoordinator {
     this.#clock = parts.clock
     this.#lastTick = new LastTick(parts.clock)
     this.#local = provisional
+    this.#ring = new Ring(provisional.id, parts.options.ringAbove)
     this.#transport = parts.transport(this.#receiverHandlers(), this.#senderHandlers())
     this.#clocks = new ClockReader({
       clock: this.#clock,
@@ -90,6 +96,7 @@ export class ChannelCoordinator {
       service: parts.service,
       transport: this.#transport,
       after: (delayMs, run) => this.#after(delayMs, run),
+      ring: this.#ring,
       frequencyMs: parts.options.frequency,
       dropTimeMs: parts.options.dropTime,
       local: () => this.#local,
@@ -104,6 +111,7 @@ export class ChannelCoordinator {
         clusterTime: this.clusterTime(),
         advertisements: leaving ? [] : parts.events.advertisements(),
       }),
+      needsAll: () => parts.events.needsAll(),
       sent: count => this.#clocks.readAgain(this.members, count, parts.options.frequency),
     })
   }
@@ -122,6 +130,14 @@ export class ChannelCoordinator {
 
   hasEnded(id: MemberId): boolean {
     return this.#table?.hasEnded(id) ?? false
+  }
+
+  get isOnRing(): boolean {
+    return this.#ring.isOn
+  }
+
+  lastHeartbeat(id: MemberId): number | undefined {
+    return this.#table?.lastHeartbeat(id)
   }
 
   pollDiscovery(): string[] {
@@ -148,6 +164,8 @@ export class ChannelCoordinator {
   stats(): Readonly<Record<string, unknown>> {
     return {
       heartbeatsSent: this.#heartbeats.count,
+      isOnRing: this.isOnRing,
+      alarms: this.#ringWatch?.alarms ?? 0,
       clockDivergences: this.#clocks.divergences,
       stalls: this.#stalls,
       ...this.#introductions.counts,
@@ -196,6 +214,13 @@ export class ChannelCoordinator {
       effect => this.#perform(effect),
       nowMs,
     )
+    this.#ringWatch = new RingWatch({
+      ring: this.#ring,
+      table: this.#table,
+      dropTimeMs: options.dropTime,
+      ping: member => this.#ping(member),
+      alarm: ids => this.#heartbeats.alarm(ids),
+    })
     this.#lastTick.now(nowMs)
     this.#state = 'running'
     try {
@@ -295,7 +320,9 @@ export class ChannelCoordinator {
     this.#lastTick.now(nowMs)
     // After a suspension the time that is missing must be noticed before somebody sets the wall clock.
     this.#clocks.time()
+    this.#ringWatch?.tick(this.silent, nowMs)
     this.#table?.tick(nowMs)
+    if (this.#parts.events.needsAll()) this.#heartbeats.includeAll()
     this.#heartbeats.sweep(nowMs)
     this.#transport.tick()
     if (this.silent.size > 0) this.#parts.events.waited()
@@ -310,27 +337,37 @@ export class ChannelCoordinator {
     this.#lastTick.now(nowMs)
     this.#stalls++
     this.#table?.forgive(nowMs)
+    // The others may have removed this member meanwhile.
+    this.#heartbeats.includeAll()
     return nowMs
   }
 
   #heard(heartbeat: Heartbeat, via: HeardVia): void {
     if (this.#state !== 'running' || !this.#table) return
     const nowMs = this.#awake()
-    if (this.#table.get(heartbeat.member.id)) this.#heartbeats.heard(heartbeat, via, nowMs)
+    if (this.#table.get(heartbeat.member.id)) {
+      this.#heartbeats.heard(heartbeat, via, nowMs)
+      if (via === 'connection') this.#ringWatch?.alarmed(alarmIn(heartbeat), nowMs)
+    }
     if (!this.#table.heard(heartbeat, via, nowMs)) return
     const member = this.#table.get(heartbeat.member.id)
     if (!member) return
     this.#introductions.compare(member, heartbeat.view, nowMs)
-    const rest = this.#heartbeats.advertised(heartbeat)
+    const rest = withoutMarks(heartbeat)
     if (rest.length > 0) this.#parts.events.advertised(rest, member)
   }
 
   #control(frame: Frame, from: Member): void {
     if (this.#state !== 'running' || !this.#table) return
     if (frame.kind === 'goodbye' && frame.member === from.id) this.#table.goodbye(from, this.#clock.monotonic())
+    if (frame.kind === 'echoReply' && this.isOnRing) this.#table.seen(from.id, this.#awake())
     if (frame.kind !== 'heartbeat') return
     const { heartbeat } = frame
     if (heartbeat.group === this.#parts.group && heartbeat.member.id === from.id) this.#heard(heartbeat, 'connection')
+  }
+
+  #ping(member: Member): void {
+    this.#transport.control(member, { kind: 'echo', nonce: 0 })
   }
 
   #perform(effect: MemberEffect): void {
@@ -340,12 +377,16 @@ export class ChannelCoordinator {
         if (this.#state !== 'running') return
         this.#table?.verified(effect.member.id, effect.token, verdict, this.#awake())
         // Has the control connection made again if it was the one that ended.
-        if (verdict === 'alive') this.#transport.control(effect.member, { kind: 'echo', nonce: 0 })
+        if (verdict === 'alive') this.#ping(effect.member)
       })
     } else if (effect.kind === 'added') {
       const { name, host, port } = effect.member
       debug('%s at %s:%d joined', name, host, port)
       this.#view = ''
+      this.#ring.add(effect.member, effect.protocol)
+      this.#heartbeats.include(effect.member.id)
+      // A cut may have healed. The other absent members dial as soon as they hear this one.
+      if (effect.isBack && this.absent.some(({ id }) => !this.hasEnded(id))) this.#heartbeats.includeAll()
       this.#search.joined()
       this.#introductions.viewChanged()
       this.#transport.add(effect.member)
@@ -355,6 +396,7 @@ export class ChannelCoordinator {
       debug('%s at %s:%d is gone: %s', member.name, member.host, member.port, reason)
       this.#view = ''
       this.#heardLast = undefined
+      this.#ring.remove(member.id)
       if (member.isGuest !== true && !this.hasEnded(member.id)) this.#search.lost(member)
       this.#introductions.viewChanged()
       this.#clocks.clusterClock.forget(member.id)
@@ -366,7 +408,11 @@ export class ChannelCoordinator {
 
   #receiverHandlers(): ReceiverHandlers {
     return {
-      hello: hello => this.#introductions.greeted(hello),
+      hello: hello => {
+        // The member may have lost this one, and all that it knew of it.
+        if (hello.purpose === 'control' && this.#isLive(hello.member)) this.#heartbeats.include(hello.member.id)
+        return this.#introductions.greeted(hello)
+      },
       repeated: member => {
         if (this.#isLive(member)) this.#transport.check(member)
       },
@@ -393,6 +439,9 @@ export class ChannelCoordinator {
   }
 
   #ended(member: Member): void {
-    if (this.#state === 'running') this.#table?.connectionEnded(member.id, this.#clock.monotonic())
+    if (!this.#isLive(member)) return
+    // If the member has removed this one, a heartbeat makes it dial again.
+    this.#heartbeats.include(member.id)
+    this.#table?.connectionEnded(member.id, this.#clock.monotonic())
   }
 }

@@ -1,5 +1,5 @@
 import type { ClusterClock } from '../membership/cluster-clock.js'
-import type { Member, MemberId } from '../membership/member.js'
+import type { Member } from '../membership/member.js'
 import type { MemberTable } from '../membership/member-table.js'
 import { PROTOCOL_VERSIONS } from '../wire/codec.js'
 import type { ConnectionPurpose, Hello, Refusal, RefusalReason, Welcome } from '../wire/messages.js'
@@ -58,15 +58,17 @@ export function judgeHello(context: HandshakeContext, hello: Hello, nowMs: numbe
     incarnation: context.incarnation,
     clusterTime: clock.time(nowMs),
     clockSettled: clock.settled,
-    // A member that opens a connection for messages has had the list. Together the lists grow with the cube of the group.
-    known: hello.purpose === 'data' || hello.purpose === 'bulk' ? [] : knownTo(hello.member.id, table),
+    known: knownTo(hello, table),
   }
 }
 
-function knownTo(caller: MemberId, table: MemberTable): Welcome['known'] {
-  const live = table.members.map(member => ({ member, absent: false }))
+/** If every welcome had the whole list, the bytes of a start would grow with the cube of the group. */
+function knownTo({ member: { id: caller }, purpose, hasMembers }: Hello, table: MemberTable): Welcome['known'] {
+  if (purpose === 'data' || purpose === 'bulk') return []
   const absent = table.absent.map(member => ({ member, absent: true }))
   // The caller must learn that it was held for dead, whatever else is cut off.
+  if (hasMembers) return absent.filter(({ member }) => member.id === caller)
+  const live = table.members.map(member => ({ member, absent: false }))
   absent.sort((a, b) => Number(b.member.id === caller) - Number(a.member.id === caller))
   return [...absent.slice(0, 1), ...live, ...absent.slice(1)].slice(0, KNOWN_MAX)
 }

@@ -3,10 +3,13 @@ import { hashText } from '../collections/hash64.js'
 import type { Member, MemberId } from '../membership/member.js'
 import type { HeardVia } from '../membership/member-table-types.js'
 import type { MembershipService } from '../membership/membership-service.js'
+import type { Ring } from '../membership/ring.js'
 import type { Clock } from '../runtime/runtime.js'
 import { untilTick } from '../runtime/tick.js'
-import type { Advertisement, Heartbeat } from '../wire/messages.js'
+import type { Heartbeat } from '../wire/messages.js'
+import { Audience } from './audience.js'
 import type { After } from './coordinator-types.js'
+import { alarmMark, hasMark, NO_DATAGRAMS, ON_RING, withMark } from './heartbeat-marks.js'
 import type { TransportPort } from './transport-port.js'
 
 /** What heartbeats are made of and where they go. */
@@ -15,6 +18,7 @@ export interface HeartbeatParts {
   readonly service: MembershipService
   readonly transport: Pick<TransportPort, 'control'>
   readonly after: After
+  readonly ring: Ring
   readonly frequencyMs: number
   /** How long a member's wish for heartbeats over its connection holds. */
   readonly dropTimeMs: number
@@ -23,6 +27,8 @@ export interface HeartbeatParts {
   /** Whether the member's own datagrams stay away; see `MemberTable.datagramsMissing`. */
   datagramsMissing(id: MemberId, nowMs: number): boolean
   content(leaving: boolean): Omit<Heartbeat, 'count'>
+  /** See `TopicListener.needsAll`. */
+  needsAll(): boolean
   sent(count: number): void
 }
 
@@ -35,17 +41,16 @@ const HEARD_PER_SECOND = 16
 const GAP_SHARE = 0.4
 /** Urgent heartbeats are no closer than this. */
 const KICK_GAP_MS = 20
-/** In a heartbeat over a connection: we do not hear your datagrams, send yours this way too. */
-const NO_DATAGRAMS = '~no-datagrams'
 
 const debug = debugging('tribeline:membership')
 
 /**
- * Sends our heartbeats: to all by the membership service, and over the control connection to members that multicast does
+ * Sends our heartbeats to their `Audience`: by the membership service, and over the control connection to members that multicast does
  * not reach. The member on either end may notice that, and then asks the other one for heartbeats over the connection.
  */
 export class Heartbeats {
   readonly #parts: HeartbeatParts
+  readonly #audience: Audience
   /** Members that asked for heartbeats over the connection, and until when. At most one entry a live member. */
   readonly #datagramsUnheardBy = new Map<MemberId, number>()
   readonly #warned = new Set<MemberId>()
@@ -55,6 +60,7 @@ export class Heartbeats {
 
   constructor(parts: HeartbeatParts) {
     this.#parts = parts
+    this.#audience = new Audience(parts.ring, parts.dropTimeMs)
   }
 
   get count(): number {
@@ -62,30 +68,50 @@ export class Heartbeats {
   }
 
   start(): void {
+    this.includeAll()
     this.send(false)
     this.#schedule()
   }
 
   send(leaving: boolean): void {
-    const { clock, service, transport } = this.#parts
+    const { clock, service, ring, members } = this.#parts
     const nowMs = clock.monotonic()
     this.#lastMs = nowMs
-    const heartbeat: Heartbeat = { ...this.#parts.content(leaving), count: ++this.#count }
-    service.broadcast(heartbeat)
-    const asking = [...heartbeat.advertisements, { topic: NO_DATAGRAMS, bytes: Uint8Array.of(1) }]
-    for (const member of this.#parts.members()) {
+    const plain = this.#next(leaving)
+    // An advertisement for all may be in this heartbeat alone.
+    if (this.#parts.needsAll()) this.#audience.includeAll(nowMs)
+    const { direct, others, isMulticast, isRing } = this.#audience.next(members(), nowMs)
+    const heartbeat = isRing ? withMark(plain, ON_RING) : plain
+    if (isMulticast || leaving) service.broadcast(heartbeat)
+    for (const member of direct) this.#write(member, heartbeat)
+    for (const member of others) {
       if (service.broadcasts && this.#parts.datagramsMissing(member.id, nowMs)) {
-        this.#warn(member)
-        transport.control(member, { kind: 'heartbeat', heartbeat: { ...heartbeat, advertisements: asking } })
-      } else if (!service.broadcasts || this.#datagramsUnheardBy.has(member.id)) {
-        transport.control(member, { kind: 'heartbeat', heartbeat })
-      }
+        if (!ring.isOn) this.#warn(member)
+        this.#write(member, withMark(heartbeat, NO_DATAGRAMS))
+      } else if (!service.broadcasts || this.#datagramsUnheardBy.has(member.id)) this.#write(member, heartbeat)
     }
     this.#parts.sent(this.#count)
   }
 
-  /** Sends the next one now, or as soon as the last is 20 ms old. */
+  /** Tells all members that these are silent. */
+  alarm(ids: readonly MemberId[]): void {
+    const heartbeat = withMark(withMark(this.#next(false), ON_RING), alarmMark(ids))
+    for (const member of this.#parts.members()) this.#write(member, heartbeat)
+  }
+
+  /** See `Audience.includeAll`. */
+  includeAll(): void {
+    if (this.#audience.includeAll(this.#parts.clock.monotonic())) this.kick()
+  }
+
+  /** See `Audience.include`. */
+  include(id: MemberId): void {
+    this.#audience.include(id, this.#parts.clock.monotonic())
+  }
+
+  /** Sends the next one to all now, or as soon as the last is 20 ms old. */
   kick(): void {
+    this.#audience.includeAll(this.#parts.clock.monotonic())
     if (this.#kicked) return
     this.#kicked = true
     const waitMs = Math.max(0, this.#lastMs + KICK_GAP_MS - this.#parts.clock.monotonic())
@@ -95,15 +121,12 @@ export class Heartbeats {
     })
   }
 
-  /** A live member's heartbeat: notes its wish, if it has one, even when the same heartbeat came by datagram first. */
-  heard({ member, advertisements }: Heartbeat, via: HeardVia, nowMs: number): void {
-    if (via !== 'connection' || !advertisements.some(isWish)) return
-    this.#datagramsUnheardBy.set(member.id, nowMs + this.#parts.dropTimeMs)
-  }
-
-  /** What a heartbeat advertises apart from our own marks. */
-  advertised({ advertisements }: Heartbeat): readonly Advertisement[] {
-    return advertisements.some(isWish) ? advertisements.filter(it => !isWish(it)) : advertisements
+  /** A live member's heartbeat: notes its wishes, even when the same heartbeat came by datagram first. */
+  heard(heartbeat: Heartbeat, via: HeardVia, nowMs: number): void {
+    const { id } = heartbeat.member
+    if (!hasMark(heartbeat, ON_RING)) this.#audience.include(id, nowMs)
+    if (via === 'connection' && hasMark(heartbeat, NO_DATAGRAMS))
+      this.#datagramsUnheardBy.set(id, nowMs + this.#parts.dropTimeMs)
   }
 
   forget(id: MemberId): void {
@@ -113,6 +136,14 @@ export class Heartbeats {
 
   sweep(nowMs: number): void {
     for (const [id, untilMs] of this.#datagramsUnheardBy) if (untilMs <= nowMs) this.#datagramsUnheardBy.delete(id)
+  }
+
+  #next(leaving: boolean): Heartbeat {
+    return { ...this.#parts.content(leaving), count: ++this.#count }
+  }
+
+  #write(member: Member, heartbeat: Heartbeat): void {
+    this.#parts.transport.control(member, { kind: 'heartbeat', heartbeat })
   }
 
   #schedule(): void {
@@ -136,8 +167,4 @@ export class Heartbeats {
     this.#warned.add(member.id)
     debug('%s is alive but its multicast does not arrive; heartbeats go over the connection', member.name)
   }
-}
-
-function isWish({ topic }: Advertisement): boolean {
-  return topic === NO_DATAGRAMS
 }

@@ -4,6 +4,7 @@ import type { Search } from '../membership/discovery/search.js'
 import type { Member } from '../membership/member.js'
 import type { MemberTable } from '../membership/member-table.js'
 import { memberTableDefaults } from '../membership/member-table-types.js'
+import { RING_ABOVE } from '../membership/ring.js'
 import type { Clock, Endpoint } from '../runtime/runtime.js'
 import type { ConnectionPurpose, Hello, Refusal, Welcome } from '../wire/messages.js'
 import type { ClockReader } from './clock-reader.js'
@@ -31,6 +32,8 @@ const ASK_GAP_MIN_MS = 250
 const ASK_GAP_MAX_MS = 30_000
 /** The shortest gap while dials are out, because our view changes anyway then. */
 const ASK_GAP_DIALLING_MS = 1_000
+/** After a long list of members, this member asks for no other for so long. */
+const LIST_GAP_MS = 1_000
 
 const debug = debugging('tribeline:membership')
 
@@ -47,6 +50,7 @@ export class Introductions {
   readonly #parts: IntroductionParts
   #askedMs = Number.NEGATIVE_INFINITY
   #askGapMs = ASK_GAP_MIN_MS
+  #listedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(parts: IntroductionParts) {
     this.#parts = parts
@@ -84,7 +88,9 @@ export class Introductions {
   }
 
   hello(purpose: ConnectionPurpose): Hello {
-    return helloOf(this.#context(this.#parts.table() as MemberTable), purpose, this.#parts.clock.monotonic())
+    const nowMs = this.#parts.clock.monotonic()
+    const hello = helloOf(this.#context(this.#parts.table() as MemberTable), purpose, nowMs)
+    return purpose === 'control' && nowMs - this.#listedAtMs < LIST_GAP_MS ? { ...hello, hasMembers: true } : hello
   }
 
   greeted(hello: Hello): Welcome | Refusal {
@@ -123,7 +129,7 @@ export class Introductions {
       table.dialled(endpoint, { kind: 'refused', self: result.reason === 'self' }, nowMs)
       return
     }
-    const { member, incarnation, clusterTime, clockSettled, known } = result.welcome
+    const { member, incarnation, clusterTime, clockSettled, known, protocol } = result.welcome
     const { id: localId } = this.#parts.local()
     if (member.id === localId || clocks.diverges(member, clusterTime, clockSettled, nowMs)) {
       table.dialled(endpoint, { kind: 'refused', self: member.id === localId }, nowMs)
@@ -132,8 +138,9 @@ export class Introductions {
     clocks.welcomed(result.welcome, sentMs, nowMs)
     // Held for dead over there: a new incarnation says that we are back.
     if (known.some(({ member: { id }, absent }) => absent && id === localId)) this.incarnation++
-    if (!table.dialled(endpoint, { kind: 'welcome', member, incarnation }, nowMs)) return
+    if (!table.dialled(endpoint, { kind: 'welcome', member, incarnation, protocol }, nowMs)) return
     clocks.readOften(member, clockSettled, table.members.length)
+    if (known.length > RING_ABOVE) this.#listedAtMs = nowMs
     for (const hint of known) table.hint(hint.member, nowMs)
   }
 

@@ -50,6 +50,7 @@ export interface TopicHubParts {
   silent(): ReadonlyMap<MemberId, number>
   clusterTime(): number
   pollDiscovery(): readonly string[]
+  heartbeats(): Required<Pick<Topic, 'isOnRing' | 'lastHeartbeat'>>
   running(): boolean
   send(message: ChannelMessage): void
   absent(): readonly Member[]
@@ -72,6 +73,8 @@ class OpenTopic implements Topic {
   readonly traffic: 'library' | 'application'
   /** See {@link isApplicationTopic}. */
   readonly isChecked: boolean
+  /** Whether it had bytes for the last heartbeat. */
+  isAdvertising = false
   readonly #hub: TopicHub
   readonly #parts: TopicHubParts
 
@@ -92,6 +95,14 @@ class OpenTopic implements Topic {
 
   get members(): readonly Member[] {
     return this.withGuests ? this.#parts.members() : this.#hub.hosts
+  }
+
+  get isOnRing(): boolean {
+    return this.#parts.heartbeats().isOnRing
+  }
+
+  lastHeartbeat(id: MemberId): number | undefined {
+    return this.#parts.heartbeats().lastHeartbeat(id)
   }
 
   clusterTime(): number {
@@ -132,6 +143,8 @@ export class TopicHub {
   #lastMembers: readonly Member[] = []
   #hosts: readonly Member[] = []
   readonly #board = new AdvertisementBoard(ADVERTISEMENT_BUDGET_BYTES)
+  /** A topic with advertisements was opened or closed, which all members should notice. */
+  #hasNews = false
   /** Of receipts not yet settled. */
   readonly #trackers: Deadlines<SendTracker>
   readonly #outstanding = { library: 0, application: 0 }
@@ -167,12 +180,14 @@ export class TopicHub {
     if (this.#topics.size >= TOPICS_MAX) throw new InvalidStateError(`at most ${TOPICS_MAX} topics`, 'full')
     const topic = new OpenTopic(name, listener, this, this.#parts, withGuests)
     this.#topics.set(name, topic)
+    this.#hasNews ||= listener.advertise !== undefined
     this.#forgetLast()
     return topic
   }
 
   close(topic: OpenTopic): void {
     if (this.#topics.get(topic.name) === topic) this.#topics.delete(topic.name)
+    this.#hasNews ||= topic.listener.advertise !== undefined
     this.#forgetLast()
   }
 
@@ -347,9 +362,22 @@ export class TopicHub {
   advertisements(): Advertisement[] {
     const topics = [...this.#topics.values()].map(topic => ({
       name: topic.name,
-      advertise: () => this.#guard(topic, listener => listener.advertise?.()),
+      advertise: () => {
+        const bytes = this.#guard(topic, listener => listener.advertise?.())
+        topic.isAdvertising = bytes !== undefined
+        return bytes
+      },
     }))
     return this.#board.collect(topics)
+  }
+
+  /** See `TopicListener.needsAll`. */
+  needsAll(): boolean {
+    let needs = this.#hasNews
+    this.#hasNews = false
+    for (const topic of this.#topics.values())
+      if (this.#guard(topic, listener => listener.needsAll?.() ?? topic.isAdvertising)) needs = true
+    return needs
   }
 
   advertised(advertisements: readonly Advertisement[], from: Member): void {

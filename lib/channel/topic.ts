@@ -81,6 +81,11 @@ export interface TopicListener {
   advertise?(): Uint8Array | undefined
   /** Another member's bytes, with every heartbeat heard from it. */
   advertised?(bytes: Uint8Array, from: Member): void
+  /**
+   * Whether this member must exchange heartbeats with all others now, even on the ring of a large group. It is called several times
+   * a second, and true holds for `dropTime`. Default: true while `advertise` returns bytes.
+   */
+  needsAll?(): boolean
   /** The queue to `member` had overflowed and has room again: these keys lost messages (`lost`: more than remembered). */
   refill?(member: Member, keys: ReadonlySet<string>, lost: boolean): void
 }
@@ -101,6 +106,10 @@ export interface Topic {
   readonly members: readonly Member[]
   /** Largest message that goes in one piece: `receiver.maxFrameBytes` less 1,024. Unset where nobody tells. */
   readonly payloadBytesMax?: number
+  /** Whether the group is so large that most members' heartbeats come seldom; see `membership.ringAbove`. */
+  readonly isOnRing?: boolean
+  /** The number of the last heartbeat that came from a member. */
+  lastHeartbeat?(id: MemberId): number | undefined
   /** Milliseconds since the epoch on the clock the group agrees on; never steps back by more than its slew. */
   clusterTime(): number
   /**

@@ -6,6 +6,7 @@ import { dispatch } from '../channel/interceptors/dispatch.js'
 import { tcpFailureDetector } from '../channel/interceptors/tcp-failure-detector.js'
 import { InvalidOptionError } from '../errors.js'
 import { isWildcard, parseAddress } from '../membership/address-text.js'
+import { RING_ABOVE } from '../membership/ring.js'
 import { WORKER } from '../membership/worker-name.js'
 import {
   checkNames,
@@ -63,6 +64,7 @@ const CHANNEL_RULES: RulesOf<
     suspicionMs: wholeNumber(1_500, 0, 600_000),
     hungGraceMs: wholeNumber(10_000, 0, 3_600_000),
     forgetMemberAfterMs: wholeNumber(3_600_000, 1_000, 604_800_000),
+    ringAbove: wholeNumber(RING_ABOVE, 2, 1_024),
   },
   receiver: {
     address: text('auto', /^[\w.:%-]{1,255}$/, "'auto', an IP address or a host name"),

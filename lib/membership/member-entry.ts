@@ -6,8 +6,10 @@ export interface MemberEntry {
   readonly member: Member
   incarnation: number
   count: number
-  /** Last sign of life, of any kind. */
+  /** Last sign of life, of any kind. While none is expected, it is the time of the last tick. */
   heardMs: number
+  /** One sign of life is expected, although the member is not watched. */
+  isExpected: boolean
   /** Last datagram; connections do not count. */
   datagramMs: number
   /** The verification under way, 0 for none. */
@@ -30,6 +32,7 @@ export function memberEntry(member: Member, incarnation: number, count: number, 
     incarnation,
     count,
     heardMs: nowMs,
+    isExpected: false,
     datagramMs: nowMs,
     token: 0,
     verifiedMs: nowMs,

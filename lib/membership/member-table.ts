@@ -47,6 +47,7 @@ export class MemberTable {
   #redialMs: number
   #token = 0
   #sorted: readonly Member[] | undefined
+  #watched: readonly Member[] | undefined
 
   constructor(
     local: Member,
@@ -113,6 +114,30 @@ export class MemberTable {
     return entry !== undefined && nowMs - entry.datagramMs >= this.#options.dropTimeMs
   }
 
+  /** The number of the last heartbeat that came from a live member. */
+  lastHeartbeat(id: MemberId): number | undefined {
+    return this.#entries.get(id)?.count
+  }
+
+  /** For how long a sign of life has been expected in vain. */
+  silentMs(id: MemberId, nowMs: number): number {
+    return nowMs - (this.#entries.get(id)?.heardMs ?? nowMs)
+  }
+
+  /** From now on, only the silence of these members means something. Undefined: that of all. */
+  watchOnly(members: readonly Member[] | undefined): void {
+    this.#watched = members
+  }
+
+  /** Watches a member until its next sign of life, as if it had been silent since `sinceMs`. Returns it if it was not watched. */
+  expect(id: MemberId, sinceMs: number): Member | undefined {
+    const entry = this.#entries.get(id)
+    if (!entry || this.#isWatched(entry)) return undefined
+    entry.isExpected = true
+    entry.heardMs = sinceMs
+    return entry.member
+  }
+
   /** A heartbeat came. True when it is a live member's newest: its contents count. */
   heard(heartbeat: Heartbeat, via: HeardVia, nowMs: number): boolean {
     const { member, incarnation, count } = heartbeat
@@ -168,9 +193,7 @@ export class MemberTable {
     const self = outcome.kind === 'refused' && outcome.self
     this.#dials.finished(endpoint, outcome.kind === 'welcome' || self, nowMs)
     const accepted =
-      outcome.kind === 'welcome' &&
-      outcome.member.id !== this.#local.id &&
-      this.#welcomed(endpoint, outcome.member, outcome.incarnation, nowMs)
+      outcome.kind === 'welcome' && outcome.member.id !== this.#local.id && this.#welcomed(endpoint, outcome, nowMs)
     this.#dial(nowMs)
     return accepted
   }
@@ -219,7 +242,8 @@ export class MemberTable {
       if (entry.deadlineMs !== undefined && nowMs >= entry.deadlineMs) this.#remove(entry, 'dead', nowMs)
       else if (entry.deadlineMs !== undefined) {
         if (nowMs - entry.verifiedMs >= VERIFY_AGAIN_MS) this.#verify(entry, 'silence', nowMs)
-      } else if (nowMs - entry.heardMs >= this.#options.dropTimeMs) this.#verify(entry, 'silence', nowMs)
+      } else if (!this.#isWatched(entry)) entry.heardMs = nowMs
+      else if (nowMs - entry.heardMs >= this.#options.dropTimeMs) this.#verify(entry, 'silence', nowMs)
     }
     this.#remembered.sweep(nowMs)
     this.#dials.sweep(nowMs)
@@ -230,7 +254,8 @@ export class MemberTable {
     this.#dial(nowMs)
   }
 
-  #welcomed(endpoint: Endpoint, member: Member, incarnation: number, nowMs: number): boolean {
+  #welcomed(endpoint: Endpoint, welcome: Extract<DialOutcome, { kind: 'welcome' }>, nowMs: number): boolean {
+    const { member, incarnation, protocol = 1 } = welcome
     const life = this.#remembered.get(member.id)
     if (life && life.standing !== 'absent') {
       this.counts.membersRefused++
@@ -258,11 +283,16 @@ export class MemberTable {
     const resumed = Math.max(incarnation, life?.incarnation ?? 0)
     this.#entries.set(member.id, memberEntry(member, resumed, life?.count ?? 0, nowMs))
     this.#sorted = undefined
-    this.#emit({ kind: 'added', member })
+    this.#emit({ kind: 'added', member, protocol, isBack: life !== undefined })
     return true
   }
 
+  #isWatched({ member, isExpected }: MemberEntry): boolean {
+    return isExpected || (this.#watched?.includes(member) ?? true)
+  }
+
   #alive(entry: MemberEntry, nowMs: number): void {
+    entry.isExpected = false
     entry.heardMs = nowMs
     if (entry.deadlineMs === undefined) return
     entry.deadlineMs = undefined
@@ -276,6 +306,7 @@ export class MemberTable {
     entry.verifiedMs = nowMs
     entry.why = why
     entry.excused = false
+    entry.isExpected = true
     this.counts.verifications++
     this.#emit({ kind: 'verify', member: entry.member, why, token: entry.token })
   }

@@ -1,3 +1,4 @@
+import { hashText } from '../collections/hash64.js'
 import type { Member, MemberId } from '../membership/member.js'
 import { AWAITED_MS } from '../replication/repair/awaited-disks.js'
 import type { Place, PlacementOptions } from './placement.js'
@@ -41,6 +42,8 @@ export interface Announcement {
 
 interface Known {
   readonly announcement: Announcement
+  /** Of its id and version. */
+  readonly hash: number
   /** When this member learned that the process has ended. */
   overAtMs?: number
   /** When it was last heard of or seen. Counts only while it is out of sight. */
@@ -69,7 +72,8 @@ export class Announcements {
     if (known !== undefined && (known.overAtMs !== undefined || known.announcement.version >= announcement.version))
       return false
     this.#known.delete(announcement.id)
-    this.#known.set(announcement.id, { announcement, lostAtMs: nowMs - announcement.awayMs })
+    const hash = hashText(`${announcement.id} ${announcement.version}`, 0)
+    this.#known.set(announcement.id, { announcement, hash, lostAtMs: nowMs - announcement.awayMs })
     if (this.#known.size > KNOWN_MAX) this.#known.delete(this.#known.keys().next().value as MemberId)
     return true
   }
@@ -103,6 +107,13 @@ export class Announcements {
   /** The versions of all known announcements. A member that receives this list sends back the newer announcements. */
   versions(): [MemberId, number][] {
     return [...this.#known.values()].map(({ announcement: { id, version } }) => [id, version])
+  }
+
+  /** Equal on two members if neither has an announcement to pass on to the other. */
+  hash(nowMs: number): number {
+    let hash = 0
+    for (const known of this.#known.values()) if (!this.#isOver(known, nowMs, 0)) hash ^= known.hash
+    return hash >>> 0
   }
 
   /** The announcements that are newer than these versions, without those of members that nobody waits for any more. */

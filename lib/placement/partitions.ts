@@ -11,6 +11,7 @@ import type { Dot } from '../replication/model/stamp.js'
 import type { Outbox } from '../replication/outbox.js'
 import type { Clock, Random, Timer } from '../runtime/runtime.js'
 import { untilTick } from '../runtime/tick.js'
+import { AnnouncementGossip } from './announcement-gossip.js'
 import { type Announcement, Announcements, type OpenPartition } from './announcements.js'
 import { Doubts, type StartKnowledge } from './doubts.js'
 import { HashNotes } from './hash-notes.js'
@@ -82,6 +83,7 @@ export class Partitions implements TopicListener {
   readonly #tickMs: number
   readonly #restMaxMs: number
   readonly #announcements: Announcements
+  readonly #gossip: AnnouncementGossip
   readonly #doubts: Doubts
   /** When present members came back into sight. */
   readonly #returnedAtMs = new Map<MemberId, number>()
@@ -111,6 +113,13 @@ export class Partitions implements TopicListener {
     this.#announcements = new Announcements(this.local.id)
     for (const { id } of this.topic.members) this.#announcements.meet(id)
     this.introductions = new Introductions(this.topic, this.#announcements, parts.options)
+    this.#gossip = new AnnouncementGossip({
+      ...parts,
+      topic: this.topic,
+      announcements: this.#announcements,
+      introductions: this.introductions,
+      send: (note, to, settled) => this.#send(note, to, settled),
+    })
     this.#doubts = new Doubts({
       clock: parts.clock,
       announcements: this.#announcements,
@@ -305,6 +314,18 @@ export class Partitions implements TopicListener {
     return copy.topic.receive(body, from, head, isDelta(body) || isPart(body))
   }
 
+  advertise(): Uint8Array | undefined {
+    return this.#gossip.advertise()
+  }
+
+  advertised(bytes: Uint8Array, from: Member): void {
+    this.#gossip.advertised(bytes, from)
+  }
+
+  needsAll(): boolean {
+    return false
+  }
+
   memberAdded(member: Member): void {
     const hadCopies = (this.#announcements.get(member.id)?.open.size ?? 0) > 0
     if (hadCopies) this.#returnedAtMs.set(member.id, this.nowMs)
@@ -312,7 +333,7 @@ export class Partitions implements TopicListener {
     for (const id of this.#announcements.before(member)) this.#writerEnded(id)
     this.#viewSinceMs = this.nowMs
     this.#plan.changed()
-    this.#greet([member.id], this.#announcedTo(new Map()))
+    this.#gossip.greet(member.id)
     this.#introduce()
   }
 
@@ -344,10 +365,8 @@ export class Partitions implements TopicListener {
 
   #receiveNote(note: Note | undefined, from: Member): DeliveryOutcome {
     if (note === undefined) return 'rejected'
-    if (note.kind === 'versions') {
-      const all = this.#announcedTo(new Map(note.versions))
-      if (all.length > 0) this.#send({ kind: 'announcements', all }, [from.id])
-    } else if (note.kind === 'announcements') {
+    if (note.kind === 'versions') this.#gossip.respond(new Map(note.versions), from.id)
+    else if (note.kind === 'announcements') {
       if (note.all.some(({ id }) => id === from.id)) this.introductions.heard(from.id)
       const others = note.all.filter(({ id }) => id !== this.local.id)
       const news = others.filter(one => this.introductions.agrees(one) && this.#announcements.learn(one, this.nowMs))
@@ -395,7 +414,7 @@ export class Partitions implements TopicListener {
     this.#hashNotes.tick(now)
     if (now >= this.#compareAtMs) {
       this.#compareAtMs = now + COMPARE_MS
-      this.#compare()
+      this.#gossip.compare()
     }
     this.#parts.ticked()
   }
@@ -490,35 +509,7 @@ export class Partitions implements TopicListener {
     }
     this.#announcements.learn(own, this.nowMs)
     this.#plan.changed()
-    this.#greet(undefined, [own])
-  }
-
-  /** Sends announcements. A member that refuses them has no partitions. */
-  #greet(to: readonly MemberId[] | undefined, all: readonly Announcement[]): void {
-    this.#send({ kind: 'announcements', all }, to, ({ faulty }) => {
-      for (const { member, reason } of faulty) if (reason === 'rejected') this.introductions.refused(member.id)
-    })
-  }
-
-  /** The announcements that a member lacks if it knows these versions. */
-  #announcedTo(versions: ReadonlyMap<MemberId, number>): Announcement[] {
-    const all = this.#announcements.newerThan(versions, this.nowMs)
-    return this.rules.forward ? all : all.filter(({ id }) => id === this.local.id)
-  }
-
-  /**
-   * Asks one member for news of members that this one does not see. Members that have not announced themselves are asked for
-   * everything: they may not have noticed that this one had lost them.
-   */
-  #compare(): void {
-    const { members } = this.topic
-    const silent = this.introductions.missing
-    if (silent.length > 0) {
-      this.#greet(silent, [this.#announcements.get(this.local.id) as Announcement])
-      this.#send({ kind: 'versions', versions: [] }, silent)
-    }
-    const member = members[this.#parts.random.uint32() % Math.max(1, members.length)]
-    if (member !== undefined) this.#send({ kind: 'versions', versions: this.#announcements.versions() }, [member.id])
+    this.#gossip.tell([own])
   }
 
   #send(note: Note, to?: readonly MemberId[], settled?: (receipt: SendReceipt) => void): void {

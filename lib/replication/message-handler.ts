@@ -58,8 +58,9 @@ export class MessageHandler {
     else if (kind === 'pull') digestExchange.pulled(message, from)
     else if (kind === 'notKept') digestExchange.notKept(from)
     else if (kind === 'askDigest') {
-      const { round } = message
-      copy.env.send([from], fence.answer(digestExchange.digestMessage(), round), { isRoutine: round === undefined })
+      const { round, membersHash } = message
+      const digest = digestExchange.digestMessage(membersHash !== peers.hash)
+      copy.env.send([from], fence.answer(digest, round), { isRoutine: round === undefined })
     } else if (kind === 'touches') touches.received(message.entries)
     else if (kind === 'check') expiry.check(message.round, message.entries, from)
     else if (kind === 'checked') expiry.checked(message.round, message.later, from)

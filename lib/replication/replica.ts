@@ -322,6 +322,11 @@ export class Replica implements RecordStore {
     return this.#digestExchange.advertise()
   }
 
+  /** See `TopicListener.needsAll`. */
+  needsAll(): boolean {
+    return this.#tombstoneCollector.hasNewBacklog() || !this.#isComplete || this.isAwaitingPeers
+  }
+
   advertised(bytes: Uint8Array, from: MemberId): void {
     this.#noticeStall()
     const peer = this.#peers.get(from)

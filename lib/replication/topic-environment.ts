@@ -85,6 +85,10 @@ export class TopicEnvironment implements ReplicaEnvironment {
     this.#outbox = outbox
   }
 
+  get heartbeats(): Topic {
+    return this.#topic
+  }
+
   monotonic(): number {
     return this.#clock.monotonic()
   }

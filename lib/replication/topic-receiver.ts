@@ -60,6 +60,10 @@ export class TopicReceiver implements TopicListener {
     return this.#errors.guard(undefined, () => this.replica?.advertise())
   }
 
+  needsAll(): boolean {
+    return this.replica?.needsAll() === true
+  }
+
   advertised(bytes: Uint8Array, from: Member): void {
     this.#errors.guard(undefined, () => this.replica?.advertised(bytes, from.id))
   }

@@ -6,8 +6,13 @@ export interface LinkQuality {
   readonly minDelayMs: number
   /** Greatest one-way delay, in whole milliseconds. Default 2. */
   readonly maxDelayMs: number
-  /** Probability, 0 to 1, that a datagram is lost; streams are reliable and only get slower. Default 0. */
+  /** Probability, 0 to 1, that a datagram is lost. Default 0. */
   readonly loss: number
+  /**
+   * If set, `loss` also hits streams, as with TCP. A lost piece is sent again after so many milliseconds, and each next time after
+   * twice as long. Linux waits 200. Default: streams lose nothing.
+   */
+  readonly retransmitMs?: number
   /** Probability that a datagram arrives twice, each copy with a delay of its own. Default 0. */
   readonly duplication: number
   /** Probability that a datagram is held back by up to ten times `maxDelayMs` and so overtaken. Default 0. */
@@ -16,6 +21,8 @@ export interface LinkQuality {
 
 /** A calm local network. */
 export const CALM_LINK: LinkQuality = { minDelayMs: 1, maxDelayMs: 2, loss: 0, duplication: 0, reordering: 0 }
+
+const RETRANSMITS_MAX = 15
 
 /** One direction between two hosts. */
 export class SimLink {
@@ -26,6 +33,18 @@ export class SimLink {
 
   constructor(quality: LinkQuality) {
     this.quality = quality
+  }
+
+  /** Whether a packet of a stream is lost. */
+  losesSegment(random: SimRandom): boolean {
+    return this.quality.retransmitMs !== undefined && random.chance(this.quality.loss)
+  }
+
+  /** The delay of a piece of a stream, with its retransmissions. */
+  streamDelayMs(random: SimRandom): number {
+    let losses = 0
+    while (losses < RETRANSMITS_MAX && this.losesSegment(random)) losses++
+    return this.delayMs(random) + (this.quality.retransmitMs ?? 0) * (2 ** losses - 1)
   }
 
   delayMs(random: SimRandom): number {

@@ -248,7 +248,7 @@ export class SimNetwork {
     const from = dialler.process.host.address
     const onWay = (a: string, b: string, kind: string, run: () => void): void => {
       const link = this.link(a, b)
-      if (link.cut) return
+      if (link.cut || link.losesSegment(this.#random)) return
       this.#sim.schedule(link.delayMs(this.#random), kind, b, () => {
         if (!link.cut && this.#hosts.get(b)?.dark === false) run()
       })

@@ -233,7 +233,7 @@ export class SimStream implements Stream {
     const { sim, random } = this.#context
     const link = this.#linkOut()
     if (this.#isCut()) return this.#stall(segment)
-    const arrivalMs = Math.max(this.#lastArrivalMs, sim.now + link.delayMs(random))
+    const arrivalMs = Math.max(this.#lastArrivalMs, sim.now + link.streamDelayMs(random))
     if (arrivalMs === this.#lastArrivalMs && this.#underWay !== undefined) {
       this.#underWay.push(segment)
       return

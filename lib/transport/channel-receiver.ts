@@ -30,7 +30,8 @@ export interface ReceiverStats {
   dropped: number
 }
 
-const CONNECTION_LIMIT = 1_024
+/** Each other member opens up to five connections, and more with `poolSize`. */
+const CONNECTION_LIMIT = 8_192
 const STRANGER_LIMIT = 32
 /** A connection must introduce itself within this time. */
 const HELLO_TIMEOUT_MS = 2_000

@@ -8,7 +8,7 @@ import { FieldReader, MessageFields, nestedFields, readId } from './protobuf-rea
 import { FieldWriter } from './protobuf-writer.js'
 
 /** The protocol versions of this build. Two members use the highest version that both know. */
-export const PROTOCOL_VERSIONS = { min: 1, max: 1 } as const
+export const PROTOCOL_VERSIONS = { min: 1, max: 2 } as const
 
 const PURPOSES: readonly ConnectionPurpose[] = ['control', 'data', 'bulk', 'probe']
 const REFUSALS: readonly RefusalReason[] = ['group', 'protocol', 'clock', 'self', 'stopping', 'superseded', 'limit']
@@ -40,6 +40,7 @@ const CODECS: { readonly [Kind in Exclude<Frame['kind'], 'message'>]: FrameCodec
       writer.uint(6, hello.incarnation)
       writer.uint(7, wholeMs(hello.clusterTime))
       writer.flag(8, hello.clockSettled)
+      writer.flag(9, hello.hasMembers)
     },
     read: fields => ({
       kind: 'hello',
@@ -51,6 +52,7 @@ const CODECS: { readonly [Kind in Exclude<Frame['kind'], 'message'>]: FrameCodec
       incarnation: fields.number(6),
       clusterTime: fields.number(7),
       clockSettled: fields.flag(8),
+      ...(fields.flag(9) && { hasMembers: true }),
     }),
   },
   welcome: {

@@ -36,6 +36,8 @@ export interface Hello {
   readonly clusterTime: number
   /** Whether `clusterTime` is the time of the group already, so that it must not change. */
   readonly clockSettled: boolean
+  /** The sender has just got a long list of members, so the welcome needs none. */
+  readonly hasMembers?: boolean
 }
 
 /** The answer to `Hello`. With it, the two members know each other. */

@@ -1,5 +1,6 @@
 import type { Channel } from '../../lib/channel/channel.js'
 import { createChannel } from '../../lib/cluster/cluster.js'
+import type { ClusterOptions } from '../../lib/index.js'
 import type { MemberId } from '../../lib/membership/member.js'
 import type { Replica } from '../../lib/replication/replica.js'
 import { ReplicaScope } from '../../lib/replication/replica-scope.js'
@@ -12,13 +13,14 @@ import type { NodeSetup, NodeStack, SimNode } from './sim-node.js'
  * The whole production stack below the session manager: channel, membership, transport, codec, replica. `secrets`: restarted
  * members change them. Default: everything is sent in clear text.
  */
-export function channelStack(secrets?: SecretRotation): NodeStack {
+export function channelStack(secrets?: SecretRotation, membership: ClusterOptions['membership'] = {}): NodeStack {
   return async (launch, setup) => {
     const interceptor = faultInterceptor(setup.messages, setup.random, setup.mark)
     const channel = createChannel({
       ...secrets?.next(launch),
       name: launch.name,
       group: 'sim',
+      membership,
       runtime: launch.runtime,
       interceptors: [interceptor],
     })

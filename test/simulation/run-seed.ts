@@ -19,6 +19,7 @@ import { Faults } from './faults.js'
 import { markCounters } from './marks.js'
 import { drawPace, drawStreamLimits, type Pace, type PaceName } from './pace.js'
 import { replicaStack } from './replica-stack.js'
+import { membershipOf } from './ring-seeds.js'
 import { SecretRotation, startStranger } from './secret-rotation.js'
 import type { NodeSetup, NodeStack, SimNode, StackName } from './sim-node.js'
 import { Workload } from './workload.js'
@@ -136,7 +137,7 @@ class SeedRun {
     this.#stack =
       stack === 'replica'
         ? replicaStack(ground)
-        : channelStack(this.#isSecured ? new SecretRotation(secrets) : undefined)
+        : channelStack(this.#isSecured ? new SecretRotation(secrets) : undefined, membershipOf(cluster.sim.seed))
   }
 
   readonly #stack: NodeStack

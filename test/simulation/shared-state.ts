@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { type Cluster, createCluster } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
+import { membershipOf } from './ring-seeds.js'
 
 const STEPS = 800
 const WINDOW = { windowMs: 366 * 86_400_000 }
@@ -27,7 +28,7 @@ export async function sharedStateRun(seed: number, quorumLess = 0): Promise<void
   const sim: SimCluster<Cluster> = new SimCluster({
     seed,
     async launch({ name, runtime }) {
-      const cluster = await createCluster({ name, runtime })
+      const cluster = await createCluster({ name, runtime, membership: membershipOf(seed) })
       cluster.leader('one', { quorum }).on('elected', noteLeaders)
       cluster.leader('any')
       cluster.counters('hits', { flushMs: (seed % 2) * 20 })

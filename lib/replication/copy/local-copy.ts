@@ -1,4 +1,4 @@
-import type { AckMode, SendReceipt } from '../../channel/topic.js'
+import type { AckMode, SendReceipt, Topic } from '../../channel/topic.js'
 import { type Hash64, xor } from '../../collections/hash64.js'
 import type { MemberId } from '../../membership/member.js'
 import type { FrameRoom } from '../../wire/frame-space.js'
@@ -63,6 +63,8 @@ export interface ReplicaEnvironment {
   clusterTime(): number
   /** See `Topic.pollDiscovery`. If it is set, every member is expected to hold this scope. */
   readonly pollDiscovery?: (() => readonly string[]) | undefined
+  /** Default: every member's heartbeats come often. */
+  readonly heartbeats?: Pick<Topic, 'isOnRing' | 'lastHeartbeat'>
   /** If writes to this record are collected and not sent yet, sends them now. */
   flush?(key: RecordKey): void
   readonly random: { uint32(): number }

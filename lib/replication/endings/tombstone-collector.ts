@@ -6,6 +6,8 @@ import type { BucketedMap } from '../records/bucketed-map.js'
 
 /** Entries looked at in one tick. */
 const SCAN_MAX = 2_000
+/** If this many more entries wait, it is worth hearing from all members at once. */
+const BACKLOG = 1_000
 
 /**
  * Forgets removed and expired records when no member needs the memory any more.
@@ -19,12 +21,23 @@ export class TombstoneCollector {
   readonly #peers: Peers
   readonly #tombstones: Scan
   readonly #expired: Scan
+  /** The fewest entries that have waited since the last backlog. */
+  #fewest = 0
 
   constructor(copy: LocalCopy, peers: Peers) {
     this.#copy = copy
     this.#peers = peers
     this.#tombstones = new Scan(copy.tombstones)
     this.#expired = new Scan(copy.expired)
+  }
+
+  /** True once for each `BACKLOG` more entries. Their number alone does not count, because they may wait for an absent member. */
+  hasNewBacklog(): boolean {
+    const { tombstones, expired, options } = this.#copy
+    const waiting = tombstones.size + expired.size
+    const isNew = waiting - this.#fewest > Math.min(BACKLOG, options.tombstonesMax / 4)
+    this.#fewest = isNew ? waiting : Math.min(this.#fewest, waiting)
+    return isNew
   }
 
   /** Do not call while another member copies the state from here. */

@@ -110,15 +110,19 @@ const CODECS: { readonly [Kind in MessageKind]: MessageCodec<MessageOf<Kind>> } 
   ),
   askDigest: codec(
     8,
-    (writer, { round = 0 }) => writer.uint(7, round),
+    (writer, { round = 0, membersHash = 0 }) => {
+      writer.uint(7, round)
+      writer.uint(28, membersHash)
+    },
     fields => {
       const round = fields.number(7)
-      return { kind: 'askDigest', ...(round !== 0 && { round }) }
+      const membersHash = fields.number(28)
+      return { kind: 'askDigest', ...(round !== 0 && { round }), ...(membersHash !== 0 && { membersHash }) }
     },
   ),
   digest: codec(
     9,
-    (writer, { digest, members, ready, round = 0, fenced, origin, awaitsSeconds = 0 }) => {
+    (writer, { digest, members, ready, round = 0, fenced, origin, awaitsSeconds = 0, membersHash = 0 }) => {
       writeDigest(writer, digest)
       for (const member of members) writeMember(writer, member)
       writer.flag(10, ready)
@@ -126,11 +130,13 @@ const CODECS: { readonly [Kind in MessageKind]: MessageCodec<MessageOf<Kind>> } 
       writer.flag(20, fenced)
       if (origin !== undefined) writer.id(24, origin)
       writer.uint(27, awaitsSeconds)
+      writer.uint(28, membersHash)
     },
     fields => {
       const round = fields.number(7)
       const origin = fields.optional(24, readId)
       const awaitsSeconds = fields.number(27)
+      const membersHash = fields.number(28)
       return {
         kind: 'digest',
         digest: readDigest(fields),
@@ -139,6 +145,7 @@ const CODECS: { readonly [Kind in MessageKind]: MessageCodec<MessageOf<Kind>> } 
         ...(origin !== undefined && { origin }),
         ...(round !== 0 && { round, fenced: fields.flag(20) }),
         ...(awaitsSeconds !== 0 && { awaitsSeconds }),
+        ...(membersHash !== 0 && { membersHash }),
       }
     },
   ),

@@ -68,11 +68,15 @@ export type ReplicationMessage =
       readonly kind: 'askDigest'
       /** The answer repeats this number. It begins with 1. */
       readonly round?: number
+      /** The hash of the members that the sender knows. If the receiver knows the same, its answer does not list them. */
+      readonly membersHash?: number
     }
   | {
       readonly kind: 'digest'
       readonly digest: Digest
       readonly members: readonly KnownMember[]
+      /** If set, it stands for the list of members, which is left out. */
+      readonly membersHash?: number
       readonly ready: boolean
       /** The origin under which the sender writes. Versions that do not close origins leave it out. */
       readonly origin?: MemberId

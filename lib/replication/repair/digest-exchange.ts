@@ -8,6 +8,7 @@ import type { Delta } from '../model/delta.js'
 import type { RecordKey } from '../model/record-key.js'
 import { type Digest, digestHash } from '../model/seen-set.js'
 import type { AwaitedPeers } from './awaited-peers.js'
+import { digestRequest } from './digest-request.js'
 
 /** Largest number of deltas sent in answer to one `pull`. */
 const PULL_DELTAS_MAX = 4_096
@@ -63,12 +64,16 @@ export class DigestExchange {
     return this.#hashed.hash
   }
 
-  digestMessage(): Extract<ReplicationMessage, { kind: 'digest' }> {
+  /** In a large group, a digest that nobody asked for has only the hash of the members. A receiver that knows others asks. */
+  digestMessage(
+    listsMembers: boolean = this.#copy.env.heartbeats?.isOnRing !== true,
+  ): Extract<ReplicationMessage, { kind: 'digest' }> {
     const awaitsSeconds = this.#awaitedPeers.seconds
     return {
       kind: 'digest',
       digest: this.digest(),
-      members: this.#peers.known(this.#copy.now()),
+      members: listsMembers ? this.#peers.known(this.#copy.now()) : [],
+      ...(!listsMembers && { membersHash: this.#peers.hash }),
       ready: this.#copy.ready,
       origin: this.#copy.origin,
       ...(awaitsSeconds > 0 && { awaitsSeconds }),
@@ -77,7 +82,7 @@ export class DigestExchange {
 
   /** What a state transfer brings in addition to the records. */
   known(): Known {
-    const { digest, members } = this.digestMessage()
+    const { digest, members } = this.digestMessage(true)
     return { digest, members, ended: this.#originRetirement.ended(), open: this.#copy.seen.unwritten() }
   }
 
@@ -132,7 +137,7 @@ export class DigestExchange {
     const now = this.#copy.now()
     if (now - peer.askedAtMs < this.#copy.options.digestIntervalMs) return
     peer.askedAtMs = now
-    this.#copy.env.send([peer.id], { kind: 'askDigest' })
+    this.#copy.env.send([peer.id], digestRequest(this.#copy, this.#peers))
   }
 
   /** Handles another member's full digest, and pulls the deltas that are missing here. */
@@ -143,6 +148,7 @@ export class DigestExchange {
     peer.ready = message.ready
     peer.heard = true
     peer.origin = message.origin
+    peer.membersHash = message.membersHash ?? peer.membersHash
     peer.awaitsSeconds = message.awaitsSeconds ?? 0
     const couldFollow = this.#originRetirement.met(message.digest)
     if (!copy.ready || !message.ready) return

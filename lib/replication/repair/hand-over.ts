@@ -4,6 +4,7 @@ import { HEARD_WITHIN_MS, type Peers } from '../copy/peers.js'
 import type { Touches } from '../endings/touches.js'
 import { type Digest, SeenSet } from '../model/seen-set.js'
 import type { DigestExchange } from './digest-exchange.js'
+import { digestRequest } from './digest-request.js'
 
 /** If the other members do not answer, they are asked again after this. */
 const ASK_AGAIN_MS = 200
@@ -102,7 +103,7 @@ export class HandOver {
   #ask(): void {
     this.#askedAtMs = this.#copy.now()
     this.#copy.env.send('all', this.#digestExchange.digestMessage())
-    this.#copy.env.send('all', { kind: 'askDigest' })
+    this.#copy.env.send('all', digestRequest(this.#copy, this.#peers))
   }
 
   #report({ target, isLeaving }: Waiting): HandOverReport {

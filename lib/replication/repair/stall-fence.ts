@@ -4,6 +4,7 @@ import type { LocalCopy } from '../copy/local-copy.js'
 import { HEARD_WITHIN_MS, type Peer, type Peers } from '../copy/peers.js'
 import type { ReplicationMessage } from '../messages/messages.js'
 import type { Digest } from '../model/seen-set.js'
+import { digestRequest } from './digest-request.js'
 
 type DigestMessage = Extract<ReplicationMessage, { kind: 'digest' }>
 
@@ -151,7 +152,7 @@ export class StallFence {
 
   /** Call when a member has become present, because it was not asked yet. */
   memberAdded(id: MemberId): void {
-    if (this.#upSinceMs !== undefined) this.#copy.env.send([id], { kind: 'askDigest', round: this.#round })
+    if (this.#upSinceMs !== undefined) this.#copy.env.send([id], digestRequest(this.#copy, this.#peers, this.#round))
   }
 
   memberDisappeared(id: MemberId): void {
@@ -200,7 +201,7 @@ export class StallFence {
     const seenNow = this.#copy.now()
     const isOpen = (peer: Peer): boolean => isAwaited(peer, seenNow) && !this.#answers.has(peer.id)
     const to = [...this.#peers.all()].filter(isOpen).map(({ id }) => id)
-    if (to.length > 0) this.#copy.env.send(to, { kind: 'askDigest', round: this.#round })
+    if (to.length > 0) this.#copy.env.send(to, digestRequest(this.#copy, this.#peers, this.#round))
   }
 
   #askAgainMs(): number {
@@ -211,7 +212,7 @@ export class StallFence {
     this.#fetchedAtMs = now
     const behind = [...this.#answers].filter(([, { digest }]) => !this.#copy.seen.covers(digest))
     const to = behind.map(([id]) => id)
-    if (to.length > 0) this.#copy.env.send(to, { kind: 'askDigest', round: this.#round })
+    if (to.length > 0) this.#copy.env.send(to, digestRequest(this.#copy, this.#peers, this.#round))
   }
 
   #open(): void {

@@ -4,6 +4,7 @@ import { type Cluster, createCluster } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
 import type { PlacedResult } from '../placement/placed-campaign.js'
+import { membershipOf } from '../ring-seeds.js'
 import { SimFile } from './sim-file.js'
 
 const NAMES = ['a', 'b', 'c'] as const
@@ -82,7 +83,12 @@ export async function runDisk(seed: number, kind: DiskKind): Promise<string[]> {
         setAside: async () => 'away',
         tell: (text: string) => void told.push(`${name}: ${text}`),
       }
-      return createCluster({ name, runtime, sessions: { ...placing, storage: { open: () => new Disk(disk) } } })
+      return createCluster({
+        name,
+        runtime,
+        membership: membershipOf(seed),
+        sessions: { ...placing, storage: { open: () => new Disk(disk) } },
+      })
     },
   })
   await cluster.started(...NAMES)

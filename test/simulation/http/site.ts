@@ -5,6 +5,7 @@ import { type Cluster, createCluster, type SessionsOptions } from '../../../lib/
 import { type Launch, SimCluster } from '../../../lib/testing/sim-cluster.js'
 import type { SimRandom } from '../../../lib/testing/sim-random.js'
 import { SimFile } from '../disk/sim-file.js'
+import { membershipOf } from '../ring-seeds.js'
 import { get, type HttpResponse, type Jar } from './memory-http.js'
 import { APIS, type Api, type Page, shop } from './shop.js'
 
@@ -118,7 +119,11 @@ export class Site {
     const cluster = await createCluster({
       name,
       runtime,
-      membership: { service: 'static', members: this.names.map(other => `${this.group.host(other).address}:4000`) },
+      membership: {
+        ...membershipOf(this.group.sim.seed),
+        service: 'static',
+        members: this.names.map(other => `${this.group.host(other).address}:4000`),
+      },
       sessions: this.#sessionsOf(launch),
       users: { maxSessions: this.maxSessions },
     })

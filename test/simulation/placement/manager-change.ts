@@ -2,6 +2,7 @@ import { type Cluster, createCluster, type Session } from '../../../lib/index.js
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import type { SimRandom } from '../../../lib/testing/sim-random.js'
 import { settled } from '../counters.js'
+import { membershipOf } from '../ring-seeds.js'
 
 const CLIENTS = 8
 /** Longer than any request takes. */
@@ -70,7 +71,12 @@ class ManagerChange {
       launch: ({ name, runtime }) => {
         const placed = { manager: 'backup', partitions: 8, location: name } as const
         const sessions = this.#managers.get(name) === 'backup' ? placed : {}
-        return createCluster({ name, runtime, sessions: { ...sessions, maxInactiveInterval: MAX_INACTIVE_SECONDS } })
+        return createCluster({
+          name,
+          runtime,
+          membership: membershipOf(seed),
+          sessions: { ...sessions, maxInactiveInterval: MAX_INACTIVE_SECONDS },
+        })
       },
     })
     this.#random = this.#group.sim.random.fork('managers')

@@ -3,6 +3,7 @@ import { NO_RESPONSE } from '../../../lib/backend/session-index.js'
 import type { Channel } from '../../../lib/channel/channel.js'
 import type { TopicListener } from '../../../lib/channel/topic.js'
 import { createChannel } from '../../../lib/cluster/cluster.js'
+import type { ClusterOptions } from '../../../lib/index.js'
 import type { MemberId } from '../../../lib/membership/member.js'
 import { bodyOf, TO_REPLICA } from '../../../lib/placement/partition-topic.js'
 import { PartitionedStore } from '../../../lib/placement/partitioned-store.js'
@@ -18,6 +19,7 @@ import { decodeText } from '../../../lib/wire/text.js'
 
 /** How the members of a group are set up. */
 export interface PlacedOptions {
+  readonly membership?: ClusterOptions['membership']
   readonly backupCopies: number
   readonly partitions: number
   readonly rules?: Partial<PlacementRules>
@@ -123,7 +125,7 @@ function lossy(listener: TopicListener, name: string, { isLost }: PlacedOptions)
 
 /** Starts such a member. */
 export async function placedMember(launch: Launch, options: PlacedOptions): Promise<PlacedMember> {
-  const channel = createChannel({ name: launch.name, runtime: launch.runtime })
+  const channel = createChannel({ name: launch.name, runtime: launch.runtime, membership: options.membership ?? {} })
   await channel.start()
   return new PlacedMember(launch, channel, options)
 }

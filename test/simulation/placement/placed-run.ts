@@ -1,6 +1,7 @@
 import type { PlacementRules } from '../../../lib/placement/rules.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import type { SimRandom } from '../../../lib/testing/sim-random.js'
+import { membershipOf } from '../ring-seeds.js'
 import { PlacedChecks } from './placed-checks.js'
 import { PlacedClients } from './placed-clients.js'
 import { type PlacedMember, placedMember } from './placed-member.js'
@@ -49,6 +50,7 @@ class PlacedRun implements PlacedStage {
       launch: launch =>
         placedMember(launch, {
           rules,
+          membership: membershipOf(seed),
           partitions: PARTITIONS,
           backupCopies: this.backupCopies,
           weight: name => (this.#holders.has(name) ? 1 : 0),

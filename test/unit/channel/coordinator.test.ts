@@ -53,6 +53,7 @@ test('a member that was heard is heard no more once it has left', async t => {
       service: new StaticService(),
       discovery: new ListedMembers({}, ['127.0.0.1:2']),
       events: {
+        needsAll: () => false,
         advertisements: () => [],
         advertised() {},
         refill() {},

@@ -1,6 +1,8 @@
 import test from 'ava'
+import { withoutMarks } from '../../../lib/channel/heartbeat-marks.js'
 import { Heartbeats } from '../../../lib/channel/heartbeats.js'
 import type { Member, MemberId } from '../../../lib/membership/member.js'
+import { Ring } from '../../../lib/membership/ring.js'
 import type { Frame, Heartbeat } from '../../../lib/wire/messages.js'
 import { VirtualClock } from '../../helpers/virtual-clock.js'
 
@@ -47,6 +49,8 @@ function bench({ broadcasts: reaches = true, host = a.host, others = [b, c] } = 
       },
     },
     after: clock.after,
+    ring: new Ring(a.id),
+    needsAll: () => false,
     frequencyMs: FREQUENCY_MS,
     dropTimeMs: DROP_TIME_MS,
     local: () => ({ ...a, host }),
@@ -157,7 +161,7 @@ test('a member whose datagrams stay away is told so over the connection, the oth
   t.is(sent.advertisements.length, 2)
   t.deepEqual(broadcasts[0]!.heartbeat.advertisements.length, 1)
   t.deepEqual(
-    heartbeats.advertised(sent).map(({ topic }) => topic),
+    withoutMarks(sent).map(({ topic }) => topic),
     ['sessions'],
     'the wish is ours, not the application’s',
   )

@@ -1,0 +1,63 @@
+import type { Member, MemberId } from '../membership/member.js'
+import type { Ring } from '../membership/ring.js'
+
+/** With more askers than this, one multicast costs less than a frame for each. */
+const ASKERS_BY_CONNECTION_MAX = 8
+
+/** Who gets one heartbeat. */
+export interface Receivers {
+  /** Over their connections. */
+  readonly direct: readonly Member[]
+  /** By the multicast, or over their connections where that does not work. */
+  readonly others: readonly Member[]
+  readonly isMulticast: boolean
+  /** Whether the sender needs no heartbeats in return. */
+  readonly isRing: boolean
+}
+
+/**
+ * Chooses the receivers of heartbeats. In a small group these are all members. On the ring they are a few, but a member that
+ * starts or has news exchanges heartbeats with all for a while. So the layers above need not know the ring to be correct.
+ */
+export class Audience {
+  readonly #ring: Ring
+  readonly #holdMs: number
+  /** Members that want every heartbeat, and until when. */
+  readonly #askers = new Map<MemberId, number>()
+  #allUntilMs = -Infinity
+  #round = 0
+
+  constructor(ring: Ring, holdMs: number) {
+    this.#ring = ring
+    this.#holdMs = holdMs
+  }
+
+  /** This member exchanges heartbeats with all for a while. Returns whether that is a change. */
+  includeAll(nowMs: number): boolean {
+    const wasRing = this.#isRing(nowMs)
+    this.#allUntilMs = nowMs + this.#holdMs
+    return wasRing
+  }
+
+  /** A live member gets every heartbeat for a while. */
+  include(id: MemberId, nowMs: number): void {
+    this.#askers.set(id, nowMs + this.#holdMs)
+  }
+
+  /** The receivers of the next heartbeat. */
+  next(members: readonly Member[], nowMs: number): Receivers {
+    const ring = this.#ring
+    for (const [id, untilMs] of this.#askers) if (untilMs <= nowMs) this.#askers.delete(id)
+    if (!ring.isOn) return { direct: [], others: members, isMulticast: true, isRing: false }
+    const isRing = this.#isRing(nowMs)
+    const direct = [...ring.successors, ring.inTurn(++this.#round) ?? []].flat()
+    const others = members.filter(member => (!isRing || this.#askers.has(member.id)) && !direct.includes(member))
+    if (!isRing || others.length > ASKERS_BY_CONNECTION_MAX) return { direct, others, isMulticast: true, isRing }
+    // The occasional multicast lets the parts of a split group find each other.
+    return { direct: [...direct, ...others], others: [], isMulticast: ring.isOwnTurn(this.#round), isRing }
+  }
+
+  #isRing(nowMs: number): boolean {
+    return this.#ring.isOn && nowMs >= this.#allUntilMs
+  }
+}

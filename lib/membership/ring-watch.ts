@@ -1,0 +1,83 @@
+import type { Member, MemberId } from './member.js'
+import type { MemberTable } from './member-table.js'
+import type { Ring } from './ring.js'
+
+/** After these shares of `dropTime`, a silent predecessor is pinged, and then reported to all. */
+const PING_SHARE = 0.5
+const ALARM_SHARE = 0.7
+
+/** What a {@link RingWatch} needs. */
+export interface RingWatchParts {
+  readonly ring: Ring
+  readonly table: MemberTable
+  readonly dropTimeMs: number
+  /** Asks for a sign of life. The response must reach `MemberTable.seen`. */
+  ping(member: Member): void
+  /** Tells all members that these are silent. */
+  alarm(ids: readonly MemberId[]): void
+}
+
+/**
+ * Failure detection on the ring. If a predecessor is silent, an alarm makes every member check it. The alarm leaves before
+ * `dropTime` is over, so all notice a failure as early as with heartbeats of their own. No member is removed on another's word.
+ */
+export class RingWatch {
+  /** Alarms that this member has sent. */
+  alarms = 0
+  readonly #parts: RingWatchParts
+  /** The members that an alarm has named within `dropTime`, and when. */
+  readonly #namedAtMs = new Map<MemberId, number>()
+  #pinged: readonly Member[] = []
+  #checksAll = false
+  #checkedAllAtMs = -Infinity
+
+  constructor(parts: RingWatchParts) {
+    this.#parts = parts
+  }
+
+  /** Call before `MemberTable.tick`. `owing`: members that have not responded to a message, and for how many milliseconds. */
+  tick(owing: ReadonlyMap<MemberId, number>, nowMs: number): void {
+    const { ring, table, dropTimeMs, ping } = this.#parts
+    for (const [id, atMs] of this.#namedAtMs) if (nowMs - atMs >= dropTimeMs) this.#namedAtMs.delete(id)
+    table.watchOnly(ring.isOn ? ring.predecessors : undefined)
+    if (!ring.isOn) return
+    for (const [id, silentMs] of owing) this.#check(id, nowMs, silentMs)
+    const isSilent = ({ id }: Member, share: number): boolean => table.silentMs(id, nowMs) >= share * dropTimeMs
+    const failing = this.#pinged.filter(member => isSilent(member, ALARM_SHARE)).map(({ id }) => id)
+    const late = ring.predecessors.filter(member => isSilent(member, PING_SHARE))
+    for (const member of late) if (!this.#pinged.includes(member)) ping(member)
+    this.#pinged = late
+    if (failing.some(id => !this.#namedAtMs.has(id))) {
+      this.alarms++
+      this.#parts.alarm(failing)
+      this.alarmed(failing, nowMs)
+    } else this.#checkAll(nowMs)
+  }
+
+  /** A member reports that these are silent. */
+  alarmed(ids: readonly MemberId[], nowMs: number): void {
+    const { ring, table } = this.#parts
+    for (const id of ids) {
+      if (table.get(id) === undefined) continue
+      this.#namedAtMs.set(id, nowMs)
+      this.#check(id, nowMs)
+    }
+    // The sender has lost all its predecessors, so nobody on this side may watch the members before those.
+    this.#checksAll ||= ids.length >= ring.neighbours
+    this.#checkAll(nowMs)
+  }
+
+  #checkAll(nowMs: number): void {
+    const { table, dropTimeMs } = this.#parts
+    if (!this.#checksAll || nowMs - this.#checkedAllAtMs < dropTimeMs) return
+    this.#checksAll = false
+    this.#checkedAllAtMs = nowMs
+    for (const { id } of table.members) this.#check(id, nowMs)
+  }
+
+  #check(id: MemberId, nowMs: number, silentMs = Infinity): void {
+    const { table, dropTimeMs, ping } = this.#parts
+    const member = table.expect(id, nowMs - Math.min(silentMs, ALARM_SHARE * dropTimeMs))
+    if (member !== undefined) ping(member)
+  }
+}

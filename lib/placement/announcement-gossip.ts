@@ -1,0 +1,86 @@
+import { Buffer } from 'node:buffer'
+import type { SendReceipt, Topic } from '../channel/topic.js'
+import type { Member, MemberId } from '../membership/member.js'
+import type { Clock, Random } from '../runtime/runtime.js'
+import type { Announcement, Announcements } from './announcements.js'
+import type { Introductions } from './introductions.js'
+import type { Note } from './notes.js'
+import type { PlacementRules } from './rules.js'
+
+/** What the gossip needs from outside. */
+export interface AnnouncementGossipParts {
+  readonly clock: Clock
+  readonly random: Random
+  readonly rules: PlacementRules
+  readonly topic: Topic
+  readonly announcements: Announcements
+  readonly introductions: Introductions
+  send(note: Note, to?: readonly MemberId[], settled?: (receipt: SendReceipt) => void): void
+}
+
+/** Spreads announcements, also those of members that the receiver cannot reach. */
+export class AnnouncementGossip {
+  readonly #parts: AnnouncementGossipParts
+  /** On the ring: the members whose heartbeats showed other announcements since the last comparison. */
+  readonly #differing = new Set<Member>()
+
+  constructor(parts: AnnouncementGossipParts) {
+    this.#parts = parts
+  }
+
+  /** Sends announcements. Default: to all. A member that refuses them has no partitions. */
+  tell(all: readonly Announcement[], to?: readonly MemberId[]): void {
+    this.#parts.send({ kind: 'announcements', all }, to, ({ faulty }) => {
+      for (const { member, reason } of faulty) if (reason === 'rejected') this.#parts.introductions.refused(member.id)
+    })
+  }
+
+  /** Tells a new member of the others. In a large group only of those with copies, so that a common start stays cheap. */
+  greet(to: MemberId): void {
+    const { isOnRing, local } = this.#parts.topic
+    const matters = ({ id, open }: Announcement): boolean => isOnRing !== true || id === local.id || open.size > 0
+    this.tell(this.#newerThan(new Map()).filter(matters), [to])
+  }
+
+  /** Sends a member the announcements that it lacks if it knows these versions. */
+  respond(versions: ReadonlyMap<MemberId, number>, to: MemberId): void {
+    const all = this.#newerThan(versions)
+    if (all.length > 0) this.#parts.send({ kind: 'announcements', all }, [to])
+  }
+
+  /** On the ring, heartbeats carry a hash of the versions. Their list is long, and is sent only if the hashes differ. */
+  advertise(): Buffer | undefined {
+    const { topic, announcements, clock } = this.#parts
+    if (topic.isOnRing !== true) return undefined
+    const bytes = Buffer.alloc(4)
+    bytes.writeUInt32BE(announcements.hash(clock.monotonic()))
+    return bytes
+  }
+
+  advertised(bytes: Uint8Array, from: Member): void {
+    if (this.advertise()?.equals(bytes) === false) this.#differing.add(from)
+  }
+
+  /**
+   * Asks one member for news of members that this one does not see. Members that have not announced themselves are asked for
+   * everything: they may not have noticed that this one had lost them.
+   */
+  compare(): void {
+    const { topic, announcements, introductions, random, send } = this.#parts
+    const silent = introductions.missing
+    if (silent.length > 0) {
+      this.tell([announcements.get(topic.local.id) as Announcement], silent)
+      send({ kind: 'versions', versions: [] }, silent)
+    }
+    const members = topic.isOnRing === true ? [...this.#differing] : topic.members
+    this.#differing.clear()
+    const member = members[random.uint32() % Math.max(1, members.length)]
+    if (member !== undefined) send({ kind: 'versions', versions: announcements.versions() }, [member.id])
+  }
+
+  #newerThan(versions: ReadonlyMap<MemberId, number>): Announcement[] {
+    const { announcements, clock, rules, topic } = this.#parts
+    const all = announcements.newerThan(versions, clock.monotonic())
+    return rules.forward ? all : all.filter(({ id }) => id === topic.local.id)
+  }
+}
