@@ -1,4 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
+import type { ClusterOptions } from '../lib/index.js'
 import { loopbackGroup } from './loopback.js'
 import type { MembershipOrders } from './membership-member.js'
 import { cpuMsOf, sharedNow, Worker } from './worker.js'
@@ -11,14 +12,14 @@ const SETTLE_MS = 5_000
 
 /** What a group of real processes needs to find each other, and then while nothing happens. */
 export interface IdleGroup {
-  /** From the start of all members at once until each of them sees all others. */
+  /** From the start of all members at once until each of them is ready and sees all others. */
   readonly metMs: number
   /** Of all members together, in per cent of one core. */
   readonly cpuPercent: number
 }
 
 /** Starts so many members on this host at once, and watches them for `windowMs`. */
-export async function idleGroup(nodes: number, windowMs: number): Promise<IdleGroup> {
+export async function idleGroup(nodes: number, windowMs: number, options: Partial<ClusterOptions>): Promise<IdleGroup> {
   const group = loopbackGroup(nodes)
   const workers = Array.from({ length: nodes }, () => new Worker<MembershipOrders>('membership-member.js'))
   try {
@@ -26,7 +27,7 @@ export async function idleGroup(nodes: number, windowMs: number): Promise<IdleGr
     const startedAt = sharedNow()
     await Promise.all(
       workers.map(async (worker, index) => {
-        await worker.ask('join', { name: `member${index}`, group })
+        await worker.ask('join', { name: `member${index}`, group, options })
         while ((await worker.ask('members', undefined)).length < nodes - 1) {
           if (sharedNow() - startedAt > MET_WITHIN_MS) throw new Error(`Not all of ${nodes} members see each other`)
           await delay(LOOK_MS)

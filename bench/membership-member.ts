@@ -1,4 +1,4 @@
-import { type Cluster, createCluster } from '../lib/index.js'
+import { type Cluster, type ClusterOptions, createCluster } from '../lib/index.js'
 import { type LoopbackGroup, loopbackOptions } from './loopback.js'
 import { serve, sharedNow, tell } from './worker.js'
 
@@ -11,7 +11,11 @@ export interface MembershipNews {
 
 /** Orders to a member. Times are shared milliseconds. */
 export interface MembershipOrders {
-  join(config: { readonly name: string; readonly group: LoopbackGroup }): Promise<{ calledAt: number; readyAt: number }>
+  join(config: {
+    readonly name: string
+    readonly group: LoopbackGroup
+    readonly options?: Partial<ClusterOptions>
+  }): Promise<{ calledAt: number; readyAt: number }>
   leave(): { calledAt: number }
   members(): string[]
 }
@@ -19,9 +23,9 @@ export interface MembershipOrders {
 let cluster: Cluster | undefined
 
 serve<MembershipOrders>({
-  async join({ name, group }) {
+  async join({ name, group, options }) {
     const calledAt = sharedNow()
-    cluster = await createCluster(loopbackOptions(name, group))
+    cluster = await createCluster({ ...loopbackOptions(name, group), ...options })
     const readyAt = sharedNow()
     const news = (event: MembershipNews['event'], member: string): void =>
       tell({ event, member, at: sharedNow() } satisfies MembershipNews)

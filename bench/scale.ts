@@ -69,7 +69,7 @@ async function run({ quick, pickNumbers, progress }: BenchOptions): Promise<Benc
   const rows: Row[] = []
   for (const nodes of pickNumbers('nodes') ?? (quick ? QUICK_PROCESSES : PROCESSES)) {
     progress(`scale ${nodes} processes`)
-    const { metMs, cpuPercent } = await idleGroup(nodes, quick ? 2_000 : 10_000)
+    const { metMs, cpuPercent } = await idleGroup(nodes, quick ? 2_000 : 10_000, {})
     rows.push({ labels: { load: 'processes', nodes }, values: { metMs, cpuPercent } })
   }
   for (const nodes of pickNumbers('nodes') ?? (quick ? QUICK_NODES : NODES)) {

@@ -69,6 +69,28 @@ export class SimulatedGroup {
     return { messages: messages * share, bytes: bytes * share }
   }
 
+  /** A list that grows from now on: who has removed whom. */
+  removals(): [by: string, whom: string][] {
+    const removals: [string, string][] = []
+    for (const node of this.nodes) node.on('memberDisappeared', ({ name }) => removals.push([node.name, name]))
+    return removals
+  }
+
+  /** All links lose 5 % of their packets, also those of TCP. One member stands still for up to 4 s, again and again. */
+  async removalsUnderLoss(durationMs: number): Promise<[by: string, whom: string][]> {
+    const { sim } = this
+    const removals = this.removals()
+    const slow = this.names[0] as string
+    sim.network.setQuality({ loss: 0.05, retransmitMs: 200 })
+    for (const endMs = sim.sim.now + durationMs; sim.sim.now < endMs; ) {
+      sim.pause(slow)
+      await sim.run(sim.sim.random.between(200, 4_000))
+      sim.resume(slow)
+      await sim.run(sim.sim.random.between(200, 4_000))
+    }
+    return removals
+  }
+
   async during(run: () => Promise<void>): Promise<Received> {
     this.#received = { messages: 0, bytes: 0 }
     await run()

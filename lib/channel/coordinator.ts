@@ -1,5 +1,6 @@
 import debugging from 'debug'
 import { Search } from '../membership/discovery/search.js'
+import { LocalHealth } from '../membership/local-health.js'
 import type { Member, MemberId } from '../membership/member.js'
 import { MemberTable } from '../membership/member-table.js'
 import { type HeardVia, type MemberEffect, memberTableDefaults } from '../membership/member-table-types.js'
@@ -39,6 +40,7 @@ export class ChannelCoordinator {
   readonly #introductions: Introductions
   readonly #search: Search
   readonly #ring: Ring
+  readonly #health = new LocalHealth()
   readonly #timers = new Set<Timer>()
   #chain: ChainEnds | undefined
   #table: MemberTable | undefined
@@ -165,6 +167,7 @@ export class ChannelCoordinator {
     return {
       heartbeatsSent: this.#heartbeats.count,
       isOnRing: this.isOnRing,
+      slowdown: this.#health.slowdown,
       alarms: this.#ringWatch?.alarms ?? 0,
       clockDivergences: this.#clocks.divergences,
       stalls: this.#stalls,
@@ -237,7 +240,7 @@ export class ChannelCoordinator {
     if (this.#state !== 'running') return
     this.#search.start()
     this.#heartbeats.start()
-    this.#after(untilTick(this.#clock.monotonic(), TRANSPORT_TICK_MS), () => this.#tick())
+    this.#scheduleTick()
     this.#clocks.start((delayMs, run) => this.#after(delayMs, run), 2 * options.frequency)
   }
 
@@ -314,8 +317,17 @@ export class ChannelCoordinator {
     this.#timers.add(timer)
   }
 
+  #scheduleTick(): void {
+    const nowMs = this.#clock.monotonic()
+    const waitMs = untilTick(nowMs, TRANSPORT_TICK_MS)
+    this.#after(waitMs, () => {
+      this.#health.ticked(this.#clock.monotonic() - nowMs - waitMs)
+      this.#tick()
+    })
+  }
+
   #tick(): void {
-    this.#after(untilTick(this.#clock.monotonic(), TRANSPORT_TICK_MS), () => this.#tick())
+    this.#scheduleTick()
     const nowMs = this.#awake()
     this.#lastTick.now(nowMs)
     // After a suspension the time that is missing must be noticed before somebody sets the wall clock.
@@ -434,6 +446,7 @@ export class ChannelCoordinator {
         if (this.#state === 'running') this.#parts.events.refill(member, topic, keys, lost)
       },
       silent: (member, isSilent) => this.#parts.events.silent(member, isSilent),
+      slowdown: () => this.#health.slowdown,
       hello: purpose => this.#introductions.hello(purpose),
     }
   }

@@ -76,6 +76,8 @@ export class Introductions {
    */
   compare(member: Member, view: string, nowMs: number): void {
     const isDialling = (this.#parts.table()?.dialling ?? 0) > 0
+    // A large group is forming, and the next welcome brings a list anyway.
+    if (isDialling && nowMs - this.#listedAtMs < 2 * LIST_GAP_MS) return
     const gapMs = isDialling ? Math.max(ASK_GAP_DIALLING_MS, this.#askGapMs) : this.#askGapMs
     // The own hash comes last. While a group forms, it would be computed anew for most heartbeats.
     if (nowMs - this.#askedMs < gapMs || view === this.#parts.viewHash()) return

@@ -34,6 +34,8 @@ interface Entry {
 
 /** Two dials to one address are never closer than this, whoever asks. */
 const GAP_MIN_MS = 100
+/** Of more addresses than this, a random one is next. Otherwise members that start together would all dial the same one. */
+const IN_ORDER_MAX = 8
 /** Whoever is heard after so long a silence is heard again. */
 const SILENCE_MS = 2_000
 
@@ -97,14 +99,13 @@ export class DialBook {
   /** The next address to dial now, marked as being dialled; undefined when there is none or enough are out. */
   take(nowMs: number): Endpoint | undefined {
     if (this.#active >= this.#options.atOnceMax) return undefined
-    for (const entry of this.#entries.values()) {
-      if (!entry.wanted || entry.active || entry.notBeforeMs > nowMs) continue
-      entry.wanted = false
-      entry.active = true
-      this.#active++
-      return entry.endpoint
-    }
-    return undefined
+    const due = [...this.#entries.values()].filter(entry => entry.wanted && !entry.active && entry.notBeforeMs <= nowMs)
+    const entry = due[due.length > IN_ORDER_MAX ? jitter(this.#random, due.length - 1) : 0]
+    if (entry === undefined) return undefined
+    entry.wanted = false
+    entry.active = true
+    this.#active++
+    return entry.endpoint
   }
 
   /** The dial is over. A failure makes the address wait. Returns false when no such dial was out. */

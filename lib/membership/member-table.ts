@@ -132,9 +132,10 @@ export class MemberTable {
   /** Watches a member until its next sign of life, as if it had been silent since `sinceMs`. Returns it if it was not watched. */
   expect(id: MemberId, sinceMs: number): Member | undefined {
     const entry = this.#entries.get(id)
-    if (!entry || this.#isWatched(entry)) return undefined
+    if (!entry || this.#watched?.includes(entry.member) !== false) return undefined
+    entry.heardMs = Math.min(entry.heardMs, sinceMs)
+    if (entry.isExpected) return undefined
     entry.isExpected = true
-    entry.heardMs = sinceMs
     return entry.member
   }
 

@@ -5,6 +5,8 @@ import type { Ring } from './ring.js'
 /** After these shares of `dropTime`, a silent predecessor is pinged, and then reported to all. */
 const PING_SHARE = 0.5
 const ALARM_SHARE = 0.7
+/** How long a reported member counts as silent. It is a little more, because the alarm has waited for a tick. */
+const REPORTED_SHARE = 0.8
 
 /** What a {@link RingWatch} needs. */
 export interface RingWatchParts {
@@ -77,7 +79,7 @@ export class RingWatch {
 
   #check(id: MemberId, nowMs: number, silentMs = Infinity): void {
     const { table, dropTimeMs, ping } = this.#parts
-    const member = table.expect(id, nowMs - Math.min(silentMs, ALARM_SHARE * dropTimeMs))
+    const member = table.expect(id, nowMs - Math.min(silentMs, REPORTED_SHARE * dropTimeMs))
     if (member !== undefined) ping(member)
   }
 }

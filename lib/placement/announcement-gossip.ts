@@ -62,15 +62,15 @@ export class AnnouncementGossip {
   }
 
   /**
-   * Asks one member for news of members that this one does not see. Members that have not announced themselves are asked for
-   * everything: they may not have noticed that this one had lost them.
+   * Asks one member for news of members that this one does not see. Members that have not announced themselves are asked,
+   * too: they may not have noticed that this one had lost them.
    */
   compare(): void {
     const { topic, announcements, introductions, random, send } = this.#parts
     const silent = introductions.missing
     if (silent.length > 0) {
       this.tell([announcements.get(topic.local.id) as Announcement], silent)
-      send({ kind: 'versions', versions: [] }, silent)
+      send({ kind: 'versions', versions: announcements.versions().filter(([id]) => !silent.includes(id)) }, silent)
     }
     const members = topic.isOnRing === true ? [...this.#differing] : topic.members
     this.#differing.clear()

@@ -32,6 +32,8 @@ const SETTLE_MS = 3_000
 const REST_PER_TICK = 8
 /** One random member is asked this often what it knows of others. */
 const COMPARE_MS = 1_000
+/** In a large group, the news that a copy is complete waits at most this long for more. */
+const COLLECT_MS = 2_000
 /** A process that ended less than this ago may be restarting. */
 const BACK_MS = 30_000
 /** The copies of a member that was out of sight may lack logouts for this long after its return. */
@@ -98,6 +100,8 @@ export class Partitions implements TopicListener {
   readonly #plan: HolderPlan
   readonly #hashNotes: HashNotes
   #hasNews = true
+  /** Since when a copy is complete that is not announced as such. */
+  #completedAtMs: number | undefined
   #compareAtMs = 0
   #timer: Timer | undefined
 
@@ -410,13 +414,20 @@ export class Partitions implements TopicListener {
       }
     }
     this.#doubts.update()
-    if (this.#hasNews) this.#announce()
+    if (this.#hasNews || this.#areCompletionsDue(now)) this.#announce()
     this.#hashNotes.tick(now)
     if (now >= this.#compareAtMs) {
       this.#compareAtMs = now + COMPARE_MS
-      this.#gossip.compare()
+      // While a large group forms, most of what is missing is on its way.
+      if (this.topic.isOnRing !== true || steadyMs >= COMPARE_MS || this.#hasOpened) this.#gossip.compare()
     }
     this.#parts.ticked()
+  }
+
+  /** Each announcement goes to all members. So in a large group, copies that become complete one after the other share one. */
+  #areCompletionsDue(now: number): boolean {
+    if (this.#completedAtMs === undefined) return false
+    return now - this.#completedAtMs >= COLLECT_MS || [...this.copies.values()].every(copy => copy.isComplete)
   }
 
   /** In a reload, the new process gets the disk only when this one stops. Until then the copies here keep it up to date. */
@@ -446,7 +457,8 @@ export class Partitions implements TopicListener {
       const openedAtMs = this.rules.ownId ? this.openingTimes.next(partition, this.topic.clusterTime()) : 1
       const completed = (): void => {
         this.#parts.completed(partition)
-        this.#changed()
+        if (this.topic.isOnRing === true) this.#completedAtMs ??= this.nowMs
+        else this.#changed()
       }
       const keeper = kept.keeper(partition)
       const shared = { clock, random, hybridClock, outbox, keeper, limits: this.#limits, topic: this.topic }
@@ -485,6 +497,7 @@ export class Partitions implements TopicListener {
 
   #announce(): void {
     this.#hasNews = false
+    this.#completedAtMs = undefined
     const open = new Map(
       [...this.copies].map(([partition, { openedAtMs, isComplete, isRestored }]) => [
         partition,

@@ -83,6 +83,7 @@ export class ChannelSender {
       network,
       maxFrameBytes: options.maxFrameBytes,
       dialTimeoutMs: options.timeout,
+      slowdown: () => handlers.slowdown?.() ?? 1,
       hello: purpose => {
         this.#stats.dials += 1
         return handlers.hello(purpose)
@@ -229,7 +230,9 @@ export class ChannelSender {
 
   probe(endpoint: Endpoint, timeoutMs: number, done: (result: SuspicionVerdict, memberId?: MemberId) => void): void {
     let finished = false
-    const timer = this.#clock.setTimer(timeoutMs, () => finish(connection.opened ? 'hung' : 'silent'))
+    const timer = this.#clock.setTimer(timeoutMs * (this.#context.slowdown?.() ?? 1), () =>
+      finish(connection.opened ? 'hung' : 'silent'),
+    )
     const finish = (result: SuspicionVerdict, memberId?: MemberId): void => {
       if (finished) return
       finished = true

@@ -18,6 +18,8 @@ export interface DialContext {
   readonly network: Network
   readonly maxFrameBytes: number
   readonly dialTimeoutMs: number
+  /** See `LocalHealth.slowdown`. Default 1. */
+  slowdown?(): number
   hello(purpose: Hello['purpose']): Hello
 }
 
@@ -54,7 +56,11 @@ export class OutgoingConnection {
     this.#purpose = purpose
     this.#answered = answered
     this.#connection = this.#connect(timeoutMs)
-    this.#timer = context.clock.setTimer(timeoutMs, () => this.#timedOut())
+    this.#timer = context.clock.setTimer(timeoutMs, () => {
+      const moreMs = this.opened ? timeoutMs * ((context.slowdown?.() ?? 1) - 1) : 0
+      if (moreMs === 0) this.#timedOut()
+      else this.#timer = context.clock.setTimer(moreMs, () => this.#timedOut())
+    })
   }
 
   get congested(): boolean {

@@ -49,5 +49,7 @@ export interface SenderHandlers {
   refill(member: Member, topic: string, keys: ReadonlySet<string>, lost: boolean): void
   /** A member has not answered for 2 s (`true`), or answers again. Not told of one that is removed. */
   silent(member: Member, isSilent: boolean): void
+  /** See `LocalHealth.slowdown`. Default 1. */
+  slowdown?(): number
   hello(purpose: 'control' | 'data' | 'bulk' | 'probe'): Hello
 }

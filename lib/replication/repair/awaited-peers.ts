@@ -5,6 +5,8 @@ import type { Digest } from '../model/seen-set.js'
 
 /** A member that started without some peers awaits their records for this long. */
 const AWAIT_MS = 60_000
+/** The start is never delayed for more than this many times `discoveryTimeoutMs`. */
+const TIMEOUTS_MAX = 3
 /** A start that takes longer than this is reported. */
 const REPORT_AFTER_MS = 2_000
 
@@ -45,7 +47,7 @@ export class AwaitedPeers {
 
   /** Whether this member must not start yet. */
   get delaysStart(): boolean {
-    if (this.#phase !== 'joining' || this.#waitedMs >= this.#copy.options.discoveryTimeoutMs) return false
+    if (this.#phase !== 'joining' || this.#isOverdue) return false
     return this.#own === undefined || this.#awaited().length > 0
   }
 
@@ -77,6 +79,16 @@ export class AwaitedPeers {
     this.#untilMs = this.#copy.env.monotonic() + Math.min(AWAIT_MS, ...inheritedMs)
     this.#phase = 'awaiting'
     this.#listener('started', awaited)
+  }
+
+  /** A large group on a busy host needs longer. So the wait goes on while new members keep responding. */
+  get #isOverdue(): boolean {
+    const timeoutMs = this.#copy.options.discoveryTimeoutMs
+    if (this.#waitedMs < timeoutMs) return false
+    const sinceMs = this.#copy.now() - timeoutMs / 2
+    return (
+      this.#waitedMs >= TIMEOUTS_MAX * timeoutMs || !this.#peers.present().some(peer => peer.presentSinceMs > sinceMs)
+    )
   }
 
   get #waitedMs(): number {

@@ -129,7 +129,8 @@ export class DigestExchange {
   #compareMembers(peer: Peer, hash: number): void {
     const persists = peer.membersHash === hash && hash !== this.#peers.hash
     peer.membersHash = hash
-    if (persists) this.ask(peer)
+    // Members that start together learn of the others by themselves.
+    if (persists && (peer.ready || this.#copy.ready)) this.ask(peer)
   }
 
   /** Asks for the full digest, but not more often than `digestIntervalMs`. */
