@@ -10,19 +10,22 @@ const SETTLE_MS = 10_000
 export interface Received {
   messages: number
   bytes: number
+  /** How many of the bytes are heartbeats and echoes. */
+  heartbeatBytes: number
 }
 
 /** Many members in the simulator, and what they receive. With the service `static`, each knows the first three addresses. */
 export class SimulatedGroup {
   readonly sim: SimCluster<Cluster>
   readonly names: readonly string[]
-  #received: Received = { messages: 0, bytes: 0 }
+  #received: Received = { messages: 0, bytes: 0, heartbeatBytes: 0 }
 
   constructor(size: number, options: Omit<ClusterOptions, 'name'> = {}, seed: number = size) {
     this.names = Array.from({ length: size }, (_, index) => `n${String(index).padStart(3, '0')}`)
-    const received = (bytes: number): void => {
+    const received = (bytes: number, kind = ''): void => {
       this.#received.messages++
       this.#received.bytes += bytes
+      if (/^(heartbeat|echo)/.test(kind)) this.#received.heartbeatBytes += bytes
     }
     const listed = options.membership?.service === 'static' ? this.names.slice(0, 3) : []
     this.sim = new SimCluster<Cluster>({
@@ -63,7 +66,7 @@ export class SimulatedGroup {
   }
 
   /** What one member receives in a second while nothing happens. */
-  async idle(windowMs = 12_000): Promise<Received> {
+  async idle(windowMs = 12_000): Promise<Omit<Received, 'heartbeatBytes'>> {
     const { messages, bytes } = await this.during(() => this.sim.run(windowMs))
     const share = 1_000 / windowMs / this.nodes.length
     return { messages: messages * share, bytes: bytes * share }
@@ -92,7 +95,7 @@ export class SimulatedGroup {
   }
 
   async during(run: () => Promise<void>): Promise<Received> {
-    this.#received = { messages: 0, bytes: 0 }
+    this.#received = { messages: 0, bytes: 0, heartbeatBytes: 0 }
     await run()
     return { ...this.#received }
   }

@@ -1,5 +1,7 @@
 import type { Network, Stream, StreamHandlers } from '../lib/runtime/runtime.js'
+import { decodeFrame } from '../lib/wire/codec.js'
 import { FrameDecoder, PREFIX_BYTES } from '../lib/wire/frame.js'
+import type { Frame } from '../lib/wire/messages.js'
 
 /**
  * Hears how many bytes pass; each call is one read, one write, one datagram sent. `dialled`: over a connection of this
@@ -10,7 +12,7 @@ export interface NetworkTap {
   written?(bytes: number, dialled: boolean): void
   datagram?(bytes: number): void
   /** A whole frame or a datagram has arrived. Only for clear text. */
-  received?(bytes: number): void
+  received?(bytes: number, kind: Frame['kind'] | undefined): void
 }
 
 /** The same network, which also counts traffic. */
@@ -26,7 +28,7 @@ export function tappedNetwork(network: Network, tap: NetworkTap): Network {
       const socket = await network.bindDatagram(options, {
         failed: error => handlers.failed(error),
         message: (bytes, from) => {
-          tap.received?.(bytes.length)
+          tap.received?.(bytes.length, 'heartbeat')
           handlers.message(bytes, from)
         },
       })
@@ -76,7 +78,11 @@ function tappedHandlers(handlers: StreamHandlers, tap: NetworkTap, dialled: bool
     data: bytes => {
       tap.read?.(bytes.length, dialled)
       frames?.push(bytes)
-      while (frames?.advance()) tap.received?.(PREFIX_BYTES + frames.end - frames.start)
+      while (frames?.advance())
+        tap.received?.(
+          PREFIX_BYTES + frames.end - frames.start,
+          decodeFrame(frames.bytes, frames.start, frames.end)?.kind,
+        )
       frames?.keep()
       handlers.data(bytes)
     },

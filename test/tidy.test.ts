@@ -200,10 +200,12 @@ function findRoot(): string {
 }
 
 function sources(folder: string): Source[] {
-  return files(folder, '.ts').map(path => {
-    const text = read(path)
-    return { path, text, code: withoutComments(text) }
-  })
+  return files(folder, '.ts')
+    .filter(path => !path.includes('/generated/'))
+    .map(path => {
+      const text = read(path)
+      return { path, text, code: withoutComments(text) }
+    })
 }
 
 /** The files below a folder whose names end like this. */

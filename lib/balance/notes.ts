@@ -1,7 +1,6 @@
 import { Buffer } from 'node:buffer'
-import { FieldReader, MessageFields } from '../wire/protobuf-reader.js'
-import { FieldWriter } from '../wire/protobuf-writer.js'
-import { decodeText } from '../wire/text.js'
+import { tribeline as proto } from '../wire/generated/schema.js'
+import { atMost, decode, encode } from '../wire/protobuf.js'
 
 /** What a member says of itself with every heartbeat. */
 export interface Status {
@@ -42,34 +41,19 @@ export function isNews(status: Status, before: Status): boolean {
 }
 
 /** Encodes a status. */
-export function encodeStatus({ clients, weight, isReached, isOn, decidedAtMs }: Status): Uint8Array {
-  const writer = new FieldWriter()
-  writer.uint(1, clients)
-  writer.uint(2, weight)
-  writer.flag(3, isReached)
-  writer.flag(4, !isOn)
-  writer.uint(5, decidedAtMs)
-  return writer.finish()
+export function encodeStatus(status: Status): Uint8Array {
+  return encode(proto.balance.Status, { ...status, isOff: !status.isOn })
 }
 
 /** Decodes a status. @throws {ProtocolError} */
 export function decodeStatus(bytes: Uint8Array): Status {
-  const fields = new MessageFields(new FieldReader(bytes))
-  return {
-    clients: fields.number(1),
-    weight: fields.number(2),
-    isReached: fields.flag(3),
-    isOn: !fields.flag(4),
-    decidedAtMs: fields.number(5),
-  }
+  const { clients, weight, isReached, isOff, decidedAtMs } = decode(proto.balance.Status, bytes)
+  return { clients, weight, isReached, isOn: !isOff, decidedAtMs }
 }
 
 /** Encodes a note. Ids that are too long are left out. */
 export function encodeClientNote({ sent, arrived }: ClientNote): Uint8Array {
-  const writer = new FieldWriter()
-  for (const id of sent) if (isShort(id)) writer.text(1, id)
-  for (const id of arrived) if (isShort(id)) writer.text(2, id)
-  return writer.finish()
+  return encode(proto.balance.ClientNote, { sent: sent.filter(isShort), arrived: arrived.filter(isShort) })
 }
 
 function isShort(id: string): boolean {
@@ -78,7 +62,7 @@ function isShort(id: string): boolean {
 
 /** Decodes a note. @throws {ProtocolError} */
 export function decodeClientNote(bytes: Uint8Array): ClientNote {
-  const fields = new MessageFields(new FieldReader(bytes))
-  const id = (reader: FieldReader): string => decodeText(reader.view(ID_BYTES_MAX))
-  return { sent: fields.list(1, id, NOTED_MAX), arrived: fields.list(2, id, NOTED_MAX) }
+  const { sent, arrived } = decode(proto.balance.ClientNote, bytes)
+  const read = (ids: string[]): string[] => atMost(ids, NOTED_MAX).map(id => atMost(id, ID_BYTES_MAX))
+  return { sent: read(sent), arrived: read(arrived) }
 }

@@ -1,15 +1,10 @@
 import { Buffer } from 'node:buffer'
-import { readKnown } from '../replication/messages/entry-codec.js'
-import { FieldReader, MessageFields } from '../wire/protobuf-reader.js'
-import { FieldWriter } from '../wire/protobuf-writer.js'
+import { decodeFields, encodeFields, readKnown } from '../replication/messages/entry-codec.js'
 
 /** Before the name of a scope, the key of its header. */
 export const HEADERS = '='
 
 const TIME_BYTES = 8
-/** Fields behind those of the copy. Earlier releases skip them, and write headers without them. */
-const HAD_PEERS_FIELD = 61
-const RECORDS_FIELD = 62
 
 /** What the file says about one scope. */
 export interface ScopeHeader {
@@ -27,20 +22,14 @@ export interface ScopeHeader {
 export function encodeHeader({ atMs, copy, records, hadPeers }: ScopeHeader): Buffer {
   const time = Buffer.alloc(TIME_BYTES)
   time.writeDoubleLE(atMs)
-  const writer = new FieldWriter()
-  if (records !== undefined) {
-    writer.listed(HAD_PEERS_FIELD, Number(hadPeers))
-    writer.listed(RECORDS_FIELD, records)
-  }
-  return Buffer.concat([time, copy, writer.finish()])
+  // These fields follow those of the copy. Earlier releases skip them, and write headers without them.
+  return Buffer.concat([time, copy, encodeFields(records === undefined ? {} : { hadPeers, recordCount: records })])
 }
 
 /** @throws {ProtocolError} */
 export function decodeHeader(bytes: Buffer): ScopeHeader {
   const copy = bytes.subarray(TIME_BYTES)
-  const fields = new MessageFields(new FieldReader(copy))
-  // A header that was read and written again has these fields twice.
-  const last = (field: number): number | undefined => fields.list(field, reader => reader.uint53()).at(-1)
-  const peers = last(HAD_PEERS_FIELD) ?? new Set(readKnown(fields).members.map(({ name }) => name)).size - 1
-  return { atMs: bytes.readDoubleLE(), copy, records: last(RECORDS_FIELD), hadPeers: peers > 0 }
+  const fields = decodeFields(copy)
+  const hadPeers = fields.hadPeers ?? new Set(readKnown(fields).members.map(({ name }) => name)).size > 1
+  return { atMs: bytes.readDoubleLE(), copy, records: fields.recordCount ?? undefined, hadPeers }
 }

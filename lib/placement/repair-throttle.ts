@@ -1,18 +1,17 @@
 import type { Topic } from '../channel/topic.js'
 import type { MemberId } from '../membership/member.js'
-import { FieldReader, MessageFields } from '../wire/protobuf-reader.js'
+import { decodeFields } from '../replication/messages/entry-codec.js'
 
-/** From `replication.proto`: the tag that begins each message, the kinds `askDigest`, `digest` and `reconcileStart`, and `round`. */
+/** From `replication.proto`: the tag that begins each message, and the kinds `askDigest`, `digest` and `reconcileStart`. */
 const KIND_TAG = 8
 const REPEATED_KINDS: readonly (number | undefined)[] = [8, 9, 12]
-const ROUND_FIELD = 7
 /** A message that is not acknowledged after this counts as lost. */
 const LOST_MS = 5_000
 
 /** For a message that replicas repeat: a number that it shares with the messages that it makes needless. Otherwise undefined. */
 export function repeatedKind(message: Uint8Array): number | undefined {
   if (message[0] !== KIND_TAG || !REPEATED_KINDS.includes(message[1])) return undefined
-  const hasRound = new MessageFields(new FieldReader(message)).number(ROUND_FIELD) > 0
+  const hasRound = decodeFields(message).round > 0
   return 2 * message[1]! + (hasRound ? 1 : 0)
 }
 

@@ -1,11 +1,13 @@
+import { Buffer } from 'node:buffer'
 import { ProtocolError } from '../errors.js'
-import { LIMITS, named, readHeartbeat, readMember, readText, wholeMs, writeHeartbeat, writeMember } from './fields.js'
+import { heartbeatFields, LIMITS, memberFields, named, readHeartbeat, readMember, readText, wholeMs } from './fields.js'
 import { PREFIX_BYTES } from './frame.js'
-import { decodeMessage, encodeMessage, readPlainMessage } from './hot-frames.js'
+import { tribeline as proto } from './generated/schema.js'
+import { encodeMessage, readPlainMessage } from './hot-frames.js'
 import type { ConnectionPurpose, Frame, RefusalReason } from './messages.js'
 import { encodePlainAck, readPlainAck } from './plain-ack.js'
-import { FieldReader, MessageFields, nestedFields, readId } from './protobuf-reader.js'
-import { FieldWriter } from './protobuf-writer.js'
+import { atMost, type Decoded, decode, encode, given, readId } from './protobuf.js'
+import { idBytes } from './protobuf-writer.js'
 
 /** The protocol versions of this build. Two members use the highest version that both know. */
 export const PROTOCOL_VERSIONS = { min: 1, max: 2 } as const
@@ -13,163 +15,120 @@ export const PROTOCOL_VERSIONS = { min: 1, max: 2 } as const
 const PURPOSES: readonly ConnectionPurpose[] = ['control', 'data', 'bulk', 'probe']
 const REFUSALS: readonly RefusalReason[] = ['group', 'protocol', 'clock', 'self', 'stopping', 'superseded', 'limit']
 const EXCEPTIONS = ['rejected', 'deferred'] as const
-const MESSAGE_FIELD = 8
+/** An `ack` with all its exceptions has the most fields. */
+const FIELDS_MAX = 4 * LIMITS.ackExceptions
 
-type FrameOf<Kind extends Frame['kind']> = Extract<Frame, { kind: Kind }>
+type Kind = Frame['kind']
+type FrameOf<One extends Kind> = Extract<Frame, { kind: One }>
+type FieldsOf<One extends Kind> = NonNullable<proto.Frame.$Properties[One]>
 
-/** How frames of one kind are written and read. */
-interface FrameCodec<One extends Frame> {
-  /** The field of `Frame` in `tribeline.proto`. */
-  readonly field: number
+/** Converts frames of one kind to and from their fields in `tribeline.proto`. `read` checks what protobuf cannot. */
+interface FrameCodec<One extends Kind> {
   readonly limitBytes: number
-  write(writer: FieldWriter, frame: One): void
-  read(fields: MessageFields): One
+  write(frame: FrameOf<One>): FieldsOf<One>
+  read(fields: Decoded<FieldsOf<One>>): FrameOf<One>
 }
 
-/** Every frame but `message`, with the field numbers of `tribeline.proto`. */
-const CODECS: { readonly [Kind in Exclude<Frame['kind'], 'message'>]: FrameCodec<FrameOf<Kind>> } = {
+const CODECS: { readonly [One in Kind]: FrameCodec<One> } = {
   hello: {
-    field: 1,
     limitBytes: 2_048,
-    write: (writer, hello) => {
-      writer.uint(1, hello.protocolMin)
-      writer.uint(2, hello.protocolMax)
-      writer.text(3, hello.group)
-      writer.uint(4, PURPOSES.indexOf(hello.purpose))
-      writeMember(writer, 5, hello.member)
-      writer.uint(6, hello.incarnation)
-      writer.uint(7, wholeMs(hello.clusterTime))
-      writer.flag(8, hello.clockSettled)
-      writer.flag(9, hello.hasMembers)
-    },
-    read: fields => ({
+    write: hello => ({
+      ...hello,
+      purpose: PURPOSES.indexOf(hello.purpose),
+      member: memberFields(hello.member),
+      clusterTime: wholeMs(hello.clusterTime),
+    }),
+    read: ({
+      protocolMin,
+      protocolMax,
+      group,
+      purpose,
+      member,
+      incarnation,
+      clusterTime,
+      clockSettled,
+      hasMembers,
+    }) => ({
       kind: 'hello',
-      protocolMin: fields.number(1),
-      protocolMax: fields.number(2),
-      group: readText(fields, 3, LIMITS.groupBytes, 'The group'),
-      purpose: named(PURPOSES, fields.number(4), 'The purpose'),
-      member: fields.only(5, readMember),
-      incarnation: fields.number(6),
-      clusterTime: fields.number(7),
-      clockSettled: fields.flag(8),
-      ...(fields.flag(9) && { hasMembers: true }),
+      ...{ protocolMin, protocolMax, incarnation, clusterTime, clockSettled },
+      group: readText(group, LIMITS.groupBytes, 'The group'),
+      purpose: named(PURPOSES, purpose, 'The purpose'),
+      member: readMember(member),
+      ...(hasMembers && { hasMembers }),
     }),
   },
   welcome: {
-    field: 2,
     limitBytes: 524_288,
-    write: (writer, welcome) => {
-      writer.uint(1, welcome.protocol)
-      writeMember(writer, 2, welcome.member)
-      writer.uint(3, welcome.incarnation)
-      writer.uint(4, wholeMs(welcome.clusterTime))
-      writer.flag(5, welcome.clockSettled)
-      for (const { member, absent } of welcome.known) {
-        writer.nested(6, () => {
-          writeMember(writer, 1, member)
-          writer.flag(2, absent)
-        })
-      }
-    },
-    read: fields => ({
+    write: welcome => ({
+      ...welcome,
+      member: memberFields(welcome.member),
+      clusterTime: wholeMs(welcome.clusterTime),
+      known: welcome.known.map(({ member, absent }) => ({ member: memberFields(member), absent })),
+    }),
+    read: ({ protocol, member, incarnation, clusterTime, clockSettled, known }) => ({
       kind: 'welcome',
-      protocol: fields.number(1),
-      member: fields.only(2, readMember),
-      incarnation: fields.number(3),
-      clusterTime: fields.number(4),
-      clockSettled: fields.flag(5),
-      known: fields.list(6, readKnown, LIMITS.knownMembers),
+      ...{ protocol, incarnation, clusterTime, clockSettled },
+      member: readMember(member),
+      known: atMost(known, LIMITS.knownMembers).map(one => ({ member: readMember(one.member), absent: one.absent })),
     }),
   },
   refused: {
-    field: 3,
     limitBytes: 512,
-    write: (writer, { reason, detail }) => {
-      writer.uint(1, REFUSALS.indexOf(reason))
-      writer.text(2, detail)
-    },
-    read: fields => ({
+    write: ({ reason, detail }) => ({ reason: REFUSALS.indexOf(reason), detail }),
+    read: ({ reason, detail }) => ({
       kind: 'refused',
-      reason: named(REFUSALS, fields.number(1), 'The reason'),
-      detail: fields.optional(2, reader => reader.text(LIMITS.detailBytes)) ?? '',
+      reason: named(REFUSALS, reason, 'The reason'),
+      detail: atMost(detail, LIMITS.detailBytes),
     }),
   },
-  echo: {
-    field: 4,
-    limitBytes: 64,
-    write: (writer, { nonce }) => writer.uint(1, nonce),
-    read: fields => ({ kind: 'echo', nonce: fields.number(1) }),
-  },
+  echo: { limitBytes: 64, write: echo => echo, read: ({ nonce }) => ({ kind: 'echo', nonce }) },
   echoReply: {
-    field: 5,
     limitBytes: 64,
-    write: (writer, { nonce, clusterTime }) => {
-      writer.uint(1, nonce)
-      writer.uint(2, wholeMs(clusterTime))
-    },
-    read: fields => ({ kind: 'echoReply', nonce: fields.number(1), clusterTime: fields.number(2) }),
+    write: ({ nonce, clusterTime }) => ({ nonce, clusterTime: wholeMs(clusterTime) }),
+    read: ({ nonce, clusterTime }) => ({ kind: 'echoReply', nonce, clusterTime }),
   },
   heartbeat: {
-    field: 6,
     limitBytes: 16_384,
-    write: (writer, { heartbeat }) => writeHeartbeat(writer, heartbeat),
+    write: ({ heartbeat }) => heartbeatFields(heartbeat),
     read: fields => ({ kind: 'heartbeat', heartbeat: readHeartbeat(fields) }),
   },
   goodbye: {
-    field: 7,
     limitBytes: 64,
-    write: (writer, { member }) => writer.id(1, member),
-    read: fields => ({ kind: 'goodbye', member: fields.only(1, readId) }),
+    write: ({ member }) => ({ member: idBytes(member) }),
+    read: ({ member }) => ({ kind: 'goodbye', member: readId(member) }),
+  },
+  message: {
+    limitBytes: Infinity,
+    write: message => message,
+    read: ({ topic, ack, payload }) => ({
+      kind: 'message',
+      topic: readText(topic, LIMITS.topicBytes, 'The topic'),
+      ack: named([0, 1, 2] as const, ack, 'The wanted acknowledgement'),
+      payload: new Uint8Array(payload.buffer, payload.byteOffset, payload.length),
+    }),
   },
   ack: {
-    field: 9,
     limitBytes: Infinity,
-    write: (writer, { received, applied, exceptions }) => {
-      writer.listed(1, received)
-      writer.listed(2, applied)
-      for (const { number, reason } of exceptions) {
-        writer.nested(3, () => {
-          writer.listed(1, number)
-          writer.listed(2, EXCEPTIONS.indexOf(reason))
-        })
-      }
-    },
-    read: fields => ({
+    write: ack => ({
+      ...ack,
+      exceptions: ack.exceptions.map(({ number, reason }) => ({ number, reason: EXCEPTIONS.indexOf(reason) })),
+    }),
+    read: ({ received, applied, exceptions }) => ({
       kind: 'ack',
-      received: fields.number(1),
-      applied: fields.number(2),
-      exceptions: fields.list(3, readException, LIMITS.ackExceptions),
+      received: received ?? 0,
+      applied: applied ?? 0,
+      exceptions: atMost(exceptions, LIMITS.ackExceptions).map(({ number, reason }) => ({
+        number,
+        reason: named(EXCEPTIONS, reason ?? 0, 'The reason'),
+      })),
     }),
   },
 }
-
-function readKnown(reader: FieldReader): FrameOf<'welcome'>['known'][number] {
-  const known = nestedFields(reader)
-  return { member: known.only(1, readMember), absent: known.flag(2) }
-}
-
-function readException(reader: FieldReader): FrameOf<'ack'>['exceptions'][number] {
-  const exception = nestedFields(reader)
-  return { number: exception.number(1), reason: named(EXCEPTIONS, exception.number(2), 'The reason') }
-}
-
-const BY_FIELD = new Map<number, Pick<FrameCodec<Frame>, 'limitBytes' | 'read'>>(
-  Object.values(CODECS).map(each => [each.field, each]),
-)
 
 /** Encodes a frame with its length, to be written to any number of connections. @throws {ProtocolError} */
 export function encodeFrame(frame: Frame): Uint8Array {
   if (frame.kind === 'message') return encodeMessage(frame.topic, frame.ack, frame.payload)
-  const ack = frame.kind === 'ack' ? encodePlainAck(frame) : undefined
-  if (ack !== undefined) return ack
-  const codec = CODECS[frame.kind] as FrameCodec<Frame>
-  const writer = new FieldWriter(true)
-  writer.nested(codec.field, () => codec.write(writer, frame))
-  const bytes = writer.finish()
-  bytes.writeUInt32BE(bytes.length - PREFIX_BYTES)
-  // This throws if the other members would refuse the frame.
-  if (frame.kind === 'hello' || frame.kind === 'heartbeat' || frame.kind === 'refused') decodeFrame(bytes, PREFIX_BYTES)
-  return bytes
+  return (frame.kind === 'ack' ? encodePlainAck(frame) : undefined) ?? encodeBySchema(frame)
 }
 
 /**
@@ -177,19 +136,28 @@ export function encodeFrame(frame: Frame): Uint8Array {
  * not know. Byte fields are views of `bytes`. It throws nothing but ProtocolError.
  */
 export function decodeFrame(bytes: Uint8Array, start = 0, end: number = bytes.length): Frame | undefined {
-  const plain = readPlainMessage(bytes, start, end) ?? readPlainAck(bytes, start, end)
-  if (plain !== undefined) return plain
-  const reader = new FieldReader(bytes.subarray(start, end))
-  let frame: Frame | undefined
-  for (let field = reader.next(reader.length); field !== 0; field = reader.next(reader.length)) {
-    const codec = BY_FIELD.get(field)
-    if (codec === undefined && field !== MESSAGE_FIELD) {
-      reader.skip()
-      continue
-    }
-    if (frame !== undefined) throw new ProtocolError('Two kinds in one frame')
-    const body = reader.view(codec?.limitBytes ?? Infinity)
-    frame = codec === undefined ? decodeMessage(body) : codec.read(new MessageFields(new FieldReader(body)))
-  }
-  return frame
+  return (
+    readPlainMessage(bytes, start, end) ?? readPlainAck(bytes, start, end) ?? decodeBySchema(bytes.subarray(start, end))
+  )
+}
+
+/** `encodeFrame` without its hand-written short cuts. */
+export function encodeBySchema(frame: Frame): Uint8Array {
+  const body = encode(proto.Frame, { [frame.kind]: (CODECS[frame.kind] as FrameCodec<Kind>).write(frame) })
+  // This throws if the other members would refuse the frame.
+  if (frame.kind === 'hello' || frame.kind === 'heartbeat' || frame.kind === 'refused') decodeBySchema(body)
+  const bytes = Buffer.allocUnsafe(PREFIX_BYTES + body.length)
+  bytes.set(body, bytes.writeUInt32BE(body.length))
+  return bytes
+}
+
+/** `decodeFrame` without its hand-written short cuts. */
+export function decodeBySchema(bytes: Uint8Array): Frame | undefined {
+  const fields = decode(proto.Frame, bytes, FIELDS_MAX)
+  const [kind, second] = Object.keys(fields) as Kind[]
+  if (second !== undefined) throw new ProtocolError('Two kinds in one frame')
+  if (kind === undefined) return undefined
+  const codec = CODECS[kind] as FrameCodec<Kind>
+  atMost(bytes, codec.limitBytes)
+  return codec.read(given(fields[kind]))
 }

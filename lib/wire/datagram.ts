@@ -1,9 +1,9 @@
 import { Buffer } from 'node:buffer'
 import { ProtocolError } from '../errors.js'
-import { readHeartbeat, writeHeartbeat } from './fields.js'
+import { heartbeatFields, readHeartbeat } from './fields.js'
+import { tribeline as proto } from './generated/schema.js'
 import type { Heartbeat } from './messages.js'
-import { FieldReader, MessageFields } from './protobuf-reader.js'
-import { FieldWriter } from './protobuf-writer.js'
+import { decode, encode } from './protobuf.js'
 
 /** Largest datagram in bytes. It fits into one Ethernet frame. */
 export const DATAGRAM_LIMIT_BYTES = 1_400
@@ -13,9 +13,7 @@ const MAGIC: Uint8Array = Uint8Array.of(0x7f, 0x54, 0x4c, 0x01)
 
 /** Encodes a heartbeat as a datagram. @throws {ProtocolError} if it or a field is over its limit */
 export function encodeDatagram(heartbeat: Heartbeat): Uint8Array {
-  const writer = new FieldWriter()
-  writeHeartbeat(writer, heartbeat)
-  const bytes = Buffer.concat([MAGIC, writer.finish()])
+  const bytes = Buffer.concat([MAGIC, encode(proto.Heartbeat, heartbeatFields(heartbeat))])
   // This throws if the other members would refuse the datagram.
   decodeDatagram(bytes)
   return bytes
@@ -25,5 +23,5 @@ export function encodeDatagram(heartbeat: Heartbeat): Uint8Array {
 export function decodeDatagram(bytes: Uint8Array): Heartbeat | undefined {
   if (MAGIC.some((byte, index) => bytes[index] !== byte)) return undefined
   if (bytes.length > DATAGRAM_LIMIT_BYTES) throw new ProtocolError(`Datagram of ${bytes.length} bytes`)
-  return readHeartbeat(new MessageFields(new FieldReader(bytes, MAGIC.length)))
+  return readHeartbeat(decode(proto.Heartbeat, bytes.subarray(MAGIC.length)))
 }

@@ -1,10 +1,10 @@
 import { Buffer } from 'node:buffer'
 import { ProtocolError } from '../errors.js'
 import type { Member } from '../membership/member.js'
-import type { Advertisement, Heartbeat } from './messages.js'
-import { type FieldReader, type MessageFields, nestedFields, readId } from './protobuf-reader.js'
-import type { FieldWriter } from './protobuf-writer.js'
-import { RepeatedEntries } from './repeated-entries.js'
+import type { tribeline as proto } from './generated/schema.js'
+import type { Heartbeat } from './messages.js'
+import { atMost, type Decoded, given, readId } from './protobuf.js'
+import { idBytes } from './protobuf-writer.js'
 import { hexOf } from './text.js'
 
 /** Limits of the protocol. Values above them are neither sent nor accepted. */
@@ -23,10 +23,9 @@ const NAME = /^[A-Za-z0-9_-]{1,64}$/
 const VIEW_BYTES = 8
 
 /** Reads a text that must not be empty. */
-export function readText(fields: MessageFields, field: number, mostBytes: number, what: string): string {
-  const text = fields.optional(field, reader => reader.text(mostBytes)) ?? ''
+export function readText(text: string, mostBytes: number, what: string): string {
   if (text === '') throw new ProtocolError(`${what} is empty`)
-  return text
+  return atMost(text, mostBytes)
 }
 
 /** The name that a number stands for. */
@@ -36,72 +35,42 @@ export function named<T>(names: readonly T[], number: number, what: string): T {
   return name
 }
 
-const MEMBERS = new RepeatedEntries<Member>(readMemberFields, (writer, { id, name, host, port, isGuest = false }) => {
-  writer.id(1, id)
-  writer.text(2, name)
-  writer.text(3, host)
-  writer.uint(4, port)
-  writer.flag(5, isGuest)
-})
-
-/** Reads a member. */
-export function readMember(reader: FieldReader): Member {
-  return MEMBERS.read(reader)
-}
-
-function readMemberFields(fields: MessageFields): Member {
-  const id = fields.only(1, readId)
-  const name = readText(fields, 2, 64, 'The name of a member')
-  const host = readText(fields, 3, LIMITS.hostBytes, 'The host of a member')
-  const port = fields.number(4)
+/** Checks a decoded member. */
+export function readMember(fields: Decoded<proto.Member.$Properties> | null): Member {
+  const { id, name, host, port, guest } = given(fields)
   if (!NAME.test(name)) throw new ProtocolError('The name of a member is not allowed')
   if (port < 1 || port > 65_535) throw new ProtocolError('The port of a member is out of range')
-  return fields.flag(5) ? { id, name, host, port, isGuest: true } : { id, name, host, port }
+  const member = { id: readId(id), name, host: readText(host, LIMITS.hostBytes, 'The host of a member'), port }
+  return guest ? { ...member, isGuest: true } : member
 }
 
-/** Writes a member. */
-export function writeMember(writer: FieldWriter, field: number, member: Member): void {
-  MEMBERS.write(writer, field, member)
+/** A member, to be encoded. */
+export function memberFields({ id, name, host, port, isGuest }: Member): proto.Member.$Properties {
+  return { id: idBytes(id), name, host, port, guest: isGuest === true }
 }
 
-/** Reads a heartbeat. */
-export function readHeartbeat(fields: MessageFields): Heartbeat {
-  const view = fields.only(5, reader => reader.view(VIEW_BYTES))
+/** Checks a decoded heartbeat. */
+export function readHeartbeat(fields: Decoded<proto.Heartbeat.$Properties>): Heartbeat {
+  const { incarnation, count, view, leaving, clusterTime } = fields
   if (view.length !== VIEW_BYTES) throw new ProtocolError('The view is not 8 bytes')
+  const group = readText(fields.group, LIMITS.groupBytes, 'The group')
+  const advertisements = atMost(fields.advertisements, LIMITS.advertisements).map(({ topic, data }) => ({
+    topic: readText(topic, LIMITS.topicBytes, 'A topic'),
+    // A copy, because listeners can keep it.
+    bytes: new Uint8Array(atMost(data, LIMITS.advertisementBytes)),
+  }))
+  const member = readMember(fields.member)
+  return { group, member, incarnation, count, view: hexOf(view), leaving, clusterTime, advertisements }
+}
+
+/** A heartbeat, to be encoded. */
+export function heartbeatFields(heartbeat: Heartbeat): proto.Heartbeat.$Properties {
   return {
-    group: readText(fields, 1, LIMITS.groupBytes, 'The group'),
-    member: fields.only(2, readMember),
-    incarnation: fields.number(3),
-    count: fields.number(4),
-    view: hexOf(view),
-    leaving: fields.flag(6),
-    clusterTime: fields.number(7),
-    advertisements: fields.list(8, readAdvertisement, LIMITS.advertisements),
-  }
-}
-
-function readAdvertisement(reader: FieldReader): Advertisement {
-  const fields = nestedFields(reader)
-  const topic = readText(fields, 1, LIMITS.topicBytes, 'A topic')
-  // A copy, because listeners can keep it.
-  const bytes = fields.optional(2, data => data.copy(LIMITS.advertisementBytes)) ?? new Uint8Array(0)
-  return { topic, bytes }
-}
-
-/** Writes a heartbeat. */
-export function writeHeartbeat(writer: FieldWriter, heartbeat: Heartbeat): void {
-  writer.text(1, heartbeat.group)
-  writeMember(writer, 2, heartbeat.member)
-  writer.uint(3, heartbeat.incarnation)
-  writer.uint(4, heartbeat.count)
-  writer.bytes(5, Buffer.from(heartbeat.view, 'hex'))
-  writer.flag(6, heartbeat.leaving)
-  writer.uint(7, wholeMs(heartbeat.clusterTime))
-  for (const { topic, bytes } of heartbeat.advertisements) {
-    writer.nested(8, () => {
-      writer.text(1, topic)
-      writer.bytes(2, bytes)
-    })
+    ...heartbeat,
+    member: memberFields(heartbeat.member),
+    view: Buffer.from(heartbeat.view, 'hex'),
+    clusterTime: wholeMs(heartbeat.clusterTime),
+    advertisements: heartbeat.advertisements.map(({ topic, bytes }) => ({ topic, data: bytes })),
   }
 }
 

@@ -4,12 +4,11 @@ import { LIMITS } from './fields.js'
 import { PREFIX_BYTES } from './frame.js'
 import { type FrameRoom, frames } from './frame-space.js'
 import type { Frame } from './messages.js'
-import { FieldReader } from './protobuf-reader.js'
 import { TextTable } from './text-table.js'
 import { lengthAt, lengthBytes, varintBytes, writeVarint } from './varint.js'
 import { memoryOf, offsetOf, viewOf } from './view.js'
 
-/** Nearly all frames are messages, so they are encoded and decoded by hand, in the format of `tribeline.proto`. */
+// Nearly all frames are messages. By hand they are encoded and decoded 6 times as fast as by protobufjs (`npm run bench -- codec`).
 
 type MessageFrame = Extract<Frame, { kind: 'message' }>
 type Ack = MessageFrame['ack']
@@ -119,7 +118,7 @@ function fieldOf(topic: string): Uint8Array {
 
 /**
  * Reads a `message` that is written exactly as this version writes it, with only two new objects. Returns undefined for
- * any other bytes, valid or not: `decodeMessage` reads them.
+ * any other bytes, valid or not: protobufjs reads them.
  */
 export function readPlainMessage(bytes: Uint8Array, start = 0, end: number = bytes.length): MessageFrame | undefined {
   if (bytes[start] !== MESSAGE_TAG) return undefined
@@ -145,22 +144,5 @@ export function readPlainMessage(bytes: Uint8Array, start = 0, end: number = byt
   return { kind: 'message', topic: TOPICS.utf8(bytes, topicAt, topicAt + topicBytes), ack: ack as 0 | 1 | 2, payload }
 }
 
-/** Longest topic whose length fits into one byte. Longer topics are left to `decodeMessage`. */
+/** Longest topic whose length fits into one byte. Longer topics are left to protobufjs. */
 const TOPIC_BYTES_MAX = Math.min(127, LIMITS.topicBytes)
-
-/** Decodes the content of a `message` frame. The payload is a view of `body`. */
-export function decodeMessage(body: Uint8Array): MessageFrame {
-  const reader = new FieldReader(body)
-  let topic = ''
-  let ack = 0
-  let payload = NO_BYTES
-  for (let field = reader.next(body.length); field !== 0; field = reader.next(body.length)) {
-    if (field === 1) topic = reader.text(LIMITS.topicBytes)
-    else if (field === 2) ack = reader.uint32()
-    else if (field === 3) payload = reader.view(body.length)
-    else reader.skip()
-  }
-  if (topic === '') throw new ProtocolError('A message without a topic')
-  if (ack > 2) throw new ProtocolError('Unknown acknowledgement wanted')
-  return { kind: 'message', topic, ack: ack as 0 | 1 | 2, payload }
-}

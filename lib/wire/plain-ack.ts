@@ -5,7 +5,7 @@ import { lengthAt, lengthBytes, VARINT_END, varintBytes, writeVarint } from './v
 
 /**
  * Every acknowledged write needs an `ack` frame, so those without exceptions are encoded and decoded by hand, seven times as
- * fast. All other bytes are left to `codec.ts`.
+ * fast as by protobufjs (`npm run bench -- codec`). All other bytes are left to `codec.ts`.
  */
 
 type AckFrame = Extract<Frame, { kind: 'ack' }>

@@ -1,4 +1,3 @@
-import type { Hash64 } from '../collections/hash64.js'
 import { ProtocolError } from '../errors.js'
 import { ID_BYTES, IdTable } from './id-table.js'
 import { TextTable } from './text-table.js'
@@ -16,7 +15,7 @@ export const IDS: IdTable = new IdTable(256)
  */
 export type ValueLease = 'copied' | 'taken' | 'lent'
 
-/** Reads the fields of a protobuf message. It checks every length, and throws nothing but ProtocolError. */
+/** Reads the fields of deltas and packed records in place. It checks every length, and throws nothing but ProtocolError. */
 export class FieldReader {
   readonly #bytes: Uint8Array
   readonly #length: number
@@ -41,11 +40,6 @@ export class FieldReader {
 
   get length(): number {
     return this.#length
-  }
-
-  /** Continues at a place where a field begins. */
-  goTo(at: number): void {
-    this.#at = at
   }
 
   /** The number of the next field before `end`, or 0 if there is none. */
@@ -84,18 +78,6 @@ export class FieldReader {
       scale *= 128
     }
     throw new ProtocolError('A number is too large')
-  }
-
-  fixed32(): number {
-    this.#expect(5)
-    return this.#uint32At(this.#advance(4))
-  }
-
-  /** Eight bytes, the lower half first. */
-  fixed64(): Hash64 {
-    this.#expect(1)
-    const at = this.#advance(8)
-    return { low: this.#uint32At(at), high: this.#uint32At(at + 4) }
   }
 
   view(limit: number): Uint8Array {
@@ -152,11 +134,6 @@ export class FieldReader {
     else this.#advance(this.#wire === 1 ? 8 : 4)
   }
 
-  #uint32At(at: number): number {
-    const bytes = this.#bytes
-    return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0
-  }
-
   #limited(limit: number): number {
     const length = this.#lengthOf()
     if (length > limit) throw new ProtocolError(`${length} bytes where ${limit} are allowed`)
@@ -199,75 +176,4 @@ export class FieldReader {
     this.#at = at + count
     return at
   }
-}
-
-/** Fields with a larger number are skipped, because no version writes them. This limits the memory for a message. */
-const LAST_FIELD = 63
-/** Largest number of entries in a list. */
-const ENTRIES_MAX = 65_536
-
-/** The fields of one message by number. Members write them in any order, and leave out what is 0, `false` or empty. */
-export class MessageFields {
-  readonly #reader: FieldReader
-  /** By field number: the places in the message where such a field begins. */
-  readonly #places: (number[] | undefined)[] = []
-
-  constructor(reader: FieldReader, end: number = reader.length) {
-    this.#reader = reader
-    for (let at = reader.at, field = reader.next(end); field !== 0; field = reader.next(end)) {
-      if (field <= LAST_FIELD) {
-        const places = (this.#places[field] ??= [])
-        if (places.push(at) > ENTRIES_MAX) throw new ProtocolError('A list is too long')
-      }
-      reader.skip()
-      at = reader.at
-    }
-  }
-
-  /** Every field of this number. @throws {ProtocolError} if there are more than `most` */
-  list<T>(field: number, read: (reader: FieldReader) => T, most: number = ENTRIES_MAX): T[] {
-    const places = this.#places[field] ?? []
-    if (places.length > most) throw new ProtocolError('A list is too long')
-    return places.map(at => this.#read(at, read))
-  }
-
-  /** The field of this number, or undefined if the message has none. */
-  optional<T>(field: number, read: (reader: FieldReader) => T): T | undefined {
-    const at = this.#places[field]?.at(-1)
-    return at === undefined ? undefined : this.#read(at, read)
-  }
-
-  /** The field of this number. @throws {ProtocolError} if the message has none */
-  only<T>(field: number, read: (reader: FieldReader) => T): T {
-    const value = this.optional(field, read)
-    if (value === undefined) throw new ProtocolError('A message lacks its content')
-    return value
-  }
-
-  /** A number; 0 if the message has none. */
-  number(field: number): number {
-    return this.optional(field, reader => reader.uint53()) ?? 0
-  }
-
-  flag(field: number): boolean {
-    return this.number(field) !== 0
-  }
-
-  #read<T>(at: number, read: (reader: FieldReader) => T): T {
-    this.#reader.goTo(at)
-    this.#reader.next(this.#reader.length)
-    return read(this.#reader)
-  }
-}
-
-/** The fields of a nested message. */
-export function nestedFields(reader: FieldReader): MessageFields {
-  return new MessageFields(reader, reader.nested())
-}
-
-/** Reads an id that must not be empty. */
-export function readId(reader: FieldReader): string {
-  const id = reader.id()
-  if (id === '') throw new ProtocolError('A member without an id')
-  return id
 }

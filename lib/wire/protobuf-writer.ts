@@ -1,5 +1,4 @@
 import { Buffer } from 'node:buffer'
-import protobuf from 'protobufjs/minimal.js'
 import type { MemberId } from '../membership/member.js'
 import { ID_BYTES } from './id-table.js'
 import { varintBytes, writeVarint } from './varint.js'
@@ -50,7 +49,8 @@ const KNOWN_IDS_MAX = 1_024
 let lastId: MemberId = ''
 let lastIdBytes: Uint8Array = new Uint8Array(ID_BYTES)
 
-function idBytes(id: MemberId): Uint8Array {
+/** The 16 bytes of an id. They are shared, and must not be changed. */
+export function idBytes(id: MemberId): Uint8Array {
   if (id === lastId) return lastIdBytes
   let bytes = knownIds.get(id)
   if (bytes === undefined) {
@@ -106,57 +106,4 @@ export function textBytes(text: string): number {
   if (length > SHORT_TEXT) return Buffer.byteLength(text)
   for (let i = 0; i < length; i++) if (text.charCodeAt(i) > 127) return Buffer.byteLength(text)
   return length
-}
-
-/** Writes a message field by field, as protobufjs does. The functions above are faster. */
-export class FieldWriter {
-  readonly #writer: protobuf.Writer = protobuf.Writer.create()
-
-  /** `isFrame`: leaves four bytes free before the message. */
-  constructor(isFrame = false) {
-    if (isFrame) this.#writer.fixed32(0)
-  }
-
-  /** Writes a number, but leaves out a 0, because a reader takes a missing number for 0. */
-  uint(field: number, value: number): void {
-    if (value !== 0) this.listed(field, value)
-  }
-
-  /** Writes a number of a list, even a 0. */
-  listed(field: number, value: number): void {
-    this.#writer.uint32(field << 3).uint64(value)
-  }
-
-  fixed32(field: number, value: number): void {
-    this.#writer.uint32((field << 3) | 5).fixed32(value)
-  }
-
-  /** Writes `true` as 1, and leaves `false` out. */
-  flag(field: number, value: boolean | undefined): void {
-    if (value === true) this.listed(field, 1)
-  }
-
-  id(field: number, id: MemberId): void {
-    this.bytes(field, idBytes(id))
-  }
-
-  text(field: number, text: string): void {
-    this.#writer.uint32((field << 3) | 2).string(text)
-  }
-
-  bytes(field: number, value: Uint8Array): void {
-    this.#writer.uint32((field << 3) | 2).bytes(value)
-  }
-
-  /** Writes a message within this one: `write` writes its fields. */
-  nested(field: number, write: () => void): void {
-    this.#writer.uint32((field << 3) | 2).fork()
-    write()
-    this.#writer.ldelim()
-  }
-
-  /** The message. The writer must not be used afterwards. */
-  finish(): Buffer {
-    return this.#writer.finish() as Buffer
-  }
 }

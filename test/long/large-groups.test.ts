@@ -11,8 +11,9 @@ for (const [manager, service] of [
     const start = await group.start()
     const { messages } = await group.idle()
     t.true(messages <= 15, `${messages} messages`)
-    // Twice the members have four times the pairs, and 128 may use 40 MB.
-    t.true(start.bytes <= 10e6, `the start took ${start.bytes} bytes`)
+    // Twice the members have four times the pairs, and 128 may use 40 MB besides their heartbeats.
+    const bytes = start.bytes - start.heartbeatBytes
+    t.true(bytes <= 10e6, `the start took ${bytes} bytes`)
   })
 }
 

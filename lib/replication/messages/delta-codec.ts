@@ -37,7 +37,8 @@ export type RoomFor = (length: number, ack: AckMode) => FrameRoom
 /**
  * Encodes a delta as a message. If it ends with a large value, that is not copied but returned as a second piece.
  *
- * Every write of a session makes a delta, so it is encoded by hand: the length first, then each byte once.
+ * Every write of a session makes a delta, so it is encoded by hand: the length first, then each byte once. To encode and
+ * decode a write is 1.9 times as fast as with protobufjs, and a creation 1.5 times (`npm run bench -- codec`).
  */
 export function encodeDelta(delta: Delta, roomFor: RoomFor = ownRoom, ack: AckMode = 'none'): readonly Uint8Array[] {
   const { isOwn, seq } = knownKey(delta.key, delta.stamp.origin)

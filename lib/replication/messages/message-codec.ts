@@ -1,26 +1,24 @@
 import { ProtocolError } from '../../errors.js'
-import { FieldReader, MessageFields, readId, type ValueLease } from '../../wire/protobuf-reader.js'
-import { FieldWriter } from '../../wire/protobuf-writer.js'
-import { BUCKETS } from '../records/bucket-index.js'
-import { readKey, writeKey } from '../records/field-codec.js'
+import { atMost, type Decoded, readId } from '../../wire/protobuf.js'
+import { FieldReader, type ValueLease } from '../../wire/protobuf-reader.js'
+import { idBytes } from '../../wire/protobuf-writer.js'
 import { packSnapshot } from '../records/record-packer.js'
 import { readRecord } from '../records/record-reader.js'
 import { encodeDelta, readDeltaMessage } from './delta-codec.js'
 import {
-  readDigest,
-  readKeyHash,
+  decodeFields,
+  dotsFields,
+  encodeFields,
+  type Fields,
+  keyFields,
+  knownFields,
+  readKey,
   readKnown,
-  readMember,
   readMissing,
   readTombstone,
-  readTouch,
-  writeDigest,
-  writeDots,
-  writeKeyHash,
-  writeKnown,
-  writeMember,
-  writeTombstone,
-  writeTouch,
+  readTouches,
+  tombstoneFields,
+  touchFields,
 } from './entry-codec.js'
 import { readPlainDelta } from './fast-delta-reader.js'
 import { joined } from './fragments.js'
@@ -39,25 +37,20 @@ interface MessageCodec<Message extends ReplicationMessage> {
   read(reader: FieldReader): Message
 }
 
-/** The codec of a kind, made of how its fields are written and read. */
+/** The codec of a kind that protobufjs handles. `write` returns several parts where fields have always been sent out of order. */
 function codec<Message extends ReplicationMessage>(
   number: number,
-  write: (writer: FieldWriter, message: Message) => void,
-  read: (fields: MessageFields) => Message,
+  write: (message: Message) => Fields[],
+  read: (fields: Decoded<Fields>, values: ValueLease) => Message,
 ): MessageCodec<Message> {
   return {
     number,
-    write: message => {
-      const writer = new FieldWriter()
-      writer.uint(1, number)
-      write(writer, message)
-      return [writer.finish()]
-    },
-    read: reader => read(new MessageFields(reader)),
+    write: message => [encodeFields({ kind: number }, ...write(message))],
+    read: ({ bytes, lease }) => read(decodeFields(bytes), lease),
   }
 }
 
-/** Every message, with the field numbers of `replication.proto`. */
+/** Every message, and its fields in `replication.proto`. */
 const CODECS: { readonly [Kind in MessageKind]: MessageCodec<MessageOf<Kind>> } = {
   delta: {
     number: 1,
@@ -66,84 +59,65 @@ const CODECS: { readonly [Kind in MessageKind]: MessageCodec<MessageOf<Kind>> } 
   },
   fetch: codec(
     2,
-    (writer, { key }) => writeKey(writer, 3, key),
-    fields => ({ kind: 'fetch', key: fields.only(3, readKey) }),
+    ({ key }) => [{ key: keyFields(key) }],
+    ({ key }) => ({ kind: 'fetch', key: readKey(key) }),
   ),
   record: codec(
     3,
-    (writer, { record }) => writer.bytes(4, packSnapshot(record)),
-    fields => ({ kind: 'record', record: fields.only(4, readRecord) }),
+    ({ record }) => [{ record: packSnapshot(record) }],
+    ({ record }, values) => ({ kind: 'record', record: readRecord(new FieldReader(record, 0, values), record.length) }),
   ),
   tombstone: codec(
     4,
-    (writer, { key, dot }) => writeTombstone(writer, key, dot),
-    fields => {
-      const [key, dot] = fields.only(5, readTombstone)
+    ({ key, dot }) => [{ tombstone: tombstoneFields(key, dot) }],
+    ({ tombstone }) => {
+      const [key, dot] = readTombstone(tombstone)
       return { kind: 'tombstone', key, dot }
     },
   ),
   touches: codec(
     5,
-    (writer, { entries }) => {
-      for (const { key, access, ageMs } of entries) writeTouch(writer, key, access, ageMs)
-    },
-    fields => ({ kind: 'touches', entries: fields.list(6, readTouch) }),
+    ({ entries }) => [{ touches: entries.map(touchFields) }],
+    fields => ({ kind: 'touches', entries: readTouches(fields) }),
   ),
   check: codec(
     6,
-    (writer, { round, entries }) => {
-      writer.uint(7, round)
-      for (const { key, access } of entries) writeTouch(writer, key, access, 0)
-    },
-    fields => {
-      const entries = fields.list(6, readTouch).map(({ key, access }) => ({ key, access }))
-      return { kind: 'check', round: fields.number(7), entries }
-    },
+    ({ round, entries }) => [{ round }, { touches: entries.map(({ key, access }) => touchFields({ key, access })) }],
+    fields => ({
+      kind: 'check',
+      round: fields.round,
+      entries: readTouches(fields).map(({ key, access }) => ({ key, access })),
+    }),
   ),
   checked: codec(
     7,
-    (writer, { round, later }) => {
-      writer.uint(7, round)
-      for (const { key, access, ageMs } of later) writeTouch(writer, key, access, ageMs)
-    },
-    fields => ({ kind: 'checked', round: fields.number(7), later: fields.list(6, readTouch) }),
+    ({ round, later }) => [{ round }, { touches: later.map(touchFields) }],
+    fields => ({ kind: 'checked', round: fields.round, later: readTouches(fields) }),
   ),
   askDigest: codec(
     8,
-    (writer, { round = 0, membersHash = 0 }) => {
-      writer.uint(7, round)
-      writer.uint(28, membersHash)
-    },
-    fields => {
-      const round = fields.number(7)
-      const membersHash = fields.number(28)
-      return { kind: 'askDigest', ...(round !== 0 && { round }), ...(membersHash !== 0 && { membersHash }) }
-    },
+    ({ round = 0, membersHash = 0 }) => [{ round, membersHash }],
+    ({ round, membersHash }) => ({
+      kind: 'askDigest',
+      ...(round !== 0 && { round }),
+      ...(membersHash !== 0 && { membersHash }),
+    }),
   ),
   digest: codec(
     9,
-    (writer, { digest, members, ready, round = 0, fenced, origin, awaitsSeconds = 0, membersHash = 0 }) => {
-      writeDigest(writer, digest)
-      for (const member of members) writeMember(writer, member)
-      writer.flag(10, ready)
-      writer.uint(7, round)
-      writer.flag(20, fenced)
-      if (origin !== undefined) writer.id(24, origin)
-      writer.uint(27, awaitsSeconds)
-      writer.uint(28, membersHash)
-    },
+    ({ kind: _, digest, members, ready, origin, ...rest }) => [
+      ...knownFields({ digest, members }),
+      { ready },
+      { ...rest, ...(origin !== undefined && { origin: idBytes(origin) }) },
+    ],
     fields => {
-      const round = fields.number(7)
-      const origin = fields.optional(24, readId)
-      const awaitsSeconds = fields.number(27)
-      const membersHash = fields.number(28)
+      const { ready, origin, round, fenced, awaitsSeconds, membersHash } = fields
+      const { digest, members } = readKnown(fields)
       return {
         kind: 'digest',
-        digest: readDigest(fields),
-        members: fields.list(9, readMember),
-        ready: fields.flag(10),
-        ...(origin !== undefined && { origin }),
-        ...(round !== 0 && { round, fenced: fields.flag(20) }),
+        ...{ digest, members, ready },
+        ...(origin.length > 0 && { origin: readId(origin) }),
+        ...(round !== 0 && { round, fenced }),
         ...(awaitsSeconds !== 0 && { awaitsSeconds }),
         ...(membersHash !== 0 && { membersHash }),
       }
@@ -151,78 +125,61 @@ const CODECS: { readonly [Kind in MessageKind]: MessageCodec<MessageOf<Kind>> } 
   ),
   pull: codec(
     10,
-    (writer, { missing, hint }) => {
-      for (const { origin, ranges } of missing) writeDots(writer, 11, { origin, base: 0, ranges })
-      writer.flag(21, hint)
-    },
-    fields => ({ kind: 'pull', missing: fields.list(11, readMissing), ...(fields.flag(21) && { hint: true }) }),
+    ({ missing, hint = false }) => [{ missing: missing.map(dotsFields), hint }],
+    ({ missing, hint }) => ({ kind: 'pull', missing: atMost(missing).map(readMissing), ...(hint && { hint }) }),
   ),
   notKept: codec(
     11,
-    () => {},
+    () => [],
     () => ({ kind: 'notKept' }),
   ),
   reconcileStart: codec(
     12,
-    (writer, { id }) => writer.uint(12, id),
-    fields => ({ kind: 'reconcileStart', id: fields.number(12) }),
+    ({ id }) => [{ id }],
+    ({ id }) => ({ kind: 'reconcileStart', id }),
   ),
   reconcileBusy: codec(
     13,
-    (writer, { id }) => writer.uint(12, id),
-    fields => ({ kind: 'reconcileBusy', id: fields.number(12) }),
+    ({ id }) => [{ id }],
+    ({ id }) => ({ kind: 'reconcileBusy', id }),
   ),
   reconcileHeader: codec(
     14,
-    (writer, { id, hashes, buried, ...known }) => {
-      writeKnown(writer, known)
-      writer.uint(12, id)
-      writer.bytes(13, packHashes(hashes))
-      writer.bytes(14, packBits(buried))
-    },
+    ({ id, hashes, buried, ...known }) => [
+      ...knownFields(known),
+      { id, bucketHashes: packHashes(hashes), buriedBuckets: packBits(buried) },
+    ],
     fields => ({
       kind: 'reconcileHeader',
-      id: fields.number(12),
+      id: fields.id,
       ...readKnown(fields),
-      hashes: unpackHashes(fields.only(13, reader => reader.view(BUCKETS * 8))),
-      buried: unpackBits(fields.only(14, reader => reader.view(BUCKETS / 8))),
+      hashes: unpackHashes(fields.bucketHashes),
+      buried: unpackBits(fields.buriedBuckets),
     }),
   ),
   reconcileRequest: codec(
     15,
-    (writer, { id, buckets, after, have, number, wholeBytes = 0 }) => {
-      writer.uint(12, id)
-      for (const bucket of buckets) writer.listed(15, bucket)
-      if (after !== undefined) writeKey(writer, 16, after)
-      for (const held of have) writeKeyHash(writer, held)
-      writer.uint(7, number)
-      writer.uint(25, wholeBytes)
-    },
-    fields => {
-      const wholeBytes = fields.number(25)
-      return {
-        kind: 'reconcileRequest',
-        id: fields.number(12),
-        buckets: fields.list(15, readBucket),
-        after: fields.optional(16, readKey),
-        have: fields.list(17, readKeyHash),
-        number: fields.number(7),
-        ...(wholeBytes !== 0 && { wholeBytes }),
-      }
-    },
+    ({ id, buckets, after, have, number, wholeBytes = 0 }) => [
+      { id, buckets: [...buckets], ...(after !== undefined && { after: keyFields(after) }) },
+      { have: have.map(({ key, hash: { high, low } }) => ({ key: keyFields(key), high, low })) },
+      { round: number, wholeBytes },
+    ],
+    ({ id, buckets, after, have, round, wholeBytes }) => ({
+      kind: 'reconcileRequest',
+      id,
+      buckets: atMost(buckets).map(readBucket),
+      after: after === null ? undefined : readKey(after),
+      have: atMost(have).map(({ key, high, low }) => ({ key: readKey(key), hash: { high, low } })),
+      number: round,
+      ...(wholeBytes !== 0 && { wholeBytes }),
+    }),
   ),
   reconcileChunk: {
     number: 16,
     write: message => encodeChunk(message, 16),
-    read: reader => {
-      const fields = new MessageFields(reader)
-      return {
-        kind: 'reconcileChunk',
-        id: fields.number(12),
-        parts: fields.list(18, readPart),
-        last: fields.flag(19),
-        number: fields.number(7),
-      }
+    read: ({ bytes }) => {
+      const { id, parts, last, round } = decodeFields(bytes)
+      return { kind: 'reconcileChunk', id, parts: atMost(parts).map(readPart), last, number: round }
     },
   },
 }

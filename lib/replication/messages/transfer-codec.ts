@@ -1,29 +1,27 @@
 import { Buffer } from 'node:buffer'
 import type { Hash64 } from '../../collections/hash64.js'
 import { ProtocolError } from '../../errors.js'
-import { type FieldReader, nestedFields } from '../../wire/protobuf-reader.js'
-import { FieldWriter } from '../../wire/protobuf-writer.js'
+import { tribeline as proto } from '../../wire/generated/schema.js'
+import { atMost, type Decoded, encode } from '../../wire/protobuf.js'
 import { varintBytes, writeVarint } from '../../wire/varint.js'
 import { BUCKETS } from '../records/bucket-index.js'
-import { readKey, writeKey } from '../records/field-codec.js'
 import { PackedRecord } from '../records/packed-record.js'
-import { readTombstone, writeTombstone } from './entry-codec.js'
-import { MESSAGE_BYTES_MAX } from './fragments.js'
+import { encodeFields, keyFields, readKey, readTombstone, tombstoneFields } from './entry-codec.js'
 import type { BucketPart, ReplicationMessage } from './messages.js'
 
 type ChunkMessage = Extract<ReplicationMessage, { kind: 'reconcileChunk' }>
 
-/** Encodes one message of a state transfer. Large records become pieces of their own without a copy. */
+/**
+ * Encodes one message of a state transfer. Large records become pieces of their own without a copy. With small records it is 1.3
+ * times as fast as protobufjs (`npm run bench -- codec`).
+ */
 export function encodeChunk({ parts, ...chunk }: Omit<ChunkMessage, 'kind'>, kind: number): Uint8Array[] {
-  const head = new FieldWriter()
-  head.uint(1, kind)
-  head.uint(12, chunk.id)
-  const tail = new FieldWriter()
-  tail.flag(19, chunk.last)
-  tail.uint(7, chunk.number)
   const heads = parts.map(headOf)
   const sizes = parts.map(({ records }, index) => records.reduce(addRecordBytes, heads[index]!.length))
-  const [first, last] = [head.finish(), tail.finish()]
+  const [first, last] = [
+    encodeFields({ kind, id: chunk.id }),
+    encodeFields({ last: chunk.last }, { round: chunk.number }),
+  ]
   let length = first.length + last.length
   for (const size of sizes) length += 2 + varintBytes(size) + size
   for (const { records } of parts) for (const { apartBytes } of records) length -= apartBytes
@@ -53,13 +51,13 @@ export function encodeChunk({ parts, ...chunk }: Omit<ChunkMessage, 'kind'>, kin
 
 /** The fields of a part except its records. */
 function headOf({ bucket, after, upTo, keys, tombstones }: BucketPart): Uint8Array {
-  const writer = new FieldWriter()
-  writer.uint(1, bucket)
-  if (after !== undefined) writeKey(writer, 2, after)
-  if (upTo !== undefined) writeKey(writer, 3, upTo)
-  for (const key of keys) writeKey(writer, 4, key)
-  for (const [key, dot] of tombstones) writeTombstone(writer, key, dot)
-  return writer.finish()
+  return encode(proto.replication.BucketPart, {
+    bucket,
+    ...(after !== undefined && { after: keyFields(after) }),
+    ...(upTo !== undefined && { upTo: keyFields(upTo) }),
+    keys: keys.map(keyFields),
+    tombstones: tombstones.map(([key, dot]) => tombstoneFields(key, dot)),
+  })
 }
 
 function addRecordBytes(sum: number, { length, ageMs, hash }: PackedRecord): number {
@@ -82,35 +80,29 @@ function writePackedHead(bytes: Buffer, start: number, record: PackedRecord): nu
 }
 
 /** Reads a part of a bucket. */
-export function readPart(reader: FieldReader): BucketPart {
-  const part = nestedFields(reader)
-  const ages = part.list(7, field => field.uint53())
-  const hashes = part.list(8, field => field.fixed64())
-  const { bytes } = reader
-  const source = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-  const places = part.list(6, field => [field.pass(MESSAGE_BYTES_MAX), field.at] as const)
-  if (ages.length !== places.length) throw new ProtocolError('Every record has an age')
-  const records = places.map(([start, end], index) => {
-    // If some records have no hash, it is not known which.
-    const hash = hashes.length === places.length ? hashes[index] : undefined
-    const record = new PackedRecord(source, ages[index]!, hash, start, end)
+export function readPart(part: Decoded<proto.replication.BucketPart.$Properties>): BucketPart {
+  const { agesMs, hashes } = part
+  if (agesMs.length !== part.records.length) throw new ProtocolError('Every record has an age')
+  const records = atMost(part.records).map((bytes, index) => {
+    // If some records have no hash, it is not known which. `decode` reads a fixed64 as two halves.
+    const hash = hashes.length === agesMs.length ? (hashes[index] as unknown as Hash64) : undefined
+    const record = new PackedRecord(bytes as Buffer, agesMs[index]!, hash)
     // This checks the record now. So a message is either merged completely or refused.
     void record.summary
     return record
   })
   return {
-    bucket: part.optional(1, readBucket) ?? 0,
-    after: part.optional(2, readKey),
-    upTo: part.optional(3, readKey),
-    keys: part.list(4, readKey),
-    tombstones: part.list(5, readTombstone),
+    bucket: readBucket(part.bucket),
+    after: part.after === null ? undefined : readKey(part.after),
+    upTo: part.upTo === null ? undefined : readKey(part.upTo),
+    keys: atMost(part.keys).map(readKey),
+    tombstones: atMost(part.tombstones).map(readTombstone),
     records,
   }
 }
 
 /** Reads the number of a bucket. @throws {ProtocolError} if there is no such bucket */
-export function readBucket(reader: FieldReader): number {
-  const bucket = reader.uint32()
+export function readBucket(bucket: number): number {
   if (bucket >= BUCKETS) throw new ProtocolError('No such bucket')
   return bucket
 }
@@ -127,8 +119,8 @@ export function packHashes(hashes: readonly Hash64[]): Uint8Array {
 }
 
 /** Decodes the hashes of all buckets. */
-export function unpackHashes(bytes: Uint8Array | undefined): Hash64[] {
-  if (bytes?.length !== BUCKETS * 8) throw new ProtocolError('Bucket hashes have another size')
+export function unpackHashes(bytes: Uint8Array): Hash64[] {
+  if (bytes.length !== BUCKETS * 8) throw new ProtocolError('Bucket hashes have another size')
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   return Array.from({ length: BUCKETS }, (_, index) => ({
     high: view.getUint32(index * 8),
@@ -144,8 +136,8 @@ export function packBits(buckets: readonly number[]): Uint8Array {
 }
 
 /** Decodes a list of buckets. */
-export function unpackBits(bytes: Uint8Array | undefined): number[] {
-  if (bytes?.length !== BUCKETS / 8) throw new ProtocolError('Bucket marks have another size')
+export function unpackBits(bytes: Uint8Array): number[] {
+  if (bytes.length !== BUCKETS / 8) throw new ProtocolError('Bucket marks have another size')
   const result: number[] = []
   for (let bucket = 0; bucket < BUCKETS; bucket++) if ((bytes[bucket >> 3]! >> (bucket & 7)) & 1) result.push(bucket)
   return result

@@ -1,22 +1,8 @@
 import { ProtocolError } from '../../errors.js'
 import type { MemberId } from '../../membership/member.js'
 import type { FieldReader } from '../../wire/protobuf-reader.js'
-import type { FieldWriter } from '../../wire/protobuf-writer.js'
-import { creationDot, type RecordKey } from '../model/record-key.js'
+import type { RecordKey } from '../model/record-key.js'
 import { type AccessStamp, type Dot, isTime } from '../model/stamp.js'
-
-/** Writes the key of a record. */
-export function writeKey(writer: FieldWriter, field: number, key: RecordKey): void {
-  writeDot(writer, field, creationDot(key))
-}
-
-/** Writes an origin and a number. */
-export function writeDot(writer: FieldWriter, field: number, { origin, seq }: Dot): void {
-  writer.nested(field, () => {
-    writer.id(1, origin)
-    writer.uint(2, seq)
-  })
-}
 
 /** Reads the key of a record. */
 export function readKey(reader: FieldReader): RecordKey {
@@ -53,15 +39,6 @@ const RECENT_KEYS = 4_096
 /** The last keys that were made. A new string for each write of a session would have to be joined and hashed again. */
 const recentKeys: ({ readonly origin: MemberId; readonly seq: number; readonly key: RecordKey } | undefined)[] =
   new Array(RECENT_KEYS).fill(undefined)
-
-/** Writes when a record was last used, and by which member. */
-export function writeAccess(writer: FieldWriter, field: number, { origin, wallMs, counter }: AccessStamp): void {
-  writer.nested(field, () => {
-    if (origin !== '') writer.id(1, origin)
-    writer.uint(2, wallMs)
-    writer.uint(3, counter)
-  })
-}
 
 /** Reads when a record was last used, and by which member. */
 export function readAccess(reader: FieldReader): AccessStamp {

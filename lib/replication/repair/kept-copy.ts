@@ -1,14 +1,21 @@
 import { Buffer } from 'node:buffer'
 import { ProtocolError } from '../../errors.js'
-import { FieldReader, MessageFields, readId } from '../../wire/protobuf-reader.js'
-import { FieldWriter } from '../../wire/protobuf-writer.js'
+import { readId } from '../../wire/protobuf.js'
+import { idBytes } from '../../wire/protobuf-writer.js'
 import type { DeltaWriter } from '../copy/delta-writer.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Merger } from '../copy/merger.js'
 import type { Peers } from '../copy/peers.js'
 import type { Expiry } from '../endings/expiry.js'
 import { isAhead } from '../endings/origin-retirement.js'
-import { readKnown, readTombstone, writeKnown, writeTombstone } from '../messages/entry-codec.js'
+import {
+  decodeFields,
+  encodeFields,
+  knownFields,
+  readKnown,
+  readTombstone,
+  tombstoneFields,
+} from '../messages/entry-codec.js'
 import type { Known } from '../messages/messages.js'
 import type { RecordKey } from '../model/record-key.js'
 import type { Glance } from '../model/record-store.js'
@@ -25,8 +32,6 @@ import type { ValueRepair } from './value-repair.js'
 const RECORD_HEADER_BYTES = 16
 /** A tombstone begins with as many bytes of this value. No record was last used then. */
 const TOMBSTONE: Buffer = Buffer.alloc(RECORD_HEADER_BYTES, 0xff)
-/** The field of the header that lists members without sessions. No message uses this number. */
-const CLIENTS_FIELD = 63
 
 /** Whether an entry is a record, and not a tombstone. */
 export function isRecordEntry(entry: Uint8Array): boolean {
@@ -111,10 +116,8 @@ export class KeptCopy {
     const { members, ...rest } = digestExchange.known()
     // In the next process, this one is an earlier life of the same member.
     const self = { id, name, awayMs: 0, gone: true }
-    const writer = new FieldWriter()
-    writeKnown(writer, { ...rest, digest: copy.seen.digest(), members: [...members, self] })
-    for (const client of this.awaited.clients) writer.id(CLIENTS_FIELD, client)
-    return writer.finish()
+    const known = knownFields({ ...rest, digest: copy.seen.digest(), members: [...members, self] })
+    return encodeFields(...known, { clients: this.awaited.clients.map(idBytes) })
   }
 
   /** Changes if the header would name other members. */
@@ -220,9 +223,7 @@ export class KeptCopy {
     const tombstone = copy.tombstones.get(key)
     // Any other removal follows from the header: its record was seen, and is absent.
     if (tombstone?.early === true) {
-      const writer = new FieldWriter()
-      writeTombstone(writer, key, tombstone)
-      return Buffer.concat([TOMBSTONE, writer.finish()])
+      return Buffer.concat([TOMBSTONE, encodeFields({ tombstone: tombstoneFields(key, tombstone) })])
     }
     const record = copy.records.outgoing(key, copy.now())
     if (record === undefined) return undefined
@@ -240,13 +241,13 @@ export class KeptCopy {
   /** Begins to bring back a copy. Returns the names of the members that were there then. @throws {ProtocolError} */
   restore(header: Uint8Array): string[] {
     const { copy } = this.#parts
-    const fields = new MessageFields(new FieldReader(header))
+    const fields = decodeFields(header)
     const known = readKnown(fields)
     if (isAhead(copy, known.digest)) throw new ProtocolError('The clock was set back since then')
     copy.donorSeen = SeenSet.from(known.digest)
     this.#header = known
     this.#members.inherit(known)
-    this.awaited.restore(known.members, fields.list(CLIENTS_FIELD, readId))
+    this.awaited.restore(known.members, fields.clients.map(readId))
     return known.members.filter(({ awayMs, gone }) => awayMs === 0 && !gone).map(({ name }) => name)
   }
 
@@ -255,9 +256,9 @@ export class KeptCopy {
     const { merger } = this.#parts
     if (entry.length <= RECORD_HEADER_BYTES) throw new ProtocolError('An entry is too short')
     if (!isRecordEntry(entry)) {
-      const reader = new FieldReader(entry, RECORD_HEADER_BYTES)
-      if (reader.next(entry.length) !== 5) throw new ProtocolError('An entry is neither a record nor a tombstone')
-      merger.takeTombstone(...readTombstone(reader), true)
+      const { tombstone } = decodeFields(entry.subarray(RECORD_HEADER_BYTES))
+      if (tombstone === null) throw new ProtocolError('An entry is neither a record nor a tombstone')
+      merger.takeTombstone(...readTombstone(tombstone), true)
       return
     }
     const hash = { high: entry.readUInt32LE(), low: entry.readUInt32LE(4) }
@@ -279,7 +280,7 @@ export class KeptCopy {
    */
   merge(header: Uint8Array): (found: ReadonlySet<RecordKey>) => void {
     const { copy, merger } = this.#parts
-    const known = readKnown(new MessageFields(new FieldReader(header)))
+    const known = readKnown(decodeFields(header))
     if (isAhead(copy, known.digest)) throw new ProtocolError('The clock was set back since then')
     this.#members.inherit(known)
     return found => {

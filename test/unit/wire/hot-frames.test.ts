@@ -1,14 +1,9 @@
 import test from 'ava'
 import fc from 'fast-check'
+import { decodeBySchema } from '../../../lib/wire/codec.js'
 import { PREFIX_BYTES } from '../../../lib/wire/frame.js'
 import { frames } from '../../../lib/wire/frame-space.js'
-import {
-  decodeMessage,
-  encodeHead,
-  encodeMessage,
-  messageRoom,
-  readPlainMessage,
-} from '../../../lib/wire/hot-frames.js'
+import { encodeHead, encodeMessage, messageRoom, readPlainMessage } from '../../../lib/wire/hot-frames.js'
 
 const message = fc.record({
   kind: fc.constant('message' as const),
@@ -28,9 +23,7 @@ test('the fast reader and the general reader agree on every message', t => {
       bytes[at % bytes.length]! ^= bits
       const changed = readPlainMessage(bytes)
       if (changed === undefined) return
-      // The content begins behind its kind and its length.
-      const head = bytes.findIndex((byte, index) => index > 0 && byte < 128) + 1
-      t.deepEqual(changed, decodeMessage(bytes.subarray(head)))
+      t.deepEqual(changed, decodeBySchema(bytes) as typeof changed)
     }),
     { numRuns: 1_000 },
   )
