@@ -9,6 +9,7 @@ import type {
   Random,
   StreamSecurity,
 } from '../runtime/runtime.js'
+import { decodeText } from '../wire/text.js'
 import type { GroupKeys } from './group-keys.js'
 import { DatagramOpener, type DatagramRefusal, DatagramSealer } from './sealed-datagram.js'
 
@@ -85,6 +86,8 @@ export class SecureNetwork implements Network {
     const opener = new DatagramOpener(keys)
     const socket = await this.#network.bindDatagram(options, {
       message: (bytes, from) => {
+        // A Tomcat in the same multicast group is no member without a secret.
+        if (decodeText(bytes.subarray(0, 8)) === 'TRIBES-B') return
         const datagram = opener.open(bytes)
         if (typeof datagram !== 'string') handlers.message(datagram, from)
         else if (datagram === 'clear text' && acceptsPlain) handlers.message(bytes, from)

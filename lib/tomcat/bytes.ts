@@ -88,6 +88,11 @@ export class ByteWriter {
     return this
   }
 
+  latin1(text: string): this {
+    this.#length += this.#room(text.length).write(text, this.#length, 'latin1')
+    return this
+  }
+
   /** The length, and then the bytes. */
   sized(bytes: Uint8Array): this {
     return this.int(bytes.length).bytes(bytes)

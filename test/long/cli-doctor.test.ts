@@ -7,6 +7,7 @@ import { type Cluster, type ClusterOptions, createCluster } from '../../lib/inde
 import { createNodeRuntime } from '../../lib/runtime/node-runtime.js'
 import type { Clock, Network, Runtime } from '../../lib/runtime/runtime.js'
 import { tomcatHome } from '../../lib/tomcat/index.js'
+import { encodeMember } from '../../lib/tomcat/tribes/member-package.js'
 import { encodeFrame } from '../../lib/wire/codec.js'
 import { multicastPort } from '../helpers/loopback-cluster.js'
 import { command, dialledIn, runHere, secretFile } from '../integration/cli-helpers.js'
@@ -63,6 +64,34 @@ test.serial('all is well: the doctor names the server that a new one would find'
   t.is(await doctor.ended, 0)
   t.regex(doctor.output(), /^All is well: a server of the group "test-\w+" with these options finds web1\.\n/)
   t.is(doctor.errors(), '')
+})
+
+test.serial('the doctor knows the port of a Tomcat by its heartbeats, and does not connect to it', async t => {
+  const port = Number(
+    (
+      await listen(
+        t,
+        createServer(() => t.fail('The doctor has connected')),
+      )
+    ).split(':')[1],
+  )
+  const heartbeat = encodeMember({
+    host: '127.0.0.1',
+    port,
+    aliveMs: 1,
+    uniqueId: '0'.repeat(32),
+    domain: '',
+    payload: '',
+    isLeaving: false,
+  })
+  const verdict = await verdictOf(['--port', String(port)], {
+    async bindDatagram(_options, { message }) {
+      const from = { host: '127.0.0.1', port: 1 }
+      message(heartbeat, from)
+      return { send: bytes => message(bytes, from), close() {} }
+    },
+  })
+  t.regex(verdict.firstLine, /is taken by a program that is a Tomcat/)
 })
 
 test.serial('with --tomcat, the doctor says why a server has no Tomcat', async t => {

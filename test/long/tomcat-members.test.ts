@@ -81,6 +81,24 @@ test('a start that waits for the sessions says so', async t => {
   t.regex(warnings.join(), /waits for the sessions of the Tomcat cluster/)
 })
 
+test('a limit of the protocol: two writes of one attribute at the same moment leave different copies, until the next', async t => {
+  const sim = new SimCluster({
+    seed: 1,
+    launch: ({ name, runtime }) =>
+      createCluster({ name, runtime, sessions: { home: tomcatHome({ context: '/shop' }) } }),
+  })
+  const nodes = await sim.started('a', 'b')
+  const { id } = nodes[0]!.sessions.create()
+  const afterWrites = async (...writers: Cluster[]): Promise<unknown[]> => {
+    for (const { sessions, name } of writers) void sessions.commit(sessions.find(id)!.set('by', name))
+    await sim.run(30_000)
+    return nodes.map(({ sessions }) => sessions.find(id)?.get('by'))
+  }
+  await afterWrites()
+  t.deepEqual(await afterWrites(...nodes), ['b', 'a'])
+  t.deepEqual(await afterWrites(nodes[0]!), ['a', 'a'])
+})
+
 test('a request waits for an unknown id, but only once', async t => {
   const { sim, sessions, send } = await scripted()
   const found = ['A', 'B'].map(id => sessions.load?.(id)?.then(() => sessions.find(id)?.id))

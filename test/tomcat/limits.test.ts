@@ -76,3 +76,13 @@ test.serial(
     t.deepEqual(errorsOf(java), [])
   },
 )
+
+test.serial('a process that did not run for longer than dropTime warns that it may lack changes', async t => {
+  const group = await mixedGroup(t, 10)
+  await group.tomcat('java1')
+  await group.node('node1', { membership: { dropTime: 3_000 } })
+  const codes: unknown[] = []
+  process.on('warning', warning => codes.push((warning as NodeJS.ErrnoException).code))
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3_100)
+  await t.notThrowsAsync(until(() => codes.includes('TRIBELINE_TOMCAT_PAUSED')))
+})

@@ -10,6 +10,7 @@ import { sleep } from '../../runtime/waiting.js'
 import { SecureNetwork } from '../../security/secure-network.js'
 import { Asker } from './asker.js'
 import type { Answer, Evidence, MulticastCheck, NameCheck, PortCheck, Stranger } from './evidence.js'
+import { isPortOfTomcat } from './tomcat-port.js'
 
 /** Several heartbeats of each member arrive in this time. */
 const LISTEN_MS = 2_500
@@ -30,8 +31,12 @@ export async function examine(runtime: Runtime, options: ChannelOptions): Promis
   const asker = new Asker(runtime, network, options, local, refusals)
 
   const { members, dns = [], service } = options.membership
+  const askOwner = async (endpoint: Endpoint): Promise<Answer> =>
+    (await isPortOfTomcat(runtime, options.membership, endpoint.port))
+      ? { endpoint, result: { kind: 'failed', end: 'protocol' }, refusal: 'is a Tomcat', clockAheadMs: 0 }
+      : await asker.ask(endpoint)
   const [port, names, multicast] = await Promise.all([
-    checkPort(network, listening, announced, asker),
+    checkPort(network, listening, announced, askOwner),
     Promise.all([
       ...members.map(one => lookUp(network, one, [one], [])),
       ...[dns].flat().map(one => lookUp(network, one, [], one)),
@@ -64,7 +69,12 @@ async function askAll(
   return [...answers.values()]
 }
 
-async function checkPort(network: Network, listening: Endpoint, announced: Endpoint, asker: Asker): Promise<PortCheck> {
+async function checkPort(
+  network: Network,
+  listening: Endpoint,
+  announced: Endpoint,
+  ask: Asker['ask'],
+): Promise<PortCheck> {
   try {
     const listener = await network.listen(listening, stream => {
       stream.destroy()
@@ -75,7 +85,7 @@ async function checkPort(network: Network, listening: Endpoint, announced: Endpo
   } catch (error) {
     const { code, message } = error as Error & { readonly code?: string }
     if (code !== 'EADDRINUSE') return { announced, error: message }
-    return { announced, takenBy: await asker.ask(announcedEndpoint(listening, 'auto', network)) }
+    return { announced, takenBy: await ask(announcedEndpoint(listening, 'auto', network)) }
   }
 }
 

@@ -14,6 +14,11 @@ export function encodeUtf(text: string): Buffer {
   return Buffer.from(bytes)
 }
 
+/** Whether Java writes each character of a text as one byte, behind a length of two bytes. */
+export function isPlainUtf(text: string): boolean {
+  return text.length <= 0xffff && Buffer.byteLength(text) === text.length && !text.includes('\0')
+}
+
 /** The reverse of {@link encodeUtf}. */
 export function decodeUtf(bytes: Buffer): string {
   if (isAscii(bytes)) return bytes.toString('latin1')

@@ -1,19 +1,28 @@
 import { Buffer } from 'node:buffer'
+import { isPlainUtf } from './modified-utf8.js'
 import { JavaReader } from './stream-reader.js'
 import { JavaWriter } from './stream-writer.js'
 import type { JavaNode } from './tree.js'
 
 const VALUE_BYTES_MAX = 64 * 2 ** 20
+/** A stream with one string begins with this and its length. Such values are common, and need no copy. */
+const STRING_HEAD = '\xac\xed\x00\x05\x74'
 
 /** A Java stream with one object. It is kept as Latin-1 text, which needs less memory than a Buffer and cannot change. */
 export type StoredValue = string & { readonly isJavaStream: true }
 
 /** Gives an object a stream of its own. */
 export function store(node: JavaNode): StoredValue {
+  if (node?.kind === 'string' && isPlainUtf(node.text)) {
+    const { text } = node
+    return (STRING_HEAD + String.fromCharCode(text.length >> 8, text.length & 0xff) + text) as StoredValue
+  }
   return new JavaWriter(VALUE_BYTES_MAX).write(node).done().toString('latin1') as StoredValue
 }
 
 /** The reverse of {@link store}. The limit of values was checked when the object arrived. */
 export function restore(value: StoredValue | undefined): JavaNode {
+  const text = value?.startsWith(STRING_HEAD) ? value.slice(STRING_HEAD.length + 2) : undefined
+  if (text !== undefined && isPlainUtf(text)) return { kind: 'string', text }
   return value === undefined ? null : (new JavaReader(Buffer.from(value, 'latin1'), Infinity).object() ?? null)
 }

@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { ByteReader, printable, UnreadableError } from '../bytes.js'
+import { knownFirstClass, rememberFirstClass } from './first-classes.js'
 import { decodeUtf, shortAscii } from './modified-utf8.js'
 import type {
   JavaClass,
@@ -90,10 +91,7 @@ export class JavaReader {
 
   #utf(length: number = this.#input.short()): string {
     this.#count()
-    const start = this.#input.skip(length)
-    return (
-      shortAscii(this.#input.source, start, length) ?? decodeUtf(this.#input.source.subarray(start, start + length))
-    )
+    return utfAt(this.#input, length)
   }
 
   #known<T extends JavaNode>(node: T): T {
@@ -116,7 +114,7 @@ export class JavaReader {
       case TAG.longString:
         return this.#known({ kind: 'string', text: this.#utf(Number(input.long())) })
       case TAG.class:
-        return this.#class({ name: this.#utf(), uid: input.long(), flags: input.byte() }, input.short(), depth)
+        return this.#handles.length === 0 ? this.#firstClass(depth) : this.#namedClass(depth)
       case TAG.proxy:
         return this.#proxy(depth)
       case TAG.classObject:
@@ -153,6 +151,25 @@ export class JavaReader {
   #type(depth: number): JavaClass {
     const node = this.#node(depth)
     return node?.kind === 'class' && !this.#unfinished.has(node) ? node : unexpected('no class where one belongs')
+  }
+
+  #firstClass(depth: number): JavaNode {
+    const input = this.#input
+    const start = input.at
+    const known = knownFirstClass(input.source, start)
+    if (known === undefined) {
+      this.#namedClass(depth)
+      rememberFirstClass(input.source.subarray(start, input.at), this.#handles)
+    } else {
+      input.skip(known.bytes.length)
+      this.#handles = [...known.handles]
+    }
+    return this.#handles[0] as JavaClass
+  }
+
+  #namedClass(depth: number): JavaClass {
+    const input = this.#input
+    return this.#class({ name: this.#utf(), uid: input.long(), flags: input.byte() }, input.short(), depth)
   }
 
   #proxy(depth: number): JavaClass {
@@ -237,7 +254,12 @@ export function readPrimitive(code: string, bytes: Buffer, at: number): number |
 
 /** Reads what Java's `writeUTF` has written. */
 export function readUtf(block: ByteReader): string {
-  return decodeUtf(block.bytes(block.short()))
+  return utfAt(block, block.short())
+}
+
+function utfAt(input: ByteReader, length: number): string {
+  const start = input.skip(length)
+  return shortAscii(input.source, start, length) ?? decodeUtf(input.source.subarray(start, start + length))
 }
 
 function unexpected(what: string): never {

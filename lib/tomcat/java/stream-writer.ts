@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { ByteWriter, UnreadableError } from '../bytes.js'
-import { encodeUtf } from './modified-utf8.js'
+import { encodeUtf, isPlainUtf } from './modified-utf8.js'
 import type { JavaArray, JavaClass, JavaContent, JavaField, JavaNode, JavaObject } from './tree.js'
 import { DEPTH_MAX, FIRST_HANDLE, lineageOf, MAGIC, TAG, WIDTHS } from './tree.js'
 
@@ -42,14 +42,16 @@ export class JavaWriter {
       this.#content(node.type, depth)
     }
     this.#handles.set(node, FIRST_HANDLE + this.#handles.size)
-    if (node.kind === 'string') return this.#string(encodeUtf(node.text))
+    if (node.kind === 'string') return this.#string(node.text)
     if (node.kind === 'class') return this.#class(node, depth)
     if (node.kind === 'enum') return this.#content(node.name, depth)
     if (node.kind === 'array') return this.#array(node, depth)
     return node.kind === 'object' && this.#object(node, depth)
   }
 
-  #string(bytes: Buffer): void {
+  #string(text: string): void {
+    if (isPlainUtf(text)) return void this.#output.byte(TAG.string).short(text.length).latin1(text)
+    const bytes = encodeUtf(text)
     if (bytes.length > 0xffff) this.#output.byte(TAG.longString).long(bytes.length).bytes(bytes)
     else this.#output.byte(TAG.string).short(bytes.length).bytes(bytes)
   }
@@ -102,6 +104,7 @@ export class JavaWriter {
 
 /** Writes as Java's `writeUTF` does. */
 export function writeUtf(output: ByteWriter, text: string): ByteWriter {
+  if (isPlainUtf(text)) return output.short(text.length).latin1(text)
   const bytes = encodeUtf(text)
   if (bytes.length > 0xffff) throw new UnreadableError('a name has more than 65,535 bytes')
   return output.short(bytes.length).bytes(bytes)

@@ -124,7 +124,9 @@ export function fieldsOf({ type, parts }: JavaObject): [JavaField, JavaFieldValu
 
 /** The values of an object by the names of its fields. */
 export function valuesOf(object: JavaObject): Map<string, JavaFieldValue> {
-  return new Map(fieldsOf(object).map(([{ name }, value]) => [name, value]))
+  const values = new Map<string, JavaFieldValue>()
+  for (const [{ name }, value] of fieldsOf(object)) values.set(name, value)
+  return values
 }
 
 /** Whether something is an instance of exactly this class. */

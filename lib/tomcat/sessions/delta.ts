@@ -3,7 +3,7 @@ import { ByteWriter, UnreadableError } from '../bytes.js'
 import { restore, type StoredValue, store } from '../java/stored-value.js'
 import { JavaReader, readUtf } from '../java/stream-reader.js'
 import { JavaWriter, writeUtf } from '../java/stream-writer.js'
-import type { JavaNode } from '../java/tree.js'
+import type { JavaClass, JavaNode } from '../java/tree.js'
 
 /** In the order of their numbers. */
 const TYPES = ['attribute', 'principal', 'isNew', 'maxInterval', 'authType', 'listener', 'note'] as const
@@ -72,7 +72,17 @@ export function keeperFor({ length }: Buffer): (node: JavaNode | undefined) => S
     bytesLeft -= value?.length ?? 0
     if (bytesLeft < 0) throw new UnreadableError('too many of its values share large objects')
     // The objects of a stream can refer to each other in ways that cannot stand alone. Nothing may fail when it is read later.
-    if (node?.kind !== 'string') restore(value)
+    if (node?.kind !== 'string' && !isFlat(node)) restore(value)
     return value
   }
+}
+
+/** Whether an object has only primitive fields, and its classes have no annotations. */
+function isFlat(node: JavaNode | undefined): boolean {
+  if (node?.kind !== 'object') return false
+  for (let type: JavaClass | null = node.type; type !== null; type = type.parent)
+    if (type.annotation.length > 0) return false
+  return node.parts.every(
+    ({ values, written }) => written === undefined && values.every(value => typeof value !== 'object'),
+  )
 }

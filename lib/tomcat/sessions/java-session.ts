@@ -35,8 +35,8 @@ export class JavaSession {
   /** An estimate of its memory. */
   get bytes(): number {
     let bytes = SESSION_OVERHEAD
-    for (const value of [this.principal, this.expectedId, this.savedRequest, ...(this.listeners ?? [])])
-      bytes += value?.length ?? 0
+    bytes += (this.principal?.length ?? 0) + (this.expectedId?.length ?? 0) + (this.savedRequest?.length ?? 0)
+    for (const listener of this.listeners ?? []) bytes += listener.length
     for (const [name, value] of this.attributes) bytes += ATTRIBUTE_OVERHEAD + name.length + value.length
     return bytes
   }

@@ -68,6 +68,7 @@ export class StateDonor {
     const rest = [...table.byKey.values()]
     this.#transfers.get(asker)?.splice(0)
     this.#transfers.set(asker, rest)
+    let delivered: Promise<unknown> | undefined
     while (rest.length > 0) {
       const block: SessionInState[] = []
       for (let bytes = 0; bytes < BLOCK_BYTES && rest.length > 0; ) {
@@ -77,9 +78,14 @@ export class StateDonor {
         block.push([held.session, Math.max(0, clock.wall() - table.idleMs(held))])
         bytes += held.session.bytes
       }
-      await asker.deliver('state', this.#message('state', { data: encodeState(block) }))
+      // The next block is encoded while the asker reads this one.
+      const before = delivered
+      delivered = asker.deliver('state', this.#message('state', { data: encodeState(block) }))
+      await before
       if (asker.isGone || this.#transfers.get(asker) !== rest) return
     }
+    await delivered
+    if (this.#transfers.get(asker) !== rest) return
     const label = this.#deps.isContextMissing() ? CONTEXT_MISSING : 'tribeline'
     // Tomcat drops the changes that it has kept if they are older than this time. With 0 it loses none, whatever the clocks say.
     await asker.deliver('state', this.#message('complete', { atMs: 0, label }))

@@ -11,33 +11,42 @@ import { checkedId, checkedTime } from './messages.js'
 /** A change reaches the members at different times. A transfer waits this long for those that are on their way to the donor. */
 export const SETTLE_MS = 200
 
+const NO = Buffer.of(0)
+const YES = Buffer.of(1)
+
 /** A session in a state transfer. `usedAtMs` is by the sender's clock. */
 export type SessionInState = readonly [session: JavaSession, usedAtMs: number]
 
 /** The data of a `state` message. */
 export function encodeState(sessions: readonly SessionInState[]): Buffer {
   const writer = new JavaWriter().write(box('int', sessions.length))
+  // A node that is written again becomes a reference, for which Java makes no object.
+  const int = shared((value: number) => box('int', value))
+  const flag = shared((value: boolean) => box('boolean', Number(value)))
+  const nameOf = shared(javaString)
+  const version = box('long', 0)
   for (const [session, usedAtMs] of sessions) {
     const { principal, expectedId, savedRequest, attributes, listeners = [] } = session
     const used = box('long', usedAtMs)
-    writer.write(box('long', session.createdAtMs)).write(used).write(box('int', session.maxIdleSeconds))
+    writer.write(box('long', session.createdAtMs)).write(used).write(int(session.maxIdleSeconds))
     // It is valid, and has the version 0.
-    writer
-      .write(box('boolean', Number(session.isNew)))
-      .write(box('boolean', 1))
-      .write(used)
-      .write(box('long', 0))
-    writer.write(Buffer.of(Number(principal !== undefined)))
+    writer.write(flag(session.isNew)).write(flag(true)).write(used).write(version)
+    writer.write(principal === undefined ? NO : YES)
     if (principal !== undefined) writer.write(restore(principal))
     writer.write(javaString(session.fullId))
     // A Tomcat that does not know the notes would lose all sessions.
     if ((expectedId ?? savedRequest) !== undefined) writer.write(restore(expectedId)).write(restore(savedRequest))
-    writer.write(box('int', attributes.size))
-    for (const [name, value] of attributes) writer.write(javaString(name)).write(restore(value))
-    writer.write(box('int', listeners.length))
+    writer.write(int(attributes.size))
+    for (const [name, value] of attributes) writer.write(nameOf(name)).write(restore(value))
+    writer.write(int(listeners.length))
     for (const listener of listeners) writer.write(restore(listener))
   }
   return writer.done()
+}
+
+function shared<T>(make: (value: T) => JavaNode): (value: T) => JavaNode {
+  const nodes = new Map<T, JavaNode>()
+  return value => nodes.get(value) ?? (nodes.set(value, make(value)).get(value) as JavaNode)
 }
 
 /** The reverse of {@link encodeState}, one session at a time. Throws an UnreadableError. */

@@ -5,6 +5,7 @@ import { ByteReader, ByteWriter, UnreadableError } from '../bytes.js'
 const BEGIN = Buffer.from('TRIBES-B\x01\x00', 'latin1')
 const END = Buffer.from('TRIBES-E\x01\x00', 'latin1')
 const SHUTDOWN = Buffer.from('BABY-ALEX')
+const ALIVE_AT = BEGIN.length + 4
 const BYTES_MAX = 65_535
 
 /** How a member of Tribes describes itself: as its heartbeat, and in each of its messages. */
@@ -53,6 +54,23 @@ export function decodeMember(bytes: Buffer): TribesMember {
     domain: body.bytes().toString('latin1'),
     uniqueId: body.bytes(16).toString('hex'),
     payload: body.bytes().toString('latin1'),
+  }
+}
+
+/** Decodes the sender of each message. Its package is nearly always that of the last one, apart from `aliveMs`. */
+export class SenderDecoder {
+  #last: { readonly bytes: Buffer; readonly member: TribesMember } | undefined
+
+  /** Throws an UnreadableError. */
+  decode(bytes: Buffer): TribesMember {
+    const last = this.#last
+    if (last?.bytes.length === bytes.length) {
+      const aliveMs = bytes.readBigInt64BE(ALIVE_AT)
+      last.bytes.writeBigInt64BE(aliveMs, ALIVE_AT)
+      if (last.bytes.equals(bytes)) return { ...last.member, aliveMs: Number(aliveMs) }
+    }
+    this.#last = { member: decodeMember(bytes), bytes: Buffer.from(bytes) }
+    return this.#last.member
   }
 }
 

@@ -9,7 +9,7 @@ import { JavaReader } from '../java/stream-reader.js'
 import type { JavaNode } from '../java/tree.js'
 import { Chain, type ChainLink } from './chain.js'
 import { type ChannelData, encodeData, frameOf, OPTION } from './frames.js'
-import { decodeMember, encodeMember, type TribesMember } from './member-package.js'
+import { decodeMember, encodeMember, SenderDecoder, type TribesMember } from './member-package.js'
 import type { Membership } from './membership.js'
 import { type MulticastSettings, multicast } from './multicast.js'
 import { type NodeMark, writeMark } from './node-mark.js'
@@ -59,6 +59,7 @@ export class TribesChannel {
   readonly #settings: TribesSettings
   readonly #listener: TribesListener
   readonly #chain: Chain
+  readonly #senders = new SenderDecoder()
   readonly #receiver: Receiver
   readonly #startedAtMs: number
   #mark: NodeMark
@@ -225,7 +226,7 @@ export class TribesChannel {
   }
 
   #receive(data: ChannelData, body: Buffer): void {
-    const sender = decodeMember(data.sender)
+    const sender = this.#senders.decode(data.sender)
     if (!this.#admits(sender)) return
     this.#guarded(sender, () => {
       const message = this.#chain.receive(data)

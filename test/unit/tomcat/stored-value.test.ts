@@ -1,0 +1,26 @@
+import test from 'ava'
+import fc from 'fast-check'
+import { defineClass, javaObject, javaString } from '../../../lib/tomcat/java/classes.js'
+import { encodeUtf } from '../../../lib/tomcat/java/modified-utf8.js'
+import { restore, store } from '../../../lib/tomcat/java/stored-value.js'
+import { JavaReader } from '../../../lib/tomcat/java/stream-reader.js'
+import { type JavaObject, textOf, valuesOf } from '../../../lib/tomcat/java/tree.js'
+
+test('every string is stored as the stream that Java would write', t => {
+  const edges = fc.constantFrom('\0', 'é', '\ud800', 'a'.repeat(200), 'a'.repeat(65_535), 'a'.repeat(65_536))
+  fc.assert(
+    fc.property(fc.oneof(edges, fc.string(), fc.string({ unit: 'binary' })), text => {
+      const stored = store(javaString(text))
+      t.true(stored.endsWith(encodeUtf(text).toString('latin1')))
+      t.is(textOf(new JavaReader(Buffer.from(stored, 'latin1')).object()), text)
+      t.is(textOf(restore(stored)), text)
+    }),
+  )
+})
+
+test('two versions of a class with one name and serialVersionUID are not mixed up', t => {
+  for (const field of ['old', 'old', 'new', 'newer', 'old']) {
+    const cart = javaObject(defineClass('shop.Cart', '1', { [field]: 'I' }), { values: [7] })
+    t.deepEqual([...valuesOf(restore(store(cart)) as JavaObject)], [[field, 7]])
+  }
+})
