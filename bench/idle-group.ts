@@ -7,8 +7,8 @@ import { cpuMsOf, sharedNow, Worker } from './worker.js'
 /** Milliseconds between two checks whether every member sees all others. */
 const LOOK_MS = 50
 const MET_WITHIN_MS = 60_000
-/** Wait after the start, because members compile code and compare their state once. */
-const SETTLE_MS = 5_000
+/** Wait after the start, because members compile code and hear all others for some seconds. */
+const SETTLE_MS = 8_000
 
 /** What a group of real processes needs to find each other, and then while nothing happens. */
 export interface IdleGroup {

@@ -53,8 +53,8 @@ export class Audience {
     const direct = [...ring.successors, ring.inTurn(++this.#round) ?? []].flat()
     const others = members.filter(member => (!isRing || this.#askers.has(member.id)) && !direct.includes(member))
     if (!isRing || others.length > ASKERS_BY_CONNECTION_MAX) return { direct, others, isMulticast: true, isRing }
-    // The occasional multicast lets the parts of a split group find each other.
-    return { direct: [...direct, ...others], others: [], isMulticast: ring.isOwnTurn(this.#round), isRing }
+    // The multicast lets newcomers, and the parts of a split group, find each other.
+    return { direct: [...direct, ...others], others: [], isMulticast: ring.multicasts(this.#round), isRing }
   }
 
   #isRing(nowMs: number): boolean {

@@ -30,7 +30,8 @@ export class RingWatch {
   /** The members that an alarm has named within `dropTime`, and when. */
   readonly #namedAtMs = new Map<MemberId, number>()
   #pinged: readonly Member[] = []
-  #checksAll = false
+  /** When a member last reported all its predecessors. */
+  #lostAllAtMs = -Infinity
   #checkedAllAtMs = -Infinity
 
   constructor(parts: RingWatchParts) {
@@ -49,7 +50,8 @@ export class RingWatch {
     const late = ring.predecessors.filter(member => isSilent(member, PING_SHARE))
     for (const member of late) if (!this.#pinged.includes(member)) ping(member)
     this.#pinged = late
-    if (failing.some(id => !this.#namedAtMs.has(id))) {
+    const hasLostAll = failing.length === ring.neighbours && nowMs - this.#lostAllAtMs >= dropTimeMs
+    if (hasLostAll || failing.some(id => !this.#namedAtMs.has(id))) {
       this.alarms++
       this.#parts.alarm(failing)
       this.alarmed(failing, nowMs)
@@ -65,14 +67,13 @@ export class RingWatch {
       this.#check(id, nowMs)
     }
     // The sender has lost all its predecessors, so nobody on this side may watch the members before those.
-    this.#checksAll ||= ids.length >= ring.neighbours
+    if (ids.length >= ring.neighbours) this.#lostAllAtMs = nowMs
     this.#checkAll(nowMs)
   }
 
   #checkAll(nowMs: number): void {
     const { table, dropTimeMs } = this.#parts
-    if (!this.#checksAll || nowMs - this.#checkedAllAtMs < dropTimeMs) return
-    this.#checksAll = false
+    if (this.#lostAllAtMs <= this.#checkedAllAtMs || nowMs - this.#checkedAllAtMs < dropTimeMs) return
     this.#checkedAllAtMs = nowMs
     for (const { id } of table.members) this.#check(id, nowMs)
   }

@@ -6,6 +6,7 @@ export const RING_ABOVE = 16
 /** The first version of the protocol whose members know the ring. */
 const RING_PROTOCOL = 2
 const NEIGHBOURS_MAX = 3
+const MULTICAST_EVERY_LAPS = 4
 
 /**
  * Orders the members of a large group in a circle. Each sends its heartbeats to the next few, and watches the few before it. The
@@ -48,9 +49,10 @@ export class Ring {
     return order[this.neighbours + ((this.#ownHash + round) % (order.length - this.neighbours))]
   }
 
-  /** True for about one member of the group in each round. */
-  isOwnTurn(round: number): boolean {
-    return (this.#ownHash + round) % (this.#members.size + 1) === 0
+  /** The first member of the ring multicasts in every round. The others do so seldom, in case its datagrams do not arrive. */
+  multicasts(round: number): boolean {
+    const isFirst = hashText(this.#order.at(-1)?.id ?? '', 0) >>> 0 >= this.#ownHash
+    return isFirst || (this.#ownHash + round) % (MULTICAST_EVERY_LAPS * this.#members.size) === 0
   }
 
   add(member: Member, protocol: number): void {
