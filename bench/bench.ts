@@ -10,12 +10,16 @@ export interface Measure {
   readonly better?: 'more' | 'less'
 }
 
+/** The quartiles of a figure: half of all measurements lie between them. */
+export type Spread = readonly [low: number, high: number]
+
 /** One thing that was measured: what it was, and its figures. */
 export interface Row {
   /** Names the row, in the order shown. A later run compares its figures with the row that has the same labels. */
   readonly labels: Readonly<Record<string, string | number>>
   /** Figures by the key of their measure; null (or none): not measured here. */
   readonly values: Readonly<Record<string, number | null>>
+  readonly spreads?: Readonly<Record<string, Spread>>
   /** Why a figure is missing, or a remark on it. */
   readonly note?: string
 }
@@ -36,6 +40,7 @@ export interface Target {
   readonly unit: Unit
   /** null: could not be measured here; `note` says why. */
   readonly measured: number | null
+  readonly spread?: Spread
   readonly note?: string
 }
 
@@ -125,8 +130,28 @@ export function percentile(sorted: readonly number[], p: number): number | null 
 
 /** The value of the row with these labels (others are ignored), or null. */
 export function find(rows: readonly Row[], labels: Row['labels'], key: string): number | null {
-  const row = rows.find(it => Object.entries(labels).every(([name, value]) => it.labels[name] === value))
-  return row?.values[key] ?? null
+  return valuesOf(rows, labels, key)[0] ?? null
+}
+
+/** Divides each measurement with `labels` by that of the same turn which differs in `other`. Returns median and quartiles. */
+export function pairedRatio(
+  turns: readonly Row[],
+  labels: Row['labels'],
+  other: Row['labels'],
+  key: string,
+): Pick<Target, 'measured' | 'spread'> {
+  const divisors = valuesOf(turns, { ...labels, ...other }, key)
+  const ratios = valuesOf(turns, labels, key)
+    .flatMap((value, turn) => ratio(value, divisors[turn] ?? null) ?? [])
+    .sort((a, b) => a - b)
+  const [low, high] = [percentile(ratios, 0.25), percentile(ratios, 0.75)]
+  return low === null || high === null ? { measured: null } : { measured: median(ratios), spread: [low, high] }
+}
+
+function valuesOf(rows: readonly Row[], labels: Row['labels'], key: string): (number | null)[] {
+  return rows
+    .filter(row => Object.entries(labels).every(([name, value]) => row.labels[name] === value))
+    .map(row => row.values[key] ?? null)
 }
 
 /** `a / b`, or null when one of them is missing. */

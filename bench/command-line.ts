@@ -9,6 +9,7 @@ const CHOICES = [
   'kind',
   'framework',
   'stack',
+  'network',
   'requests',
   'rate',
   'service',

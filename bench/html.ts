@@ -1,6 +1,6 @@
 import { isReached } from './bench.js'
 import { escaped, rowChart, seriesChart } from './chart.js'
-import { columnsOf, figure, headOf, type Report, type ReportPart, rowsOf, verdict, wish } from './report.js'
+import { columnsOf, headOf, type Report, type ReportPart, rowsOf, verdict, wish, withSpread } from './report.js'
 
 /** Colours that colour-blind readers can tell apart, one of each for the light and the dark page. */
 const LIGHT = ['#0a6ebd', '#d1600a', '#13845c', '#b03a8c', '#8a6d00', '#5b52c6', '#c22f3d', '#5a6672']
@@ -70,7 +70,9 @@ function targets({ targets }: ReportPart): string {
   const reached = targets.filter(target => isReached(target) === true).length
   const rows = targets.map(target => {
     const kind = isReached(target) === undefined ? 'soft' : verdict(target)
-    const cells = [wish(target), figure(target.measured)].map(cell => `<td class="n">${escaped(cell)}</td>`).join('')
+    const cells = [wish(target), withSpread(target.measured, target.spread)]
+      .map(cell => `<td class="n">${escaped(cell)}</td>`)
+      .join('')
     const note = target.note === undefined ? '' : ` <small>${escaped(target.note)}</small>`
     return `<tr><td>${escaped(target.what)}${note}</td>${cells}<td class="${kind}">${verdict(target)}</td></tr>`
   })

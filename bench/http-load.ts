@@ -45,11 +45,12 @@ interface Client {
 
 interface Answer {
   readonly status: number
-  readonly cookies: readonly string[]
+  readonly head: string
   readonly body: string
 }
 
 const WRITES_EVERY = 5
+const READ = Buffer.alloc(65_536)
 const HEAD_END = '\r\n\r\n'
 
 /** One keep-alive connection and the clients that take turns on it. It parses the bytes itself, to use little CPU. */
@@ -64,8 +65,11 @@ class Connection {
   constructor(port: number, clients: readonly Client[]) {
     this.clients = clients
     this.#port = port
-    this.#socket = connect(port, '127.0.0.1').setNoDelay().setEncoding('latin1')
-    this.#socket.on('data', text => this.#read(String(text)))
+    const callback = (length: number): boolean => {
+      this.#read(READ.toString('latin1', 0, length))
+      return true
+    }
+    this.#socket = connect({ port, host: '127.0.0.1', noDelay: true, onread: { buffer: READ, callback } })
     this.#socket.on('error', error => this.#failed(error))
     this.#socket.on('close', () => this.#failed(new Error('The server closed the connection')))
   }
@@ -100,8 +104,7 @@ class Connection {
     if (this.#text.length < end) return
     const body = this.#text.slice(headEnd + HEAD_END.length, end)
     this.#text = this.#text.slice(end)
-    const cookies = [...head.matchAll(/\r\nset-cookie: ([^;\r]+)/gi)].map(match => match[1] as string)
-    this.#answered({ status: Number(head.slice(9, 12)), cookies, body })
+    this.#answered({ status: Number(head.slice(9, 12)), head, body })
   }
 }
 
@@ -152,9 +155,9 @@ function newClient(): Client {
 async function begin(connection: Connection): Promise<void> {
   for (const client of connection.clients) {
     for (const path of ['/begin', '/read']) {
-      const { status, cookies } = await connection.ask(client, path)
+      const { status, head } = await connection.ask(client, path)
       if (status !== 200) throw new Error(`${path} answered ${status}`)
-      for (const cookie of cookies) {
+      for (const [, cookie = ''] of head.matchAll(/\r\nset-cookie: ([^;\r]+)/gi)) {
         const cut = cookie.indexOf('=')
         client.cookies.set(cookie.slice(0, cut), cookie.slice(cut + 1))
       }

@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
 import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'
@@ -16,6 +16,8 @@ import { TribelineStore } from '../lib/http/express.js'
 import dropIn from '../lib/http/express-session.js'
 import { FastifySessionStore, fastifySession } from '../lib/http/fastify.js'
 import { type Cluster, createCluster, type SessionsOptions } from '../lib/index.js'
+import { DELAYED } from './delay-line.js'
+import { certificate } from './http-stacks.js'
 import { type LoopbackGroup, loopbackOptions } from './loopback.js'
 import { attributesOf } from './sessions.js'
 import { serve } from './worker.js'
@@ -24,7 +26,7 @@ import { serve } from './worker.js'
  * The kind of session. `store`: the framework's session with our store.
  * `middleware`: `clusterSession`. `drop-in`: `tribeline/express-session`.
  */
-export type HttpStack = 'none' | 'memory' | 'store' | 'middleware' | 'drop-in' | 'redis'
+type HttpStack = 'none' | 'memory' | 'store' | 'middleware' | 'drop-in' | 'redis'
 
 /** How a server is built. */
 export interface HttpServerConfig {
@@ -33,6 +35,9 @@ export interface HttpServerConfig {
   readonly name: string
   readonly group: LoopbackGroup
   readonly redisPort: number
+  readonly isRedisEncrypted?: boolean
+  /** Whether Redis and the other members are behind the delay line. */
+  readonly isDelayed?: boolean
   /** Where our sessions lie. Default: in the memory of all members. */
   readonly home?: 'redis' | 'disk' | 'backup' | undefined
   /** Size of a session. Default: 1,000. */
@@ -94,7 +99,7 @@ async function refresh(): Promise<void> {
   await Promise.all([service.report(), service.events()])
 }
 
-/** The application, the same for all: begin a session of 1 KB, read it, count in it. */
+/** The application, the same for all: begin a session, read it, count in it. */
 function answer(path: string, bag: Bag | undefined): { n: unknown } {
   if (bag === undefined) return { n: 0 }
   if (path === '/begin') {
@@ -166,16 +171,24 @@ async function storeOf(config: HttpServerConfig): Promise<Store | undefined> {
   if (config.stack === 'store') return new TribelineStore({ cluster: await join(config) })
   if (config.stack !== 'redis') return undefined
   const { RedisStore } = load('connect-redis') as { RedisStore: new (options: { client: unknown }) => Store }
-  const { createClient } = load('redis') as {
-    createClient(options: { url: string }): { connect(): Promise<unknown> }
-  }
-  const client = createClient({ url: `redis://127.0.0.1:${config.redisPort}` })
+  const address = { host: config.isDelayed ? DELAYED.dial : '127.0.0.1', port: config.redisPort }
+  // The certificate names no host.
+  const tls = {
+    tls: true,
+    ca: readFileSync(certificate('authority.crt')),
+    checkServerIdentity: () => undefined,
+  } as const
+  const client = createClient({ socket: config.isRedisEncrypted ? { ...address, ...tls } : address })
   await client.connect()
   return new RedisStore({ client })
 }
 
-async function join({ name, group, home, redisPort }: HttpServerConfig): Promise<Cluster> {
-  cluster = await createCluster({ ...loopbackOptions(name, group), sessions: sessionsIn(home, redisPort) })
+async function join({ name, group, home, redisPort, isDelayed }: HttpServerConfig): Promise<Cluster> {
+  cluster = await createCluster({
+    ...loopbackOptions(name, group, isDelayed ? DELAYED : undefined),
+    secret: SECRET,
+    sessions: sessionsIn(home, redisPort),
+  })
   return cluster
 }
 

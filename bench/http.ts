@@ -1,230 +1,153 @@
-import { setTimeout as delay } from 'node:timers/promises'
 import {
   type Bench,
   type BenchOptions,
   type BenchResult,
-  find,
   medianRows,
-  percentile,
+  pairedRatio,
   type Row,
-  ratio,
   type Target,
 } from './bench.js'
-import type { LoadOrders } from './http-load.js'
-import type { HttpServerConfig, HttpServerOrders, HttpStack } from './http-server.js'
-import { loopbackGroup } from './loopback.js'
-import { RedisProcess } from './redis-process.js'
-import { cpuMsOf, Worker } from './worker.js'
+import { delayLine } from './delay-line.js'
+import type { LoadRun } from './http-load.js'
+import type { SideConfig, SideOrders } from './http-side.js'
+import { STACKS, type Stack, serverOf } from './http-stacks.js'
+import { Worker } from './worker.js'
 
-type Framework = HttpServerConfig['framework']
-const FRAMEWORKS: readonly Framework[] = ['express', 'fastify']
-const STACKS: readonly HttpStack[] = ['none', 'memory', 'store', 'middleware', 'drop-in', 'redis']
-const PATHS = ['read', 'write'] as const
-const NODES = [1, 3, 4]
-/** Requests per second of all clients, beside as many as they can. */
-const RATES = [500, 2_000]
-const SECONDS_AT_RATE = 3
-const CONNECTIONS = 32
-const SESSIONS = 1_024
-const REQUESTS = 6_000
-const INSTALL = 'npm install --no-save fastify @fastify/cookie @fastify/session connect-redis redis'
-const NO_REDIS = 'not installed: redis-server (Debian: apt-get install redis-server)'
+const FRAMEWORKS = ['express', 'fastify'] as const
+const NETWORKS = ['loopback', '1ms'] as const
+const PATHS = ['/read', '/write']
+const SMALL = 1_000
+const LARGE = 16_000
+const REQUESTS = 2_000
+/** Turns are short, so that a stack and the one it is compared with meet the same disturbances. */
+const TURNS_PER_PASS = 5
+/** A server with more code needs longer until the engine has compiled it. */
+const WARM_TURNS = 8
+/** Requests per second at which latency is measured. Under full load it would be mostly the time in queues. */
+const LIGHT_RATE = 500
 
-/** The servers that share one kind of session, with a load generator of their own. */
-interface Side {
-  readonly stack: HttpStack
-  readonly servers: readonly Worker<HttpServerOrders>[]
-  readonly load: Worker<LoadOrders>
-  /** Set if the sessions lie there. */
-  readonly redis: RedisProcess | undefined
-  readonly missing: string | undefined
-}
+/** What all stacks of one comparison share. */
+type Case = Pick<SideConfig, 'framework' | 'nodes' | 'bytes'> & { readonly network: (typeof NETWORKS)[number] }
 
-/** What clients ask for. Without a rate, each asks again as soon as it has its answer. */
-interface Traffic {
-  readonly path: (typeof PATHS)[number] | 'mixed'
-  readonly requests: number
-  readonly rate?: number
-}
+const RATIOS = [
+  { key: 'perSecondRatio', of: 'perSecond', title: 'requests, of redis', unit: 'x', better: 'more' },
+  { key: 'cpuRatio', of: 'cpuUs', title: 'CPU, of redis', unit: 'x', better: 'less' },
+  { key: 'p50Ratio', of: 'p50Ms', title: 'p50, of redis', unit: 'x', better: 'less' },
+] as const
 
 /** What sessions cost a web server. */
 export const http: Bench = {
   name: 'http',
   title: 'Sessions over HTTP',
   describe:
-    'Keep-alive clients (32 connections, 1,024 sessions of ten strings of 100 characters) in a process of their own; ' +
-    'read looks at the session, write counts in it, and every fifth request of mixed is a write. none: no session at all; ' +
-    'memory: express-session or @fastify/session with their MemoryStore; store: the same with our store; redis: the same ' +
-    'with connect-redis; middleware: ours; drop-in: tribeline/express-session. ' +
-    'CPU is that of all server processes and of Redis, without the clients. On ' +
-    'several nodes each connection stays with one, and a write waits until another node has applied it. Every answer is ' +
-    'checked.',
+    'Keep-alive clients (32 connections, 1,024 sessions of ten strings) stay with their server. read looks at the session, ' +
+    'write counts in it, and every fifth request of mixed is a write. none: no session; memory: express-session or ' +
+    '@fastify/session with their MemoryStore; redis: the same with connect-redis; redis-tls: that with TLS and a replica; ' +
+    "store: the same with our store; drop-in: tribeline/express-session; backup: that with manager: 'backup'; middleware: " +
+    'ours. Our members encrypt, and a write waits until another one has applied it. CPU is that of all servers and of ' +
+    'Redis. A ratio is the median of all turns, with the quartiles in brackets. Every answer is checked.',
   measures: [
     { key: 'perSecond', title: 'requests', unit: '1/s', better: 'more' },
     { key: 'cpuUs', title: 'CPU per request', unit: 'µs CPU', better: 'less' },
     { key: 'p50Ms', title: 'p50', unit: 'ms', better: 'less' },
     { key: 'p99Ms', title: 'p99', unit: 'ms', better: 'less' },
+    ...RATIOS,
   ],
-  charts: [
-    ...FRAMEWORKS.map(framework => ({
-      title: `Server CPU per request, ${framework}`,
-      kind: 'bars' as const,
-      x: 'stack',
-      series: ['nodes', 'request'],
-      y: 'cpuUs',
-      where: { framework: [framework] },
-    })),
-    {
-      title: 'Requests per second, one node',
-      kind: 'bars',
-      x: 'stack',
-      series: ['framework', 'request'],
-      y: 'perSecond',
-      where: { nodes: [1] },
-    },
-  ],
+  charts: FRAMEWORKS.map(framework => ({
+    title: `Requests per second with ${framework}, as a multiple of connect-redis`,
+    kind: 'bars',
+    x: 'stack',
+    series: ['request', 'bytes', 'nodes'],
+    y: 'perSecondRatio',
+    where: { framework: [framework], load: ['full'] },
+  })),
   run,
 }
 
-async function run({ quick, passes, pick, pickNumbers, progress }: BenchOptions): Promise<BenchResult> {
-  const frameworks = pick('framework', FRAMEWORKS) ?? FRAMEWORKS
-  const stacks = pick('stack', STACKS) ?? STACKS
-  const sizes = pickNumbers('nodes') ?? (quick ? [1] : NODES)
+async function run(options: BenchOptions): Promise<BenchResult> {
+  const turns: Row[] = []
+  for (const one of casesOf(options)) turns.push(...(await measure(one, options)))
+  return { rows: medianRows(turns).map(row => withRatios(row, turns)), targets: targets(turns) }
+}
+
+function* casesOf({ quick, pick, pickNumbers }: BenchOptions): Iterable<Case> {
+  for (const framework of pick('framework', FRAMEWORKS) ?? (['express'] as const)) {
+    for (const nodes of pickNumbers('nodes') ?? [quick ? 2 : 3]) {
+      for (const network of pick('network', NETWORKS) ?? NETWORKS) {
+        const sizes = pickNumbers('bytes') ?? (quick || network === '1ms' ? [SMALL] : [SMALL, LARGE])
+        for (const bytes of sizes) yield { framework, nodes, network, bytes }
+      }
+    }
+  }
+}
+
+/** Runs all stacks side by side. Returns a row for each turn. */
+async function measure(one: Case, { quick, passes, pick, pickNumbers, progress }: BenchOptions): Promise<Row[]> {
+  const isDelayed = one.network === '1ms'
+  const line = isDelayed ? delayLine(1) : { launcher: [] }
+  if ('missing' in line) return [{ labels: one, values: {}, note: line.missing }]
   const requests = pickNumbers('requests')?.[0] ?? (quick ? 200 : REQUESTS)
-  const rates = pickNumbers('rate') ?? (quick ? [] : RATES)
-  const full = PATHS.map((path): Traffic => ({ path, requests }))
-  const steady = rates.map((rate): Traffic => ({ path: 'mixed', requests: rate * SECONDS_AT_RATE, rate }))
-  const redis = stacks.includes('redis') ? await RedisProcess.start() : undefined
-  const all: Row[] = []
+  const full = PATHS.map((path): LoadRun => ({ path, requests }))
+  const runs: LoadRun[] = [
+    ...(isDelayed ? PATHS.map(path => ({ path, requests: Math.ceil(requests / 20), rate: LIGHT_RATE })) : full),
+    ...(pickNumbers('rate') ?? []).map(rate => ({ path: '/mixed', requests: rate, rate })),
+  ]
+  const rows: Row[] = []
+  const workers: Worker<SideOrders>[] = []
+  const sides: { stack: Stack; side: Worker<SideOrders> }[] = []
   try {
-    for (const nodes of sizes) {
-      for (const framework of frameworks) {
-        progress(`http ${framework}, ${nodes} nodes: starting`)
-        const workers: { stop(): Promise<void> }[] = []
-        try {
-          const possible = stacks.filter(stack => stack !== 'drop-in' || framework === 'express')
-          const sides = await Promise.all(possible.map(stack => start({ framework, stack, nodes }, redis, workers)))
-          for (const side of sides) await warm(side, requests)
-          for (let pass = 0; pass < passes; pass++) {
-            progress(`http ${framework}, ${nodes} nodes: pass ${pass + 1}`)
-            for (const traffic of nodes === 1 ? full : [...full, ...steady]) {
-              const { path, rate = 'full' } = traffic
-              for (const side of sides) {
-                all.push({
-                  labels: { framework, nodes, load: rate, request: path, stack: side.stack },
-                  ...(await measure(side, traffic)),
-                })
-              }
-            }
-          }
-        } finally {
-          await Promise.all(workers.map(worker => worker.stop()))
+    for (const stack of pick('stack', STACKS) ?? STACKS) {
+      if (serverOf(stack).stack === 'drop-in' && one.framework !== 'express') continue
+      progress(`http ${Object.values(one).join(' ')}: starting ${stack}`)
+      const side = new Worker<SideOrders>('http-side.js', [], line.launcher)
+      workers.push(side)
+      const missing = await side.ask('start', { ...one, stack, isDelayed })
+      if (missing === undefined) sides.push({ stack, side })
+      else rows.push({ labels: { ...one, stack }, values: {}, note: missing })
+    }
+    for (let turn = 0; turn < (quick ? 0 : WARM_TURNS); turn++) {
+      for (const run of full) await Promise.all(sides.map(({ side }) => side.ask('measure', run)))
+    }
+    for (let turn = 0; turn < (quick ? 1 : passes * TURNS_PER_PASS); turn++) {
+      progress(`http ${Object.values(one).join(' ')}: turn ${turn + 1}`)
+      for (const run of runs) {
+        for (const { stack, side } of turn % 2 === 0 ? sides : sides.toReversed()) {
+          const labels = { ...one, load: run.rate ?? 'full', request: run.path.slice(1), stack }
+          rows.push({ labels, ...(await side.ask('measure', run)) })
         }
       }
     }
   } finally {
-    await redis?.stop()
+    await Promise.allSettled(workers.map(side => side.ask('stop', undefined).finally(() => side.stop())))
   }
-  const rows = medianRows(all)
-  return { rows, targets: targets(rows) }
+  return rows
 }
 
-/** All processes it starts are in `workers`, also when it fails. */
-async function start(
-  { framework, stack, nodes }: { framework: Framework; stack: HttpStack; nodes: number },
-  redis: RedisProcess | undefined,
-  workers: { stop(): Promise<void> }[],
-): Promise<Side> {
-  const load = new Worker<LoadOrders>('http-load.js')
-  workers.push(load)
-  const home = stack === 'redis' ? redis : undefined
-  if (stack === 'redis' && home === undefined) return { stack, servers: [], load, redis: home, missing: NO_REDIS }
-  const servers = Array.from({ length: nodes }, () => new Worker<HttpServerOrders>('http-server.js'))
-  workers.push(...servers)
-  const group = loopbackGroup(nodes)
-  const ports: number[] = []
-  for (const [index, server] of servers.entries()) {
-    const config = { framework, stack, name: `node${index}`, group, redisPort: home?.port ?? 0 }
-    const started = await server.ask('start', config)
-    if ('missing' in started) {
-      return { stack, servers, load, redis: home, missing: `not installed: ${started.missing}; ${INSTALL}` }
-    }
-    ports.push(started.port)
+function withRatios(row: Row, turns: readonly Row[]): Row {
+  const values = { ...row.values }
+  const spreads = { ...row.spreads }
+  for (const { key, of } of RATIOS) {
+    const { measured, spread } = pairedRatio(turns, row.labels, { stack: 'redis' }, of)
+    if (spread === undefined || (of === 'perSecond' && row.labels.load !== 'full')) continue
+    values[key] = measured
+    if (row.labels.stack !== 'redis') spreads[key] = spread
   }
-  await load.ask('prepare', { ports, connections: CONNECTIONS, sessions: SESSIONS })
-  if (stack === 'store' || stack === 'middleware' || stack === 'drop-in') {
-    const members = await Promise.all(servers.map(server => server.ask('members', undefined)))
-    if (members.some(count => count !== nodes - 1)) throw new Error(`Members see ${members} others of ${nodes - 1}`)
-  }
-  return { stack, servers, load, redis: home, missing: undefined }
+  return { ...row, values, spreads }
 }
 
-/** Warms up the servers in turn. A server with more code needs longer until the engine has compiled it. */
-const WARM_ROUNDS = 3
-
-async function warm(side: Side, requests: number): Promise<void> {
-  if (side.missing !== undefined) return
-  for (let round = 0; round < WARM_ROUNDS; round++) {
-    for (const path of PATHS) await side.load.ask('run', { path: `/${path}`, requests })
-  }
-}
-
-async function measure(side: Side, { path, requests, rate }: Traffic): Promise<Omit<Row, 'labels'>> {
-  if (side.missing !== undefined) return { values: {}, note: side.missing }
-  const processes = side.redis === undefined ? side.servers : [...side.servers, side.redis]
-  // What the side before has left behind settles first.
-  await delay(50)
-  const before = await cpuMsOf(processes)
-  const { elapsedMs, wrong, waits } = await side.load.ask('run', { path: `/${path}`, requests, rate })
-  const usedMs = (await cpuMsOf(processes)) - before
-  return {
-    values: {
-      perSecond: (requests * 1_000) / elapsedMs,
-      cpuUs: (usedMs * 1_000) / requests,
-      p50Ms: percentile(waits, 0.5),
-      p99Ms: percentile(waits, 0.99),
-    },
-    ...(wrong > 0 ? { note: `${wrong} wrong answers` } : {}),
-  }
-}
-
-function targets(rows: readonly Row[]): Target[] {
-  const value = (framework: Framework, request: string, stack: HttpStack, key: string): number | null =>
-    find(rows, { framework, nodes: 1, request, stack }, key)
-  const against = (framework: Framework, request: string, a: HttpStack, b: HttpStack, key: string): number | null =>
-    ratio(value(framework, request, a, key), value(framework, request, b, key))
-  return [
-    ...PATHS.flatMap((path): Target[] => [
-      {
-        what: `express-session, our store against MemoryStore, CPU, ${path}`,
-        wanted: { atMost: 1.1 },
-        unit: 'x',
-        measured: against('express', path, 'store', 'memory', 'cpuUs'),
-      },
-      {
-        what: `express-session, our store against connect-redis, requests, ${path}`,
-        wanted: { atLeast: 1.1 },
-        unit: 'x',
-        measured: against('express', path, 'store', 'redis', 'perSecond'),
-      },
-      {
-        what: `tribeline/express-session against our middleware, CPU, ${path}`,
-        wanted: { atMost: 1.05 },
-        unit: 'x',
-        measured: against('express', path, 'drop-in', 'middleware', 'cpuUs'),
-      },
-    ]),
-    {
-      what: 'our middleware on Express against no session, CPU, read',
-      wanted: { atMost: 1.4 },
+function targets(turns: readonly Row[]): Target[] {
+  return ['read', 'write'].flatMap(request => {
+    const usual = { framework: 'express', nodes: 3, network: 'loopback', bytes: SMALL, request, stack: 'drop-in' }
+    const target = (what: string, wanted: Target['wanted'], key: string, labels: Row['labels']): Target => ({
+      what: `tribeline/express-session against connect-redis, ${request}, ${what}`,
+      wanted,
       unit: 'x',
-      measured: against('express', 'read', 'middleware', 'none', 'cpuUs'),
-    },
-    {
-      what: 'our middleware on Fastify against no session, CPU, read',
-      wanted: { atMost: 2 },
-      unit: 'x',
-      measured: against('fastify', 'read', 'middleware', 'none', 'cpuUs'),
-    },
-  ]
+      ...pairedRatio(turns, { ...usual, ...labels }, { stack: 'redis' }, key),
+    })
+    return [
+      target('requests with 1 KB', { atLeast: request === 'read' ? 1.4 : 1.1 }, 'perSecond', {}),
+      target('requests with 16 KB', { atLeast: 2 }, 'perSecond', { bytes: LARGE }),
+      target('p50 with 1 ms between hosts', { atMost: 0.5 }, 'p50Ms', { network: '1ms' }),
+    ]
+  })
 }

@@ -42,7 +42,7 @@ const USAGE = `npm run bench -- [NAME ...] [options]
   --json           the report as JSON on stdout instead of tables
   --compare FILE   ratios to an earlier report (the output of --json)
   --html FILE      a page with charts
-  --nodes 2,4      and --bytes, --ack, --writers, --kind, ...: only these cases, where the bench has them
+  --nodes 2,4      and --bytes, --ack, --writers, --kind, --stack, --network, ...: only these cases, where the bench has them
 benches:
 ${benches.map(({ name, title }) => `  ${name.padEnd(16)} ${title}`).join('\n')}`
 

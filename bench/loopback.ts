@@ -27,10 +27,14 @@ export function loopbackGroup(nodes: number, service: LoopbackGroup['service'] =
   }
 }
 
-/** What a member of the group starts with: the product's defaults but for the addresses. */
-export function loopbackOptions(name: string, group: LoopbackGroup): ClusterOptions {
+/** What a member of the group starts with: the product's defaults but for the addresses. A static group may have other hosts. */
+export function loopbackOptions(
+  name: string,
+  group: LoopbackGroup,
+  hosts?: { readonly listen: string; readonly dial: string },
+): ClusterOptions {
   const { receiverPort, ports, multicastPort } = group
-  const members = Array.from({ length: ports }, (_, index) => `127.0.0.1:${receiverPort + index}`)
+  const members = Array.from({ length: ports }, (_, index) => `${hosts?.dial ?? '127.0.0.1'}:${receiverPort + index}`)
   return {
     name,
     group: group.group,
@@ -38,6 +42,11 @@ export function loopbackOptions(name: string, group: LoopbackGroup): ClusterOpti
       group.service === 'static'
         ? { service: 'static', members }
         : { service: 'multicast', bind: '127.0.0.1', port: multicastPort },
-    receiver: { address: '127.0.0.1', port: receiverPort, autoBind: ports },
+    receiver: {
+      address: hosts?.listen ?? '127.0.0.1',
+      ...(hosts && { announce: hosts.dial }),
+      port: receiverPort,
+      autoBind: ports,
+    },
   }
 }

@@ -65,12 +65,17 @@ export class RedisProcess {
 
   /** CPU it has used so far, in milliseconds. */
   async cpuMs(): Promise<number> {
+    const seconds = (await this.info('cpu')).matchAll(/used_cpu_(?:user|sys):([\d.]+)/g)
+    return [...seconds].reduce((sum, [, part]) => sum + Number(part) * 1_000, 0)
+  }
+
+  /** One short section of `INFO`. */
+  async info(section: string): Promise<string> {
     const socket = connect(this.port, '127.0.0.1')
     try {
-      socket.write('INFO cpu\r\n')
+      socket.write(`INFO ${section}\r\n`)
       const [answer] = await once(socket, 'data')
-      const seconds = String(answer).matchAll(/used_cpu_(?:user|sys):([\d.]+)/g)
-      return [...seconds].reduce((sum, [, part]) => sum + Number(part) * 1_000, 0)
+      return String(answer)
     } finally {
       socket.destroy()
     }

@@ -8,6 +8,7 @@ import {
   type Measure,
   type Row,
   type Series,
+  type Spread,
   type Target,
   type Unit,
 } from './bench.js'
@@ -102,7 +103,7 @@ export function rowsOf({ rows, measures }: Pick<ReportPart, 'rows' | 'measures'>
   const shown = measured({ rows, measures })
   return rows.map(row => [
     ...labels.map(label => String(row.labels[label] ?? '')),
-    ...shown.map(({ key }) => figure(row.values[key] ?? null)),
+    ...shown.map(({ key }) => withSpread(row.values[key] ?? null, row.spreads?.[key])),
     ...(rows.some(({ note }) => note !== undefined) ? [row.note ?? ''] : []),
   ])
 }
@@ -118,6 +119,11 @@ export function figure(value: number | null): string {
   const size = Math.abs(value)
   if (size >= 100 || Number.isInteger(value)) return Math.round(value).toLocaleString('en')
   return size >= 10 ? value.toFixed(1) : size >= 0.1 ? value.toFixed(2) : value.toPrecision(2)
+}
+
+/** `1.40 (1.31–1.52)`. */
+export function withSpread(value: number | null, spread: Spread | undefined): string {
+  return spread === undefined ? figure(value) : `${figure(value)} (${spread.map(figure).join('–')})`
 }
 
 /** `reached`, `missed` or `not measured`. */
@@ -148,7 +154,7 @@ function targetTable(targets: readonly Target[]): string {
   const rows = targets.map(target => [
     target.what,
     wish(target),
-    figure(target.measured),
+    withSpread(target.measured, target.spread),
     verdict(target),
     target.note ?? '',
   ])

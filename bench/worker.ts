@@ -63,10 +63,12 @@ export class Worker<T extends Orders<T>> {
   /** Called for messages of the process that are not answers. */
   onTold: (what: unknown) => void = () => {}
 
-  /** Starts `file`, a compiled file of this folder. */
-  constructor(file: string, flags: readonly string[] = []) {
+  /** Starts `file`, a compiled file of this folder. `launcher`: a command that replaces itself with Node. */
+  constructor(file: string, flags: readonly string[] = [], launcher: readonly string[] = []) {
+    const [execPath, ...execArgv] = [...launcher, process.execPath, ...process.execArgv, ...flags]
     const child = fork(fileURLToPath(new URL(file, import.meta.url)), [], {
-      execArgv: [...process.execArgv, ...flags],
+      execPath,
+      execArgv,
       env: { ...process.env, NODE_ENV: 'production' },
     })
     this.#child = child
