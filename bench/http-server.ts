@@ -15,6 +15,7 @@ import { clusterSession } from '../lib/http/adapters/node.js'
 import { TribelineStore } from '../lib/http/express.js'
 import dropIn from '../lib/http/express-session.js'
 import { FastifySessionStore, fastifySession } from '../lib/http/fastify.js'
+import { toDictionaryMode } from '../lib/http/requests/dictionary-mode.js'
 import { type Cluster, createCluster, type SessionsOptions } from '../lib/index.js'
 import { DELAYED } from './delay-line.js'
 import { certificate } from './http-stacks.js'
@@ -36,6 +37,8 @@ export interface HttpServerConfig {
   readonly group: LoopbackGroup
   readonly redisPort: number
   readonly isRedisEncrypted?: boolean
+  /** Whether Express gets the trick that our middleware applies to it. */
+  readonly isTuned?: boolean
   /** Whether Redis and the other members are behind the delay line. */
   readonly isDelayed?: boolean
   /** Where our sessions lie. Default: in the memory of all members. */
@@ -114,6 +117,12 @@ function answer(path: string, bag: Bag | undefined): { n: unknown } {
 async function expressApp(config: HttpServerConfig): Promise<Express> {
   const app = express()
   app.disable('x-powered-by')
+  if (config.isTuned) {
+    app.use((req, res, next) => {
+      toDictionaryMode(req, res)
+      next()
+    })
+  }
   if (config.stack === 'middleware') {
     app.use(clusterSession({ cluster: await join(config), secret: SECRET }))
   } else if (config.stack === 'drop-in') {

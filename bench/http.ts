@@ -43,6 +43,7 @@ export const http: Bench = {
     'Keep-alive clients (32 connections, 1,024 sessions of ten strings) stay with their server. read looks at the session, ' +
     'write counts in it, and every fifth request of mixed is a write. none: no session; memory: express-session or ' +
     '@fastify/session with their MemoryStore; redis: the same with connect-redis; redis-tls: that with TLS and a replica; ' +
+    'redis-tuned: redis, with the trick by which our middleware speeds up Express itself; ' +
     "store: the same with our store; drop-in: tribeline/express-session; backup: that with manager: 'backup'; middleware: " +
     'ours. Our members encrypt, and a write waits until another one has applied it. CPU is that of all servers and of ' +
     'Redis. A ratio is the median of all turns, with the quartiles in brackets. Every answer is checked.',
@@ -97,7 +98,7 @@ async function measure(one: Case, { quick, passes, pick, pickNumbers, progress }
   const sides: { stack: Stack; side: Worker<SideOrders> }[] = []
   try {
     for (const stack of pick('stack', STACKS) ?? STACKS) {
-      if (serverOf(stack).stack === 'drop-in' && one.framework !== 'express') continue
+      if ((serverOf(stack).stack === 'drop-in' || stack === 'redis-tuned') && one.framework !== 'express') continue
       progress(`http ${Object.values(one).join(' ')}: starting ${stack}`)
       const side = new Worker<SideOrders>('http-side.js', [], line.launcher)
       workers.push(side)

@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { InvalidStateError } from '../../errors.js'
+import { toDictionaryMode } from '../requests/dictionary-mode.js'
 import { NodeExchange } from '../requests/node-exchange.js'
 import { attach, exchangeOf, exposeSession } from '../requests/node-hooks.js'
 import { carryOut } from '../requests/node-request.js'
@@ -55,6 +56,7 @@ export function sessionOf(req: IncomingMessage): RequestSession | undefined {
 export function clusterSession(options: ClusterSessionOptions): SessionHandler {
   const gate = new SessionGate(options)
   return function handleSession(req: ConnectRequest, res, next) {
+    toDictionaryMode(req, res)
     if (exchangeOf(req) !== undefined) return next()
     const exchange = new NodeExchange(gate, req, res)
     carryOut(exchange.admit(), res, next, () => {

@@ -3,6 +3,7 @@ import { SessionUnavailableError } from '../../errors.js'
 import type { Session } from '../../session/session.js'
 import type { SessionHandler } from '../adapters/node.js'
 import { callAfter } from '../requests/after-wait.js'
+import { toDictionaryMode } from '../requests/dictionary-mode.js'
 import { attach, exchangeOf, requestAccessor } from '../requests/node-hooks.js'
 import { carryOut } from '../requests/node-request.js'
 import { endUse } from '../requests/running-uses.js'
@@ -20,6 +21,7 @@ const exposeStore = exposing('sessionStore')
 export function expressSession(options: ExpressSessionOptions): SessionHandler {
   const gate = new ExpressGate(options)
   return function session(req: IncomingMessage & { session?: unknown }, res, next) {
+    toDictionaryMode(req, res)
     if (exchangeOf(req) !== undefined || req.session) return next()
     if (typeof res.getHeaderNames !== 'function') return admitSocket(new SocketExchange(gate, req, res), res, next)
     const exchange = new ExpressExchange(gate, req, res)
