@@ -16,5 +16,6 @@ function reinsert<T extends object>(object: T, name: keyof T): void {
   // With the prototype of its class, an object is faster as it is.
   if (Object.hasOwn(Object.getPrototypeOf(object) ?? object, 'constructor')) return
   const property = Reflect.getOwnPropertyDescriptor(object, name)
-  if (property?.writable && property.enumerable && Reflect.deleteProperty(object, name)) object[name] = property.value
+  if (property?.writable && property.enumerable && Reflect.deleteProperty(object, name))
+    object[name] = property.value as T[keyof T]
 }
