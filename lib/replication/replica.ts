@@ -351,6 +351,7 @@ export class Replica implements RecordStore {
     this.#noticeStall()
     this.#copy.forgetTime()
     this.#awaitedPeers.tick()
+    if (this.#awaitedPeers.takeNews()) this.#copy.env.send('all', this.#digestExchange.digestMessage())
     this.#fence.tick()
     this.#catchUp.tick()
     this.handOver.tick()

@@ -17,6 +17,14 @@ for (const [manager, service] of [
   })
 }
 
+for (const service of ['multicast', 'static'] as const) {
+  test(`${service}: 40 members that start together are ready as early as a few`, async t => {
+    const { sim, names } = new SimulatedGroup(40, { membership: { service } })
+    await sim.started(...names)
+    t.true(sim.sim.now <= 1_200, `ready after ${sim.sim.now} ms`)
+  })
+}
+
 async function calmGroup(size: number, options: Omit<ClusterOptions, 'name'> = {}): Promise<SimulatedGroup> {
   const group = new SimulatedGroup(size, options)
   await group.start()

@@ -7,6 +7,8 @@ import type { Digest } from '../model/seen-set.js'
 const AWAIT_MS = 60_000
 /** The start is never delayed for more than this many times `discoveryTimeoutMs`. */
 const TIMEOUTS_MAX = 3
+/** A little less than the shortest start. */
+const NEWS_GAP_MS = 800
 /** A start that takes longer than this is reported. */
 const REPORT_AFTER_MS = 2_000
 
@@ -32,6 +34,9 @@ export class AwaitedPeers {
   #isReported = false
   /** What this member itself awaited in the last tick. Undefined before the first one. */
   #own: readonly string[] | undefined
+  /** Whether the others may believe that this member awaits somebody. */
+  #mayBeAwaited = true
+  #toldAtMs: number | undefined
 
   constructor(copy: LocalCopy, peers: Peers, listener: AwaitListener) {
     this.#copy = copy
@@ -67,6 +72,23 @@ export class AwaitedPeers {
       this.#isReported = true
       this.#listener('waiting', awaited)
     }
+  }
+
+  /**
+   * Call after `tick`. True if the others should be told now that the wait of this member is over. In a large group its next
+   * heartbeat comes more than a second later, and would delay the start of all.
+   */
+  takeNews(): boolean {
+    if (this.#phase !== 'joining' || this.#hasCompleteDonor) return false
+    const { seconds } = this
+    const now = this.#copy.now()
+    this.#toldAtMs ??= now
+    if (seconds > 0) this.#mayBeAwaited = true
+    // On a busy host the wait begins again with each member that appears.
+    if (seconds > 0 || !this.#mayBeAwaited || now - this.#toldAtMs < NEWS_GAP_MS) return false
+    this.#mayBeAwaited = false
+    this.#toldAtMs = now
+    return true
   }
 
   /** Call when the member starts to serve. */
