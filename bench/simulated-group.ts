@@ -18,6 +18,8 @@ export interface Received {
 export class SimulatedGroup {
   readonly sim: SimCluster<Cluster>
   readonly names: readonly string[]
+  /** The members that run another build of the library from their next start on. */
+  readonly builds: Map<string, typeof createCluster> = new Map()
   #received: Received = { messages: 0, bytes: 0, heartbeatBytes: 0 }
 
   constructor(size: number, options: Omit<ClusterOptions, 'name'> = {}, seed: number = size) {
@@ -31,7 +33,7 @@ export class SimulatedGroup {
     this.sim = new SimCluster<Cluster>({
       seed,
       launch: ({ name, runtime }) =>
-        createCluster({
+        (this.builds.get(name) ?? createCluster)({
           ...options,
           name,
           membership: { ...options.membership, members: listed.map(other => `${this.sim.host(other).address}:4000`) },

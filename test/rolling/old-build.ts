@@ -16,7 +16,7 @@ export class NoHistoryError extends Error {}
  * Takes a commit's files out of this repository's history, without touching its worktree, and compiles them with the
  * compiler and the packages of today, in a directory that goes when this process ends.
  *
- * @returns Its demo's server.
+ * @returns Its folder `dist`, with the library and the demo.
  * @throws {NoHistoryError} when the commit is not there
  */
 export async function buildOld(commit: string): Promise<string> {
@@ -36,5 +36,5 @@ export async function buildOld(commit: string): Promise<string> {
   const project = { extends: './tsconfig.json', include: ['lib', 'examples/demo'], compilerOptions: { outDir: 'dist' } }
   await writeFile(join(source, 'tsconfig.old.json'), JSON.stringify(project))
   await run(process.execPath, [join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', join(source, 'tsconfig.old.json')])
-  return join(source, 'dist/examples/demo/server.js')
+  return join(source, 'dist')
 }

@@ -93,7 +93,7 @@ async function main(): Promise<boolean> {
   const current: Stage = { name: 'this' }
   if (!values.versions) return roll([current, current], sessions, balancer)
   try {
-    const old: Stage = { name: 'old', program: await buildOld(OLD_COMMIT) }
+    const old: Stage = { name: 'old', program: `${await buildOld(OLD_COMMIT)}/examples/demo/server.js` }
     if (values.managers) return await roll([old, BACKUP, DELTA], sessions, balancer)
     const stages = values.encrypt ? [old, BOTH, ENCRYPTED, BOTH, old] : [old, current, old]
     return await roll(stages, sessions, balancer)
