@@ -5,14 +5,29 @@ import { promisify } from 'node:util'
 
 const at = path => fileURLToPath(new URL(path, import.meta.url))
 const changedMs = path => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0
-const protos = readdirSync(at('..'), { recursive: true }).filter(name => name.endsWith('.proto')).sort().map(name => at(`../${name}`))
+const protos = readdirSync(at('..'), { recursive: true })
+  .filter(name => name.endsWith('.proto'))
+  .sort()
+  .map(name => at(`../${name}`))
 const wrapper = at('generate-wrapper.txt')
 const out = at('generated/schema.js')
 
-if ([...protos, wrapper, at('generate.mjs'), at('../../package.json')].some(path => changedMs(path) >= changedMs(out))) {
+if (
+  [...protos, wrapper, at('generate.mjs'), at('../../package.json')].some(path => changedMs(path) >= changedMs(out))
+) {
   const { pbjs } = await import('protobufjs-cli')
   const unused = ['create', 'verify', 'convert', 'delimited', 'typeurl'].map(name => `--no-${name}`)
-  const compile = (...flags) => promisify(pbjs.main)(['--target=static-module', '--force-number', '--null-semantics', '--es6', `--out=${out}`, ...unused, ...flags, ...protos])
+  const compile = (...flags) =>
+    promisify(pbjs.main)([
+      '--target=static-module',
+      '--force-number',
+      '--null-semantics',
+      '--es6',
+      `--out=${out}`,
+      ...unused,
+      ...flags,
+      ...protos,
+    ])
   mkdirSync(at('generated'), { recursive: true })
   // It writes the types only with its own wrapper, and from the comments.
   await compile('--wrap=esm', '--dts')
