@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { missingTomcat, multicastXml, senderXml, TomcatProcess } from '../examples/tomcat/tomcat-process.js'
-import { type Bench, find, medianRows, percentile, type Row, ratio, type Target } from './bench.js'
+import { type Bench, median, medianRows, pairedRatio, percentile, type Row, type Target } from './bench.js'
 import type { LoadOrders } from './http-load.js'
 import { loopbackGroup } from './loopback.js'
 import type { TomcatOrders } from './tomcat-member.js'
@@ -10,6 +10,8 @@ const TOMCAT = { joins: 'Tomcat', beside: 'Tomcat' }
 const NODE = { joins: 'Node', beside: 'Tomcat' }
 const BACK = { joins: 'Tomcat', beside: 'Node' }
 const WRITERS = 16
+/** The median of short turns leaves out the pauses of the first Tomcat's garbage collector. */
+const TURNS = 7
 
 type Values = Row['values']
 
@@ -66,8 +68,7 @@ export const tomcat: Bench = {
     } finally {
       await Promise.all([first.stop(), second.stop()])
     }
-    const medians = medianRows(rows)
-    return { rows: medians, targets: targetsOf(medians), versions: { Tomcat: first.version } }
+    return { rows: medianRows(rows), targets: targetsOf(rows), versions: { Tomcat: first.version } }
   },
 }
 
@@ -76,7 +77,7 @@ function targetsOf(rows: readonly Row[]): Target[] {
     what,
     wanted,
     unit: 'x',
-    measured: ratio(find(rows, labels, key), find(rows, TOMCAT, key)),
+    ...pairedRatio(rows, labels, TOMCAT, key),
   })
   return [
     target('time of the take-over, Node to Tomcat', NODE, 'takeOverMs', { atMost: 1.5 }),
@@ -119,6 +120,7 @@ async function withNode(java: TomcatProcess, use: (joined: Values) => Promise<un
 async function writes({ httpPort }: TomcatProcess, requests: number): Promise<Values> {
   const load = new Worker<LoadOrders>('http-load.js')
   const run = async (connections: number, count: number) => {
+    await load.ask('close', undefined)
     await load.ask('prepare', { ports: [httpPort], connections, sessions: connections })
     const result = await load.ask('run', { path: '/write', requests: count })
     if (result.wrong > 0) throw new Error(`${result.wrong} responses were wrong`)
@@ -127,9 +129,10 @@ async function writes({ httpPort }: TomcatProcess, requests: number): Promise<Va
   try {
     // The new member compiles its code first.
     await run(WRITERS, requests)
-    const { elapsedMs } = await run(WRITERS, requests / 2)
+    const rates: number[] = []
+    while (rates.length < TURNS) rates.push(((requests / 10) * 1_000) / (await run(WRITERS, requests / 10)).elapsedMs)
     const { waits } = await run(1, requests / 10)
-    return { perSecond: (requests / 2 / elapsedMs) * 1_000, writeMs: percentile(waits, 0.5) }
+    return { perSecond: median(rates), writeMs: percentile(waits, 0.5) }
   } finally {
     await load.stop()
   }

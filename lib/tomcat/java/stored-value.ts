@@ -5,8 +5,9 @@ import { JavaWriter } from './stream-writer.js'
 import type { JavaNode } from './tree.js'
 
 const VALUE_BYTES_MAX = 64 * 2 ** 20
+const STREAM_HEAD = '\xac\xed\x00\x05'
 /** A stream with one string begins with this and its length. Such values are common, and need no copy. */
-const STRING_HEAD = '\xac\xed\x00\x05\x74'
+const STRING_HEAD = `${STREAM_HEAD}\x74`
 
 /** A Java stream with one object. It is kept as Latin-1 text, which needs less memory than a Buffer and cannot change. */
 export type StoredValue = string & { readonly isJavaStream: true }
@@ -18,6 +19,11 @@ export function store(node: JavaNode): StoredValue {
     return (STRING_HEAD + String.fromCharCode(text.length >> 8, text.length & 0xff) + text) as StoredValue
   }
   return new JavaWriter(VALUE_BYTES_MAX).write(node).done().toString('latin1') as StoredValue
+}
+
+/** As {@link store}, for the bytes of `JavaReader.wholeObject`. */
+export function storeBytes(bytes: Buffer): StoredValue {
+  return (STREAM_HEAD + bytes.toString('latin1')) as StoredValue
 }
 
 /** The reverse of {@link store}. The limit of values was checked when the object arrived. */

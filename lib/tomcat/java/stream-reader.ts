@@ -31,6 +31,8 @@ export class JavaReader {
   readonly #unfinished = new Set<JavaClass>()
   /** The last class that may have skipped its fields, which no reader can know without the class. */
   #suspect: string | undefined
+  /** Where the last object began, if no other stands before it. */
+  #firstAt: number | undefined
 
   constructor(bytes: Buffer, valuesMax: number = VALUES_MAX) {
     this.#input = new ByteReader(bytes)
@@ -42,10 +44,16 @@ export class JavaReader {
     return this.#input.left === 0
   }
 
+  /** The bytes of the object that was just read, if it cannot refer to an earlier one. */
+  get wholeObject(): Buffer | undefined {
+    return this.#firstAt === undefined ? undefined : this.#input.source.subarray(this.#firstAt, this.#input.at)
+  }
+
   /** The next object. Undefined if Java could not write it. */
   object(): JavaNode | undefined {
     try {
       this.#skipResets()
+      this.#firstAt = this.#handles.length === 0 ? this.#input.at : undefined
       return this.#node(0)
     } catch (error) {
       if (error instanceof Aborted) return undefined

@@ -129,6 +129,11 @@ export function valuesOf(object: JavaObject): Map<string, JavaFieldValue> {
   return values
 }
 
+/** The value of a field that the object's own class declares. */
+export function ownValue({ type, parts }: JavaObject, name: string): JavaFieldValue | undefined {
+  return parts.at(-1)?.values[type.fields.findIndex(field => field.name === name)]
+}
+
 /** Whether something is an instance of exactly this class. */
 export function isInstance(node: unknown, name: string): node is JavaObject {
   return (node as JavaNode)?.kind === 'object' && (node as JavaObject).type.name === name

@@ -29,8 +29,9 @@ import { idOf } from './messages.js'
 
 /** Our reserved attributes have this prefix in Java, and are `byte[]` there. */
 const JAVA_PREFIX = 'tribeline.'
+const ANONYMOUS_FIELDS: readonly string[] = [PUBLIC_ID, CREATED, MAX_INACTIVE]
 /** The reserved attributes for which Tomcat has a field of its own. */
-const FIELDS: readonly string[] = [PUBLIC_ID, CREATED, MAX_INACTIVE, PRINCIPAL, ROLES]
+const FIELDS: readonly string[] = [...ANONYMOUS_FIELDS, PRINCIPAL, ROLES]
 const CACHE = { max: 20_000, maxSize: 16 * 2 ** 20 }
 const INT_MAX = 2 ** 31 - 1
 /** All versions of Tomcat read it. The fields that it lacks become null. */
@@ -68,7 +69,10 @@ export class Attributes {
 
   /** The names that may have a value. */
   names(session: JavaSession): string[] {
-    return [...FIELDS, ...[...session.attributes.keys()].map(ourName)]
+    const mayHaveLogin = session.principal !== undefined || this.#deps.principalOf !== undefined
+    const names = (mayHaveLogin ? FIELDS : ANONYMOUS_FIELDS).slice()
+    for (const name of session.attributes.keys()) names.push(ourName(name))
+    return names
   }
 
   /** The names whose value these actions may change. */
@@ -83,7 +87,7 @@ export class Attributes {
   }
 
   get(session: JavaSession, name: string): Uint8Array | undefined {
-    if (name === PUBLIC_ID) return encodeText(idOf(session.fullId))
+    if (name === PUBLIC_ID) return Buffer.from(idOf(session.fullId))
     if (name === CREATED) return writeNumber(session.createdAtMs)
     if (name === MAX_INACTIVE) return writeInterval(session.maxIdleSeconds)
     if (name === ROLES) return writeRoles(loginIn(session).roles)

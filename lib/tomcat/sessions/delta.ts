@@ -1,6 +1,6 @@
 import type { Buffer } from 'node:buffer'
 import { ByteWriter, UnreadableError } from '../bytes.js'
-import { restore, type StoredValue, store } from '../java/stored-value.js'
+import { restore, type StoredValue, store, storeBytes } from '../java/stored-value.js'
 import { JavaReader, readUtf } from '../java/stream-reader.js'
 import { JavaWriter, writeUtf } from '../java/stream-writer.js'
 import type { JavaClass, JavaNode } from '../java/tree.js'
@@ -46,7 +46,7 @@ export function encodeDelta(fullId: string, actions: readonly Action[]): Buffer 
 /** The reverse of {@link encodeDelta}. Throws an UnreadableError. */
 export function decodeDelta(data: Buffer): Action[] {
   const reader = new JavaReader(data)
-  const keep = keeperFor(data)
+  const keep = keeperFor(reader, data.length)
   const actions: Action[] = []
   let block = reader.block()
   readUtf(block)
@@ -64,10 +64,13 @@ export function decodeDelta(data: Buffer): Action[] {
   return actions
 }
 
-/** Returns a function that stores the values of one stream. */
-export function keeperFor({ length }: Buffer): (node: JavaNode | undefined) => StoredValue | undefined {
+/** Returns a function that stores the object that was just read from a stream of `length` bytes. */
+export function keeperFor(reader: JavaReader, length: number): (node: JavaNode | undefined) => StoredValue | undefined {
   let bytesLeft = length * GROWTH_MAX + GROWTH_BYTES_FREE
   return node => {
+    // Most deltas have one value. Its bytes need not be written again.
+    const { wholeObject } = reader
+    if (node && wholeObject !== undefined) return storeBytes(wholeObject)
     const value = node ? store(node) : undefined
     bytesLeft -= value?.length ?? 0
     if (bytesLeft < 0) throw new UnreadableError('too many of its values share large objects')

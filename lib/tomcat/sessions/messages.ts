@@ -4,7 +4,7 @@ import { ByteWriter, UnreadableError } from '../bytes.js'
 import { defineClass, javaBytes, javaObject, javaString } from '../java/classes.js'
 import { JavaReader, readUtf } from '../java/stream-reader.js'
 import { JavaWriter, writeUtf } from '../java/stream-writer.js'
-import { bytesOf, isInstance, type JavaNode, textOf, valuesOf } from '../java/tree.js'
+import { bytesOf, isInstance, type JavaNode, ownValue, textOf } from '../java/tree.js'
 
 const STRING = 'Ljava/lang/String;'
 const MESSAGE = defineClass(
@@ -66,14 +66,13 @@ export function encodeMessage({ kind, context, fullId, atMs, label, data }: Sess
 /** Undefined for other objects, such as those of FarmWarDeployer, and for unknown events. */
 export function readMessage(object: JavaNode): SessionMessage | undefined {
   if (!isInstance(object, MESSAGE.name)) return undefined
-  const values = valuesOf(object)
-  const kind = KINDS.get(values.get('mEvtType'))
-  const context = textOf(values.get('mContextName'))
-  const atMs = values.get('serializationTimestamp')
+  const kind = KINDS.get(ownValue(object, 'mEvtType'))
+  const context = textOf(ownValue(object, 'mContextName'))
+  const atMs = ownValue(object, 'serializationTimestamp')
   if (kind === undefined || context === undefined) return undefined
-  const label = textOf(values.get('uniqueId')) ?? ''
-  const fullId = checkedId(textOf(values.get('mSessionID')))
-  return { kind, context, fullId, atMs: checkedTime(atMs), label, data: bytesOf(values.get('mSession')) }
+  const label = textOf(ownValue(object, 'uniqueId')) ?? ''
+  const fullId = checkedId(textOf(ownValue(object, 'mSessionID')))
+  return { kind, context, fullId, atMs: checkedTime(atMs), label, data: bytesOf(ownValue(object, 'mSession')) }
 }
 
 /** Whether a message is about one session. The others belong to a state transfer. */

@@ -52,7 +52,7 @@ function shared<T>(make: (value: T) => JavaNode): (value: T) => JavaNode {
 /** The reverse of {@link encodeState}, one session at a time. Throws an UnreadableError. */
 export function* decodeState(data: Buffer, valuesMax?: number): Generator<SessionInState> {
   const reader = new JavaReader(data, valuesMax)
-  const keep = keeperFor(data)
+  const keep = keeperFor(reader, data.length)
   const missing = (what: string): never => {
     throw reader.failure(`${what} of a session is missing`)
   }

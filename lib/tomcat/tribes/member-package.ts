@@ -65,9 +65,8 @@ export class SenderDecoder {
   decode(bytes: Buffer): TribesMember {
     const last = this.#last
     if (last?.bytes.length === bytes.length) {
-      const aliveMs = bytes.readBigInt64BE(ALIVE_AT)
-      last.bytes.writeBigInt64BE(aliveMs, ALIVE_AT)
-      if (last.bytes.equals(bytes)) return { ...last.member, aliveMs: Number(aliveMs) }
+      for (let at = ALIVE_AT; at < ALIVE_AT + 8; at++) last.bytes[at] = bytes[at] as number
+      if (last.bytes.equals(bytes)) return { ...last.member, aliveMs: Number(bytes.readBigInt64BE(ALIVE_AT)) }
     }
     this.#last = { member: decodeMember(bytes), bytes: Buffer.from(bytes) }
     return this.#last.member

@@ -1,10 +1,11 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { defineClass, javaObject, javaString } from '../../../lib/tomcat/java/classes.js'
+import { box, defineClass, javaList, javaObject, javaString } from '../../../lib/tomcat/java/classes.js'
 import { encodeUtf } from '../../../lib/tomcat/java/modified-utf8.js'
 import { restore, store } from '../../../lib/tomcat/java/stored-value.js'
 import { JavaReader } from '../../../lib/tomcat/java/stream-reader.js'
 import { type JavaObject, textOf, valuesOf } from '../../../lib/tomcat/java/tree.js'
+import { actionOf, decodeDelta, encodeDelta } from '../../../lib/tomcat/sessions/delta.js'
 
 test('every string is stored as the stream that Java would write', t => {
   const edges = fc.constantFrom('\0', 'é', '\ud800', 'a'.repeat(200), 'a'.repeat(65_535), 'a'.repeat(65_536))
@@ -23,4 +24,15 @@ test('two versions of a class with one name and serialVersionUID are not mixed u
     const cart = javaObject(defineClass('shop.Cart', '1', { [field]: 'I' }), { values: [7] })
     t.deepEqual([...valuesOf(restore(store(cart)) as JavaObject)], [[field, 7]])
   }
+})
+
+test('a value of a delta is stored alike, whether it is the first one or refers to earlier ones', t => {
+  const number = box('int', 7)
+  const values = [number, javaList([number, javaString('a'), number]), javaString('é'), box('long', 7n)].map(store)
+  fc.assert(
+    fc.property(fc.shuffledSubarray(values), chosen => {
+      const actions = chosen.map((value, at) => actionOf('attribute', value, `name${at}`))
+      t.deepEqual(decodeDelta(encodeDelta('ID', actions)), actions)
+    }),
+  )
 })
