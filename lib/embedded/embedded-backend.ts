@@ -87,6 +87,7 @@ export class EmbeddedBackend implements SessionBackend {
       local: deps.localIndex,
       isPartitioned: () => this.#partitioned !== undefined,
       isCovered: () => !this.#isClosed && !this.#start.isInDoubt() && this.topology.isCovered,
+      hasLostReplica: () => !this.#isPartitioning && this.#split.hasLostMember,
       layout: () => this.topology.layout,
     })
     this.freshness = new CompositeFreshness({

@@ -31,6 +31,8 @@ export interface MemberIndexDeps {
   isPartitioned(): boolean
   /** Whether the present members together have all sessions. */
   isCovered(): boolean
+  /** Whether a member that is out of sight may still show fully replicated sessions. */
+  hasLostReplica(): boolean
   /** Changes when a partition gets other owners. A scan could miss such a partition. */
   layout(): number
 }
@@ -88,10 +90,10 @@ export class MemberIndex implements SessionIndex {
   }
 
   revoke(principal: string, except: SparedSession | undefined, send: WriteOptions): void {
-    const { local, isCovered } = this.#deps
+    const { local, isCovered, hasLostReplica } = this.#deps
     const settled = (receipt: SendReceipt): void => {
       // The receipt counts only present members. An owner that is cut off still shows its sessions.
-      const mayMiss = receipt.outcome === 'met' && receipt.wanted > 0 && !isCovered()
+      const mayMiss = receipt.outcome === 'met' && receipt.wanted > 0 && (!isCovered() || hasLostReplica())
       send.settled?.(mayMiss ? { ...receipt, outcome: 'unknown' } : receipt)
     }
     local.revoke(principal, except, { ...send, settled })

@@ -30,14 +30,19 @@ export class SplitCheck {
     )
   }
 
+  /** Whether a member was taken for dead whose process may still run. */
+  get hasLostMember(): boolean {
+    this.#forgetDead()
+    return this.#lostAtMs.size > 0
+  }
+
   /** It pings the present members, because failure detection notices a cut only after seconds. */
   async mayBeSplit(): Promise<boolean> {
     const { faulty } = await new Promise<SendReceipt>(resolve =>
       this.#ping.send(Uint8Array.of(0), { ack: 'received', timeoutMs: RESPONSE_MS }, resolve),
     )
-    this.#forgetDead()
     // A member of an earlier release rejects the ping, which is a response too.
-    return this.#lostAtMs.size > 0 || faulty.some(({ reason }) => reason !== 'rejected')
+    return this.hasLostMember || faulty.some(({ reason }) => reason !== 'rejected')
   }
 
   #forgetDead(): void {

@@ -259,7 +259,9 @@ export function backendSuite(test: Register, setUp: SetUp): void {
         await t.throwsAsync(group.settled<unknown>(call()), UNAVAILABLE)
     }
     t.is((await group.settled(b.users.listSessions('ann'))).isComplete, hasAll)
-    t.not(await group.settled(b.users.endAll('ann').then(({ outcome }) => outcome, String)), 'met')
+    // A member with all sessions goes on showing them while it is cut off.
+    for (const { users } of hasAll ? [b, a] : [b])
+      t.not(await group.settled(users.endAll('ann').then(({ outcome }) => outcome, String)), 'met')
   })
 
   if (kind !== 'redis') {
