@@ -7,6 +7,8 @@ import type { Introductions } from './introductions.js'
 import type { Note } from './notes.js'
 import type { PlacementRules } from './rules.js'
 
+const ASKED_MS = 8_000
+
 /** What the gossip needs from outside. */
 export interface AnnouncementGossipParts {
   readonly clock: Clock
@@ -21,8 +23,10 @@ export interface AnnouncementGossipParts {
 /** Spreads announcements, also those of members that the receiver cannot reach. */
 export class AnnouncementGossip {
   readonly #parts: AnnouncementGossipParts
-  /** On the ring: the members whose heartbeats showed other announcements since the last comparison. */
-  readonly #differing = new Set<Member>()
+  /** On the ring: the hashes in the heartbeats that came since the last comparison. */
+  readonly #hashes = new Map<Member, Buffer>()
+  /** Members that have not acknowledged a question yet, and until when they get no other. Each one has a long response. */
+  readonly #asked = new Map<MemberId, number>()
 
   constructor(parts: AnnouncementGossipParts) {
     this.#parts = parts
@@ -58,7 +62,7 @@ export class AnnouncementGossip {
   }
 
   advertised(bytes: Uint8Array, from: Member): void {
-    if (this.advertise()?.equals(bytes) === false) this.#differing.add(from)
+    this.#hashes.set(from, Buffer.from(bytes))
   }
 
   /**
@@ -66,16 +70,29 @@ export class AnnouncementGossip {
    * too: they may not have noticed that this one had lost them.
    */
   compare(): void {
-    const { topic, announcements, introductions, random, send } = this.#parts
-    const silent = introductions.missing
-    if (silent.length > 0) {
-      this.tell([announcements.get(topic.local.id) as Announcement], silent)
-      send({ kind: 'versions', versions: announcements.versions().filter(([id]) => !silent.includes(id)) }, silent)
+    const { topic, announcements, introductions, random, clock } = this.#parts
+    const { missing } = introductions
+    const nowMs = clock.monotonic()
+    for (const [id, untilMs] of this.#asked) if (untilMs <= nowMs) this.#asked.delete(id)
+    for (const id of missing.filter(one => !this.#asked.has(one))) {
+      this.tell([announcements.get(topic.local.id) as Announcement], [id])
+      this.#ask(
+        id,
+        announcements.versions().filter(([one]) => !missing.includes(one)),
+      )
     }
-    const members = topic.isOnRing === true ? [...this.#differing] : topic.members
-    this.#differing.clear()
+    const own = this.advertise()
+    const members = own ? [...this.#hashes].flatMap(([one, hash]) => (own.equals(hash) ? [] : one)) : topic.members
+    this.#hashes.clear()
     const member = members[random.uint32() % Math.max(1, members.length)]
-    if (member !== undefined) send({ kind: 'versions', versions: announcements.versions() }, [member.id])
+    if (member !== undefined && !this.#asked.has(member.id)) this.#ask(member.id, announcements.versions())
+  }
+
+  #ask(id: MemberId, versions: ReturnType<Announcements['versions']>): void {
+    this.#asked.set(id, this.#parts.clock.monotonic() + ASKED_MS)
+    this.#parts.send({ kind: 'versions', versions }, [id], ({ outcome }) => {
+      if (outcome !== 'unknown') this.#asked.delete(id)
+    })
   }
 
   #newerThan(versions: ReadonlyMap<MemberId, number>): Announcement[] {

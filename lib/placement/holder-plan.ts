@@ -10,6 +10,7 @@ export class HolderPlan {
   readonly #present: () => readonly Announcement[]
   #holders: readonly (readonly MemberId[])[] = []
   #led: ReadonlySet<number> = new Set()
+  #held: readonly number[] = []
   /** What the plan was made from. */
   #madeFrom = ''
   #mayDiffer = true
@@ -37,6 +38,12 @@ export class HolderPlan {
     return this.#led
   }
 
+  /** The partitions that this member should hold, in ascending order. */
+  get held(): readonly number[] {
+    this.#make()
+    return this.#held
+  }
+
   #make(): void {
     if (!this.#mayDiffer) return
     this.#mayDiffer = false
@@ -49,6 +56,7 @@ export class HolderPlan {
     const ids = new Map(sorted.map(({ id, place }) => [place.name, id]))
     const places = sorted.filter(({ id, place }) => ids.get(place.name) === id).map(({ place }) => place)
     this.#holders = placement(places, this.#options).map(names => names.map(name => ids.get(name) as MemberId))
-    this.#led = new Set(this.#holders.flatMap(([primary], partition) => (primary === this.#self ? [partition] : [])))
+    this.#held = this.#holders.flatMap((ids, partition) => (ids.includes(this.#self) ? [partition] : []))
+    this.#led = new Set(this.#held.filter(partition => this.#holders[partition]?.[0] === this.#self))
   }
 }

@@ -157,13 +157,10 @@ export class PartitionedStore implements RecordStore {
 
   /** Whether this member has all partitions that it should hold. */
   get ready(): boolean {
-    const { partitions } = this
-    if (!partitions.introductions.isComplete) return false
-    for (let partition = 0; partition < partitions.options.partitions; partition++) {
-      const isMine = partitions.wanted(partition).includes(partitions.local.id)
-      if (isMine && partitions.copies.get(partition)?.isComplete !== true) return false
-    }
-    return true
+    const { introductions, copies } = this.partitions
+    return (
+      introductions.isComplete && this.partitions.held.every(partition => copies.get(partition)?.isComplete === true)
+    )
   }
 
   /** How many records of partitions that others hold are kept here. */

@@ -84,6 +84,8 @@ export class Partitions implements TopicListener {
   readonly #ticks = new Set<() => void>()
   readonly #tickMs: number
   readonly #restMaxMs: number
+  /** The numbers of all partitions. */
+  readonly #all: readonly number[]
   readonly #announcements: Announcements
   readonly #gossip: AnnouncementGossip
   readonly #doubts: Doubts
@@ -114,6 +116,7 @@ export class Partitions implements TopicListener {
     this.#tickMs = options.tickMs
     this.#restMaxMs = options.stallFenceMs / 2
     this.topic = parts.openTopic(this)
+    this.#all = Array.from({ length: parts.options.partitions }, (_, partition) => partition)
     this.#announcements = new Announcements(this.local.id)
     for (const { id } of this.topic.members) this.#announcements.meet(id)
     this.introductions = new Introductions(this.topic, this.#announcements, parts.options)
@@ -204,14 +207,11 @@ export class Partitions implements TopicListener {
 
   /** How many partitions have fewer whole copies than they should, as far as this member knows. */
   get incomplete(): number {
-    const { copiesMax } = this
-    const all = this.introductions.present
-    let incomplete = 0
-    for (let partition = 0; partition < this.options.partitions; partition++) {
-      const copies = all.filter(({ open }) => open.get(partition)?.isComplete === true).length
-      if (copies < Math.max(1, copiesMax)) incomplete++
-    }
-    return incomplete
+    const wanted = Math.max(1, this.copiesMax)
+    const copies = new Uint16Array(this.options.partitions)
+    for (const { open } of this.introductions.present)
+      open.forEach(({ isComplete }, partition) => void (isComplete && copies[partition]!++))
+    return copies.filter(count => count < wanted).length
   }
 
   /** Who should hold a partition, the primary first. */
@@ -222,6 +222,11 @@ export class Partitions implements TopicListener {
   /** The partitions of which this member should be the primary. */
   get led(): ReadonlySet<number> {
     return this.#plan.led
+  }
+
+  /** The partitions that this member should hold, in ascending order. */
+  get held(): readonly number[] {
+    return this.#plan.held
   }
 
   /** Changes this member's share of the partitions. */
@@ -373,11 +378,13 @@ export class Partitions implements TopicListener {
     else if (note.kind === 'announcements') {
       if (note.all.some(({ id }) => id === from.id)) this.introductions.heard(from.id)
       const others = note.all.filter(({ id }) => id !== this.local.id)
+      const before = others.flatMap(({ id }) => this.#announcements.get(id) ?? [])
       const news = others.filter(one => this.introductions.agrees(one) && this.#announcements.learn(one, this.nowMs))
       if (news.length === 0) return 'applied'
       this.#doubts.update()
       this.#plan.changed()
-      this.#introduce()
+      const both = [...before, ...news]
+      this.#introduce(partition => both.some(({ open }) => open.has(partition)))
     } else {
       for (const [partition, openedAtMs, bytes] of note.hashes)
         this.copies.get(partition)?.topic.advertised(bytes, from, openedAtMs)
@@ -446,11 +453,10 @@ export class Partitions implements TopicListener {
     if (!this.#hasOpened) {
       this.#hasOpened = true
       this.#hasNews ||= this.#parts.kept.hasDisk
-      const all = Array.from({ length: this.options.partitions }, (_, partition) => partition)
-      this.#doubts.started(all.filter(partition => !this.#parts.kept.returns(partition)))
+      this.#doubts.started(this.#all.filter(partition => !this.#parts.kept.returns(partition)))
     }
-    for (let partition = 0; partition < this.options.partitions; partition++) {
-      const { clock, random, hybridClock, outbox, kept, replication, changed } = this.#parts
+    const { clock, random, hybridClock, outbox, kept, replication, changed } = this.#parts
+    for (const partition of kept.hasDisk ? this.#all : this.held) {
       if (this.copies.has(partition)) continue
       const isRestored = kept.returns(partition)
       if (!isRestored && !this.wanted(partition).includes(this.local.id)) continue
@@ -472,10 +478,11 @@ export class Partitions implements TopicListener {
     this.#introduce()
   }
 
-  /** Tells each copy who else has its partition open. */
-  #introduce(): void {
-    this.#hashNotes.membersChanged(this.nowMs)
+  /** Tells each copy who else has its partition open, if that may have changed. */
+  #introduce(mayDiffer: (partition: number) => boolean = () => true): void {
     for (const [partition, copy] of this.copies) {
+      if (!mayDiffer(partition)) continue
+      this.#hashNotes.membersChanged(this.nowMs)
       const fellows = this.topic.members.flatMap((member): Fellow[] => {
         const open = this.opened(member.id, partition)
         return open === undefined

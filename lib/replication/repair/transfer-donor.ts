@@ -92,7 +92,8 @@ export class TransferDonor {
         hashes: [...copy.buckets.hashes],
         buried,
       },
-      { bulk: true },
+      // If no pieces follow, a connection of their own would only cost a handshake.
+      { bulk: !isEmpty },
     )
   }
 
