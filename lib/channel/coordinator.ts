@@ -92,6 +92,7 @@ export class ChannelCoordinator {
       running: () => this.#state === 'running',
       awake: () => this.#awake(),
       viewHash: () => this.viewHash(),
+      slowdown: () => this.slowdown,
     })
     this.#heartbeats = new Heartbeats({
       clock: this.#clock,
@@ -114,6 +115,7 @@ export class ChannelCoordinator {
         advertisements: leaving ? [] : parts.events.advertisements(),
       }),
       needsAll: () => parts.events.needsAll(),
+      slowdown: () => this.slowdown,
       sent: count => this.#clocks.readAgain(this.members, count, parts.options.frequency),
     })
   }
@@ -136,6 +138,10 @@ export class ChannelCoordinator {
 
   get isOnRing(): boolean {
     return this.#ring.isOn
+  }
+
+  get slowdown(): number {
+    return this.#health.slowdown
   }
 
   lastHeartbeat(id: MemberId): number | undefined {
@@ -167,7 +173,7 @@ export class ChannelCoordinator {
     return {
       heartbeatsSent: this.#heartbeats.count,
       isOnRing: this.isOnRing,
-      slowdown: this.#health.slowdown,
+      slowdown: this.slowdown,
       alarms: this.#ringWatch?.alarms ?? 0,
       clockDivergences: this.#clocks.divergences,
       stalls: this.#stalls,
@@ -221,6 +227,7 @@ export class ChannelCoordinator {
       ring: this.#ring,
       table: this.#table,
       dropTimeMs: options.dropTime,
+      slowdown: () => this.slowdown,
       ping: member => this.#ping(member),
       alarm: ids => this.#heartbeats.alarm(ids),
     })
@@ -333,7 +340,7 @@ export class ChannelCoordinator {
     // After a suspension the time that is missing must be noticed before somebody sets the wall clock.
     this.#clocks.time()
     this.#ringWatch?.tick(this.silent, nowMs)
-    this.#table?.tick(nowMs)
+    this.#table?.tick(nowMs, this.slowdown)
     if (this.#parts.events.needsAll()) this.#heartbeats.includeAll()
     this.#heartbeats.sweep(nowMs)
     this.#transport.tick()
@@ -425,6 +432,7 @@ export class ChannelCoordinator {
         if (hello.purpose === 'control' && this.#isLive(hello.member)) this.#heartbeats.include(hello.member.id)
         return this.#introductions.greeted(hello)
       },
+      slowdown: () => this.slowdown,
       repeated: member => {
         if (this.#isLive(member)) this.#transport.check(member)
       },
@@ -446,7 +454,7 @@ export class ChannelCoordinator {
         if (this.#state === 'running') this.#parts.events.refill(member, topic, keys, lost)
       },
       silent: (member, isSilent) => this.#parts.events.silent(member, isSilent),
-      slowdown: () => this.#health.slowdown,
+      slowdown: () => this.slowdown,
       hello: purpose => this.#introductions.hello(purpose),
     }
   }

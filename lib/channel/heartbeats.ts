@@ -29,6 +29,8 @@ export interface HeartbeatParts {
   content(leaving: boolean): Omit<Heartbeat, 'count'>
   /** See `TopicListener.needsAll`. */
   needsAll(): boolean
+  /** See `LocalHealth.slowdown`. */
+  slowdown(): number
   sent(count: number): void
 }
 
@@ -39,6 +41,8 @@ export interface HeartbeatParts {
 const HEARD_PER_SECOND = 16
 /** But the gap stays below this share of `dropTimeMs`, so that a single lost datagram makes nobody suspicious. */
 const GAP_SHARE = 0.4
+/** The same on a host without free CPU, where the heartbeats of a large group take a fifth of it. */
+const BUSY_GAP_SHARE = 0.8
 /** Urgent heartbeats are no closer than this. */
 const KICK_GAP_MS = 20
 
@@ -157,9 +161,9 @@ export class Heartbeats {
   }
 
   #gapMs(): number {
-    const { frequencyMs, dropTimeMs } = this.#parts
+    const { frequencyMs, dropTimeMs, slowdown } = this.#parts
     const wantedMs = ((this.#parts.members().length + 1) * 1_000) / HEARD_PER_SECOND
-    return Math.max(frequencyMs, Math.min(wantedMs, dropTimeMs * GAP_SHARE))
+    return Math.max(frequencyMs, Math.min(wantedMs, dropTimeMs * (slowdown() > 1 ? BUSY_GAP_SHARE : GAP_SHARE)))
   }
 
   #warn(member: Member): void {

@@ -25,13 +25,15 @@ export interface IntroductionParts {
   running(): boolean
   awake(): number
   viewHash(): string
+  /** See `LocalHealth.slowdown`. */
+  slowdown(): number
 }
 
 /** A member whose view differs is asked whom it knows, with growing gaps while the views stay different. */
 const ASK_GAP_MIN_MS = 250
 const ASK_GAP_MAX_MS = 30_000
-/** The shortest gap while dials are out, because our view changes anyway then. */
-const ASK_GAP_DIALLING_MS = 1_000
+/** The shortest gap while dials are out, because our view changes anyway then, and while this process lacks CPU. */
+const ASK_GAP_BUSY_MS = 1_000
 /** After a long list of members, this member asks for no other for so long. */
 const LIST_GAP_MS = 1_000
 
@@ -76,9 +78,10 @@ export class Introductions {
    */
   compare(member: Member, view: string, nowMs: number): void {
     const isDialling = (this.#parts.table()?.dialling ?? 0) > 0
-    // A large group is forming, and the next welcome brings a list anyway.
-    if (isDialling && nowMs - this.#listedAtMs < 2 * LIST_GAP_MS) return
-    const gapMs = isDialling ? Math.max(ASK_GAP_DIALLING_MS, this.#askGapMs) : this.#askGapMs
+    const slowdown = this.#parts.slowdown()
+    // Each question costs a handshake. While a large group forms, the next welcome brings a list anyway.
+    if (isDialling && (slowdown > 1 || nowMs - this.#listedAtMs < 2 * LIST_GAP_MS)) return
+    const gapMs = isDialling || slowdown > 1 ? slowdown * Math.max(ASK_GAP_BUSY_MS, this.#askGapMs) : this.#askGapMs
     // The own hash comes last. While a group forms, it would be computed anew for most heartbeats.
     if (nowMs - this.#askedMs < gapMs || view === this.#parts.viewHash()) return
     this.#askedMs = nowMs
@@ -101,7 +104,9 @@ export class Introductions {
     if (!table) return { kind: 'refused', reason: 'stopping', detail: 'not started yet' }
     // A machine that was suspended learns here what the time is.
     this.#parts.clocks.clusterClock.told(hello.clusterTime, hello.clockSettled, nowMs)
-    const answer = judgeHello(this.#context(table), hello, nowMs)
+    // In a busy process a hello can wait for many seconds. If the caller's clock is really behind, the caller sees that in our welcome.
+    const mayBeOld = this.#parts.slowdown() > 1 && hello.clusterTime < this.#parts.clocks.time()
+    const answer = judgeHello(this.#context(table), mayBeOld ? { ...hello, clockSettled: false } : hello, nowMs)
     if (answer.kind === 'refused') {
       tally(this.counts.hellosRefused, answer.reason)
       if (answer.reason === 'group' || answer.reason === 'protocol') this.#parts.search.stranger(hello)

@@ -50,7 +50,7 @@ export interface TopicHubParts {
   silent(): ReadonlyMap<MemberId, number>
   clusterTime(): number
   pollDiscovery(): readonly string[]
-  heartbeats(): Required<Pick<Topic, 'isOnRing' | 'lastHeartbeat'>>
+  heartbeats(): Required<Pick<Topic, 'isOnRing' | 'slowdown' | 'lastHeartbeat'>>
   running(): boolean
   send(message: ChannelMessage): void
   absent(): readonly Member[]
@@ -99,6 +99,10 @@ class OpenTopic implements Topic {
 
   get isOnRing(): boolean {
     return this.#parts.heartbeats().isOnRing
+  }
+
+  get slowdown(): number {
+    return this.#parts.heartbeats().slowdown
   }
 
   lastHeartbeat(id: MemberId): number | undefined {

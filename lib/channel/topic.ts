@@ -108,6 +108,8 @@ export interface Topic {
   readonly payloadBytesMax?: number
   /** Whether the group is so large that most members' heartbeats come seldom; see `membership.ringAbove`. */
   readonly isOnRing?: boolean
+  /** 1 to 6: how many times as long responses may take, because this process gets too little CPU. */
+  readonly slowdown?: number
   /** The number of the last heartbeat that came from a member. */
   lastHeartbeat?(id: MemberId): number | undefined
   /** Milliseconds since the epoch on the clock the group agrees on; never steps back by more than its slew. */

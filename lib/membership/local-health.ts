@@ -2,7 +2,7 @@
 const STEP_MS = 40
 const SLOWDOWN_MAX = 6
 /** The share of the lag that is left after a tick that was on time. */
-const DECAY = 0.9
+const DECAY = 0.97
 
 /**
  * Notices that this process gets too little CPU, as when many start on one host. Late responses then say nothing about the

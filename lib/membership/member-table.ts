@@ -238,13 +238,13 @@ export class MemberTable {
     }
   }
 
-  tick(nowMs: number): void {
+  tick(nowMs: number, slowdown = 1): void {
     for (const entry of [...this.#entries.values()]) {
       if (entry.deadlineMs !== undefined && nowMs >= entry.deadlineMs) this.#remove(entry, 'dead', nowMs)
       else if (entry.deadlineMs !== undefined) {
         if (nowMs - entry.verifiedMs >= VERIFY_AGAIN_MS) this.#verify(entry, 'silence', nowMs)
       } else if (!this.#isWatched(entry)) entry.heardMs = nowMs
-      else if (nowMs - entry.heardMs >= this.#options.dropTimeMs) this.#verify(entry, 'silence', nowMs)
+      else if (nowMs - entry.heardMs >= slowdown * this.#options.dropTimeMs) this.#verify(entry, 'silence', nowMs)
     }
     this.#remembered.sweep(nowMs)
     this.#dials.sweep(nowMs)

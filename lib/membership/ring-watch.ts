@@ -13,6 +13,8 @@ export interface RingWatchParts {
   readonly ring: Ring
   readonly table: MemberTable
   readonly dropTimeMs: number
+  /** See `LocalHealth.slowdown`. */
+  slowdown(): number
   /** Asks for a sign of life. The response must reach `MemberTable.seen`. */
   ping(member: Member): void
   /** Tells all members that these are silent. */
@@ -45,7 +47,8 @@ export class RingWatch {
     table.watchOnly(ring.isOn ? ring.predecessors : undefined)
     if (!ring.isOn) return
     for (const [id, silentMs] of owing) this.#check(id, nowMs, silentMs)
-    const isSilent = ({ id }: Member, share: number): boolean => table.silentMs(id, nowMs) >= share * dropTimeMs
+    const patienceMs = dropTimeMs * this.#parts.slowdown()
+    const isSilent = ({ id }: Member, share: number): boolean => table.silentMs(id, nowMs) >= share * patienceMs
     const failing = this.#pinged.filter(member => isSilent(member, ALARM_SHARE)).map(({ id }) => id)
     const late = ring.predecessors.filter(member => isSilent(member, PING_SHARE))
     for (const member of late) if (!this.#pinged.includes(member)) ping(member)

@@ -27,8 +27,8 @@ const WITH_KEYS: SecureContextOptions = {
   ciphers: 'TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256',
   ca: [],
 }
-/** An accepted connection must be encrypted within this time. */
-const HANDSHAKE_MS = 2_000
+/** An accepted connection must be encrypted within this time. It is long, because each repetition costs a busy host more CPU. */
+const HANDSHAKE_MS = 10_000
 /**
  * Accepted connections that are not encrypted yet. If there are more, the oldest is closed: a member needs a few
  * milliseconds here, so a flood of silent connections does not keep it out.
@@ -236,7 +236,8 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
   }
 
   #whyOf({ code = '' }: { readonly code?: string | undefined }): string {
-    if (code === 'ERR_TLS_HANDSHAKE_TIMEOUT') return 'opened a connection and did not begin to encrypt it'
+    if (code === 'ERR_TLS_HANDSHAKE_TIMEOUT')
+      return 'did not finish its TLS handshake in time. It is no member, or a host is overloaded'
     if (/WRONG_VERSION|HTTP_REQUEST|UNSUPPORTED_PROTOCOL/.test(code)) return 'does not encrypt its connections'
     if (this.#certificates === undefined) return 'has another secret'
     if (code === 'EPROTO' || code.includes('ALERT')) return "does not accept this member's certificate"

@@ -170,7 +170,7 @@ class AcceptedConnection {
       closed: end => this.#closed(end),
     })
     this.#connection.attach(stream)
-    this.#timer = clock.setTimer(helloTimeoutMs, () => this.#drop())
+    this.#timer = clock.setTimer(helloTimeoutMs * (handlers.slowdown?.() ?? 1), () => this.#drop())
   }
 
   get streamHandlers(): StreamHandlers {

@@ -15,6 +15,8 @@ export interface ReceiverHandlers {
   control(frame: Frame, from: Member): void
   ended(member: Member, end: StreamEnd): void
   clusterTime(): number
+  /** See `LocalHealth.slowdown`. Default 1. */
+  slowdown?(): number
 }
 
 /** What became of a message at one member. */

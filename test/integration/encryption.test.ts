@@ -52,7 +52,7 @@ async function turnedAway(
   t.deepEqual([a.members, b.members], [[], []])
   // On a busy machine a handshake can time out as well. Then `b` dials again.
   return {
-    a: Object.keys(refusedBy(a)).filter(why => !/^datagram|did not begin to encrypt/.test(why)),
+    a: Object.keys(refusedBy(a)).filter(why => !/^datagram|did not finish its TLS handshake/.test(why)),
     b: asked[0]?.answer ?? '',
   }
 }

@@ -65,6 +65,42 @@ for (const service of ['multicast', 'static'] as const) {
   })
 }
 
+/** These members run only for moments, until `isDone`. Returns how many milliseconds that took. */
+async function starve({ sim }: SimulatedGroup, names: readonly string[], isDone: () => boolean): Promise<number> {
+  const startMs = sim.sim.now
+  while (!isDone() && sim.sim.now - startMs < 120_000) {
+    for (const name of names) sim.pause(name)
+    await sim.run(600)
+    for (const name of names) sim.resume(name)
+    await sim.run(10)
+  }
+  return sim.sim.now - startMs
+}
+
+test('members without CPU remove nobody wrongly, and notice a power loss later, but in bounded time', async t => {
+  const group = await calmGroup(20)
+  const [dark = '', ...rest] = group.names
+  const removals = group.removals()
+  const untilMs = group.sim.sim.now + 30_000
+  await starve(group, group.names, () => group.sim.sim.now >= untilMs)
+  t.deepEqual(new Set(group.nodes.map(({ channel }) => channel.stats()['slowdown'])), new Set([6]))
+  t.is(removals.length, 0)
+  group.sim.crash(dark, { powerLoss: true })
+  const tookMs = await starve(group, rest, () => removals.length === rest.length)
+  t.true(tookMs <= 6 * SILENCE_MS, `${tookMs} ms`)
+  t.deepEqual(new Set(removals.map(([, whom]) => whom)), new Set([dark]))
+})
+
+test('a member without CPU waits longer for a silent peer before it starts, but a minute at most', async t => {
+  const group = new SimulatedGroup(2, { membership: { service: 'static' } })
+  const { sim } = group
+  await sim.started('n000')
+  sim.pause('n000')
+  const late = sim.start('n001')
+  const tookMs = await starve(group, ['n001'], () => late.node !== undefined)
+  t.true(tookMs > 50_000 && tookMs < 65_000, `${tookMs} ms`)
+})
+
 test('a pause that is shorter than hungGraceMs removes nobody', async t => {
   const group = await calmGroup(20)
   const removals = group.removals()

@@ -5,7 +5,7 @@ import type { Digest } from '../model/seen-set.js'
 
 /** A member that started without some peers awaits their records for this long. */
 const AWAIT_MS = 60_000
-/** The start is never delayed for more than this many times `discoveryTimeoutMs`. */
+/** Members that keep responding delay the start for at most this many times `discoveryTimeoutMs`. */
 const TIMEOUTS_MAX = 3
 /** A little less than the shortest start. */
 const NEWS_GAP_MS = 800
@@ -34,6 +34,9 @@ export class AwaitedPeers {
   #isReported = false
   /** What this member itself awaited in the last tick. Undefined before the first one. */
   #own: readonly string[] | undefined
+  /** How many were awaited in the last tick, and when that number last fell. */
+  #count = 0
+  #progressAtMs = -Infinity
   /** Whether the others may believe that this member awaits somebody. */
   #mayBeAwaited = true
   #toldAtMs: number | undefined
@@ -66,6 +69,8 @@ export class AwaitedPeers {
     if (this.#phase === 'over') return
     this.#sinceMs ??= this.#copy.now()
     const awaited = this.#poll()
+    if (awaited.length < this.#count) this.#progressAtMs = this.#copy.now()
+    this.#count = awaited.length
     if (this.#phase === 'awaiting') {
       if (awaited.length === 0 || this.#copy.env.monotonic() >= this.#untilMs) this.#end()
     } else if (!this.#isReported && awaited.length > 0 && this.#waitedMs >= REPORT_AFTER_MS) {
@@ -103,14 +108,12 @@ export class AwaitedPeers {
     this.#listener('started', awaited)
   }
 
-  /** A large group on a busy host needs longer. So the wait goes on while new members keep responding. */
+  /** The wait goes on while this process itself is slow, and while awaited members keep responding. */
   get #isOverdue(): boolean {
-    const timeoutMs = this.#copy.options.discoveryTimeoutMs
-    if (this.#waitedMs < timeoutMs) return false
-    const sinceMs = this.#copy.now() - timeoutMs / 2
-    return (
-      this.#waitedMs >= TIMEOUTS_MAX * timeoutMs || !this.#peers.present().some(peer => peer.presentSinceMs > sinceMs)
-    )
+    const { options, env } = this.#copy
+    const timeoutMs = options.discoveryTimeoutMs
+    if (this.#waitedMs < timeoutMs * (env.heartbeats?.slowdown ?? 1)) return false
+    return this.#waitedMs >= TIMEOUTS_MAX * timeoutMs || this.#copy.now() - this.#progressAtMs >= timeoutMs / 2
   }
 
   get #waitedMs(): number {

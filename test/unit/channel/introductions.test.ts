@@ -30,6 +30,7 @@ interface Bench {
   readonly wanted: number[]
   running: boolean
   started: boolean
+  slowdown: number
 }
 
 function bench(): Bench {
@@ -62,6 +63,7 @@ function bench(): Bench {
     wanted,
     running: true,
     started: true,
+    slowdown: 1,
     introductions: new Introductions({
       clock,
       clocks,
@@ -70,6 +72,7 @@ function bench(): Bench {
         ask: (endpoint, settle) => asks.push({ endpoint, settle }),
       },
       search: { dialled() {}, stranger() {} },
+      slowdown: () => it.slowdown,
       group: 'g',
       local: () => a,
       table: () => (it.started ? table : undefined),
@@ -203,6 +206,25 @@ for (const [reason, more, before] of refused) {
     t.deepEqual(it.wanted, [])
   })
 }
+
+test('a process that lacks CPU accepts a hello that has waited for long, but none from the future', t => {
+  const it = bench()
+  it.slowdown = 2
+  const { clusterTime } = hello(it)
+  t.is(it.introductions.greeted(hello(it, { clusterTime: clusterTime - 15_000 })).kind, 'welcome')
+  t.like(it.introductions.greeted(hello(it, { clusterTime: clusterTime + 15_000 })), { reason: 'clock' })
+})
+
+test('a process that lacks CPU asks for no list of members while it dials', t => {
+  const it = bench()
+  it.slowdown = 2
+  it.table.hint(c, it.clock.nowMs)
+  it.introductions.compare(b, 'theirs', it.clock.nowMs)
+  t.is(it.asks.length, 0)
+  it.slowdown = 1
+  it.introductions.compare(b, 'theirs', it.clock.nowMs)
+  t.is(it.asks.length, 1)
+})
 
 test('before the start everybody is refused', t => {
   const it = bench()

@@ -49,7 +49,8 @@ for (const [what, lateMs, slowdown] of [
   ['one long pause', [0, 60_000, 0], 1],
   ['late ticks', [100, 130], 3],
   ['very late ticks', [9_000, 9_000], 6],
-  ['four seconds of punctual ticks after late ones', [9_000, 9_000, ...new Array<number>(20).fill(0)], 1],
+  ['four seconds of punctual ticks after late ones', [9_000, 9_000, ...new Array<number>(20).fill(0)], 4],
+  ['twelve seconds of them', [9_000, 9_000, ...new Array<number>(60).fill(0)], 1],
 ] as const) {
   test(`after ${what}, connections may take ${slowdown} times as long`, t => {
     const health = new LocalHealth()
