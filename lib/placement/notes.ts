@@ -54,7 +54,10 @@ type AnnouncementFields = proto.placement.Announcement.$Properties
 
 function announcementFields({ id, place, options, open, disk, orphans, ...rest }: Announcement): AnnouncementFields {
   return {
-    ...{ ...rest, ...place, ...options },
+    ...rest,
+    ...place,
+    partitions: options.partitions,
+    backupCopies: options.backupCopies,
     id: idBytes(id),
     backupGroup: place.backupGroup ?? null,
     holdsAll: place.holdsAll === true,

@@ -25,6 +25,9 @@ class Stage {
             const all = [member.channel.local, ...member.channel.members]
             return all.filter(each => each.name === name).map(({ id }) => id)
           })
+        Object.defineProperty(partitions, 'held', {
+          get: () => (partitions.wanted(0).includes(partitions.local.id) ? [0] : []),
+        })
         return member
       },
     })
