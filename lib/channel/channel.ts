@@ -11,7 +11,7 @@ import type { MembershipService } from '../membership/membership-service.js'
 import { MulticastService } from '../membership/multicast-service.js'
 import { StaticService } from '../membership/static-service.js'
 import type { Network, Runtime } from '../runtime/runtime.js'
-import { sleep } from '../runtime/waiting.js'
+import { pollUntil } from '../runtime/waiting.js'
 import { Refusals } from '../security/refusals.js'
 import { type GroupSecurity, SecureNetwork } from '../security/secure-network.js'
 import { FRAGMENTS, isApplicationTraffic } from '../transport/traffic.js'
@@ -39,7 +39,7 @@ import { transportOf } from './transport-of.js'
 const FRAME_OVERHEAD_BYTES = 1_024
 /** Without a listener, each kind of problem gives a warning at most this often. */
 const WARN_EVERY_MS = 60_000
-/** How long a member that leaves waits for the queued messages of the application. */
+/** How long a member that leaves waits until the messages of the application have arrived. */
 const FLUSH_MS = 1_000
 
 /** What a channel tells. */
@@ -393,8 +393,9 @@ export class Channel extends Emitter<ChannelEvents> {
     if (this.#hasEnded()) return
     this.#state = 'stopping'
     this.#stopInterceptors()
-    const room = this.#coordinator.whenRoom()
-    if (room !== undefined) await Promise.race([room, sleep(this.#runtime.clock, FLUSH_MS)])
+    // After the goodbye the others close their connections, also if messages are still on their way.
+    const isDelivered = (): boolean => this.#coordinator.isDelivered()
+    if (!isDelivered()) await pollUntil(this.#runtime.clock, isDelivered, FLUSH_MS)
     await this.#coordinator.stop()
     // What a start had under way is closed as it comes; its caller is told by `start`.
     await this.#started?.catch(() => {})

@@ -273,6 +273,10 @@ export class ChannelCoordinator {
     return this.#transport.whenRoom()
   }
 
+  isDelivered(): boolean {
+    return this.#transport.isDelivered()
+  }
+
   send(message: ChannelMessage): void {
     const settled = message.settled ?? unheard
     const { to } = message

@@ -33,6 +33,7 @@ export function transportOf(
       if (reason !== 'dead') receiver.disconnect(member.id)
     },
     send: (message, to, settled) => sender.send(to, message, settled, isApplicationTraffic(message.topic)),
+    isDelivered: () => sender.isDelivered(),
     whenRoom: () => sender.whenRoom(),
     control(member, frame) {
       sender.sendControl(member.id, frame)

@@ -18,6 +18,8 @@ export interface TransportPort {
   /** Closes what is open to the member and settles what is on its way as `disappeared`. */
   remove(member: Member, reason: DisappearedReason): void
   send(message: OutgoingMessage, to: readonly Member[], settled: (member: Member, outcome: MemberOutcome) => void): void
+  /** See `ChannelSender.isDelivered`. */
+  isDelivered(): boolean
   /** See `ChannelSender.whenRoom`. */
   whenRoom(): Promise<void> | undefined
   /** Writes a frame to the member's control connection. */

@@ -196,6 +196,11 @@ export class ChannelSender {
     return (this.#room ??= new Promise(resolve => (this.#roomCame = resolve)))
   }
 
+  /** Whether each member that answers has acknowledged all messages of the application. */
+  isDelivered(): boolean {
+    return [...this.#members].every(([id, queue]) => !queue.isApplicationBusy || this.#toldSilent.has(id))
+  }
+
   #hasRoom(): boolean {
     for (const [id, queue] of this.#members) if (queue.applicationBytes > 0 && !this.#toldSilent.has(id)) return false
     return true

@@ -52,6 +52,10 @@ export class MemberQueue {
     return this.#application?.queuedBytes ?? 0
   }
 
+  get isApplicationBusy(): boolean {
+    return this.#application?.all.some(lane => lane.queued + lane.unacknowledged > 0) === true
+  }
+
   get dirtyKeys(): number {
     return this.#library.dirtyKeys + (this.#application?.dirtyKeys ?? 0)
   }

@@ -79,6 +79,15 @@ test('a sender that waits for room loses nothing, except at a silent member', as
   t.deepEqual([dropped.length, dropped.every(text => text.startsWith('c '))], [1_000, true])
 })
 
+test('a member that leaves first delivers the messages that are on their way', async t => {
+  const { sim, a, heard, dropped, topic, send, settled } = await group()
+  await settled(send(Buffer.of(0)))
+  sim.network.link(sim.host('a').address, sim.host('b').address).clogMs = 100
+  for (let n = 0; n < 10; n++) topic.send(Buffer.alloc(20_000))
+  await settled(a.leave())
+  t.deepEqual([heard.b.length, dropped], [11, []])
+})
+
 test('a listener may return nothing, throw or reject', async t => {
   const { a, b, settled, write } = await group()
   const errors: string[] = []

@@ -40,6 +40,7 @@ test('a member that was heard is heard no more once it has left', async t => {
     silent: new Map(),
     tick() {},
     check() {},
+    isDelivered: () => true,
     whenRoom: () => undefined,
     stop() {},
     stats: () => ({}),
