@@ -97,6 +97,10 @@ const TRIALS: Readonly<Record<string, Trial>> = {
   },
   'session-servers.md js 1': { beside: codeOf('session-servers.md sh 1') },
   'testing.md js 1': { isAlone: true },
+  'testing.md js 2': {
+    isAlone: true,
+    program: code => code + served(codeOf('testing.md js 1').replace(/^import \{ createCluster.*/m, '')),
+  },
   'tomcat.md js 1': { path: '/shop' },
   'tomcat.md js 2': { path: '/shop', program: code => codeOf('tomcat.md js 1').replace(/^const home.*/m, code) },
 }
