@@ -3,6 +3,7 @@
  * it. Arguments: the bytes that the process may use, those of a session, and `unlimited` to switch off the limit.
  */
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { Agent, createServer, get } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { clusterSession, sessionOf } from '../../lib/http/index.js'
@@ -42,7 +43,8 @@ for (let bytes = 0; refused < 2_000 && bytes < 1e9; bytes += 20 * sessionBytes) 
   refused += responses.filter(({ statusCode }) => statusCode === 503).length
 }
 const { statusCode: existing } = await visit('/again', cookie)
-const peakMiB = Math.round(process.resourceUsage().maxRSS / 1_024)
+// On Linux, `maxRSS` begins with the size of the parent process.
+const peakMiB = Math.round(Number(/VmHWM:\s+(\d+)/.exec(readFileSync('/proc/self/status', 'utf8'))?.[1]) / 1_024)
 process.stdout.write(JSON.stringify({ sessions: cluster.sessions.size, refused, existing, warnings, peakMiB }), () =>
   process.exit(),
 )
