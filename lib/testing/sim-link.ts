@@ -35,20 +35,20 @@ export class SimLink {
     this.quality = quality
   }
 
-  /** Whether a packet of a stream is lost. */
-  losesSegment(random: SimRandom): boolean {
-    return this.quality.retransmitMs !== undefined && random.chance(this.quality.loss)
-  }
-
-  /** The delay of a piece of a stream, with its retransmissions. */
-  streamDelayMs(random: SimRandom): number {
-    let losses = 0
-    while (losses < RETRANSMITS_MAX && this.losesSegment(random)) losses++
-    return this.delayMs(random) + (this.quality.retransmitMs ?? 0) * (2 ** losses - 1)
-  }
-
   delayMs(random: SimRandom): number {
     const { minDelayMs, maxDelayMs } = this.quality
     return this.clogMs + (maxDelayMs > minDelayMs ? random.between(minDelayMs, maxDelayMs) : minDelayMs)
   }
+}
+
+/** Whether a packet of a stream is lost. */
+export function losesSegment({ quality }: SimLink, random: SimRandom): boolean {
+  return quality.retransmitMs !== undefined && random.chance(quality.loss)
+}
+
+/** The delay of a piece of a stream, with its retransmissions. */
+export function streamDelayMs(link: SimLink, random: SimRandom): number {
+  let losses = 0
+  while (losses < RETRANSMITS_MAX && losesSegment(link, random)) losses++
+  return link.delayMs(random) + (link.quality.retransmitMs ?? 0) * (2 ** losses - 1)
 }

@@ -9,7 +9,7 @@ import type {
   StreamHandlers,
   StreamSecurity,
 } from '../runtime/runtime.js'
-import { CALM_LINK, type LinkQuality, SimLink } from './sim-link.js'
+import { CALM_LINK, type LinkQuality, losesSegment, SimLink } from './sim-link.js'
 import type { SimHost, SimProcess } from './sim-process.js'
 import type { SimRandom } from './sim-random.js'
 import { SimStream, type StreamContext, type StreamLimits } from './sim-stream.js'
@@ -248,7 +248,7 @@ export class SimNetwork {
     const from = dialler.process.host.address
     const onWay = (a: string, b: string, kind: string, run: () => void): void => {
       const link = this.link(a, b)
-      if (link.cut || link.losesSegment(this.#random)) return
+      if (link.cut || losesSegment(link, this.#random)) return
       this.#sim.schedule(link.delayMs(this.#random), kind, b, () => {
         if (!link.cut && this.#hosts.get(b)?.dark === false) run()
       })

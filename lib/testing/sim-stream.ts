@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
 import type { Endpoint, Stream, StreamEnd, StreamHandlers, Timer } from '../runtime/runtime.js'
-import type { SimLink } from './sim-link.js'
+import { type SimLink, streamDelayMs } from './sim-link.js'
 import type { SimProcess } from './sim-process.js'
 import type { SimRandom } from './sim-random.js'
 import type { Simulator } from './simulator.js'
@@ -233,7 +233,7 @@ export class SimStream implements Stream {
     const { sim, random } = this.#context
     const link = this.#linkOut()
     if (this.#isCut()) return this.#stall(segment)
-    const arrivalMs = Math.max(this.#lastArrivalMs, sim.now + link.streamDelayMs(random))
+    const arrivalMs = Math.max(this.#lastArrivalMs, sim.now + streamDelayMs(link, random))
     if (arrivalMs === this.#lastArrivalMs && this.#underWay !== undefined) {
       this.#underWay.push(segment)
       return
