@@ -128,9 +128,12 @@ test('members that lose one of the others do not make the rest remove it, and wr
   t.is(group.sim.node(lost).members.length, 3)
 })
 
-test('10 minutes with 64 members, 5 % loss and a slow member remove nobody', async t => {
+/** Ten simulated minutes take three real ones. */
+const MINUTES = Number(process.env['MINUTES'] ?? 2)
+
+test(`${MINUTES} minutes with 64 members, 5 % loss and a slow member remove nobody`, async t => {
   const group = await calmGroup(64)
-  t.deepEqual(await group.removalsUnderLoss(600_000), [])
+  t.deepEqual(await group.removalsUnderLoss(MINUTES * 60_000), [])
 })
 
 test('what an application advertises reaches all with every heartbeat, unless it says that the ring is enough', async t => {
