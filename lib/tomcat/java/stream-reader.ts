@@ -25,7 +25,8 @@ class Aborted extends UnreadableError {}
 /** Reads a stream of Java Object Serialization. Every method can throw an UnreadableError. */
 export class JavaReader {
   readonly #input: ByteReader
-  #handles: JavaNode[] = []
+  /** A number stands for an object that {@link boxedValue} has read, and is the place of its value. */
+  #handles: (JavaNode | number)[] = []
   #valuesLeft: number
   /** Classes whose description is still being read. To use one would make a cycle of parents possible. */
   readonly #unfinished = new Set<JavaClass>()
@@ -59,6 +60,20 @@ export class JavaReader {
       if (error instanceof Aborted) return undefined
       throw error instanceof UnreadableError ? this.failure(error.message) : error
     }
+  }
+
+  /**
+   * Reads the next object if it is a new instance of one of these classes, whose only data is one primitive field. The object is
+   * made only if something refers to it. A state transfer has five such numbers for each session.
+   */
+  boxedValue(types: ReadonlySet<unknown>): number | bigint | undefined {
+    const input = this.#input
+    const { source, at } = input
+    if (input.left < 6 || source[at] !== TAG.object || source[at + 1] !== TAG.reference) return undefined
+    const type = this.#handles[source.readInt32BE(at + 2) - FIRST_HANDLE]
+    if (!types.has(type)) return undefined
+    this.#handles.push(input.skip(6) + 6)
+    return this.#primitive((type as JavaClass).fields[0] as JavaField)
   }
 
   /** All primitive values up to the next object. */
@@ -116,7 +131,7 @@ export class JavaReader {
       case TAG.null:
         return null
       case TAG.reference:
-        return this.#handles[input.int() - FIRST_HANDLE] ?? unexpected('a reference to nothing')
+        return this.#referred(input.int() - FIRST_HANDLE)
       case TAG.string:
         return this.#known({ kind: 'string', text: this.#utf() })
       case TAG.longString:
@@ -151,6 +166,15 @@ export class JavaReader {
     }
   }
 
+  #referred(index: number): JavaNode {
+    const known = this.#handles[index] ?? unexpected('a reference to nothing')
+    if (typeof known !== 'number') return known
+    const { source } = this.#input
+    const type = this.#handles[source.readInt32BE(known - 4) - FIRST_HANDLE] as JavaClass
+    const values = [readPrimitive((type.fields[0] as JavaField).code, source, known)]
+    return (this.#handles[index] = { kind: 'object', type, parts: [{ values, written: undefined }] })
+  }
+
   #string(depth: number): JavaString {
     const node = this.#node(depth)
     return node?.kind === 'string' ? node : unexpected('no string where one belongs')
@@ -167,7 +191,7 @@ export class JavaReader {
     const known = knownFirstClass(input.source, start)
     if (known === undefined) {
       this.#namedClass(depth)
-      rememberFirstClass(input.source.subarray(start, input.at), this.#handles)
+      rememberFirstClass(input.source.subarray(start, input.at), this.#handles as JavaNode[])
     } else {
       input.skip(known.bytes.length)
       this.#handles = [...known.handles]

@@ -81,7 +81,7 @@ export function keeperFor(reader: JavaReader, length: number): (node: JavaNode |
 }
 
 /** Whether an object has only primitive fields, and its classes have no annotations. */
-function isFlat(node: JavaNode | undefined): boolean {
+export function isFlat(node: JavaNode | undefined): boolean {
   if (node?.kind !== 'object') return false
   for (let type: JavaClass | null = node.type; type !== null; type = type.parent)
     if (type.annotation.length > 0) return false

@@ -3,8 +3,8 @@ import { box, javaString, unbox } from '../java/classes.js'
 import { restore } from '../java/stored-value.js'
 import { JavaReader } from '../java/stream-reader.js'
 import { JavaWriter } from '../java/stream-writer.js'
-import { type JavaNode, textOf } from '../java/tree.js'
-import { actionOf, keeperFor } from './delta.js'
+import { type JavaClass, type JavaNode, type JavaObject, textOf } from '../java/tree.js'
+import { actionOf, isFlat, keeperFor } from './delta.js'
 import { JavaSession } from './java-session.js'
 import { checkedId, checkedTime } from './messages.js'
 
@@ -56,9 +56,15 @@ export function* decodeState(data: Buffer, valuesMax?: number): Generator<Sessio
   const missing = (what: string): never => {
     throw reader.failure(`${what} of a session is missing`)
   }
-  const number = (node: JavaNode | undefined = reader.object()): number | bigint =>
-    unbox(node)?.value ?? missing('a number')
-  const int = (node?: JavaNode): number => Number(number(node)) | 0
+  const boxes = new Set<JavaClass>()
+  const numberIn = (node: JavaNode | undefined): number | bigint => {
+    const value = unbox(node)?.value ?? missing('a number')
+    const { type, parts } = node as JavaObject
+    if (isFlat(node) && parts.length === 1 && type.fields.length === 1) boxes.add(type)
+    return value
+  }
+  const number = (): number | bigint => reader.boxedValue(boxes) ?? numberIn(reader.object())
+  const int = (value = number()): number => Number(value) | 0
   for (let left = int(); left > 0; left--) {
     const [createdAt, , maxIdleSeconds, isNew, isValid, usedAt] = [
       number(),
@@ -79,7 +85,7 @@ export function* decodeState(data: Buffer, valuesMax?: number): Generator<Sessio
       session.savedRequest = keep(reader.object())
       next = reader.object()
     }
-    for (let count = int(next); count > 0; count--) {
+    for (let count = int(numberIn(next)); count > 0; count--) {
       const name = textOf(reader.object()) ?? missing('an attribute')
       session.apply(actionOf('attribute', keep(reader.object()), name))
     }

@@ -4,6 +4,7 @@ import { box, defineClass, javaList, javaObject, javaString } from '../../../lib
 import { encodeUtf } from '../../../lib/tomcat/java/modified-utf8.js'
 import { restore, store } from '../../../lib/tomcat/java/stored-value.js'
 import { JavaReader } from '../../../lib/tomcat/java/stream-reader.js'
+import { JavaWriter } from '../../../lib/tomcat/java/stream-writer.js'
 import { type JavaObject, textOf, valuesOf } from '../../../lib/tomcat/java/tree.js'
 import { actionOf, decodeDelta, encodeDelta } from '../../../lib/tomcat/sessions/delta.js'
 
@@ -35,4 +36,15 @@ test('a value of a delta is stored alike, whether it is the first one or refers 
       t.deepEqual(decodeDelta(encodeDelta('ID', actions)), actions)
     }),
   )
+})
+
+test('a number that was read without its object is one object for all that refer to it', t => {
+  const [first, second] = [box('long', 1n), box('long', -2n)]
+  const stream = new JavaWriter().write(first).write(second).write(javaString('a')).write(second).write(second).done()
+  const reader = new JavaReader(stream)
+  const types = new Set([(reader.object() as JavaObject).type])
+  t.deepEqual([reader.boxedValue(types), reader.boxedValue(types), textOf(reader.object())], [-2n, undefined, 'a'])
+  const referred = reader.object() ?? null
+  t.is(store(referred), store(second))
+  t.is(reader.object(), referred)
 })
