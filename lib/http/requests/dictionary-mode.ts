@@ -5,7 +5,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
  * in each request, and all code that reads these objects misses its inline caches. If a property is deleted, V8 keeps the object
  * as a hash table instead, whose class all requests share. So this deletes one, and puts it back.
  *
- * With it, `tribeline/express-session` serves 1.5 times as many reads and 1.26 times as many writes (`npm run bench -- http`).
+ * With it, even connect-redis serves about 1.4 times as many requests (`redis-tuned` in `npm run bench -- http`).
  */
 export function toDictionaryMode(req: IncomingMessage, res: ServerResponse): void {
   reinsert(req, 'httpVersionMinor')
