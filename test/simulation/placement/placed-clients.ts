@@ -106,8 +106,11 @@ export class PlacedClients {
   async #use(client: Client, member: PlacedMember, visit: Visit): Promise<void> {
     const { sessions } = member
     const { random, now: startedAtMs, backupCopies: copies } = this.#stage
+    // A long request of the same client may log out while this one waits. Only an earlier logout is in the cookie.
+    const namesLogout = client.isNaming && client.returns > 0
     if (!(await isAvailable(sessions, visit.id, client.seen))) return
     const session = sessions.find(visit.id)
+    if (namesLogout && session !== undefined) this.#stage.fail('an ended session was shown')
     this.#checkAnswer(client, visit, member, session?.names())
     if (visit.expires) this.#history.expiring.set(visit.key, this.#stage.now)
     if (session === undefined || client.returns > 0 || client.session === undefined) return
@@ -166,7 +169,6 @@ export class PlacedClients {
     shown: readonly string[] | undefined,
   ): void {
     if (shown !== undefined) {
-      if (client.isNaming && client.returns > 0) this.#stage.fail('an ended session was shown')
       if (client.isNaming && writes.some(write => !shown.includes(write))) this.#stage.fail('an old session was shown')
     } else if (!this.#history.ending.has(key) && !this.#mayHaveExpired(client, member)) {
       // A process that has never heard of the members that hold it cannot know better.
