@@ -40,8 +40,8 @@ export class AnswerWatch {
     this.#isAsked = false
   }
 
-  /** `true`: ask now. `isAwaited`: an acknowledgement is due, so silence means something. */
-  tick(isAwaited: boolean): boolean {
+  /** `true`: ask now. `isAwaited`: an acknowledgement is due, so silence means something. `slowdown`: see `LocalHealth`. */
+  tick(isAwaited: boolean, slowdown = 1): boolean {
     this.#ticksSinceAsked++
     const hasMoved = this.#moved
     this.#moved = false
@@ -49,7 +49,7 @@ export class AnswerWatch {
       this.silentTicks = 0
       return false
     }
-    if (!this.#isAsked) return isAwaited || this.#ticksSinceAsked >= ASK_EVERY_TICKS
+    if (!this.#isAsked) return isAwaited || this.#ticksSinceAsked >= slowdown * ASK_EVERY_TICKS
     this.silentTicks++
     return false
   }
