@@ -13,7 +13,7 @@ import type {
   JavaPart,
   JavaString,
 } from './tree.js'
-import { DEPTH_MAX, FIRST_HANDLE, FLAG, lineageOf, MAGIC, TAG, WIDTHS } from './tree.js'
+import { DEPTH_MAX, FIRST_HANDLE, FLAG, isFlat, lineageOf, MAGIC, TAG, WIDTHS } from './tree.js'
 
 const ANCESTORS_MAX = 64
 /** How many values a stream may have by default. Each takes up to 200 bytes of memory. */
@@ -30,6 +30,7 @@ export class JavaReader {
   #valuesLeft: number
   /** Classes whose description is still being read. To use one would make a cycle of parents possible. */
   readonly #unfinished = new Set<JavaClass>()
+  readonly #boxes = new Set<unknown>()
   /** The last class that may have skipped its fields, which no reader can know without the class. */
   #suspect: string | undefined
   /** Where the last object began, if no other stands before it. */
@@ -62,16 +63,22 @@ export class JavaReader {
     }
   }
 
+  /** Lets {@link boxedValue} read further objects of this one's class, if their only data is one primitive field. */
+  rememberBox(node: JavaNode | undefined): void {
+    if (node?.kind === 'object' && isFlat(node) && node.parts.length === 1 && node.type.fields.length === 1)
+      this.#boxes.add(node.type)
+  }
+
   /**
-   * Reads the next object if it is a new instance of one of these classes, whose only data is one primitive field. The object is
-   * made only if something refers to it. A state transfer has five such numbers for each session.
+   * Reads the next object if it is a new instance of a remembered class. The object is made only if something refers to it.
+   * A state transfer has five such numbers for each session.
    */
-  boxedValue(types: ReadonlySet<unknown>): number | bigint | undefined {
+  boxedValue(): number | bigint | undefined {
     const input = this.#input
     const { source, at } = input
     if (input.left < 6 || source[at] !== TAG.object || source[at + 1] !== TAG.reference) return undefined
     const type = this.#handles[source.readInt32BE(at + 2) - FIRST_HANDLE]
-    if (!types.has(type)) return undefined
+    if (!this.#boxes.has(type)) return undefined
     this.#handles.push(input.skip(6) + 6)
     return this.#primitive((type as JavaClass).fields[0] as JavaField)
   }

@@ -149,3 +149,13 @@ export function bytesOf(node: unknown): Buffer | undefined {
   const array = node as JavaNode
   return array?.kind === 'array' && array.type.name === '[B' ? (array.items as Buffer) : undefined
 }
+
+/** Whether an object has only primitive fields, and its classes have no annotations. */
+export function isFlat(node: JavaNode | undefined): boolean {
+  if (node?.kind !== 'object') return false
+  for (let type: JavaClass | null = node.type; type !== null; type = type.parent)
+    if (type.annotation.length > 0) return false
+  return node.parts.every(
+    ({ values, written }) => written === undefined && values.every(value => typeof value !== 'object'),
+  )
+}

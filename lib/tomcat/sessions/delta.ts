@@ -3,7 +3,7 @@ import { ByteWriter, UnreadableError } from '../bytes.js'
 import { restore, type StoredValue, store, storeBytes } from '../java/stored-value.js'
 import { JavaReader, readUtf } from '../java/stream-reader.js'
 import { JavaWriter, writeUtf } from '../java/stream-writer.js'
-import type { JavaClass, JavaNode } from '../java/tree.js'
+import { isFlat, type JavaNode } from '../java/tree.js'
 
 /** In the order of their numbers. */
 const TYPES = ['attribute', 'principal', 'isNew', 'maxInterval', 'authType', 'listener', 'note'] as const
@@ -78,14 +78,4 @@ export function keeperFor(reader: JavaReader, length: number): (node: JavaNode |
     if (node?.kind !== 'string' && !isFlat(node)) restore(value)
     return value
   }
-}
-
-/** Whether an object has only primitive fields, and its classes have no annotations. */
-export function isFlat(node: JavaNode | undefined): boolean {
-  if (node?.kind !== 'object') return false
-  for (let type: JavaClass | null = node.type; type !== null; type = type.parent)
-    if (type.annotation.length > 0) return false
-  return node.parts.every(
-    ({ values, written }) => written === undefined && values.every(value => typeof value !== 'object'),
-  )
 }

@@ -3,8 +3,8 @@ import { box, javaString, unbox } from '../java/classes.js'
 import { restore } from '../java/stored-value.js'
 import { JavaReader } from '../java/stream-reader.js'
 import { JavaWriter } from '../java/stream-writer.js'
-import { type JavaClass, type JavaNode, type JavaObject, textOf } from '../java/tree.js'
-import { actionOf, isFlat, keeperFor } from './delta.js'
+import { type JavaNode, textOf } from '../java/tree.js'
+import { actionOf, keeperFor } from './delta.js'
 import { JavaSession } from './java-session.js'
 import { checkedId, checkedTime } from './messages.js'
 
@@ -56,14 +56,12 @@ export function* decodeState(data: Buffer, valuesMax?: number): Generator<Sessio
   const missing = (what: string): never => {
     throw reader.failure(`${what} of a session is missing`)
   }
-  const boxes = new Set<JavaClass>()
   const numberIn = (node: JavaNode | undefined): number | bigint => {
     const value = unbox(node)?.value ?? missing('a number')
-    const { type, parts } = node as JavaObject
-    if (isFlat(node) && parts.length === 1 && type.fields.length === 1) boxes.add(type)
+    reader.rememberBox(node)
     return value
   }
-  const number = (): number | bigint => reader.boxedValue(boxes) ?? numberIn(reader.object())
+  const number = (): number | bigint => reader.boxedValue() ?? numberIn(reader.object())
   const int = (value = number()): number => Number(value) | 0
   for (let left = int(); left > 0; left--) {
     const [createdAt, , maxIdleSeconds, isNew, isValid, usedAt] = [

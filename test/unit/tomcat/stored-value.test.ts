@@ -42,8 +42,8 @@ test('a number that was read without its object is one object for all that refer
   const [first, second] = [box('long', 1n), box('long', -2n)]
   const stream = new JavaWriter().write(first).write(second).write(javaString('a')).write(second).write(second).done()
   const reader = new JavaReader(stream)
-  const types = new Set([(reader.object() as JavaObject).type])
-  t.deepEqual([reader.boxedValue(types), reader.boxedValue(types), textOf(reader.object())], [-2n, undefined, 'a'])
+  reader.rememberBox(reader.object())
+  t.deepEqual([reader.boxedValue(), reader.boxedValue(), textOf(reader.object())], [-2n, undefined, 'a'])
   const referred = reader.object() ?? null
   t.is(store(referred), store(second))
   t.is(reader.object(), referred)
