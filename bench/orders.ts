@@ -1,4 +1,3 @@
-import { readFileSync, writeFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { percentile } from './bench.js'
 import { type MemberReply, type Order, QUANTILES } from './member-process.js'
@@ -69,24 +68,4 @@ export class Waits {
     const sorted = this.#waits.toSorted((a, b) => a - b)
     return QUANTILES.map(p => Math.round((percentile(sorted, p) ?? 0) * 10_000) / 10_000)
   }
-}
-
-/** Resets the largest resident memory. Where the system cannot do so, it counts from the start of the process. */
-export function resetPeak(): void {
-  try {
-    writeFileSync('/proc/self/clear_refs', '5')
-  } catch {
-    // Not Linux, or not allowed.
-  }
-}
-
-/** The largest resident memory since `resetPeak`. */
-export function peakMiB(): number {
-  try {
-    const line = /VmHWM:\s+(\d+) kB/.exec(readFileSync('/proc/self/status', 'utf8'))
-    if (line) return Math.round(Number(line[1]) / 1_024)
-  } catch {
-    // Not Linux.
-  }
-  return Math.round(process.resourceUsage().maxRSS / 1_024)
 }

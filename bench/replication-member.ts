@@ -1,7 +1,8 @@
 import { randomBytes } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
 import { type AckMode, type Cluster, createCluster, type Session } from '../lib/index.js'
-import { type Answer, answer, type Orders, peakMiB, resetPeak, takeOrders, Waits } from './orders.js'
+import { type Answer, answer, type Orders, takeOrders, Waits } from './orders.js'
+import { peakMiB, resetPeak } from './peak-memory.js'
 
 /** What a member of the benchmark's cluster joins with. */
 export interface ReplicationMemberConfig {

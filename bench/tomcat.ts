@@ -1,8 +1,8 @@
-import { readFileSync } from 'node:fs'
 import { missingTomcat, multicastXml, senderXml, TomcatProcess } from '../examples/tomcat/tomcat-process.js'
 import { type Bench, median, medianRows, pairedRatio, percentile, type Row, type Target } from './bench.js'
 import type { LoadOrders } from './http-load.js'
 import { loopbackGroup } from './loopback.js'
+import { peakMiB } from './peak-memory.js'
 import type { TomcatOrders } from './tomcat-member.js'
 import { Worker } from './worker.js'
 
@@ -98,7 +98,7 @@ async function start(java: TomcatProcess, sessions: number): Promise<Values> {
   const startedAt = performance.now()
   const { log, pid } = await java.start()
   const takeOverMs = Number(/received in \[([\d,]+)\] ms/.exec(log)?.[1]?.replaceAll(',', ''))
-  const values = { takeOverMs, startMs: performance.now() - startedAt, peakMiB: peakMiB(pid) }
+  const values = { takeOverMs, startMs: performance.now() - startedAt, peakMiB: peakMiB(pid as number) }
   if ((await fill(java)) !== sessions) throw new Error(`The Tomcat lacks sessions:\n${log}`)
   return values
 }
@@ -108,7 +108,7 @@ async function withNode(java: TomcatProcess, use: (joined: Values) => Promise<un
   const node = new Worker<TomcatOrders>('tomcat-member.js')
   try {
     const { sessions, takeOverMs } = await node.ask('join', java.serverXml)
-    const values = { takeOverMs, startMs: performance.now() - startedAt, peakMiB: peakMiB(node.pid) }
+    const values = { takeOverMs, startMs: performance.now() - startedAt, peakMiB: peakMiB(node.pid as number) }
     if ((await fill(java)) !== sessions) throw new Error(`Node has only ${sessions} sessions:\n${java.log}`)
     await use(values)
     await node.ask('leave', undefined)
@@ -136,8 +136,4 @@ async function writes({ httpPort }: TomcatProcess, requests: number): Promise<Va
   } finally {
     await load.stop()
   }
-}
-
-function peakMiB(pid: number | undefined): number {
-  return Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1_024
 }

@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
-import { type Answer, answer, type Orders, peakMiB, resetPeak, takeOrders, Waits } from '../orders.js'
+import { type Answer, answer, type Orders, takeOrders, Waits } from '../orders.js'
+import { peakMiB, resetPeak } from '../peak-memory.js'
 
 /** Which end of the bare connection a process is. */
 export interface EchoMemberConfig {

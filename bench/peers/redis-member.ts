@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { createRequire } from 'node:module'
-import { type Answer, answer, type Orders, peakMiB, resetPeak, takeOrders, Waits } from '../orders.js'
+import { type Answer, answer, type Orders, takeOrders, Waits } from '../orders.js'
+import { peakMiB, resetPeak } from '../peak-memory.js'
 
 /** The server's port, and the client library. */
 export interface RedisMemberConfig {

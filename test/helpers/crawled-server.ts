@@ -3,9 +3,9 @@
  * it. Arguments: the bytes that the process may use, those of a session, and `unlimited` to switch off the limit.
  */
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
 import { Agent, createServer, get } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { peakMiB } from '../../bench/peak-memory.js'
 import { clusterSession, sessionOf } from '../../lib/http/index.js'
 import { createCluster } from '../../lib/index.js'
 
@@ -43,8 +43,7 @@ for (let bytes = 0; refused < 2_000 && bytes < 1e9; bytes += 20 * sessionBytes) 
   refused += responses.filter(({ statusCode }) => statusCode === 503).length
 }
 const { statusCode: existing } = await visit('/again', cookie)
-// On Linux, `maxRSS` begins with the size of the parent process.
-const peakMiB = Math.round(Number(/VmHWM:\s+(\d+)/.exec(readFileSync('/proc/self/status', 'utf8'))?.[1]) / 1_024)
-process.stdout.write(JSON.stringify({ sessions: cluster.sessions.size, refused, existing, warnings, peakMiB }), () =>
-  process.exit(),
+process.stdout.write(
+  JSON.stringify({ sessions: cluster.sessions.size, refused, existing, warnings, peakMiB: peakMiB() }),
+  () => process.exit(),
 )
