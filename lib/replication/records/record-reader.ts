@@ -11,7 +11,7 @@ import { NAME_BYTES_MAX, VALUE_BYTES_MAX } from './limits.js'
 import { CONTEXT_MAX } from './record.js'
 import { attributeMix, keyMix, presenceMix } from './record-hash.js'
 
-// Records stay packed in memory, and are read in place. That is twice as fast as protobufjs (`npm run bench -- codec`).
+// Records stay packed in memory, and are read in place. That is 1.2 times as fast as protobufjs (`npm run bench -- codec`).
 
 /** Largest number of attributes, or of origins, in a received record, to which several members may have written. */
 const ENTRIES_MAX = 65_536
