@@ -34,9 +34,13 @@ export class AnnouncementGossip {
 
   /** Sends announcements. Default: to all. A member that refuses them has no partitions. */
   tell(all: readonly Announcement[], to?: readonly MemberId[]): void {
-    this.#parts.send({ kind: 'announcements', all }, to, ({ faulty }) => {
-      for (const { member, reason } of faulty) if (reason === 'rejected') this.#parts.introductions.refused(member.id)
-    })
+    const { introductions, send } = this.#parts
+    const noteRefusals = ({ faulty }: SendReceipt): void => {
+      for (const { member, reason } of faulty) if (reason === 'rejected') introductions.refused(member.id)
+    }
+    // Only an unknown member must acknowledge. On a busy host, each late acknowledgement causes an echo.
+    const areKnown = to?.every(id => introductions.knows(id)) ?? introductions.isComplete
+    send({ kind: 'announcements', all }, to, areKnown ? undefined : noteRefusals)
   }
 
   /** Tells a new member of the others. In a large group only of those with copies, so that a common start stays cheap. */

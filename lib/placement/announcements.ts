@@ -141,6 +141,13 @@ export class Announcements {
       .filter(announcement => !isReplaced(announcement))
   }
 
+  /** Whether a partition may have records: a known member has or had it open, or has a disk. */
+  mayExist(partition: number): boolean {
+    for (const { announcement } of this.#known.values())
+      if (announcement.open.has(partition) || announcement.disk !== undefined) return true
+    return false
+  }
+
   /** Members that have disappeared since this time, for any reason. */
   goneSince(sinceMs: number): Announcement[] {
     return [...this.#known.values()]

@@ -24,7 +24,7 @@ export class Introductions {
 
   /** Whether each present member has said what it holds, since it is present. */
   get isComplete(): boolean {
-    return this.#topic.members.every(({ id }) => this.#heard.has(id) || this.#without.has(id))
+    return this.#topic.members.every(({ id }) => this.knows(id))
   }
 
   /** Members that have not announced themselves. */
@@ -51,6 +51,11 @@ export class Introductions {
   /** Set if this member has other options than those that were there before it. Then it must not stay. */
   get difference(): InvalidOptionError | undefined {
     return this.#difference
+  }
+
+  /** Whether a present member has said what it holds, or that it has no partitions. */
+  knows(id: MemberId): boolean {
+    return this.#heard.has(id) || this.#without.has(id)
   }
 
   /** Whether a member's announcement has arrived here, on whatever way. */

@@ -426,7 +426,8 @@ export class Partitions implements TopicListener {
     if (now >= this.#compareAtMs) {
       this.#compareAtMs = now + COMPARE_MS
       // While a large group forms, most of what is missing is on its way.
-      if (this.topic.isOnRing !== true || steadyMs >= COMPARE_MS || this.#hasOpened) this.#gossip.compare()
+      const { isOnRing = false, slowdown = 1 } = this.topic
+      if (!isOnRing || steadyMs >= slowdown * COMPARE_MS || this.#hasOpened) this.#gossip.compare()
     }
     this.#parts.ticked()
   }
@@ -450,6 +451,7 @@ export class Partitions implements TopicListener {
   }
 
   #open(): void {
+    const isFirstStart = !this.#hasOpened && this.#parts.start?.isInDoubt() !== true
     if (!this.#hasOpened) {
       this.#hasOpened = true
       this.#hasNews ||= this.#parts.kept.hasDisk
@@ -469,7 +471,10 @@ export class Partitions implements TopicListener {
       const keeper = kept.keeper(partition)
       const shared = { clock, random, hybridClock, outbox, keeper, limits: this.#limits, topic: this.topic }
       const parts = { ...shared, isRestored, replication, changed, completed, everyTick: this.#everyTick }
-      this.copies.set(partition, new PartitionCopy(parts, partition, openedAtMs))
+      const copy = new PartitionCopy(parts, partition, openedAtMs)
+      this.copies.set(partition, copy)
+      // The member has already waited for others, so the partitions of a new group need not wait again.
+      if (isFirstStart && !this.#announcements.mayExist(partition)) copy.replica.startEmpty()
       this.#changed()
     }
     if (!this.#hasNews) return

@@ -253,6 +253,11 @@ export class Replica implements RecordStore {
     this.#catchUp.wait(dot, timeoutMs, done)
   }
 
+  /** Makes a new copy ready without the wait for other members. Call it only if none is known to have the scope. */
+  startEmpty(): void {
+    this.#joining.startEmpty()
+  }
+
   /** Call after the last `tick` and `receive`. */
   close(): void {
     this.#catchUp.close()

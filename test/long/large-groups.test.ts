@@ -25,6 +25,12 @@ for (const service of ['multicast', 'static'] as const) {
   })
 }
 
+test('40 members with backup that start together are ready almost as early as with delta', async t => {
+  const { sim, names } = new SimulatedGroup(40, { sessions: { manager: 'backup' } })
+  await sim.started(...names)
+  t.true(sim.sim.now <= 1_500, `ready after ${sim.sim.now} ms`)
+})
+
 async function calmGroup(size: number, options: Omit<ClusterOptions, 'name'> = {}): Promise<SimulatedGroup> {
   const group = new SimulatedGroup(size, options)
   await group.start()

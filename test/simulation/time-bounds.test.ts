@@ -77,6 +77,14 @@ test('a request fetches a write that was lost on the way in two round trips: the
   t.like(JSON.parse((await request('b', '/read', jar)).body), { user: 'ann', isStale: false })
 })
 
+test('a server that joins a running group with backup starts none of its partitions empty', async t => {
+  const group = await started(() => ({ sessions: { manager: 'backup' } }))
+  await group.started('d')
+  const { startedAlone, reconciles } = group.node('d').stats().replication
+  t.is(startedAlone, 0)
+  t.true(reconciles > 32, `${reconciles} state transfers`)
+})
+
 test('a thousand loads at once take two round trips at most', async t => {
   const group = await started(name => ({
     sessions: { manager: 'backup', partitions: 8, weight: name === 'c' ? 0 : 1 },

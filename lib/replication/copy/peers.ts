@@ -102,7 +102,7 @@ export class Peers {
   }
 
   ready(): Peer[] {
-    return this.present().filter(peer => peer.ready)
+    return [...this.#peers.values()].filter(peer => peer.ready && peer.present && !peer.lacksScope).sort(byName)
   }
 
   /** Present members that may hold the scope, at least in part. */

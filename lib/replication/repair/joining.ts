@@ -51,16 +51,20 @@ export class Joining {
     } else if (!this.#copy.ready) this.#done()
   }
 
+  startEmpty(): void {
+    this.#copy.counters.startedAlone++
+    this.#done()
+  }
+
   #tryAlone(): void {
     if (this.#transferClient.running || this.#peers.ready().length > 0) return
     const waitedMs = this.#copy.now() - this.#startedAtMs
-    const { counters, options, env } = this.#copy
+    const { options, env } = this.#copy
     // An optional scope is opened by a member that knows the others already.
     if (waitedMs < options.joinTimeoutMs && env.lacking === undefined) return
     // A member that has said nothing yet may be ready, so this member waits for it, too.
     const { waits } = this.#peers.turn(this.#peers.present(), peer => !peer.heard)
     if (waits > 0 && waitedMs < 3 * options.joinTimeoutMs) return
-    counters.startedAlone++
-    this.#done()
+    this.startEmpty()
   }
 }

@@ -7,7 +7,10 @@ import { decodeText, encodeText } from '../../../lib/wire/text.js'
 import { VirtualClock } from '../../helpers/virtual-clock.js'
 
 /** The store of a member without others, and its clock. It has opened all its partitions. */
-function loneStore(parts: Partial<PartitionedStoreParts> = {}): { store: PartitionedStore; clock: VirtualClock } {
+function loneStore(
+  parts: Partial<PartitionedStoreParts> = {},
+  afterMs = 5_000,
+): { store: PartitionedStore; clock: VirtualClock } {
   const clock = new VirtualClock()
   const local = { id: '1'.repeat(32), name: 'a', host: 'h', port: 1 }
   const receipt = { outcome: 'met', wanted: 0, received: 0, applied: 0, faulty: [] } as const
@@ -34,9 +37,17 @@ function loneStore(parts: Partial<PartitionedStoreParts> = {}): { store: Partiti
     changed: () => {},
     ...parts,
   })
-  clock.advance(5_000)
+  clock.advance(afterMs)
   return { store, clock }
 }
+
+test('the partitions of a new group are complete at once, unless the member has started without a peer', t => {
+  const completeAfter = (isInDoubt: boolean, ms: number): number => {
+    const start = { isInDoubt: () => isInDoubt, formerName: () => undefined, formerOwners: () => [] }
+    return loneStore({ start }, ms).store.stats().complete
+  }
+  t.deepEqual([completeAfter(false, 600), completeAfter(true, 600), completeAfter(true, 2_000)], [128, 0, 128])
+})
 
 test('writes to different partitions are in the order in which they were made', t => {
   const hybridClock = new HybridClock()
