@@ -61,6 +61,7 @@ export class NodeStream implements Stream {
     })
     socket.on('end', () => this.#close('end'))
     socket.on('error', (error: NodeJS.ErrnoException) => {
+      if (error.code === 'EMFILE' || error.code === 'ENFILE') warnOfOpenFiles(error.code, this.remote)
       this.#end ??= ENDS[error.code ?? ''] ?? otherEnd(error, this.#opened)
     })
     socket.on('close', () => {
@@ -122,6 +123,19 @@ export class NodeStream implements Stream {
     this.#end ??= end
     this.#socket.destroy()
   }
+}
+
+let hasWarned = false
+
+/** Warns once. Otherwise the user would only see that healthy members do not respond. */
+function warnOfOpenFiles(code: string, { host, port }: Endpoint): void {
+  if (hasWarned) return
+  hasWarned = true
+  process.emitWarning(
+    `This process cannot connect to ${host}:${port}, because it has too many open files (${code}). Raise its limit (ulimit -Hn). ` +
+      'It needs up to 10 sockets for each other member, besides those of the application',
+    { code: 'TRIBELINE_OPEN_FILES' },
+  )
 }
 
 function otherEnd({ code = '' }: NodeJS.ErrnoException, opened: boolean): StreamEnd {

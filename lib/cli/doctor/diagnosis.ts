@@ -203,7 +203,9 @@ function aboutFailure(
   const change = why.includes('certificate')
     ? 'Give all servers valid certificates, and the same authority as tls.ca'
     : 'Give all servers the same secret and the same group: the keys are made of both'
-  return { cause: 'secret', problem: `The server at ${where} ${why}`, change }
+  // Without a stated reason, all that is known is that the server has closed the connection.
+  const orElse = refusal === undefined ? '. If they are the same, the server may have too many open files' : ''
+  return { cause: 'secret', problem: `The server at ${where} ${why}`, change: change + orElse }
 }
 
 /** Each one answers the doctor. So the question is whether they know each other. */

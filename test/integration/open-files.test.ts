@@ -1,0 +1,26 @@
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+import test from 'ava'
+
+/** Uses up all file descriptors, and then dials twice. No packet leaves, because there is no socket. */
+const PROGRAM = `
+  import { openSync } from 'node:fs'
+  import { createNodeRuntime } from '${new URL('../../lib/runtime/node-runtime.js', import.meta.url)}'
+  const { network } = createNodeRuntime()
+  const { endpoint, close } = await network.listen({ host: '127.0.0.1', port: 0 }, () => ({ data() {}, closed() {} }))
+  process.on('warning', ({ code, message }) => console.log(code, message))
+  console.log('start')
+  try {
+    for (;;) openSync('/dev/null')
+  } catch {}
+  for (const _ of [1, 2]) console.log(await new Promise(closed => network.connect(endpoint, 1000, { data() {}, closed })))
+  close()
+`
+
+test('a process that has too many open files says so once', async t => {
+  const script = 'ulimit -n 256 && exec "$0" --no-warnings --input-type=module -e "$1"'
+  const { stdout } = await promisify(execFile)('sh', ['-c', script, process.execPath, PROGRAM])
+  const lines = stdout.trim().split('\n')
+  t.regex(lines[1] ?? '', /^TRIBELINE_OPEN_FILES This process cannot connect to 127\.0\.0\.1:\d+, .*\(EMFILE\).*ulimit/)
+  t.deepEqual(lines.slice(2), ['unreachable', 'unreachable'])
+})
