@@ -94,16 +94,14 @@ export class EmbeddedBackend implements SessionBackend {
       replicated: this.#replicated,
       hasPartitions: () => this.#partitioned !== undefined,
       stalls: () => this.#replicated.replica.stalls,
-      // A copy that is not in sync serves nobody, so it makes nobody wait.
-      copies: () =>
-        [...(this.#partitioned?.partitions.copies.values() ?? [])]
-          .filter(copy => copy.isComplete && !this.#staysEmpty(copy))
-          .map(({ freshness }) => freshness),
+      copies: () => this.#servingCopies().map(({ freshness }) => freshness),
       paused: () => this.#partitioned?.paused(),
     })
-    replicated.onChange(({ kind, reason, before }) => {
+    replicated.onChange(({ kind, key, reason, before }) => {
       const id = kind !== 'removed' || reason === 'moved' || this.hasAllLocally ? undefined : idIn(before)
-      if (id !== undefined) this.#absent.add(id)
+      if (id === undefined) return
+      this.#absent.add(id)
+      if (reason === 'invalidated' && this.topology.storeOf(key) === undefined) this.#partitioned?.invalidated(id)
     })
     if (options === undefined) this.#lookOut()
     else this.#open(options)
@@ -216,9 +214,11 @@ export class EmbeddedBackend implements SessionBackend {
     return this.#partitioned?.partitions.introductions.doAllPlace === true
   }
 
-  /** Whether a copy has no records, and gets none. */
-  #staysEmpty(copy: PartitionCopy): boolean {
-    return !this.#isPartitioning && copy.isEmpty
+  /** The copies that a request may have to wait for: not those that are incomplete, or have no records and get none. */
+  #servingCopies(): PartitionCopy[] {
+    const getRecords = this.#isPartitioning
+    const copies = [...(this.#partitioned?.partitions.copies.values() ?? [])]
+    return copies.filter(copy => copy.isComplete && (getRecords || !copy.isEmpty))
   }
 
   #open(options: PlacementOptions): PartitionedStore {

@@ -96,8 +96,7 @@ export class PartitionCopy {
 
   /** Whether no record is left, nor the memory of one that has ended. */
   get isEmpty(): boolean {
-    const { records, tombstones, expiredKept } = this.replica.stats()
-    return records + tombstones + expiredKept === 0
+    return this.replica.isEmpty
   }
 
   /** Whether it may answer requests and take writes. */

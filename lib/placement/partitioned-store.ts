@@ -295,6 +295,11 @@ export class PartitionedStore implements RecordStore {
     }
   }
 
+  /** Call when a fully replicated record was invalidated. If no holder responds, a load of it then says "gone", not "busy". */
+  invalidated(text: string): void {
+    this.#reasons.set(text, 'invalidated')
+  }
+
   /** Call after a pause of the process. */
   paused(): void {
     this.#guests.paused()

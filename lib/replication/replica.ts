@@ -196,6 +196,11 @@ export class Replica implements RecordStore {
     return this.#copy.records.size - this.#copy.expired.size
   }
 
+  /** Whether there is no record, not even an expired one, and no tombstone. */
+  get isEmpty(): boolean {
+    return this.#copy.records.size + this.#copy.tombstones.size === 0
+  }
+
   has(key: RecordKey): boolean {
     return this.#copy.records.has(key) && !this.#copy.expired.has(key)
   }

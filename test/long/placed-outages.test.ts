@@ -1,4 +1,6 @@
 import test from 'ava'
+import { type Cluster, createCluster } from '../../lib/index.js'
+import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { settled } from '../simulation/counters.js'
 import { answers, logIn, logOut, startGroup, strangers } from '../simulation/placement/outages.js'
 
@@ -164,4 +166,18 @@ test('a write that wants no acknowledgement fails if there is no owner', async t
   const { sessions } = sim.node('web')
   const write = sessions.commit(sessions.create({ deferred: true }).set('n', 1), { ack: 'none' })
   await t.throwsAsync(settled(sim, write), { code: 'SESSION_UNAVAILABLE' })
+})
+
+test('a member knows its own logouts of fully replicated sessions while it cannot ask the owners of partitions', async t => {
+  const sim = new SimCluster<Cluster>({
+    seed: 1,
+    launch: ({ name, runtime }) =>
+      createCluster({ name, runtime, sessions: { manager: name === 'a' ? 'backup' : 'delta' } }),
+  })
+  await sim.started('a', 'b')
+  const users = await logIn(sim, 'a')
+  await logOut(sim, 'a', users)
+  sim.partition(['a'], ['b'])
+  t.deepEqual(await answers(sim, 'a', users), ['absent'])
+  t.deepEqual(await answers(sim, 'a', strangers()), ['unavailable'])
 })
