@@ -216,9 +216,9 @@ export class EmbeddedBackend implements SessionBackend {
 
   /** The copies that a request may have to wait for: not those that are incomplete, or have no records and get none. */
   #servingCopies(): PartitionCopy[] {
-    const getRecords = this.#isPartitioning
+    const isPartitioning = this.#isPartitioning
     const copies = [...(this.#partitioned?.partitions.copies.values() ?? [])]
-    return copies.filter(copy => copy.isComplete && (getRecords || !copy.isEmpty))
+    return copies.filter(copy => copy.isComplete && (isPartitioning || !copy.isEmpty))
   }
 
   #open(options: PlacementOptions): PartitionedStore {

@@ -141,7 +141,7 @@ export class Announcements {
       .filter(announcement => !isReplaced(announcement))
   }
 
-  /** Whether a partition may have records: a known member has or had it open, or has a disk. */
+  /** Whether a partition may have records: the last announcement of a known member names it, or a disk. */
   mayExist(partition: number): boolean {
     for (const { announcement } of this.#known.values())
       if (announcement.open.has(partition) || announcement.disk !== undefined) return true

@@ -196,9 +196,9 @@ export class Replica implements RecordStore {
     return this.#copy.records.size - this.#copy.expired.size
   }
 
-  /** Whether there is no record, not even an expired one, and no tombstone. */
+  /** See `LocalCopy.isEmpty`. */
   get isEmpty(): boolean {
-    return this.#copy.records.size + this.#copy.tombstones.size === 0
+    return this.#copy.isEmpty
   }
 
   has(key: RecordKey): boolean {

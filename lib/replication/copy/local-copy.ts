@@ -211,6 +211,11 @@ export class LocalCopy implements LimitedCopy {
     return this.tombstones.size + this.expired.size
   }
 
+  /** Whether there is no record, not even an expired one, and no tombstone. */
+  get isEmpty(): boolean {
+    return this.records.size + this.tombstones.size === 0
+  }
+
   /** Local monotonic milliseconds, without the time in which the process stood still. */
   now(): number {
     return this.env.monotonic() - this.stalledMs

@@ -98,11 +98,11 @@ export class Peers {
 
   /** Without those that are known to lack the scope. */
   present(): Peer[] {
-    return [...this.#peers.values()].filter(peer => peer.present && !peer.lacksScope).sort(byName)
+    return [...this.#peers.values()].filter(isPresent).sort(byName)
   }
 
   ready(): Peer[] {
-    return [...this.#peers.values()].filter(peer => peer.ready && peer.present && !peer.lacksScope).sort(byName)
+    return [...this.#peers.values()].filter(peer => peer.ready && isPresent(peer)).sort(byName)
   }
 
   /** Present members that may hold the scope, at least in part. */
@@ -220,6 +220,10 @@ export function rememberDigest(peer: Peer, digest: Digest): void {
   if (peer.digest === digest) return
   peer.digest = digest
   peer.seen = SeenSet.from(digest)
+}
+
+function isPresent({ present, lacksScope }: Peer): boolean {
+  return present && !lacksScope
 }
 
 /** Orders members by name. Two processes of one name are ordered by id. */

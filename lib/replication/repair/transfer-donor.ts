@@ -69,7 +69,7 @@ export class TransferDonor {
     const name = this.#peers.get(from)?.name ?? from
     const others = copy.limits.receivers
     // An empty copy costs nothing. A group that starts has many of them.
-    const isEmpty = copy.records.size + copy.tombstones.size === 0
+    const { isEmpty } = copy
     const isFull = !isEmpty && others.size >= copy.options.donationsMax && !others.has(name)
     if (!copy.ready || isFull) {
       copy.env.send([from], { kind: 'reconcileBusy', id })

@@ -30,6 +30,7 @@ export class JavaReader {
   #valuesLeft: number
   /** Classes whose description is still being read. To use one would make a cycle of parents possible. */
   readonly #unfinished = new Set<JavaClass>()
+  /** The classes that {@link boxedValue} may read. */
   readonly #boxes = new Set<unknown>()
   /** The last class that may have skipped its fields, which no reader can know without the class. */
   #suspect: string | undefined
