@@ -30,9 +30,14 @@ export interface PlacementOptions {
 /** A member holds at most this many times its fair share, if others have room. */
 const SHARE_MAX = 1.15
 
-interface Load {
-  primary: number
-  backup: number
+type Role = 'primary' | 'backup'
+
+/** A member that can hold partitions. */
+interface Candidate extends Place {
+  /** How many more partitions it has room for. */
+  readonly room: Record<Role, number>
+  /** Its score for the partition that is being placed. */
+  score: number
 }
 
 /**
@@ -41,41 +46,47 @@ interface Load {
  */
 export function placement(members: readonly Place[], options: PlacementOptions): readonly (readonly string[])[] {
   const { partitions, backupCopies, backupChoice } = options
-  const able = members.filter(({ weight }) => weight > 0).sort((a, b) => (a.name < b.name ? -1 : 1))
+  const able = candidatesOf(members, options)
   if (able.length === 0) return Array.from({ length: partitions }, () => [])
-  const weights = able.reduce((sum, { weight }) => sum + weight, 0)
-  const loads = new Map<Place, Load>(able.map(member => [member, { primary: 0, backup: 0 }]))
-  const hasRoom = (member: Place, role: keyof Load, copies: number): boolean => {
-    const share = (copies * partitions * member.weight) / weights
-    return (loads.get(member) as Load)[role] < Math.ceil(SHARE_MAX * share)
-  }
-  const best = (from: readonly Place[], partition: number, role: keyof Load, copies: number): Place => {
-    const free = from.filter(member => hasRoom(member, role, copies))
-    const chosen = highest(free.length > 0 ? free : from, partition)
-    ;(loads.get(chosen) as Load)[role]++
-    return chosen
-  }
   const everywhere = able.filter(({ holdsAll }) => holdsAll === true)
   const partners = backupChoice === 'paired' ? partnersOf(able, backupCopies) : undefined
   return Array.from({ length: partitions }, (_, partition) => {
-    const primary = best(able, partition, 'primary', 1)
+    for (const member of able) member.score = scoreOf(member, partition)
+    const primary = choose(able, 'primary')
     const backups = [...(partners?.get(primary) ?? [])]
     while (partners === undefined && backups.length < backupCopies) {
       const candidates = backupsFor(primary, able, backups)
       if (candidates.length === 0) break
-      backups.push(best(candidates, partition, 'backup', backupCopies))
+      backups.push(choose(candidates, 'backup'))
     }
     return [...new Set([primary, ...backups, ...everywhere])].map(({ name }) => name)
   })
 }
 
+function candidatesOf(members: readonly Place[], { partitions, backupCopies }: PlacementOptions): Candidate[] {
+  const able = members.filter(({ weight }) => weight > 0).sort((a, b) => (a.name < b.name ? -1 : 1))
+  const weights = able.reduce((sum, { weight }) => sum + weight, 0)
+  return able.map(member => {
+    const roomFor = (copies: number): number => Math.ceil(SHARE_MAX * ((copies * partitions * member.weight) / weights))
+    return { ...member, room: { primary: roomFor(1), backup: roomFor(backupCopies) }, score: 0 }
+  })
+}
+
+/** Gives the partition to the member with the highest score among those that have room, or among all if none has. */
+function choose(from: readonly Candidate[], role: Role): Candidate {
+  const free = preferred(from, ({ room }) => room[role] > 0)
+  const chosen = free.reduce((best, member) => (member.score <= best.score ? best : member))
+  chosen.room[role]--
+  return chosen
+}
+
 /** For each member its partners: the candidates that the fewest others have chosen, in the order of their names. */
-function partnersOf(able: readonly Place[], backupCopies: number): ReadonlyMap<Place, readonly Place[]> {
+function partnersOf(able: readonly Candidate[], backupCopies: number): ReadonlyMap<Candidate, readonly Candidate[]> {
   const chosen = new Map(able.map(member => [member, 0]))
-  const timesChosen = (member: Place): number => chosen.get(member) as number
-  const partners = new Map<Place, readonly Place[]>()
+  const timesChosen = (member: Candidate): number => chosen.get(member) as number
+  const partners = new Map<Candidate, readonly Candidate[]>()
   for (const member of able) {
-    const own: Place[] = []
+    const own: Candidate[] = []
     while (own.length < backupCopies) {
       const candidates = backupsFor(member, able, own)
       const least = Math.min(...candidates.map(timesChosen))
@@ -90,7 +101,7 @@ function partnersOf(able: readonly Place[], backupCopies: number): ReadonlyMap<P
 }
 
 /** Who can hold the next backup: the right group counts most, then another location than those of the copies so far. */
-function backupsFor(primary: Place, able: readonly Place[], taken: readonly Place[]): readonly Place[] {
+function backupsFor(primary: Candidate, able: readonly Candidate[], taken: readonly Candidate[]): readonly Candidate[] {
   const others = able.filter(member => member !== primary && !taken.includes(member))
   const { backupGroup, replicationGroup } = primary
   const group = preferred(others, other =>
@@ -99,21 +110,9 @@ function backupsFor(primary: Place, able: readonly Place[], taken: readonly Plac
   return preferred(group, ({ location }) => [primary, ...taken].every(copy => copy.location !== location))
 }
 
-function preferred(members: readonly Place[], test: (member: Place) => boolean): readonly Place[] {
+function preferred(members: readonly Candidate[], test: (member: Candidate) => boolean): readonly Candidate[] {
   const some = members.filter(test)
   return some.length > 0 ? some : members
-}
-
-function highest(members: readonly Place[], partition: number): Place {
-  let best = members[0] as Place
-  let bestScore = scoreOf(best, partition)
-  for (const member of members.slice(1)) {
-    const score = scoreOf(member, partition)
-    if (score <= bestScore) continue
-    best = member
-    bestScore = score
-  }
-  return best
 }
 
 /** A member with twice the weight has the highest score twice as often. */

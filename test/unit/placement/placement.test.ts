@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import test from 'ava'
 import fc from 'fast-check'
 import { type Place, type PlacementOptions, placement } from '../../../lib/placement/placement.js'
@@ -85,3 +86,20 @@ test('a member with twice the weight holds about twice as much', t => {
   const share = (counts.get('node0') ?? 0) / (counts.get('node1') ?? 1)
   t.true(share > 1.6 && share < 2.4, String(share))
 })
+
+// Members of different releases must agree on the holders. The hashes are those of the first release with partitions.
+for (const [backupChoice, expected] of [
+  ['spread', 'd1388778af6a5be5'],
+  ['paired', '4389426c55d09d5e'],
+] as const) {
+  test(`${backupChoice}: the holders are the same as in earlier releases`, t => {
+    const members = servers(9).map((server, index) => ({
+      ...server,
+      weight: index % 4,
+      replicationGroup: `group${index % 2}`,
+      location: `host${index % 3}`,
+    }))
+    const table = placement(members, { partitions: 128, backupCopies: 2, backupChoice })
+    t.is(createHash('sha256').update(JSON.stringify(table)).digest('hex').slice(0, 16), expected)
+  })
+}
