@@ -43,10 +43,14 @@ export class AnnouncementGossip {
     send({ kind: 'announcements', all }, to, areKnown ? undefined : noteRefusals)
   }
 
-  /** Tells a new member of the others. In a large group only of those with copies, so that a common start stays cheap. */
-  greet(to: MemberId): void {
-    const { isOnRing, local } = this.#parts.topic
-    const matters = ({ id, open }: Announcement): boolean => isOnRing !== true || id === local.id || open.size > 0
+  /**
+   * Tells a new member of the others. In a large group only of those with copies, so that a common start stays cheap. A member that
+   * `isStarting` cannot know yet whether the group is large, so it adds only those with a disk.
+   */
+  greet(to: MemberId, isStarting: boolean): void {
+    const { isOnRing = false, local } = this.#parts.topic
+    const matters = ({ id, open, disk }: Announcement): boolean =>
+      id === local.id || open.size > 0 || (!isOnRing && (!isStarting || disk !== undefined))
     this.tell(this.#newerThan(new Map()).filter(matters), [to])
   }
 

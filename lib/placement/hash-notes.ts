@@ -43,9 +43,10 @@ export class HashNotes {
     this.#changedAtMs = nowMs
   }
 
-  tick(nowMs: number): void {
+  /** `slowdown`: a host without free CPU sends fewer notes; see `LocalHealth`. */
+  tick(nowMs: number, slowdown: number): void {
     if (nowMs < this.#nextMs) return
-    this.#nextMs = nowMs + OFTEN_MS
+    this.#nextMs = nowMs + Math.min(slowdown * OFTEN_MS, SELDOM_MS)
     const sendsAll = nowMs >= this.#allAtMs || nowMs - this.#changedAtMs < CHANGED_FOR_MS
     if (sendsAll) this.#allAtMs = nowMs + SELDOM_MS
     const notes = new Map<MemberId, [number, number, Uint8Array][]>()

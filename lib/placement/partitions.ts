@@ -342,7 +342,7 @@ export class Partitions implements TopicListener {
     for (const id of this.#announcements.before(member)) this.#writerEnded(id)
     this.#viewSinceMs = this.nowMs
     this.#plan.changed()
-    this.#gossip.greet(member.id)
+    this.#gossip.greet(member.id, !this.#hasOpened)
     this.#introduce()
   }
 
@@ -422,12 +422,13 @@ export class Partitions implements TopicListener {
     }
     this.#doubts.update()
     if (this.#hasNews || this.#areCompletionsDue(now)) this.#announce()
-    this.#hashNotes.tick(now)
+    const { isOnRing = false, slowdown = 1 } = this.topic
+    this.#hashNotes.tick(now, slowdown)
     if (now >= this.#compareAtMs) {
       this.#compareAtMs = now + COMPARE_MS
-      // While a large group forms, most of what is missing is on its way.
-      const { isOnRing = false, slowdown = 1 } = this.topic
-      if (!isOnRing || steadyMs >= slowdown * COMPARE_MS || this.#hasOpened) this.#gossip.compare()
+      // While a group forms that is large or short of CPU, most of what is missing is on its way.
+      const isForming = !this.#hasOpened && (isOnRing || slowdown > 1) && steadyMs < slowdown * COMPARE_MS
+      if (!isForming) this.#gossip.compare()
     }
     this.#parts.ticked()
   }
