@@ -5,9 +5,11 @@ import { EmbeddedBackend } from '../embedded/embedded-backend.js'
 import { limitsOf } from '../embedded/limit/limit-options.js'
 import { SessionLimit } from '../embedded/limit/session-limit.js'
 import type { MemberId } from '../membership/member.js'
+import { resolveReplicaOptions } from '../replication/model/options.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import { Outbox } from '../replication/outbox.js'
 import type { MemberStorage } from '../replication/record-keeper.js'
+import { FreshWaits } from '../replication/repair/fresh-waits.js'
 import type { Clock, Runtime } from '../runtime/runtime.js'
 import { sleep } from '../runtime/waiting.js'
 import { DeltaManager } from '../session/delta-manager.js'
@@ -98,6 +100,7 @@ export class SessionLayer {
         ...environment,
         backend,
         freshness,
+        freshWaits: new FreshWaits(freshness, clock, resolveReplicaOptions(replication)),
         room: this.limit,
         codec,
         copiesMax: topology.copiesMax,

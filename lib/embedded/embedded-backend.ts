@@ -18,6 +18,7 @@ import type { Dot } from '../replication/model/stamp.js'
 import type { Outbox } from '../replication/outbox.js'
 import type { MemberStorage } from '../replication/record-keeper.js'
 import type { RecordMemory } from '../replication/records/record-table.js'
+import { FRESH_WAITS_MAX } from '../replication/repair/fresh-waits.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
 import type { Freshness } from '../replication/repair/stall-fence.js'
 import type { ReplicaScope, ScopeStats } from '../replication/replica-scope.js'
@@ -117,6 +118,10 @@ export class EmbeddedBackend implements SessionBackend {
   }
 
   load(id: string, seen: readonly Dot[], isPeek = false): Promise<SessionState> | undefined {
+    return this.#load(id, seen, isPeek, FRESH_WAITS_MAX)
+  }
+
+  #load(id: string, seen: readonly Dot[], isPeek: boolean, loadsLeft: number): Promise<SessionState> | undefined {
     const { keyOf } = this.#deps
     const store = this.topology.storeOf(keyOf(id))
     if (store === undefined) return undefined
@@ -126,9 +131,9 @@ export class EmbeddedBackend implements SessionBackend {
     // A pause that is noticed only after the load would make the new record count as old.
     const { epoch } = this.freshness
     return store.load(id, own, isPeek)?.then(outcome => {
-      // If the process was paused meanwhile, the response may be old.
-      if (this.freshness.epoch !== epoch) return this.load(id, seen, isPeek) ?? this.stateOf(id)
-      return this.#absent.loaded(id, outcome, keyOf(id))
+      if (this.freshness.epoch === epoch) return this.#absent.loaded(id, outcome, keyOf(id))
+      // The process was paused meanwhile, so the response may be old.
+      return loadsLeft > 1 ? (this.#load(id, seen, isPeek, loadsLeft - 1) ?? this.stateOf(id)) : 'unavailable'
     })
   }
 

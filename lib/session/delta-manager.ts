@@ -8,6 +8,7 @@ import type { SendReceipt } from '../channel/topic.js'
 import { InvalidOptionError, InvalidStateError, SessionUnavailableError } from '../errors.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import type { RecordChange } from '../replication/model/record-store.js'
+import { type FreshWaits, untilCaughtUp } from '../replication/repair/fresh-waits.js'
 import type { Freshness } from '../replication/repair/stall-fence.js'
 import type { StoredReceipt } from '../replication/stored-writes.js'
 import { AttributeScope } from './attribute-scope.js'
@@ -54,6 +55,8 @@ export interface ManagerBackend
 export interface DeltaManagerParts extends SessionEnvironment {
   /** Tells whether the store is up to date. Default: it always is. */
   readonly freshness?: Freshness
+  /** Limits how long requests wait for that. Default: there is no limit. */
+  readonly freshWaits?: Pick<FreshWaits, 'wait'>
   /** Default: the store has all sessions. */
   readonly backend?: ManagerBackend
   /** Undefined: the members keep nothing on disk. */
@@ -193,6 +196,10 @@ export class DeltaManager implements SessionManager {
 
   whenFresh(): Promise<void> | undefined {
     return this.#parts.freshness?.whenFresh()
+  }
+
+  waitForFresh(): Promise<void> {
+    return this.#parts.freshWaits?.wait() ?? untilCaughtUp(this)
   }
 
   whenCaughtUp(token: string, timeoutMs: number = CATCH_UP_MS): Promise<boolean> | undefined {

@@ -134,9 +134,11 @@ export interface SessionManager extends Iterable<Session> {
   readonly fresh: boolean
   /**
    * Waits until the copy is up to date, this member is alone, or `replication.stallFenceTimeoutMs` has passed. Returns
-   * undefined if there is nothing to wait for. Never rejects.
+   * undefined if there is nothing to wait for. With each further pause, that time begins again. Never rejects.
    */
   whenFresh(): Promise<void> | undefined
+  /** As `whenFresh`, but further pauses do not make it longer. Check {@link fresh} afterwards. For this library's HTTP layer. */
+  waitForFresh?(): Promise<void>
   /**
    * Waits for a write that the client made on another member, named by {@link Session.writeToken}. Returns undefined if
    * the write is already here, or if the text is not a token. Otherwise the promise resolves to true when the write

@@ -5,7 +5,8 @@ import { mapLimited } from '../collections/map-limited.js'
 import { InvalidOptionError, InvalidStateError, TribelineError } from '../errors.js'
 import type { Member } from '../membership/member.js'
 import { accepted, checkNames, flag, wholeNumber } from '../options.js'
-import type { ReplicaOptionsInput } from '../replication/model/options.js'
+import { type ReplicaOptionsInput, resolveReplicaOptions } from '../replication/model/options.js'
+import { FRESH_WAITS_MAX, FreshWaits } from '../replication/repair/fresh-waits.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
 import type { Timer } from '../runtime/runtime.js'
 import { decodeText, encodeText } from '../wire/text.js'
@@ -65,6 +66,7 @@ export interface CountersParts {
 export class Counters {
   readonly #parts: CountersParts
   readonly #entries: MapEntries
+  readonly #freshWaits: FreshWaits
   readonly #rpc: RpcChannel
   /** The counts of each key, by the names of their entries. */
   readonly #counts = new Map<string, Map<string, number>>()
@@ -80,6 +82,7 @@ export class Counters {
       changed: name => this.#changed(name),
       ready() {},
     })
+    this.#freshWaits = new FreshWaits(this.#entries.scope, parts.env.clock, resolveReplicaOptions(parts.replication))
     this.#rpc = parts.channel.rpc(`~counters:${parts.name}`, request => {
       const [key, by, windowMs] = request as [string, number, number]
       check(key, by, { windowMs })
@@ -171,7 +174,10 @@ export class Counters {
   async #addAsOwner(key: string, by: number, windowMs: number): Promise<[number, number]> {
     await this.ready
     // Another member may have counted the key while this one was paused.
-    await this.#entries.scope.whenFresh()
+    for (let waits = 0; !this.#entries.scope.fresh; waits++) {
+      if (waits === FRESH_WAITS_MAX) throw new CountUnavailableError(this.#parts.channel.local.name)
+      await this.#freshWaits.wait()
+    }
     return this.#add(key, by, windowMs, 0)
   }
 

@@ -1,5 +1,5 @@
 import test, { type ExecutionContext } from 'ava'
-import { SessionOvertakenError } from '../../lib/errors.js'
+import { SessionOvertakenError, SessionUnavailableError } from '../../lib/errors.js'
 import type { DeltaManager } from '../../lib/session/delta-manager.js'
 import { oneManager } from '../helpers/session-managers.js'
 import { stallingMember } from '../helpers/stalling-member.js'
@@ -82,6 +82,61 @@ for (const adapter of adapters) {
       t.is(errors.length, kind === 'faster' ? 1 : 0)
       t.true(errors.every(error => error instanceof SessionOvertakenError))
     }
+  })
+
+  check('a request gets 503 if this member does not catch up, and the next one is served when it has', async t => {
+    const cluster = stallingMember()
+    const port = await serve(t, { cluster, secret }, counting)
+    const browser = new Browser(port, [signed(cluster.sessions.create({ attributes: [['views', 1]] }).id)])
+    cluster.stallWhile(() => {})
+    const { status, headers } = await cluster.stayBehind(browser.get('/'))
+    t.deepEqual([status, headers.get('retry-after')], [503, '1'])
+    cluster.catchUp()
+    t.is((await browser.get('/')).text, '2')
+  })
+
+  for (const [url, expected] of [
+    ['/reads', 200],
+    ['/writes', 503],
+    ['/saves', 503],
+  ] as const) {
+    check(`a running request that ${url.slice(1)} gets ${expected} if this member does not catch up`, async t => {
+      const cluster = stallingMember()
+      const errors: unknown[] = []
+      const port = await serve(t, { cluster, secret, onError: error => errors.push(error) }, async ({ session }) => {
+        const views = Number(session.views)
+        cluster.stallWhile(() => {})
+        if (url !== '/reads') session.views = views + 1
+        if (url === '/saves') await t.throwsAsync(session.save(), { instanceOf: SessionUnavailableError })
+        return 'done'
+      })
+      const { id } = cluster.sessions.create({ attributes: [['views', 1]] })
+      const { status } = await cluster.stayBehind(new Browser(port, [signed(id)]).get(url))
+      t.deepEqual([status, cluster.sessions.find(id)?.get('views')], [expected, 1])
+      t.is(errors.length, expected === 503 ? 1 : 0)
+    })
+  }
+
+  check('a change is written if another request blocks the event loop just when this member has caught up', async t => {
+    const cluster = stallingMember()
+    const inside = gate()
+    const port = await serve(t, { cluster, secret }, async visit => {
+      const text = await counting(visit)
+      cluster.stallWhile(() => {})
+      inside.open()
+      return text
+    })
+    const { id } = cluster.sessions.create({ attributes: [['views', 1]] })
+    const answer = new Browser(port, [signed(id)]).get('/')
+    await inside.opened
+    await turn()
+    cluster.catchUp()
+    // This runs after the promises of the waiting request, and before the request goes on.
+    process.nextTick(() => cluster.stallWhile(() => {}))
+    await turn()
+    cluster.catchUp()
+    t.is((await answer).text, '2')
+    t.is(cluster.elsewhere.find(id)?.get('views'), 2)
   })
 
   check(

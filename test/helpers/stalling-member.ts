@@ -1,10 +1,12 @@
 import type { SessionHost } from '../../lib/http/requests/session-host.js'
+import { FreshWaits } from '../../lib/replication/repair/fresh-waits.js'
 import { DeltaManager } from '../../lib/session/delta-manager.js'
 import type { DeltaManagerOptions } from '../../lib/session/delta-manager-options.js'
 import { ManualFreshness } from './manual-freshness.js'
 import type { ManualClock } from './memory-record-store.js'
 import { CountingRandom, MemoryRecordStore } from './memory-record-store.js'
 import { clockOfNow } from './session-managers.js'
+import { VirtualClock } from './virtual-clock.js'
 
 /** A member that the test can stop. While stopped it receives nothing from the other one. */
 export interface StallingMember extends SessionHost {
@@ -15,6 +17,8 @@ export interface StallingMember extends SessionHost {
   /** Stops this member while the other one does `work`. */
   stallWhile(work: (elsewhere: DeltaManager) => void): void
   catchUp(changed?: boolean): void
+  /** Lets time pass, in which this member does not catch up, until the promise is settled. */
+  stayBehind<T>(until: Promise<T>): Promise<T>
 }
 
 /** Two members that share their sessions. */
@@ -22,9 +26,11 @@ export function stallingMember(options: DeltaManagerOptions = {}): StallingMembe
   const clock = clockOfNow()
   const [here, there] = MemoryRecordStore.pair(clock)
   const freshness = new ManualFreshness()
+  const timers = new VirtualClock()
+  const freshWaits = new FreshWaits(freshness, timers, { stallFenceTimeoutMs: 5_000 })
   const manager = (store: MemoryRecordStore, random: number, own?: ManualFreshness): DeltaManager => {
     const parts = { store, clock, random: new CountingRandom(random), onChange: store.onChange }
-    const made = new DeltaManager(own === undefined ? parts : { ...parts, freshness: own }, options)
+    const made = new DeltaManager(own === undefined ? parts : { ...parts, freshness: own, freshWaits }, options)
     made.start()
     return made
   }
@@ -45,6 +51,10 @@ export function stallingMember(options: DeltaManagerOptions = {}): StallingMembe
       there.flush()
       clock.nowMs += 100
       freshness.catchUp(changed)
+    },
+    stayBehind<T>(until: Promise<T>): Promise<T> {
+      const interval = setInterval(() => timers.advance(5_000), 1)
+      return until.finally(() => clearInterval(interval))
     },
     elsewhere,
     clock,

@@ -1,5 +1,6 @@
 import test from 'ava'
 import { SessionOvertakenError } from '../../lib/errors.js'
+import { untilFresh } from '../../lib/http/requests/after-wait.js'
 import { type Cluster, createCluster } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { leave, SESSIONS, settled } from '../simulation/counters.js'
@@ -87,5 +88,42 @@ test('a session that is loaded after a pause, or during one, is still there when
   await pauseFor(1_500)
   await settled(sim, during)
   t.is(a!.sessions.find(id)?.get('count'), 3)
+  await leave(sim)
+})
+
+test('a member that is paused again and again ends the waits for sessions and counters, and serves afterwards', async t => {
+  const sim = new SimCluster<Cluster>({
+    seed: 1,
+    launch: ({ name, runtime }) =>
+      createCluster({ name, runtime, sessions: { manager: 'backup', location: name, weight: name === 'web' ? 0 : 1 } }),
+  })
+  const [a, , web] = await sim.started('a', 'b', 'web')
+  const { id } = a!.sessions.create()
+  const counters = web!.counters('hits')
+  await settled(sim, Promise.all([counters.ready, a!.counters('hits').ready]))
+  await sim.run(2_000)
+  // With so many keys, this member counts some of them itself.
+  const hitAll = async (): Promise<boolean> => {
+    const hits = Array.from({ length: 16 }, (_, key) => counters.add(`${key}`, 1, { windowMs: 60_000, exact: true }))
+    const failures = (await Promise.allSettled(hits)).flatMap(hit => (hit.status === 'rejected' ? hit.reason : []))
+    return !failures.some(({ message }) => message.startsWith('The member web '))
+  }
+  const waits = (): Promise<unknown>[] => [
+    untilFresh(web!.sessions),
+    Promise.resolve(web!.sessions.load?.(id)),
+    hitAll(),
+  ]
+  let ends: unknown[] | undefined
+  const startMs = sim.sim.now
+  for (let round = 0; ends === undefined && round < 50; round++) {
+    sim.pause('web')
+    await sim.run(1_300)
+    sim.resume('web')
+    if (round === 0) void Promise.all(waits().map(wait => wait.catch(({ code }) => code))).then(all => (ends = all))
+    await sim.run(0)
+  }
+  t.deepEqual(ends, [false, 'SESSION_UNAVAILABLE', false])
+  t.true(sim.sim.now - startMs < 25_000, `${sim.sim.now - startMs} ms`)
+  t.deepEqual(await settled(sim, Promise.all(waits())), [true, 'current', true])
   await leave(sim)
 })

@@ -1,5 +1,6 @@
 import { type Session, sessionBehind } from '../../session/session.js'
 import { describesResult, type OwnResponse } from './refusal.js'
+import { hasChanges } from './request-writes.js'
 import { endUse, startUse } from './running-uses.js'
 import { SessionExchange } from './session-exchange.js'
 import type { SessionGate } from './session-gate.js'
@@ -77,9 +78,13 @@ export class FetchExchange<R = Request> extends SessionExchange<R> {
   }
 
   async #commitLate(): Promise<void> {
-    if (!this.isFresh) await new Promise<void>(resolve => this.whenFresh(resolve))
-    // With `detect: 'get'` or `'all'`, a second commit would write everything again.
-    if (hasChanges(this.#current)) this.commit()
+    await new Promise<void>(resolve =>
+      this.whenFresh(() => {
+        // With `detect: 'get'` or `'all'`, a second commit would write everything again.
+        if (hasChanges(this.#current)) this.commit()
+        resolve()
+      }),
+    )
     if (this.isAwaitingReceipts) await new Promise<void>(resolve => this.afterReceipts(resolve))
   }
 }
@@ -87,17 +92,6 @@ export class FetchExchange<R = Request> extends SessionExchange<R> {
 /** Whether the commit has discarded the changes. A second one would report them again. */
 function wasDiscarded(session: Session): boolean {
   return session.key === undefined ? session.names().length > 0 : !session.isValid && hasChanges(session)
-}
-
-function hasChanges(session: Session | undefined): boolean {
-  if (session === undefined) return false
-  const delta = session.pendingDelta
-  try {
-    return delta.writes('modified').size > 0 || delta.kept !== undefined || delta.unkept().length > 0
-  } catch {
-    // The commit reports the value that cannot be encoded.
-    return true
-  }
 }
 
 /** Our own response. If it replaces one of the application, it keeps the headers that do not describe the result, such as CORS. */

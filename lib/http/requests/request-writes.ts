@@ -47,3 +47,15 @@ export class RequestWrites {
     await this.#receipts
   }
 }
+
+/** Whether a commit would write something. */
+export function hasChanges(session: Session | undefined): boolean {
+  if (session === undefined) return false
+  const delta = session.pendingDelta
+  try {
+    return delta.writes('modified').size > 0 || delta.kept !== undefined || delta.unkept().length > 0
+  } catch {
+    // The commit reports the value that cannot be encoded.
+    return true
+  }
+}

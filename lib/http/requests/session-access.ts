@@ -2,7 +2,7 @@ import { mapLimited } from '../../collections/map-limited.js'
 import { SessionUnavailableError } from '../../errors.js'
 import type { Session } from '../../session/session.js'
 import type { SessionManager } from '../../session/session-manager.js'
-import { untilFresh } from './after-wait.js'
+import { waitForFresh } from './after-wait.js'
 
 /** A session manager as the HTTP layer uses it. An application's own manager may lack optional members: they get defaults here. */
 export class SessionAccess {
@@ -61,13 +61,15 @@ export class SessionAccess {
     return view.isValid && this.#sessions.isOld?.(view) !== true
   }
 
-  /** Resolves when {@link isWritable} is true. Never rejects: if the session cannot be loaded, its write fails. */
-  async untilWritable(view: Session | undefined): Promise<void> {
-    await untilFresh(this.#sessions)
-    if (view === undefined || !this.needsReload(view)) return
+  /**
+   * Waits once for {@link isWritable}. Check that afterwards, because of further pauses. Never rejects: if the session cannot be
+   * loaded, its write fails.
+   */
+  async waitForWritable(view: Session | undefined): Promise<void> {
+    if (!this.#sessions.fresh) await waitForFresh(this.#sessions)
+    if (view === undefined || !this.#sessions.fresh || !this.needsReload(view)) return
     this.#reloaded.add(view)
     await this.load(view.id)?.catch(() => {})
-    await untilFresh(this.#sessions)
   }
 
   /** The ids of all sessions in the cluster with this prefix. At once if they are all here. See {@link SessionManager.scan}. */

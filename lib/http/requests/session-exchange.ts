@@ -1,5 +1,6 @@
 import type { SendReceipt } from '../../channel/topic.js'
 import { InvalidStateError, SendError, SessionInvalidError, SessionOvertakenError } from '../../errors.js'
+import { FRESH_WAITS_MAX } from '../../replication/repair/fresh-waits.js'
 import type { CommitOptions } from '../../session/delta-manager-options.js'
 import type { Session } from '../../session/session.js'
 import type { ViewOptions } from '../../session/session-manager.js'
@@ -10,12 +11,12 @@ import { TOKENS_MAX } from '../cookies/seen-cookie.js'
 import type { SentCookies } from '../cookies/session-cookie.js'
 import type { Admission, Admitted, GateRequest } from './admission.js'
 import { PROCEED } from './admission.js'
-import { callAfter, untilFresh } from './after-wait.js'
+import { callAfter, pausedTooOften, untilFresh } from './after-wait.js'
 import { type OwnCookie, ownCookie } from './own-cookie.js'
 import type { OwnResponse } from './refusal.js'
 import { refusalOf, replaces, UNAVAILABLE } from './refusal.js'
 import { type FacadeOwner, facadeOf, type RegenerateOptions, type RequestSession } from './request-session.js'
-import { RequestWrites } from './request-writes.js'
+import { hasChanges, RequestWrites } from './request-writes.js'
 import { endUse, type RunningUse, startUse, touchInTime } from './running-uses.js'
 import { NONE, type SessionGate } from './session-gate.js'
 import type { HostUsers } from './session-host.js'
@@ -52,6 +53,8 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
   #refusal: OwnResponse | undefined
   /** Logins and logouts that are not decided yet. The response waits, because its cookies depend on them. */
   #pending: readonly Promise<void>[] = NOTHING_PENDING
+  /** Whether the request has waited in vain for this member to catch up. Its response does not wait for that again. */
+  #hasGivenUp = false
   #isClosed = false
 
   constructor(gate: SessionGate<R>, header: string | undefined) {
@@ -93,8 +96,12 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
     }
     this.#admitted = admission
     await arrived
-    if (approves && this.#signOn !== undefined) await this.#approve(this.#signOn)
-    return admission
+    if (!approves || this.#signOn === undefined) return admission
+    await this.#approve(this.#signOn)
+    // The application may have taken long, and the process may have been paused meanwhile.
+    if (await untilFresh(this.gate.sessions)) return admission
+    endUse(this)
+    return this.gate.unavailable()
   }
 
   /** Asks the application whether the principal may go on, if the option `signOn` says so. */
@@ -109,8 +116,6 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
     } catch (error) {
       gate.report(error, this.request)
     }
-    // The application may have taken long, and the process may have been paused meanwhile.
-    await untilFresh(gate.sessions)
   }
 
   keepAlive(): boolean {
@@ -244,8 +249,8 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
       if (isTooLate)
         throw new Error('A session was begun after the headers were sent; its client cannot get the cookie')
       // After a pause of the process, the end of the response waits and then writes.
-      if (!this.isFresh) return
-      this.#count(gate.sessions.commit(session, how))
+      if (this.isFresh) this.#count(gate.sessions.commit(session, how))
+      else if (this.#hasGivenUp && hasChanges(session)) throw pausedTooOften()
     } catch (error) {
       this.#refusal = refusalOf(error)
       gate.report(error, this.request)
@@ -260,10 +265,14 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
 
   // The rare waits below are methods of their own. Otherwise V8 would allocate their closures in every request.
 
-  /** Calls `run` when {@link isFresh} may be true again. */
-  protected whenFresh(run: () => void): void {
+  /** Calls `run` in a moment in which {@link isFresh} is true, or when the request gives up. Then a commit of changes fails. */
+  protected whenFresh(run: () => void, waitsLeft: number = FRESH_WAITS_MAX): void {
     if (this.#pending.length > 0) return callAfter(Promise.all(this.#pending), () => this.whenFresh(run))
-    callAfter(this.gate.access.untilWritable(this.#session), run)
+    if (this.isFresh) return run()
+    if (waitsLeft === 0) this.#hasGivenUp = true
+    if (this.#hasGivenUp) return run()
+    // Asks again, because another request may block the event loop before this one goes on.
+    callAfter(this.gate.access.waitForWritable(this.#session), () => this.whenFresh(run, waitsLeft - 1))
   }
 
   get isAwaitingReceipts(): boolean {
@@ -280,7 +289,11 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
    * values when the writes are acknowledged. Ask {@link refusal} afterwards.
    */
   conclude(done: (cookies: readonly string[]) => void): void {
-    if (!this.isFresh) return this.#concludeLater(done)
+    if (this.isFresh) this.#concludeNow(done)
+    else this.#concludeLater(done)
+  }
+
+  #concludeNow(done: (cookies: readonly string[]) => void): void {
     const cookies = this.commitAndTakeCookies()
     if (this.isAwaitingReceipts) this.#concludeAfterReceipts(done, cookies)
     else done(cookies)
@@ -291,7 +304,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
   }
 
   #concludeLater(done: (cookies: readonly string[]) => void): void {
-    this.whenFresh(() => this.conclude(done))
+    this.whenFresh(() => this.#concludeNow(done))
   }
 
   invalidate(): void {
@@ -323,7 +336,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
 
   async reload(old: Session): Promise<void> {
     const { sessions } = this.gate
-    await untilFresh(sessions)
+    if (!(await untilFresh(sessions))) throw pausedTooOften()
     if (old.key !== undefined && !old.isInvalidated) await this.gate.access.load(old.id)
     const session = old.isValid && old.key !== undefined ? sessions.find(old.id, this.#view) : undefined
     if (session === undefined) throw new SessionInvalidError(old.id)
@@ -424,7 +437,13 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
   ): Promise<SendReceipt | undefined> {
     const { access } = this.gate
     // If it can, it writes at once: the response can end right after a `login()` without `await`.
-    if (!access.isWritable(session)) await access.untilWritable(session)
+    for (let waits = 0; !access.isWritable(session); waits++) {
+      if (waits === FRESH_WAITS_MAX) {
+        this.#hasGivenUp = true
+        return await this.#count(Promise.reject(pausedTooOften()))
+      }
+      await access.waitForWritable(session)
+    }
     return await this.#write(write)
   }
 

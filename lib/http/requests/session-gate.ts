@@ -144,13 +144,14 @@ export class SessionGate<R> {
 
   async #catchUp(header: string | undefined, { lacking, refused }: Unseen = ALL_SEEN): Promise<Admission> {
     const { sessions, stats } = this
-    if (this.access.hasLeft) return this.#unavailable()
+    if (this.access.hasLeft) return this.unavailable()
     const beganMs = steadyMs()
     if (sessions.whenFresh() !== undefined) stats.waits++
-    await untilFresh(sessions)
-    const isStale = lacking.length > 0 && (await this.readYourWrites?.catchUp(lacking)) !== true
-    await untilFresh(sessions)
+    const wasFresh = await untilFresh(sessions)
+    const isStale = wasFresh && lacking.length > 0 && (await this.readYourWrites?.catchUp(lacking)) !== true
+    const isFresh = wasFresh && (await untilFresh(sessions))
     stats.waitMs += Math.max(0, steadyMs() - beganMs)
+    if (!isFresh) return this.unavailable()
     if (isStale) stats.stale++
     return await this.#load(header, {
       kind: 'proceed',
@@ -161,7 +162,7 @@ export class SessionGate<R> {
 
   #load(header: string | undefined, admitted: Admitted): Admission | Promise<Admission> {
     if (this.access.hasAllLocally) return admitted
-    if (this.access.hasLeft) return this.#unavailable()
+    if (this.access.hasLeft) return this.unavailable()
     if (header === undefined) return admitted
     const tokens = this.readYourWrites?.tokens(header) ?? NONE
     if (this.#loader === 'store') return { ...admitted, tokens }
@@ -180,7 +181,7 @@ export class SessionGate<R> {
         if (loaded !== undefined) return { ...admitted, isStale, loaded }
       }
       if (!ids.some(id => this.access.isUnknown(id))) return admitted
-      return loadsLeft > 1 ? this.#loadIds(ids, tokens, admitted, loadsLeft - 1) : this.#unavailable()
+      return loadsLeft > 1 ? this.#loadIds(ids, tokens, admitted, loadsLeft - 1) : this.unavailable()
     }
     const loads = ids.map(id => this.access.load(id, tokens)).filter(load => load !== undefined)
     if (loads.length === 0) return open(admitted.isStale)
@@ -188,11 +189,12 @@ export class SessionGate<R> {
     const beganMs = steadyMs()
     return Promise.all(loads.map(load => load.catch(() => 'unavailable'))).then(states => {
       this.stats.waitMs += Math.max(0, steadyMs() - beganMs)
-      return states.includes('unavailable') ? this.#unavailable() : open(admitted.isStale || states.includes('stale'))
+      return states.includes('unavailable') ? this.unavailable() : open(admitted.isStale || states.includes('stale'))
     })
   }
 
-  #unavailable(): Admission {
+  /** Counts a request that gets 503 before the application has seen it. */
+  unavailable(): Admission {
     this.stats.unavailable = (this.stats.unavailable ?? 0) + 1
     return { kind: 'unavailable', ...UNAVAILABLE }
   }

@@ -54,8 +54,6 @@ function callWhenHere(
   callback: ((error: unknown) => void) | undefined,
   run: () => void,
 ): void {
-  callWhenFresh(stored.sessions, () => {
-    if (needed === undefined) run()
-    else stored.whenLoaded(needed, run, error => callback?.(error))
-  })
+  const fail = (error: unknown): void => callback?.(error)
+  callWhenFresh(stored.sessions, needed === undefined ? run : () => stored.whenLoaded(needed, run, fail), fail)
 }

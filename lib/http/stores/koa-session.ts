@@ -1,7 +1,7 @@
 import type { Context } from 'koa'
 import { processWide } from '../../library-copies.js'
 import type { Session } from '../../session/session.js'
-import { untilFresh } from '../requests/after-wait.js'
+import { pausedTooOften, untilFresh } from '../requests/after-wait.js'
 import { keepAliveDuring } from '../requests/running-uses.js'
 import { settle } from './callbacks.js'
 import { guarded } from './response-guard.js'
@@ -65,7 +65,7 @@ export class KoaSessionStore {
 
   /** The session's data, or undefined. */
   async get(key: string, _maxAge?: unknown, { ctx }: KoaStoreContext = {}): Promise<StoredData | undefined> {
-    await untilFresh(this.#stored.sessions)
+    if (!(await untilFresh(this.#stored.sessions))) throw pausedTooOften()
     await this.#stored.load(key)
     const view = this.#stored.findLoaded(key)
     if (view === undefined) return undefined

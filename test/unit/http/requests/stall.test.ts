@@ -3,9 +3,10 @@ import type { AddressInfo } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
 import type { SessionData } from 'express-session'
 import request from 'supertest'
-import { SessionOvertakenError } from '../../../../lib/errors.js'
+import { SessionOvertakenError, SessionUnavailableError } from '../../../../lib/errors.js'
 import { TribelineStore } from '../../../../lib/http/express.js'
 import { type ClusterSessionOptions, clusterSession, type SessionRequest } from '../../../../lib/http/index.js'
+import { KoaSessionStore } from '../../../../lib/http/koa.js'
 import { SessionGate } from '../../../../lib/http/requests/session-gate.js'
 import { SessionHttpStats } from '../../../../lib/http/requests/session-http-stats.js'
 import type { DeltaManager } from '../../../../lib/session/delta-manager.js'
@@ -175,6 +176,22 @@ test('the set of a request that was under way waits, and fails if another member
   t.is(passing.answer.error, null)
   const found = member.elsewhere.find('one')
   t.deepEqual([found?.get('count'), found?.get('mine')], [7, 1])
+})
+
+test('the stores fail if this member does not catch up, and change nothing', async t => {
+  const member = stalling()
+  const store = new TribelineStore({ cluster: member })
+  member.sessions.create({ id: 'one' })
+  member.stallWhile(() => {})
+  for (const { answer, settled } of [ask(done => store.get('one', done)), ask(done => store.destroy('one', done))]) {
+    await member.stayBehind(settled)
+    t.true(answer.error instanceof SessionUnavailableError)
+  }
+  const koa = new KoaSessionStore({ cluster: member })
+  await t.throwsAsync(member.stayBehind(koa.get('one')), { instanceOf: SessionUnavailableError })
+  member.catchUp()
+  await turn()
+  t.truthy(member.sessions.find('one'))
 })
 
 // The middleware.
