@@ -174,10 +174,13 @@ test.serial('another secret, none, or one where the others have none', async t =
     wrong ?? '',
     /^The server at [\d.:]+ has another secret\. Give all servers the same secret and the same group/,
   )
-  t.regex(missing ?? '', /^The server at [\d.:]+ wants a secret, and here is none\. Give all/)
+  t.regex(
+    missing ?? '',
+    /^The server at [\d.:]+ closes the connection\. It probably wants a secret, and here is none\. Give all/,
+  )
   t.regex(
     needless ?? '',
-    /^The server at [\d.:]+ (does not encrypt its connections|does not accept the secret)\. Give all/,
+    /^The server at [\d.:]+ (does not encrypt its connections|closes .* probably does not accept the secret)\. Give all/,
   )
 })
 

@@ -199,7 +199,8 @@ function aboutFailure(
     const change = 'Correct the address and port'
     return { cause: 'program', problem: `At ${where} is another program, not a server of tribeline`, change }
   }
-  const why = refusal ?? (hasSecret ? 'does not accept the secret' : 'wants a secret, and here is none')
+  const guess = hasSecret ? 'does not accept the secret' : 'wants a secret, and here is none'
+  const why = refusal ?? `closes the connection. It probably ${guess}`
   const change = why.includes('certificate')
     ? 'Give all servers valid certificates, and the same authority as tls.ca'
     : 'Give all servers the same secret and the same group: the keys are made of both'
