@@ -188,12 +188,12 @@ export class SocketExchange extends ExpressExchange {
   }
 
   override writeHead(original: ServerResponse['writeHead'], args: unknown[]): ServerResponse {
-    addCookies(this.#res, args, this.commitAndTakeCookies())
+    addCookies(this.#res, args, this.commitAndTakeCookies('head'))
     return Reflect.apply(original, this.#res, args) as ServerResponse
   }
 
   override end(original: ServerResponse['end'], args: unknown[]): ServerResponse {
-    this.commit()
+    this.commit('end')
     return Reflect.apply(original, this.#res, args) as ServerResponse
   }
 }

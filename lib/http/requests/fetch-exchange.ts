@@ -81,7 +81,7 @@ export class FetchExchange<R = Request> extends SessionExchange<R> {
     await new Promise<void>(resolve =>
       this.whenFresh(() => {
         // With `detect: 'get'` or `'all'`, a second commit would write everything again.
-        if (hasChanges(this.#current)) this.commit()
+        if (hasChanges(this.#current)) this.commit('end')
         resolve()
       }),
     )

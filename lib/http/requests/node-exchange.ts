@@ -58,7 +58,7 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
   writeHead(original: ServerResponse['writeHead'], args: unknown[]): ServerResponse {
     const res = this.#res
     if (this.isClosed || this.#isEnding) return Reflect.apply(original, res, args) as ServerResponse
-    const cookies = this.commitAndTakeCookies()
+    const cookies = this.commitAndTakeCookies('head')
     const refusal = this.refusal(Number(args[0]))
     if (refusal !== undefined) {
       replaceResponse(res, refusal)
@@ -107,8 +107,8 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
     const res = this.#res
     endUse(this)
     if (res.headersSent) {
-      if (!res.writableEnded) this.commit()
-    } else addCookies(res, [], this.commitAndTakeCookies())
+      if (!res.writableEnded) this.commit('end')
+    } else addCookies(res, [], this.commitAndTakeCookies('end'))
     this.#isEnding = true
     if (!this.isAwaitingReceipts || res.writableEnded) return this.#send(original, args)
     this.#held = true

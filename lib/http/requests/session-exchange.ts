@@ -22,6 +22,9 @@ import { NONE, type SessionGate } from './session-gate.js'
 import type { HostUsers } from './session-host.js'
 import { SignOnVisit } from './sign-on.js'
 
+/** After a pause of the process, a commit with the `head` leaves the changes to the `end` of the response, which can wait. */
+type Occasion = 'head' | 'end'
+
 const NOTHING_PENDING: readonly Promise<void>[] = []
 
 /**
@@ -178,10 +181,10 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
   }
 
   /** Call it just before the headers are sent: writes the changes, and returns the `Set-Cookie` values to add. Works once. */
-  commitAndTakeCookies(): readonly string[] {
+  commitAndTakeCookies(occasion: Occasion): readonly string[] {
     if (this.#hasTakenCookies) return NONE
     this.#hasTakenCookies = true
-    this.commit()
+    this.commit(occasion)
     const { gate } = this
     // The route cookie names this member from now on, also if the application did not ask for the session.
     if (this.#session === undefined && gate.isBoundElsewhere(this.#header)) this.#session = this.#find()
@@ -232,7 +235,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
   }
 
   /** Writes the changes. An error is not thrown: it goes to `onError`, and leads to a {@link refusal}. */
-  commit(): void {
+  commit(occasion: Occasion): void {
     if (this.#isClosed) return
     const { gate } = this
     try {
@@ -248,9 +251,8 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
       if (isTooLate && session.names().length === 0) return
       if (isTooLate)
         throw new Error('A session was begun after the headers were sent; its client cannot get the cookie')
-      // After a pause of the process, the end of the response waits and then writes.
       if (this.isFresh) this.#count(gate.sessions.commit(session, how))
-      else if (this.#hasGivenUp && hasChanges(session)) throw pausedTooOften()
+      else if (occasion === 'end' && hasChanges(session)) throw pausedTooOften()
     } catch (error) {
       this.#refusal = refusalOf(error)
       gate.report(error, this.request)
@@ -294,7 +296,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
   }
 
   #concludeNow(done: (cookies: readonly string[]) => void): void {
-    const cookies = this.commitAndTakeCookies()
+    const cookies = this.commitAndTakeCookies('end')
     if (this.isAwaitingReceipts) this.#concludeAfterReceipts(done, cookies)
     else done(cookies)
   }

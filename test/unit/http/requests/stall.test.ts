@@ -2,6 +2,7 @@ import { createServer, request as httpRequest, type IncomingMessage, type Server
 import type { AddressInfo } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
 import type { SessionData } from 'express-session'
+import sinon from 'sinon'
 import request from 'supertest'
 import { SessionOvertakenError, SessionUnavailableError } from '../../../../lib/errors.js'
 import { TribelineStore } from '../../../../lib/http/express.js'
@@ -347,6 +348,22 @@ test('it commits after the fence if nobody was faster, with headers written befo
     t.is(await answer, 'done')
     t.is(countOf(member.elsewhere, id), 2)
   }
+})
+
+test('it is answered with 503 if the stall is noticed only in its commit', async t => {
+  const member = stalling()
+  const { server, errors } = await serve(t, member, (req, res) => {
+    if (req.url === '/late') {
+      const fresh = sinon.stub().returns(false)
+      fresh.onFirstCall().returns(true)
+      sinon.stub(member.freshness, 'fresh').get(fresh)
+    }
+    counting(req, res)
+  })
+  const { cookie, id } = await begin(server)
+  const { status } = await request(server).get('/late').set('Cookie', cookie)
+  t.deepEqual([status, countOf(member.sessions, id)], [503, 1])
+  t.true(errors[0] instanceof SessionUnavailableError)
 })
 
 test('save waits as well', async t => {
