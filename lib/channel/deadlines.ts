@@ -1,3 +1,4 @@
+import { TIMEOUT_STEPS } from '../runtime/running-timer.js'
 import type { Clock, Timer } from '../runtime/runtime.js'
 
 /** Those that wait equally long, the first due first, and the timer of the first. */
@@ -21,9 +22,12 @@ export abstract class Dated {
 
 /** Different waits remembered while nobody waits as long. */
 const IDLE_QUEUES_MAX = 16
+/** A timer that is later than this shows a pause of the process. */
+const LATE_MS = 20
 
 /**
- * Deadlines of many things that are nearly all removed before. All that wait equally long share one timer.
+ * Deadlines of many things that are nearly all removed before. All that wait equally long share one timer. The time
+ * in which this process is paused counts only in part; see `TIMEOUT_STEPS`.
  *
  * Links, not a Set: a Set that grows and shrinks replaces its table every few operations, and V8 keeps the later tables
  * as long as an old one. That was a third of a writer's memory.
@@ -90,13 +94,16 @@ export class Deadlines<D extends Dated = Dated> implements Iterable<D> {
   }
 
   #timer(timeoutMs: number, inMs: number): Timer {
-    return this.#clock.setTimer(inMs, () => this.#due(timeoutMs))
+    const stepMs = Math.min(inMs, timeoutMs / TIMEOUT_STEPS)
+    const plannedMs = this.#clock.monotonic() + stepMs
+    return this.#clock.setTimer(stepMs, () => this.#due(timeoutMs, plannedMs))
   }
 
-  #due(timeoutMs: number): void {
+  #due(timeoutMs: number, plannedMs: number): void {
     const queue = this.#queues.get(timeoutMs)
     if (queue === undefined) return
     const now = this.#clock.monotonic()
+    if (now - plannedMs > LATE_MS) postpone(queue, now - plannedMs, now)
     for (let dated = queue.first; dated !== undefined; dated = queue.first) {
       if (dated.dueMs > now) {
         queue.timer = this.#timer(timeoutMs, dated.dueMs - now)
@@ -108,4 +115,10 @@ export class Deadlines<D extends Dated = Dated> implements Iterable<D> {
     // Unless another queue has begun meanwhile.
     if (this.#queues.get(timeoutMs) === queue) this.#queues.delete(timeoutMs)
   }
+}
+
+/** Those that were added during or after the pause get no more than their whole time. */
+function postpone({ first, timeoutMs }: Queue, pauseMs: number, nowMs: number): void {
+  for (let dated = first; dated !== undefined; dated = dated.after)
+    dated.dueMs = Math.min(dated.dueMs + pauseMs, nowMs + timeoutMs)
 }

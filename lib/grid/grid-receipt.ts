@@ -1,5 +1,6 @@
 import type { SendReceipt } from '../channel/topic.js'
 import type { WriteOptions } from '../replication/model/record-store.js'
+import { setRunningTimer } from '../runtime/running-timer.js'
 import type { Clock, Timer } from '../runtime/runtime.js'
 
 /** The server itself ends the wait for replicas. Its answer needs a moment. */
@@ -28,7 +29,7 @@ export class GridReceipt {
     this.timeoutMs = timeoutMs
     this.#settled = settled
     if (settled === undefined || this.wanted === 0) return
-    this.#timer = clock.setTimer(timeoutMs + (this.wanted > 1 ? REPLICAS_MS : 0), () => this.unconfirmed())
+    this.#timer = setRunningTimer(clock, timeoutMs + (this.wanted > 1 ? REPLICAS_MS : 0), () => this.unconfirmed())
   }
 
   /** The write is in the queue. That is enough for a writer that waits for no copy. */

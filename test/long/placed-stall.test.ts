@@ -127,3 +127,23 @@ test('a member that is paused again and again ends the waits for sessions and co
   t.deepEqual(await settled(sim, Promise.all(waits())), [true, 'current', true])
   await leave(sim)
 })
+
+for (const manager of ['delta', 'backup'] as const) {
+  test(`${manager}: a pause right after a write does not use up its time for acknowledgements`, async t => {
+    const sim = new SimCluster<Cluster>({
+      seed: 1,
+      launch: ({ name, runtime }) => createCluster({ name, runtime, sessions: { manager } }),
+    })
+    const [a] = await sim.started('a', 'b')
+    await sim.run(5_000)
+    const receipt = a!.sessions.commit(a!.sessions.create({ deferred: true }).set('count', 1))
+    // So the acknowledgement is not there yet when the writer goes on, as if the write had not left.
+    for (const name of ['a', 'b']) sim.pause(name)
+    await sim.run(2_400)
+    sim.resume('a')
+    await sim.run(50)
+    sim.resume('b')
+    t.is((await settled(sim, receipt))?.outcome, 'met')
+    await leave(sim)
+  })
+}

@@ -1,3 +1,4 @@
+import { setRunningTimer } from '../../runtime/running-timer.js'
 import type { Clock, Timer } from '../../runtime/runtime.js'
 import type { ClientSocket, CommandPart, Endpoint } from '../clients/redis-client.js'
 import { GridAwayError, GridRefusedError, gridErrorOf, ignoreRefusal, needsReconnect } from './grid-errors.js'
@@ -213,6 +214,6 @@ export class Connection {
   /** If this process was busy, the answer may be here already and waits to be read. */
   #limit(timeoutMs: number, late: () => void): Timer {
     const { clock } = this.#parts
-    return clock.setTimer(timeoutMs, () => clock.soon(() => clock.soon(late)))
+    return setRunningTimer(clock, timeoutMs, () => clock.soon(() => clock.soon(late)))
   }
 }

@@ -1,6 +1,7 @@
 import type { Buffer } from 'node:buffer'
 import type { SendReceipt } from '../../channel/topic.js'
 import type { WriteOptions } from '../../replication/model/record-store.js'
+import { setRunningTimer } from '../../runtime/running-timer.js'
 import type { Clock } from '../../runtime/runtime.js'
 import type { Peer } from '../tribes/peer.js'
 import type { Peers } from '../tribes/peers.js'
@@ -117,7 +118,7 @@ export class Broadcast {
       timer?.cancel()
       tell?.({ outcome, wanted, received: applied, applied, faulty: [] })
     }
-    const timer = awaited.size > 0 ? this.#clock.setTimer(timeoutMs, settle) : undefined
+    const timer = awaited.size > 0 ? setRunningTimer(this.#clock, timeoutMs, settle) : undefined
     if (awaited.size === 0) settle()
     if (open.size > 0) this.pending++
     return (peer, isApplied) => {

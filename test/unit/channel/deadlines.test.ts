@@ -80,3 +80,18 @@ test('it lists those that wait, and nobody who was removed keeps another', t => 
   t.deepEqual([a.before, a.after, a.queue], [undefined, undefined, undefined])
   t.is(deadlines.size, 2)
 })
+
+test('a pause of the process uses up a quarter of a time limit at most', t => {
+  const clock = new VirtualClock()
+  const deadlines = new Deadlines(clock)
+  const told: [string, number][] = []
+  const add = (name: string): void => deadlines.add(new Told(() => told.push([name, clock.nowMs])), 1_000)
+  add('before')
+  clock.nowMs = 60_000
+  add('after')
+  clock.advance(5_000)
+  t.deepEqual(told, [
+    ['before', 60_750],
+    ['after', 61_000],
+  ])
+})
