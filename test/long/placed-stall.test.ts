@@ -60,12 +60,17 @@ test('a member that slept does not undo what the others wrote, wherever the sess
   }
 })
 
-test('a session that is loaded after a pause, or during one, is still there when it is used', async t => {
-  const sim = new SimCluster<Cluster>({
+/** The member `web` owns no partition, so it loads every session. */
+function groupWithWebServer(): SimCluster<Cluster> {
+  return new SimCluster<Cluster>({
     seed: 1,
     launch: ({ name, runtime }) =>
       createCluster({ name, runtime, sessions: { manager: 'backup', location: name, weight: name === 'web' ? 0 : 1 } }),
   })
+}
+
+test('a session that is loaded after a pause, or during one, is still there when it is used', async t => {
+  const sim = groupWithWebServer()
   const [a, , web] = await sim.started('a', 'b', 'web')
   const { id } = a!.sessions.create({ attributes: [['count', 1]] })
   const loadAndWrite = async (): Promise<void> => {
@@ -92,11 +97,7 @@ test('a session that is loaded after a pause, or during one, is still there when
 })
 
 test('a member that is paused again and again ends the waits for sessions and counters, and serves afterwards', async t => {
-  const sim = new SimCluster<Cluster>({
-    seed: 1,
-    launch: ({ name, runtime }) =>
-      createCluster({ name, runtime, sessions: { manager: 'backup', location: name, weight: name === 'web' ? 0 : 1 } }),
-  })
+  const sim = groupWithWebServer()
   const [a, , web] = await sim.started('a', 'b', 'web')
   const { id } = a!.sessions.create()
   const counters = web!.counters('hits')
