@@ -1,5 +1,5 @@
 import { deserialize, serialize } from 'node:v8'
-import { decodeValue, encodeValue } from '../lib/wire/value-codec.js'
+import { decodeValue, encodeValue } from '../lib/channel/wire/value-codec.js'
 import { type Bench, medianRows, type Row } from './bench.js'
 import { type Codec, HAND_CODECS } from './hand-codecs.js'
 

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import { diskStorage } from '../lib/disk/index.js'
+import { diskStorage } from '../lib/backends/embedded/disk/index.js'
 import { type Cluster, createCluster } from '../lib/index.js'
 import { LoopWatch, type LoopWatched } from './loop-watch.js'
 import { type LoopbackGroup, loopbackOptions } from './loopback.js'

@@ -1,7 +1,7 @@
-import type { Network, Stream, StreamHandlers } from '../lib/runtime/runtime.js'
-import { decodeFrame } from '../lib/wire/codec.js'
-import { FrameDecoder, PREFIX_BYTES } from '../lib/wire/frame.js'
-import type { Frame } from '../lib/wire/messages.js'
+import type { Network, Stream, StreamHandlers } from '../lib/base/runtime/runtime.js'
+import { decodeFrame } from '../lib/channel/wire/codec.js'
+import { FrameDecoder, PREFIX_BYTES } from '../lib/channel/wire/frame.js'
+import type { Frame } from '../lib/channel/wire/messages.js'
 
 /**
  * Hears how many bytes pass; each call is one read, one write, one datagram sent. `dialled`: over a connection of this

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
+import { createNodeRuntime } from '../lib/base/runtime/node-runtime.js'
 import { type Cluster, createCluster } from '../lib/index.js'
-import { createNodeRuntime } from '../lib/runtime/node-runtime.js'
 import { FloorStore } from './floor-store.js'
 import { LoopWatch, type LoopWatched } from './loop-watch.js'
 import { type LoopbackGroup, loopbackOptions } from './loopback.js'

@@ -1,9 +1,9 @@
 /** Everything that applications import from `tribeline`. */
 
-export type { SessionHome, SessionState } from './backend/session-backend.js'
-export type { ExternalStatus, ForeignCookie, ForeignServer, ForeignStatus, PlacementStats } from './backend/topology.js'
-export type { RebalanceOptions } from './balance/options.js'
-export type { RebalanceEvents, Rebalancer, RebalanceStats } from './balance/rebalancer.js'
+export type { SessionLimitOptions } from './backends/embedded/limit/limit-options.js'
+export type { SessionPlacementOptions } from './backends/embedded/placement/placement-options.js'
+export * from './base/errors.js'
+export type * from './base/runtime/runtime.js'
 export { Channel, type ChannelEvents, type ChannelSendOptions } from './channel/channel.js'
 export type { ChannelOptions, MembershipOptions, ReceiverOptions, SenderOptions } from './channel/channel-options.js'
 export type {
@@ -26,7 +26,12 @@ export {
   type ThroughputSnapshot,
   throughput,
 } from './channel/interceptors/throughput.js'
+export type { AloneReport } from './channel/membership/discovery/solitude.js'
+export type { Member, MemberId } from './channel/membership/member.js'
+export type { DisappearedReason, SuspicionVerdict, SuspicionWhy } from './channel/membership/member-table-types.js'
 export type { RpcChannel, RpcHandler, RpcReply, RpcRequestOptions, RpcResult } from './channel/rpc-channel.js'
+export { readSecrets, type SecretSource } from './channel/security/secrets.js'
+export type { SecurityOptions } from './channel/security/security-options.js'
 export type {
   AckMode,
   ApplicationListener,
@@ -38,21 +43,12 @@ export type {
   TopicListener,
   TopicSendOptions,
 } from './channel/topic.js'
+export type { MemberOutcome } from './channel/transport/types.js'
 export { Cluster, type ClusterEvents, type ClusterStats, createChannel, createCluster } from './cluster/cluster.js'
 export type { ClusterOptions, ClusterOptionsInput } from './cluster/cluster-options.js'
 export type { DrainOptions, DrainReport } from './cluster/drain.js'
 export type { BackupTimeOptions, SessionsOptions } from './cluster/sessions-options.js'
 export { type SharedCluster, sharedCluster } from './cluster/shared-cluster.js'
-export type { SessionLimitOptions } from './embedded/limit/limit-options.js'
-export * from './errors.js'
-export type { ClientMover } from './http/cookies/better-route.js'
-export type { HostUsers, SessionHost } from './http/requests/session-host.js'
-export type { ClusterState } from './http/service/readiness.js'
-export type { EndableServer } from './http/service/server-end.js'
-export type { AloneReport } from './membership/discovery/solitude.js'
-export type { Member, MemberId } from './membership/member.js'
-export type { DisappearedReason, SuspicionVerdict, SuspicionWhy } from './membership/member-table-types.js'
-export type { SessionPlacementOptions } from './placement/placement-options.js'
 export type { ReplicaOptions, ReplicaOptionsInput } from './replication/model/options.js'
 export type { Dot } from './replication/model/stamp.js'
 export type { ReplicaCounters, ReplicaStats } from './replication/model/stats.js'
@@ -60,19 +56,24 @@ export type { ReplicationRules } from './replication/model/test-rules.js'
 export type { SessionStorage } from './replication/record-keeper.js'
 export type { HandOverReport } from './replication/repair/hand-over.js'
 export type { ScopeStats } from './replication/replica-scope.js'
-export type * from './runtime/runtime.js'
-export { readSecrets, type SecretSource } from './security/secrets.js'
-export type { SecurityOptions } from './security/security-options.js'
-export { AttributeScope, type AttributeScopeOptions } from './session/attribute-scope.js'
-export { DeltaManager } from './session/delta-manager.js'
-export type { CommitOptions, DeltaManagerOptions, StoredAckOptions } from './session/delta-manager-options.js'
-export type { LargeAttributeEvent } from './session/large-attributes.js'
-export type { AttributeFilter } from './session/local-rule.js'
-export type { MergeFunction, MergeStrategy, MergeValues } from './session/merge-strategy.js'
-export { Session } from './session/session.js'
-export type { SessionCodec } from './session/session-codec.js'
-export type { ChangeDetection } from './session/session-delta.js'
-export type { InvalidateOptions, SessionWhy, ToldWhy } from './session/session-ending.js'
+export type { SessionHome, SessionState } from './sessions/contract/session-backend.js'
+export type {
+  ExternalStatus,
+  ForeignCookie,
+  ForeignServer,
+  ForeignStatus,
+  PlacementStats,
+} from './sessions/contract/topology.js'
+export { AttributeScope, type AttributeScopeOptions } from './sessions/session/attribute-scope.js'
+export { DeltaManager } from './sessions/session/delta-manager.js'
+export type { CommitOptions, DeltaManagerOptions, StoredAckOptions } from './sessions/session/delta-manager-options.js'
+export type { LargeAttributeEvent } from './sessions/session/large-attributes.js'
+export type { AttributeFilter } from './sessions/session/local-rule.js'
+export type { MergeFunction, MergeStrategy, MergeValues } from './sessions/session/merge-strategy.js'
+export { Session } from './sessions/session/session.js'
+export type { SessionCodec } from './sessions/session/session-codec.js'
+export type { ChangeDetection } from './sessions/session/session-delta.js'
+export type { InvalidateOptions, SessionWhy, ToldWhy } from './sessions/session/session-ending.js'
 export type {
   CreateSessionOptions,
   SessionCause,
@@ -83,35 +84,40 @@ export type {
   SessionStats,
   ViewOptions,
   WriteWhereabouts,
-} from './session/session-manager.js'
-export {
-  type Count,
-  type Counters,
-  type CountersOptions,
-  type CountOptions,
-  CountUnavailableError,
-} from './shared/counters.js'
-export type { Leader, LeaderEvents, LeaderOptions } from './shared/leader.js'
-export type { MapOptions, MapSetOptions } from './shared/replicated-map.js'
-export {
-  type AckOptions,
-  ReplicatedMap,
-  type ReplicatedMapEvents,
-  type ReplicatedMapStats,
-} from './shared/replicated-map.js'
-export type { MemberOutcome } from './transport/types.js'
-export type { LoginPolicy, UsersOptions, WhenFull } from './users/login-policy.js'
-export type { LoginWriteOptions } from './users/login-writer.js'
+} from './sessions/session/session-manager.js'
+export type { LoginPolicy, UsersOptions, WhenFull } from './sessions/users/login-policy.js'
+export type { LoginWriteOptions } from './sessions/users/login-writer.js'
 export type {
   ListPrincipalsOptions,
   PrincipalList,
   UserSession,
   UserSessionList,
-} from './users/user-lists.js'
+} from './sessions/users/user-lists.js'
 export {
   type EndAllOptions,
   type LoginOptions,
   type UserSessionEndedEvent,
   Users,
   type UsersEvents,
-} from './users/users.js'
+} from './sessions/users/users.js'
+export {
+  type Count,
+  type Counters,
+  type CountersOptions,
+  type CountOptions,
+  CountUnavailableError,
+} from './state/counters.js'
+export type { Leader, LeaderEvents, LeaderOptions } from './state/leader.js'
+export type { MapOptions, MapSetOptions } from './state/replicated-map.js'
+export {
+  type AckOptions,
+  ReplicatedMap,
+  type ReplicatedMapEvents,
+  type ReplicatedMapStats,
+} from './state/replicated-map.js'
+export type { RebalanceOptions } from './web/balance/options.js'
+export type { RebalanceEvents, Rebalancer, RebalanceStats } from './web/balance/rebalancer.js'
+export type { ClientMover } from './web/http/cookies/better-route.js'
+export type { HostUsers, SessionHost } from './web/http/requests/session-host.js'
+export type { ClusterState } from './web/http/service/readiness.js'
+export type { EndableServer } from './web/http/service/server-end.js'

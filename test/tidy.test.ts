@@ -3,16 +3,15 @@ import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import { blocksOf, manualBlocks } from './examples/manual-blocks.js'
 
-/** From left to right: a room imports only from itself and from rooms to its left. */
-const ROOMS = [
-  'runtime',
-  'collections',
-  'wire',
-  'security',
-  'membership',
-  'transport',
+/** A folder imports only from itself and from folders before it. The files directly in a folder come after its parts. */
+const FOLDERS = [
+  'base/collections',
+  'base',
+  'channel/wire',
+  'channel/security',
+  'channel/membership',
+  'channel/transport',
   'channel',
-  'balance',
   'replication/model',
   'replication/records',
   'replication/messages',
@@ -20,33 +19,33 @@ const ROOMS = [
   'replication/endings',
   'replication/repair',
   'replication',
-  'shared',
-  'deploy',
-  'backend',
-  'placement',
-  'session',
-  'users',
-  'embedded',
-  'http/service',
-  'http/cookies',
-  'http/requests',
-  'http/adapters',
-  'http/stores',
-  'http',
-  'grid',
-  'tomcat',
-  'disk',
+  'state/deploy',
+  'state',
+  'sessions/contract',
+  'sessions/session',
+  'sessions/users',
+  'web/balance',
+  'web/ajp',
+  'web/http/service',
+  'web/http/cookies',
+  'web/http/requests',
+  'web/http/adapters',
+  'web/http/stores',
+  'web/http',
+  'backends/embedded/placement',
+  'backends/embedded/disk',
+  'backends/embedded',
+  'backends/redis',
+  'backends/tomcat',
   'admin',
   'cluster',
 ]
-/** They use the package as its users do, so they stand to the right of the files directly in lib/. */
-const LAST_ROOMS = ['testing', 'cli']
+/** They use the package as its users do, so they come after `lib/index.ts`. */
+const LAST_FOLDERS = ['testing', 'cli']
 /** The only file that writes to the terminal. */
 const TERMINAL = 'lib/cli/terminal.ts'
-/** Any file may import these. */
-const LEAVES = ['emitter', 'errors', 'library-copies', 'options']
-/** Rooms to the left of these files may import their types. */
-const SHARED_TYPES = ['channel/topic', 'membership/member']
+/** Folders before these files may import their types. */
+const SHARED_TYPES = ['channel/topic', 'channel/membership/member']
 const LINE_LENGTH_MAX = 140
 
 /** What protocol code must not name, and what it takes instead. */
@@ -72,24 +71,24 @@ const root = findRoot()
 const lib = sources('lib')
 const tests = sources('test')
 
-test('a room imports only from the rooms to its left', t => {
+test('a folder imports only from the folders before it', t => {
   const wrong = lib.flatMap(({ path, code }) => {
-    const room = roomOf(path)
+    const rank = rankOf(path)
     return imports(code).flatMap(({ specifier, typeOnly }) => {
       const target = resolveFrom(path, specifier)
-      return target === undefined || mayImport(room, target, typeOnly) ? [] : [`${path} imports ${target}`]
+      return target === undefined || mayImport(rank, target, typeOnly) ? [] : [`${path} imports ${target}`]
     })
   })
   t.deepEqual(wrong, [])
 })
 
-test('sessions, users, HTTP and administration know a backend only by its contract', t => {
+test('the administration knows a backend only by its contract', t => {
   const wrong = lib
-    .filter(({ path }) => /^lib\/(session|users|http|admin)\//.test(path))
+    .filter(({ path }) => path.startsWith('lib/admin/'))
     .flatMap(({ path, code }) =>
       imports(code).map(({ specifier }) => `${path} imports ${resolveFrom(path, specifier)}`),
     )
-    .filter(line => /imports lib\/(placement|embedded|grid|disk)\//.test(line))
+    .filter(line => line.includes('imports lib/backends/'))
   t.deepEqual(wrong, [])
 })
 
@@ -112,7 +111,7 @@ test('files do not import each other in a circle, not even for types', t => {
 })
 
 test('time, randomness and the network come from the runtime', t => {
-  const free = (path: string): boolean => path.startsWith('lib/runtime/node-') || path.startsWith('lib/testing/')
+  const free = (path: string): boolean => path.startsWith('lib/base/runtime/node-') || path.startsWith('lib/testing/')
   const wrong = lib
     .filter(({ path }) => !free(path))
     .flatMap(({ path, code }) =>
@@ -225,20 +224,19 @@ function withoutComments(text: string): string {
   return text.replace(/\/\*[\s\S]*?\*\//g, '').replace(/(^|\s)\/\/.*$/gm, '$1')
 }
 
-/** The room's place in the list. Files directly in lib/ stand to the right of all rooms but the last. */
-function roomOf(path: string): number {
+/** The place of the file's folder in `FOLDERS`. */
+function rankOf(path: string): number {
   const folder = path.split('/').slice(1, -1).join('/')
-  const isIn = (room: string): boolean => folder === room || folder.startsWith(`${room}/`)
-  if (LAST_ROOMS.some(isIn)) return ROOMS.length + 1
-  // The innermost room: replication/model stands before replication.
-  const room = ROOMS.findIndex(isIn)
-  return room >= 0 ? room : ROOMS.length
+  const isIn = (outer: string): boolean => folder === outer || folder.startsWith(`${outer}/`)
+  if (LAST_FOLDERS.some(isIn)) return FOLDERS.length + 1
+  // The innermost folder: replication/model stands before replication.
+  const rank = FOLDERS.findIndex(isIn)
+  return rank >= 0 ? rank : FOLDERS.length
 }
 
-function mayImport(room: number, target: string, typeOnly: boolean): boolean {
-  if (LEAVES.some(leaf => target === `lib/${leaf}`)) return true
+function mayImport(rank: number, target: string, typeOnly: boolean): boolean {
   if (typeOnly && SHARED_TYPES.some(shared => target === `lib/${shared}`)) return true
-  return roomOf(`${target}.ts`) <= room
+  return rankOf(`${target}.ts`) <= rank
 }
 
 function imports(code: string): { specifier: string; typeOnly: boolean }[] {

@@ -1,6 +1,6 @@
-import { TribelineError } from '../errors.js'
-import { brand } from '../library-copies.js'
-import type { Member } from '../membership/member.js'
+import { TribelineError } from '../base/errors.js'
+import { brand } from '../base/library-copies.js'
+import type { Member } from '../channel/membership/member.js'
 import { holdingOf } from './holdings.js'
 import type { MemberStatus } from './questions.js'
 

@@ -1,4 +1,4 @@
-import type { ForeignServer, ForeignStatus } from '../backend/topology.js'
+import type { ForeignServer, ForeignStatus } from '../sessions/contract/topology.js'
 import type { MemberStatus } from './questions.js'
 
 /** The servers of another product that share the sessions, as all members together see them. */

@@ -1,5 +1,5 @@
-import type { Clock, Timer } from '../runtime/runtime.js'
-import { untilTick } from '../runtime/tick.js'
+import type { Clock, Timer } from '../base/runtime/runtime.js'
+import { untilTick } from '../base/runtime/tick.js'
 import { type Holding, totalSessions } from './holdings.js'
 import type { MemberAnswer, MemberHistory } from './questions.js'
 

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
 import createDebug from 'debug'
-import { InvalidOptionError, TribelineError } from '../errors.js'
+import { InvalidOptionError, TribelineError } from '../base/errors.js'
 import { RefusedRequest, type RequestContent } from './admin-request.js'
 import type { AdminService } from './admin-service.js'
 import { DrainRefusedError } from './drain-check.js'

@@ -1,7 +1,7 @@
 import { type IntervalHistogram, monitorEventLoopDelay, performance } from 'node:perf_hooks'
 import { getHeapStatistics } from 'node:v8'
-import type { Clock, Timer } from '../runtime/runtime.js'
-import { untilTick } from '../runtime/tick.js'
+import type { Clock, Timer } from '../base/runtime/runtime.js'
+import { untilTick } from '../base/runtime/tick.js'
 import type { LoadStatus } from './questions.js'
 
 const SAMPLE_MS = 1_000

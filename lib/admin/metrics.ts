@@ -1,4 +1,4 @@
-import { InvalidOptionError, TribelineError } from '../errors.js'
+import { InvalidOptionError, TribelineError } from '../base/errors.js'
 import type { AdminService } from './admin-service.js'
 import { BEHIND, CLUSTER_METRICS, MEMBER_METRICS } from './metric-list.js'
 

@@ -1,5 +1,5 @@
-import type { Member, MemberId } from '../membership/member.js'
-import type { Clock } from '../runtime/runtime.js'
+import type { Clock } from '../base/runtime/runtime.js'
+import type { Member, MemberId } from '../channel/membership/member.js'
 import type { AdminCluster, AdminParts } from './admin-host.js'
 import type { MissingServer } from './questions.js'
 

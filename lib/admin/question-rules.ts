@@ -1,6 +1,6 @@
-import { InvalidOptionError } from '../errors.js'
-import { custom, flag, type OptionRule, pick, text, wholeNumber } from '../options.js'
-import { PRINCIPAL_BYTES_MAX } from '../session/principal.js'
+import { InvalidOptionError } from '../base/errors.js'
+import { custom, flag, type OptionRule, pick, text, wholeNumber } from '../base/options.js'
+import { PRINCIPAL_BYTES_MAX } from '../sessions/session/principal.js'
 import type { AdminQuestions, QuestionName, SessionQuery } from './questions.js'
 
 const PRINCIPAL = text('', /^.{1,256}$/s, `1 to ${PRINCIPAL_BYTES_MAX} bytes`)

@@ -1,7 +1,7 @@
-import type { ExternalStatus, ForeignStatus } from '../backend/topology.js'
-import type { RebalanceStats } from '../balance/rebalancer.js'
-import type { ClusterState } from '../http/service/readiness.js'
-import type { Member } from '../membership/member.js'
+import type { Member } from '../channel/membership/member.js'
+import type { ExternalStatus, ForeignStatus } from '../sessions/contract/topology.js'
+import type { RebalanceStats } from '../web/balance/rebalancer.js'
+import type { ClusterState } from '../web/http/service/readiness.js'
 
 /**
  * The questions that members ask each other, and the answers. Each question has a name, so a member of an older release can

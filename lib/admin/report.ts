@@ -1,5 +1,5 @@
 import type { Channel } from '../channel/channel.js'
-import { compareMembers, type Member, startedAtMs } from '../membership/member.js'
+import { compareMembers, type Member, startedAtMs } from '../channel/membership/member.js'
 import { type ForeignReport, foreignReportOf, withoutForeign } from './foreign-servers.js'
 import { holdingOf, totalSessions } from './holdings.js'
 import type { MemberAnswer, MemberStatus } from './questions.js'

@@ -1,8 +1,8 @@
-import type { SessionIndex } from '../backend/session-index.js'
-import { SessionUnavailableError } from '../errors.js'
-import type { Clock } from '../runtime/runtime.js'
-import { PUBLIC_ID } from '../session/session.js'
-import { decodeText } from '../wire/text.js'
+import { SessionUnavailableError } from '../base/errors.js'
+import type { Clock } from '../base/runtime/runtime.js'
+import { decodeText } from '../channel/wire/text.js'
+import type { SessionIndex } from '../sessions/contract/session-index.js'
+import { PUBLIC_ID } from '../sessions/session/session.js'
 import type { AdminCluster, AdminGrid, AdminStore } from './admin-host.js'
 import { LIMIT_MAX } from './question-rules.js'
 

@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer'
-import type { Advertisement } from '../wire/messages.js'
+import type { Advertisement } from './wire/messages.js'
 
 /** The most one topic may advertise. */
 export const ADVERTISEMENT_BYTES_MAX = 64

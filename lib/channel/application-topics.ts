@@ -1,9 +1,9 @@
 import { Buffer } from 'node:buffer'
-import { InvalidOptionError } from '../errors.js'
-import type { Member, MemberId } from '../membership/member.js'
-import { accepted, custom, flag, type OptionRule, oneOf } from '../options.js'
-import { APART_BYTES } from '../wire/hot-frames.js'
+import { InvalidOptionError } from '../base/errors.js'
+import { accepted, custom, flag, type OptionRule, oneOf } from '../base/options.js'
+import type { Member, MemberId } from './membership/member.js'
 import type { DeliveryOutcome, TopicSendOptions } from './topic.js'
+import { APART_BYTES } from './wire/hot-frames.js'
 
 /** The topic of `Channel.send`. */
 export const APPLICATION = '~application'

@@ -1,5 +1,5 @@
-import type { Member, MemberId } from '../membership/member.js'
-import type { Ring } from '../membership/ring.js'
+import type { Member, MemberId } from './membership/member.js'
+import type { Ring } from './membership/ring.js'
 
 /** With more askers than this, one multicast costs less than a frame for each. */
 const ASKERS_BY_CONNECTION_MAX = 8

@@ -1,6 +1,6 @@
-import type { GroupSecurity } from '../security/secure-network.js'
-import type { ReceiverOptions, SenderOptions } from '../transport/options.js'
 import type { Interceptor } from './interceptor.js'
+import type { GroupSecurity } from './security/secure-network.js'
+import type { ReceiverOptions, SenderOptions } from './transport/options.js'
 
 export type { ReceiverOptions, SenderOptions }
 

@@ -1,5 +1,5 @@
-import { addressText, isLoopback } from '../membership/address-text.js'
-import type { Member } from '../membership/member.js'
+import { addressText, isLoopback } from './membership/address-text.js'
+import type { Member } from './membership/member.js'
 
 let hasWarned = false
 

@@ -1,9 +1,9 @@
-import { ClusterClock } from '../membership/cluster-clock.js'
-import type { Member, MemberId } from '../membership/member.js'
-import { type Clock, recentWallOf } from '../runtime/runtime.js'
-import type { Welcome } from '../wire/messages.js'
+import { type Clock, recentWallOf } from '../base/runtime/runtime.js'
 import type { After } from './coordinator-types.js'
+import { ClusterClock } from './membership/cluster-clock.js'
+import type { Member, MemberId } from './membership/member.js'
 import type { TransportPort } from './transport-port.js'
+import type { Welcome } from './wire/messages.js'
 
 /** What reads the clocks of others. */
 export interface ClockReaderParts {

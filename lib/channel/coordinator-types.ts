@@ -1,12 +1,12 @@
-import type { Discovery } from '../membership/discovery/discovery.js'
-import type { AloneReport } from '../membership/discovery/solitude.js'
-import type { Member } from '../membership/member.js'
-import type { MembershipService } from '../membership/membership-service.js'
-import type { Clock, Random } from '../runtime/runtime.js'
-import type { ReceiverHandlers, SenderHandlers } from '../transport/types.js'
-import type { Advertisement } from '../wire/messages.js'
+import type { Clock, Random } from '../base/runtime/runtime.js'
 import type { MembershipOptions } from './channel-options.js'
+import type { Discovery } from './membership/discovery/discovery.js'
+import type { AloneReport } from './membership/discovery/solitude.js'
+import type { Member } from './membership/member.js'
+import type { MembershipService } from './membership/membership-service.js'
+import type { ReceiverHandlers, SenderHandlers } from './transport/types.js'
 import type { TransportPort } from './transport-port.js'
+import type { Advertisement } from './wire/messages.js'
 
 /** What the coordinator tells the channel, apart from what goes up the chain. */
 export interface CoordinatorEvents {

@@ -1,5 +1,5 @@
-import { TIMEOUT_STEPS } from '../runtime/running-timer.js'
-import type { Clock, Timer } from '../runtime/runtime.js'
+import { TIMEOUT_STEPS } from '../base/runtime/running-timer.js'
+import type { Clock, Timer } from '../base/runtime/runtime.js'
 
 /** Those that wait equally long, the first due first, and the timer of the first. */
 interface Queue {

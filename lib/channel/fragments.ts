@@ -1,10 +1,10 @@
 import { Buffer } from 'node:buffer'
-import type { Member, MemberId } from '../membership/member.js'
-import type { Clock, Timer } from '../runtime/runtime.js'
-import { FRAGMENTS } from '../transport/traffic.js'
-import type { OutgoingMessage } from '../transport/types.js'
+import type { Clock, Timer } from '../base/runtime/runtime.js'
 import type { ChannelMessage, IncomingMessage } from './interceptor.js'
+import type { Member, MemberId } from './membership/member.js'
 import type { DeliveryOutcome } from './topic.js'
+import { FRAGMENTS } from './transport/traffic.js'
+import type { OutgoingMessage } from './transport/types.js'
 
 /** The default of `receiver.maxMessageBytes`. */
 export const MESSAGE_BYTES_MAX: number = 64 * 2 ** 20

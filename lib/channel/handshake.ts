@@ -1,8 +1,8 @@
-import type { ClusterClock } from '../membership/cluster-clock.js'
-import type { Member } from '../membership/member.js'
-import type { MemberTable } from '../membership/member-table.js'
-import { PROTOCOL_VERSIONS } from '../wire/codec.js'
-import type { ConnectionPurpose, Hello, Refusal, RefusalReason, Welcome } from '../wire/messages.js'
+import type { ClusterClock } from './membership/cluster-clock.js'
+import type { Member } from './membership/member.js'
+import type { MemberTable } from './membership/member-table.js'
+import { PROTOCOL_VERSIONS } from './wire/codec.js'
+import type { ConnectionPurpose, Hello, Refusal, RefusalReason, Welcome } from './wire/messages.js'
 
 /** Names a welcome carries at most; the rest is heard of from others. */
 const KNOWN_MAX = 256

@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer'
-import type { MemberId } from '../membership/member.js'
-import type { Advertisement, Heartbeat } from '../wire/messages.js'
-import { hexOf } from '../wire/text.js'
+import type { MemberId } from './membership/member.js'
+import type { Advertisement, Heartbeat } from './wire/messages.js'
+import { hexOf } from './wire/text.js'
 
 // Marks are the advertisements of the channel itself. A member ignores those that it does not know.
 

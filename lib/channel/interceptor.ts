@@ -1,9 +1,9 @@
 import { Buffer } from 'node:buffer'
-import type { Member } from '../membership/member.js'
-import type { DisappearedReason, SuspicionVerdict, SuspicionWhy } from '../membership/member-table-types.js'
-import type { Clock, Random } from '../runtime/runtime.js'
-import type { MemberOutcome } from '../transport/types.js'
+import type { Clock, Random } from '../base/runtime/runtime.js'
+import type { Member } from './membership/member.js'
+import type { DisappearedReason, SuspicionVerdict, SuspicionWhy } from './membership/member-table-types.js'
 import type { AckMode, DeliveryOutcome } from './topic.js'
+import type { MemberOutcome } from './transport/types.js'
 
 /** A message on its way out. Treat it as unchangeable: pass a changed copy to `next` instead. */
 export interface ChannelMessage {

@@ -1,15 +1,15 @@
 import debugging from 'debug'
-import type { DialResult } from '../membership/dial-book.js'
-import type { Search } from '../membership/discovery/search.js'
-import type { Member } from '../membership/member.js'
-import type { MemberTable } from '../membership/member-table.js'
-import { memberTableDefaults } from '../membership/member-table-types.js'
-import { RING_ABOVE } from '../membership/ring.js'
-import type { Clock, Endpoint } from '../runtime/runtime.js'
-import type { ConnectionPurpose, Hello, Refusal, Welcome } from '../wire/messages.js'
+import type { Clock, Endpoint } from '../base/runtime/runtime.js'
 import type { ClockReader } from './clock-reader.js'
 import { type HandshakeContext, helloOf, judgeHello } from './handshake.js'
+import type { DialResult } from './membership/dial-book.js'
+import type { Search } from './membership/discovery/search.js'
+import type { Member } from './membership/member.js'
+import type { MemberTable } from './membership/member-table.js'
+import { memberTableDefaults } from './membership/member-table-types.js'
+import { RING_ABOVE } from './membership/ring.js'
 import type { TransportPort } from './transport-port.js'
+import type { ConnectionPurpose, Hello, Refusal, Welcome } from './wire/messages.js'
 
 /** What handshakes are made with. */
 export interface IntroductionParts {

@@ -1,4 +1,4 @@
-import { custom, type OptionRule, wholeNumber } from '../options.js'
+import { custom, type OptionRule, wholeNumber } from '../base/options.js'
 
 /** Of how many members must acknowledge. */
 export const COPIES_RULE: OptionRule<number | 'all'> = custom<number | 'all'>(

@@ -1,10 +1,10 @@
-import { ProtocolError } from '../errors.js'
-import type { Member, MemberId } from '../membership/member.js'
-import { oneOf, pick } from '../options.js'
-import type { Clock } from '../runtime/runtime.js'
-import { decodeValue, encodeValue } from '../wire/value-codec.js'
+import { ProtocolError } from '../base/errors.js'
+import { oneOf, pick } from '../base/options.js'
+import type { Clock } from '../base/runtime/runtime.js'
 import { MEMBER_IDS, MILLISECONDS } from './application-topics.js'
+import type { Member, MemberId } from './membership/member.js'
 import type { DeliveryOutcome, Topic, TopicListener } from './topic.js'
+import { decodeValue, encodeValue } from './wire/value-codec.js'
 
 /** How a request is sent. */
 export interface RpcRequestOptions {

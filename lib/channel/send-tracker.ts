@@ -1,7 +1,7 @@
-import type { Member, MemberId } from '../membership/member.js'
-import type { MemberOutcome } from '../transport/types.js'
 import { Dated } from './deadlines.js'
+import type { Member, MemberId } from './membership/member.js'
 import type { AckMode, FaultyMember, SendReceipt } from './topic.js'
+import type { MemberOutcome } from './transport/types.js'
 
 const FAULTS: Partial<Record<MemberOutcome, FaultyMember['reason']>> = {
   rejected: 'rejected',

@@ -1,15 +1,12 @@
 import { Buffer } from 'node:buffer'
-import { InvalidOptionError, InvalidStateError, MessageTooLargeError } from '../errors.js'
-import type { Member, MemberId } from '../membership/member.js'
-import type { DisappearedReason } from '../membership/member-table-types.js'
-import type { Clock } from '../runtime/runtime.js'
-import { isApplicationTraffic } from '../transport/traffic.js'
-import type { MemberOutcome } from '../transport/types.js'
-import type { Advertisement } from '../wire/messages.js'
+import { InvalidOptionError, InvalidStateError, MessageTooLargeError } from '../base/errors.js'
+import type { Clock } from '../base/runtime/runtime.js'
 import { AdvertisementBoard } from './advertisement-board.js'
 import { checkSend, isApplicationTopic, missingOf, outcomeOf, ownBytes } from './application-topics.js'
 import { Deadlines } from './deadlines.js'
 import { type ChannelMessage, type IncomingMessage, payloadBytes } from './interceptor.js'
+import type { Member, MemberId } from './membership/member.js'
+import type { DisappearedReason } from './membership/member-table-types.js'
 import { SendTracker } from './send-tracker.js'
 import type {
   AckMode,
@@ -21,6 +18,9 @@ import type {
   TopicListener,
   TopicSendOptions,
 } from './topic.js'
+import { isApplicationTraffic } from './transport/traffic.js'
+import type { MemberOutcome } from './transport/types.js'
+import type { Advertisement } from './wire/messages.js'
 
 /** Topics per channel. */
 const TOPICS_MAX = 1_024

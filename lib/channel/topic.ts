@@ -1,5 +1,5 @@
-import type { Member, MemberId } from '../membership/member.js'
-import type { DisappearedReason } from '../membership/member-table-types.js'
+import type { Member, MemberId } from './membership/member.js'
+import type { DisappearedReason } from './membership/member-table-types.js'
 
 /**
  * What a send waits for at each receiver. `none`: nothing, the receipt says at once whether it was queued.

@@ -1,11 +1,11 @@
-import { announcedEndpoint } from '../membership/own-address.js'
-import { workerName } from '../membership/worker-name.js'
-import type { Runtime } from '../runtime/runtime.js'
-import { ChannelReceiver } from '../transport/channel-receiver.js'
-import { ChannelSender } from '../transport/channel-sender.js'
-import { isApplicationTraffic } from '../transport/traffic.js'
-import type { ReceiverHandlers, SenderHandlers } from '../transport/types.js'
+import type { Runtime } from '../base/runtime/runtime.js'
 import type { ChannelOptions } from './channel-options.js'
+import { announcedEndpoint } from './membership/own-address.js'
+import { workerName } from './membership/worker-name.js'
+import { ChannelReceiver } from './transport/channel-receiver.js'
+import { ChannelSender } from './transport/channel-sender.js'
+import { isApplicationTraffic } from './transport/traffic.js'
+import type { ReceiverHandlers, SenderHandlers } from './transport/types.js'
 import type { TransportPort } from './transport-port.js'
 
 /** ChannelSender and ChannelReceiver as the coordinator's way out and in. */

@@ -1,9 +1,9 @@
-import type { DialResult } from '../membership/dial-book.js'
-import type { Member, MemberId } from '../membership/member.js'
-import type { DisappearedReason, SuspicionVerdict } from '../membership/member-table-types.js'
-import type { Endpoint } from '../runtime/runtime.js'
-import type { MemberOutcome, OutgoingMessage } from '../transport/types.js'
-import type { Frame } from '../wire/messages.js'
+import type { Endpoint } from '../base/runtime/runtime.js'
+import type { DialResult } from './membership/dial-book.js'
+import type { Member, MemberId } from './membership/member.js'
+import type { DisappearedReason, SuspicionVerdict } from './membership/member-table-types.js'
+import type { MemberOutcome, OutgoingMessage } from './transport/types.js'
+import type { Frame } from './wire/messages.js'
 
 /** What the coordinator needs of a transport: the way out and the way in. */
 export interface TransportPort {

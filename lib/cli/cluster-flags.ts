@@ -1,6 +1,6 @@
+import { InvalidOptionError } from '../base/errors.js'
+import { parseAddress } from '../channel/membership/address-text.js'
 import type { ClusterOptions } from '../cluster/cluster-options.js'
-import { InvalidOptionError } from '../errors.js'
-import { parseAddress } from '../membership/address-text.js'
 import { type AnyValues, type Flags, UsageError, type Values } from './command.js'
 import { commandSecrets } from './secret-file.js'
 import type { Terminal } from './terminal.js'

@@ -1,4 +1,4 @@
-import type { Runtime } from '../runtime/runtime.js'
+import type { Runtime } from '../base/runtime/runtime.js'
 import type { Terminal } from './terminal.js'
 
 /** What the process ends with. Scripts rely on these numbers. */

@@ -1,5 +1,5 @@
 import { DrainRefusedError } from '../admin/index.js'
-import { addressText } from '../membership/address-text.js'
+import { addressText } from '../channel/membership/address-text.js'
 import { wholeNumberOf } from './arguments.js'
 import { type Call, type Command, ExitCode, UsageError, type Values } from './command.js'
 import { CONNECTION_FLAGS, connected } from './connection.js'

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /** The program `tribeline`. Begin with `program.ts`. */
 import { MessageChannel } from 'node:worker_threads'
-import { createNodeRuntime } from '../runtime/node-runtime.js'
+import { createNodeRuntime } from '../base/runtime/node-runtime.js'
 import { ExitCode } from './command.js'
 import { run } from './program.js'
 import { StandardTerminal } from './terminal.js'

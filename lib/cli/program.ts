@@ -1,4 +1,4 @@
-import { TribelineError } from '../errors.js'
+import { TribelineError } from '../base/errors.js'
 import { admin } from './admin.js'
 import { readArguments } from './arguments.js'
 import { type Command, ExitCode, type Surroundings, UsageError } from './command.js'

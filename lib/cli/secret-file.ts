@@ -1,6 +1,6 @@
 import { readFileSync, statSync } from 'node:fs'
-import { InvalidOptionError } from '../errors.js'
-import { readSecrets, secretsInFile, withTrimmed } from '../security/secrets.js'
+import { InvalidOptionError } from '../base/errors.js'
+import { readSecrets, secretsInFile, withTrimmed } from '../channel/security/secrets.js'
 import { UsageError } from './command.js'
 import type { Terminal } from './terminal.js'
 

@@ -1,15 +1,15 @@
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
 import { AdminService } from '../admin/index.js'
+import { ListenError } from '../base/errors.js'
+import type { Endpoint } from '../base/runtime/runtime.js'
+import { addressText, parseAddress } from '../channel/membership/address-text.js'
+import type { Member } from '../channel/membership/member.js'
 import { type Cluster, createCluster } from '../cluster/cluster.js'
 import type { ClusterOptions } from '../cluster/cluster-options.js'
 import type { DrainReport } from '../cluster/drain.js'
 import type { SessionsOptions } from '../cluster/sessions-options.js'
-import { ListenError } from '../errors.js'
-import { readyHandler } from '../http/service/readiness.js'
-import { addressText, parseAddress } from '../membership/address-text.js'
-import type { Member } from '../membership/member.js'
-import type { Endpoint } from '../runtime/runtime.js'
+import { readyHandler } from '../web/http/service/readiness.js'
 import { wholeNumberOf } from './arguments.js'
 import { clusterOptionsOf, explained, GROUP_FLAGS, RECEIVER_FLAGS } from './cluster-flags.js'
 import { type Call, type Command, ExitCode, UsageError, type Values } from './command.js'
@@ -180,7 +180,7 @@ async function storageOf({ disk, memory }: Values<typeof DISK_FLAGS>): Promise<P
   if (memory !== undefined && disk === undefined) throw new UsageError('--memory needs --disk')
   if (disk === undefined) return {}
   const megabytes = memory === undefined ? 0 : wholeNumberOf('memory', memory, 1, 1_000_000)
-  const { diskStorage } = await import('../disk/index.js').catch(() => {
+  const { diskStorage } = await import('../backends/embedded/disk/index.js').catch(() => {
     throw new UsageError('--disk needs the package classic-level: npm install classic-level')
   })
   return { storage: diskStorage({ path: disk, memoryMaxBytes: megabytes * 1_000_000 }) }

@@ -1,6 +1,6 @@
 import type { ClusterReport, MemberReport, MemberStatus } from '../admin/index.js'
-import { addressText } from '../membership/address-text.js'
-import { sleep } from '../runtime/waiting.js'
+import { sleep } from '../base/runtime/waiting.js'
+import { addressText } from '../channel/membership/address-text.js'
 import { type Call, type Command, ExitCode, type Values } from './command.js'
 import { CONNECTION_FLAGS, connected } from './connection.js'
 import { countOf, durationOf, numberOf } from './figures.js'

@@ -1,5 +1,5 @@
-import { isLoopback } from '../membership/address-text.js'
-import type { Runtime, Stream } from '../runtime/runtime.js'
+import type { Runtime, Stream } from '../base/runtime/runtime.js'
+import { isLoopback } from '../channel/membership/address-text.js'
 
 /**
  * A runtime that connects to this host only, and hears nobody else. Without a secret, a command could take anybody on the

@@ -1,13 +1,4 @@
-import { type RebalanceOptions, resolveRebalance } from '../balance/options.js'
-import type { ChannelOptions, MembershipOptions, ReceiverOptions, SenderOptions } from '../channel/channel-options.js'
-import { MESSAGE_BYTES_MAX } from '../channel/fragments.js'
-import type { Interceptor } from '../channel/interceptor.js'
-import { dispatch } from '../channel/interceptors/dispatch.js'
-import { tcpFailureDetector } from '../channel/interceptors/tcp-failure-detector.js'
-import { InvalidOptionError } from '../errors.js'
-import { isWildcard, parseAddress } from '../membership/address-text.js'
-import { RING_ABOVE } from '../membership/ring.js'
-import { WORKER } from '../membership/worker-name.js'
+import { InvalidOptionError } from '../base/errors.js'
 import {
   checkNames,
   custom,
@@ -19,12 +10,21 @@ import {
   separated,
   text,
   wholeNumber,
-} from '../options.js'
+} from '../base/options.js'
+import type { Runtime } from '../base/runtime/runtime.js'
+import type { ChannelOptions, MembershipOptions, ReceiverOptions, SenderOptions } from '../channel/channel-options.js'
+import { MESSAGE_BYTES_MAX } from '../channel/fragments.js'
+import type { Interceptor } from '../channel/interceptor.js'
+import { dispatch } from '../channel/interceptors/dispatch.js'
+import { tcpFailureDetector } from '../channel/interceptors/tcp-failure-detector.js'
+import { isWildcard, parseAddress } from '../channel/membership/address-text.js'
+import { RING_ABOVE } from '../channel/membership/ring.js'
+import { WORKER } from '../channel/membership/worker-name.js'
+import { resolveSecurity, type SecurityOptions } from '../channel/security/security-options.js'
 import { type ReplicaOptionsInput, resolveReplicaOptions } from '../replication/model/options.js'
-import type { Runtime } from '../runtime/runtime.js'
-import { resolveSecurity, type SecurityOptions } from '../security/security-options.js'
-import { JSON_CODEC, type SessionCodec } from '../session/session-codec.js'
-import { type LoginPolicy, resolveLoginPolicy, type UsersOptions } from '../users/login-policy.js'
+import { JSON_CODEC, type SessionCodec } from '../sessions/session/session-codec.js'
+import { type LoginPolicy, resolveLoginPolicy, type UsersOptions } from '../sessions/users/login-policy.js'
+import { type RebalanceOptions, resolveRebalance } from '../web/balance/options.js'
 import { type ResolvedSessionsOptions, resolveSessionsOptions, type SessionsOptions } from './sessions-options.js'
 
 /** The group of members that name none. */

@@ -1,5 +1,5 @@
+import type { Member, MemberId } from '../channel/membership/member.js'
 import type { RpcChannel, RpcHandler } from '../channel/rpc-channel.js'
-import type { Member, MemberId } from '../membership/member.js'
 
 /** A member that has not responded after this counts as one that stays. */
 const RESPONSE_MS = 1_000

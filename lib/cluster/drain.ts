@@ -1,8 +1,8 @@
-import { InvalidOptionError } from '../errors.js'
-import { type EndableServer, ServerEnd } from '../http/service/server-end.js'
-import { checkNames, type RulesOf, resolve, wholeNumber } from '../options.js'
+import { InvalidOptionError } from '../base/errors.js'
+import { checkNames, type RulesOf, resolve, wholeNumber } from '../base/options.js'
+import type { Clock } from '../base/runtime/runtime.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
-import type { Clock } from '../runtime/runtime.js'
+import { type EndableServer, ServerEnd } from '../web/http/service/server-end.js'
 
 /** Options of `Cluster.drain`. Times are in milliseconds. */
 export interface DrainOptions {

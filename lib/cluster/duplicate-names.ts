@@ -1,6 +1,6 @@
 import { OVERLAP_MS } from '../admin/report.js'
-import type { Member } from '../membership/member.js'
-import type { Clock } from '../runtime/runtime.js'
+import type { Clock } from '../base/runtime/runtime.js'
+import type { Member } from '../channel/membership/member.js'
 
 /** What {@link DuplicateNames} asks its cluster. */
 export interface DuplicateNamesDeps {

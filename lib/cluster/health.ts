@@ -1,9 +1,9 @@
 import type { AdminParts } from '../admin/admin-host.js'
 import type { Channel } from '../channel/channel.js'
-import { PRINCIPAL } from '../session/principal.js'
-import { idIn } from '../session/session.js'
-import { whyOf } from '../session/session-ending.js'
-import { decodeText } from '../wire/text.js'
+import { decodeText } from '../channel/wire/text.js'
+import { PRINCIPAL } from '../sessions/session/principal.js'
+import { idIn } from '../sessions/session/session.js'
+import { whyOf } from '../sessions/session/session-ending.js'
 import type { SessionLayer } from './session-layer.js'
 
 const NAMED_MAX = 5

@@ -1,22 +1,22 @@
-import type { SessionHome } from '../backend/session-backend.js'
-import type { SessionLimitOptions } from '../embedded/limit/limit-options.js'
-import { LIMIT_NAMES, resolveLimitOptions } from '../embedded/limit/limit-options.js'
-import { InvalidOptionError } from '../errors.js'
-import { checkNames, isBlock, type RulesOf, resolve, wholeNumber } from '../options.js'
+import type { SessionLimitOptions } from '../backends/embedded/limit/limit-options.js'
+import { LIMIT_NAMES, resolveLimitOptions } from '../backends/embedded/limit/limit-options.js'
 import {
   PLACEMENT_NAMES,
   resolvePlacement,
   type SessionPlacement,
   type SessionPlacementOptions,
-} from '../placement/placement-options.js'
+} from '../backends/embedded/placement/placement-options.js'
+import { InvalidOptionError } from '../base/errors.js'
+import { checkNames, isBlock, type RulesOf, resolve, wholeNumber } from '../base/options.js'
 import type { OutboxOptions } from '../replication/outbox.js'
 import type { SessionStorage } from '../replication/record-keeper.js'
+import type { SessionHome } from '../sessions/contract/session-backend.js'
 import {
   type DeltaManagerOptions,
   MANAGER_NAMES,
   resolveDeltaManagerOptions,
   type StoredAckOptions,
-} from '../session/delta-manager-options.js'
+} from '../sessions/session/delta-manager-options.js'
 
 /** When the other members get changes. */
 export interface BackupTimeOptions {

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
-import { InvalidStateError, SessionUnavailableError } from '../errors.js'
-import { processWide } from '../library-copies.js'
+import { InvalidStateError, SessionUnavailableError } from '../base/errors.js'
+import { processWide } from '../base/library-copies.js'
 import { type Cluster, createCluster } from './cluster.js'
 import { type ClusterOptions, type ClusterOptionsInput, checkClusterOptions, DEFAULT_GROUP } from './cluster-options.js'
 import { type DrainOptions, type DrainReport, resolveDrainOptions } from './drain.js'

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../runtime/runtime.js'
+import type { Clock, Timer } from '../base/runtime/runtime.js'
 
 const REPORT_AFTER_MS = 5_000
 const WARNINGS_MAX = 10

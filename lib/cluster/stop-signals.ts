@@ -1,6 +1,6 @@
 import { subscribe } from 'node:diagnostics_channel'
 import type { Server } from 'node:http'
-import { processWide } from '../library-copies.js'
+import { processWide } from '../base/library-copies.js'
 import type { DrainOptions } from './drain.js'
 
 type Stop = (options: DrainOptions) => Promise<unknown>

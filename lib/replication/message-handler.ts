@@ -1,5 +1,5 @@
+import type { MemberId } from '../channel/membership/member.js'
 import type { DeliveryOutcome } from '../channel/topic.js'
-import type { MemberId } from '../membership/member.js'
 import type { LocalCopy } from './copy/local-copy.js'
 import type { Merger } from './copy/merger.js'
 import type { Peers } from './copy/peers.js'

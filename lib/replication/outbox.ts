@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../runtime/runtime.js'
+import type { Clock, Timer } from '../base/runtime/runtime.js'
 import type { RecordKey } from './model/record-key.js'
 
 /** More than this is sent at once, so that it fits into the queue of each member. */

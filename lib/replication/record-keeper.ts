@@ -1,4 +1,4 @@
-import type { Clock } from '../runtime/runtime.js'
+import type { Clock } from '../base/runtime/runtime.js'
 import type { KeptCopy } from './repair/kept-copy.js'
 
 /** Keeps the records of one scope for longer than the process lives. */

@@ -1,8 +1,8 @@
+import type { Clock } from '../base/runtime/runtime.js'
+import { sleep } from '../base/runtime/waiting.js'
+import type { MemberId } from '../channel/membership/member.js'
 import type { RpcChannel, RpcHandler } from '../channel/rpc-channel.js'
 import type { SendReceipt } from '../channel/topic.js'
-import type { MemberId } from '../membership/member.js'
-import type { Clock } from '../runtime/runtime.js'
-import { sleep } from '../runtime/waiting.js'
 import type { RecordKeeper } from './record-keeper.js'
 import type { KeptCopy } from './repair/kept-copy.js'
 

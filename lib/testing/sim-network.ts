@@ -8,7 +8,7 @@ import type {
   Stream,
   StreamHandlers,
   StreamSecurity,
-} from '../runtime/runtime.js'
+} from '../base/runtime/runtime.js'
 import { CALM_LINK, type LinkQuality, losesSegment, SimLink } from './sim-link.js'
 import type { SimHost, SimProcess } from './sim-process.js'
 import type { SimRandom } from './sim-random.js'

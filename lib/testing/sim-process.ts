@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../runtime/runtime.js'
+import type { Clock, Timer } from '../base/runtime/runtime.js'
 import type { SimCore } from './sim-core.js'
 import type { Simulator } from './simulator.js'
 

@@ -1,4 +1,4 @@
-import type { Random } from '../runtime/runtime.js'
+import type { Random } from '../base/runtime/runtime.js'
 
 /**
  * Random numbers from a seed, the same on every host (sfc32, after Chris Doty-Humphrey's PractRand). Not for secrets.

@@ -1,4 +1,4 @@
-import type { Runtime } from '../runtime/runtime.js'
+import type { Runtime } from '../base/runtime/runtime.js'
 import type { SimNetwork } from './sim-network.js'
 import { type SimHost, SimProcess } from './sim-process.js'
 import type { Simulator } from './simulator.js'

@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer'
-import type { Endpoint, Stream, StreamEnd, StreamHandlers, Timer } from '../runtime/runtime.js'
+import type { Endpoint, Stream, StreamEnd, StreamHandlers, Timer } from '../base/runtime/runtime.js'
 import { type SimLink, streamDelayMs } from './sim-link.js'
 import type { SimProcess } from './sim-process.js'
 import type { SimRandom } from './sim-random.js'

@@ -1,4 +1,4 @@
-import type { StreamSecurity } from '../runtime/runtime.js'
+import type { StreamSecurity } from '../base/runtime/runtime.js'
 
 /**
  * Whether two ends of a simulated connection accept each other, as TLS with shared keys would decide. Undefined: they do;

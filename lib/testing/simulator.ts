@@ -1,4 +1,4 @@
-import type { Timer } from '../runtime/runtime.js'
+import type { Timer } from '../base/runtime/runtime.js'
 import { EventHeap, type SimEvent } from './event-heap.js'
 import { SimRandom } from './sim-random.js'
 

@@ -5,11 +5,11 @@ import express from 'express'
 import session from 'express-session'
 import fastify from 'fastify'
 import Koa from 'koa'
-import * as onExpress from '../../lib/http/express.js'
-import * as onFastify from '../../lib/http/fastify.js'
-import { type ClusterSessionOptions, clusterSession, type SessionRequest } from '../../lib/http/index.js'
-import * as onKoa from '../../lib/http/koa.js'
-import type { RouteCookieOptions } from '../../lib/http/stores/routed-request.js'
+import * as onExpress from '../../lib/web/http/express.js'
+import * as onFastify from '../../lib/web/http/fastify.js'
+import { type ClusterSessionOptions, clusterSession, type SessionRequest } from '../../lib/web/http/index.js'
+import * as onKoa from '../../lib/web/http/koa.js'
+import type { RouteCookieOptions } from '../../lib/web/http/stores/routed-request.js'
 
 /** A session with a counter in it. */
 interface Counted {

@@ -1,9 +1,8 @@
 import type { Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { createClient } from 'redis'
-import { createAjpServer } from '../../lib/ajp/index.js'
-import { redisHome } from '../../lib/grid/index.js'
-import { type CookieRouting, SessionHttpStats } from '../../lib/http/index.js'
+import { redisHome } from '../../lib/backends/redis/index.js'
+import type { Timer } from '../../lib/base/runtime/runtime.js'
 import {
   createCluster,
   type Interceptor,
@@ -11,7 +10,8 @@ import {
   type RebalanceStats,
   type SessionsOptions,
 } from '../../lib/index.js'
-import type { Timer } from '../../lib/runtime/runtime.js'
+import { createAjpServer } from '../../lib/web/ajp/index.js'
+import { type CookieRouting, SessionHttpStats } from '../../lib/web/http/index.js'
 import { type Count, counterServer, type LibraryName } from './counter-libraries.js'
 
 /** A slow node is busy for so much of each period. */

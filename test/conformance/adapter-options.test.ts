@@ -1,5 +1,5 @@
 import test, { type ExecutionContext } from 'ava'
-import type { SessionManager } from '../../lib/session/session-manager.js'
+import type { SessionManager } from '../../lib/sessions/session/session-manager.js'
 import { type ManagerFixture, oneManager, twoManagers } from '../helpers/session-managers.js'
 import { Browser, counting, SID, secret, signed, type VisitHandler } from './adapter-suite.js'
 import { adapters } from './adapters.js'

@@ -1,6 +1,6 @@
 import test, { type ExecutionContext } from 'ava'
-import { SessionOvertakenError, SessionUnavailableError } from '../../lib/errors.js'
-import type { DeltaManager } from '../../lib/session/delta-manager.js'
+import { SessionOvertakenError, SessionUnavailableError } from '../../lib/base/errors.js'
+import type { DeltaManager } from '../../lib/sessions/session/delta-manager.js'
 import { oneManager } from '../helpers/session-managers.js'
 import { stallingMember } from '../helpers/stalling-member.js'
 import { Browser, counting, gate, secret, signed, turn, unreadable } from './adapter-suite.js'

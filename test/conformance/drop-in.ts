@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import type { ExecutionContext } from 'ava'
 import express, { type Request, type RequestHandler, type Response } from 'express'
-import session, { type SessionOptions } from '../../lib/http/express-session.js'
+import session, { type SessionOptions } from '../../lib/web/http/express-session.js'
 import { secret } from './adapter-suite.js'
 import type { Bag } from './session-libraries.js'
 

@@ -1,4 +1,4 @@
-import { createNodeRuntime } from '../../lib/runtime/node-runtime.js'
+import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
 import { networkConformance } from './network-suite.js'
 
 networkConformance('node', () => {

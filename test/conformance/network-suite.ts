@@ -1,6 +1,6 @@
 import { access } from 'node:fs/promises'
 import test from 'ava'
-import type { Listener, Runtime, Stream, StreamEnd } from '../../lib/runtime/runtime.js'
+import type { Listener, Runtime, Stream, StreamEnd } from '../../lib/base/runtime/runtime.js'
 
 /** Two hosts of one network, and a way to let it work. */
 export interface NetworkUnderTest {

@@ -6,8 +6,8 @@ import { once } from 'node:events'
 import { Agent, createServer, get } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { peakMiB } from '../../bench/peak-memory.js'
-import { clusterSession, sessionOf } from '../../lib/http/index.js'
 import { createCluster } from '../../lib/index.js'
+import { clusterSession, sessionOf } from '../../lib/web/http/index.js'
 
 const [capBytes = 0, sessionBytes = 0] = process.argv.slice(2).map(Number)
 // The test sets the cap with `ulimit`, which needs no privileges. Node 20 reports only the cap of a container.

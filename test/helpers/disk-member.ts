@@ -1,7 +1,7 @@
 /** A member with a disk in a process of its own. It changes sessions all the time, and tells what must be on the disks. */
 import { randomInt } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
-import { diskStorage } from '../../lib/disk/index.js'
+import { diskStorage } from '../../lib/backends/embedded/disk/index.js'
 import { createCluster } from '../../lib/index.js'
 
 /** What a member tells. `n` counts the writes of a session. */

@@ -2,8 +2,8 @@
 
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { clusterSession, readyHandler, type SessionRequest } from '../../lib/http/index.js'
 import { createCluster } from '../../lib/index.js'
+import { clusterSession, readyHandler, type SessionRequest } from '../../lib/web/http/index.js'
 import { patientRuntime } from './patient-runtime.js'
 
 const [name = 'child', group = 'test', port, secret = 'secret', graceMs = '0'] = process.argv.slice(2)

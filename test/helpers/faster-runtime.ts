@@ -1,5 +1,5 @@
-import { createNodeRuntime } from '../../lib/runtime/node-runtime.js'
-import type { Clock, Runtime } from '../../lib/runtime/runtime.js'
+import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
+import type { Clock, Runtime } from '../../lib/base/runtime/runtime.js'
 
 const startedAt = Date.now()
 

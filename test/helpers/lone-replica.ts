@@ -1,4 +1,4 @@
-import type { MemberId } from '../../lib/membership/member.js'
+import type { MemberId } from '../../lib/channel/membership/member.js'
 import type { ReplicationMessage } from '../../lib/replication/messages/messages.js'
 import type { RecordChange } from '../../lib/replication/model/record-store.js'
 import { Replica } from '../../lib/replication/replica.js'

@@ -1,3 +1,4 @@
+import type { Clock, Random, Timer } from '../../lib/base/runtime/runtime.js'
 import type { SendReceipt } from '../../lib/channel/topic.js'
 import type { RecordKey } from '../../lib/replication/model/record-key.js'
 import type {
@@ -10,7 +11,6 @@ import type {
 } from '../../lib/replication/model/record-store.js'
 import { MAX_INACTIVE } from '../../lib/replication/model/record-store.js'
 import type { Dot, Stamp } from '../../lib/replication/model/stamp.js'
-import type { Clock, Random, Timer } from '../../lib/runtime/runtime.js'
 
 interface Cell {
   readonly stamp: Stamp

@@ -1,7 +1,7 @@
 import { randomBytes, randomInt } from 'node:crypto'
+import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
+import type { Runtime } from '../../lib/base/runtime/runtime.js'
 import { type Cluster, createCluster, type SessionsOptions } from '../../lib/index.js'
-import { createNodeRuntime } from '../../lib/runtime/node-runtime.js'
-import type { Runtime } from '../../lib/runtime/runtime.js'
 import { until } from './loopback-cluster.js'
 
 /** Three servers whose sessions lie on two of them. */

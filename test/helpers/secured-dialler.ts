@@ -1,5 +1,5 @@
 /** Dials a port of this host with a shared key, sends a text at once, and prints how the connection ended. */
-import { createNodeRuntime } from '../../lib/runtime/node-runtime.js'
+import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
 
 const keys = [{ id: 'shared', key: new Uint8Array(32).fill(1) }]
 const network = createNodeRuntime().network.secured?.({ keys, acceptsPlain: false, refused: () => {} })

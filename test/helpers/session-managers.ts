@@ -1,7 +1,7 @@
-import type { SessionHost } from '../../lib/http/requests/session-host.js'
-import type { Clock } from '../../lib/runtime/runtime.js'
-import { DeltaManager } from '../../lib/session/delta-manager.js'
-import type { DeltaManagerOptions } from '../../lib/session/delta-manager-options.js'
+import type { Clock } from '../../lib/base/runtime/runtime.js'
+import { DeltaManager } from '../../lib/sessions/session/delta-manager.js'
+import type { DeltaManagerOptions } from '../../lib/sessions/session/delta-manager-options.js'
+import type { SessionHost } from '../../lib/web/http/requests/session-host.js'
 import { CountingRandom, ManualClock, MemoryRecordStore } from './memory-record-store.js'
 
 /** A started manager on a store, with the parts a test wants to hold. */

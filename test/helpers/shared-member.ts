@@ -1,9 +1,9 @@
 import { type LoopbackGroup, loopbackOptions } from '../../bench/loopback.js'
 import { serve } from '../../bench/worker.js'
-import { startDeployer } from '../../lib/deploy/index.js'
 import { type Cluster, compress, createCluster, dispatch, tcpFailureDetector } from '../../lib/index.js'
-import { KeyvTribeline } from '../../lib/shared/keyv.js'
-import { RateLimitStore } from '../../lib/shared/rate-limit.js'
+import { startDeployer } from '../../lib/state/deploy/index.js'
+import { KeyvTribeline } from '../../lib/state/keyv.js'
+import { RateLimitStore } from '../../lib/state/rate-limit.js'
 
 /** A process that uses everything an application can build on. */
 export interface SharedMember {

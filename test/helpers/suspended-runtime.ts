@@ -1,5 +1,5 @@
-import { createNodeRuntime } from '../../lib/runtime/node-runtime.js'
-import type { Clock, Runtime } from '../../lib/runtime/runtime.js'
+import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
+import type { Clock, Runtime } from '../../lib/base/runtime/runtime.js'
 
 /** A running process reads the clock far more often than this. A longer gap means that it was stopped. */
 const STOPPED_MS = 1_000

@@ -1,9 +1,12 @@
-import type { SessionHost } from '../../lib/http/requests/session-host.js'
-import { createNodeRuntime } from '../../lib/runtime/node-runtime.js'
-import { DeltaManager } from '../../lib/session/delta-manager.js'
-import { type DeltaManagerOptions, resolveDeltaManagerOptions } from '../../lib/session/delta-manager-options.js'
-import type { UsersOptions } from '../../lib/users/login-policy.js'
-import { Users } from '../../lib/users/users.js'
+import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
+import { DeltaManager } from '../../lib/sessions/session/delta-manager.js'
+import {
+  type DeltaManagerOptions,
+  resolveDeltaManagerOptions,
+} from '../../lib/sessions/session/delta-manager-options.js'
+import type { UsersOptions } from '../../lib/sessions/users/login-policy.js'
+import { Users } from '../../lib/sessions/users/users.js'
+import type { SessionHost } from '../../lib/web/http/requests/session-host.js'
 import { MemoryRecordStore } from './memory-record-store.js'
 
 /** A member with users, on a store in memory and the host's clock. */

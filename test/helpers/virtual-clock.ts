@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../lib/runtime/runtime.js'
+import type { Clock, Timer } from '../../lib/base/runtime/runtime.js'
 
 interface Due {
   readonly atMs: number

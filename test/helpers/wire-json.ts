@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { SmallMap } from '../../lib/collections/small-map.js'
+import { SmallMap } from '../../lib/base/collections/small-map.js'
 
 const LIST_MAX = 64
 

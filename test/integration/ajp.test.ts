@@ -6,10 +6,10 @@ import { type AddressInfo, connect } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
 import express from 'express'
-import { type AjpServer, type AjpServerOptions, ajpOf, createAjpServer } from '../../lib/ajp/index.js'
-import { ListenError } from '../../lib/errors.js'
+import { ListenError } from '../../lib/base/errors.js'
+import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
 import { createCluster } from '../../lib/index.js'
-import { createNodeRuntime } from '../../lib/runtime/node-runtime.js'
+import { type AjpServer, type AjpServerOptions, ajpOf, createAjpServer } from '../../lib/web/ajp/index.js'
 import {
   type AjpAnswer,
   AjpClient,

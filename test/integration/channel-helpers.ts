@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto'
+import type { Runtime } from '../../lib/base/runtime/runtime.js'
 import { Channel } from '../../lib/channel/channel.js'
 import type { ChannelOptions, MembershipOptions } from '../../lib/channel/channel-options.js'
 import type { Interceptor } from '../../lib/channel/interceptor.js'
 import { tcpFailureDetector } from '../../lib/channel/interceptors/tcp-failure-detector.js'
-import type { Runtime } from '../../lib/runtime/runtime.js'
 import { multicastPort } from '../helpers/loopback-cluster.js'
 import { patientRuntime } from '../helpers/patient-runtime.js'
 

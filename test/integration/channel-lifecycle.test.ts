@@ -1,11 +1,11 @@
 import { createSocket } from 'node:dgram'
 import test from 'ava'
+import { InvalidStateError, ListenError } from '../../lib/base/errors.js'
+import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
+import type { Network, Runtime } from '../../lib/base/runtime/runtime.js'
 import type { Channel } from '../../lib/channel/channel.js'
 import { tcpFailureDetector } from '../../lib/channel/interceptors/tcp-failure-detector.js'
-import { InvalidStateError, ListenError } from '../../lib/errors.js'
-import { createNodeRuntime } from '../../lib/runtime/node-runtime.js'
-import type { Network, Runtime } from '../../lib/runtime/runtime.js'
-import { encodeDatagram } from '../../lib/wire/datagram.js'
+import { encodeDatagram } from '../../lib/channel/wire/datagram.js'
 import { channelRuntime, destroyAll, sees, testChannel, testGroup } from './channel-helpers.js'
 
 test.after.always(destroyAll)

@@ -1,9 +1,9 @@
 import test from 'ava'
 import { tappedNetwork } from '../../bench/tapped-network.js'
+import { TRANSPORT_TICK_MS } from '../../lib/channel/transport/answer-watch.js'
+import type { ReceiverStats } from '../../lib/channel/transport/channel-receiver.js'
 import { type Cluster, createCluster, type Session } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/index.js'
-import { TRANSPORT_TICK_MS } from '../../lib/transport/answer-watch.js'
-import type { ReceiverStats } from '../../lib/transport/channel-receiver.js'
 
 /*
  * What a write costs, counted instead of timed, so that it is the same on every machine: bytes on the wire, writes to

@@ -2,9 +2,9 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { setImmediate as turn } from 'node:timers/promises'
 import test from 'ava'
-import { createNodeRuntime } from '../../lib/runtime/node-runtime.js'
-import { Connection } from '../../lib/transport/connection.js'
-import { frames } from '../../lib/wire/frame-space.js'
+import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
+import { Connection } from '../../lib/channel/transport/connection.js'
+import { frames } from '../../lib/channel/wire/frame-space.js'
 
 // So small that the memory is reused all the time.
 frames.chunkBytes = 8_192

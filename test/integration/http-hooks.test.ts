@@ -2,18 +2,18 @@ import test, { type ExecutionContext } from 'ava'
 import type { RequestHandler } from 'express'
 import theirs from 'express-session'
 import sinon from 'sinon'
-import * as store from '../../lib/http/express.js'
-import session from '../../lib/http/express-session.js'
-import { clusterSession } from '../../lib/http/index.js'
 import type { Cluster } from '../../lib/index.js'
+import * as store from '../../lib/web/http/express.js'
+import session from '../../lib/web/http/express-session.js'
+import { clusterSession } from '../../lib/web/http/index.js'
 import { Browser, secret } from '../conformance/adapter-suite.js'
 import { call, serveWith } from '../conformance/drop-in.js'
 import { libraryCopy } from '../helpers/library-copy.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
 import { oneManager } from '../helpers/session-managers.js'
 
-const other = (await libraryCopy<{ default: typeof session }>('http/express-session.js')).default
-const otherStore = await libraryCopy<typeof store>('http/express.js')
+const other = (await libraryCopy<{ default: typeof session }>('web/http/express-session.js')).default
+const otherStore = await libraryCopy<typeof store>('web/http/express.js')
 
 /** With a peer, responses wait for its acknowledgement. */
 async function memberWithPeer(t: ExecutionContext): Promise<Cluster> {

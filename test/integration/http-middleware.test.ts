@@ -10,10 +10,10 @@ import session from 'express-session'
 import fastify from 'fastify'
 import { Hono } from 'hono'
 import request from 'supertest'
-import { TribelineStore } from '../../lib/http/express.js'
-import { fastifySession, sessionOf as sessionOfFastify } from '../../lib/http/fastify.js'
-import { type HonoSession, honoSession } from '../../lib/http/hono.js'
-import { type ClusterSessionOptions, clusterSession, type SessionRequest, sessionOf } from '../../lib/http/index.js'
+import { TribelineStore } from '../../lib/web/http/express.js'
+import { fastifySession, sessionOf as sessionOfFastify } from '../../lib/web/http/fastify.js'
+import { type HonoSession, honoSession } from '../../lib/web/http/hono.js'
+import { type ClusterSessionOptions, clusterSession, type SessionRequest, sessionOf } from '../../lib/web/http/index.js'
 import { oneManager } from '../helpers/session-managers.js'
 
 const secret = 'keep it to yourself'
@@ -79,7 +79,7 @@ test('importing tribeline/express without express-session gives an error that na
     await mkdir(dirname(link), { recursive: true })
     await symlink(join(root, 'node_modules', name), link)
   }
-  const load = (file: string): Promise<unknown> => import(pathToFileURL(join(folder, 'lib/http', file)).href)
+  const load = (file: string): Promise<unknown> => import(pathToFileURL(join(folder, 'lib/web/http', file)).href)
   await t.throwsAsync(load('express.js'), { message: /express-session/ })
   for (const file of ['index.js', 'fastify.js', 'koa.js', 'hono.js']) await t.notThrowsAsync(load(file), file)
 })

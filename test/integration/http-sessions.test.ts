@@ -7,9 +7,9 @@ import { sign } from 'cookie-signature'
 import express from 'express'
 import session from 'express-session'
 import request from 'supertest'
-import { TribelineStore } from '../../lib/http/express.js'
-import type { ClusterSessionOptions, SessionRequest } from '../../lib/http/index.js'
-import { clusterSession, sessionOf } from '../../lib/http/index.js'
+import { TribelineStore } from '../../lib/web/http/express.js'
+import type { ClusterSessionOptions, SessionRequest } from '../../lib/web/http/index.js'
+import { clusterSession, sessionOf } from '../../lib/web/http/index.js'
 import { oneManager, twoManagers } from '../helpers/session-managers.js'
 
 type Handler = (req: SessionRequest, res: ServerResponse) => void

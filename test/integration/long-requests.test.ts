@@ -2,7 +2,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import test from 'ava'
-import { clusterSession, type SessionRequest } from '../../lib/http/index.js'
+import { clusterSession, type SessionRequest } from '../../lib/web/http/index.js'
 import { fasterRuntime } from '../helpers/faster-runtime.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
 

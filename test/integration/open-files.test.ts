@@ -5,7 +5,7 @@ import test from 'ava'
 /** Uses up all file descriptors, and then dials twice. No packet leaves, because there is no socket. */
 const PROGRAM = `
   import { openSync } from 'node:fs'
-  import { createNodeRuntime } from '${new URL('../../lib/runtime/node-runtime.js', import.meta.url)}'
+  import { createNodeRuntime } from '${new URL('../../lib/base/runtime/node-runtime.js', import.meta.url)}'
   const { network } = createNodeRuntime()
   const { endpoint, close } = await network.listen({ host: '127.0.0.1', port: 0 }, () => ({ data() {}, closed() {} }))
   process.on('warning', ({ code, message }) => console.log(code, message))

@@ -1,8 +1,8 @@
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
-import { clusterSession, SessionHttpStats, type SessionRequest } from '../../lib/http/index.js'
 import type { Cluster, ClusterOptions, Interceptor } from '../../lib/index.js'
+import { clusterSession, SessionHttpStats, type SessionRequest } from '../../lib/web/http/index.js'
 import { Browser } from '../conformance/adapter-suite.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
 

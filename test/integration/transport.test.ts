@@ -1,14 +1,14 @@
 import test from 'ava'
+import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
+import type { StreamEnd } from '../../lib/base/runtime/runtime.js'
+import type { DialResult } from '../../lib/channel/membership/dial-book.js'
+import type { Member } from '../../lib/channel/membership/member.js'
 import type { DeliveryOutcome } from '../../lib/channel/topic.js'
-import type { DialResult } from '../../lib/membership/dial-book.js'
-import type { Member } from '../../lib/membership/member.js'
-import { createNodeRuntime } from '../../lib/runtime/node-runtime.js'
-import type { StreamEnd } from '../../lib/runtime/runtime.js'
-import { ChannelReceiver } from '../../lib/transport/channel-receiver.js'
-import { ChannelSender } from '../../lib/transport/channel-sender.js'
-import type { SenderOptions } from '../../lib/transport/options.js'
-import type { MemberOutcome } from '../../lib/transport/types.js'
-import type { ConnectionPurpose, Frame, Hello } from '../../lib/wire/messages.js'
+import { ChannelReceiver } from '../../lib/channel/transport/channel-receiver.js'
+import { ChannelSender } from '../../lib/channel/transport/channel-sender.js'
+import type { SenderOptions } from '../../lib/channel/transport/options.js'
+import type { MemberOutcome } from '../../lib/channel/transport/types.js'
+import type { ConnectionPurpose, Frame, Hello } from '../../lib/channel/wire/messages.js'
 
 const runtime = createNodeRuntime()
 // Nothing of the library keeps the process alive, so the tests do.
@@ -181,7 +181,7 @@ test('if a receiver goes away, messages under way end as disappeared and the sen
 test('a reader that does not read: memory stays bounded, others are not delayed, refill follows', async t => {
   const a = await new Node('a', { queueBytes: 1_000_000 }).start()
   const fast = await new Node('fast').start()
-  let hold: import('../../lib/runtime/runtime.js').Stream | undefined
+  let hold: import('../../lib/base/runtime/runtime.js').Stream | undefined
   const slow = await new Node('slow').start()
   // In front of the slow member stands a gate that takes bytes only when told.
   const gate = await runtime.network.listen({ host: '127.0.0.1', port: 0 }, stream => {
@@ -235,7 +235,7 @@ test('a reader that does not read: memory stays bounded, others are not delayed,
 
 test('garbage, a message before the welcome and a second hello are counted and closed', async t => {
   const b = await new Node('b').start()
-  const { encodeFrame } = await import('../../lib/wire/codec.js')
+  const { encodeFrame } = await import('../../lib/channel/wire/codec.js')
   const message = encodeFrame({ kind: 'message', topic: 't', ack: 0, payload: new Uint8Array(1) })
   const hello = encodeFrame(b.hello('data'))
   const inputs = [Buffer.from('GET / HTTP/1.1\r\n\r\n'), message, Buffer.concat([hello, hello])]

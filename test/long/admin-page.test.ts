@@ -6,8 +6,8 @@ import path from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
 import { AdminService, adminHandler } from '../../lib/admin/index.js'
+import { tomcatHome } from '../../lib/backends/tomcat/index.js'
 import type { Cluster } from '../../lib/index.js'
-import { tomcatHome } from '../../lib/tomcat/index.js'
 import { loopbackGroup, multicastPort, until } from '../helpers/loopback-cluster.js'
 
 /** Checks of accessibility, contrast included. */

@@ -14,8 +14,8 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { type SignOptions, signFile, startDeployer } from '../../lib/deploy/index.js'
-import { signed } from '../../lib/deploy/manifest.js'
+import { type SignOptions, signFile, startDeployer } from '../../lib/state/deploy/index.js'
+import { signed } from '../../lib/state/deploy/manifest.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
 
 const { publicKey, privateKey } = generateKeyPairSync('ed25519')

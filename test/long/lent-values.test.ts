@@ -1,7 +1,7 @@
 import test from 'ava'
+import { frames } from '../../lib/channel/wire/frame-space.js'
 import { type Cluster, createCluster, type MergeStrategy } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
-import { frames } from '../../lib/wire/frame-space.js'
 
 // Small, so that it is written again all the time, and large enough for values to be lent that are sent as they lie.
 frames.chunkBytes = 40_000

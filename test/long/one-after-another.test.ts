@@ -1,7 +1,7 @@
 import test from 'ava'
 import fc from 'fast-check'
-import type { DeltaManagerOptions } from '../../lib/session/delta-manager-options.js'
-import type { Session } from '../../lib/session/session.js'
+import type { DeltaManagerOptions } from '../../lib/sessions/session/delta-manager-options.js'
+import type { Session } from '../../lib/sessions/session/session.js'
 import { oneManager } from '../helpers/session-managers.js'
 
 type Step =

@@ -1,5 +1,5 @@
 import test from 'ava'
-import type { Session } from '../../lib/session/session.js'
+import type { Session } from '../../lib/sessions/session/session.js'
 import { PlacedChecks } from '../simulation/placement/placed-checks.js'
 import { holdersOf, type PlacedGroup, placedGroup, settled } from '../simulation/placement/placed-group.js'
 import type { PlacedOptions } from '../simulation/placement/placed-member.js'

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { SessionUnavailableError } from '../../lib/errors.js'
+import { SessionUnavailableError } from '../../lib/base/errors.js'
 import { allReady, holdersOf, placedGroup, settled, stored } from '../simulation/placement/placed-group.js'
 
 test('each session lies on two of five members, and every member can load and change it', async t => {

@@ -1,8 +1,8 @@
 import test from 'ava'
-import { SessionOvertakenError } from '../../lib/errors.js'
-import { untilFresh } from '../../lib/http/requests/after-wait.js'
+import { SessionOvertakenError } from '../../lib/base/errors.js'
 import { type Cluster, createCluster } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
+import { untilFresh } from '../../lib/web/http/requests/after-wait.js'
 import { leave, SESSIONS, settled } from '../simulation/counters.js'
 
 /** A client that counts its requests in its session, and knows its last write. */

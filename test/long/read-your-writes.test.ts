@@ -1,10 +1,10 @@
 import test from 'ava'
-import type { Admitted } from '../../lib/http/requests/admission.js'
-import { ALL_SEEN, type Unseen } from '../../lib/http/requests/read-your-writes.js'
-import { SessionGate } from '../../lib/http/requests/session-gate.js'
-import { SessionHttpStats } from '../../lib/http/requests/session-http-stats.js'
 import { type Cluster, createCluster } from '../../lib/index.js'
 import { type ChannelFaults, faultInterceptor, SimCluster, SimRandom } from '../../lib/testing/index.js'
+import type { Admitted } from '../../lib/web/http/requests/admission.js'
+import { ALL_SEEN, type Unseen } from '../../lib/web/http/requests/read-your-writes.js'
+import { SessionGate } from '../../lib/web/http/requests/session-gate.js'
+import { SessionHttpStats } from '../../lib/web/http/requests/session-http-stats.js'
 import { gateRequest } from '../helpers/gate-request.js'
 
 const NAMES = ['a', 'b', 'c']

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import test from 'ava'
 import { loopbackGroup } from '../../bench/loopback.js'
 import { Worker } from '../../bench/worker.js'
-import { signFile } from '../../lib/deploy/index.js'
+import { signFile } from '../../lib/state/deploy/index.js'
 import { until } from '../helpers/loopback-cluster.js'
 import type { SharedMember } from '../helpers/shared-member.js'
 

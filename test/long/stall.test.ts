@@ -1,5 +1,5 @@
 import test from 'ava'
-import { SessionOvertakenError } from '../../lib/errors.js'
+import { SessionOvertakenError } from '../../lib/base/errors.js'
 import { type Cluster, createCluster } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { counts, increment, leave, SESSIONS, serve, start } from '../simulation/counters.js'

@@ -1,21 +1,21 @@
 import test from 'ava'
-import { type Cluster, createCluster } from '../../lib/index.js'
-import { digestOf, FORMER_ID } from '../../lib/session/former-ids.js'
-import { SimCluster } from '../../lib/testing/sim-cluster.js'
-import { type TomcatHomeOptions, tomcatHome } from '../../lib/tomcat/index.js'
-import { box, javaMap, javaString, javaStrings } from '../../lib/tomcat/java/classes.js'
-import { store } from '../../lib/tomcat/java/stored-value.js'
-import type { JavaNode } from '../../lib/tomcat/java/tree.js'
-import { actionOf, encodeDelta } from '../../lib/tomcat/sessions/delta.js'
+import { type TomcatHomeOptions, tomcatHome } from '../../lib/backends/tomcat/index.js'
+import { box, javaMap, javaString, javaStrings } from '../../lib/backends/tomcat/java/classes.js'
+import { store } from '../../lib/backends/tomcat/java/stored-value.js'
+import type { JavaNode } from '../../lib/backends/tomcat/java/tree.js'
+import { actionOf, encodeDelta } from '../../lib/backends/tomcat/sessions/delta.js'
 import {
   encodeMessage,
   encodeNewId,
   isChange,
   readMessage,
   type SessionMessage,
-} from '../../lib/tomcat/sessions/messages.js'
-import { settingsOf } from '../../lib/tomcat/settings.js'
-import { TribesChannel } from '../../lib/tomcat/tribes/tribes-channel.js'
+} from '../../lib/backends/tomcat/sessions/messages.js'
+import { settingsOf } from '../../lib/backends/tomcat/settings.js'
+import { TribesChannel } from '../../lib/backends/tomcat/tribes/tribes-channel.js'
+import { type Cluster, createCluster } from '../../lib/index.js'
+import { digestOf, FORMER_ID } from '../../lib/sessions/session/former-ids.js'
+import { SimCluster } from '../../lib/testing/sim-cluster.js'
 
 /** The protocol of Tomcat among simulated members. `test/tomcat` has real Tomcats. */
 

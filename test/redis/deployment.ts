@@ -8,7 +8,7 @@ import * as redis from 'redis'
 import * as redis5 from 'redis5'
 import { RedisProcess } from '../../bench/redis-process.js'
 import { freePort } from '../../examples/demo/free-port.js'
-import { type AnyRedisClient, withSentinelOptions } from '../../lib/grid/index.js'
+import { type AnyRedisClient, withSentinelOptions } from '../../lib/backends/redis/index.js'
 import { until } from '../helpers/loopback-cluster.js'
 import { Gate } from './gate.js'
 

@@ -1,7 +1,7 @@
 import test from 'ava'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
-import { redisHome } from '../../lib/grid/index.js'
+import { redisHome } from '../../lib/backends/redis/index.js'
 import { createCluster, type SessionsOptions } from '../../lib/index.js'
 
 const home = redisHome({ client: createClient() })

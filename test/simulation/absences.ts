@@ -1,4 +1,4 @@
-import type { MemberId } from '../../lib/membership/member.js'
+import type { MemberId } from '../../lib/channel/membership/member.js'
 import type { SimNode } from './sim-node.js'
 
 /** What is as good as having been away for as long as members are remembered. */

@@ -1,7 +1,7 @@
 import type { Channel } from '../../lib/channel/channel.js'
+import type { MemberId } from '../../lib/channel/membership/member.js'
 import { createChannel } from '../../lib/cluster/cluster.js'
 import type { ClusterOptions } from '../../lib/index.js'
-import type { MemberId } from '../../lib/membership/member.js'
 import type { Replica } from '../../lib/replication/replica.js'
 import { ReplicaScope } from '../../lib/replication/replica-scope.js'
 import { faultInterceptor } from '../../lib/testing/fault-interceptor.js'

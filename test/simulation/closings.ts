@@ -1,4 +1,4 @@
-import type { MemberId } from '../../lib/membership/member.js'
+import type { MemberId } from '../../lib/channel/membership/member.js'
 import type { Replica } from '../../lib/replication/replica.js'
 import type { Absences } from './absences.js'
 import type { SimNode } from './sim-node.js'

@@ -1,5 +1,5 @@
 import test from 'ava'
-import type { MemberId } from '../../lib/membership/member.js'
+import type { MemberId } from '../../lib/channel/membership/member.js'
 import type { Dot } from '../../lib/replication/model/stamp.js'
 import { convergence } from './checkers/convergence.js'
 import type { Closing } from './closings.js'

@@ -1,11 +1,11 @@
 import test from 'ava'
 import type { Channel } from '../../lib/channel/channel.js'
 import type { AckMode, Topic } from '../../lib/channel/topic.js'
+import { ackNumber } from '../../lib/channel/transport/types.js'
+import { frames } from '../../lib/channel/wire/frame-space.js'
+import { messageRoom } from '../../lib/channel/wire/hot-frames.js'
 import { createChannel } from '../../lib/cluster/cluster.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
-import { ackNumber } from '../../lib/transport/types.js'
-import { frames } from '../../lib/wire/frame-space.js'
-import { messageRoom } from '../../lib/wire/hot-frames.js'
 
 // As small as can be, so that it is written again all the time.
 frames.chunkBytes = 4_096

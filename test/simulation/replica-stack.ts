@@ -1,5 +1,5 @@
+import { MEMBER_ID_RANDOM_BYTES, type Member, type MemberId, memberId } from '../../lib/channel/membership/member.js'
 import type { FaultyMember, SendReceipt } from '../../lib/channel/topic.js'
-import { MEMBER_ID_RANDOM_BYTES, type Member, type MemberId, memberId } from '../../lib/membership/member.js'
 import type { MessageSendOptions } from '../../lib/replication/copy/local-copy.js'
 import { encodeMessage } from '../../lib/replication/messages/message-codec.js'
 import { keyOf, type ReplicationMessage } from '../../lib/replication/messages/messages.js'

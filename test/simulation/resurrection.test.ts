@@ -1,5 +1,5 @@
 import test from 'ava'
-import type { MemberId } from '../../lib/membership/member.js'
+import type { MemberId } from '../../lib/channel/membership/member.js'
 import type { RecordChange } from '../../lib/replication/model/record-store.js'
 import { resurrection } from './checkers/resurrection.js'
 import type { SimNode } from './sim-node.js'

@@ -1,4 +1,4 @@
-import { hashText } from '../../lib/collections/hash64.js'
+import { hashText } from '../../lib/base/collections/hash64.js'
 
 /** The `membership` options of a seed. Half of the seeds use the ring from three members on, with one neighbour each. */
 export function membershipOf(seed: number | string): { readonly ringAbove?: number } {

@@ -1,5 +1,5 @@
 import test from 'ava'
-import type { MemberId } from '../../lib/membership/member.js'
+import type { MemberId } from '../../lib/channel/membership/member.js'
 import type { ReplicationMessage } from '../../lib/replication/messages/messages.js'
 import type { ReplicaOptionsInput } from '../../lib/replication/model/options.js'
 import { creationDot, type RecordKey } from '../../lib/replication/model/record-key.js'

@@ -1,7 +1,7 @@
+import { frames } from '../../lib/channel/wire/frame-space.js'
 import type { RecordKey } from '../../lib/replication/model/record-key.js'
 import type { ReplicationRules } from '../../lib/replication/model/test-rules.js'
 import { type Launch, SimCluster } from '../../lib/testing/sim-cluster.js'
-import { frames } from '../../lib/wire/frame-space.js'
 import { channelStack } from './channel-stack.js'
 import { ackedLoss } from './checkers/acked-loss.js'
 import { atomicDelta } from './checkers/atomic-delta.js'

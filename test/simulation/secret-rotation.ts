@@ -1,5 +1,5 @@
+import type { SecurityOptions } from '../../lib/channel/security/security-options.js'
 import { type Channel, createChannel } from '../../lib/index.js'
-import type { SecurityOptions } from '../../lib/security/security-options.js'
 import type { Launch, SimCluster } from '../../lib/testing/sim-cluster.js'
 import type { SimRandom } from '../../lib/testing/sim-random.js'
 import { createSimRuntime } from '../../lib/testing/sim-runtime.js'

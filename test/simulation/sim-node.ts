@@ -1,4 +1,4 @@
-import type { MemberId } from '../../lib/membership/member.js'
+import type { MemberId } from '../../lib/channel/membership/member.js'
 import type { ReplicaOptionsInput } from '../../lib/replication/model/options.js'
 import type { RecordChange } from '../../lib/replication/model/record-store.js'
 import type { Replica } from '../../lib/replication/replica.js'

@@ -1,5 +1,5 @@
+import type { MemberId } from '../../lib/channel/membership/member.js'
 import type { SendReceipt } from '../../lib/channel/topic.js'
-import type { MemberId } from '../../lib/membership/member.js'
 import type { RecordKey } from '../../lib/replication/model/record-key.js'
 import { creationDot } from '../../lib/replication/model/record-key.js'
 import type { IssuedDelta, RecordChange } from '../../lib/replication/model/record-store.js'

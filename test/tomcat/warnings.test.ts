@@ -1,8 +1,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'ava'
+import { type TomcatHomeOptions, tomcatHome } from '../../lib/backends/tomcat/index.js'
 import { type Cluster, createCluster } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
-import { type TomcatHomeOptions, tomcatHome } from '../../lib/tomcat/index.js'
 import { KEY } from './mixed-group.js'
 
 const codes: unknown[] = []

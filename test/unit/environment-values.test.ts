@@ -1,8 +1,8 @@
 import test from 'ava'
 import sinon from 'sinon'
 import type { ChannelOptions } from '../../lib/channel/channel-options.js'
+import { ownAddress } from '../../lib/channel/membership/own-address.js'
 import { resolveClusterOptions } from '../../lib/cluster/cluster-options.js'
-import { ownAddress } from '../../lib/membership/own-address.js'
 
 const channelOf = (options: object): ChannelOptions => resolveClusterOptions(options, 'node').channel
 

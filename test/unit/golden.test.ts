@@ -1,9 +1,9 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import test from 'ava'
+import { decodeFrame } from '../../lib/channel/wire/codec.js'
+import { decodeDatagram } from '../../lib/channel/wire/datagram.js'
+import { PREFIX_BYTES } from '../../lib/channel/wire/frame.js'
 import { decodeMessage } from '../../lib/replication/messages/message-codec.js'
-import { decodeFrame } from '../../lib/wire/codec.js'
-import { decodeDatagram } from '../../lib/wire/datagram.js'
-import { PREFIX_BYTES } from '../../lib/wire/frame.js'
 import { wireJson } from '../helpers/wire-json.js'
 
 // The bytes that a released version has written. These files never change. Each release gets a folder of its own.

@@ -1,13 +1,13 @@
 import { readFileSync } from 'node:fs'
 import test from 'ava'
-import { createAjpServer } from '../../lib/ajp/index.js'
-import { REBALANCE_DEFAULTS } from '../../lib/balance/options.js'
+import { PLACEMENT_DEFAULTS } from '../../lib/backends/embedded/placement/placement-options.js'
 import { resolveClusterOptions } from '../../lib/cluster/cluster-options.js'
 import { resolveDrainOptions } from '../../lib/cluster/drain.js'
 import { BACKUP_TIME_DEFAULTS } from '../../lib/cluster/sessions-options.js'
-import { checkSessionOptions } from '../../lib/http/requests/session-options.js'
-import { StoredSessions } from '../../lib/http/stores/stored-sessions.js'
-import { PLACEMENT_DEFAULTS } from '../../lib/placement/placement-options.js'
+import { createAjpServer } from '../../lib/web/ajp/index.js'
+import { REBALANCE_DEFAULTS } from '../../lib/web/balance/options.js'
+import { checkSessionOptions } from '../../lib/web/http/requests/session-options.js'
+import { StoredSessions } from '../../lib/web/http/stores/stored-sessions.js'
 import { oneManager } from '../helpers/session-managers.js'
 
 const manual = readFileSync(new URL('../../../lib/docs/options.md', import.meta.url), 'utf8')

@@ -1,16 +1,16 @@
 import test from 'ava'
-import { createAjpServer } from '../../lib/ajp/index.js'
+import { InvalidOptionError } from '../../lib/base/errors.js'
+import { flag, oneOf, type RulesOf, resolve, text, wholeNumber } from '../../lib/base/options.js'
 import { dispatch } from '../../lib/channel/interceptors/dispatch.js'
 import { tcpFailureDetector } from '../../lib/channel/interceptors/tcp-failure-detector.js'
 import { throughput } from '../../lib/channel/interceptors/throughput.js'
 import { createCluster } from '../../lib/cluster/cluster.js'
 import { type ClusterOptions, resolveClusterOptions } from '../../lib/cluster/cluster-options.js'
 import { resolveDrainOptions } from '../../lib/cluster/drain.js'
-import { InvalidOptionError } from '../../lib/errors.js'
-import { flag, oneOf, type RulesOf, resolve, text, wholeNumber } from '../../lib/options.js'
 import { resolveReplicaOptions } from '../../lib/replication/model/options.js'
 import { ALL_RULES } from '../../lib/replication/model/test-rules.js'
-import { resolveDeltaManagerOptions } from '../../lib/session/delta-manager-options.js'
+import { resolveDeltaManagerOptions } from '../../lib/sessions/session/delta-manager-options.js'
+import { createAjpServer } from '../../lib/web/ajp/index.js'
 
 interface Options {
   readonly name: string

@@ -1,9 +1,9 @@
 import { Buffer } from 'node:buffer'
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
-import type { Member, MemberId } from '../../membership/member.js'
-import { type RulesOf, resolve, wholeNumber } from '../../options.js'
-import { PACKED } from '../../transport/traffic.js'
+import { type RulesOf, resolve, wholeNumber } from '../../base/options.js'
 import type { ChannelMessage, Interceptor } from '../interceptor.js'
+import type { Member, MemberId } from '../membership/member.js'
+import { PACKED } from '../transport/traffic.js'
 
 /** Asks a member whether it unpacks messages up to a size. A member without this interceptor has no such topic. */
 const QUESTION = '~compress'

@@ -1,7 +1,7 @@
-import { custom, type RulesOf, resolve } from '../../options.js'
-import { BatchedRun } from '../../transport/batched-run.js'
-import { isApplicationTraffic } from '../../transport/traffic.js'
+import { custom, type RulesOf, resolve } from '../../base/options.js'
 import { type ChannelMessage, type Interceptor, type InterceptorContext, payloadBytes } from '../interceptor.js'
+import { BatchedRun } from '../transport/batched-run.js'
+import { isApplicationTraffic } from '../transport/traffic.js'
 
 /** Bounds of the background queue. */
 export interface DispatchOptions {

@@ -1,6 +1,6 @@
-import type { SuspicionVerdict } from '../../membership/member-table-types.js'
-import { positive, type RulesOf, resolve } from '../../options.js'
+import { positive, type RulesOf, resolve } from '../../base/options.js'
 import type { Interceptor, InterceptorContext, Suspicion } from '../interceptor.js'
+import type { SuspicionVerdict } from '../membership/member-table-types.js'
 
 /** How a suspicion is verified. */
 export interface TcpFailureDetectorOptions {

@@ -1,5 +1,5 @@
-import { positive, type RulesOf, resolve } from '../../options.js'
-import type { Clock } from '../../runtime/runtime.js'
+import { positive, type RulesOf, resolve } from '../../base/options.js'
+import type { Clock } from '../../base/runtime/runtime.js'
 import { type Interceptor, payloadBytes } from '../interceptor.js'
 
 /** What passed in one direction since the start. A message to three members counts three times. */

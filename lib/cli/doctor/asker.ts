@@ -1,9 +1,9 @@
+import type { Endpoint, Network, Runtime } from '../../base/runtime/runtime.js'
 import type { ChannelOptions } from '../../channel/channel-options.js'
-import { endpointKey } from '../../membership/dial-book.js'
-import type { Member } from '../../membership/member.js'
-import type { Endpoint, Network, Runtime } from '../../runtime/runtime.js'
-import { OutgoingConnection } from '../../transport/outgoing-connection.js'
-import { PROTOCOL_VERSIONS } from '../../wire/codec.js'
+import { endpointKey } from '../../channel/membership/dial-book.js'
+import type { Member } from '../../channel/membership/member.js'
+import { OutgoingConnection } from '../../channel/transport/outgoing-connection.js'
+import { PROTOCOL_VERSIONS } from '../../channel/wire/codec.js'
 import type { Answer } from './evidence.js'
 
 /** Asks who is at an address. The member there answers, and does not take the doctor for a member. */

@@ -1,10 +1,10 @@
-import { addressText, isAddress, isLoopback } from '../../membership/address-text.js'
-import { clusterClockDefaults } from '../../membership/cluster-clock.js'
-import { endpointKey } from '../../membership/dial-book.js'
-import type { Member } from '../../membership/member.js'
-import type { Endpoint, StreamEnd } from '../../runtime/runtime.js'
-import { PROTOCOL_VERSIONS } from '../../wire/codec.js'
-import type { Welcome } from '../../wire/messages.js'
+import type { Endpoint, StreamEnd } from '../../base/runtime/runtime.js'
+import { addressText, isAddress, isLoopback } from '../../channel/membership/address-text.js'
+import { clusterClockDefaults } from '../../channel/membership/cluster-clock.js'
+import { endpointKey } from '../../channel/membership/dial-book.js'
+import type { Member } from '../../channel/membership/member.js'
+import { PROTOCOL_VERSIONS } from '../../channel/wire/codec.js'
+import type { Welcome } from '../../channel/wire/messages.js'
 import type { Answer, Evidence } from './evidence.js'
 
 /** Names the kind of problem for scripts. */

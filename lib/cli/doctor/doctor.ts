@@ -1,6 +1,6 @@
 import type { ClusterReport } from '../../admin/index.js'
+import { addressText } from '../../channel/membership/address-text.js'
 import { resolveClusterOptions } from '../../cluster/cluster-options.js'
-import { addressText } from '../../membership/address-text.js'
 import { clusterOptionsOf, explained, GROUP_FLAGS, RECEIVER_FLAGS } from '../cluster-flags.js'
 import { type Call, type Command, ExitCode, type Values } from '../command.js'
 import { connected } from '../connection.js'

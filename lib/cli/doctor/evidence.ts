@@ -1,7 +1,7 @@
+import type { Endpoint } from '../../base/runtime/runtime.js'
 import type { ChannelOptions } from '../../channel/channel-options.js'
-import type { DialResult } from '../../membership/dial-book.js'
-import type { Member } from '../../membership/member.js'
-import type { Endpoint } from '../../runtime/runtime.js'
+import type { DialResult } from '../../channel/membership/dial-book.js'
+import type { Member } from '../../channel/membership/member.js'
 
 /** What a member, or another program, answered at one address. */
 export interface Answer {

@@ -1,8 +1,8 @@
 import { Buffer } from 'node:buffer'
+import { decodeMember } from '../../backends/tomcat/tribes/member-package.js'
+import type { Runtime } from '../../base/runtime/runtime.js'
+import { pollUntil } from '../../base/runtime/waiting.js'
 import type { MembershipOptions } from '../../channel/channel-options.js'
-import type { Runtime } from '../../runtime/runtime.js'
-import { pollUntil } from '../../runtime/waiting.js'
-import { decodeMember } from '../../tomcat/tribes/member-package.js'
 
 /** Two heartbeats of a Tomcat. */
 const LISTEN_MS = 1_200

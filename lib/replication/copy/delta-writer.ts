@@ -1,5 +1,5 @@
-import { SmallMap } from '../../collections/small-map.js'
-import { frames } from '../../wire/frame-space.js'
+import { SmallMap } from '../../base/collections/small-map.js'
+import { frames } from '../../channel/wire/frame-space.js'
 import { encodeDelta } from '../messages/delta-codec.js'
 import { bytesOf } from '../messages/fragments.js'
 import { type Delta, type DeltaKind, type DeltaWrites, NO_CONTEXT, NO_WRITES } from '../model/delta.js'

@@ -1,5 +1,5 @@
-import { hashText } from '../../collections/hash64.js'
-import type { Member, MemberId } from '../../membership/member.js'
+import { hashText } from '../../base/collections/hash64.js'
+import type { Member, MemberId } from '../../channel/membership/member.js'
 import type { KnownMember } from '../messages/messages.js'
 import { type Digest, SeenSet } from '../model/seen-set.js'
 import type { ReplicationRules } from '../model/test-rules.js'

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
-import { firstOf, type Range } from '../../collections/ranges.js'
-import type { MemberId } from '../../membership/member.js'
+import { firstOf, type Range } from '../../base/collections/ranges.js'
+import type { MemberId } from '../../channel/membership/member.js'
 import { bytesOf } from '../messages/fragments.js'
 import { decodeMessage } from '../messages/message-codec.js'
 import type { Delta } from '../model/delta.js'

@@ -1,4 +1,4 @@
-import type { MemberId } from '../../membership/member.js'
+import type { MemberId } from '../../channel/membership/member.js'
 import type { RecordKey } from '../model/record-key.js'
 import type { Dot } from '../model/stamp.js'
 import type { LocalCopy } from './local-copy.js'

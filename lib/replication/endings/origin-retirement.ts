@@ -1,4 +1,10 @@
-import { firstIdAt, MEMBER_ID_RANDOM_BYTES, type MemberId, memberId, startedAtMs } from '../../membership/member.js'
+import {
+  firstIdAt,
+  MEMBER_ID_RANDOM_BYTES,
+  type MemberId,
+  memberId,
+  startedAtMs,
+} from '../../channel/membership/member.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Peers } from '../copy/peers.js'
 import type { EndedLife, Known } from '../messages/messages.js'

@@ -1,4 +1,4 @@
-import type { MemberId } from '../../membership/member.js'
+import type { MemberId } from '../../channel/membership/member.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Peer, Peers } from '../copy/peers.js'
 import { creationDot, type RecordKey } from '../model/record-key.js'

@@ -1,11 +1,11 @@
 import type { Buffer } from 'node:buffer'
+import { SmallMap } from '../../base/collections/small-map.js'
+import { ProtocolError } from '../../base/errors.js'
+import type { MemberId } from '../../channel/membership/member.js'
 import type { AckMode } from '../../channel/topic.js'
-import { SmallMap } from '../../collections/small-map.js'
-import { ProtocolError } from '../../errors.js'
-import type { MemberId } from '../../membership/member.js'
-import { FrameRoom } from '../../wire/frame-space.js'
-import { APART_BYTES } from '../../wire/hot-frames.js'
-import type { FieldReader } from '../../wire/protobuf-reader.js'
+import { FrameRoom } from '../../channel/wire/frame-space.js'
+import { APART_BYTES } from '../../channel/wire/hot-frames.js'
+import type { FieldReader } from '../../channel/wire/protobuf-reader.js'
 import {
   ID_FIELD_BYTES,
   nest,
@@ -16,8 +16,8 @@ import {
   writeId,
   writeText,
   writeUint,
-} from '../../wire/protobuf-writer.js'
-import { varintBytes, writeVarint } from '../../wire/varint.js'
+} from '../../channel/wire/protobuf-writer.js'
+import { varintBytes, writeVarint } from '../../channel/wire/varint.js'
 import type { Delta, DeltaKind } from '../model/delta.js'
 import { type RecordKey, seqOf } from '../model/record-key.js'
 import { type AccessStamp, isTime } from '../model/stamp.js'

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
-import { MessageTooLargeError, ProtocolError } from '../../errors.js'
-import type { MemberId } from '../../membership/member.js'
+import { MessageTooLargeError, ProtocolError } from '../../base/errors.js'
+import type { MemberId } from '../../channel/membership/member.js'
 
 /** Messages up to this size are sent in one frame. It fits into the smallest frame that a receiver can allow. */
 export const PART_BYTES = 60_000

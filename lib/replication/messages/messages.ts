@@ -1,5 +1,5 @@
-import type { Hash64 } from '../../collections/hash64.js'
-import type { MemberId } from '../../membership/member.js'
+import type { Hash64 } from '../../base/collections/hash64.js'
+import type { MemberId } from '../../channel/membership/member.js'
 import type { Delta, RecordSnapshot } from '../model/delta.js'
 import type { RecordKey } from '../model/record-key.js'
 import type { Digest, MissingDots } from '../model/seen-set.js'

@@ -1,5 +1,5 @@
-import { type ReadonlySmallMap, SmallMap } from '../../collections/small-map.js'
-import type { MemberId } from '../../membership/member.js'
+import { type ReadonlySmallMap, SmallMap } from '../../base/collections/small-map.js'
+import type { MemberId } from '../../channel/membership/member.js'
 import type { RecordKey } from './record-key.js'
 import type { AccessStamp, Stamp } from './stamp.js'
 
@@ -31,7 +31,7 @@ export interface Delta {
   readonly limit?: AccessStamp
   /**
    * If true, the memory of the values is used again after the call, so code that keeps a value must copy it. This is so
-   * for received deltas, and for commits with a `Loan` (`lib/session/loan.ts`).
+   * for received deltas, and for commits with a `Loan` (`lib/sessions/session/loan.ts`).
    */
   readonly isLent?: boolean
 }

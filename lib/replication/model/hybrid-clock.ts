@@ -1,4 +1,4 @@
-import type { MemberId } from '../../membership/member.js'
+import type { MemberId } from '../../channel/membership/member.js'
 import type { AccessStamp, Stamp } from './stamp.js'
 
 /** A time of the hybrid clock: milliseconds of the group's clock, and a counter below 65,536. */

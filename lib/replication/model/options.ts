@@ -1,5 +1,5 @@
-import { InvalidOptionError } from '../../errors.js'
-import { flag, type RulesOf, resolve, wholeNumber } from '../../options.js'
+import { InvalidOptionError } from '../../base/errors.js'
+import { flag, type RulesOf, resolve, wholeNumber } from '../../base/options.js'
 import { ALL_RULES, type ReplicationRules, RULE_ALIASES, type RuleAliases } from './test-rules.js'
 
 /** Settings of the replication. All times are in milliseconds. Tomcat has none of them. */

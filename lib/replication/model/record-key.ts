@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer'
-import type { MemberId } from '../../membership/member.js'
+import type { MemberId } from '../../channel/membership/member.js'
 import type { Dot } from './stamp.js'
 
 /** Room for an id, `#` and the digits of a number. */

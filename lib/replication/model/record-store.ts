@@ -1,5 +1,5 @@
-import type { Due } from '../../collections/due-wheel.js'
-import type { MemberId } from '../../membership/member.js'
+import type { Due } from '../../base/collections/due-wheel.js'
+import type { MemberId } from '../../channel/membership/member.js'
 import type { RecordKey } from './record-key.js'
 import type { Dot, Stamp } from './stamp.js'
 
@@ -87,7 +87,7 @@ export interface WriteOptions {
   readonly timeoutMs?: number
   /**
    * The snapshot from `attributes` that this write replaces. If it is given, the store copies the new values during
-   * this call and may overwrite the old ones, so do not read these afterwards. See `Loan` in `lib/session/loan.ts`.
+   * this call and may overwrite the old ones, so do not read these afterwards. See `Loan` in `lib/sessions/session/loan.ts`.
    */
   readonly over?: ReadonlyMap<string, Uint8Array> | undefined
   readonly settled?: (receipt: import('../../channel/topic.js').SendReceipt, isLost?: boolean) => void

@@ -1,6 +1,6 @@
-import { hashText, hexWord, mixNumber } from '../../collections/hash64.js'
-import { type Range, Ranges } from '../../collections/ranges.js'
-import { firstIdAt, type MemberId, startedAtMs } from '../../membership/member.js'
+import { hashText, hexWord, mixNumber } from '../../base/collections/hash64.js'
+import { type Range, Ranges } from '../../base/collections/ranges.js'
+import { firstIdAt, type MemberId, startedAtMs } from '../../channel/membership/member.js'
 
 /** The deltas of one origin that a seen-set contains: 1 to `base`, and the ranges above. */
 export interface DigestEntry {

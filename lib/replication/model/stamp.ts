@@ -1,4 +1,4 @@
-import type { MemberId } from '../../membership/member.js'
+import type { MemberId } from '../../channel/membership/member.js'
 
 /** When a record was last used, and by which member. */
 export interface AccessStamp {

@@ -1,6 +1,6 @@
-import type { Hash64 } from '../../collections/hash64.js'
-import { writeBytes } from '../../wire/protobuf-writer.js'
-import { copyOf, POOLED_BYTES_MAX } from '../../wire/value-memory.js'
+import type { Hash64 } from '../../base/collections/hash64.js'
+import { writeBytes } from '../../channel/wire/protobuf-writer.js'
+import { copyOf, POOLED_BYTES_MAX } from '../../channel/wire/value-memory.js'
 import type { AttributeState, DeltaWrites } from '../model/delta.js'
 import type { Stamp } from '../model/stamp.js'
 

@@ -1,4 +1,4 @@
-import { type Hash64, hashText, ZERO_HASH } from '../../collections/hash64.js'
+import { type Hash64, hashText, ZERO_HASH } from '../../base/collections/hash64.js'
 import type { RecordKey } from '../model/record-key.js'
 
 /** Records are divided into so many buckets, a power of two. Members compare the hash of each bucket. */

@@ -1,4 +1,4 @@
-import { KeyBuckets } from '../../collections/key-buckets.js'
+import { KeyBuckets } from '../../base/collections/key-buckets.js'
 import type { RecordKey } from '../model/record-key.js'
 import { BUCKETS, bucketOf } from './bucket-index.js'
 

@@ -1,6 +1,6 @@
-import { ProtocolError } from '../../errors.js'
-import type { MemberId } from '../../membership/member.js'
-import type { FieldReader } from '../../wire/protobuf-reader.js'
+import { ProtocolError } from '../../base/errors.js'
+import type { MemberId } from '../../channel/membership/member.js'
+import type { FieldReader } from '../../channel/wire/protobuf-reader.js'
 import type { RecordKey } from '../model/record-key.js'
 import { type AccessStamp, type Dot, isTime } from '../model/stamp.js'
 

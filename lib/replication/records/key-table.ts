@@ -1,6 +1,6 @@
-import { CountedTexts } from '../../collections/counted-texts.js'
-import { HashIndex } from '../../collections/hash-index.js'
-import { NumberColumn } from '../../collections/number-column.js'
+import { CountedTexts } from '../../base/collections/counted-texts.js'
+import { HashIndex } from '../../base/collections/hash-index.js'
+import { NumberColumn } from '../../base/collections/number-column.js'
 import { keyText, type RecordKey, seqFrom, seqOf } from '../model/record-key.js'
 import { BUCKETS, hashOfKey } from './bucket-index.js'
 

@@ -1,5 +1,5 @@
-import { MessageTooLargeError } from '../../errors.js'
-import { textBytes } from '../../wire/protobuf-writer.js'
+import { MessageTooLargeError } from '../../base/errors.js'
+import { textBytes } from '../../channel/wire/protobuf-writer.js'
 import type { DeltaWrites } from '../model/delta.js'
 import type { ReplicaRecord } from './record.js'
 

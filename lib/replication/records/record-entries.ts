@@ -1,4 +1,4 @@
-import { ShardedMap } from '../../collections/sharded-map.js'
+import { ShardedMap } from '../../base/collections/sharded-map.js'
 import type { RecordKey } from '../model/record-key.js'
 import { KeyTable } from './key-table.js'
 import type { ReplicaRecord } from './record.js'

@@ -1,4 +1,4 @@
-import { type Hash64, hashText, mixNumber, ZERO_HASH } from '../../collections/hash64.js'
+import { type Hash64, hashText, mixNumber, ZERO_HASH } from '../../base/collections/hash64.js'
 import type { Stamp } from '../model/stamp.js'
 
 /** The key's part of all hashes below. Keep it, because it is most of their work. */

@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer'
-import type { Hash64 } from '../../collections/hash64.js'
-import type { MemberId } from '../../membership/member.js'
-import { APART_BYTES } from '../../wire/hot-frames.js'
+import type { Hash64 } from '../../base/collections/hash64.js'
+import type { MemberId } from '../../channel/membership/member.js'
+import { APART_BYTES } from '../../channel/wire/hot-frames.js'
 import {
   ID_FIELD_BYTES,
   nest,
@@ -11,7 +11,7 @@ import {
   writeId,
   writeText,
   writeUint,
-} from '../../wire/protobuf-writer.js'
+} from '../../channel/wire/protobuf-writer.js'
 import type { AttributeState, RecordSnapshot } from '../model/delta.js'
 import { type RecordKey, seqOf } from '../model/record-key.js'
 import { type AccessStamp, NEVER } from '../model/stamp.js'

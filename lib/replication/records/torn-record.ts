@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
-import { ProtocolError } from '../../errors.js'
-import { FieldReader } from '../../wire/protobuf-reader.js'
+import { ProtocolError } from '../../base/errors.js'
+import { FieldReader } from '../../channel/wire/protobuf-reader.js'
 import { NEVER } from '../model/stamp.js'
 import { readRecord } from './record-reader.js'
 

@@ -1,5 +1,5 @@
-import { hexWord } from '../../collections/hash64.js'
-import type { MemberId } from '../../membership/member.js'
+import { hexWord } from '../../base/collections/hash64.js'
+import type { MemberId } from '../../channel/membership/member.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import { type Peer, type Peers, rememberDigest } from '../copy/peers.js'
 import type { OriginRetirement } from '../endings/origin-retirement.js'

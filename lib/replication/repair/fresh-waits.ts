@@ -1,4 +1,4 @@
-import type { Clock } from '../../runtime/runtime.js'
+import type { Clock } from '../../base/runtime/runtime.js'
 import type { ReplicaOptions } from '../model/options.js'
 import type { Freshness } from './stall-fence.js'
 

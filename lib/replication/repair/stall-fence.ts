@@ -1,5 +1,5 @@
-import type { MemberId } from '../../membership/member.js'
-import { LastTick } from '../../runtime/last-tick.js'
+import { LastTick } from '../../base/runtime/last-tick.js'
+import type { MemberId } from '../../channel/membership/member.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import { HEARD_WITHIN_MS, type Peer, type Peers } from '../copy/peers.js'
 import type { ReplicationMessage } from '../messages/messages.js'

@@ -1,5 +1,5 @@
-import { sameHash } from '../../collections/hash64.js'
-import type { MemberId } from '../../membership/member.js'
+import { sameHash } from '../../base/collections/hash64.js'
+import type { MemberId } from '../../channel/membership/member.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Merger } from '../copy/merger.js'
 import { isAhead } from '../endings/origin-retirement.js'

@@ -1,5 +1,5 @@
-import { type Hash64, sameHash } from '../../collections/hash64.js'
-import type { MemberId } from '../../membership/member.js'
+import { type Hash64, sameHash } from '../../base/collections/hash64.js'
+import type { MemberId } from '../../channel/membership/member.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Peers } from '../copy/peers.js'
 import { WHOLE_BYTES_MAX } from '../messages/fragments.js'

@@ -1,5 +1,5 @@
 import test from 'ava'
-import type { Session } from '../../../lib/session/session.js'
+import type { Session } from '../../../lib/sessions/session/session.js'
 import { EMBEDDED } from '../../conformance/set-ups.js'
 
 for (const setUp of EMBEDDED.filter(({ kind, isDurable }) => kind !== 'delta' && !isDurable)) {

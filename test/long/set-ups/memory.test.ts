@@ -1,5 +1,5 @@
 import test from 'ava'
-import { SessionUnavailableError } from '../../../lib/errors.js'
+import { SessionUnavailableError } from '../../../lib/base/errors.js'
 import { Browser, routingOf, secret } from '../../conformance/adapter-suite.js'
 import { adapters } from '../../conformance/adapters.js'
 import { logIn, usersAt } from '../../conformance/backend-suite.js'

@@ -1,4 +1,4 @@
-import type { MemberId } from '../../../lib/membership/member.js'
+import type { MemberId } from '../../../lib/channel/membership/member.js'
 import { type ReplicaOptionsInput, resolveReplicaOptions } from '../../../lib/replication/model/options.js'
 import { creationDot } from '../../../lib/replication/model/record-key.js'
 import type { Replica } from '../../../lib/replication/replica.js'

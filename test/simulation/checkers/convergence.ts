@@ -1,4 +1,4 @@
-import type { MemberId } from '../../../lib/membership/member.js'
+import type { MemberId } from '../../../lib/channel/membership/member.js'
 import type { RecordKey } from '../../../lib/replication/model/record-key.js'
 import type { Digest } from '../../../lib/replication/model/seen-set.js'
 import type { Stamp } from '../../../lib/replication/model/stamp.js'

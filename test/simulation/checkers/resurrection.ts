@@ -1,4 +1,4 @@
-import type { MemberId } from '../../../lib/membership/member.js'
+import type { MemberId } from '../../../lib/channel/membership/member.js'
 import type { RecordKey } from '../../../lib/replication/model/record-key.js'
 import { isClosed } from '../closings.js'
 import type { SimNode } from '../sim-node.js'

@@ -1,5 +1,5 @@
-import { Disk, type DiskOptions } from '../../../lib/disk/disk.js'
-import { KeptFileError } from '../../../lib/disk/kept-file.js'
+import { Disk, type DiskOptions } from '../../../lib/backends/embedded/disk/disk.js'
+import { KeptFileError } from '../../../lib/backends/embedded/disk/kept-file.js'
 import { type Cluster, createCluster } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'

@@ -1,5 +1,5 @@
-import type { KeptChange, KeptFile } from '../../../lib/disk/kept-file.js'
-import type { Clock } from '../../../lib/runtime/runtime.js'
+import type { KeptChange, KeptFile } from '../../../lib/backends/embedded/disk/kept-file.js'
+import type { Clock } from '../../../lib/base/runtime/runtime.js'
 import type { SimRandom } from '../../../lib/testing/sim-random.js'
 
 const WRITE_MS_MAX = 30

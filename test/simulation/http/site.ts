@@ -1,6 +1,6 @@
 import type { Server } from 'node:http'
 import debugging from 'debug'
-import { Disk } from '../../../lib/disk/disk.js'
+import { Disk } from '../../../lib/backends/embedded/disk/disk.js'
 import { type Cluster, createCluster, type SessionsOptions } from '../../../lib/index.js'
 import { type Launch, SimCluster } from '../../../lib/testing/sim-cluster.js'
 import type { SimRandom } from '../../../lib/testing/sim-random.js'

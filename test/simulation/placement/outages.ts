@@ -1,4 +1,4 @@
-import { Disk } from '../../../lib/disk/disk.js'
+import { Disk } from '../../../lib/backends/embedded/disk/disk.js'
 import { type Cluster, createCluster, SessionUnavailableError } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'

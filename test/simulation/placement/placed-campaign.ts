@@ -1,4 +1,4 @@
-import { ALL_PLACEMENT_RULES, type PlacementRules } from '../../../lib/placement/rules.js'
+import { ALL_PLACEMENT_RULES, type PlacementRules } from '../../../lib/backends/embedded/placement/rules.js'
 import { type Fault, runPlaced } from './placed-run.js'
 
 /** The names of the rules that can be switched off. */

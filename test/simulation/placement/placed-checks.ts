@@ -1,4 +1,4 @@
-import { sameHash } from '../../../lib/collections/hash64.js'
+import { sameHash } from '../../../lib/base/collections/hash64.js'
 import type { RecordKey } from '../../../lib/replication/model/record-key.js'
 import type { Replica } from '../../../lib/replication/replica.js'
 import type { PlacedMember } from './placed-member.js'

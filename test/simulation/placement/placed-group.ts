@@ -1,5 +1,5 @@
+import { SessionUnavailableError } from '../../../lib/base/errors.js'
 import type { SendReceipt } from '../../../lib/channel/topic.js'
-import { SessionUnavailableError } from '../../../lib/errors.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { type PlacedMember, type PlacedOptions, placedMember } from './placed-member.js'
 

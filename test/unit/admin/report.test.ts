@@ -1,6 +1,6 @@
 import test from 'ava'
 import { reportOf } from '../../../lib/admin/report.js'
-import type { Member } from '../../../lib/membership/member.js'
+import type { Member } from '../../../lib/channel/membership/member.js'
 
 const member = (name: string): Member => ({ id: name, name, host: '127.0.0.1', port: 4_000 })
 

@@ -1,7 +1,7 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import test from 'ava'
 import { warnOfClearText } from '../../../lib/channel/clear-text-warning.js'
-import { memberId } from '../../../lib/membership/member.js'
+import { memberId } from '../../../lib/channel/membership/member.js'
 
 test('a member that other hosts reach without encryption is named in one warning', async t => {
   const warnings: string[] = []

@@ -1,6 +1,6 @@
 import test from 'ava'
 import { ClockReader } from '../../../lib/channel/clock-reader.js'
-import type { Member, MemberId } from '../../../lib/membership/member.js'
+import type { Member, MemberId } from '../../../lib/channel/membership/member.js'
 import { VirtualClock } from '../../helpers/virtual-clock.js'
 
 const b: Member = { id: 'b'.repeat(32), name: 'b', host: '10.0.0.2', port: 4_000 }

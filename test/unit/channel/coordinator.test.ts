@@ -1,12 +1,12 @@
 import test from 'ava'
 import { ChannelCoordinator } from '../../../lib/channel/coordinator.js'
+import type { DialResult } from '../../../lib/channel/membership/dial-book.js'
+import { ListedMembers } from '../../../lib/channel/membership/discovery/listed-members.js'
+import type { Member } from '../../../lib/channel/membership/member.js'
+import { StaticService } from '../../../lib/channel/membership/static-service.js'
+import type { ReceiverHandlers } from '../../../lib/channel/transport/types.js'
 import type { TransportPort } from '../../../lib/channel/transport-port.js'
-import type { DialResult } from '../../../lib/membership/dial-book.js'
-import { ListedMembers } from '../../../lib/membership/discovery/listed-members.js'
-import type { Member } from '../../../lib/membership/member.js'
-import { StaticService } from '../../../lib/membership/static-service.js'
-import type { ReceiverHandlers } from '../../../lib/transport/types.js'
-import type { Welcome } from '../../../lib/wire/messages.js'
+import type { Welcome } from '../../../lib/channel/wire/messages.js'
 
 const member = (id: string, port: number): Member => ({ id: id.repeat(32), name: id, host: '127.0.0.1', port })
 const [local, other] = [member('a', 1), member('b', 2)]

@@ -1,9 +1,9 @@
 import test from 'ava'
 import { withoutMarks } from '../../../lib/channel/heartbeat-marks.js'
 import { Heartbeats } from '../../../lib/channel/heartbeats.js'
-import type { Member, MemberId } from '../../../lib/membership/member.js'
-import { Ring } from '../../../lib/membership/ring.js'
-import type { Frame, Heartbeat } from '../../../lib/wire/messages.js'
+import type { Member, MemberId } from '../../../lib/channel/membership/member.js'
+import { Ring } from '../../../lib/channel/membership/ring.js'
+import type { Frame, Heartbeat } from '../../../lib/channel/wire/messages.js'
 import { VirtualClock } from '../../helpers/virtual-clock.js'
 
 const FREQUENCY_MS = 500

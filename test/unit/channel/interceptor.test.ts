@@ -1,4 +1,5 @@
 import test from 'ava'
+import { ProtocolError } from '../../../lib/base/errors.js'
 import { AdvertisementBoard } from '../../../lib/channel/advertisement-board.js'
 import {
   type ChainEnds,
@@ -10,10 +11,9 @@ import {
 import { dispatch } from '../../../lib/channel/interceptors/dispatch.js'
 import { tcpFailureDetector } from '../../../lib/channel/interceptors/tcp-failure-detector.js'
 import { throughput } from '../../../lib/channel/interceptors/throughput.js'
-import { ProtocolError } from '../../../lib/errors.js'
-import type { Member } from '../../../lib/membership/member.js'
-import type { SuspicionVerdict, SuspicionWhy } from '../../../lib/membership/member-table-types.js'
-import { decodeValue, encodeValue } from '../../../lib/wire/value-codec.js'
+import type { Member } from '../../../lib/channel/membership/member.js'
+import type { SuspicionVerdict, SuspicionWhy } from '../../../lib/channel/membership/member-table-types.js'
+import { decodeValue, encodeValue } from '../../../lib/channel/wire/value-codec.js'
 
 const member: Member = { id: 'm', name: 'm', host: 'h', port: 1 }
 

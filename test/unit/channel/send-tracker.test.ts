@@ -1,9 +1,9 @@
 import test from 'ava'
 import fc from 'fast-check'
+import type { Member } from '../../../lib/channel/membership/member.js'
 import { SendTracker } from '../../../lib/channel/send-tracker.js'
 import type { SendReceipt } from '../../../lib/channel/topic.js'
-import type { Member } from '../../../lib/membership/member.js'
-import type { MemberOutcome } from '../../../lib/transport/types.js'
+import type { MemberOutcome } from '../../../lib/channel/transport/types.js'
 
 const members: readonly Member[] = ['a', 'b', 'c'].map(name => ({ id: name, name, host: 'h', port: 1 }))
 const [a, b, c] = members as [Member, Member, Member]

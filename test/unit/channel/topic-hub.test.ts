@@ -1,4 +1,6 @@
 import test from 'ava'
+import { MessageTooLargeError } from '../../../lib/base/errors.js'
+import type { Clock } from '../../../lib/base/runtime/runtime.js'
 import {
   type ChainEnds,
   type ChannelMessage,
@@ -7,11 +9,9 @@ import {
 } from '../../../lib/channel/interceptor.js'
 import { dispatch } from '../../../lib/channel/interceptors/dispatch.js'
 import { throughput } from '../../../lib/channel/interceptors/throughput.js'
+import type { Member } from '../../../lib/channel/membership/member.js'
 import type { Topic, TopicListener } from '../../../lib/channel/topic.js'
 import { TopicHub } from '../../../lib/channel/topic-hub.js'
-import { MessageTooLargeError } from '../../../lib/errors.js'
-import type { Member } from '../../../lib/membership/member.js'
-import type { Clock } from '../../../lib/runtime/runtime.js'
 
 const member = (id: string): Member => ({ id: id.repeat(32), name: id, host: '127.0.0.1', port: 1 })
 const [local, other] = [member('a'), member('b')]

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { createNodeRuntime } from '../../../lib/runtime/node-runtime.js'
+import { createNodeRuntime } from '../../../lib/base/runtime/node-runtime.js'
 import { runHere } from '../../integration/cli-helpers.js'
 
 async function call(...args: string[]): Promise<{ code: number; printed: string; warned: string }> {

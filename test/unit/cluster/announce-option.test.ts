@@ -1,7 +1,7 @@
 import test from 'ava'
+import { InvalidOptionError } from '../../../lib/base/errors.js'
 import type { ReceiverOptions } from '../../../lib/channel/channel-options.js'
 import { resolveClusterOptions } from '../../../lib/cluster/cluster-options.js'
-import { InvalidOptionError } from '../../../lib/errors.js'
 
 const resolved = (receiver: Partial<ReceiverOptions>): ReceiverOptions =>
   resolveClusterOptions({ receiver }, 'node1').channel.receiver

@@ -1,6 +1,6 @@
 import test from 'ava'
+import type { Member } from '../../../lib/channel/membership/member.js'
 import { DuplicateNames } from '../../../lib/cluster/duplicate-names.js'
-import type { Member } from '../../../lib/membership/member.js'
 import { VirtualClock } from '../../helpers/virtual-clock.js'
 
 const member = (id: string, name: string): Member => ({ id: id.repeat(32), name, host: '127.0.0.1', port: 4000 })

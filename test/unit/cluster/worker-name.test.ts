@@ -1,6 +1,6 @@
 import test from 'ava'
+import { workerName } from '../../../lib/channel/membership/worker-name.js'
 import { resolveClusterOptions } from '../../../lib/cluster/cluster-options.js'
-import { workerName } from '../../../lib/membership/worker-name.js'
 
 test('the number of a process is that of PM2, or the place of its port', t => {
   const name = 'web-{worker}'

@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { memberId } from '../../../lib/membership/member.js'
+import { memberId } from '../../../lib/channel/membership/member.js'
 import { decodeMessage, encodeMessage } from '../../../lib/replication/messages/message-codec.js'
 import type { ReplicationMessage } from '../../../lib/replication/messages/messages.js'
 import { type Digest, digestHash, SeenSet } from '../../../lib/replication/model/seen-set.js'

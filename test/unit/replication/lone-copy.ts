@@ -1,4 +1,4 @@
-import type { Member } from '../../../lib/membership/member.js'
+import type { Member } from '../../../lib/channel/membership/member.js'
 import { LocalCopy, type ReplicaEnvironment } from '../../../lib/replication/copy/local-copy.js'
 import { Peers } from '../../../lib/replication/copy/peers.js'
 import type { ReplicationMessage } from '../../../lib/replication/messages/messages.js'

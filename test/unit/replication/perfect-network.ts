@@ -1,4 +1,4 @@
-import { MEMBER_ID_RANDOM_BYTES, memberId } from '../../../lib/membership/member.js'
+import { MEMBER_ID_RANDOM_BYTES, memberId } from '../../../lib/channel/membership/member.js'
 import { encodeMessage } from '../../../lib/replication/messages/message-codec.js'
 import type { ReplicationMessage } from '../../../lib/replication/messages/messages.js'
 import type { ReplicaOptionsInput } from '../../../lib/replication/model/options.js'

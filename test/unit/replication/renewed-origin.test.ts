@@ -1,5 +1,5 @@
 import test from 'ava'
-import { memberId } from '../../../lib/membership/member.js'
+import { memberId } from '../../../lib/channel/membership/member.js'
 import type { ReplicationMessage } from '../../../lib/replication/messages/messages.js'
 import { type Digest, SeenSet } from '../../../lib/replication/model/seen-set.js'
 import type { HandOverReport } from '../../../lib/replication/repair/hand-over.js'

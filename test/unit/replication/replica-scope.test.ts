@@ -1,10 +1,10 @@
 import test from 'ava'
+import { SmallMap } from '../../../lib/base/collections/small-map.js'
+import type { Timer } from '../../../lib/base/runtime/runtime.js'
 import type { Topic, TopicListener } from '../../../lib/channel/topic.js'
-import { SmallMap } from '../../../lib/collections/small-map.js'
+import { frames } from '../../../lib/channel/wire/frame-space.js'
 import { encodeMessage } from '../../../lib/replication/messages/message-codec.js'
 import { ReplicaScope, type ScopeEnvironment, type ScopeListener } from '../../../lib/replication/replica-scope.js'
-import type { Timer } from '../../../lib/runtime/runtime.js'
-import { frames } from '../../../lib/wire/frame-space.js'
 
 const other = { id: 'b'.repeat(32), name: 'b', host: '127.0.0.1', port: 2 }
 const writes = new SmallMap([['x', Uint8Array.of(1)]])

@@ -1,6 +1,6 @@
 import test from 'ava'
-import { MessageTooLargeError } from '../../../lib/errors.js'
-import type { MemberId } from '../../../lib/membership/member.js'
+import { MessageTooLargeError } from '../../../lib/base/errors.js'
+import type { MemberId } from '../../../lib/channel/membership/member.js'
 import { NO_WRITES } from '../../../lib/replication/model/delta.js'
 import type { ReplicaOptionsInput } from '../../../lib/replication/model/options.js'
 import { MAX_INACTIVE } from '../../../lib/replication/model/record-store.js'

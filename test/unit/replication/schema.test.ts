@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import test from 'ava'
 import protobuf from 'protobufjs'
-import { SmallMap } from '../../../lib/collections/small-map.js'
+import { SmallMap } from '../../../lib/base/collections/small-map.js'
 import { encodeMessage } from '../../../lib/replication/messages/message-codec.js'
 
 test('the encoder writes what replication.proto describes', t => {

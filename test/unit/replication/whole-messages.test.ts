@@ -1,6 +1,6 @@
 import test from 'ava'
+import type { Member } from '../../../lib/channel/membership/member.js'
 import type { Topic, TopicListener } from '../../../lib/channel/topic.js'
-import type { Member } from '../../../lib/membership/member.js'
 import { bytesOf, isPart, PART_BYTES, WHOLE_BYTES_MAX } from '../../../lib/replication/messages/fragments.js'
 import { decodeMessage, encodeMessage, encodePieces } from '../../../lib/replication/messages/message-codec.js'
 import type { RecordKey } from '../../../lib/replication/model/record-key.js'

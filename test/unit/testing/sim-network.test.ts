@@ -1,5 +1,5 @@
 import test from 'ava'
-import type { Stream, StreamEnd, StreamHandlers } from '../../../lib/runtime/runtime.js'
+import type { Stream, StreamEnd, StreamHandlers } from '../../../lib/base/runtime/runtime.js'
 import { forgetStreams, SimNetwork } from '../../../lib/testing/sim-network.js'
 import { createSimRuntime, type SimRuntime } from '../../../lib/testing/sim-runtime.js'
 import { Simulator } from '../../../lib/testing/simulator.js'

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { SmallMap } from '../../../../lib/collections/small-map.js'
+import { SmallMap } from '../../../../lib/base/collections/small-map.js'
 import { LocalCopy } from '../../../../lib/replication/copy/local-copy.js'
 import { Merger } from '../../../../lib/replication/copy/merger.js'
 import { Peers } from '../../../../lib/replication/copy/peers.js'

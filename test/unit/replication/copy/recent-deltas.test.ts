@@ -1,5 +1,5 @@
 import test from 'ava'
-import { SmallMap } from '../../../../lib/collections/small-map.js'
+import { SmallMap } from '../../../../lib/base/collections/small-map.js'
 import { RecentDeltas } from '../../../../lib/replication/copy/recent-deltas.js'
 import { encodeDelta } from '../../../../lib/replication/messages/delta-codec.js'
 import { type Delta, NO_WRITES } from '../../../../lib/replication/model/delta.js'

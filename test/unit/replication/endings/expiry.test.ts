@@ -1,5 +1,5 @@
 import test from 'ava'
-import { memberId } from '../../../../lib/membership/member.js'
+import { memberId } from '../../../../lib/channel/membership/member.js'
 import type { ReplicationMessage } from '../../../../lib/replication/messages/messages.js'
 import { NO_WRITES } from '../../../../lib/replication/model/delta.js'
 import { MAX_INACTIVE } from '../../../../lib/replication/model/record-store.js'

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { type MemberId, memberId } from '../../../../lib/membership/member.js'
+import { type MemberId, memberId } from '../../../../lib/channel/membership/member.js'
 import { LocalCopy } from '../../../../lib/replication/copy/local-copy.js'
 import { Merger } from '../../../../lib/replication/copy/merger.js'
 import { Peers, rememberDigest } from '../../../../lib/replication/copy/peers.js'

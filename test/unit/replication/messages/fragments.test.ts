@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { MessageTooLargeError, ProtocolError } from '../../../../lib/errors.js'
+import { MessageTooLargeError, ProtocolError } from '../../../../lib/base/errors.js'
 import {
   Defragmenter,
   fragments,

@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { SmallMap } from '../../../../lib/collections/small-map.js'
+import { SmallMap } from '../../../../lib/base/collections/small-map.js'
 import { type AttributeSnapshot, Attributes } from '../../../../lib/replication/records/attributes.js'
 
 const STAMP = { wallMs: 1, counter: 0, origin: 'a', seq: 1 }

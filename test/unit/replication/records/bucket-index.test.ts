@@ -1,5 +1,5 @@
 import test from 'ava'
-import { type Hash64, xor, ZERO_HASH } from '../../../../lib/collections/hash64.js'
+import { type Hash64, xor, ZERO_HASH } from '../../../../lib/base/collections/hash64.js'
 import { BucketIndex, bucketOf } from '../../../../lib/replication/records/bucket-index.js'
 
 test('the hashes of buckets match their records, however many records have changed', t => {

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { SmallMap } from '../../../../lib/collections/small-map.js'
+import { SmallMap } from '../../../../lib/base/collections/small-map.js'
 import { checkLimits } from '../../../../lib/replication/records/limits.js'
 
 test('the error for a large value names the attribute without the library’s prefix', t => {

@@ -1,0 +1,328 @@
+import type { Buffer } from 'node:buffer'
+import { SessionUnavailableError } from '../../../base/errors.js'
+import type { Clock } from '../../../base/runtime/runtime.js'
+import type { RecordKeeper } from '../../../replication/record-keeper.js'
+import { isRecordEntry, type KeptCopy } from '../../../replication/repair/kept-copy.js'
+import type { Housekeeping } from './housekeeping.js'
+import { type KeptChange, type KeptFile, KeptFileError } from './kept-file.js'
+import { decodeHeader, encodeHeader, HEADERS, type ScopeHeader } from './scope-header.js'
+
+/** Bytes, and records, that are written in one go. Requests wait while they are collected. */
+const WRITE_BYTES = 262_144
+const WRITE_RECORDS = 100
+
+/** What a scope needs of the disk of its member. */
+export interface ScopeDisk {
+  readonly clock: Clock
+  readonly options: { readonly awaitMembersMs: number; readonly startupClearAfterMs: number }
+  /** If more changes than this wait for a file that cannot be written, all records are written again instead. */
+  readonly waitingMax: number
+  readonly housekeeping: Housekeeping
+  /** Undefined while the file cannot be read. */
+  readonly file: KeptFile | undefined
+  /** Names of the scopes that the file had when it was opened. */
+  readonly kept: ReadonlySet<string>
+  /** See {@link ScopeHeader}. */
+  hadPeers: boolean
+  /** Whether this process has found a file damaged. */
+  readonly wasDamaged: boolean
+  /** Opens the file, if that was not done yet. Never rejects. */
+  opened(): Promise<void>
+  stored(): Promise<boolean>
+  /** Forgets a scope. Its records are deleted only if they were read, because nobody else may have them. */
+  drop(name: string, wasRead: boolean): void
+  /** The file could not be read. */
+  failed(error: unknown, file: KeptFile): Promise<void>
+  /** Something that an operator should know. */
+  readonly tell: (text: string) => void
+}
+
+/** Keeps the copy of one scope in the file of its member. */
+export class DiskScope implements RecordKeeper {
+  /** The copy, once what was kept of it is back. */
+  copy: KeptCopy | undefined
+  readonly #disk: ScopeDisk
+  readonly #name: string
+  /** All keys of this scope begin with it. */
+  readonly #records: string
+  /** Records that the file does not have as they are now. */
+  #altered = new Set<string>()
+  /** Altered records that the write under way has not written yet. Undefined: it writes all records. */
+  #unwritten: Set<string> | undefined = new Set()
+  /** Whether the file has all other records, and no ended ones. If not, the next write is for all records. */
+  #isWhole = false
+  /** Whether the copy has everything that the file has. Until then nothing is written. */
+  #isRead = false
+  #isDropped = false
+  /** The header in the file, or an earlier one. */
+  #header: ScopeHeader | undefined
+  /** Whether the file has a header since the last write began. */
+  #isWritten = false
+  #writtenAtMs = 0
+  /** Of the members in the last header. The next process awaits their disks, so the list must not be old. */
+  #membersHash = 0
+
+  constructor(disk: ScopeDisk, name: string) {
+    this.#disk = disk
+    this.#name = name
+    this.#records = `${name}/`
+  }
+
+  async open(copy: KeptCopy): Promise<void> {
+    copy.readWith(key => this.#read(copy, key))
+    await this.#disk.opened()
+    const { file } = this.#disk
+    if (file !== undefined) {
+      try {
+        await this.#restore(copy, file)
+        this.#isRead = file === this.#disk.file
+      } catch (error) {
+        copy.giveUp()
+        await this.#disk.failed(asFileError(error), file)
+      }
+    }
+    copy.awaited.lacksOwnDisk = !this.#isRead
+    copy.awaited.hasLostOwnDisk = this.#disk.wasDamaged
+    this.copy = copy
+    copy.watch(key => this.#note(key))
+  }
+
+  stored(): Promise<boolean> {
+    return this.#disk.stored()
+  }
+
+  drop(): void {
+    this.copy = undefined
+    this.#isDropped = true
+    this.#disk.drop(this.#name, this.#isRead)
+  }
+
+  /** The file is a new one, or another process has written it. */
+  begin(): void {
+    this.#isRead = false
+    this.#isWhole = false
+    this.#isWritten = false
+    this.#altered.clear()
+  }
+
+  /** Whether the file has this record as it is in memory. */
+  has(key: string): boolean {
+    if (!this.#isWhole) return false
+    return !this.#altered.has(key) && this.#unwritten?.has(key) === false
+  }
+
+  /** `olderThanMs`: writes also if nothing has changed for so long, so that the file does not look old. */
+  isDue(nowMs: number, olderThanMs: number): boolean {
+    if (this.copy === undefined) return false
+    const isBehind = this.#altered.size > 0 || !this.#isRead || !this.#isWhole || !this.#isWritten
+    return isBehind || this.copy.membersHash !== this.#membersHash || nowMs - this.#writtenAtMs >= olderThanMs
+  }
+
+  /**
+   * Writes the records that have changed. Returns the header, which must be written after them: it claims to have everything
+   * that the copy had before. Then call `written`.
+   */
+  async write(file: KeptFile): Promise<ScopeHeader | undefined> {
+    const { copy } = this
+    if (copy === undefined) return undefined
+    if (!this.#isRead) await this.#merge(copy, file).catch(error => Promise.reject(asFileError(error)))
+    if (this.#isDropped) return undefined
+    const altered = this.#altered
+    this.#altered = new Set()
+    this.#isWritten = false
+    this.#disk.hadPeers ||= copy.awaited.hasMetOthers
+    const header = { atMs: copy.clusterTime(), copy: copy.header(), hadPeers: this.#disk.hadPeers }
+    let records = copy.size
+    this.#membersHash = copy.membersHash
+    const isForAll = !this.#isWhole
+    this.#unwritten = isForAll ? undefined : altered
+    // Changes are noted from now on, also those of records that are written in the meantime.
+    this.#isWhole = true
+    try {
+      if (isForAll) await this.#deleteEnded(file, copy)
+      for (const changes of this.#changesOf(isForAll ? copy.keys() : [...altered], copy)) {
+        await this.#apply(changes, file)
+        for (const [key] of changes) altered.delete(this.#keyOf(key))
+      }
+      if (this.#isDropped) return undefined
+      // Records that have ended since the header was made may not be in the file.
+      for (const key of this.#altered) if (!copy.has(key)) records--
+      return { ...header, records: this.#isWhole ? Math.max(0, records) : 0 }
+    } catch (error) {
+      if (isForAll) this.#isWhole = false
+      for (const key of altered) this.#note(key)
+      throw error
+    } finally {
+      this.#unwritten = new Set()
+    }
+  }
+
+  /** The change that writes a header, or deletes it. */
+  headerChange(header: ScopeHeader | undefined): KeptChange {
+    return [HEADERS + this.#name, header && encodeHeader(header)]
+  }
+
+  /** The header is in the file. */
+  written(header: ScopeHeader, nowMs: number): void {
+    this.#header = header
+    this.#writtenAtMs = nowMs
+    this.#isWritten = true
+  }
+
+  /** Fills the copy before it has heard of other members. */
+  async #restore(copy: KeptCopy, file: KeptFile): Promise<void> {
+    const { options, tell, housekeeping } = this.#disk
+    const header = await this.#readHeader(copy, file)
+    if (header === undefined) return
+    const names = copy.restore(header.copy)
+    await this.#readEntries(copy, file, header, keys => {
+      housekeeping.restored(
+        copy,
+        keys.filter(key => !this.#altered.has(key)),
+      )
+    })
+    if (this.#isDropped) return
+    this.#isWhole = true
+    copy.restored(names, options.awaitMembersMs, missing => {
+      tell(`This member starts without ${missing.join(', ')}. Sessions that ended there can show until they are back`)
+    })
+  }
+
+  /** Adds the file to a copy that has run without it. */
+  async #merge(copy: KeptCopy, file: KeptFile): Promise<void> {
+    this.#isWhole = false
+    const header = await this.#readHeader(copy, file)
+    if (header !== undefined) {
+      const finish = copy.merge(header.copy)
+      const found = new Set<string>()
+      await this.#readEntries(copy, file, header, keys => {
+        for (const key of keys) found.add(key)
+      })
+      if (!this.#isDropped) finish(found)
+    }
+    this.#isRead = true
+    copy.awaited.lacksOwnDisk = false
+  }
+
+  /** Undefined if the file has nothing of this scope that can be used. */
+  async #readHeader(copy: KeptCopy, file: KeptFile): Promise<ScopeHeader | undefined> {
+    const disk = this.#disk
+    this.#header = undefined
+    const bytes = disk.kept.has(this.#name) ? await file.get(HEADERS + this.#name) : undefined
+    if (bytes === undefined) return undefined
+    const header = decodeHeader(bytes)
+    disk.hadPeers ||= header.hadPeers
+    if (header.hadPeers && copy.clusterTime() - header.atMs > disk.options.startupClearAfterMs) {
+      disk.tell('It was last written too long ago (startupClearAfterMs), so this member starts without it')
+    } else this.#header = header
+    return this.#header
+  }
+
+  /** Puts all entries into the copy. Rejects if a record is missing, because the header would make a logout of that. */
+  async #readEntries(
+    copy: KeptCopy,
+    file: KeptFile,
+    header: ScopeHeader,
+    read: (keys: string[]) => void,
+  ): Promise<void> {
+    let missing = header.records ?? 0
+    for await (const some of file.entries(this.#records)) {
+      if (this.#isDropped) return
+      for (const [key, entry] of some) {
+        if (isRecordEntry(entry)) missing--
+        if (header.records === undefined && copy.restoreTorn(entry)) {
+          this.#altered.add(this.#keyOf(key))
+          this.#disk.tell(
+            'An earlier release has damaged values of 8 KiB and more. Sessions lack them, unless another member has them',
+          )
+        } else copy.restoreEntry(entry)
+      }
+      read(some.map(([key]) => this.#keyOf(key)))
+    }
+    if (missing > 0) throw new KeptFileError('damaged', 'Records are missing')
+  }
+
+  /** A write that removes records also lowers their count in the header, so that the count is true after a crash. */
+  #apply(changes: readonly KeptChange[], file: KeptFile): Promise<void> {
+    const removed = changes.filter(([, entry]) => entry === undefined || !isRecordEntry(entry)).length
+    // The copy of a dropped scope was emptied, and its records have not ended.
+    if (this.#isDropped) return Promise.resolve()
+    if (removed === 0) return file.write(changes)
+    const header = this.#header
+    if (header?.records !== undefined) this.#header = { ...header, records: Math.max(0, header.records - removed) }
+    return file.write([...changes, this.headerChange(this.#header)])
+  }
+
+  /** Reads a record that rests in the file. */
+  #read(copy: KeptCopy, key: string): Buffer {
+    const { file, tell, clock } = this.#disk
+    if (file === undefined) throw new SessionUnavailableError()
+    try {
+      const entry = file.read(this.#records + key)
+      if (entry !== undefined) return entry
+    } catch (error) {
+      tell(`A session cannot be read (${error instanceof Error ? error.message : error})`)
+      // The next read may work.
+      if (asFileError(error).problem !== 'damaged') throw new SessionUnavailableError()
+    }
+    clock.soon(() => copy.recover(key))
+    throw new SessionUnavailableError()
+  }
+
+  #note(key: string): void {
+    if (!this.#isWhole) return
+    this.#altered.add(key)
+    if (this.#altered.size <= this.#disk.waitingMax) return
+    this.#isWhole = false
+    this.#altered.clear()
+  }
+
+  /** What must be written for these keys, in pieces. Each piece has the records as they are when it is asked for. */
+  *#changesOf(keys: Iterable<string>, copy: KeptCopy): Iterable<KeptChange[]> {
+    let changes: KeptChange[] = []
+    let bytes = 0
+    for (const key of keys) {
+      const entry = entryOf(copy, key)
+      if (entry === 'lost') continue
+      changes.push([this.#records + key, entry])
+      bytes += entry?.length ?? 0
+      if (changes.length < WRITE_RECORDS && bytes < WRITE_BYTES) continue
+      yield changes
+      changes = []
+      bytes = 0
+    }
+    if (changes.length > 0) yield changes
+  }
+
+  async #deleteEnded(file: KeptFile, copy: KeptCopy): Promise<void> {
+    for await (const some of file.entries(this.#records)) {
+      const ended = some.filter(([key]) => !copy.has(this.#keyOf(key)) && copy.entry(this.#keyOf(key)) === undefined)
+      if (ended.length > 0)
+        await this.#apply(
+          ended.map(([key]) => [key, undefined]),
+          file,
+        )
+    }
+  }
+
+  #keyOf(inFile: string): string {
+    return inFile.slice(this.#records.length)
+  }
+}
+
+/** `lost`: the record rests, and cannot be read. Its entry stays as it is. */
+function entryOf(copy: KeptCopy, key: string): Uint8Array | undefined | 'lost' {
+  try {
+    return copy.entry(key)
+  } catch (error) {
+    if (error instanceof SessionUnavailableError) return 'lost'
+    throw error
+  }
+}
+
+/** An error that does not come from the disk means that its bytes make no sense. */
+function asFileError(error: unknown): KeptFileError {
+  if (error instanceof KeptFileError) return error
+  const why = error instanceof Error ? error.message : String(error)
+  return new KeptFileError(error instanceof SessionUnavailableError ? 'unusable' : 'damaged', why, error)
+}

@@ -1,0 +1,350 @@
+import { Buffer } from 'node:buffer'
+import type { Clock, Timer } from '../../../base/runtime/runtime.js'
+import { sleep } from '../../../base/runtime/waiting.js'
+import type { MemberStorage, RecordKeeper } from '../../../replication/record-keeper.js'
+import { isRecordEntry } from '../../../replication/repair/kept-copy.js'
+import { DiskScope, type ScopeDisk } from './disk-scope.js'
+import { Housekeeping, type HousekeepingLimits } from './housekeeping.js'
+import { type FileProblem, type KeptFile, KeptFileError } from './kept-file.js'
+import { HEADERS, type ScopeHeader } from './scope-header.js'
+import { SizeLimit } from './size-limit.js'
+
+/** Version of the format. A file with a higher one is left alone. */
+const FORMAT = 1
+/** Its value is the format, and how often the file was opened. So a member notices if another process had it meanwhile. */
+const FILE_KEY = 'file'
+/** How often a file that cannot be used is tried again. */
+const RETRY_MS = 5_000
+/** How long a start waits for a process that still has the file. In a reload, that one stops only after this one has started. */
+const START_WAIT_MS = 300
+/** How long a stop waits for such a process, and how long it may have the file without a warning. */
+const PREDECESSOR_MS = 5_000
+/** How often it checks that nobody has deleted the file. */
+const VERIFY_MS = 1_000
+const LOOK_MS = 100
+const HOUSEKEEPING_MS = 50
+/** The size is checked this often. After a compaction the pause is some times as long as that took. */
+const SIZE_MS = 1_000
+const SIZE_PAUSE_FACTOR = 4
+/** The file is never older than this, and than this part of the age at which it counts as old. */
+const WRITE_EVERY_MS = 60_000
+const WRITES_PER_AGE = 20
+const TOLD_MAX = 100
+const WAITING_MAX = 1_000_000
+
+/** The options of the storage, without the place. */
+export interface DiskOptions extends HousekeepingLimits {
+  readonly syncMs: number
+  readonly maxBytes: number
+  readonly awaitMembersMs: number
+  readonly startupClearAfterMs: number
+}
+
+/** What a {@link Disk} works with. */
+export interface DiskParts {
+  readonly clock: Clock
+  readonly options: DiskOptions
+  /** See {@link ScopeDisk}. Default 1,000,000. Tests set a low one, so that they reach it. */
+  readonly waitingMax?: number
+  /** Rejects with a KeptFileError. */
+  open(): Promise<KeptFile>
+  /** Puts a damaged file out of the way. Returns its new name. */
+  setAside(): Promise<string>
+  /** Something that an operator should know. */
+  tell(text: string): void
+}
+
+/**
+ * Keeps what a member holds in one file. Writes what has changed every `syncMs`. If the file cannot be used, the member works
+ * without it, and it is tried again from time to time. What it has is then merged into the copies.
+ */
+export class Disk implements MemberStorage, ScopeDisk {
+  readonly kept: Set<string> = new Set()
+  readonly clock: Clock
+  readonly options: DiskOptions
+  readonly waitingMax: number
+  readonly housekeeping: Housekeeping
+  hadPeers = false
+  wasDamaged = false
+  readonly #parts: DiskParts
+  readonly #scopes = new Map<string, DiskScope>()
+  /** Scopes whose records must be deleted. */
+  readonly #dropped = new Set<string>()
+  #opened: Promise<void> | undefined
+  #file: KeptFile | undefined
+  #openings = 0
+  #verifyAtMs = 0
+  /** Why the file cannot be written, since when, and when it is tried again. It may still be readable. */
+  #trouble: { readonly problem: FileProblem; readonly sinceMs: number; readonly retryAtMs: number } | undefined
+  /** Resolves when a damaged file is out of the way. */
+  #settingAside: Promise<void> | undefined
+  readonly #timers = new Set<Timer>()
+  #writing: Promise<boolean> | undefined
+  #isClosed = false
+  /** The problem that was told last. Undefined once the file can be written again. */
+  #problem: { readonly kind: FileProblem; readonly why: string } | undefined
+  /** What `tell` has told. */
+  readonly #told = new Set<string>()
+
+  constructor(parts: DiskParts) {
+    this.#parts = parts
+    this.clock = parts.clock
+    this.options = parts.options
+    this.waitingMax = parts.waitingMax ?? WAITING_MAX
+    this.housekeeping = new Housekeeping(parts.options, { scopes: () => this.#scopes.values() })
+  }
+
+  get file(): KeptFile | undefined {
+    return this.#file
+  }
+
+  get problem(): string | undefined {
+    return this.#problem?.why
+  }
+
+  get isReading(): boolean {
+    return [...this.#scopes.values()].some(({ copy }) => copy === undefined)
+  }
+
+  /** Tells the same only once, because each scope may meet the same problem. */
+  readonly tell = (text: string): void => {
+    if (this.#told.has(text) || this.#told.size === TOLD_MAX) return
+    this.#told.add(text)
+    this.#parts.tell(text)
+  }
+
+  scope(name: string): RecordKeeper {
+    const scope = new DiskScope(this, name)
+    this.#scopes.set(name, scope)
+    return scope
+  }
+
+  opened(): Promise<void> {
+    this.#opened ??= this.#open()
+    return this.#opened
+  }
+
+  async stored(): Promise<boolean> {
+    // The write under way may have begun before the last change.
+    await this.#writing
+    return await this.#write()
+  }
+
+  drop(name: string, wasRead: boolean): void {
+    this.#scopes.delete(name)
+    if (!wasRead) return
+    this.kept.delete(name)
+    // In a reload it goes to the next process, which has no other disk.
+    if (!this.#isReloading()) this.#dropped.add(name)
+  }
+
+  async reportUnused(names: readonly string[]): Promise<void> {
+    try {
+      for (const name of names) {
+        for await (const some of this.#file?.entries(`${name}/`) ?? []) {
+          if (!some.some(([, entry]) => isRecordEntry(entry))) continue
+          return this.tell(
+            'It has sessions that this member does not use, because sessions.manager or sessions.partitions has changed. ' +
+              'To get them back, start with the earlier values',
+          )
+        }
+      }
+    } catch {
+      // The member works without these records, so it need not be able to read them.
+    }
+  }
+
+  async close(): Promise<void> {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    for (const timer of this.#timers) timer.cancel()
+    let isStored = await this.stored()
+    await this.#whileInUse(PREDECESSOR_MS, async () => {
+      isStored ||= await this.stored()
+    })
+    if (this.#trouble?.problem === 'in use')
+      this.tell('This member stops, and leaves the writing to the process that uses it')
+    else if (!isStored) this.tell('This member stops, and could not write its last changes')
+    this.#scopes.clear()
+    this.#writing = Promise.resolve(false)
+    await this.#leaveFile()
+  }
+
+  /** `file`: the one that has failed. If it is closed by now, that was the reason. */
+  async failed(error: unknown, file: KeptFile | undefined): Promise<void> {
+    if (file !== this.#file) return
+    const problem = error instanceof KeptFileError ? error.problem : 'unusable'
+    const why = error instanceof Error ? error.message : String(error)
+    const now = this.clock.monotonic()
+    const isNew = this.#trouble?.problem !== problem
+    const sinceMs = isNew ? now : this.#trouble!.sinceMs
+    const isBrief = problem === 'in use' || (problem === 'damaged' && isNew)
+    this.#trouble = { problem, sinceMs, retryAtMs: isBrief ? now : now + RETRY_MS }
+    if (problem === 'damaged') {
+      this.wasDamaged = true
+      this.#settingAside = this.#setAside(why)
+      await this.#settingAside
+    } else if (problem !== 'in use') this.#warn(problem, why)
+    else if (this.#isReloading()) this.#trouble = { ...this.#trouble, sinceMs: now }
+    else if (now - sinceMs >= PREDECESSOR_MS) this.#warn(problem, 'Another process uses it')
+  }
+
+  async #open(): Promise<void> {
+    const { clock, options, housekeeping, tell } = this
+    await this.#whileInUse(START_WAIT_MS, () => this.#acquire())
+    if (this.#trouble?.problem === 'damaged') await this.#acquire()
+    this.#repeat(Math.min(options.syncMs, LOOK_MS), async () => ((await this.#write()) ? options.syncMs : LOOK_MS))
+    if (housekeeping.isNeeded) {
+      this.#repeat(HOUSEKEEPING_MS, () => {
+        if (this.#file !== undefined) housekeeping.tick(clock.monotonic())
+        return HOUSEKEEPING_MS
+      })
+    }
+    if (options.maxBytes === 0) return
+    const limit = new SizeLimit({
+      clock,
+      maxBytes: options.maxBytes,
+      scopes: this.#scopes,
+      stored: () => this.stored(),
+      tell,
+    })
+    this.#repeat(SIZE_MS, async () => {
+      const [file, sinceMs] = [this.#file, clock.monotonic()]
+      if (file !== undefined) await limit.enforce(file).catch(error => this.failed(error, file))
+      return Math.max(SIZE_MS, SIZE_PAUSE_FACTOR * (clock.monotonic() - sinceMs))
+    })
+  }
+
+  /** Repeats some work until the disk closes. The work returns the pause before the next time. */
+  #repeat(afterMs: number, work: () => number | Promise<number>): void {
+    if (this.#isClosed) return
+    const timer = this.clock.setTimer(afterMs, async () => {
+      this.#timers.delete(timer)
+      this.#repeat(await work(), work)
+    })
+    this.#timers.add(timer)
+  }
+
+  async #whileInUse(forMs: number, attempt: () => Promise<void>): Promise<void> {
+    const untilMs = this.clock.monotonic() + forMs
+    await attempt()
+    while (this.#trouble?.problem === 'in use' && this.clock.monotonic() < untilMs) {
+      await sleep(this.clock, LOOK_MS)
+      await attempt()
+    }
+  }
+
+  /** Opens the file, or makes it writable again. Ends the trouble if that works. */
+  async #acquire(): Promise<void> {
+    await this.#settingAside
+    const known = this.#file
+    let file = known
+    try {
+      const hasRoom = await known?.resume().catch(async error => {
+        await this.#leaveFile()
+        throw error
+      })
+      if (hasRoom === false) throw new KeptFileError('unusable', 'It cannot be written')
+      file ??= await this.#parts.open()
+      await this.#adopt(file)
+      if (known !== this.#file) return
+      this.#file = file
+      this.#trouble = undefined
+    } catch (error) {
+      if (file !== known) await file?.close().catch(() => {})
+      await this.failed(error, this.#file)
+    }
+  }
+
+  async #adopt(file: KeptFile): Promise<void> {
+    const [format = 0, openings = 0] = String((await file.get(FILE_KEY)) ?? '')
+      .split(' ')
+      .map(Number)
+    if (format > FORMAT) {
+      throw new KeptFileError('newer', `It has format ${format}, and this release knows up to ${FORMAT}`)
+    }
+    const isRolledBack = file !== this.#file && file.isRolledBack === true
+    if (isRolledBack)
+      this.tell('Its last writes are incomplete or damaged. This member uses what was written before them')
+    if (openings !== this.#openings || isRolledBack) {
+      for (const scope of this.#scopes.values()) scope.begin()
+      this.#dropped.clear()
+    }
+    const names: string[] = []
+    for await (const some of file.entries(HEADERS)) names.push(...some.map(([key]) => key.slice(HEADERS.length)))
+    await file.write([[FILE_KEY, Buffer.from(`${FORMAT} ${openings + 1}`)]])
+    this.#openings = openings + 1
+    for (const name of names) if (!this.#dropped.has(name)) this.kept.add(name)
+  }
+
+  /** Writes what has changed. Only one write runs at a time. */
+  #write(): Promise<boolean> {
+    this.#writing ??= this.#writeNow().finally(() => {
+      this.#writing = undefined
+    })
+    return this.#writing
+  }
+
+  async #writeNow(): Promise<boolean> {
+    await this.opened()
+    if (this.#trouble !== undefined && (this.#isClosed || this.clock.monotonic() >= this.#trouble.retryAtMs))
+      await this.#acquire()
+    const file = this.#file
+    if (file === undefined || this.#trouble !== undefined) return false
+    const { startupClearAfterMs } = this.options
+    try {
+      if (this.#isClosed || this.clock.monotonic() >= this.#verifyAtMs) {
+        this.#verifyAtMs = this.clock.monotonic() + VERIFY_MS
+        await file.verify?.()
+      }
+      for (const name of this.#dropped) {
+        await file.write([[HEADERS + name, undefined]])
+        await file.clear(`${name}/`)
+        this.#dropped.delete(name)
+      }
+      const now = this.clock.monotonic()
+      const olderThanMs = Math.min(WRITE_EVERY_MS, startupClearAfterMs / WRITES_PER_AGE)
+      const due = [...this.#scopes.values()].filter(scope => scope.isDue(now, olderThanMs))
+      const headers: [DiskScope, ScopeHeader][] = []
+      for (const scope of due) {
+        const header = await scope.write(file)
+        if (header !== undefined) headers.push([scope, header])
+      }
+      if (headers.length > 0) await file.write(headers.map(([scope, header]) => scope.headerChange(header)))
+      for (const [scope, header] of headers) scope.written(header, now)
+      this.#problem = undefined
+      return true
+    } catch (error) {
+      await this.failed(error, file)
+      return false
+    }
+  }
+
+  /** Whether another process of this server runs. It is expected to have the file. */
+  #isReloading(): boolean {
+    return [...this.#scopes.values()].some(({ copy }) => copy?.awaited.present.own.length)
+  }
+
+  #warn(problem: FileProblem, why: string): void {
+    if (this.#problem?.kind === problem) return
+    this.#problem = { kind: problem, why }
+    this.#parts.tell(`${why}. Until that changes, this member keeps its sessions in memory alone`)
+  }
+
+  async #setAside(why: string): Promise<void> {
+    await this.#leaveFile()
+    try {
+      const aside = await this.#parts.setAside()
+      this.#parts.tell(`It is damaged (${why}). It is now ${aside}. This member starts a new one`)
+    } catch {
+      this.#warn('damaged', `It is damaged (${why}), and cannot be moved away`)
+    }
+  }
+
+  async #leaveFile(): Promise<void> {
+    const file = this.#file
+    this.#file = undefined
+    this.kept.clear()
+    await file?.close().catch(() => {})
+  }
+}

@@ -1,0 +1,140 @@
+import { SessionUnavailableError } from '../../../base/errors.js'
+import type { KeptCopy } from '../../../replication/repair/kept-copy.js'
+import { PUBLIC_ID } from '../../../sessions/session/session.js'
+
+/** Limits for unused sessions. JEUS's names for them: passivation-to, memory.max, passivationratio, removal-to. */
+export interface HousekeepingLimits {
+  readonly passivateAfterMs: number
+  readonly memoryMaxBytes: number
+  readonly passivationRatio: number
+  readonly removeAfterMs: number
+}
+
+/** How often the size of the memory is read. */
+const MEASURE_MS = 1_000
+/** Rows looked at in one call, which takes some milliseconds. */
+const LOOKS_MAX = 50_000
+/** Records taken out of memory in one call, which takes about as long. */
+const RESTS_MAX = 500
+/** From so many rows, spread evenly, the idle time is estimated above which a part of all records lies. */
+const SAMPLED_ROWS = 20_000
+
+/** One copy, and what the file has of it. */
+export interface KeptScope {
+  readonly copy: KeptCopy | undefined
+  /** Whether the file has this record as it is in memory. */
+  has(key: string): boolean
+}
+
+/** What housekeeping needs from the disk. */
+export interface HousekeepingParts {
+  scopes(): Iterable<KeptScope>
+}
+
+/**
+ * Goes round the sessions. Those that nobody uses leave the memory, and rest in the file until somebody asks for them. Those
+ * that would stay for ever end.
+ */
+export class Housekeeping {
+  readonly #limits: HousekeepingLimits
+  readonly #parts: HousekeepingParts
+  /** Whether there is a limit. Without one, `tick` need not be called. */
+  readonly isNeeded: boolean
+  /** The scopes that the round has not seen yet. */
+  #round: KeptScope[] = []
+  #row = 0
+  #measuredAtMs = Number.NEGATIVE_INFINITY
+  /** Sessions rest if they were idle for longer than this. */
+  #restAfterMs = Number.POSITIVE_INFINITY
+
+  constructor(limits: HousekeepingLimits, parts: HousekeepingParts) {
+    const { passivateAfterMs, memoryMaxBytes, removeAfterMs } = limits
+    this.#limits = limits
+    this.#parts = parts
+    this.isNeeded = passivateAfterMs + memoryMaxBytes + removeAfterMs > 0
+  }
+
+  /** Call it often. `now`: monotonic milliseconds. */
+  tick(now: number): void {
+    if (now - this.#measuredAtMs >= MEASURE_MS) {
+      this.#measuredAtMs = now
+      this.#measure()
+    }
+    this.#look()
+  }
+
+  /** Call with records that have just come from the file, while others are still to come. */
+  restored(copy: KeptCopy, keys: readonly string[]): void {
+    if (this.#isCrowded([copy, ...this.#copies()])) for (const key of keys) copy.rest(key)
+  }
+
+  #copies(): KeptCopy[] {
+    return [...this.#parts.scopes()].flatMap(({ copy }) => copy ?? [])
+  }
+
+  #isCrowded(copies: readonly KeptCopy[]): boolean {
+    let bytes = 0
+    for (const { valueBytes } of new Set(copies.map(({ memory }) => memory))) bytes += valueBytes
+    return bytes > orNever(this.#limits.memoryMaxBytes)
+  }
+
+  #measure(): void {
+    const { passivateAfterMs, passivationRatio } = this.#limits
+    const crowdedMs = this.#isCrowded(this.#copies()) ? this.#idleAbove(passivationRatio) : Infinity
+    this.#restAfterMs = Math.min(orNever(passivateAfterMs), crowdedMs)
+  }
+
+  /** The idle time above which about this part of the sessions in memory is. */
+  #idleAbove(part: number): number {
+    const copies = this.#copies()
+    const rows = copies.reduce((sum, copy) => sum + copy.rows, 0)
+    const step = Math.max(1, Math.floor(rows / SAMPLED_ROWS))
+    const times: number[] = []
+    for (const copy of copies) {
+      for (let row = 0; row < copy.rows; row += step) {
+        const idleMs = copy.idleMs(row, true)
+        if (idleMs !== undefined) times.push(idleMs)
+      }
+    }
+    times.sort((a, b) => b - a)
+    return times[Math.floor(times.length * part)] ?? 0
+  }
+
+  #look(): void {
+    const ends = orNever(this.#limits.removeAfterMs)
+    if (Math.min(this.#restAfterMs, ends) === Number.POSITIVE_INFINITY) return
+    if (this.#round.length === 0) this.#round = [...this.#parts.scopes()]
+    let rested = 0
+    for (let looks = 0; looks < LOOKS_MAX && rested < RESTS_MAX; looks++) {
+      const [scope] = this.#round
+      if (scope === undefined) return
+      const { copy } = scope
+      if (copy === undefined || this.#row >= copy.rows) {
+        this.#round.shift()
+        this.#row = 0
+        continue
+      }
+      const row = this.#row++
+      const idleMs = copy.idleMs(row, ends === Number.POSITIVE_INFINITY)
+      if (idleMs === undefined || idleMs < Math.min(this.#restAfterMs, ends)) continue
+      const key = copy.keyAt(row) ?? ''
+      if (idleMs >= ends) copy.expireUnlimited(key, () => isSession(copy, key))
+      if (idleMs >= this.#restAfterMs && scope.has(key) && copy.rest(key) > 0) rested++
+    }
+  }
+}
+
+/** Whether a record is known to be a session. Limits end no others, such as sign-ons and revocations. */
+export function isSession(copy: KeptCopy, key: string): boolean {
+  try {
+    return copy.glance(key)?.value(PUBLIC_ID) !== undefined
+  } catch (error) {
+    if (error instanceof SessionUnavailableError) return false
+    throw error
+  }
+}
+
+/** 0 stands for no limit. */
+function orNever(limit: number): number {
+  return limit === 0 ? Number.POSITIVE_INFINITY : limit
+}

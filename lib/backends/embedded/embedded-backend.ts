@@ -1,0 +1,315 @@
+import type { InvalidOptionError } from '../../base/errors.js'
+import { pollUntil, sleep } from '../../base/runtime/waiting.js'
+import type { Topic, TopicListener } from '../../channel/topic.js'
+import type { ReplicaOptionsInput } from '../../replication/model/options.js'
+import type { RecordKey } from '../../replication/model/record-key.js'
+import type { Dot } from '../../replication/model/stamp.js'
+import type { Outbox } from '../../replication/outbox.js'
+import type { MemberStorage } from '../../replication/record-keeper.js'
+import type { RecordMemory } from '../../replication/records/record-table.js'
+import { FRESH_WAITS_MAX } from '../../replication/repair/fresh-waits.js'
+import type { HandOverReport } from '../../replication/repair/hand-over.js'
+import type { Freshness } from '../../replication/repair/stall-fence.js'
+import type { ReplicaScope, ScopeStats } from '../../replication/replica-scope.js'
+import { untilFlushed } from '../../replication/until-flushed.js'
+import { AbsentIds } from '../../sessions/contract/absent-ids.js'
+import type { CompositeStore } from '../../sessions/contract/composite-store.js'
+import { isOfPartition } from '../../sessions/contract/partition-mark.js'
+import type { BackendContext, SessionBackend, SessionState } from '../../sessions/contract/session-backend.js'
+import { idIn, PUBLIC_ID } from '../../sessions/session/session.js'
+import { CompositeFreshness } from './composite-freshness.js'
+import { EmbeddedTopology } from './embedded-topology.js'
+import { MemberIndex } from './member-index.js'
+import { KeptPartitions } from './placement/kept-partitions.js'
+import { encodeNote, optionsOf } from './placement/notes.js'
+import { partitionOfOrigin } from './placement/opening-id.js'
+import type { PartitionCopy } from './placement/partition-copy.js'
+import { handOverPartitions } from './placement/partition-hand-over.js'
+import { PartitionedStore } from './placement/partitioned-store.js'
+import type { Place, PlacementOptions } from './placement/placement.js'
+import { NOTHING, PAUSES, sumOf, withClosed } from './placement/placement-stats.js'
+import { SplitCheck } from './split-check.js'
+import { StartDoubt } from './start-doubt.js'
+
+const PARTITIONS_TOPIC = '~partitions'
+/** How often the backend checks whether it has all its partitions, or has given all away. */
+const POLL_MS = 50
+
+/** What an {@link EmbeddedBackend} needs. */
+export interface EmbeddedBackendDeps extends BackendContext {
+  readonly place: Place
+  /** Undefined with `manager: 'delta'`. The member then takes the options from those that use partitions. */
+  readonly options: PlacementOptions | undefined
+  readonly replication: ReplicaOptionsInput
+  /** Collects the writes to partitions that this member owns. Undefined: they are sent at once. */
+  readonly outbox: Outbox | undefined
+  /** How many records of other members the near cache has. */
+  readonly cachedMax: number
+  /** Persists the records. The backend closes it. */
+  readonly storage: MemberStorage | undefined
+}
+
+/**
+ * Stores the sessions in the members: fully replicated (`manager: 'delta'`), or in partitions (`backup`).
+ *
+ * Both kinds of members can be in one group, so that a running group can change from one to the other. Then new sessions are
+ * fully replicated, and each member with `delta` owns all partitions. A session stays of its kind until it ends. When only
+ * members with `delta` are left, and no partitioned session, they close the partitions.
+ */
+export class EmbeddedBackend implements SessionBackend {
+  readonly store: CompositeStore
+  readonly index: MemberIndex
+  readonly topology: EmbeddedTopology
+  readonly freshness: Freshness
+  /** Resolves when all partitions have as many copies as they should, so that another member may stop. */
+  readonly ready: Promise<void>
+  readonly #deps: EmbeddedBackendDeps
+  readonly #replicated: ReplicaScope
+  readonly #start: StartDoubt
+  readonly #split: SplitCheck
+  readonly #absent = new AbsentIds()
+  /** Listens for members that use partitions, while there are none here. */
+  #lookout: Topic | undefined
+  #closedStats = NOTHING
+  #hasHandedOver = false
+  #isClosed = false
+
+  constructor(deps: EmbeddedBackendDeps) {
+    const { channel, replicated, options } = deps
+    this.#deps = deps
+    this.#replicated = replicated.scope
+    this.#start = new StartDoubt(deps.clock, channel, replicated.scope)
+    replicated.scope.replica.kept.awaited.isClient = id => this.#partitioned?.partitions.isClient(id) === true
+    this.#split = new SplitCheck(deps.clock, channel)
+    this.store = replicated.store
+    this.topology = new EmbeddedTopology(deps)
+    this.index = new MemberIndex({
+      channel,
+      local: deps.localIndex,
+      isPartitioned: () => this.#partitioned !== undefined,
+      isCovered: () => !this.#isClosed && !this.#start.isInDoubt() && this.topology.isCovered,
+      hasLostReplica: () => !this.#isPartitioning && this.#split.hasLostMember,
+      layout: () => this.topology.layout,
+    })
+    this.freshness = new CompositeFreshness({
+      replicated: this.#replicated,
+      hasPartitions: () => this.#partitioned !== undefined,
+      stalls: () => this.#replicated.replica.stalls,
+      copies: () => this.#servingCopies().map(({ freshness }) => freshness),
+      paused: () => this.#partitioned?.paused(),
+    })
+    replicated.onChange(({ kind, key, reason, before }) => {
+      const id = kind !== 'removed' || reason === 'moved' || this.hasAllLocally ? undefined : idIn(before)
+      if (id === undefined) return
+      this.#absent.add(id)
+      if (reason === 'invalidated' && this.topology.storeOf(key) === undefined) this.#partitioned?.invalidated(id)
+    })
+    if (options === undefined) this.#lookOut()
+    else this.#open(options)
+    this.ready = this.#join()
+  }
+
+  get hasAllLocally(): boolean {
+    return this.#partitioned === undefined && !this.#start.isInDoubt()
+  }
+
+  async mayBeSplit(): Promise<boolean> {
+    return this.#isClosed || (await this.#split.mayBeSplit())
+  }
+
+  load(id: string, seen: readonly Dot[], isPeek = false): Promise<SessionState> | undefined {
+    return this.#load(id, seen, isPeek, FRESH_WAITS_MAX)
+  }
+
+  #load(id: string, seen: readonly Dot[], isPeek: boolean, loadsLeft: number): Promise<SessionState> | undefined {
+    const { keyOf } = this.#deps
+    const store = this.topology.storeOf(keyOf(id))
+    if (store === undefined) return undefined
+    // The client may also know of writes to its earlier sessions.
+    const partition = store.partitionOf(id)
+    const own = seen.filter(({ origin }) => isOfPartition(origin) && partitionOfOrigin(origin) === partition)
+    // A pause that is noticed only after the load would make the new record count as old.
+    const { epoch } = this.freshness
+    return store.load(id, own, isPeek)?.then(outcome => {
+      if (this.freshness.epoch === epoch) return this.#absent.loaded(id, outcome, keyOf(id))
+      // The process was paused meanwhile, so the response may be old.
+      return loadsLeft > 1 ? (this.#load(id, seen, isPeek, loadsLeft - 1) ?? this.stateOf(id)) : 'unavailable'
+    })
+  }
+
+  peek(id: string): Promise<SessionState> | undefined {
+    return this.load(id, [], true)
+  }
+
+  stateOf(id: string): SessionState {
+    const key = this.#deps.keyOf(id)
+    if (this.#absent.has(id, key)) return 'absent'
+    if (key !== undefined && this.store.has(key)) {
+      if (this.topology.storeOf(key)?.shows(key) === false) return 'unavailable'
+      return this.store.isOld(key) ? 'stale' : 'current'
+    }
+    const store = this.#partitioned
+    const isOwner = store === undefined || store.partitions.copies.get(store.partitionOf(id))?.serves === true
+    return isOwner && !this.#start.isInDoubt() ? 'absent' : 'unavailable'
+  }
+
+  placedId(id: string, key: RecordKey | undefined): string {
+    return this.topology.storeOf(key)?.placedId(id, key) ?? id
+  }
+
+  watch(key: RecordKey): void {
+    this.topology.storeOf(key)?.watch(key)
+  }
+
+  memory(): RecordMemory {
+    const replicated = this.#replicated.replica.memory
+    // All partitions share one count.
+    const [copy] = this.#partitioned?.partitions.copies.values() ?? []
+    if (copy === undefined) return replicated
+    const { bytes, objectBytes } = copy.replica.memory
+    return { bytes: bytes + replicated.bytes, objectBytes: objectBytes + replicated.objectBytes }
+  }
+
+  beginHandOver(): void {
+    this.#partitioned?.partitions.leave()
+  }
+
+  stats(): ScopeStats {
+    return sumOf(
+      [this.#replicated.stats(), this.#partitioned?.stats().replication ?? NOTHING, this.#closedStats],
+      PAUSES,
+    )
+  }
+
+  /** Gives all partitions to other members. What cannot be given away in time is counted. */
+  async handOver(timeoutMs: number, signal?: AbortSignal): Promise<HandOverReport> {
+    const { clock } = this.#deps
+    const endMs = clock.monotonic() + timeoutMs
+    const until = (isDone: () => boolean): Promise<void> =>
+      pollUntil(clock, () => isDone() || signal?.aborted === true, timeoutMs)
+    const reports = this.#partitioned === undefined ? [] : await handOverPartitions(this.#partitioned, until)
+    reports.push(await this.#replicated.handOver(Math.max(0, endMs - clock.monotonic()), signal))
+    this.#hasHandedOver = true
+    return {
+      undelivered: reports.reduce((sum, report) => sum + report.undelivered, 0),
+      behind: [...new Set(reports.flatMap(report => report.behind))],
+    }
+  }
+
+  async close(): Promise<void> {
+    const isFlushed = (): boolean =>
+      ![this.#replicated.replica.handOver.flush(), this.#partitioned?.flush()].includes(false)
+    // A hand-over has waited as long as its caller allows, and has reported the rest.
+    await untilFlushed(this.#deps.clock, () => this.#hasHandedOver || isFlushed())
+    this.#isClosed = true
+    this.index.close()
+    this.#replicated.close()
+    this.#lookout?.close()
+    this.#partitioned?.close()
+    // Last, so that the file has every write that was acknowledged.
+    await this.#deps.storage?.close()
+  }
+
+  get #partitioned(): PartitionedStore | undefined {
+    return this.topology.partitioned
+  }
+
+  /** Whether new records are partitioned. They are not while a member with `delta` is present. */
+  get #isPartitioning(): boolean {
+    return this.#partitioned?.partitions.introductions.doAllPlace === true
+  }
+
+  /** The copies that a request may have to wait for: not those that are incomplete, or have no records and get none. */
+  #servingCopies(): PartitionCopy[] {
+    const isPartitioning = this.#isPartitioning
+    const copies = [...(this.#partitioned?.partitions.copies.values() ?? [])]
+    return copies.filter(copy => copy.isComplete && (isPartitioning || !copy.isEmpty))
+  }
+
+  #open(options: PlacementOptions): PartitionedStore {
+    const { clock, random, channel, replicated, place, replication, cachedMax } = this.#deps
+    const partitioned = new PartitionedStore({
+      clock,
+      random,
+      hybridClock: replicated.hybridClock,
+      outbox: this.#deps.outbox,
+      openTopic: listener => this.#openTopic(listener),
+      openRpc: handler => channel.rpc(PARTITIONS_TOPIC, handler),
+      mayOpen: () => this.#replicated.replica.ready,
+      start: this.#start,
+      hasEnded: id => channel.hasEnded(id),
+      place,
+      options,
+      replication,
+      guestsMax: cachedMax,
+      storage: this.#deps.storage,
+      textOf: writes => idIn(writes) ?? '',
+      keyOf: this.#deps.keyOf,
+      changed: replicated.emit,
+    })
+    this.topology.partitioned = partitioned
+    this.store.attach(partitioned, writes => writes.has(PUBLIC_ID) && this.#isPartitioning)
+    if (place.holdsAll === true) void this.#closeUnused(partitioned)
+    return partitioned
+  }
+
+  #openTopic(listener: TopicListener): Topic {
+    return this.#deps.channel.topic(PARTITIONS_TOPIC, listener, false)
+  }
+
+  async #closeUnused(partitioned: PartitionedStore): Promise<void> {
+    await this.#until(() => partitioned.ready && !partitioned.partitions.introductions.areUsing)
+    if (this.#isClosed) return
+    this.#closedStats = withClosed(this.#closedStats, partitioned.stats().replication)
+    partitioned.close()
+    this.topology.partitioned = undefined
+    this.store.detach()
+    this.#lookOut()
+  }
+
+  /** Waits for a member that has partitions. Until then this costs nothing. */
+  #lookOut(): void {
+    this.#lookout = this.#openTopic({
+      borrows: true,
+      receive: (payload, from) => {
+        const options = optionsOf(from.id, payload)
+        if (options === undefined) return 'rejected'
+        this.#lookout?.close()
+        this.#lookout = undefined
+        return this.#open(options).partitions.receive(payload, from)
+      },
+    })
+  }
+
+  async #join(): Promise<void> {
+    const { ready } = this.#replicated
+    let isCopied = false
+    const copied = ready.then(async () => {
+      if (this.#deps.storage !== undefined) await this.#start.share()
+      isCopied = true
+    })
+    if (this.#lookout !== undefined) await Promise.all([copied, this.#introduced()])
+    const isInSync = (partitioned = this.#partitioned): boolean =>
+      partitioned === undefined || (partitioned.ready && partitioned.partitions.incomplete === 0)
+    const difference = (): InvalidOptionError | undefined => this.#partitioned?.partitions.introductions.difference
+    await this.#until(() => difference() !== undefined || (isCopied && isInSync()))
+    const error = difference()
+    if (error !== undefined) throw error
+    new KeptPartitions(this.#deps.storage).reportBeyond(this.#partitioned?.partitions.options.partitions ?? 0)
+  }
+
+  /** Asks the others whether they have partitions, and waits until one that does has said which. */
+  async #introduced(): Promise<void> {
+    const request = encodeNote({ kind: 'versions', versions: [] })
+    const isAnswered = (): Promise<boolean> =>
+      new Promise(resolve => {
+        this.#lookout?.send(request, { ack: 'applied' }, ({ applied }) => resolve(applied > 0))
+      })
+    while (this.#lookout !== undefined && !this.#isClosed && (await isAnswered()))
+      await sleep(this.#deps.clock, POLL_MS)
+  }
+
+  async #until(test: () => boolean): Promise<void> {
+    while (!this.#isClosed && !test()) await sleep(this.#deps.clock, POLL_MS)
+  }
+}

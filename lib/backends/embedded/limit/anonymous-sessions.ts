@@ -1,0 +1,76 @@
+import type { Clock } from '../../../base/runtime/runtime.js'
+import type { RecordKey } from '../../../replication/model/record-key.js'
+import type { RecordChange } from '../../../replication/model/record-store.js'
+import type { Session } from '../../../sessions/session/session.js'
+
+/** How many sessions one search looks at, which takes some tens of milliseconds. The next search goes on from there. */
+const LOOKS_MAX = 10_000
+/** Members know the time of the last access only this exactly. */
+const PRECISION_MS = 1_000
+
+/** What {@link AnonymousSessions} needs. */
+export interface AnonymousSessionsDeps {
+  readonly clock: Clock
+  /** A read-only view of a session that this member owns. `later`: its copy is not in sync yet. */
+  view(key: RecordKey): Session | 'later' | undefined
+  isAnonymous(session: Session): boolean
+}
+
+/**
+ * Finds the anonymous session that was not used for longest, approximately. Sessions wait in a queue. One that was used since it
+ * entered goes to the end again ("second chance"). One that is not anonymous leaves the queue until it changes.
+ */
+export class AnonymousSessions {
+  readonly #deps: AnonymousSessionsDeps
+  /** When each session entered the queue. */
+  readonly #queue = new Map<RecordKey, number>()
+  /** One iterator serves many searches, because a new one would have to skip all deleted entries. */
+  #rest: Iterator<RecordKey, undefined> | undefined
+  #first: RecordKey | undefined
+  #hasWarned = false
+
+  constructor(deps: AnonymousSessionsDeps) {
+    this.#deps = deps
+  }
+
+  changed({ kind, key }: RecordChange): void {
+    if (kind === 'removed') this.#queue.delete(key)
+    else if (!this.#queue.has(key)) this.#queue.set(key, Math.floor(this.#deps.clock.monotonic()))
+  }
+
+  /** Call it when no search will follow soon. An iterator keeps the old tables of a Map in memory. */
+  rest(): void {
+    this.#rest = undefined
+    this.#first = undefined
+  }
+
+  oldest(): Session | undefined {
+    const nowMs = Math.floor(this.#deps.clock.monotonic())
+    for (let looks = 0; looks < LOOKS_MAX && this.#queue.size > 0; looks++) {
+      this.#rest ??= this.#queue.keys()
+      if (this.#first === undefined || !this.#queue.has(this.#first)) this.#first = this.#rest.next().value
+      const key = this.#first as RecordKey
+      const session = this.#deps.view(key)
+      if (session === 'later') return undefined
+      const wasUsed = session !== undefined && nowMs - session.idleMs > (this.#queue.get(key) ?? 0) + PRECISION_MS
+      if (session !== undefined && !wasUsed && this.#isAnonymous(session)) return session
+      this.#first = undefined
+      this.#queue.delete(key)
+      if (wasUsed) this.#queue.set(key, nowMs)
+    }
+    return undefined
+  }
+
+  #isAnonymous(session: Session): boolean {
+    try {
+      return this.#deps.isAnonymous(session) === true
+    } catch (error) {
+      if (!this.#hasWarned)
+        process.emitWarning(`sessions.isAnonymous has thrown, so the session stays: ${error}`, {
+          code: 'TRIBELINE_LISTENER_ERROR',
+        })
+      this.#hasWarned = true
+      return false
+    }
+  }
+}

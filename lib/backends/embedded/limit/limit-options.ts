@@ -1,0 +1,70 @@
+import { types } from 'node:util'
+import type { RulesOf } from '../../../base/options.js'
+import { custom, resolve, wholeNumber } from '../../../base/options.js'
+import type { Runtime } from '../../../base/runtime/runtime.js'
+import type { RecordMemory } from '../../../replication/records/record-table.js'
+import type { Session } from '../../../sessions/session/session.js'
+
+/** Limits the sessions that this member owns. At a limit, new sessions get status 503, and existing ones go on. */
+export interface SessionLimitOptions {
+  /** How many sessions this member may own. -1 or 0: any number. Default: -1. */
+  readonly maxActiveSessions?: number
+  /**
+   * How many bytes of memory they may use. The process needs about twice as much for them. 0: no limit. Default: `auto`, a third
+   * of the memory that the container or the host has above 128 MiB. With `auto` they also use half of the heap at most.
+   */
+  readonly maxMemoryBytes?: number | 'auto'
+  /**
+   * Says whether a session may be ended to make room for a new one. Those that were not used for longest end first. The view is
+   * read-only. Default: no session is ended, because only the application knows which of them are logins.
+   */
+  readonly isAnonymous?: ((session: Session) => boolean) | undefined
+}
+
+/** The limits as numbers. Infinity: there is none. */
+export interface Limits extends RecordMemory {
+  readonly sessions: number
+}
+
+const MIB = 1_048_576
+/** What a small server needs without sessions: in all, and of the heap's limit, which includes the space for young objects. */
+const BASE_BYTES = 128 * MIB
+const BASE_HEAP_BYTES = 64 * MIB
+const LEAST_BYTES = 8 * MIB
+
+const RULES = {
+  maxActiveSessions: wholeNumber(-1, -1, 1_000_000_000),
+  maxMemoryBytes: custom<number | 'auto'>(
+    'auto',
+    "a whole number of bytes, 0 for no limit, or 'auto'",
+    value => value === 'auto' || (Number.isSafeInteger(value) && (value as number) >= 0),
+  ),
+  isAnonymous: custom<unknown>(
+    undefined,
+    'a function that is not async',
+    value => typeof value === 'function' && !types.isAsyncFunction(value),
+  ),
+}
+
+/** The names of these options. */
+export const LIMIT_NAMES: readonly string[] = Object.keys(RULES)
+
+/** Checks the options and fills in the defaults. Throws an InvalidOptionError. */
+export function resolveLimitOptions(options: SessionLimitOptions): Required<SessionLimitOptions> {
+  return resolve(RULES as RulesOf<Required<SessionLimitOptions>>, options, 'sessions.')
+}
+
+/** The limits of a process with this much memory. `memory`: undefined if that is unknown, as in a simulation. */
+export function limitsOf(
+  { maxActiveSessions, maxMemoryBytes }: Required<SessionLimitOptions>,
+  memory: Runtime['memoryLimits'],
+): Limits {
+  const sessions = maxActiveSessions > 0 ? maxActiveSessions : Infinity
+  if (maxMemoryBytes !== 'auto') return { sessions, bytes: maxMemoryBytes || Infinity, objectBytes: Infinity }
+  const { processBytes = Infinity, heapBytes = Infinity } = memory ?? {}
+  return {
+    sessions,
+    bytes: Math.max(LEAST_BYTES, Math.floor((processBytes - BASE_BYTES) / 3)),
+    objectBytes: Math.max(LEAST_BYTES, Math.floor((heapBytes - BASE_HEAP_BYTES) / 2)),
+  }
+}

@@ -1,0 +1,207 @@
+import { SessionUnavailableError } from '../../../base/errors.js'
+import type { Timer } from '../../../base/runtime/runtime.js'
+import type { Channel } from '../../../channel/channel.js'
+import type { RecordKey } from '../../../replication/model/record-key.js'
+import type { AttributeWrites } from '../../../replication/model/record-store.js'
+import { RECORD_BYTES_MAX } from '../../../replication/records/limits.js'
+import type { SessionBackend } from '../../../sessions/contract/session-backend.js'
+import { scopesIn } from '../../../sessions/session/attribute-scope.js'
+import { idIn, type Session } from '../../../sessions/session/session.js'
+import { endingOf } from '../../../sessions/session/session-ending.js'
+import type { SessionEnvironment } from '../../../sessions/session/session-environment.js'
+import type { SessionManager } from '../../../sessions/session/session-manager.js'
+import type { SessionRoom } from '../../../sessions/session/session-room.js'
+import { AnonymousSessions } from './anonymous-sessions.js'
+import type { Limits, SessionLimitOptions } from './limit-options.js'
+import type { Room } from './room-notices.js'
+import { RoomNotices } from './room-notices.js'
+
+/** A member at its limit repeats its notice this often. */
+const REPEAT_MS = 1_000
+/** After this time without a lack of room, the next lack is worth a new warning. */
+const WARN_AGAIN_MS = 3_600_000
+
+/** What a {@link SessionLimit} needs. */
+export interface SessionLimitDeps extends Pick<SessionEnvironment, 'clock' | 'onChange'> {
+  readonly channel: Pick<Channel, 'topic' | 'local'>
+  readonly backend: Pick<SessionBackend, 'store' | 'topology' | 'freshness' | 'memory'>
+  readonly limits: Limits
+  readonly isAnonymous: SessionLimitOptions['isAnonymous']
+  sessions(): Pick<SessionManager, 'size' | 'find'>
+}
+
+/**
+ * Refuses a new session if one of its owners has no room. Sessions that arrive from a disk or from other members are always taken.
+ * An anonymous session ends only in exchange for a new one.
+ */
+export class SessionLimit implements SessionRoom {
+  readonly #deps: SessionLimitDeps
+  readonly #notices: RoomNotices
+  readonly #anonymous: AnonymousSessions | undefined
+  readonly #unsubscribe: () => void
+  #announced: Room = 'free'
+  /** How many sessions of any size still fit. Until they have come, nothing is counted. */
+  #spare = 0
+  #isCheckDue = false
+  #repeat: Timer | undefined
+  #lackedAtMs = Number.NEGATIVE_INFINITY
+  #isClosed = false
+
+  constructor(deps: SessionLimitDeps) {
+    const { clock, channel, isAnonymous } = deps
+    this.#deps = deps
+    this.#notices = new RoomNotices(clock, channel, bytes => this.#evict(bytes))
+    this.#anonymous =
+      isAnonymous &&
+      new AnonymousSessions({ clock, isAnonymous: session => this.#isAnonymous(session), view: key => this.#view(key) })
+    this.#unsubscribe = deps.onChange(change => {
+      this.#anonymous?.changed(change)
+      if (change.kind === 'created') this.#spare--
+      if (change.kind !== 'changed' && this.#spare <= 0) this.#checkSoon()
+    })
+  }
+
+  /** Whether new sessions are refused because of this member. */
+  get isFull(): boolean {
+    return this.#deps.backend.topology.placement()?.held !== 0 && this.#room() === 'full'
+  }
+
+  hasRoom(id: string): boolean {
+    return this.#crowdedOwners(id).length === 0
+  }
+
+  claim(id: string, writes: AttributeWrites): void {
+    const crowded = this.#crowdedOwners(id)
+    if (crowded.length === 0) return
+    const { name } = this.#deps.channel.local
+    const full = crowded.find(owner => (owner === name ? this.#room() : this.#notices.of(owner)) === 'full')
+    if (full !== undefined) {
+      this.#warn(full)
+      throw new SessionUnavailableError('There is no room for a new session')
+    }
+    const bytes = Math.min(bytesOf(writes), RECORD_BYTES_MAX)
+    const relieved = crowded.includes(name) ? this.#evict(bytes) : []
+    this.#notices.requestRoom(
+      crowded.filter(owner => !relieved.includes(owner)),
+      bytes,
+    )
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#unsubscribe()
+    this.#repeat?.cancel()
+    this.#notices.close()
+  }
+
+  /** The owners of a session with this id that have reached a limit. */
+  #crowdedOwners(id: string): readonly string[] {
+    const isCrowded = this.#reached() !== undefined
+    if (!isCrowded && this.#notices.areAllFree) return []
+    const { backend, channel } = this.#deps
+    return backend.topology
+      .owners(id)
+      .filter(name => (name === channel.local.name && isCrowded) || this.#notices.of(name) !== 'free')
+  }
+
+  /** The limit that this member has reached. Those of the memory come first. */
+  #reached(): keyof Limits | undefined {
+    if (this.#spare > 0) return undefined
+    const { backend, limits } = this.#deps
+    const { bytes, objectBytes } = backend.memory()
+    const sessions =
+      limits.sessions === Infinity ? 0 : this.#deps.sessions().size - (backend.topology.placement()?.cached ?? 0)
+    const bytesLeft = Math.min(limits.bytes - bytes, limits.objectBytes - objectBytes)
+    this.#spare = Math.min(limits.sessions - sessions, Math.floor(bytesLeft / RECORD_BYTES_MAX))
+    if (bytesLeft <= 0) return bytes >= limits.bytes ? 'bytes' : 'objectBytes'
+    return sessions >= limits.sessions ? 'sessions' : undefined
+  }
+
+  #room(): Room {
+    if (this.#reached() === undefined) return 'free'
+    return this.#anonymous?.oldest() === undefined ? 'full' : 'evicts'
+  }
+
+  /** Ends anonymous sessions to make room for one with so many bytes. Returns the owners of the last one. */
+  #evict(bytes: number): readonly string[] {
+    const { store, topology } = this.#deps.backend
+    let owners: readonly string[] = []
+    for (let missing = bytes, limit = this.#reached(); limit !== undefined && missing > 0; limit = this.#reached()) {
+      const session = this.#anonymous?.oldest()
+      if (session?.key === undefined) break
+      owners = topology.owners(session.id)
+      missing = limit === 'sessions' ? 0 : missing - bytesOf(store.attributes(session.key) ?? new Map())
+      store.invalidate(session.key, {}, endingOf('expired'))
+    }
+    return owners
+  }
+
+  /** The user may be logged in to any of the applications that share the session. */
+  #isAnonymous({ id, key = '' }: Session): boolean {
+    const { backend, isAnonymous, sessions } = this.#deps
+    return scopesIn(backend.store.attributes(key)?.keys() ?? []).every(scope => {
+      const view = sessions().find(id, { scope, readOnly: true })
+      return view !== undefined && isAnonymous?.(view) === true
+    })
+  }
+
+  #view(key: RecordKey): Session | 'later' | undefined {
+    const { store, topology, freshness } = this.#deps.backend
+    const ownership = topology.ownership(key)
+    if (ownership === undefined) return undefined
+    // An old copy may lack the login.
+    if (!ownership.isInSync || !freshness.fresh) return 'later'
+    const id = idIn(store.attributes(key))
+    const session = id === undefined ? undefined : this.#deps.sessions().find(id, { readOnly: true })
+    return session?.key === key ? session : undefined
+  }
+
+  /** Once for each turn, and not within a change of the store. */
+  #checkSoon(): void {
+    if (this.#isCheckDue) return
+    this.#isCheckDue = true
+    this.#deps.clock.soon(() => {
+      this.#isCheckDue = false
+      this.#check(false)
+    })
+  }
+
+  #check(repeats: boolean): void {
+    const { clock, channel } = this.#deps
+    if (this.#isClosed) return
+    const room = this.#room()
+    if (room !== 'free') this.#warn(channel.local.name)
+    if (room === this.#announced && !repeats) return
+    this.#announced = room
+    this.#notices.announce(room)
+    this.#repeat?.cancel()
+    if (room !== 'free') this.#repeat = clock.setTimer(REPEAT_MS, () => this.#check(true))
+    else this.#repeat = clock.setTimer(REPEAT_MS, () => this.#anonymous?.rest())
+  }
+
+  #warn(member: string): void {
+    const { clock, channel, limits } = this.#deps
+    const sinceMs = clock.monotonic() - this.#lackedAtMs
+    this.#lackedAtMs = clock.monotonic()
+    if (sinceMs < WARN_AGAIN_MS) return
+    const limit = {
+      sessions: `sessions.maxActiveSessions (${limits.sessions})`,
+      bytes: `sessions.maxMemoryBytes (${limits.bytes})`,
+      objectBytes: `the part of its heap that sessions.maxMemoryBytes 'auto' allows (${limits.objectBytes} bytes)`,
+      unknown: 'its sessions.maxActiveSessions or sessions.maxMemoryBytes',
+    }[(member === channel.local.name && this.#reached()) || 'unknown']
+    const result =
+      this.#anonymous === undefined
+        ? 'New sessions get status 503'
+        : 'New sessions replace anonymous ones, or get status 503'
+    process.emitWarning(`Member ${member} has reached ${limit}. ${result}. Other sessions go on.`, {
+      code: 'TRIBELINE_SESSION_LIMIT',
+    })
+  }
+}
+
+function bytesOf(attributes: AttributeWrites): number {
+  let bytes = 0
+  for (const [name, value] of attributes) bytes += name.length + (value?.length ?? 0)
+  return bytes
+}

@@ -1,0 +1,126 @@
+import type { Channel } from '../../channel/channel.js'
+import type { MemberId } from '../../channel/membership/member.js'
+import type { RpcChannel } from '../../channel/rpc-channel.js'
+import type { SendReceipt } from '../../channel/topic.js'
+import type { WriteOptions } from '../../replication/model/record-store.js'
+import type {
+  Page,
+  PageQuery,
+  PrincipalCount,
+  ScanQuery,
+  SessionIndex,
+  SessionSummary,
+  SparedSession,
+} from '../../sessions/contract/session-index.js'
+import { NO_RESPONSE, principalsPage } from '../../sessions/contract/session-index.js'
+import { firstAfter } from '../../sessions/users/local-index.js'
+import { distinct } from '../../sessions/users/session-summaries.js'
+import type { IndexRequest } from './member-requests.js'
+import { isPrincipalsResponse, isScanResponse, isSessionsResponse, respond } from './member-requests.js'
+
+const TOPIC = '~users'
+/** A member that does not respond must not delay a login for longer. */
+const TIMEOUT_MS = 1_000
+const SCAN_TIMEOUT_MS = 3_000
+
+/** What a {@link MemberIndex} needs. */
+export interface MemberIndexDeps {
+  readonly channel: Pick<Channel, 'hosts' | 'rpc'>
+  readonly local: SessionIndex
+  /** Whether other members may own sessions that this one does not. */
+  isPartitioned(): boolean
+  /** Whether the present members together have all sessions. */
+  isCovered(): boolean
+  /** Whether a member that is out of sight may still show fully replicated sessions. */
+  hasLostReplica(): boolean
+  /** Changes when a partition gets other owners. A scan could miss such a partition. */
+  layout(): number
+}
+
+/** How far a scan is: the layout at its start, the members that are left (null: this one), and the cursor of the first one. */
+type ScanPosition = [layout: number, members: (MemberId | null)[], cursor: string | null]
+
+/** Finds sessions by asking every member for those that it owns. */
+export class MemberIndex implements SessionIndex {
+  readonly #deps: MemberIndexDeps
+  readonly #rpc: RpcChannel
+
+  constructor(deps: MemberIndexDeps) {
+    this.#deps = deps
+    this.#rpc = deps.channel.rpc(TOPIC, request => respond(deps.local, request))
+  }
+
+  async scan({ idPrefix, cursor, limit }: ScanQuery): Promise<Page<string>> {
+    const { local, layout, isCovered } = this.#deps
+    const [began, members, inner]: ScanPosition =
+      cursor === undefined ? [layout(), [null, ...this.#others()], null] : JSON.parse(cursor)
+    const [member = null] = members
+    const query = { idPrefix, cursor: inner ?? undefined, limit }
+    const [page = NO_RESPONSE] =
+      member === null
+        ? [await local.scan(query)]
+        : await this.#request([member], { kind: 'scan', ...query }, isScanResponse, SCAN_TIMEOUT_MS)
+    const left = page.cursor === undefined ? members.slice(1) : members
+    return {
+      items: page.items,
+      cursor: left.length === 0 ? undefined : JSON.stringify([began, left, page.cursor ?? null] satisfies ScanPosition),
+      isComplete: page.isComplete && isCovered() && layout() === began,
+    }
+  }
+
+  async byPrincipal(names: readonly string[]): Promise<Page<SessionSummary[]>> {
+    const own = await this.#deps.local.byPrincipal(names)
+    const { items, isComplete } = await this.#requestAll({ kind: 'sessions', principals: names }, isSessionsResponse)
+    return {
+      items: names.map((_, at) => distinct([own.items, ...items].flatMap(lists => lists[at] ?? []))),
+      isComplete,
+    }
+  }
+
+  async principals({ cursor = '', limit }: PageQuery): Promise<Page<PrincipalCount>> {
+    const own = await this.#deps.local.principals({ cursor, limit })
+    const { items, isComplete } = await this.#requestAll(
+      { kind: 'principals', after: cursor, most: limit },
+      isPrincipalsResponse,
+    )
+    const counts = new Map(own.items)
+    for (const [name, sessions] of items.flat()) counts.set(name, (counts.get(name) ?? 0) + sessions)
+    const first = firstAfter(counts.keys(), cursor, limit).map((name): PrincipalCount => [name, counts.get(name) ?? 0])
+    return principalsPage(first, limit, isComplete)
+  }
+
+  revoke(principal: string, except: SparedSession | undefined, send: WriteOptions): void {
+    const { local, isCovered, hasLostReplica } = this.#deps
+    const settled = (receipt: SendReceipt): void => {
+      // The receipt counts only present members. An owner that is cut off still shows its sessions.
+      const mayMiss = receipt.outcome === 'met' && receipt.wanted > 0 && (!isCovered() || hasLostReplica())
+      send.settled?.(mayMiss ? { ...receipt, outcome: 'unknown' } : receipt)
+    }
+    local.revoke(principal, except, { ...send, settled })
+  }
+
+  close(): void {
+    this.#rpc.close()
+  }
+
+  #others(): MemberId[] {
+    return this.#deps.isPartitioned() ? this.#deps.channel.hosts.map(({ id }) => id) : []
+  }
+
+  async #requestAll<R>(request: IndexRequest, isResponse: (value: unknown) => value is R): Promise<Page<R>> {
+    const others = this.#others()
+    const items = await this.#request(others, request, isResponse, TIMEOUT_MS)
+    return { items, isComplete: items.length === others.length && this.#deps.isCovered() }
+  }
+
+  async #request<R>(
+    to: readonly MemberId[],
+    request: IndexRequest,
+    isResponse: (value: unknown) => value is R,
+    timeoutMs: number,
+  ): Promise<R[]> {
+    // It rejects if this member has left the group.
+    const result = await this.#rpc.request(request, { to, timeoutMs }).catch(() => undefined)
+    return result?.replies.map(({ value }) => value).filter(isResponse) ?? []
+  }
+}

@@ -1,0 +1,111 @@
+import { Buffer } from 'node:buffer'
+import type { Clock, Random } from '../../../base/runtime/runtime.js'
+import type { Member, MemberId } from '../../../channel/membership/member.js'
+import type { SendReceipt, Topic } from '../../../channel/topic.js'
+import type { Announcement, Announcements } from './announcements.js'
+import type { Introductions } from './introductions.js'
+import type { Note } from './notes.js'
+import type { PlacementRules } from './rules.js'
+
+const ASKED_MS = 8_000
+
+/** What the gossip needs from outside. */
+export interface AnnouncementGossipParts {
+  readonly clock: Clock
+  readonly random: Random
+  readonly rules: PlacementRules
+  readonly topic: Topic
+  readonly announcements: Announcements
+  readonly introductions: Introductions
+  send(note: Note, to?: readonly MemberId[], settled?: (receipt: SendReceipt) => void): void
+}
+
+/** Spreads announcements, also those of members that the receiver cannot reach. */
+export class AnnouncementGossip {
+  readonly #parts: AnnouncementGossipParts
+  /** On the ring: the hashes in the heartbeats that came since the last comparison. */
+  readonly #hashes = new Map<Member, Buffer>()
+  /** Members that have not acknowledged a question yet, and until when they get no other. Each one has a long response. */
+  readonly #asked = new Map<MemberId, number>()
+
+  constructor(parts: AnnouncementGossipParts) {
+    this.#parts = parts
+  }
+
+  /** Sends announcements. Default: to all. A member that refuses them has no partitions. */
+  tell(all: readonly Announcement[], to?: readonly MemberId[]): void {
+    const { introductions, send } = this.#parts
+    const noteRefusals = ({ faulty }: SendReceipt): void => {
+      for (const { member, reason } of faulty) if (reason === 'rejected') introductions.refused(member.id)
+    }
+    // Only an unknown member must acknowledge. On a busy host, each late acknowledgement causes an echo.
+    const areKnown = to?.every(id => introductions.knows(id)) ?? introductions.isComplete
+    send({ kind: 'announcements', all }, to, areKnown ? undefined : noteRefusals)
+  }
+
+  /**
+   * Tells a new member of the others. In a large group only of those with copies, so that a common start stays cheap. A member that
+   * `isStarting` cannot know yet whether the group is large, so it adds only those with a disk.
+   */
+  greet(to: MemberId, isStarting: boolean): void {
+    const { isOnRing = false, local } = this.#parts.topic
+    const matters = ({ id, open, disk }: Announcement): boolean =>
+      id === local.id || open.size > 0 || (!isOnRing && (!isStarting || disk !== undefined))
+    this.tell(this.#newerThan(new Map()).filter(matters), [to])
+  }
+
+  /** Sends a member the announcements that it lacks if it knows these versions. */
+  respond(versions: ReadonlyMap<MemberId, number>, to: MemberId): void {
+    const all = this.#newerThan(versions)
+    if (all.length > 0) this.#parts.send({ kind: 'announcements', all }, [to])
+  }
+
+  /** On the ring, heartbeats carry a hash of the versions. Their list is long, and is sent only if the hashes differ. */
+  advertise(): Buffer | undefined {
+    const { topic, announcements, clock } = this.#parts
+    if (topic.isOnRing !== true) return undefined
+    const bytes = Buffer.alloc(4)
+    bytes.writeUInt32BE(announcements.hash(clock.monotonic()))
+    return bytes
+  }
+
+  advertised(bytes: Uint8Array, from: Member): void {
+    this.#hashes.set(from, Buffer.from(bytes))
+  }
+
+  /**
+   * Asks one member for news of members that this one does not see. Members that have not announced themselves are asked,
+   * too: they may not have noticed that this one had lost them.
+   */
+  compare(): void {
+    const { topic, announcements, introductions, random, clock } = this.#parts
+    const { missing } = introductions
+    const nowMs = clock.monotonic()
+    for (const [id, untilMs] of this.#asked) if (untilMs <= nowMs) this.#asked.delete(id)
+    for (const id of missing.filter(one => !this.#asked.has(one))) {
+      this.tell([announcements.get(topic.local.id) as Announcement], [id])
+      this.#ask(
+        id,
+        announcements.versions().filter(([one]) => !missing.includes(one)),
+      )
+    }
+    const own = this.advertise()
+    const members = own ? [...this.#hashes].flatMap(([one, hash]) => (own.equals(hash) ? [] : one)) : topic.members
+    this.#hashes.clear()
+    const member = members[random.uint32() % Math.max(1, members.length)]
+    if (member !== undefined && !this.#asked.has(member.id)) this.#ask(member.id, announcements.versions())
+  }
+
+  #ask(id: MemberId, versions: ReturnType<Announcements['versions']>): void {
+    this.#asked.set(id, this.#parts.clock.monotonic() + ASKED_MS)
+    this.#parts.send({ kind: 'versions', versions }, [id], ({ outcome }) => {
+      if (outcome !== 'unknown') this.#asked.delete(id)
+    })
+  }
+
+  #newerThan(versions: ReadonlyMap<MemberId, number>): Announcement[] {
+    const { announcements, clock, rules, topic } = this.#parts
+    const all = announcements.newerThan(versions, clock.monotonic())
+    return rules.forward ? all : all.filter(({ id }) => id === topic.local.id)
+  }
+}

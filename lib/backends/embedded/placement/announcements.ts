@@ -1,0 +1,162 @@
+import { hashText } from '../../../base/collections/hash64.js'
+import type { Member, MemberId } from '../../../channel/membership/member.js'
+import { AWAITED_MS } from '../../../replication/repair/awaited-disks.js'
+import type { Place, PlacementOptions } from './placement.js'
+
+/** One partition that a member has open. */
+export interface OpenPartition {
+  readonly openedAtMs: number
+  readonly isComplete: boolean
+  /** The copy comes from the disk of an earlier process. */
+  readonly isRestored: boolean
+}
+
+/** The disk of a member. */
+interface AnnouncedDisk {
+  /** Whether the member has opened the partitions that are on it. */
+  readonly isOpen: boolean
+  /** The name of the process that had it before. */
+  readonly formerName: string | undefined
+}
+
+/** A member's description of itself. Other members pass it on to members that do not see the first one. */
+export interface Announcement {
+  readonly id: MemberId
+  readonly place: Place
+  /** Must be equal on all members. */
+  readonly options: PlacementOptions
+  readonly version: number
+  /** It is about to stop, and takes no partitions any more. */
+  readonly isLeaving: boolean
+  /** It answers requests of clients. */
+  readonly isServing: boolean
+  /** It places records, or still has some that were placed. While no member does, the partitions can be closed. */
+  readonly isUsing: boolean
+  readonly open: ReadonlyMap<number, OpenPartition>
+  readonly disk: AnnouncedDisk | undefined
+  /** Partitions for which it awaits a disk. */
+  readonly orphans: ReadonlySet<number>
+  /** If another member passes it on: how long that one has not heard of it. */
+  readonly awayMs: number
+}
+
+interface Known {
+  readonly announcement: Announcement
+  /** Of its id and version. */
+  readonly hash: number
+  /** When this member learned that the process has ended. */
+  overAtMs?: number
+  /** When it was last heard of or seen. Counts only while it is out of sight. */
+  lostAtMs: number
+}
+
+/** How many processes that are not in view are remembered. */
+const KNOWN_MAX = 1_024
+
+/** Keeps the newest announcement of each member, also of members that are out of sight or have ended. */
+export class Announcements {
+  readonly #known = new Map<MemberId, Known>()
+  readonly #present: Set<MemberId>
+
+  constructor(self: MemberId) {
+    this.#present = new Set([self])
+  }
+
+  get(id: MemberId): Announcement | undefined {
+    return this.#known.get(id)?.announcement
+  }
+
+  /** Returns whether it is newer than the one that was known. */
+  learn(announcement: Announcement, nowMs: number): boolean {
+    const known = this.#known.get(announcement.id)
+    if (known !== undefined && (known.overAtMs !== undefined || known.announcement.version >= announcement.version))
+      return false
+    this.#known.delete(announcement.id)
+    const hash = hashText(`${announcement.id} ${announcement.version}`, 0)
+    this.#known.set(announcement.id, { announcement, hash, lostAtMs: nowMs - announcement.awayMs })
+    if (this.#known.size > KNOWN_MAX) this.#known.delete(this.#known.keys().next().value as MemberId)
+    return true
+  }
+
+  /** The process has ended, and its memory with it. */
+  end(id: MemberId, nowMs: number): void {
+    this.#present.delete(id)
+    const known = this.#known.get(id)
+    if (known !== undefined) known.overAtMs ??= nowMs
+  }
+
+  /** The member is present, so its process runs, even if it was taken for ended. */
+  meet(id: MemberId): void {
+    this.#present.add(id)
+    delete this.#known.get(id)?.overAtMs
+  }
+
+  /** Earlier processes with the name of this one. They have ended. */
+  before({ id, name }: Member): MemberId[] {
+    const all = [...this.#known.values()].map(({ announcement }) => announcement)
+    return all.filter(other => other.place.name === name && other.id < id).map(other => other.id)
+  }
+
+  /** The process does not answer. It may have ended, or it may be cut off and come back. */
+  lose(id: MemberId, nowMs: number): void {
+    this.#present.delete(id)
+    const known = this.#known.get(id)
+    if (known !== undefined) known.lostAtMs = nowMs
+  }
+
+  /** The versions of all known announcements. A member that receives this list sends back the newer announcements. */
+  versions(): [MemberId, number][] {
+    return [...this.#known.values()].map(({ announcement: { id, version } }) => [id, version])
+  }
+
+  /** Equal on two members if neither has an announcement to pass on to the other. */
+  hash(nowMs: number): number {
+    let hash = 0
+    for (const known of this.#known.values()) if (!this.#isOver(known, nowMs, 0)) hash ^= known.hash
+    return hash >>> 0
+  }
+
+  /** The announcements that are newer than these versions, without those of members that nobody waits for any more. */
+  newerThan(versions: ReadonlyMap<MemberId, number>, nowMs: number): Announcement[] {
+    const all = [...this.#known.values()].filter(known => !this.#isOver(known, nowMs, 0))
+    return all
+      .filter(({ announcement: { id, version } }) => version > (versions.get(id) ?? 0))
+      .map(({ announcement, lostAtMs }) => ({
+        ...announcement,
+        awayMs: this.#present.has(announcement.id) ? 0 : Math.ceil(nowMs - lostAtMs),
+      }))
+  }
+
+  /**
+   * Members that are out of sight. A member that does not answer counts for a minute. A member whose process has ended counts
+   * for `backMs`, because it may be restarting. If its next process is known, it does not count.
+   */
+  away(nowMs: number, backMs: number): Announcement[] {
+    const all = [...this.#known.values()]
+    const isReplaced = ({ id, place }: Announcement): boolean =>
+      all.some(({ announcement: other }) => other.place.name === place.name && other.id > id)
+    return all
+      .filter(known => !this.#present.has(known.announcement.id) && !this.#isOver(known, nowMs, backMs))
+      .map(({ announcement }) => announcement)
+      .filter(announcement => !isReplaced(announcement))
+  }
+
+  /** Whether a partition may have records: the last announcement of a known member names it, or a disk. */
+  mayExist(partition: number): boolean {
+    for (const { announcement } of this.#known.values())
+      if (announcement.open.has(partition) || announcement.disk !== undefined) return true
+    return false
+  }
+
+  /** Members that have disappeared since this time, for any reason. */
+  goneSince(sinceMs: number): Announcement[] {
+    return [...this.#known.values()]
+      .filter(known => !this.#present.has(known.announcement.id) && (known.overAtMs ?? known.lostAtMs) >= sinceMs)
+      .map(({ announcement }) => announcement)
+  }
+
+  #isOver({ announcement: { id }, overAtMs, lostAtMs }: Known, nowMs: number, backMs: number): boolean {
+    if (this.#present.has(id)) return false
+    return overAtMs === undefined ? nowMs - lostAtMs >= AWAITED_MS : nowMs - overAtMs >= backMs
+  }
+}

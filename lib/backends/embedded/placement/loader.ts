@@ -1,0 +1,294 @@
+import { ProtocolError } from '../../../base/errors.js'
+import type { Clock } from '../../../base/runtime/runtime.js'
+import type { MemberId } from '../../../channel/membership/member.js'
+import type { RpcChannel } from '../../../channel/rpc-channel.js'
+import { decodeMessage, encodeMessage } from '../../../replication/messages/message-codec.js'
+import type { RecordSnapshot } from '../../../replication/model/delta.js'
+import { creationDot, type RecordKey } from '../../../replication/model/record-key.js'
+import { type Dot, dotText } from '../../../replication/model/stamp.js'
+import { LargeRecords, type Offer } from './large-records.js'
+import { isOpeningOf } from './opening-id.js'
+import type { Partitions } from './partitions.js'
+
+/** After this, the next holder is asked as well. */
+const HEDGE_MS = 300
+/** If no holder could answer, all holders are asked again after this time. */
+const AGAIN_MS = 100
+const WITHIN_MS = 2_500
+const CROSS_CHECK_MS = 1_000
+/** How long a holder waits for a write that the client has seen. */
+const CATCH_UP_MS = 250
+
+/** A question for a record. `seen`: the writes that the client knows of. `atMs`: when it was asked, in the group's time. */
+export interface LoadRequest {
+  readonly kind: 'load'
+  readonly partition: number
+  readonly id: string
+  /** Asks for this record, whatever id it has. */
+  readonly key?: RecordKey
+  readonly seen: readonly Dot[]
+  readonly atMs: number
+  /** The request is no access, so the record does not live longer. */
+  readonly isPeek?: boolean
+}
+
+/** Whether a value that came from the network is such a question. */
+export function isLoadRequest(value: unknown): value is LoadRequest {
+  const { kind, partition, id, key = '', seen, atMs } = (value ?? {}) as Partial<LoadRequest>
+  const isAbout = typeof partition === 'number' && typeof id === 'string' && typeof atMs === 'number'
+  return kind === 'load' && isAbout && typeof key === 'string' && areDots(seen)
+}
+
+function areDots(value: unknown): value is Dot[] {
+  return Array.isArray(value) && value.every(dot => typeof dot?.origin === 'string' && typeof dot.seq === 'number')
+}
+
+/**
+ * A holder's answer. `gone`: the record has ended. `none`: it is not here, and this copy is complete. `later`: the holder
+ * cannot tell yet. `lacks`: the same, because this whole copy lacks some of the writes that the client has seen.
+ * `elsewhere`: it does not hold the partition, or not all of it.
+ */
+export type LoadAnswer =
+  | { readonly kind: 'record'; readonly bytes: Uint8Array }
+  | Offer
+  | { readonly kind: 'lacks'; readonly missing: readonly Dot[] }
+  | { readonly kind: 'gone' | 'none' | 'later' | 'elsewhere' }
+
+/**
+ * The result of a load. `lost`: no holder has these writes, and no member that may have them is out of sight. So too few
+ * members had them when they died. `busy`: no member that can know has answered in time.
+ */
+export type Loaded =
+  | { readonly kind: 'record'; readonly record: RecordSnapshot; readonly from: MemberId }
+  | { readonly kind: 'lost'; readonly writes: readonly Dot[] }
+  | { readonly kind: 'gone' | 'none' | 'busy' }
+
+/** Gets a record from the holders of its partition, and answers such questions of others. */
+export class Loader {
+  readonly large: LargeRecords
+  readonly #clock: Clock
+  readonly #partitions: Partitions
+  readonly #rpc: Pick<RpcChannel, 'request'>
+  readonly #keyOf: (id: string) => RecordKey | undefined
+  readonly #hasExpired: (id: string) => boolean
+
+  constructor(
+    clock: Clock,
+    partitions: Partitions,
+    rpc: Pick<RpcChannel, 'request'>,
+    keyOf: (id: string) => RecordKey | undefined,
+    hasExpired: (id: string) => boolean,
+  ) {
+    this.#hasExpired = hasExpired
+    this.large = new LargeRecords(rpc, partitions.topic.payloadBytesMax)
+    this.#clock = clock
+    this.#partitions = partitions
+    this.#rpc = rpc
+    this.#keyOf = keyOf
+  }
+
+  /** Asks the holders, the primary first, until one knows. */
+  load(partition: number, id: string, seen: readonly Dot[], isPeek: boolean): Promise<Loaded> {
+    const atMs = this.#partitions.topic.clusterTime()
+    const request: LoadRequest = { kind: 'load', partition, id, seen, atMs, ...(isPeek && { isPeek }) }
+    return new Promise(done => {
+      const own = (asked: LoadRequest): LoadAnswer => this.answer(asked)
+      new Load({
+        clock: this.#clock,
+        partitions: this.#partitions,
+        rpc: this.#rpc,
+        large: this.large,
+        request,
+        own,
+        done,
+      }).begin()
+    })
+  }
+
+  /** The answer for another member. It first waits for a write that the client has seen and that is on its way. */
+  answerSoon(request: LoadRequest): LoadAnswer | Promise<LoadAnswer> {
+    const answer = this.answer(request)
+    const copy = this.#partitions.copies.get(request.partition)
+    const missing = copy === undefined || copy.topic.isSilent ? [] : request.seen.filter(dot => !copy.covers([dot]))
+    const isWaiting = answer.kind === 'later' || answer.kind === 'lacks'
+    if (copy === undefined || !isWaiting || missing.length === 0) return this.#fitted(answer)
+    const waits = missing.map(dot => new Promise(done => copy.replica.catchUp(dot, CATCH_UP_MS, done)))
+    return Promise.all(waits).then(() => this.#fitted(this.answer(request)))
+  }
+
+  #fitted(answer: LoadAnswer): LoadAnswer {
+    return answer.kind === 'record' ? (this.large.offer(answer.bytes) ?? answer) : answer
+  }
+
+  answer({ partition, id, key = this.#keyOf(id), seen, atMs, isPeek }: LoadRequest): LoadAnswer {
+    const copy = this.#partitions.copies.get(partition)
+    if (copy === undefined) return { kind: 'elsewhere' }
+    const { rules } = this.#partitions
+    if (copy.topic.isSilent || copy.isRestoring) return { kind: 'later' }
+    // An incomplete copy may lack the end of a record, so it never sends one. Nor does one that is catching up.
+    if (!copy.isComplete) return { kind: key !== undefined && copy.replica.has(key) ? 'later' : 'elsewhere' }
+    if (!copy.freshness.fresh || copy.isBehind) return { kind: 'later' }
+    const isInDoubt = (): boolean => this.#partitions.isInDoubt(partition, seen)
+    const missing = rules.seen ? seen.filter(dot => !copy.covers([dot])) : []
+    if (missing.length > 0) return isInDoubt() ? { kind: 'later' } : { kind: 'lacks', missing }
+    const record = key === undefined ? undefined : copy.replica.snapshot(key)
+    if (record !== undefined) {
+      if (isPeek !== true) copy.replica.touch(record.key, this.#partitions.ageMs(atMs))
+      return { kind: 'record', bytes: encodeMessage({ kind: 'record', record }) }
+    }
+    // All owners must agree on an expiry, because one that was cut off does not know of the last use.
+    if (rules.seen && seen.length > 0 && !this.#hasExpired(id)) return { kind: 'gone' }
+    return { kind: isInDoubt() ? 'later' : 'none' }
+  }
+}
+
+/** The record in an answer. Undefined if its bytes do not follow the protocol. */
+function readRecord(bytes: unknown): RecordSnapshot | undefined {
+  if (!(bytes instanceof Uint8Array)) return undefined
+  try {
+    const message = decodeMessage(bytes)
+    return message.kind === 'record' ? message.record : undefined
+  } catch (error) {
+    if (error instanceof ProtocolError) return undefined
+    throw error
+  }
+}
+
+/** What one load needs. */
+interface LoadParts {
+  readonly clock: Clock
+  readonly partitions: Partitions
+  readonly rpc: Pick<RpcChannel, 'request'>
+  readonly large: LargeRecords
+  readonly request: LoadRequest
+  /** This member's own answer, if it holds the partition. */
+  own(request: LoadRequest): LoadAnswer
+  done(loaded: Loaded): void
+}
+
+class Load {
+  readonly #parts: LoadParts
+  readonly #endMs: number
+  /** Writes that no holder has, when all were last asked. */
+  #lost: readonly Dot[] = []
+  #isOver = false
+
+  constructor(parts: LoadParts) {
+    this.#parts = parts
+    this.#endMs = parts.clock.monotonic() + WITHIN_MS
+  }
+
+  begin(): void {
+    if (this.#isOver) return
+    const { clock, partitions, request, own } = this.#parts
+    if (!partitions.hasHolders) return this.#finish({ kind: 'busy' })
+    if (clock.monotonic() >= this.#endMs) return this.#giveUp()
+    const { partition } = request
+    const holders = partitions.holders(partition)
+    // Holders that do not have the record.
+    const without = new Set<MemberId>()
+    // Those of them whose copies of the partition are complete.
+    const sure = new Set<MemberId>()
+    /** For each whole copy, the writes that it lacks. */
+    const missing = new Map<MemberId, readonly Dot[]>()
+    const isHolder = partitions.copies.has(partition)
+    const heard = (id: MemberId, answer: LoadAnswer | undefined): void => {
+      this.#heard(answer, id, without, sure)
+      if (answer?.kind === 'lacks' && areDots(answer.missing)) missing.set(id, answer.missing)
+      // A member that is still copying the partition does not have the record either.
+      const haveAllAnswered = missing.size + without.size === holders.length + (isHolder ? 1 : 0)
+      if (haveAllAnswered && missing.size >= partitions.copiesMax) {
+        this.#lost = inAll([...missing.values()])
+        if (this.#areWritesLost() && !this.#lost.some(dot => this.#mayBeSent(dot))) this.#giveUp()
+      }
+      const isKnown = without.size === holders.length + (isHolder ? 1 : 0) && sure.size >= partitions.copiesMax
+      if (isKnown && !partitions.isInDoubt(partition)) this.#finish({ kind: 'none' })
+    }
+    if (isHolder) heard(partitions.local.id, own(request))
+    let next = 0
+    const ask = (): void => {
+      const holder = holders[next++]
+      if (this.#isOver) return
+      if (holder === undefined) {
+        if (next === holders.length + 1) clock.setTimer(AGAIN_MS, () => this.begin())
+        return
+      }
+      const place = next
+      this.#ask(holder.id).then(
+        answer => {
+          heard(holder.id, answer)
+          if (next === place) ask()
+        },
+        // This member has left the group.
+        () => this.#finish({ kind: 'busy' }),
+      )
+      clock.setTimer(HEDGE_MS, () => {
+        if (next === place) ask()
+      })
+    }
+    ask()
+  }
+
+  async #ask(owner: MemberId): Promise<LoadAnswer | undefined> {
+    const { clock, rpc, large, request } = this.#parts
+    const leftMs = (): number => this.#endMs - clock.monotonic()
+    const { replies } = await rpc.request(request, { to: [owner], timeoutMs: Math.max(1, leftMs()) })
+    const answer = replies[0]?.value as LoadAnswer | undefined
+    if (answer?.kind !== 'large' || this.#isOver) return answer
+    const bytes = await large.fetch(answer, owner, leftMs)
+    return bytes === undefined ? undefined : { kind: 'record', bytes }
+  }
+
+  #heard(answer: LoadAnswer | undefined, id: MemberId, without: Set<MemberId>, sure: Set<MemberId>): void {
+    if (answer?.kind === 'record') {
+      const record = readRecord(answer.bytes)
+      if (record === undefined || this.#isOver) return
+      if (this.#parts.partitions.hasReturned(id)) void this.#crossCheck(record, id)
+      else this.#finish({ kind: 'record', record, from: id })
+    } else if (answer?.kind === 'gone') this.#finish({ kind: 'gone' })
+    else if (answer?.kind === 'none' || answer?.kind === 'elsewhere') {
+      without.add(id)
+      if (answer.kind === 'none') sure.add(id)
+      if (answer.kind === 'none' && !this.#parts.partitions.rules.all) this.#finish({ kind: 'none' })
+    }
+  }
+
+  /** Asks the other owners whether a record has ended: then they have seen its creation, and do not have it. */
+  async #crossCheck(record: RecordSnapshot, from: MemberId): Promise<void> {
+    const { partitions, rpc, own, done } = this.#parts
+    this.#isOver = true
+    const request = { ...this.#parts.request, key: record.key, seen: [creationDot(record.key)] }
+    const to = partitions.holders(request.partition).flatMap(({ id }) => (id === from ? [] : [id]))
+    // It rejects if this member has left the group.
+    const result = await rpc.request(request, { to, timeoutMs: CROSS_CHECK_MS }).catch(() => undefined)
+    const answers = [own(request), ...(result?.replies ?? []).map(({ value }) => value as LoadAnswer | undefined)]
+    if (answers.some(answer => answer?.kind === 'gone')) done({ kind: 'gone' })
+    else done(answers.length > to.length ? { kind: 'record', record, from } : { kind: 'busy' })
+  }
+
+  #giveUp(): void {
+    this.#finish(this.#areWritesLost() ? { kind: 'lost', writes: this.#lost } : { kind: 'busy' })
+  }
+
+  #areWritesLost(): boolean {
+    const { partitions, request } = this.#parts
+    return this.#lost.length > 0 && !partitions.isInDoubt(request.partition, request.seen)
+  }
+
+  /** Whether the process that made a write is still there, so that the write is worth waiting for. */
+  #mayBeSent({ origin }: Dot): boolean {
+    const { local, members } = this.#parts.partitions.topic
+    return [local, ...members].some(({ id }) => isOpeningOf(id, origin))
+  }
+
+  #finish(loaded: Loaded): void {
+    if (this.#isOver) return
+    this.#isOver = true
+    this.#parts.done(loaded)
+  }
+}
+
+/** The writes that are in all of these lists. */
+function inAll([first = [], ...others]: readonly (readonly Dot[])[]): Dot[] {
+  return first.filter(dot => others.every(other => other.some(one => dotText(one) === dotText(dot))))
+}

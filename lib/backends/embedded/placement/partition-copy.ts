@@ -1,0 +1,136 @@
+import type { Timer } from '../../../base/runtime/runtime.js'
+import type { DisappearedReason } from '../../../channel/membership/member-table-types.js'
+import type { Topic, TopicListener } from '../../../channel/topic.js'
+import type { ReplicaOptionsInput } from '../../../replication/model/options.js'
+import type { RecordChange } from '../../../replication/model/record-store.js'
+import type { Dot } from '../../../replication/model/stamp.js'
+import type { RecordKeeper } from '../../../replication/record-keeper.js'
+import type { Freshness } from '../../../replication/repair/stall-fence.js'
+import type { Replica } from '../../../replication/replica.js'
+import { ReplicaScope, type ScopeStats } from '../../../replication/replica-scope.js'
+import type { SharedEnvironment } from '../../../replication/topic-environment.js'
+import { type Fellow, PartitionTopic } from './partition-topic.js'
+import { SyncTargets } from './sync-targets.js'
+
+/** What a copy needs from outside. */
+export interface CopyParts extends SharedEnvironment {
+  /** The topic that all partitions share. */
+  readonly topic: Topic
+  readonly replication: ReplicaOptionsInput
+  readonly keeper: RecordKeeper | undefined
+  /** Whether the keeper has the copy of an earlier process. */
+  readonly isRestored: boolean
+  /** Calls a function in every tick until the result is cancelled. */
+  everyTick(tick: () => void): Timer
+  changed(change: RecordChange): void
+  /** The copy has everything that the partition's other holders have. */
+  completed(): void
+}
+
+/** A partition that this member has open, from its opening to its closing. */
+export class PartitionCopy {
+  readonly openedAtMs: number
+  readonly isRestored: boolean
+  readonly topic: PartitionTopic
+  /** Set while this member asks others whether it may close the copy. */
+  closing: object | undefined
+  readonly #targets: SyncTargets
+  readonly #completed: () => void
+  #isComplete = false
+  readonly #scope: ReplicaScope
+  readonly #keeper: RecordKeeper | undefined
+
+  constructor(parts: CopyParts, partition: number, openedAtMs: number) {
+    const { replication, everyTick } = parts
+    this.openedAtMs = openedAtMs
+    this.isRestored = parts.isRestored
+    this.#keeper = parts.keeper
+    this.topic = new PartitionTopic(parts.topic, partition, openedAtMs)
+    const openTopic = (listener: TopicListener): Topic => this.topic.opened(listener)
+    this.#scope = new ReplicaScope({ ...parts, openTopic, everyTick }, replication, {
+      onChange: change => parts.changed(change),
+      onReady: () => this.tick(),
+    })
+    this.#targets = new SyncTargets(parts.clock, this.replica)
+    this.#completed = () => parts.completed()
+  }
+
+  /** Call several times a second. */
+  tick(): void {
+    if (this.#targets.state !== 'in sync' || this.#isComplete || !this.replica.ready) return
+    this.#isComplete = true
+    this.#completed()
+  }
+
+  /** Call when other members have opened or closed the partition. `why`: the reason why one has it no more. */
+  meet(fellows: readonly Fellow[], why: (fellow: Fellow) => DisappearedReason): void {
+    this.#targets.meet(new Map(fellows.map(fellow => [this.topic.idOf(fellow), fellow.hasRecords === true])))
+    this.topic.meet(fellows, why)
+  }
+
+  stats(): ScopeStats {
+    return this.#scope.stats()
+  }
+
+  get freshness(): Freshness {
+    return this.#scope
+  }
+
+  get replica(): Replica {
+    return this.#scope.replica
+  }
+
+  get isComplete(): boolean {
+    return this.#isComplete
+  }
+
+  /** Whether it is still merging a copy that was cut off from it, or came back from a disk. */
+  get isBehind(): boolean {
+    return this.#targets.state === 'behind'
+  }
+
+  /** Whether it is still coming back from the disk. It may then have records that no other copy has, and ended ones. */
+  get isRestoring(): boolean {
+    return this.isRestored && !this.isComplete
+  }
+
+  /** Whether no record is left, nor the memory of one that has ended. */
+  get isEmpty(): boolean {
+    return this.replica.isEmpty
+  }
+
+  /** Whether it may answer requests and take writes. */
+  get serves(): boolean {
+    return this.isComplete && !this.topic.isSilent
+  }
+
+  /** Begins to ask whether the copy may be closed. Until it is, or `stay` is called, it neither answers nor acknowledges. */
+  ask(isSilent: boolean): object {
+    this.closing = {}
+    this.topic.isSilent = isSilent
+    return this.closing
+  }
+
+  stay(closing: object): void {
+    if (this.closing !== closing) return
+    this.closing = undefined
+    this.topic.isSilent = false
+  }
+
+  /** Whether the copy has all these writes. */
+  covers(dots: readonly Dot[]): boolean {
+    return dots.every(({ origin, seq }) => this.replica.seen(origin, seq))
+  }
+
+  /** Sends and receives nothing more. The records can still be read. */
+  stop(): void {
+    this.#scope.close()
+  }
+
+  /** Also forgets all records. */
+  close(): void {
+    this.stop()
+    this.#keeper?.drop()
+    this.replica.clear()
+  }
+}

@@ -1,0 +1,177 @@
+import { Buffer } from 'node:buffer'
+import type { Member, MemberId } from '../../../channel/membership/member.js'
+import type { DisappearedReason } from '../../../channel/membership/member-table-types.js'
+import type { DeliveryOutcome, SendReceipt, Topic, TopicListener, TopicSendOptions } from '../../../channel/topic.js'
+import { openingId } from './opening-id.js'
+import { RepairThrottle, repeatedKind } from './repair-throttle.js'
+
+/** A member, other than this one, that has the partition open. */
+export interface Fellow {
+  readonly member: Member
+  readonly openedAtMs: number
+  /** Whether its copy is complete, or comes from a disk. */
+  readonly hasRecords?: boolean
+}
+
+/** Kind, partition, the sender's opening, the receiver's opening or 0 for any. */
+const HEAD_BYTES = 15
+/** The kind of a message between replicas. Notes begin with other bytes. */
+export const TO_REPLICA = 1
+/** A write by a member that does not hold the partition. */
+export const FROM_GUEST = 2
+
+/** Whether a message is a note, and not for the replica of a partition. */
+export function isNote(payload: Uint8Array): boolean {
+  return payload[0] !== TO_REPLICA && payload[0] !== FROM_GUEST
+}
+
+/** Where a message for a replica comes from and goes to. */
+export interface Head {
+  readonly partition: number
+  readonly fromMs: number
+  readonly toMs: number
+}
+
+/** The head of a message, to be sent before it. */
+export function headOf(kind: number, { partition, fromMs, toMs }: Head): Buffer {
+  const head = Buffer.alloc(HEAD_BYTES)
+  head.writeUInt8(kind, 0)
+  head.writeUInt16BE(partition, 1)
+  head.writeUIntBE(fromMs, 3, 6)
+  head.writeUIntBE(toMs, 9, 6)
+  return head
+}
+
+/** Reads the head of a replica's message. Undefined if it is too short. */
+export function readHead(payload: Uint8Array): Head | undefined {
+  if (payload.length < HEAD_BYTES) return undefined
+  const bytes = Buffer.from(payload.buffer, payload.byteOffset, HEAD_BYTES)
+  return { partition: bytes.readUInt16BE(1), fromMs: bytes.readUIntBE(3, 6), toMs: bytes.readUIntBE(9, 6) }
+}
+
+/** What follows the head. */
+export function bodyOf(payload: Uint8Array): Uint8Array {
+  return payload.subarray(HEAD_BYTES)
+}
+
+/**
+ * The topic of one partition. For its replica only the members exist that have the partition open, each under the id of
+ * its opening. All partitions share one topic of the channel.
+ */
+export class PartitionTopic implements Topic {
+  readonly name: string
+  readonly local: Member
+  readonly payloadBytesMax: number
+  /** While this member asks whether it may close the copy, it acknowledges no write. */
+  isSilent = false
+  readonly #outer: Topic
+  readonly #throttle: RepairThrottle
+  readonly #partition: number
+  readonly #openedAtMs: number
+  #listener: TopicListener | undefined
+  #fellows: readonly Fellow[] = []
+  #members: readonly Member[] = []
+
+  constructor(outer: Topic, partition: number, openedAtMs: number) {
+    this.#outer = outer
+    this.#throttle = new RepairThrottle(outer)
+    this.#partition = partition
+    this.#openedAtMs = openedAtMs
+    this.name = `${outer.name}:${partition}`
+    this.local = this.#known({ member: outer.local, openedAtMs })
+    this.payloadBytesMax = (outer.payloadBytesMax ?? 60_000 + HEAD_BYTES) - HEAD_BYTES
+  }
+
+  get members(): readonly Member[] {
+    return this.#members
+  }
+
+  opened(listener: TopicListener): this {
+    this.#listener = listener
+    return this
+  }
+
+  clusterTime(): number {
+    return this.#outer.clusterTime()
+  }
+
+  /** Tells the replica which other members have the partition open now. `why`: the reason why a member has it no more. */
+  meet(fellows: readonly Fellow[], why: (fellow: Fellow) => DisappearedReason): void {
+    const before = this.#fellows
+    if (sameFellows(before, fellows)) return
+    this.#fellows = fellows
+    this.#members = fellows.map(fellow => this.#known(fellow))
+    for (const fellow of before) {
+      if (!has(fellows, fellow)) this.#listener?.memberDisappeared?.(this.#known(fellow), why(fellow))
+    }
+    for (const fellow of fellows) {
+      if (!has(before, fellow)) this.#listener?.memberAdded?.(this.#known(fellow))
+    }
+  }
+
+  /** A message for this replica. `isWrite`: it would be acknowledged as merged. */
+  receive(body: Uint8Array, from: Member, { fromMs, toMs }: Head, isWrite: boolean): DeliveryOutcome {
+    if (this.#listener === undefined || (toMs !== 0 && toMs !== this.#openedAtMs)) return 'rejected'
+    const fellow = this.#fellows.find(({ member, openedAtMs }) => member.id === from.id && openedAtMs === fromMs)
+    if (fellow === undefined || (isWrite && this.isSilent)) return 'deferred'
+    return this.#listener.receive(body, this.#known(fellow))
+  }
+
+  /** A write by a member that does not hold the partition. */
+  receiveGuest(body: Uint8Array, from: Member): DeliveryOutcome {
+    if (this.#listener === undefined) return 'rejected'
+    return this.isSilent ? 'deferred' : this.#listener.receive(body, from)
+  }
+
+  advertise(): Uint8Array | undefined {
+    return this.#listener?.advertise?.()
+  }
+
+  advertised(bytes: Uint8Array, from: Member, openedAtMs: number): void {
+    const fellow = { member: from, openedAtMs }
+    if (has(this.#fellows, fellow)) this.#listener?.advertised?.(bytes, this.#known(fellow))
+  }
+
+  refill(member: Member, keys: ReadonlySet<string>, lost: boolean): void {
+    for (const fellow of this.#fellows) {
+      if (fellow.member.id === member.id) this.#listener?.refill?.(this.#known(fellow), keys, lost)
+    }
+  }
+
+  send(payload: Uint8Array, options: TopicSendOptions = {}, settled?: (receipt: SendReceipt) => void): void {
+    const { to, rest = [] } = options
+    const targets = to === undefined ? this.#fellows : this.#fellows.filter(fellow => to.includes(this.idOf(fellow)))
+    const only = to !== undefined && targets.length === 1 ? targets[0] : undefined
+    const head = headOf(TO_REPLICA, {
+      partition: this.#partition,
+      fromMs: this.#openedAtMs,
+      toMs: only?.openedAtMs ?? 0,
+    })
+    const ids = targets.map(({ member }) => member.id)
+    const message = Buffer.concat([head, payload, ...rest])
+    const kind = rest.length === 0 ? repeatedKind(payload) : undefined
+    if (kind === undefined) this.#outer.send(message, { ...options, rest: undefined, to: ids }, settled)
+    else for (const id of ids) this.#throttle.send(message, kind, id)
+  }
+
+  close(): void {
+    this.#listener = undefined
+    this.#throttle.close()
+  }
+
+  idOf({ member, openedAtMs }: Fellow): MemberId {
+    return openingId(member.id, this.#partition, openedAtMs)
+  }
+
+  #known(fellow: Fellow): Member {
+    return { ...fellow.member, id: this.idOf(fellow) }
+  }
+}
+
+function has(fellows: readonly Fellow[], { member, openedAtMs }: Fellow): boolean {
+  return fellows.some(other => other.member.id === member.id && other.openedAtMs === openedAtMs)
+}
+
+function sameFellows(a: readonly Fellow[], b: readonly Fellow[]): boolean {
+  return a.length === b.length && a.every(fellow => has(b, fellow))
+}

@@ -1,0 +1,438 @@
+import { LRUCache } from 'lru-cache'
+import { ProtocolError } from '../../../base/errors.js'
+import type { Clock, Random } from '../../../base/runtime/runtime.js'
+import type { MemberId } from '../../../channel/membership/member.js'
+import type { RpcChannel, RpcHandler } from '../../../channel/rpc-channel.js'
+import type { Topic, TopicListener } from '../../../channel/topic.js'
+import type { RecordSnapshot } from '../../../replication/model/delta.js'
+import { HybridClock } from '../../../replication/model/hybrid-clock.js'
+import type { ReplicaOptionsInput } from '../../../replication/model/options.js'
+import { creationDot, type RecordKey } from '../../../replication/model/record-key.js'
+import type {
+  AttributeWrites,
+  IssuedDelta,
+  RecordChange,
+  RecordStore,
+  RemovalReason,
+  WriteOptions,
+} from '../../../replication/model/record-store.js'
+import { type Dot, dotText, type Stamp } from '../../../replication/model/stamp.js'
+import type { Outbox } from '../../../replication/outbox.js'
+import type { MemberStorage } from '../../../replication/record-keeper.js'
+import type { Replica } from '../../../replication/replica.js'
+import type { LoadOutcome } from '../../../sessions/contract/absent-ids.js'
+import type { Ownership } from '../../../sessions/contract/topology.js'
+import type { StartKnowledge } from './doubts.js'
+import { GuestCopies } from './guest-copies.js'
+import { GuestUses, isUseReport } from './guest-uses.js'
+import { KeptPartitions } from './kept-partitions.js'
+import { isSliceRequest } from './large-records.js'
+import { isLoadRequest, Loader } from './loader.js'
+import { idWithin, partitionOf, partitionOfKey } from './opening-id.js'
+import type { PartitionCopy } from './partition-copy.js'
+import { Partitions } from './partitions.js'
+import type { Place, PlacementOptions } from './placement.js'
+import {
+  type LoadCounts,
+  NOTHING,
+  type PartitionedStats,
+  SHARED_BY_COPIES,
+  sumOf,
+  withClosed,
+} from './placement-stats.js'
+import { isPromiseRequest, Promises } from './promises.js'
+import type { Ending } from './recent-endings.js'
+import { ALL_PLACEMENT_RULES, type PlacementRules } from './rules.js'
+
+/** How many lost writes are remembered, so that requests whose clients know of them do not wait again. */
+const LOST_MAX = 10_000
+const REASONS_MAX = 10_000
+
+/** What the store needs from outside. */
+export interface PartitionedStoreParts {
+  readonly clock: Clock
+  readonly random: Random
+  /** The clock that stamps writes, if their stamps are compared with those of other scopes. Default: one of its own. */
+  readonly hybridClock?: HybridClock
+  /** Collects the writes to partitions that this member holds. Default: they are sent at once. */
+  readonly outbox?: Outbox | undefined
+  openTopic(listener: TopicListener): Topic
+  openRpc(handler: RpcHandler): RpcChannel
+  /** Whether this member has looked for others long enough. Default: it has. */
+  mayOpen?(): boolean
+  /** Whether the process of a member that is gone has certainly ended. */
+  hasEnded(id: MemberId): boolean
+  /** Default: the member started with nothing awaited. */
+  readonly start?: StartKnowledge
+  readonly place: Place
+  readonly options: PlacementOptions
+  /** For tests: which rules are on. */
+  readonly rules?: Partial<PlacementRules>
+  readonly replication: ReplicaOptionsInput
+  /** Keeps the partitions for longer than the process lives. */
+  readonly storage?: MemberStorage | undefined
+  /** How many records of other members are kept here. */
+  readonly guestsMax: number
+  /** The text that decides in which partition a new record lies, such as the id of a session. */
+  textOf(writes: AttributeWrites): string
+  /** The record with such a text, if it is here. */
+  keyOf(text: string): RecordKey | undefined
+  changed(change: RecordChange): void
+}
+
+/**
+ * Records of which each member holds only a part: whole partitions, and single records that its requests use. For its
+ * user it looks like any other store, but a record must be loaded before it is used.
+ */
+export class PartitionedStore implements RecordStore {
+  readonly partitions: Partitions
+  readonly #parts: PartitionedStoreParts
+  readonly #guests: GuestCopies
+  readonly #uses: GuestUses
+  readonly #loader: Loader
+  readonly #promises: Promises
+  readonly #rpc: RpcChannel
+  readonly #loads: LoadCounts = { here: 0, gone: 0, none: 0, busy: 0 }
+  /** Writes that some clients have seen, and that died with all members that had them. */
+  readonly #lost = new LRUCache<string, true>({ max: LOST_MAX })
+  /** Why the last records ended here, by their texts. A logout is final. But another owner may know of a use after an expiry. */
+  readonly #reasons = new LRUCache<string, RemovalReason>({ max: REASONS_MAX })
+  #closedStats = NOTHING
+
+  constructor(parts: PartitionedStoreParts) {
+    const { clock, random, hybridClock = new HybridClock(), place, options, replication } = parts
+    this.#parts = parts
+    this.#rpc = parts.openRpc(request => this.#answer(request))
+    this.partitions = new Partitions({
+      clock,
+      random,
+      hybridClock,
+      outbox: parts.outbox,
+      place,
+      options,
+      rules: { ...ALL_PLACEMENT_RULES, ...parts.rules },
+      replication,
+      kept: new KeptPartitions(parts.storage),
+      start: parts.start,
+      openTopic: listener => parts.openTopic(listener),
+      mayOpen: () => parts.mayOpen?.() ?? true,
+      hasEnded: id => parts.hasEnded(id),
+      changed: change => this.#copyChanged(change),
+      completed: partition => this.#evictCached(partition),
+      closes: (partition, copy) => {
+        this.#closedStats = withClosed(this.#closedStats, copy.stats())
+        this.#keepWatched(partition, copy)
+      },
+      surplus: partition => this.#promises.ask(partition),
+      ticked: () => {
+        this.#guests.tick()
+        this.#uses.tick()
+      },
+    })
+    this.#promises = new Promises(this.partitions, this.#rpc, parts.outbox)
+    this.#guests = new GuestCopies({
+      clock,
+      random,
+      hybridClock,
+      partitions: this.partitions,
+      replication,
+      recordsMax: parts.guestsMax,
+      isWatched: key => this.#uses.watched.has(key),
+      changed: change => this.#guestChanged(change),
+    })
+    this.#uses = new GuestUses({
+      partitions: this.partitions,
+      rpc: this.#rpc,
+      ended: (key, ending) => this.#ended(key, ending),
+      released: key => this.#guests.release(key),
+    })
+    this.#loader = new Loader(
+      clock,
+      this.partitions,
+      this.#rpc,
+      text => parts.keyOf(text),
+      text => this.#hasExpired(text),
+    )
+  }
+
+  /** Whether this member has all partitions that it should hold. */
+  get ready(): boolean {
+    const { introductions, copies } = this.partitions
+    return (
+      introductions.isComplete && this.partitions.held.every(partition => copies.get(partition)?.isComplete === true)
+    )
+  }
+
+  /** How many records of partitions that others hold are kept here. */
+  get cached(): number {
+    return this.#guests.size
+  }
+
+  get size(): number {
+    let size = this.#guests.size
+    for (const { replica } of this.partitions.copies.values()) size += replica.size
+    return size
+  }
+
+  /**
+   * Brings a record here. `all`: writes that the client knows of. Undefined if there is nothing to wait for, because
+   * this member holds the partition and has these writes. `isPeek`: it does not count as an access.
+   */
+  load(text: string, all: readonly Dot[], isPeek = false): Promise<LoadOutcome> | undefined {
+    const seen = this.#lost.size === 0 ? all : all.filter(dot => !this.#lost.has(dotText(dot)))
+    const partition = this.partitionOf(text)
+    const copy = this.partitions.copies.get(partition)
+    const isHere = copy?.serves === true && !copy.isBehind && copy.covers(seen)
+    if (!isHere) return this.#load(partition, text, seen, isPeek)
+    const key = this.#parts.keyOf(text)
+    if (key !== undefined && copy.replica.has(key)) return undefined
+    // A member with all partitions believes its own copy, as it does without any.
+    const isBelieved = this.#parts.place.holdsAll === true && this.#parts.start?.isInDoubt() !== true
+    if ((seen.length === 0 || this.#hasExpired(text)) && !isBelieved) return this.#load(partition, text, seen, isPeek)
+    // It has ended, because this copy has everything that the client has seen.
+    if (key !== undefined) this.#guests.forget(partition, key)
+    return undefined
+  }
+
+  /**
+   * Changes a random id so that this member leads its partition, and requests find the new record here. If the record exists
+   * already, its new id stays in its partition.
+   */
+  placedId(id: string, existing?: RecordKey): string {
+    const wanted = existing === undefined ? this.partitions.led : new Set([partitionOfKey(existing)])
+    return idWithin(id, wanted, this.partitions.options.partitions)
+  }
+
+  partitionOf(text: string): number {
+    return partitionOf(text, this.partitions.options.partitions)
+  }
+
+  /** Undefined: this member does not hold the record, or has it only because a request uses it. */
+  ownership(key: RecordKey): Ownership | undefined {
+    const partition = partitionOfKey(key)
+    const copy = this.partitions.copies.get(partition)
+    if (copy?.replica.has(key) !== true) return undefined
+    return { isPrimary: this.partitions.first(partition) === this.partitions.local.id, isInSync: copy.serves }
+  }
+
+  has(key: RecordKey): boolean {
+    return this.#home(key)?.has(key) === true
+  }
+
+  attribute(key: RecordKey, name: string): Uint8Array | undefined {
+    return this.#home(key)?.attribute(key, name)
+  }
+
+  attributes(key: RecordKey): ReadonlyMap<string, Uint8Array> | undefined {
+    return this.#home(key)?.attributes(key)
+  }
+
+  stamp(key: RecordKey, name: string): Stamp | undefined {
+    return this.#home(key)?.stamp(key, name)
+  }
+
+  idleMs(key: RecordKey): number | undefined {
+    return this.#home(key)?.idleMs(key)
+  }
+
+  /** Whether a record may be shown: it was loaded, or is in a complete copy. An incomplete one may lack its end. */
+  shows(key: RecordKey): boolean {
+    const partition = partitionOfKey(key)
+    const copy = this.partitions.copies.get(partition)
+    return (copy?.isComplete === true && copy.replica.has(key)) || this.#guests.replica(partition).has(key)
+  }
+
+  isOld(key: RecordKey): boolean {
+    return this.#guests.isOld(key)
+  }
+
+  touch(key: RecordKey): void {
+    const home = this.#home(key)
+    home?.touch(key)
+    if (home !== this.partitions.copies.get(partitionOfKey(key))?.replica) this.#uses.use(key)
+  }
+
+  /**
+   * From now on, this member learns within about a second if the record ends, until then keeps it, and reports the end as a
+   * change. For a record in a copy of this member that is so anyway. Above 10,000 records, the first ones are given up.
+   */
+  watch(key: RecordKey): void {
+    this.#uses.watch(key)
+  }
+
+  *keys(): IterableIterator<RecordKey> {
+    for (const { replica } of this.partitions.copies.values()) yield* replica.keys()
+    for (const key of this.#guests.keys()) if (!this.#isInCopy(key)) yield key
+  }
+
+  create(writes: AttributeWrites, send?: WriteOptions): IssuedDelta {
+    const partition = this.partitionOf(this.#parts.textOf(writes))
+    const copy = this.partitions.copies.get(partition)
+    const replica = copy?.serves === true ? copy.replica : this.#guests.replica(partition)
+    return replica.create(writes, send)
+  }
+
+  write(key: RecordKey, writes: AttributeWrites, send?: WriteOptions): IssuedDelta | undefined {
+    return this.#writer(key)?.write(key, writes, send)
+  }
+
+  invalidate(key: RecordKey, send?: WriteOptions, last?: AttributeWrites): IssuedDelta | undefined {
+    return this.#writer(key)?.invalidate(key, send, last)
+  }
+
+  stats(): PartitionedStats {
+    const copies = [...this.partitions.copies.values()]
+    return {
+      held: copies.length,
+      led: this.partitions.led.size,
+      complete: copies.filter(({ isComplete }) => isComplete).length,
+      records: copies.reduce((sum, { replica }) => sum + replica.size, 0),
+      guestRecords: this.#guests.size,
+      watched: this.#uses.watched.size,
+      loads: { ...this.#loads },
+      guestWritesFailed: this.#guests.failedWrites,
+      replication: sumOf([this.#closedStats, ...copies.map(copy => copy.stats())], SHARED_BY_COPIES),
+    }
+  }
+
+  /** Call when a fully replicated record was invalidated. If no holder responds, a load of it then says "gone", not "busy". */
+  invalidated(text: string): void {
+    this.#reasons.set(text, 'invalidated')
+  }
+
+  /** Call after a pause of the process. */
+  paused(): void {
+    this.#guests.paused()
+  }
+
+  /** Whether all writes of this member have reached another one, or were given up. Call it until they have. */
+  flush(): boolean {
+    const flushed = Array.from(this.partitions.copies.values(), ({ replica }) => replica.handOver.flush())
+    return this.#guests.pendingWrites === 0 && !flushed.includes(false)
+  }
+
+  /** Writes to records of other members that no owner has acknowledged: those that are pending, and all that were lost. */
+  get unacknowledged(): { readonly pending: number; readonly lost: number } {
+    return { pending: this.#guests.pendingWrites, lost: this.#guests.lostWrites }
+  }
+
+  close(): void {
+    this.partitions.close()
+    this.#guests.close()
+    this.#rpc.close()
+  }
+
+  async #load(partition: number, text: string, seen: readonly Dot[], isPeek: boolean): Promise<LoadOutcome> {
+    const loaded = await this.#loader.load(partition, text, seen, isPeek)
+    if (loaded.kind === 'lost') {
+      const lost = loaded.writes.map(dotText)
+      const rest = seen.filter(dot => !lost.includes(dotText(dot)))
+      const outcome = await this.load(text, rest, isPeek)
+      if (outcome === 'busy') return outcome
+      for (const name of lost) this.#lost.set(name, true)
+      if (outcome === 'gone' || outcome === 'none') return outcome
+      const found = this.#parts.keyOf(text)
+      return found !== undefined && this.has(found) ? 'old' : 'gone'
+    }
+    const key = this.#parts.keyOf(text)
+    if (loaded.kind === 'busy' && key === undefined && this.#reasons.get(text) === 'invalidated') return 'gone'
+    if (loaded.kind === 'record') this.#keep(partition, loaded.record, loaded.from)
+    else if (loaded.kind !== 'busy' && key !== undefined) this.#guests.forget(partition, key)
+    const outcome: keyof LoadCounts = loaded.kind === 'record' ? 'here' : loaded.kind
+    this.#loads[outcome]++
+    return outcome
+  }
+
+  /** A copy that only lacked the client's last write gets it with the record. */
+  #keep(partition: number, record: RecordSnapshot, from: MemberId): void {
+    const copy = this.partitions.copies.get(partition)
+    if (copy?.replica.has(record.key) === true) copy.replica.receive({ kind: 'record', record }, from)
+    if (copy?.serves !== true || !copy.replica.has(record.key)) this.#guests.keep(partition, record, from)
+  }
+
+  /** Answers a question of another member. If it throws, that member gets the error. */
+  #answer(request: unknown): unknown {
+    if (isLoadRequest(request)) return this.#loader.answerSoon(request)
+    if (isSliceRequest(request)) return this.#loader.large.slice(request)
+    if (isUseReport(request)) return this.#uses.answer(request)
+    if (isPromiseRequest(request)) return this.#promises.gives(request)
+    throw new ProtocolError('An unknown question about a partition')
+  }
+
+  /** Where a record is read: in the copy of its partition if that is whole, else among the loaded ones. */
+  #home(key: RecordKey): Replica | undefined {
+    const partition = partitionOfKey(key)
+    const copy = this.partitions.copies.get(partition)
+    if (copy?.serves === true && copy.replica.has(key)) return copy.replica
+    const guest = this.#guests.replica(partition)
+    return guest.has(key) ? guest : copy?.replica
+  }
+
+  /** Where a record is written. A copy that does not serve must not count as one that has the write. */
+  #writer(key: RecordKey): Replica | undefined {
+    const partition = partitionOfKey(key)
+    const copy = this.partitions.copies.get(partition)
+    const isWhole = copy?.replica.has(key) === true || !this.partitions.rules.guest
+    if (copy?.serves === true && isWhole) return copy.replica
+    const guest = this.#guests.replica(partition)
+    const record = guest.has(key) ? undefined : copy?.replica.snapshot(key)
+    if (record !== undefined) this.#guests.keep(partition, record, this.partitions.local.id)
+    return guest
+  }
+
+  #hasExpired(text: string): boolean {
+    return this.#reasons.get(text) === 'expired'
+  }
+
+  #isInCopy(key: RecordKey): boolean {
+    return this.partitions.copies.get(partitionOfKey(key))?.replica.has(key) === true
+  }
+
+  /** A complete copy replaces the cached records. One that is so new that the copy lacks it stays, or it would look ended. */
+  #evictCached(partition: number): void {
+    const copy = this.partitions.copies.get(partition)
+    this.#guests.drop(partition, key => copy?.covers([creationDot(key)]) === false && !copy.replica.has(key))
+  }
+
+  /** Watched records stay here when their partition is closed. */
+  #keepWatched(partition: number, { replica }: PartitionCopy): void {
+    for (const key of this.#uses.watched) {
+      const record = partitionOfKey(key) === partition ? replica.snapshot(key) : undefined
+      if (record !== undefined) this.#guests.keep(partition, record, this.partitions.local.id)
+    }
+  }
+
+  /** A holder says that a record has ended. */
+  #ended(key: RecordKey, ending: Ending): void {
+    if (this.#guests.end(key, ending)) return
+    // Its copy here was lost after a failed write.
+    if (this.#uses.watched.has(key)) {
+      this.#tell({ kind: 'removed', key, cause: 'remote', names: [], reason: ending.reason, before: ending.last })
+    }
+  }
+
+  #copyChanged(change: RecordChange): void {
+    // It goes on among the loaded records.
+    if (change.reason === 'moved' && this.has(change.key)) return
+    if (change.kind === 'removed' && change.reason !== 'moved') {
+      this.#uses.note(change)
+      if (change.before !== undefined) this.#reasons.set(this.#parts.textOf(change.before), change.reason)
+    }
+    this.#tell(change)
+  }
+
+  #guestChanged(change: RecordChange): void {
+    const isInCopy = this.#isInCopy(change.key)
+    if (isInCopy && (change.kind !== 'changed' || change.cause === 'remote')) return
+    this.#tell(change)
+  }
+
+  #tell(change: RecordChange): void {
+    if (change.kind === 'removed') {
+      // A watched record that is only not here has not ended. This member goes on asking.
+      if (change.reason === 'moved' && this.#uses.watched.has(change.key)) return
+      this.#uses.over(change.key)
+    }
+    this.#parts.changed(change)
+  }
+}

@@ -1,0 +1,545 @@
+import type { Clock, Random, Timer } from '../../../base/runtime/runtime.js'
+import { untilTick } from '../../../base/runtime/tick.js'
+import type { Member, MemberId } from '../../../channel/membership/member.js'
+import type { DisappearedReason } from '../../../channel/membership/member-table-types.js'
+import type { DeliveryOutcome, SendReceipt, Topic, TopicListener } from '../../../channel/topic.js'
+import { SharedLimits } from '../../../replication/copy/shared-limits.js'
+import { isPart } from '../../../replication/messages/fragments.js'
+import { isDelta } from '../../../replication/messages/message-codec.js'
+import type { HybridClock } from '../../../replication/model/hybrid-clock.js'
+import { type ReplicaOptionsInput, resolveReplicaOptions } from '../../../replication/model/options.js'
+import type { RecordChange } from '../../../replication/model/record-store.js'
+import type { Dot } from '../../../replication/model/stamp.js'
+import type { Outbox } from '../../../replication/outbox.js'
+import { AnnouncementGossip } from './announcement-gossip.js'
+import { type Announcement, Announcements, type OpenPartition } from './announcements.js'
+import { Doubts, type StartKnowledge } from './doubts.js'
+import { HashNotes } from './hash-notes.js'
+import { HolderPlan } from './holder-plan.js'
+import { Introductions } from './introductions.js'
+import type { KeptPartitions } from './kept-partitions.js'
+import { decodeNote, encodeNote, type Note } from './notes.js'
+import { isOpeningOf, OpeningTimes } from './opening-id.js'
+import { PartitionCopy } from './partition-copy.js'
+import { bodyOf, type Fellow, FROM_GUEST, isNote, readHead } from './partition-topic.js'
+import type { Place, PlacementOptions } from './placement.js'
+import type { PlacementRules } from './rules.js'
+
+/** The view must be steady for this long before a member opens partitions, and before it closes them. */
+const OPEN_AFTER_MS = 500
+const SETTLE_MS = 3_000
+/** After a tick, the next one waits at least this many times as long as it took. */
+const REST_PER_TICK = 8
+/** One random member is asked this often what it knows of others. */
+const COMPARE_MS = 1_000
+/** In a large group, the news that a copy is complete waits at most this long for more. */
+const COLLECT_MS = 2_000
+/** A process that ended less than this ago may be restarting. */
+const BACK_MS = 30_000
+/** The copies of a member that was out of sight may lack logouts for this long after its return. */
+const RETURNED_MS = 10_000
+
+/** What the partitions need from outside. */
+export interface PartitionsParts {
+  readonly clock: Clock
+  readonly random: Random
+  readonly hybridClock: HybridClock
+  readonly outbox: Outbox | undefined
+  openTopic(listener: TopicListener): Topic
+  readonly place: Place
+  readonly options: PlacementOptions
+  readonly rules: PlacementRules
+  readonly replication: ReplicaOptionsInput
+  readonly kept: KeptPartitions
+  readonly start: StartKnowledge | undefined
+  /** Whether this member has looked for others long enough, so that it opens only what it should hold. */
+  mayOpen(): boolean
+  /** Whether the process of a member that is gone has certainly ended, so that its copies are gone, too. */
+  hasEnded(id: MemberId): boolean
+  changed(change: RecordChange): void
+  /** This member has a whole copy of a partition now. */
+  completed(partition: number): void
+  /** This member is about to close its copy of a partition. */
+  closes(partition: number, copy: PartitionCopy): void
+  /** Called several times a second. */
+  ticked(): void
+  /** Other members should hold this partition, so this one should close it. Called in every tick until it is closed. */
+  surplus(partition: number): void
+}
+
+/**
+ * Opens and closes copies of partitions on this member, so that each partition has a primary and its backups. Members
+ * announce which partitions they hold, and this class remembers the announcements.
+ */
+export class Partitions implements TopicListener {
+  readonly borrows = true
+  readonly copies: Map<number, PartitionCopy> = new Map()
+  readonly topic: Topic
+  readonly introductions: Introductions
+  readonly openingTimes: OpeningTimes = new OpeningTimes()
+  isClosed = false
+  readonly #parts: PartitionsParts
+  /** All copies share the limits and the timer. */
+  readonly #limits: SharedLimits
+  readonly #ticks = new Set<() => void>()
+  readonly #tickMs: number
+  readonly #restMaxMs: number
+  /** The numbers of all partitions. */
+  readonly #all: readonly number[]
+  readonly #announcements: Announcements
+  readonly #gossip: AnnouncementGossip
+  readonly #doubts: Doubts
+  /** When present members came back into sight. */
+  readonly #returnedAtMs = new Map<MemberId, number>()
+  #hasOpened = false
+  #viewSinceMs: number
+  #version = 0
+  #isLeaving = false
+  #isStopping = false
+  #isServing = false
+  #weight: number
+  #isUsing: boolean
+  readonly #plan: HolderPlan
+  readonly #hashNotes: HashNotes
+  #hasNews = true
+  /** Since when a copy is complete that is not announced as such. */
+  #completedAtMs: number | undefined
+  #compareAtMs = 0
+  #timer: Timer | undefined
+
+  constructor(parts: PartitionsParts) {
+    const options = resolveReplicaOptions(parts.replication)
+    this.#parts = parts
+    this.#weight = parts.place.weight
+    this.#isUsing = parts.place.holdsAll !== true
+    this.#limits = new SharedLimits(options)
+    this.#tickMs = options.tickMs
+    this.#restMaxMs = options.stallFenceMs / 2
+    this.topic = parts.openTopic(this)
+    this.#all = Array.from({ length: parts.options.partitions }, (_, partition) => partition)
+    this.#announcements = new Announcements(this.local.id)
+    for (const { id } of this.topic.members) this.#announcements.meet(id)
+    this.introductions = new Introductions(this.topic, this.#announcements, parts.options)
+    this.#gossip = new AnnouncementGossip({
+      ...parts,
+      topic: this.topic,
+      announcements: this.#announcements,
+      introductions: this.introductions,
+      send: (note, to, settled) => this.#send(note, to, settled),
+    })
+    this.#doubts = new Doubts({
+      clock: parts.clock,
+      announcements: this.#announcements,
+      introductions: this.introductions,
+      start: parts.start,
+      changed: () => this.#changed(),
+    })
+    this.#plan = new HolderPlan(parts.options, this.local.id, () => this.introductions.present)
+    this.#hashNotes = new HashNotes({
+      copies: this.copies,
+      openAt: partition =>
+        this.topic.members.map(({ id }) => id).filter(id => this.opened(id, partition) !== undefined),
+      send: (note, to) => this.#send(note, to),
+    })
+    this.#viewSinceMs = parts.clock.monotonic()
+    this.#announce()
+    this.#schedule()
+  }
+
+  /** How long ago something was, if `atMs` is when it was, in the group's time. A message can be late by any time. */
+  ageMs(atMs: number): number {
+    return Math.max(0, this.topic.clusterTime() - atMs)
+  }
+
+  get nowMs(): number {
+    return this.#parts.clock.monotonic()
+  }
+
+  get local(): Member {
+    return this.topic.local
+  }
+
+  get options(): PlacementOptions {
+    return this.#parts.options
+  }
+
+  get rules(): PlacementRules {
+    return this.#parts.rules
+  }
+
+  /** Whether an awaited member or disk may have records of a partition that no present owner has. `seen`: the client's writes. */
+  isInDoubt(partition: number, seen: readonly Dot[] = []): boolean {
+    return this.rules.doubt && this.#doubts.has(partition, seen)
+  }
+
+  /** Whether a member was out of sight until lately, so that its copies may be behind. */
+  hasReturned(id: MemberId): boolean {
+    return this.nowMs - (this.#returnedAtMs.get(id) ?? -Infinity) < RETURNED_MS
+  }
+
+  /** Whether a member is known to own nothing. */
+  isClient(id: MemberId): boolean {
+    const announcement = this.#announcements.get(id)
+    return announcement?.place.weight === 0 && announcement.open.size === 0
+  }
+
+  /** The weight that a member has announced last. */
+  weightOf(id: MemberId): number | undefined {
+    return this.#announcements.get(id)?.place.weight
+  }
+
+  /** Whether a member has announced that it leaves. */
+  isLeaving(id: MemberId): boolean {
+    return this.#announcements.get(id)?.isLeaving === true
+  }
+
+  /** Whether a member may hold sessions, also one that has just gone and may return. */
+  get hasHolders(): boolean {
+    return this.copiesMax > 0 || this.#ownersAway() > 0
+  }
+
+  /** How many copies of a partition there can be now. Members that leave take no new ones, but keep the last. */
+  get copiesMax(): number {
+    const owners = this.introductions.present.filter(({ place }) => place.weight > 0)
+    const staying = owners.filter(({ isLeaving }) => !isLeaving).length
+    return Math.min(1 + this.options.backupCopies, owners.length, Math.max(1, staying))
+  }
+
+  /** How many partitions have fewer whole copies than they should, as far as this member knows. */
+  get incomplete(): number {
+    const wanted = Math.max(1, this.copiesMax)
+    const copies = new Uint16Array(this.options.partitions)
+    for (const { open } of this.introductions.present)
+      open.forEach(({ isComplete }, partition) => void (isComplete && copies[partition]!++))
+    return copies.filter(count => count < wanted).length
+  }
+
+  /** Who should hold a partition, the primary first. */
+  wanted(partition: number): readonly MemberId[] {
+    return this.#plan.holders(partition)
+  }
+
+  /** The partitions of which this member should be the primary. */
+  get led(): ReadonlySet<number> {
+    return this.#plan.led
+  }
+
+  /** The partitions that this member should hold, in ascending order. */
+  get held(): readonly number[] {
+    return this.#plan.held
+  }
+
+  /** Changes this member's share of the partitions. */
+  weigh(weight: number): void {
+    this.#weight = weight
+    this.#changed()
+  }
+
+  /** Tells the others that this member answers requests of clients. */
+  serve(): void {
+    this.#hasNews ||= !this.#isServing
+    this.#isServing = true
+  }
+
+  /** The member to which clients of a partition should go: its primary, if that has all of it and answers clients. */
+  served(partition: number): Member | undefined {
+    const [primary = ''] = this.wanted(partition)
+    const isHere = primary === this.local.id
+    const isWhole = isHere ? this.copies.get(partition)?.serves : this.opened(primary, partition)?.isComplete
+    if (isWhole !== true || this.#announcements.get(primary)?.isServing !== true) return undefined
+    return isHere ? this.local : this.topic.members.find(({ id }) => id === primary)
+  }
+
+  /** Other members that have the partition open: first those with a whole copy, the primary before the backups. */
+  holders(partition: number): Member[] {
+    const order = this.wanted(partition)
+    const rank = ({ id }: Member): number => {
+      const isComplete = this.opened(id, partition)?.isComplete === true
+      return (isComplete ? 0 : order.length + 1) + (order.includes(id) ? order.indexOf(id) : order.length)
+    }
+    const holders = this.topic.members.filter(({ id }) => this.opened(id, partition) !== undefined)
+    return holders.sort((a, b) => rank(a) - rank(b))
+  }
+
+  opened(id: MemberId, partition: number): OpenPartition | undefined {
+    return this.#announcements.get(id)?.open.get(partition)
+  }
+
+  /** The member that acts for a partition: its primary, or another holder until the primary's copy is whole. */
+  first(partition: number): MemberId | undefined {
+    const isWhole = (id: MemberId): boolean => this.opened(id, partition)?.isComplete === true
+    const others = (): MemberId[] => [this.local, ...this.topic.members].map(({ id }) => id).sort()
+    return this.wanted(partition).find(isWhole) ?? others().find(isWhole)
+  }
+
+  /** How many members have to promise to keep a partition before this one closes it. */
+  promisesNeeded(partition: number): number {
+    if (!this.rules.known || this.#isStopping) return 1
+    const leaving = this.introductions.present.filter(({ isLeaving, place }) => isLeaving && place.weight > 0)
+    return Math.min(1 + this.options.backupCopies, this.wanted(partition).length + leaving.length + this.#ownersAway())
+  }
+
+  /** Gives away each partition that keeps all its copies without this member. Returns whether none is left here. */
+  leave(): boolean {
+    if (!this.#isLeaving) {
+      this.#isLeaving = true
+      this.#announce()
+    }
+    return this.copies.size === 0
+  }
+
+  /** Gives the other partitions away too, to however few members stay. */
+  leaveNow(): void {
+    this.#isStopping = true
+    this.leave()
+  }
+
+  /** Ends a copy whose partition others hold now. */
+  closeCopy(partition: number): void {
+    const copy = this.copies.get(partition)
+    if (copy === undefined) return
+    this.#parts.closes(partition, copy)
+    this.copies.delete(partition)
+    const keys = [...copy.replica.keys()]
+    copy.close()
+    for (const key of keys) this.#parts.changed({ kind: 'removed', key, cause: 'remote', names: [], reason: 'moved' })
+    this.#changed()
+  }
+
+  close(): void {
+    this.isClosed = true
+    this.#timer?.cancel()
+    for (const copy of this.copies.values()) copy.stop()
+    this.topic.close()
+  }
+
+  receive(payload: Uint8Array, from: Member): DeliveryOutcome {
+    if (isNote(payload)) return this.#receiveNote(decodeNote(payload), from)
+    const head = readHead(payload)
+    const copy = head === undefined ? undefined : this.copies.get(head.partition)
+    if (head === undefined || copy === undefined) return 'rejected'
+    const body = bodyOf(payload)
+    if (payload[0] === FROM_GUEST) return copy.topic.receiveGuest(body, from)
+    return copy.topic.receive(body, from, head, isDelta(body) || isPart(body))
+  }
+
+  advertise(): Uint8Array | undefined {
+    return this.#gossip.advertise()
+  }
+
+  advertised(bytes: Uint8Array, from: Member): void {
+    this.#gossip.advertised(bytes, from)
+  }
+
+  needsAll(): boolean {
+    return false
+  }
+
+  memberAdded(member: Member): void {
+    const hadCopies = (this.#announcements.get(member.id)?.open.size ?? 0) > 0
+    if (hadCopies) this.#returnedAtMs.set(member.id, this.nowMs)
+    this.#announcements.meet(member.id)
+    for (const id of this.#announcements.before(member)) this.#writerEnded(id)
+    this.#viewSinceMs = this.nowMs
+    this.#plan.changed()
+    this.#gossip.greet(member.id, !this.#hasOpened)
+    this.#introduce()
+  }
+
+  memberDisappeared(member: Member, reason: DisappearedReason): void {
+    this.#viewSinceMs = this.nowMs
+    this.#plan.changed()
+    this.introductions.disappeared(member.id)
+    const hasEnded = reason !== 'dead' || this.#parts.hasEnded(member.id)
+    if (hasEnded) this.#announcements.end(member.id, this.nowMs)
+    else this.#announcements.lose(member.id, this.nowMs)
+    this.#returnedAtMs.delete(member.id)
+    this.#doubts.memberDisappeared(member.id)
+    this.#introduce()
+    if (hasEnded) this.#writerEnded(member.id)
+  }
+
+  #ownersAway(): number {
+    return this.#announcements.away(this.nowMs, BACK_MS).filter(({ place }) => place.weight > 0).length
+  }
+
+  /** A process has ended. It may have written to partitions that it did not hold. */
+  #writerEnded(id: MemberId): void {
+    for (const { replica } of this.copies.values()) replica.writersEnded(origin => isOpeningOf(id, origin))
+  }
+
+  refill(member: Member, keys: ReadonlySet<string>, lost: boolean): void {
+    for (const copy of this.copies.values()) copy.topic.refill(member, keys, lost)
+  }
+
+  #receiveNote(note: Note | undefined, from: Member): DeliveryOutcome {
+    if (note === undefined) return 'rejected'
+    if (note.kind === 'versions') this.#gossip.respond(new Map(note.versions), from.id)
+    else if (note.kind === 'announcements') {
+      if (note.all.some(({ id }) => id === from.id)) this.introductions.heard(from.id)
+      const others = note.all.filter(({ id }) => id !== this.local.id)
+      const before = others.flatMap(({ id }) => this.#announcements.get(id) ?? [])
+      const news = others.filter(one => this.introductions.agrees(one) && this.#announcements.learn(one, this.nowMs))
+      if (news.length === 0) return 'applied'
+      this.#doubts.update()
+      this.#plan.changed()
+      const both = [...before, ...news]
+      this.#introduce(partition => both.some(({ open }) => open.has(partition)))
+    } else {
+      for (const [partition, openedAtMs, bytes] of note.hashes)
+        this.copies.get(partition)?.topic.advertised(bytes, from, openedAtMs)
+    }
+    return 'applied'
+  }
+
+  #schedule(restMs = 0): void {
+    this.#timer = this.#parts.clock.setTimer(restMs + untilTick(this.nowMs + restMs, this.#tickMs), () => {
+      if (this.isClosed) return
+      const startMs = this.nowMs
+      for (const tick of this.#ticks) tick()
+      this.#tick()
+      // On a busy machine the ticks of all copies would leave no time to read messages. The rest must not look like a stall.
+      const tookMs = this.nowMs - startMs
+      this.#schedule(Math.floor(Math.max(0, Math.min(REST_PER_TICK * tookMs, this.#restMaxMs - tookMs))))
+    })
+  }
+
+  readonly #everyTick = (tick: () => void): Timer => {
+    this.#ticks.add(tick)
+    return { cancel: () => void this.#ticks.delete(tick) }
+  }
+
+  #tick(): void {
+    const now = this.nowMs
+    for (const copy of this.copies.values()) copy.tick()
+    if (now >= this.#compareAtMs) this.#look()
+    const steadyMs = now - this.#viewSinceMs
+    if (steadyMs >= OPEN_AFTER_MS && this.introductions.isComplete && this.#parts.mayOpen()) this.#open()
+    if (steadyMs >= (this.#isLeaving ? OPEN_AFTER_MS : SETTLE_MS) && !this.#hasDiskOfSuccessor()) {
+      for (const partition of this.copies.keys()) {
+        if (!this.wanted(partition).includes(this.local.id)) this.#parts.surplus(partition)
+      }
+    }
+    this.#doubts.update()
+    if (this.#hasNews || this.#areCompletionsDue(now)) this.#announce()
+    const { isOnRing = false, slowdown = 1 } = this.topic
+    this.#hashNotes.tick(now, slowdown)
+    if (now >= this.#compareAtMs) {
+      this.#compareAtMs = now + COMPARE_MS
+      // While a group forms that is large or short of CPU, most of what is missing is on its way.
+      const isForming = !this.#hasOpened && (isOnRing || slowdown > 1) && steadyMs < slowdown * COMPARE_MS
+      if (!isForming) this.#gossip.compare()
+    }
+    this.#parts.ticked()
+  }
+
+  /** Each announcement goes to all members. So in a large group, copies that become complete one after the other share one. */
+  #areCompletionsDue(now: number): boolean {
+    if (this.#completedAtMs === undefined) return false
+    return now - this.#completedAtMs >= COLLECT_MS || [...this.copies.values()].every(copy => copy.isComplete)
+  }
+
+  /** In a reload, the new process gets the disk only when this one stops. Until then the copies here keep it up to date. */
+  #hasDiskOfSuccessor(): boolean {
+    if (!this.#parts.kept.hasDisk || this.#isStopping) return false
+    return this.topic.members.some(({ id, name }) => name === this.local.name && id > this.local.id)
+  }
+
+  #look(): void {
+    const isUsing = this.#parts.place.holdsAll !== true || [...this.copies.values()].some(copy => !copy.isEmpty)
+    this.#hasNews ||= isUsing !== this.#isUsing
+    this.#isUsing = isUsing
+  }
+
+  #open(): void {
+    const isFirstStart = !this.#hasOpened && this.#parts.start?.isInDoubt() !== true
+    if (!this.#hasOpened) {
+      this.#hasOpened = true
+      this.#hasNews ||= this.#parts.kept.hasDisk
+      this.#doubts.started(this.#all.filter(partition => !this.#parts.kept.returns(partition)))
+    }
+    const { clock, random, hybridClock, outbox, kept, replication, changed } = this.#parts
+    for (const partition of kept.hasDisk ? this.#all : this.held) {
+      if (this.copies.has(partition)) continue
+      const isRestored = kept.returns(partition)
+      if (!isRestored && !this.wanted(partition).includes(this.local.id)) continue
+      const openedAtMs = this.rules.ownId ? this.openingTimes.next(partition, this.topic.clusterTime()) : 1
+      const completed = (): void => {
+        this.#parts.completed(partition)
+        if (this.topic.isOnRing === true) this.#completedAtMs ??= this.nowMs
+        else this.#changed()
+      }
+      const keeper = kept.keeper(partition)
+      const shared = { clock, random, hybridClock, outbox, keeper, limits: this.#limits, topic: this.topic }
+      const parts = { ...shared, isRestored, replication, changed, completed, everyTick: this.#everyTick }
+      const copy = new PartitionCopy(parts, partition, openedAtMs)
+      this.copies.set(partition, copy)
+      // The member has already waited for others, so the partitions of a new group need not wait again.
+      if (isFirstStart && !this.#announcements.mayExist(partition)) copy.replica.startEmpty()
+      this.#changed()
+    }
+    if (!this.#hasNews) return
+    // The other holders must know of an opening before its first message arrives.
+    this.#announce()
+    this.#introduce()
+  }
+
+  /** Tells each copy who else has its partition open, if that may have changed. */
+  #introduce(mayDiffer: (partition: number) => boolean = () => true): void {
+    for (const [partition, copy] of this.copies) {
+      if (!mayDiffer(partition)) continue
+      this.#hashNotes.membersChanged(this.nowMs)
+      const fellows = this.topic.members.flatMap((member): Fellow[] => {
+        const open = this.opened(member.id, partition)
+        return open === undefined
+          ? []
+          : [{ member, openedAtMs: open.openedAtMs, hasRecords: open.isComplete || open.isRestored }]
+      })
+      // A present member that has the partition open no more has closed it: its process holds nothing of it.
+      copy.meet(fellows, ({ member: { id } }) =>
+        this.topic.members.some(member => member.id === id) || this.#parts.hasEnded(id) ? 'left' : 'dead',
+      )
+    }
+  }
+
+  /** This member holds something else than before, or will. */
+  #changed(): void {
+    this.#hasNews = true
+    this.#plan.changed()
+  }
+
+  #announce(): void {
+    this.#hasNews = false
+    this.#completedAtMs = undefined
+    const open = new Map(
+      [...this.copies].map(([partition, { openedAtMs, isComplete, isRestored }]) => [
+        partition,
+        { openedAtMs, isComplete, isRestored },
+      ]),
+    )
+    // If the process closes all partitions and opens them again, its new announcements must count.
+    this.#version = Math.max(this.#version + 1, Math.floor(this.nowMs))
+    const { kept, start } = this.#parts
+    const own: Announcement = {
+      id: this.local.id,
+      place: { ...this.#parts.place, weight: this.#weight },
+      options: this.options,
+      version: this.#version,
+      isLeaving: this.#isLeaving,
+      isServing: this.#isServing,
+      isUsing: this.#isUsing,
+      open,
+      disk: kept.hasDisk ? { isOpen: this.#hasOpened, formerName: start?.formerName() } : undefined,
+      orphans: this.#doubts.orphans,
+      awayMs: 0,
+    }
+    this.#announcements.learn(own, this.nowMs)
+    this.#plan.changed()
+    this.#gossip.tell([own])
+  }
+
+  #send(note: Note, to?: readonly MemberId[], settled?: (receipt: SendReceipt) => void): void {
+    if (this.isClosed) return
+    this.topic.send(encodeNote(note), { to, ack: settled === undefined ? 'none' : 'applied' }, settled)
+  }
+}

@@ -1,0 +1,83 @@
+import type { Buffer } from 'node:buffer'
+import { type RulesOf, resolve, text } from '../../base/options.js'
+import { encodeText } from '../../channel/wire/text.js'
+import { encodeValue } from '../../channel/wire/value-codec.js'
+import { type AttributeWrites, MAX_INACTIVE } from '../../replication/model/record-store.js'
+import { RESERVED_PREFIX } from '../../sessions/session/attribute-scope.js'
+import { CREATED, ENDS_AT, PUBLIC_ID } from '../../sessions/session/session.js'
+import type { SessionCodec } from '../../sessions/session/session-codec.js'
+import { MAX_INTERVAL_SECONDS, writeInterval, writeNumber } from '../../sessions/session/session-numbers.js'
+import { COOKIE, cookieFrom, type StoredCookie } from '../../web/http/stores/stored-cookie.js'
+
+/** What a session gets when it is taken over. */
+export interface TakeOver {
+  readonly codec: SessionCodec
+  /** This host's clock, and the group's. */
+  readonly wallMs: number
+  readonly clusterMs: number
+  /** The cluster's options. */
+  readonly maxInactiveInterval: number
+  readonly maxLifetime: number
+}
+
+/** How another library keeps sessions in Redis, as texts. */
+export interface FormerLayout {
+  key(id: string): string
+  /** The session as ours. Undefined if the text is none. */
+  read(id: string, text: Buffer, how: TakeOver): AttributeWrites | undefined
+}
+
+/** Options of {@link connectRedisLayout}. Use those of the `RedisStore`. */
+export interface ConnectRedisOptions {
+  /** Default: `sess:`. */
+  readonly prefix?: string
+}
+
+const RULES: RulesOf<Required<ConnectRedisOptions>> = { prefix: text('sess:', /^.{0,256}$/s, 'a text') }
+
+/**
+ * Reads the sessions that `connect-redis` has written, so that a change to this library logs nobody out. A session is taken over
+ * when a request needs it.
+ *
+ * ```ts
+ * redisHome({ client, reads: connectRedisLayout() })
+ * ```
+ *
+ * @throws {InvalidOptionError} for an unknown name or a value that is not allowed
+ */
+export function connectRedisLayout(options?: ConnectRedisOptions): FormerLayout {
+  const { prefix } = resolve(RULES, options)
+  return { key: id => prefix + id, read }
+}
+
+function read(id: string, bytes: Buffer, how: TakeOver): AttributeWrites | undefined {
+  const data = parsed(bytes)
+  if (data === undefined) return undefined
+  const { codec, wallMs, clusterMs, maxLifetime } = how
+  const { cookie: given, ...attributes } = data
+  const cookie = cookieFrom(given, wallMs, true)
+  const writes = new Map<string, Uint8Array | undefined>([
+    [PUBLIC_ID, encodeText(id)],
+    [CREATED, writeNumber(Math.round(wallMs))],
+    [COOKIE, encodeValue(cookie)],
+    [MAX_INACTIVE, writeInterval(secondsOf(cookie, how.maxInactiveInterval))],
+  ])
+  if (maxLifetime > 0) writes.set(ENDS_AT, writeNumber(Math.ceil(clusterMs) + maxLifetime * 1_000))
+  for (const [name, value] of Object.entries(attributes)) {
+    if (!name.startsWith(RESERVED_PREFIX)) writes.set(name, codec.encode(value))
+  }
+  return writes
+}
+
+function secondsOf({ lifetimeMs }: StoredCookie, fallback: number): number {
+  return lifetimeMs === null ? fallback : Math.min(Math.max(1, Math.ceil(lifetimeMs / 1_000)), MAX_INTERVAL_SECONDS)
+}
+
+function parsed(bytes: Buffer): Readonly<Record<string, unknown>> | undefined {
+  try {
+    const data: unknown = JSON.parse(bytes.toString())
+    return typeof data === 'object' && data !== null ? (data as Record<string, unknown>) : undefined
+  } catch {
+    return undefined
+  }
+}

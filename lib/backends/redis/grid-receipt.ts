@@ -1,0 +1,62 @@
+import { setRunningTimer } from '../../base/runtime/running-timer.js'
+import type { Clock, Timer } from '../../base/runtime/runtime.js'
+import type { SendReceipt } from '../../channel/topic.js'
+import type { WriteOptions } from '../../replication/model/record-store.js'
+
+/** The server itself ends the wait for replicas. Its answer needs a moment. */
+const REPLICAS_MS = 1_000
+
+/** Tells the writer once what became of its write. The grid counts as the first copy, its replicas as further ones. */
+export class GridReceipt {
+  /** How many copies the writer waits for. */
+  readonly wanted: number
+  readonly timeoutMs: number
+  /** Whether the writer was told that its write is kept. Then it must not be given up. */
+  isPromised = false
+  readonly #settled: WriteOptions['settled']
+  readonly #timer: Timer | undefined
+  readonly #failsFast: boolean
+  #isSettled = false
+
+  /** `failsFast`: a write that is not confirmed in time counts as lost. */
+  constructor(
+    clock: Clock,
+    { ack = 'none', copies = 1, timeoutMs = 1_000, settled }: WriteOptions = {},
+    failsFast = false,
+  ) {
+    this.#failsFast = failsFast
+    this.wanted = ack === 'none' ? 0 : copies === 'all' ? 1 : copies
+    this.timeoutMs = timeoutMs
+    this.#settled = settled
+    if (settled === undefined || this.wanted === 0) return
+    this.#timer = setRunningTimer(clock, timeoutMs + (this.wanted > 1 ? REPLICAS_MS : 0), () => this.unconfirmed())
+  }
+
+  /** The write is in the queue. That is enough for a writer that waits for no copy. */
+  queued(): void {
+    if (this.wanted === 0) this.settle('met', 0)
+  }
+
+  /** The grid has not responded. */
+  unconfirmed(): void {
+    this.settle('unknown', 0, this.#failsFast)
+  }
+
+  /** `copies` have the write. `isLost`: nobody has, and nobody will. */
+  settle(outcome: SendReceipt['outcome'], copies: number, isLost = false): void {
+    if (this.#isSettled) return
+    this.#isSettled = true
+    this.isPromised = !isLost
+    this.#timer?.cancel()
+    this.#settled?.({ outcome, wanted: this.wanted, received: copies, applied: copies, faulty: [] }, isLost)
+  }
+
+  /** So many servers have the write. */
+  stored(copies: number): void {
+    this.settle(copies >= this.wanted ? 'met' : 'short', copies)
+  }
+
+  lost(): void {
+    this.settle('short', 0, true)
+  }
+}

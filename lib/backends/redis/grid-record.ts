@@ -1,0 +1,275 @@
+import { Buffer } from 'node:buffer'
+import { decodeText, encodeText } from '../../channel/wire/text.js'
+import type { RecordKey } from '../../replication/model/record-key.js'
+import { type AttributeWrites, MAX_INACTIVE } from '../../replication/model/record-store.js'
+import type { Dot, Stamp } from '../../replication/model/stamp.js'
+import { PRINCIPAL } from '../../sessions/session/principal.js'
+import { PUBLIC_ID } from '../../sessions/session/session.js'
+import { sameBytes } from '../../sessions/session/session-delta.js'
+import { readNumber } from '../../sessions/session/session-numbers.js'
+import type { GridReceipt } from './grid-receipt.js'
+import { nameOf } from './layout.js'
+import type { GridAnswer } from './link/grid-link.js'
+import { isWriteTo, writerOf } from './write-name.js'
+
+/** A write on its way to the grid. */
+export interface GridWrite {
+  readonly seq: number
+  /** Which version this member had seen, and when it wrote; see the script `WRITE`. */
+  readonly origin: string
+  readonly writes: AttributeWrites
+  readonly bytes: number
+  readonly receipt: GridReceipt
+}
+
+/** What is remembered while a command is on its way. */
+export interface Sent {
+  readonly epoch: number
+  readonly marks: number
+  readonly version: string
+}
+
+type Attributes = ReadonlyMap<string, Uint8Array>
+
+const NO_ATTRIBUTES: Attributes = new Map()
+const NO_NAMES: string[] = []
+/** Where an answer of the scripts begins to name fields. */
+const FIELDS_AT = 4
+/** The grid remembers only so many writers of a session. */
+const WRITERS_MAX = 12
+
+/**
+ * This member's copy of one session. It shows the state in the grid, and on top of that the own writes that the grid has not
+ * confirmed yet. If one of them fails, the rest is left as if it had never been made.
+ */
+export class GridRecord {
+  readonly key: RecordKey
+  /** The id under which the grid has it. */
+  storedId: string
+  /** Empty: the grid does not have it yet. */
+  version = ''
+  /** The version whose changes are here. Empty: unknown, so that everything must be read again. */
+  known = ''
+  /** Whether the session is one of another library. The grid may have it already, from another member. */
+  isTakenOver = false
+  /** Writes that wait for the ones before them, or for the grid. */
+  waiting: GridWrite[] = []
+  sending: GridWrite[] = []
+  usedAtMs: number
+  /** When the grid ends the session if nobody uses it. */
+  expiresAtMs: number = Number.POSITIVE_INFINITY
+  /** A use after this must be told to the grid. */
+  renewAtMs: number = Number.POSITIVE_INFINITY
+  /** Until when the list of its principal has it. */
+  listedUntilMs = 0
+  /** The id that was decoded last. */
+  #idBytes: Uint8Array | undefined
+  #id = ''
+  #confirmed: Attributes = NO_ATTRIBUTES
+  #shown: Attributes = NO_ATTRIBUTES
+  readonly #writers = new Map<string, number>()
+  readonly #stamps = new Map<string, Stamp>()
+  /** `GridLink.epoch` when the copy was current. 0: others have changed the session since. */
+  #epoch = 0
+  #marks = 0
+
+  constructor(key: RecordKey, id: string, nowMs: number) {
+    this.key = key
+    this.storedId = id
+    this.usedAtMs = nowMs
+  }
+
+  /** The id that its clients use. */
+  get id(): string {
+    const bytes = this.#shown.get(PUBLIC_ID)
+    if (bytes === undefined) return this.storedId
+    if (bytes !== this.#idBytes) {
+      this.#idBytes = bytes
+      this.#id = decodeText(bytes)
+    }
+    return this.#id
+  }
+
+  /** The attributes, own writes included. This map never changes. */
+  get attributes(): Attributes {
+    return this.#shown
+  }
+
+  /** The principal that the grid has. */
+  get storedPrincipal(): Uint8Array | undefined {
+    return this.#confirmed.get(PRINCIPAL)
+  }
+
+  get isBusy(): boolean {
+    return this.waiting.length + this.sending.length > 0
+  }
+
+  /** How long it may be unused. Undefined: for ever. */
+  get intervalMs(): number | undefined {
+    const seconds = readNumber(this.#shown.get(MAX_INACTIVE))
+    return seconds === undefined || seconds <= 0 ? undefined : seconds * 1_000
+  }
+
+  stamp(name: string): Stamp | undefined {
+    return this.#stamps.get(name)
+  }
+
+  /** Whether nobody else has changed the session, as far as the server of this epoch has told. */
+  isCurrent(epoch: number): boolean {
+    return epoch !== 0 && this.#epoch === epoch
+  }
+
+  /**
+   * Whether the copy may be shown while the grid does not respond: it was current when the outage began, or only this member
+   * has the session. Any other copy may be of a session that has ended.
+   */
+  survivesOutage(nowMs: number): boolean {
+    const endMs = Math.max(this.expiresAtMs, this.usedAtMs + (this.intervalMs ?? 0))
+    return this.version === '' || (this.#epoch !== 0 && nowMs < endMs)
+  }
+
+  /** Call before a command whose answer may make the copy current. */
+  sent(epoch: number): Sent {
+    return { epoch, marks: this.#marks, version: this.version }
+  }
+
+  /** Others have changed the session. `isLost`: the grid itself may have lost changes, so that its versions say nothing. */
+  outdate(isLost = false): void {
+    this.#epoch = 0
+    this.#marks++
+    if (isLost) this.known = ''
+  }
+
+  /** Whether the copy has a write that a client has seen. Writes to other sessions do not count. */
+  covers(dot: Dot): boolean {
+    if (!isWriteTo(dot, this.storedId) && !isWriteTo(dot, this.id)) return true
+    const seq = this.#writers.get(writerOf(dot))
+    return seq === undefined ? this.#writers.size >= WRITERS_MAX : seq >= dot.seq
+  }
+
+  /** Adds a write of this member. */
+  write(write: GridWrite, stamp: Stamp): void {
+    this.waiting.push(write)
+    this.#shown = changed(this.#shown, write.writes)
+    this.#writers.set(writerOf(stamp), write.seq)
+    for (const name of write.writes.keys()) this.#stamps.set(name, stamp)
+  }
+
+  /** Rolls back the writes that were being sent. Returns the names of the attributes that are shown otherwise now. */
+  rollBack(): string[] {
+    this.sending = []
+    return this.#show(this.#confirmed)
+  }
+
+  /**
+   * Takes over an answer of the scripts `READ` or `WRITE`. `isWritten`: it confirms the writes that were being sent. Returns the
+   * names of the attributes that others have changed.
+   */
+  confirm(answer: GridAnswer, sent: Sent, isWritten: boolean, nowMs: number): string[] {
+    const [kind, version, ttl, writers] = answer
+    if (this.version !== sent.version && Number(version) < Number(this.version)) return this.#overtaken(isWritten)
+    const isNext = Number(version) === Number(this.known) + 1 && (this.known !== '' || this.version === '')
+    const isAlone = isWritten && isNext && answer.length === FIELDS_AT
+    if (isAlone && this.waiting.length === 0 && this.id === this.storedId) {
+      // The usual case: nobody else wrote, and the grid has what is shown.
+      this.#confirmed = this.#shown
+      this.sending = []
+      this.#noteVersion(String(version), sent)
+      this.#noteLife(Number(ttl), nowMs)
+      return NO_NAMES
+    }
+    let confirmed = this.#confirmed
+    if (isWritten) {
+      for (const { writes } of this.sending) confirmed = changed(confirmed, writes)
+      this.sending = []
+    }
+    const id = confirmed.get(PUBLIC_ID) ?? encodeText(this.storedId)
+    if (isWritten) this.storedId = decodeText(id)
+    const fields = fieldsOf(answer)
+    if (String(kind) === 'all') confirmed = changed(new Map([[PUBLIC_ID, id]]), fields)
+    else if (fields.size > 0) confirmed = changed(confirmed, fields)
+    this.#noteVersion(String(version), sent)
+    this.#noteWriters(String(writers))
+    const names = this.#show(confirmed)
+    this.#noteLife(Number(ttl), nowMs)
+    return names
+  }
+
+  /** The session goes on under another id, which another member gave it. */
+  rename(id: string): void {
+    this.storedId = id
+    this.#show(changed(this.#confirmed, new Map([[PUBLIC_ID, encodeText(id)]])))
+  }
+
+  /** A later answer came first, over another connection. It has all that this one has, except for a new id. */
+  #overtaken(isWritten: boolean): string[] {
+    if (!isWritten) return NO_NAMES
+    const id = this.sending.findLast(({ writes }) => writes.has(PUBLIC_ID))?.writes.get(PUBLIC_ID)
+    if (id !== undefined) this.rename(decodeText(id))
+    return this.rollBack()
+  }
+
+  #show(confirmed: Attributes): string[] {
+    const before = this.#shown
+    let shown = confirmed
+    for (const { writes } of this.sending) shown = changed(shown, writes)
+    for (const { writes } of this.waiting) shown = changed(shown, writes)
+    this.#confirmed = confirmed
+    this.#shown = shown
+    const names = [...new Set([...before.keys(), ...shown.keys()])]
+    const others = names.filter(name => !sameBytes(before.get(name), shown.get(name)))
+    for (const name of others) this.#stamps.delete(name)
+    return others
+  }
+
+  #noteVersion(version: string, sent: Sent): void {
+    this.version = version
+    this.known = version
+    if (this.#marks === sent.marks) this.#epoch = sent.epoch
+  }
+
+  #noteWriters(text: string): void {
+    for (const one of text.split(' ')) {
+      const [writer = '', seq] = one.split(':')
+      if (writer !== '') this.#writers.set(writer, Math.max(Number(seq), this.#writers.get(writer) ?? 0))
+    }
+  }
+
+  #noteLife(ttlMs: number, nowMs: number): void {
+    const { intervalMs } = this
+    this.expiresAtMs = ttlMs < 0 ? Number.POSITIVE_INFINITY : nowMs + ttlMs
+    if (intervalMs === undefined) {
+      this.renewAtMs = Number.POSITIVE_INFINITY
+      return
+    }
+    // The grid waits a tenth longer than the interval. If less than the interval is left, somebody must have used it since.
+    this.renewAtMs = nowMs + (ttlMs > intervalMs ? ttlMs - intervalMs : intervalMs / 10)
+    // The last renewal is the last use that the grid knows of.
+    this.usedAtMs = Math.max(this.usedAtMs, nowMs - Math.max(0, intervalMs * 1.1 - ttlMs))
+  }
+}
+
+function changed(attributes: Attributes, writes: AttributeWrites): Attributes {
+  const all = new Map(attributes)
+  for (const [name, bytes] of writes) {
+    if (bytes === undefined) all.delete(name)
+    else all.set(name, bytes)
+  }
+  return all
+}
+
+/** The fields of an answer as attributes. Their bytes are copied, because the client's Buffers are parts of larger ones. */
+function fieldsOf(answer: GridAnswer): AttributeWrites {
+  const fields = new Map<string, Uint8Array | undefined>()
+  let length = 0
+  for (let at = FIELDS_AT + 1; at < answer.length; at += 2) length += (answer[at] as Buffer | null)?.length ?? 0
+  const memory = Buffer.allocUnsafeSlow(length)
+  let end = 0
+  for (let at = FIELDS_AT; at < answer.length; at += 2) {
+    const bytes = (answer[at + 1] ?? undefined) as Buffer | undefined
+    const start = end
+    if (bytes !== undefined) end += bytes.copy(memory, start)
+    fields.set(nameOf(answer[at] as Buffer), bytes === undefined ? undefined : memory.subarray(start, end))
+  }
+  return fields
+}

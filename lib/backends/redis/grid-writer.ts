@@ -1,0 +1,366 @@
+import { Buffer } from 'node:buffer'
+import type { Clock, Timer } from '../../base/runtime/runtime.js'
+import { decodeText } from '../../channel/wire/text.js'
+import type { AttributeWrites } from '../../replication/model/record-store.js'
+import { PRINCIPAL } from '../../sessions/session/principal.js'
+import { ENDS_AT, PUBLIC_ID } from '../../sessions/session/session.js'
+import type { CommandPart } from './clients/redis-client.js'
+import type { GridReceipt } from './grid-receipt.js'
+import type { GridRecord, GridWrite } from './grid-record.js'
+import { fieldOf, type GridLayout } from './layout.js'
+import { GridRefusedError, ignoreRefusal, isFinal } from './link/grid-errors.js'
+import type { GridLink } from './link/grid-link.js'
+import type { ScriptCall } from './scripts.js'
+import { END, WRITE } from './scripts.js'
+import type { SessionCache } from './session-cache.js'
+import type { UserLists } from './user-lists.js'
+
+const RETRY_MS = 200
+/** How many sessions are written at the same time when the grid is back. */
+const RESUMED_MAX = 200
+/** The same limit in bytes, so that reads do not wait long behind them. */
+const RESUMED_BYTES = 262_144
+/** What a queued write needs besides its values, in bytes. */
+const OVERHEAD = 200
+
+/** A logout on its way to the grid. */
+interface Ending {
+  /** The id that the grid has, and those that the session got later. */
+  readonly ids: Set<string>
+  readonly why: string
+  readonly receipt: GridReceipt
+  isSending: boolean
+}
+
+/** What a GridWriter needs. */
+export interface GridWriterParts {
+  readonly clock: Clock
+  readonly link: GridLink
+  readonly layout: GridLayout
+  readonly cache: SessionCache
+  readonly users: UserLists
+  /** Names this member in the grid. */
+  readonly writer: string
+  readonly queueBytes: number
+  /** Whether a write fails if the grid does not respond. Otherwise it is repeated. */
+  readonly failsFast: boolean
+  /** Milliseconds on the group's common clock. */
+  clusterMs(): number
+  /** The keys under which another library may have a session. */
+  formerKeys(id: string): readonly string[]
+}
+
+/**
+ * Sends writes to the grid. A session sends one write at a time, and what is written meanwhile goes together with the next one. So
+ * the writes of this member arrive in their order. If the grid does not answer, they are repeated until it does; the script
+ * notices a write that it already has.
+ */
+export class GridWriter {
+  readonly #parts: GridWriterParts
+  readonly #running = new Set<GridRecord>()
+  /** Sessions whose writes must be repeated. */
+  readonly #held = new Set<GridRecord>()
+  /** By each id that the session has or had. */
+  readonly #endings = new Map<string, Ending>()
+  #queuedBytes = 0
+  /** Batches that are written and wait for replicas. */
+  #copying = 0
+  #retry: Timer | undefined
+  #isResuming = false
+  /** After a refusal the other held writes wait for the next retry. */
+  #wasRefused = false
+  #isClosed = false
+
+  constructor(parts: GridWriterParts) {
+    this.#parts = parts
+  }
+
+  /** How many sessions have changes that the grid does not have. */
+  get pending(): number {
+    return this.#running.size + this.#held.size + this.#endings.size + this.#copying
+  }
+
+  /** Whether changes from an outage have not reached the grid yet. */
+  get hasBacklog(): boolean {
+    return this.#held.size > 0 || this.#isResuming
+  }
+
+  /** The sessions that have changes which the grid has not confirmed. */
+  get unsent(): GridRecord[] {
+    return [...this.#running, ...this.#held]
+  }
+
+  /** Whether there is room for a write in the queue. */
+  hasRoom(bytes: number): boolean {
+    return this.#queuedBytes + bytes + OVERHEAD <= this.#parts.queueBytes
+  }
+
+  /** Whether the session was ended here, and the grid does not know it yet. */
+  isEnding(id: string): boolean {
+    return this.#endings.has(id)
+  }
+
+  /** Call when the session has a new write. It is sent at the end of this turn, together with others of the same turn. */
+  send(record: GridRecord, bytes: number): void {
+    const { clock } = this.#parts
+    this.#queuedBytes += bytes + OVERHEAD
+    if (this.#running.has(record) || this.#held.has(record)) return
+    this.#running.add(record)
+    const run = (): void => void this.#pump(record)
+    if (clock.next === undefined) clock.soon(run)
+    else clock.next(run)
+  }
+
+  /** Ends a session in the grid. Its writes that have not been sent are dropped. */
+  end(record: GridRecord, why: string, receipt: GridReceipt): void {
+    this.drop(record)
+    const ids = new Set([record.storedId, record.id])
+    const ending = { ids, why, receipt, isSending: false }
+    for (const id of ids) this.#endings.set(id, ending)
+    void this.#end(ending)
+  }
+
+  /** Call when there is a connection again. */
+  resume(): void {
+    this.#retry?.cancel()
+    this.#retry = undefined
+    if (!this.#isResuming) void this.#resume()
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const record of this.unsent) this.drop(record, true)
+    for (const { receipt } of this.#endings.values()) receipt.lost()
+    this.#retry?.cancel()
+  }
+
+  async #resume(): Promise<void> {
+    this.#isResuming = true
+    await Promise.all([...new Set(this.#endings.values())].map(ending => this.#end(ending)))
+    // Each one once: a server that is still starting refuses all of them.
+    const held = [...this.#held]
+    this.#wasRefused = false
+    while (held.length > 0 && !this.#wasRefused && this.#parts.link.isOpen) {
+      const some = held.splice(0, portionOf(held)).filter(record => this.#held.has(record))
+      for (const record of some) {
+        this.#held.delete(record)
+        this.#running.add(record)
+      }
+      await Promise.all(some.map(record => this.#pump(record)))
+    }
+    this.#isResuming = false
+    this.#retryLater()
+  }
+
+  #retryLater(): void {
+    if (this.#isClosed || this.#isResuming || this.#retry !== undefined || this.#held.size + this.#endings.size === 0)
+      return
+    this.#retry = this.#parts.clock.setTimer(RETRY_MS, () => this.resume())
+  }
+
+  async #pump(record: GridRecord): Promise<void> {
+    while (record.isBusy) {
+      if (record.sending.length === 0) {
+        record.sending = record.waiting
+        record.waiting = []
+      }
+      if (await this.#write(record, record.sending)) continue
+      this.#running.delete(record)
+      if (record.isBusy) this.#held.add(record)
+      return this.#retryLater()
+    }
+    this.#running.delete(record)
+    this.#parts.cache.release(record.key)
+  }
+
+  /** Sends writes. Returns false if they must be repeated. */
+  async #write(record: GridRecord, batch: readonly GridWrite[]): Promise<boolean> {
+    const { clock, link, cache } = this.#parts
+    const [first] = batch
+    const writes: AttributeWrites =
+      batch.length === 1 && first !== undefined ? first.writes : new Map(batch.flatMap(one => [...one.writes]))
+    const wanted = Math.max(...batch.map(({ receipt }) => receipt.wanted))
+    const timeoutMs = Math.max(...batch.map(({ receipt }) => (receipt.wanted > 1 ? receipt.timeoutMs : 0)))
+    const sent = record.sent(wanted > 1 ? 0 : link.epoch)
+    const { storedId, storedPrincipal } = record
+    try {
+      await this.#list(record, writes)
+      const call = this.#call(record, writes, batch)
+      const [answer, copies] = wanted > 1 ? await link.runCopied(call, { wanted, timeoutMs }) : [await link.run(call)]
+      if (record.isTakenOver && sent.version === '') await this.#deleteFormer(storedId).catch(ignoreRefusal)
+      if (record.sending !== batch) return true
+      const [kind, why, to] = answer
+      if (String(kind) === 'ended' && String(why) === 'moved') {
+        // Another member gave it a new id, or this one did and did not get the answer.
+        this.#moved(record, String(to))
+        return true
+      }
+      if (String(kind) === 'ended' || String(kind) === 'none') {
+        // A logout overtakes a write. But the write is lost if the session has vanished, or could not begin.
+        this.drop(record, String(kind) === 'none' || (record.version === '' && !record.isTakenOver))
+        cache.end(record, 'remote', String(kind) === 'none' ? 'expired' : String(why))
+        return true
+      }
+      const before = [record.id, record.storedId]
+      cache.changed(record, record.confirm(answer, sent, true, clock.monotonic()), 'remote', before)
+      this.#forget(batch)
+      if (storedPrincipal !== undefined && storedId !== record.storedId)
+        this.#parts.users.remove(decodeText(storedPrincipal), storedId)
+      if (copies === undefined) for (const { receipt } of batch) receipt.stored(1)
+      else void this.#count(batch, copies)
+    } catch (error) {
+      if (record.sending !== batch) return true
+      this.#wasRefused ||= error instanceof GridRefusedError
+      if (isRepeated(error, [...batch, ...(record.version === '' ? record.waiting : [])], this.#parts.failsFast)) {
+        for (const { receipt } of batch) receipt.unconfirmed()
+        return false
+      }
+      this.#refused(record, batch)
+    }
+    return true
+  }
+
+  /** The next write of the session does not wait for this. */
+  async #count(batch: readonly GridWrite[], counted: Promise<number>): Promise<void> {
+    for (const { receipt } of batch) if (receipt.wanted <= 1) receipt.stored(1)
+    this.#copying++
+    const copies = await counted
+    this.#copying--
+    for (const { receipt } of batch) receipt.stored(copies)
+  }
+
+  /** Otherwise the session would be taken over again after its logout. */
+  async #deleteFormer(id: string): Promise<void> {
+    for (const key of this.#parts.formerKeys(id)) await this.#parts.link.send(['DEL', key])
+  }
+
+  #refused(record: GridRecord, batch: readonly GridWrite[]): void {
+    const { cache } = this.#parts
+    if (record.version === '') {
+      this.drop(record, true)
+      // The other library still has a session that could not be taken over.
+      return record.isTakenOver ? cache.evict(record) : cache.end(record, 'remote', undefined)
+    }
+    const before = [record.id, record.storedId]
+    this.#forget(batch)
+    cache.changed(record, record.rollBack(), 'remote', before)
+    for (const { receipt } of batch) receipt.lost()
+  }
+
+  #moved(record: GridRecord, id: string): void {
+    const before = [record.id, record.storedId]
+    record.rename(id)
+    this.#parts.cache.changed(record, [PUBLIC_ID], 'remote', before)
+  }
+
+  /** The list of the principal's sessions comes first. An entry without a session does no harm, but one must not be missing. */
+  async #list(record: GridRecord, writes: AttributeWrites): Promise<void> {
+    if (writes.has(PRINCIPAL) || writes.has(PUBLIC_ID) || writes.has(ENDS_AT)) record.listedUntilMs = 0
+    await this.#parts.users.list(record)
+  }
+
+  #call(record: GridRecord, writes: AttributeWrites, batch: readonly GridWrite[]): ScriptCall {
+    const { layout, writer, clusterMs } = this.#parts
+    const id = writes.get(PUBLIC_ID)
+    const newId = id === undefined ? undefined : decodeText(id)
+    const isRename = newId !== undefined && newId !== record.storedId
+    const removed: string[] = []
+    const changed: CommandPart[] = []
+    /** Of the removed fields, and of the changed ones. */
+    const origins: [string, string] = ['', '']
+    for (const [name, bytes] of writes) {
+      if (name === PUBLIC_ID) continue
+      origins[bytes === undefined ? 0 : 1] += `${batch.findLast(write => write.writes.has(name))?.origin} `
+      if (bytes === undefined) removed.push(fieldOf(name))
+      else changed.push(fieldOf(name), Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))
+    }
+    const mode = record.version !== '' ? '' : record.isTakenOver ? 'first' : 'new'
+    // From the first version on, the grid knows what has changed, and need not send everything back.
+    const head = [
+      record.version === '' ? '0' : record.known,
+      String(Math.floor(clusterMs())),
+      writer,
+      String(batch.at(-1)?.seq),
+      mode,
+    ]
+    const args = [
+      ...head,
+      String(removed.length),
+      origins.join(''),
+      ...(isRename ? [newId] : []),
+      ...removed,
+      ...changed,
+    ]
+    return layout.call(WRITE, record.storedId, args, isRename ? newId : undefined)
+  }
+
+  async #end(ending: Ending): Promise<void> {
+    if (ending.isSending) return
+    ending.isSending = true
+    const { receipt } = ending
+    try {
+      receipt.stored(await this.#endId(ending, [...ending.ids][0] ?? ''))
+    } catch (error) {
+      if (isRepeated(error, [ending], false)) {
+        ending.isSending = false
+        receipt.unconfirmed()
+        return this.#retryLater()
+      }
+      receipt.lost()
+    }
+    for (const one of ending.ids) if (this.#endings.get(one) === ending) this.#endings.delete(one)
+  }
+
+  /** Follows the session to its new ids. Resolves to the number of servers that have its end. */
+  async #endId(ending: Ending, id: string): Promise<number> {
+    const { link, layout, users } = this.#parts
+    const { receipt, why } = ending
+    const call = layout.call(END, id, [why])
+    await this.#deleteFormer(id)
+    const [[kind, detail, to], copies] =
+      receipt.wanted > 1 ? await link.runCopied(call, receipt) : [await link.run(call), 1]
+    if (String(kind) === 'ended' && String(detail) === 'moved') {
+      ending.ids.add(String(to))
+      this.#endings.set(String(to), ending)
+      return await this.#endId(ending, String(to))
+    }
+    if (String(kind) === 'done' && detail) users.remove(String(detail), id)
+    return await copies
+  }
+
+  /** Call when a session has ended. Nobody needs its writes any more. `isLost`: their writers get an error. */
+  drop(record: GridRecord, isLost = false): void {
+    this.#held.delete(record)
+    const batch = [...record.sending, ...record.waiting]
+    record.sending = []
+    record.waiting = []
+    this.#forget(batch)
+    for (const { receipt } of batch) {
+      if (isLost) receipt.lost()
+      else receipt.stored(receipt.wanted)
+    }
+  }
+
+  #forget(batch: readonly GridWrite[]): void {
+    for (const { bytes } of batch) this.#queuedBytes -= bytes + OVERHEAD
+  }
+}
+
+function isRepeated(
+  error: unknown,
+  changes: readonly { readonly receipt: GridReceipt }[],
+  failsFast: boolean,
+): boolean {
+  const isPromised = changes.some(({ receipt }) => receipt.isPromised)
+  return error instanceof GridRefusedError ? isPromised && !isFinal(error) : isPromised || !failsFast
+}
+
+/** How many of the first sessions are written together. */
+function portionOf(held: readonly GridRecord[]): number {
+  let [count, bytes] = [0, 0]
+  for (const { sending, waiting } of held) {
+    for (const write of [...sending, ...waiting]) bytes += write.bytes
+    if (++count === RESUMED_MAX || bytes >= RESUMED_BYTES) break
+  }
+  return count
+}

@@ -1,0 +1,75 @@
+import { decodeText } from '../../channel/wire/text.js'
+import { RESERVED_PREFIX } from '../../sessions/session/attribute-scope.js'
+import type { CommandPart } from './clients/redis-client.js'
+import type { ScriptCall, SessionScript } from './scripts.js'
+
+/** In place of the NUL character with which the names of reserved attributes begin. Other names that begin so get two. */
+const MARK = '~'
+const TAG_LENGTH = 4
+
+/** The names of keys and hash fields in the grid. `lib/docs/redis.md` describes them for programs in other languages. */
+export class GridLayout {
+  /** All keys of sessions begin with this, and no other keys. */
+  readonly sessions: string
+  /** The principals that have sessions: a sorted set. */
+  readonly principals: string
+  /** Never exists. */
+  readonly probe: string
+  /** The layout of the fallback prefix, if there is one, and this one. */
+  readonly all: readonly GridLayout[]
+  readonly #prefix: string
+  readonly #fallback: GridLayout | undefined
+
+  constructor(prefix: string, fallbackPrefix: string = prefix) {
+    this.#fallback = fallbackPrefix === prefix ? undefined : new GridLayout(fallbackPrefix)
+    this.all = this.#fallback === undefined ? [this] : [this.#fallback, this]
+    this.probe = `${prefix}probe`
+    this.#prefix = prefix
+    this.sessions = `${prefix}{`
+    this.principals = `${prefix}users`
+  }
+
+  /** The session's hash. In a Redis Cluster, sessions whose ids have the same last four characters are on one server. */
+  session(id: string): string {
+    return `${this.sessions}${tagOf(id)}}${id}`
+  }
+
+  /** The call of a script for a session. `newId`: the id that the session gets. */
+  call(script: SessionScript, id: string, args: readonly CommandPart[], newId?: string): ScriptCall {
+    const keys = newId === undefined ? [this.session(id)] : [this.session(id), this.session(newId)]
+    if (this.#fallback === undefined) return { script, keys, args }
+    return { script: script.withFallback, keys: [...keys, this.#fallback.session(id)], args }
+  }
+
+  /** The id in the key of a session. */
+  idOf(key: string): string {
+    return key.slice(key.indexOf('}') + 1)
+  }
+
+  /** The ids of a principal's sessions: a sorted set. */
+  principal(principal: string): string {
+    return `${this.#prefix}user:${principal}`
+  }
+}
+
+function tagOf(id: string): string {
+  return id.slice(-TAG_LENGTH).replace(/[{}]/g, '_')
+}
+
+/** A new id for a session that is already stored. It keeps the end of the old one, so that both keys are on one server. */
+export function nextId(random: string, old: string): string {
+  return random.slice(0, -TAG_LENGTH) + old.slice(-TAG_LENGTH)
+}
+
+/** The hash field for an attribute. */
+export function fieldOf(name: string): string {
+  if (name.startsWith(RESERVED_PREFIX)) return MARK + name.slice(1)
+  return name.startsWith(MARK) ? MARK + name : name
+}
+
+/** The attribute in a hash field. */
+export function nameOf(field: Uint8Array): string {
+  const text = decodeText(field)
+  if (!text.startsWith(MARK)) return text
+  return text.startsWith(MARK, 1) ? text.slice(1) : RESERVED_PREFIX + text.slice(1)
+}

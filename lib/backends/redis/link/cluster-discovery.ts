@@ -1,0 +1,116 @@
+import type { Buffer } from 'node:buffer'
+import slotOf from 'cluster-key-slot'
+import type { Timer } from '../../../base/runtime/runtime.js'
+import type { ClusterClient, Endpoint } from '../clients/redis-client.js'
+import { type Connection, PING } from './connection.js'
+import { ConnectionSet } from './connection-set.js'
+import type { Discovery, DiscoveryParts } from './discovery.js'
+
+const SLOTS = 16_384
+const POLL_MS = 500
+/** How often the slots are read while all primaries answer. */
+const REFRESH_MS = 5_000
+const REDIRECT = /^(MOVED|ASK) (\d+) (.*):(\d+)$/
+
+type SlotServer = [host: Buffer | string | null, port: number]
+/** A part of the reply to `CLUSTER SLOTS`. */
+type SlotRange = [first: number, last: number, primary: SlotServer, ...replicas: SlotServer[]]
+
+/** Knows which server of a Redis Cluster has which slot. */
+export class ClusterDiscovery implements Discovery {
+  primaries: readonly Endpoint[] = []
+  readonly #client: ClusterClient
+  readonly #parts: DiscoveryParts
+  /** To the seeds and the replicas, while a primary is missing. */
+  readonly #others: ConnectionSet
+  #slots: (Endpoint | undefined)[] = []
+  #replicas: readonly Endpoint[] = []
+  #isWhole = false
+  #failure: string | undefined
+  #refreshAtMs = 0
+  #turn = 0
+  #timer: Timer | undefined
+
+  constructor(client: ClusterClient, parts: DiscoveryParts) {
+    this.#client = client
+    this.#parts = parts
+    this.#others = new ConnectionSet({
+      clock: parts.clock,
+      probe: PING,
+      up: connection => void this.#ask(connection),
+      down: (_, { message }) => {
+        this.#failure = message
+      },
+    })
+    this.#poll()
+  }
+
+  get problem(): string | undefined {
+    return this.#isWhole ? undefined : (this.#failure ?? 'some slots of the Redis Cluster have no known server')
+  }
+
+  primaryOf(key: string): Endpoint | undefined {
+    return this.#slots[slotOf(key)]
+  }
+
+  redirect({ message }: Error, from: Connection): { endpoint: Endpoint; isAsking: boolean } | undefined {
+    const [, kind, slot, host = '', port] = REDIRECT.exec(message) ?? []
+    if (kind !== 'ASK') this.#refreshAtMs = 0
+    if (kind === undefined) return undefined
+    const endpoint = this.#endpointOf([host, Number(port)], from)
+    if (kind === 'MOVED') this.#slots[Number(slot)] = endpoint
+    return { endpoint, isAsking: kind === 'ASK' }
+  }
+
+  /** The servers are asked in turn, because one that is cut off from the others has an old view. */
+  async refresh(): Promise<void> {
+    const open = [...this.#parts.connections.all, ...this.#others.all].filter(({ isOpen }) => isOpen)
+    const connection = open[this.#turn++ % open.length]
+    if (connection !== undefined) await this.#ask(connection)
+  }
+
+  close(): void {
+    this.#timer?.cancel()
+    this.#others.close()
+  }
+
+  #poll(): void {
+    const { clock, connections } = this.#parts
+    this.#timer = clock.setTimer(POLL_MS, () => this.#poll())
+    const isWell = this.#isWhole && connections.all.every(({ isOpen }) => isOpen)
+    this.#others.set(isWell ? [] : [...this.#client.seeds, ...this.#replicas])
+    if (!isWell || clock.monotonic() >= this.#refreshAtMs) void this.refresh()
+  }
+
+  async #ask(connection: Connection): Promise<void> {
+    this.#refreshAtMs = this.#parts.clock.monotonic() + REFRESH_MS
+    try {
+      const ranges = (await connection.send(['CLUSTER', 'SLOTS'])) as SlotRange[]
+      this.#failure = undefined
+      // A server that has not joined yet knows nothing.
+      if (ranges.length > 0) this.#note(ranges, connection)
+    } catch (error) {
+      this.#failure = (error as Error).message
+    }
+  }
+
+  #note(ranges: readonly SlotRange[], from: Connection): void {
+    const slots = new Array<Endpoint | undefined>(SLOTS)
+    const primaries = new Map<string, Endpoint>()
+    for (const [first, last, primary] of ranges) {
+      const endpoint = this.#endpointOf(primary, from)
+      primaries.set(endpoint.name, endpoint)
+      slots.fill(endpoint, first, last + 1)
+    }
+    this.#replicas = ranges.flatMap(([, , , ...replicas]) => replicas.map(replica => this.#endpointOf(replica, from)))
+    this.#slots = slots
+    this.#isWhole = !slots.includes(undefined)
+    this.primaries = [...primaries.values()]
+    this.#parts.changed()
+  }
+
+  /** Without a host, a server means the one under which it was reached. */
+  #endpointOf([host, port]: SlotServer, from: Connection): Endpoint {
+    return this.#client.server({ host: String(host ?? '') || (from.socket?.host ?? ''), port })
+  }
+}

@@ -1,0 +1,219 @@
+import { setRunningTimer } from '../../../base/runtime/running-timer.js'
+import type { Clock, Timer } from '../../../base/runtime/runtime.js'
+import type { ClientSocket, CommandPart, Endpoint } from '../clients/redis-client.js'
+import { GridAwayError, GridRefusedError, gridErrorOf, ignoreRefusal, needsReconnect } from './grid-errors.js'
+
+/** A command without an answer for so long has failed. */
+export const ANSWER_MS = 1_000
+/** Shows that a server answers. */
+export const PING: readonly string[] = ['PING']
+const PROBE_MS = 1_000
+/** How much longer a socket may be silent before it is replaced. */
+const SILENT_MS = 1_500
+const RETRY_STEP_MS = 50
+const RETRY_MAX_MS = 1_000
+/** An attempt that takes longer gets another one beside it. It goes on, because the cause may be a slow name server. */
+const ATTEMPT_MS = 2_000
+const ATTEMPTS_MAX = 4
+
+/** What a connection needs besides its endpoint. */
+export interface ConnectionParts {
+  readonly clock: Clock
+  /** The command that shows whether the server is usable. It is sent first, and then every second. */
+  readonly probe: readonly string[]
+  /** Runs on each new socket before the probe. */
+  prepare?(socket: ClientSocket): Promise<unknown>
+  /** The server answers, for the first time or again. */
+  up?(connection: Connection): void
+  /** The server does not answer any more, or an attempt to connect has failed. */
+  down?(connection: Connection, error: Error): void
+}
+
+/** A connection to one server. It notices if its socket fails or is silent, and opens another one. */
+export class Connection {
+  readonly endpoint: Endpoint
+  /** Resolves when the first attempt has succeeded or failed, or is late. */
+  readonly tried: Promise<void>
+  readonly #parts: ConnectionParts
+  /** One for each socket that is open or opening, the oldest first. */
+  #attempts: AbortController[] = []
+  #socket: ClientSocket | undefined
+  /** What commands fail with. A refused login is a refusal, so that no writer is told that its change only waits. */
+  #error: Error | undefined = new GridAwayError('there is no connection yet')
+  #refusal: string | undefined
+  #endFirstAttempt: (() => void) | undefined
+  /** For the next attempt, the next probe, or the end of a silent socket. */
+  #timer: Timer | undefined
+  #failures = 0
+  #pending = 0
+  #answers = 0
+  #isClosed = false
+
+  constructor(endpoint: Endpoint, parts: ConnectionParts) {
+    this.endpoint = endpoint
+    this.#parts = parts
+    this.tried = new Promise(resolve => {
+      this.#endFirstAttempt = resolve
+    })
+    this.#limit(ANSWER_MS, () => this.#noteTried())
+    void this.#attempt()
+  }
+
+  /** Why commands fail at once. Undefined: they are sent. */
+  get problem(): string | undefined {
+    return this.#error?.message
+  }
+
+  /** Why the server has refused the last probe. */
+  get refusal(): string | undefined {
+    return this.#refusal
+  }
+
+  get isOpen(): boolean {
+    return this.#error === undefined
+  }
+
+  /** Changes with each reconnect. */
+  get socket(): Pick<ClientSocket, 'host'> | undefined {
+    return this.#socket
+  }
+
+  /** Rejects with a GridAwayError or a GridRefusedError. */
+  send(command: readonly CommandPart[], timeoutMs: number = ANSWER_MS): Promise<unknown> {
+    if (this.#endFirstAttempt !== undefined) return this.tried.then(() => this.send(command, timeoutMs))
+    const socket = this.#socket
+    if (socket === undefined || !this.isOpen) return Promise.reject(this.#error)
+    return new Promise((resolve, reject) => {
+      const answers = this.#answers
+      let isOver = false
+      const end = (): void => {
+        if (!isOver) this.#pending--
+        isOver = true
+        timer.cancel()
+      }
+      const timer = this.#limit(timeoutMs, () => {
+        if (isOver) return
+        end()
+        const error = new GridAwayError('it does not answer')
+        if (answers === this.#answers && socket === this.#socket) this.#silent(error)
+        reject(error)
+      })
+      this.#pending++
+      socket.send(command).then(
+        answer => {
+          end()
+          this.#answered(socket)
+          resolve(answer)
+        },
+        cause => {
+          end()
+          const error = gridErrorOf(cause)
+          if (needsReconnect(error) && socket === this.#socket) this.#reconnect(error)
+          else this.#answered(socket)
+          reject(error)
+        },
+      )
+    })
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#error = new GridAwayError('the connection was closed')
+    this.#socket = undefined
+    this.#timer?.cancel()
+    this.#keep(() => false)
+    this.#noteTried()
+  }
+
+  async #attempt(): Promise<void> {
+    const attempt = new AbortController()
+    this.#attempts.push(attempt)
+    this.#keep((_, index) => index >= this.#attempts.length - ATTEMPTS_MAX)
+    this.#after(ATTEMPT_MS, () => {
+      void this.#attempt()
+      this.#down(new GridAwayError('it does not answer'))
+    })
+    const lost = (cause: unknown): void => {
+      if (!attempt.signal.aborted) this.#reconnect(gridErrorOf(cause), attempt)
+    }
+    try {
+      const socket = await this.endpoint.open(attempt.signal, lost)
+      await this.#parts.prepare?.(socket)
+      await socket.send(this.#parts.probe).catch(cause => ignoreRefusal(gridErrorOf(cause)))
+      if (attempt.signal.aborted) return
+      this.#keep(other => other === attempt)
+      this.#socket = socket
+      this.#answered(socket)
+    } catch (cause) {
+      lost(cause)
+    }
+  }
+
+  #answered(socket: ClientSocket): void {
+    if (socket !== this.#socket) return
+    this.#answers++
+    if (this.isOpen) return
+    this.#error = undefined
+    this.#noteTried()
+    this.#probeLater()
+    this.#parts.up?.(this)
+  }
+
+  #probeLater(): void {
+    this.#after(PROBE_MS, () => {
+      this.#failures = 0
+      this.#probeLater()
+      // A pending command has a time limit of its own. If it is a `WAIT`, the probe would be late without a fault.
+      if (this.#pending > 0) return
+      const note = (result: unknown): void => {
+        this.#refusal = result instanceof GridRefusedError ? result.message : undefined
+      }
+      this.send(this.#parts.probe).then(note, note)
+    })
+  }
+
+  /** If the server's host is gone, nothing ever ends the socket. */
+  #silent(error: Error): void {
+    if (!this.isOpen) return
+    this.#after(SILENT_MS, () => this.#reconnect(error))
+    this.#down(error)
+  }
+
+  #reconnect(error: Error, failed = this.#attempts[0]): void {
+    this.#socket = undefined
+    this.#keep(other => other !== failed)
+    this.#after(Math.min(RETRY_STEP_MS * this.#failures++, RETRY_MAX_MS), () => void this.#attempt())
+    this.#down(error)
+  }
+
+  #down(error: Error): void {
+    if (this.#isClosed) return
+    this.#error = error
+    this.#refusal = undefined
+    this.#noteTried()
+    this.#parts.down?.(this, error)
+  }
+
+  /** Closes the other sockets. */
+  #keep(isKept: (attempt: AbortController, index: number) => boolean): void {
+    const all = this.#attempts
+    this.#attempts = all.filter(isKept)
+    for (const attempt of all) if (!this.#attempts.includes(attempt)) attempt.abort()
+  }
+
+  #noteTried(): void {
+    this.#endFirstAttempt?.()
+    this.#endFirstAttempt = undefined
+  }
+
+  #after(delayMs: number, run: () => void): void {
+    this.#timer?.cancel()
+    if (!this.#isClosed) this.#timer = this.#parts.clock.setTimer(delayMs, run)
+  }
+
+  /** If this process was busy, the answer may be here already and waits to be read. */
+  #limit(timeoutMs: number, late: () => void): Timer {
+    const { clock } = this.#parts
+    return setRunningTimer(clock, timeoutMs, () => clock.soon(() => clock.soon(late)))
+  }
+}

@@ -1,0 +1,27 @@
+import type { Clock } from '../../../base/runtime/runtime.js'
+import type { Endpoint } from '../clients/redis-client.js'
+import type { Connection } from './connection.js'
+import type { ConnectionSet } from './connection-set.js'
+
+/** Knows which server is the primary for each key. */
+export interface Discovery {
+  /** Together they have all keys, unless there is a {@link problem}. */
+  readonly primaries: readonly Endpoint[]
+  /** Why some keys have no primary. */
+  readonly problem: string | undefined
+  primaryOf(key: string): Endpoint | undefined
+  /** Where a command must be repeated after this error. `isAsking`: only this one command, after `ASKING`. */
+  redirect?(error: Error, from: Connection): { readonly endpoint: Endpoint; readonly isAsking: boolean } | undefined
+  /** Asks for the primaries now. */
+  refresh?(): Promise<void>
+  close?(): void
+}
+
+/** What a discovery needs. */
+export interface DiscoveryParts {
+  readonly clock: Clock
+  /** The connections to the primaries. */
+  readonly connections: ConnectionSet
+  /** The primaries may be others now. */
+  changed(): void
+}

@@ -1,0 +1,230 @@
+import type { Buffer } from 'node:buffer'
+import { pollUntil } from '../../../base/runtime/waiting.js'
+import type { CommandPart, Endpoint, GridClient } from '../clients/redis-client.js'
+import type { ScriptCall } from '../scripts.js'
+import { ClusterDiscovery } from './cluster-discovery.js'
+import { ANSWER_MS, type Connection, PING } from './connection.js'
+import { ConnectionSet } from './connection-set.js'
+import type { CopiesWanted } from './copied-writes.js'
+import { CopiedWrites } from './copied-writes.js'
+import type { Discovery, DiscoveryParts } from './discovery.js'
+import { GridAwayError, GridRefusedError, warn, withHint } from './grid-errors.js'
+import { SentinelDiscovery } from './sentinel-discovery.js'
+import type { TrackingParts } from './tracking.js'
+import { Tracking } from './tracking.js'
+
+/** How long a member waits for its first connection before it serves requests. */
+const CONNECT_MS = 2_000
+/** A command gets more time for each so many bytes. Otherwise a slow link would get it again and again. */
+const LARGE_BYTES = 262_144
+const REDIRECTS_MAX = 5
+/** How long an error of the server counts as a problem. */
+const ERROR_MS = 5_000
+const WARNINGS_MAX = 20
+
+/** The answer to a script: texts as bytes, numbers, and null for what is missing. */
+export type GridAnswer = readonly (Buffer | number | null)[]
+
+/** What a link needs. */
+export interface GridLinkParts extends Omit<TrackingParts, 'probe'> {
+  readonly client: GridClient
+  /** A key of this application that never exists. */
+  readonly probeKey: string
+  /** Whether the server should report changes. A Redis Cluster never does. */
+  readonly isTracked: boolean
+  /** There is a connection again. */
+  back(): void
+}
+
+/**
+ * Sends each command to the primary of its key. The application's client only opens the sockets: both packages hide on which socket
+ * they repeat a command, and wait for ever for a silent server. All methods reject with a GridAwayError or a GridRefusedError.
+ */
+export class GridLink {
+  /** Resolves when the link is fully usable, or after a limited time. */
+  readonly ready: Promise<void>
+  readonly #parts: GridLinkParts
+  readonly #discovery: Discovery
+  readonly #tracking: Tracking | undefined
+  readonly #connections: ConnectionSet
+  /** For writes that wait for replicas. */
+  readonly #waiting: ConnectionSet
+  readonly #copied = new WeakMap<Connection, CopiedWrites>()
+  /** What was reported since the last connection. */
+  readonly #warned = new Set<string>()
+  #error: { readonly message: string; readonly untilMs: number } | undefined
+  #isClosed = false
+
+  constructor(parts: GridLinkParts) {
+    const { clock, client } = parts
+    this.#parts = parts
+    // A write that changes nothing. It shows whether a primary has become a replica. In a Redis Cluster, redirects show that.
+    const probe = client.kind === 'cluster' ? PING : ['PERSIST', parts.probeKey]
+    const tracking = parts.isTracked && client.kind !== 'cluster' ? new Tracking({ ...parts, probe }) : undefined
+    this.#tracking = tracking
+    this.#connections = new ConnectionSet({
+      clock,
+      probe,
+      up: connection => this.#up(connection),
+      down: () => this.#down(),
+    })
+    this.#waiting = new ConnectionSet({ clock, probe })
+    this.#discovery = discoveryOf(client, { clock, connections: this.#connections, changed: () => this.#changed() })
+    this.#changed()
+    const isReady = (): boolean => this.#outage === undefined && (tracking?.epoch !== 0 || tracking.wasRefused)
+    this.ready = pollUntil(clock, isReady, CONNECT_MS).then(() => this.#warnOfOutage())
+  }
+
+  /** See {@link Tracking.epoch}. */
+  get epoch(): number {
+    return this.#tracking?.epoch ?? 0
+  }
+
+  /** Whether any server answers. */
+  get isOpen(): boolean {
+    return this.#connections.all.some(({ isOpen }) => isOpen)
+  }
+
+  /** Why some or all sessions cannot be read or written. */
+  get problem(): string | undefined {
+    const recent = this.#parts.clock.monotonic() < (this.#error?.untilMs ?? 0) ? this.#error?.message : undefined
+    // The right to `PING` is not needed.
+    const probed = this.#parts.client.kind === 'cluster' ? undefined : this.#connections.all[0]?.refusal
+    const problem = this.#outage ?? recent ?? probed ?? this.#waiting.all.find(({ isOpen }) => !isOpen)?.problem
+    return problem && withHint(problem)
+  }
+
+  /** Names of the servers that together have all keys, sorted. */
+  async primaries(): Promise<string[]> {
+    await this.#discovery.refresh?.()
+    if (this.#discovery.problem !== undefined) throw new GridAwayError(this.#discovery.problem)
+    return this.#discovery.primaries.map(({ name }) => name).sort()
+  }
+
+  /** Sends a command whose first argument is its key. */
+  send(command: readonly [name: string, key: string, ...rest: string[]]): Promise<unknown> {
+    return this.#route(this.#connections, this.#discovery.primaryOf(command[1]), (to, isAsking) =>
+      send(to, command, isAsking),
+    )
+  }
+
+  /** Sends a command to one of the {@link primaries}. */
+  sendTo(primary: string, command: readonly string[]): Promise<unknown> {
+    const endpoint = this.#discovery.primaries.find(({ name }) => name === primary)
+    return this.#route(this.#connections, endpoint, to => to.send(command))
+  }
+
+  run(call: ScriptCall): Promise<GridAnswer> {
+    return this.#route(this.#connections, this.#discovery.primaryOf(call.keys[0] ?? ''), (to, isAsking) =>
+      run(to, call, isAsking),
+    )
+  }
+
+  /** Runs a script that writes; see {@link CopiedWrites.run}. The server does not track the keys that it reads. */
+  runCopied(call: ScriptCall, want: CopiesWanted): Promise<[answer: GridAnswer, copies: Promise<number>]> {
+    return this.#route(this.#waiting, this.#discovery.primaryOf(call.keys[0] ?? ''), (to, isAsking) => {
+      const copied = this.#copied.get(to) ?? new CopiedWrites(this.#parts.clock, to, error => this.#failed(error))
+      this.#copied.set(to, copied)
+      return copied.run(() => run(to, call, isAsking), want)
+    })
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#discovery.close?.()
+    this.#tracking?.stop()
+    this.#connections.close()
+    this.#waiting.close()
+  }
+
+  get #outage(): string | undefined {
+    const down = this.#connections.all.find(({ isOpen }) => !isOpen)
+    return (
+      this.#discovery.problem ??
+      (down && (down.endpoint.name === '' ? down.problem : `${down.endpoint.name}: ${down.problem}`))
+    )
+  }
+
+  async #route<T>(
+    connections: ConnectionSet,
+    first: Endpoint | undefined,
+    attempt: (to: Connection, isAsking: boolean) => Promise<T>,
+  ): Promise<T> {
+    if (first === undefined) throw new GridAwayError('the primary is unknown')
+    let target = { endpoint: first, isAsking: false }
+    for (let redirects = 0; ; redirects++) {
+      const connection = connections.to(target.endpoint)
+      try {
+        return await attempt(connection, target.isAsking)
+      } catch (error) {
+        const next = this.#discovery.redirect?.(error as Error, connection)
+        if (next === undefined || redirects === REDIRECTS_MAX) {
+          if (connection.isOpen) this.#failed(error as Error)
+          throw error
+        }
+        target = next
+      }
+    }
+  }
+
+  #changed(): void {
+    const { primaries } = this.#discovery
+    this.#tracking?.stop()
+    this.#connections.set(primaries)
+    this.#waiting.retain(primaries)
+  }
+
+  #up(connection: Connection): void {
+    this.#warned.clear()
+    this.#error = undefined
+    // It may be another server, which does not have the last changes.
+    this.#parts.invalid(undefined)
+    this.#tracking?.start(connection)
+    this.#parts.back()
+  }
+
+  #down(): void {
+    this.#tracking?.stop()
+    this.#warnOfOutage()
+  }
+
+  /** Requests only learn that the sessions are unavailable, so the reason is reported here. */
+  #failed(error: Error): void {
+    const { message } = error
+    if (!(error instanceof GridRefusedError) && !/^(CLUSTERDOWN|MOVED) /.test(message)) return
+    this.#error = { message, untilMs: this.#parts.clock.monotonic() + ERROR_MS }
+    this.#warnOnce(message.replace(/ .*/s, ''), `Redis has not done what the sessions need: ${withHint(message)}`)
+  }
+
+  #warnOfOutage(): void {
+    if (this.#outage !== undefined) this.#warnOnce('', `The sessions in Redis are not available: ${this.problem}`)
+  }
+
+  #warnOnce(kind: string, message: string): void {
+    if (this.#isClosed || this.#warned.has(kind) || this.#warned.size >= WARNINGS_MAX) return
+    this.#warned.add(kind)
+    warn(message)
+  }
+}
+
+function discoveryOf(client: GridClient, parts: DiscoveryParts): Discovery {
+  if (client.kind === 'cluster') return new ClusterDiscovery(client, parts)
+  if (client.kind === 'sentinel') return new SentinelDiscovery(client, parts)
+  return { primaries: [client.endpoint], problem: undefined, primaryOf: () => client.endpoint }
+}
+
+function send(to: Connection, command: readonly CommandPart[], isAsking: boolean): Promise<unknown> {
+  const timeoutMs =
+    ANSWER_MS + Math.floor(command.reduce((bytes, part) => bytes + part.length, 0) / LARGE_BYTES) * ANSWER_MS
+  if (!isAsking) return to.send(command, timeoutMs)
+  return Promise.all([to.send(['ASKING']), to.send(command, timeoutMs)]).then(([, answer]) => answer)
+}
+
+/** Redis forgets its scripts when it restarts. */
+function run(to: Connection, { script, keys, args }: ScriptCall, isAsking: boolean): Promise<GridAnswer> {
+  const command = ['EVALSHA', script.sha, String(keys.length), ...keys, ...args]
+  return send(to, command, isAsking).catch((error: Error) => {
+    if (!error.message.startsWith('NOSCRIPT')) throw error
+    return send(to, ['EVAL', script.text, ...command.slice(2)], isAsking)
+  }) as Promise<GridAnswer>
+}

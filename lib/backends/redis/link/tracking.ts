@@ -1,0 +1,113 @@
+import type { Clock, Timer } from '../../../base/runtime/runtime.js'
+import { Connection, PING } from './connection.js'
+import { GridRefusedError, gridErrorOf, ignoreRefusal, warn } from './grid-errors.js'
+
+const INVALIDATE = '__redis__:invalidate'
+const OUTAGE_MS = 1_000
+const RETRY_FIRST_MS = 500
+const RETRY_MAX_MS = 30_000
+
+/** What tracking needs. */
+export interface TrackingParts {
+  readonly clock: Clock
+  /** Fails on a replica. */
+  readonly probe: readonly string[]
+  /** Another client has changed this key. Undefined: any key may have changed. */
+  invalid(key: string | undefined): void
+  /** From now on the server does not report changes. */
+  untracked(): void
+}
+
+/** Lets the server report which of the sessions that this member has read were changed by others, over a second connection. */
+export class Tracking {
+  /** Changes whenever changes of others may have been missed. 0: the server does not report them. */
+  epoch = 0
+  /** Whether the server has ever refused tracking. */
+  wasRefused = false
+  readonly #parts: TrackingParts
+  #feed: Connection | undefined
+  #retry: Timer | undefined
+  #retryMs = RETRY_FIRST_MS
+  #epochs = 0
+
+  constructor(parts: TrackingParts) {
+    this.#parts = parts
+  }
+
+  /** Call it whenever the connection for commands is up. The feed is opened anew, because the address may lead to another server. */
+  start(commands: Connection): void {
+    this.stop()
+    const { clock, probe, invalid } = this.#parts
+    const ids = new WeakMap<object, string>()
+    this.#feed = new Connection(commands.endpoint, {
+      clock,
+      probe: PING,
+      async prepare(socket) {
+        await socket.send(probe).catch(cause => ignoreRefusal(gridErrorOf(cause)))
+        ids.set(socket, String(await socket.send(['CLIENT', 'ID'])))
+        await socket.subscribe(INVALIDATE, keys => {
+          for (const key of keys ?? [undefined]) invalid(key?.toString())
+        })
+      },
+      up: feed => void this.#redirect(commands, feed, ids.get(feed.socket ?? {}) ?? ''),
+      down: (_, error) => this.#failed(commands, error),
+    })
+  }
+
+  stop(): void {
+    this.#retry?.cancel()
+    this.#feed?.close()
+    this.#feed = undefined
+    this.#end()
+  }
+
+  async #redirect(commands: Connection, feed: Connection, id: string): Promise<void> {
+    const epoch = ++this.#epochs
+    const isLatest = (): boolean => epoch === this.#epochs && feed.isOpen
+    try {
+      await commands.send(['CLIENT', 'TRACKING', 'ON', 'REDIRECT', id, 'NOLOOP'])
+      if (!isLatest()) return
+      this.#parts.invalid(undefined)
+      this.epoch = epoch
+      this.#retryMs = RETRY_FIRST_MS
+    } catch (error) {
+      if (isLatest()) this.#startLater(commands, error as Error)
+    }
+  }
+
+  #failed(commands: Connection, error: Error): void {
+    const { clock, invalid } = this.#parts
+    // If only the feed is lost, this is no outage. Then no copy may be shown in a later one, because it may have changed.
+    const check = (): void => {
+      if (this.epoch === 0)
+        commands
+          .send(PING)
+          .catch(ignoreRefusal)
+          .then(
+            () => invalid(undefined),
+            () => {},
+          )
+    }
+    if (this.epoch !== 0) clock.setTimer(OUTAGE_MS, check)
+    this.#end()
+    if (error instanceof GridRefusedError) this.#startLater(commands, error)
+  }
+
+  #startLater(commands: Connection, error: Error): void {
+    this.stop()
+    this.#retry = this.#parts.clock.setTimer(this.#retryMs, () => this.start(commands))
+    this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MAX_MS)
+    if (this.wasRefused || !(error instanceof GridRefusedError)) return
+    this.wasRefused = true
+    warn(
+      `Redis refuses client tracking, so every request asks it for its session: ${error.message}. ` +
+        `Allow CLIENT ID, CLIENT TRACKING and SUBSCRIBE to ${INVALIDATE}, or set tracking: false.`,
+    )
+  }
+
+  #end(): void {
+    if (this.epoch === 0) return
+    this.epoch = 0
+    this.#parts.untracked()
+  }
+}

@@ -1,0 +1,99 @@
+import { InvalidOptionError } from '../../base/errors.js'
+import { flag, type RulesOf, resolve, text, wholeNumber } from '../../base/options.js'
+import type { SessionHome } from '../../sessions/contract/session-backend.js'
+import type { IoRedis } from './clients/ioredis.js'
+import { fromIoRedis } from './clients/ioredis.js'
+import type { NodeRedis } from './clients/node-redis.js'
+import { fromNodeRedis } from './clients/node-redis.js'
+import type { AnyRedisClient, GridClient } from './clients/redis-client.js'
+import type { FormerLayout } from './connect-redis.js'
+import { GridBackend } from './grid-backend.js'
+import { GridLayout } from './layout.js'
+import { warn } from './link/grid-errors.js'
+
+/** Options of {@link redisHome}. */
+export interface RedisHomeOptions {
+  /**
+   * The application's client: of the package `redis` or `ioredis`, for one server, Sentinel or a Redis Cluster. The sessions use
+   * connections of their own, made with its settings.
+   */
+  readonly client: AnyRedisClient
+  /** Put before the name of each key, so that several applications can share a server. Default: `tl:`. */
+  readonly prefix?: string
+  /** A second prefix under which sessions are looked for. They move to `prefix` when they are used. Default: none. */
+  readonly fallbackPrefix?: string
+  /** How many sessions this member keeps in memory, 1 to 10,000,000. Default: 10,000. */
+  readonly cachedSessions?: number
+  /** The layout of another library whose sessions are taken over: {@link connectRedisLayout}. Default: none are. */
+  readonly reads?: FormerLayout
+  /**
+   * Whether Redis tells the members which of their copies are old. If false, every request asks, which costs a round trip, but
+   * also sees changes that servers in other languages made a moment before. Default: true. Always false with a Redis Cluster.
+   */
+  readonly tracking?: boolean
+  /** How many bytes of changes can wait while Redis does not answer. Above that, writes fail. Default: 16,777,216. */
+  readonly queueBytes?: number
+}
+
+const PREFIX = text('tl:', /^[^{}]{1,64}$/, '1 to 64 characters without { and }')
+
+const RULES: RulesOf<Omit<Required<RedisHomeOptions>, 'client' | 'reads'>> = {
+  prefix: PREFIX,
+  fallbackPrefix: { ...PREFIX, fallback: '' },
+  cachedSessions: wholeNumber(10_000, 1, 10_000_000),
+  tracking: flag(true),
+  queueBytes: wholeNumber(16_777_216, 65_536, 1_073_741_824),
+}
+
+/**
+ * Keeps the sessions in Redis or Valkey. The members have copies of those that they use.
+ *
+ * ```ts
+ * const client = createClient({ url: 'redis://cache:6379' })
+ * const cluster = await createCluster({ sessions: { home: redisHome({ client }) } })
+ * ```
+ *
+ * @throws {InvalidOptionError} for an unknown name or a value that is not allowed
+ */
+export function redisHome(options: RedisHomeOptions): SessionHome {
+  const { client: given, reads, ...rest } = options ?? {}
+  const client = gridClientOf(given)
+  if (reads !== undefined && typeof reads?.read !== 'function') {
+    throw new InvalidOptionError('reads', 'the result of connectRedisLayout', reads)
+  }
+  const { prefix, fallbackPrefix, ...settings } = resolve(RULES, rest)
+  const layout = new GridLayout(prefix, fallbackPrefix || prefix)
+  if (![prefix, fallbackPrefix].some(one => one.startsWith(client.keyPrefix.replace(/[{}]/g, ''))))
+    warnOfKeyPrefix(client.keyPrefix, prefix)
+  return { open: context => new GridBackend(context, { ...settings, client, layout, reads }) }
+}
+
+/** Recognizes the application's client by its methods, so that neither package is needed here. */
+function gridClientOf(client: unknown): GridClient {
+  const { duplicate, callBuffer, sendCommand, getSentinelNode } = (client ?? {}) as Record<string, unknown>
+  if (typeof duplicate === 'function' && typeof callBuffer === 'function') return fromIoRedis(client as IoRedis)
+  if (typeof duplicate === 'function' && typeof sendCommand === 'function') return fromNodeRedis(client as NodeRedis)
+  if (typeof getSentinelNode === 'function') {
+    throw new InvalidOptionError(
+      'client',
+      'withSentinelOptions(client, options) for Sentinel with redis 5',
+      'a client without it',
+    )
+  }
+  throw new InvalidOptionError(
+    'client',
+    "a client of the package 'redis' (5 or later) or 'ioredis' (5 or later)",
+    client,
+  )
+}
+
+/** If it were obeyed, the stored sessions of applications with such a client would not be found any more. */
+function warnOfKeyPrefix(keyPrefix: string, prefix: string): void {
+  const [theirs, ours, both] = [keyPrefix, prefix, keyPrefix.replace(/[{}]/g, '') + prefix].map(one =>
+    JSON.stringify(one),
+  )
+  warn(
+    `The keyPrefix ${theirs} of the Redis client does not apply to sessions. Applications with the same prefix (${ours}) share them. ` +
+      `Give redisHome prefix: ${both}. To keep the sessions that exist, see fallbackPrefix in the manual.`,
+  )
+}

@@ -1,0 +1,109 @@
+import { LRUCache } from 'lru-cache'
+import type { Clock } from '../../base/runtime/runtime.js'
+import { encodeText } from '../../channel/wire/text.js'
+import type { RecordKey } from '../../replication/model/record-key.js'
+import type { RecordChange } from '../../replication/model/record-store.js'
+import { WHY } from '../../sessions/session/session-ending.js'
+import { GridRecord } from './grid-record.js'
+
+/** How many sessions are kept because somebody waits for their end. Above it, the first ones are given up. */
+const WATCHED_MAX = 10_000
+
+/** The sessions of which this member has a copy: those used last, those with writes on their way, and watched ones. */
+export class SessionCache {
+  /** Sessions whose end this member must notice. */
+  readonly watched: LRUCache<RecordKey, true>
+  readonly #records = new Map<RecordKey, GridRecord>()
+  readonly #ids = new Map<string, GridRecord>()
+  readonly #used: LRUCache<RecordKey, true>
+  readonly #tell: (change: RecordChange) => void
+
+  constructor(clock: Clock, sessionsMax: number, tell: (change: RecordChange) => void) {
+    this.#tell = tell
+    // A request must find the session that it has loaded, also if more arrive in the same turn than there is room for.
+    this.#used = new LRUCache({ max: sessionsMax, disposeAfter: (_, key) => clock.soon(() => this.release(key)) })
+    this.watched = new LRUCache({ max: WATCHED_MAX, disposeAfter: (_, key) => this.release(key) })
+  }
+
+  get size(): number {
+    return this.#records.size
+  }
+
+  keys(): IterableIterator<RecordKey> {
+    return this.#records.keys()
+  }
+
+  all(): IterableIterator<GridRecord> {
+    return this.#records.values()
+  }
+
+  get(key: RecordKey): GridRecord | undefined {
+    return this.#records.get(key)
+  }
+
+  /** Finds a session by the id that its clients use, or by the one that the grid still has. */
+  find(id: string): GridRecord | undefined {
+    return this.#ids.get(id)
+  }
+
+  /** Marks a session as used last. */
+  use(key: RecordKey): void {
+    this.#used.set(key, true)
+  }
+
+  /** Begins the copy of a session. Call `add` when it has attributes. */
+  begin(id: string, nowMs: number): GridRecord {
+    let number = 0
+    while (this.#records.has(keyOf(id, number))) number++
+    return new GridRecord(keyOf(id, number), id, nowMs)
+  }
+
+  add(record: GridRecord, cause: 'local' | 'remote'): void {
+    const { key, id } = record
+    this.#records.set(key, record)
+    this.#ids.set(id, record)
+    this.#used.set(key, true)
+    this.#tell({ kind: 'created', key, cause, names: [...record.attributes.keys()] })
+  }
+
+  /** Tells of changed attributes. `before`: the ids that the session had until now. */
+  changed(record: GridRecord, names: readonly string[], cause: 'local' | 'remote', before: readonly string[]): void {
+    const { key, id, storedId } = record
+    for (const old of before) if (old !== id && old !== storedId && this.#ids.get(old) === record) this.#ids.delete(old)
+    this.#ids.set(storedId, record)
+    this.#ids.set(id, record)
+    if (names.length > 0) this.#tell({ kind: 'changed', key, cause, names })
+  }
+
+  /** Removes a session that has ended. */
+  end(record: GridRecord, cause: 'local' | 'remote', why: string | undefined): void {
+    const before = new Map(record.attributes)
+    if (why !== undefined) before.set(WHY, encodeText(why))
+    this.#remove(record, { cause, reason: why === 'expired' ? 'expired' : 'invalidated', before })
+  }
+
+  /** Removes a copy that nobody needs. The session goes on in the grid. */
+  release(key: RecordKey): void {
+    const record = this.#records.get(key)
+    if (record === undefined || record.isBusy || this.#used.has(key) || this.watched.has(key)) return
+    this.evict(record)
+  }
+
+  evict(record: GridRecord): void {
+    this.#remove(record, { cause: 'remote', reason: 'moved' })
+  }
+
+  #remove(record: GridRecord, how: Pick<RecordChange, 'cause' | 'reason' | 'before'>): void {
+    const { key } = record
+    if (!this.#records.delete(key)) return
+    for (const id of [record.id, record.storedId]) if (this.#ids.get(id) === record) this.#ids.delete(id)
+    this.#used.delete(key)
+    this.watched.delete(key)
+    this.#tell({ kind: 'removed', key, names: [], ...how })
+  }
+}
+
+/** The key under which a session is known on each member, unless it got its id meanwhile. It ends like those of placed records. */
+export function keyOf(id: string, number = 0): RecordKey {
+  return `${id} ffff#${number}`
+}

@@ -1,0 +1,130 @@
+import type { Buffer } from 'node:buffer'
+import { setRunningTimer } from '../../../base/runtime/running-timer.js'
+import type { Clock } from '../../../base/runtime/runtime.js'
+import type { SendReceipt } from '../../../channel/topic.js'
+import type { WriteOptions } from '../../../replication/model/record-store.js'
+import type { Peer } from '../tribes/peer.js'
+import type { Peers } from '../tribes/peers.js'
+import { encodeMessage, type SessionMessage } from './messages.js'
+
+/** A Tomcat does not say when it fetches the sessions. For this long, a new one may still be deploying its applications. */
+const STARTING_MS = 600_000
+
+/** A message about one session. By default it has the present time. */
+export type Outgoing = Pick<SessionMessage, 'kind' | 'fullId' | 'data'> &
+  Partial<Pick<SessionMessage, 'atMs' | 'label'>>
+
+interface Change {
+  readonly lane: number
+  readonly messages: readonly SessionMessage[]
+  readonly encoded: readonly Buffer[]
+  /** The member that a new one would ask for the sessions. */
+  readonly donor: Peer | undefined
+  answered(peer: Peer, isApplied: boolean): void
+}
+
+/**
+ * Sends this member's changes to all members that hold the context. A member that joins must find each change either in
+ * the sessions that it fetches, or in the messages that it keeps meanwhile.
+ */
+export class Broadcast {
+  /** Changes that some member has not acknowledged yet. */
+  pending = 0
+  readonly #clock: Clock
+  readonly #peers: Peers
+  readonly #context: string
+  /** The changes that their donor has not applied yet, oldest first. */
+  readonly #underway = new Set<Change>()
+  readonly #known = new WeakSet<Peer>()
+
+  constructor(clock: Clock, peers: Peers, context: string) {
+    this.#clock = clock
+    this.#peers = peers
+    this.#context = context
+  }
+
+  /** All Tomcats, because they do not say which contexts they have, and the Node members of this context. */
+  get receivers(): Peer[] {
+    return this.#peers.all.filter(({ node }) => node === undefined || node.context === this.#context)
+  }
+
+  /**
+   * Sends the messages of one change, and returns their size. The receipt waits for every member, because a Tomcat cannot wait
+   * for a change that it lacks.
+   */
+  send(lane: number, outgoing: readonly Outgoing[], options: WriteOptions = {}): number {
+    const base = { context: this.#context, atMs: this.#clock.wall(), label: 'tribeline' }
+    const messages = outgoing.map(message => ({ ...base, ...message }))
+    const encoded = messages.map(encodeMessage)
+    const receivers = this.receivers.sort((a, b) => b.aliveMs - a.aliveMs)
+    const donor = receivers.find(peer => !this.#peers.isSilent(peer))
+    this.#welcome(receivers)
+    const change = { lane, messages, encoded, donor, answered: this.#track(receivers, options) }
+    if (donor !== undefined) this.#underway.add(change)
+    for (const peer of receivers) this.#queue(change, peer)
+    return encoded.reduce((sum, { length }) => sum + length, 0)
+  }
+
+  /** New members also get the earlier changes that their donor still lacks. */
+  #welcome(receivers: readonly Peer[]): void {
+    for (const peer of receivers) {
+      if (this.#known.has(peer)) continue
+      this.#known.add(peer)
+      for (const change of this.#underway) if (this.#awaitsDonor(change)) this.#queue(change, peer)
+    }
+  }
+
+  #awaitsDonor(change: Change): boolean {
+    return this.#underway.has(change) && !this.#peers.isSilent(change.donor as Peer)
+  }
+
+  #queue(change: Change, peer: Peer): void {
+    const { lane, messages, encoded, donor } = change
+    // A starting Tomcat drops what arrives before its request, or has an earlier time than the answer. So it comes second.
+    const mayBeStarting =
+      peer !== donor && peer.node === undefined && this.#clock.monotonic() - peer.knownSinceMs < STARTING_MS
+    for (const [at, message] of messages.entries()) {
+      const done = (isApplied: boolean): void => this.#answered(change, peer, isApplied)
+      const whenDue = (): Buffer | undefined =>
+        this.#awaitsDonor(change) ? undefined : encodeMessage({ ...message, atMs: this.#clock.wall() })
+      peer
+        .lane(lane)
+        .send(encoded[at] as Buffer, at === messages.length - 1 ? done : undefined, mayBeStarting ? whenDue : undefined)
+    }
+  }
+
+  #answered(change: Change, peer: Peer, isApplied: boolean): void {
+    if (peer === change.donor) {
+      const { receivers } = this
+      this.#welcome(receivers)
+      this.#underway.delete(change)
+      for (const other of receivers) other.lane(change.lane).resume()
+    }
+    change.answered(peer, isApplied)
+  }
+
+  #track(receivers: readonly Peer[], options: WriteOptions): (peer: Peer, isApplied: boolean) => void {
+    const { ack = 'none', copies = 1, timeoutMs = 1_000 } = options
+    const wanted = ack === 'none' ? 0 : copies === 'all' ? Math.max(1, receivers.length) : copies
+    const open = new Set(receivers)
+    const awaited = new Set(wanted === 0 ? [] : receivers.filter(peer => !this.#peers.isSilent(peer)))
+    let { settled } = options
+    let applied = 0
+    const settle = (): void => {
+      const outcome: SendReceipt['outcome'] =
+        wanted > 0 && open.size > 0 ? 'unknown' : applied >= wanted ? 'met' : 'short'
+      const tell = settled
+      settled = undefined
+      timer?.cancel()
+      tell?.({ outcome, wanted, received: applied, applied, faulty: [] })
+    }
+    const timer = awaited.size > 0 ? setRunningTimer(this.#clock, timeoutMs, settle) : undefined
+    if (awaited.size === 0) settle()
+    if (open.size > 0) this.pending++
+    return (peer, isApplied) => {
+      if (isApplied) applied++
+      if (open.delete(peer) && open.size === 0) this.pending--
+      if (awaited.delete(peer) && awaited.size === 0) settle()
+    }
+  }
+}

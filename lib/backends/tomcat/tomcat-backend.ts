@@ -1,0 +1,154 @@
+import { LRUCache } from 'lru-cache'
+import { pollUntil } from '../../base/runtime/waiting.js'
+import type { RecordKey } from '../../replication/model/record-key.js'
+import type { Dot } from '../../replication/model/stamp.js'
+import type { RecordMemory } from '../../replication/records/record-table.js'
+import type { HandOverReport } from '../../replication/repair/hand-over.js'
+import type { Freshness } from '../../replication/repair/stall-fence.js'
+import type { ReplicaScope, ScopeStats } from '../../replication/replica-scope.js'
+import { untilFlushed } from '../../replication/until-flushed.js'
+import type { CompositeStore } from '../../sessions/contract/composite-store.js'
+import type { BackendContext, SessionBackend, SessionState } from '../../sessions/contract/session-backend.js'
+import type { SessionIndex } from '../../sessions/contract/session-index.js'
+import type { Topology } from '../../sessions/contract/topology.js'
+import { PUBLIC_ID } from '../../sessions/session/session.js'
+import { printable } from './bytes.js'
+import type { TomcatSettings } from './settings.js'
+import { tomcatIndex } from './tomcat-index.js'
+import { TomcatMember } from './tomcat-member.js'
+import type { Peer } from './tribes/peer.js'
+
+const AWAITED_MAX = 10_000
+
+/** Keeps the sessions together with Tomcats. Records without a session id, such as sign-ons, stay among the Node members. */
+export class TomcatBackend implements SessionBackend {
+  readonly store: CompositeStore
+  readonly index: SessionIndex
+  readonly topology: Topology
+  readonly freshness: Freshness
+  /** A session that has just begun in a Tomcat may still be on its way. */
+  readonly hasAllLocally = false
+  readonly ready: Promise<void>
+  readonly #context: BackendContext
+  readonly #replicated: ReplicaScope
+  readonly #member: TomcatMember
+  readonly #catchUpMs: number
+  /** Ids that did not arrive. Later requests with them do not wait. */
+  readonly #awaited = new LRUCache<string, true>({ max: AWAITED_MAX })
+
+  constructor(context: BackendContext, settings: TomcatSettings) {
+    const { channel, replicated, localIndex } = context
+    const member = new TomcatMember(context, settings)
+    this.#context = context
+    this.#member = member
+    this.#catchUpMs = settings.catchUpMs
+    this.#replicated = replicated.scope
+    this.freshness = replicated.scope
+    this.store = replicated.store
+    this.store.attach(member.store, writes => writes.has(PUBLIC_ID) && !settings.leaving)
+    this.index = tomcatIndex(localIndex, this.store, () => member.hearsAll)
+    this.topology = {
+      kind: 'replicated',
+      copiesMax: undefined,
+      owners(id) {
+        const key = context.keyOf(id)
+        const isShared = key === undefined ? !settings.leaving : member.store.has(key)
+        return [
+          channel.local.name,
+          ...(isShared ? member.broadcast.receivers.map(nameOf) : channel.hosts.map(({ name }) => name)),
+        ]
+      },
+      ownership: key => (this.store.has(key) ? { isPrimary: true, isInSync: true } : undefined),
+      routeOf: () => undefined,
+      serve: () => {},
+      setWeight: () => {},
+      placement: () => undefined,
+      foreign: {
+        status: () => member.status(),
+        has: key => member.store.has(key),
+        cookie: { ...settings.cookie, fullId: id => member.table.find(id)?.session.fullId },
+      },
+    }
+    this.ready = Promise.all([replicated.scope.ready, member.ready]).then()
+  }
+
+  /** Waits for an unknown id, because a new cookie would replace the one of the Tomcat. */
+  load(id: string, seen: readonly Dot[]): Promise<SessionState> | undefined {
+    const member = this.#member
+    const isMissing = (): boolean =>
+      this.stateOf(id) === 'absent' && !member.table.hasEnded(id) && !this.#awaited.has(id)
+    const isBehind = (): boolean => seen.some(dot => member.lacks(dot))
+    const isHere = (): boolean => !isMissing() && !isBehind()
+    if (isHere()) return undefined
+    return pollUntil(this.#context.clock, isHere, this.#catchUpMs).then(() => {
+      if (isMissing()) this.#awaited.set(id, true)
+      const state = this.stateOf(id)
+      return state === 'current' && isBehind() ? 'stale' : state
+    })
+  }
+
+  peek(): undefined {}
+
+  stateOf(id: string): SessionState {
+    const key = this.#context.keyOf(id)
+    if (key === undefined) return 'absent'
+    return this.#member.table.byKey.get(key)?.isUnreadable === true ? 'unavailable' : 'current'
+  }
+
+  hasExpired(key: RecordKey): boolean | undefined {
+    const { table } = this.#member
+    const held = table.byKey.get(key)
+    return held && table.hasExpired(held)
+  }
+
+  async mayBeSplit(): Promise<boolean> {
+    return !this.#member.hearsAll
+  }
+
+  placedId(id: string): string {
+    return id
+  }
+
+  watch(): void {}
+
+  stats(): ScopeStats {
+    return this.#replicated.stats()
+  }
+
+  memory(): RecordMemory {
+    const { bytes, objectBytes } = this.#replicated.replica.memory
+    const { table } = this.#member
+    return { bytes: bytes + table.bytes, objectBytes: objectBytes + table.bytes }
+  }
+
+  beginHandOver(): void {}
+
+  async handOver(timeoutMs: number, signal?: AbortSignal): Promise<HandOverReport> {
+    const { broadcast, table } = this.#member
+    const [report] = await Promise.all([
+      this.#replicated.handOver(timeoutMs, signal),
+      pollUntil(this.#context.clock, () => broadcast.pending === 0 || signal?.aborted === true, timeoutMs),
+    ])
+    const holders = broadcast.receivers.filter(({ node }) => node?.isReady !== false)
+    const behind = holders.filter(peer => peer.queuedBytes > 0)
+    const undelivered =
+      holders.length === 0 ? table.byKey.size : behind.length === holders.length ? broadcast.pending : 0
+    return {
+      undelivered: report.undelivered + undelivered,
+      behind: [...new Set([...report.behind, ...behind.map(nameOf)])],
+    }
+  }
+
+  async close(): Promise<void> {
+    await untilFlushed(
+      this.#context.clock,
+      () => this.#replicated.replica.handOver.flush() && this.#member.broadcast.pending === 0,
+    )
+    await this.#member.close()
+    this.#replicated.close()
+  }
+}
+
+function nameOf({ node, address }: Peer): string {
+  return node === undefined ? address : printable(node.name)
+}

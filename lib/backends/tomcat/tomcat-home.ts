@@ -1,0 +1,24 @@
+import type { SessionHome } from '../../sessions/contract/session-backend.js'
+import { settingsOf } from './settings.js'
+import { TomcatBackend } from './tomcat-backend.js'
+import type { TomcatHomeOptions } from './tomcat-options.js'
+
+/**
+ * Makes this process a member of a Tomcat cluster with DeltaManager, for the sessions of one web application.
+ *
+ * ```ts
+ * const home = tomcatHome(await fromServerXml('conf/server.xml', { context: '/shop' }))
+ * const cluster = await createCluster({ name: 'node1', secret, sessions: { home } })
+ * app.use(clusterSession({ cluster, routing: 'tomcat' }))
+ * ```
+ *
+ * `createCluster` rejects with a {@link TomcatJoinError} if members are running and none gives its sessions.
+ *
+ * @throws {InvalidOptionError} if an option is unknown or has a wrong value
+ */
+export function tomcatHome(options: TomcatHomeOptions): SessionHome {
+  const settings = settingsOf(options)
+  const notes = options.serverXml?.notes ?? []
+  if (notes.length > 0) process.emitWarning(notes.join('\n'), { code: 'TRIBELINE_TOMCAT_SERVER_XML' })
+  return { isInMembers: true, open: context => new TomcatBackend(context, settings) }
+}

@@ -1,0 +1,270 @@
+import type { Buffer } from 'node:buffer'
+import { TribelineError } from '../../base/errors.js'
+import type { Timer } from '../../base/runtime/runtime.js'
+import { pollUntil } from '../../base/runtime/waiting.js'
+import { addressText, isLoopback } from '../../channel/membership/address-text.js'
+import type { Dot } from '../../replication/model/stamp.js'
+import type { BackendContext } from '../../sessions/contract/session-backend.js'
+import type { ForeignStatus } from '../../sessions/contract/topology.js'
+import { endingOf } from '../../sessions/session/session-ending.js'
+import { printable, UnreadableError } from './bytes.js'
+import { Problems } from './problems.js'
+import { Attributes } from './sessions/attributes.js'
+import { BacklogOrder } from './sessions/backlog-order.js'
+import { Broadcast } from './sessions/broadcast.js'
+import { startExpiry } from './sessions/expiry.js'
+import { CONTEXT_MISSING, readLabel } from './sessions/label.js'
+import { isChange, readMessage, type SessionMessage } from './sessions/messages.js'
+import { RemoteChanges } from './sessions/remote-changes.js'
+import { SessionTable } from './sessions/session-table.js'
+import { StateDonor } from './sessions/state-donor.js'
+import { StateFetch } from './sessions/state-fetch.js'
+import { TomcatStore } from './sessions/tomcat-store.js'
+import type { TomcatSettings } from './settings.js'
+import type { Peer } from './tribes/peer.js'
+import { TribesChannel } from './tribes/tribes-channel.js'
+
+/** Members are running, but none has given its sessions. To start without them would log their users out. */
+export class TomcatJoinError extends TribelineError {
+  constructor(why: string) {
+    super('TOMCAT_JOIN_FAILED', `The sessions of the Tomcat cluster cannot be fetched. ${why}`, { retriable: true })
+  }
+}
+
+/** Joins the parts that make this process a DeltaManager for one context, and passes each message to its part. */
+export class TomcatMember {
+  readonly table: SessionTable
+  readonly store: TomcatStore
+  readonly broadcast: Broadcast
+  /** Resolves when this member has the sessions. */
+  readonly ready: Promise<void>
+  readonly #settings: TomcatSettings
+  readonly #channel: TribesChannel
+  readonly #problems: Problems
+  readonly #changes: RemoteChanges
+  readonly #donor: StateDonor
+  readonly #expiry: Timer
+  readonly #order: BacklogOrder
+  /** The members that have shown that they have the context, with the latest write of those that are Node. */
+  readonly #holders = new WeakMap<Peer, Dot | undefined>()
+  /** Also those that have only asked for its sessions. */
+  readonly #withContext = new WeakSet<Peer>()
+  /** Undefined after the start. */
+  #fetch: StateFetch | undefined
+  #isContextKnown = false
+  #otherContext: string | undefined
+  #mayHaveMissed = false
+
+  constructor({ runtime, channel, replicated, codec, sessions }: BackendContext, settings: TomcatSettings) {
+    const { clock, memoryLimits } = runtime
+    const { context } = settings
+    const { name, id, host } = channel.local
+    // The last digits tell `CompositeStore` that a record is not in the replica.
+    const origin = `${id.slice(0, -4)}ffff`
+    const maxBytes = Math.min(memoryLimits?.heapBytes ?? Infinity, memoryLimits?.processBytes ?? Infinity) / 2
+    const problems = new Problems(clock)
+    const attributes = new Attributes({
+      ...settings,
+      codec,
+      failed: error => problems.report('PRINCIPAL', `principalOf has thrown: ${printable(String(error))}`),
+    })
+    const table = new SessionTable({ clock, origin, attributes, maxBytes, changed: replicated.emit })
+    this.#channel = new TribesChannel(
+      runtime,
+      settings,
+      { name, context },
+      {
+        message: (object, from, body) => this.#receive(readMessage(object), from, body),
+        refused: (service, from) => this.#refused(service, from),
+        dropped: (sentence, from) => this.#dropped(sentence, from),
+        returned: peer => this.#returned(peer),
+      },
+    )
+    const { peers } = this.#channel
+    const broadcast = new Broadcast(clock, peers, context)
+    this.#order = new BacklogOrder(clock, pauseMs => this.#resumed(pauseMs))
+    const parts = { clock, peers, table, attributes, broadcast, context, maxBytes, order: this.#order }
+    let seq = 0
+    this.#settings = settings
+    this.#problems = problems
+    this.table = table
+    this.broadcast = broadcast
+    this.store = new TomcatStore({
+      ...parts,
+      route: name,
+      isReady: () => this.#fetch === undefined,
+      nextStamp: () => replicated.hybridClock.stamp(channel.clusterTime(), origin, ++seq),
+    })
+    this.#changes = new RemoteChanges({
+      ...parts,
+      maxIdleSeconds: Math.min(sessions.maxInactiveInterval, 2 ** 31 - 1),
+      signedOff: key => replicated.store.invalidate(key, undefined, endingOf('logout')),
+      failed: why => this.#missed(`A change of a session cannot be applied, so that session gets status 503: ${why}`),
+    })
+    this.#donor = new StateDonor({
+      ...parts,
+      channel: this.#channel,
+      state: () => (this.#fetch !== undefined ? 'joining' : this.#mayHaveMissed ? 'doubtful' : 'complete'),
+      isContextMissing: () => this.#tomcats.length > 0 && !this.#isContextKnown,
+      holds: peer => this.#holders.has(peer),
+    })
+    this.#expiry = startExpiry(clock, table, this.store, () => this.hearsAll)
+    this.#fetch = new StateFetch({ ...parts, timeoutMs: settings.stateTransferTimeoutMs })
+    this.ready = this.#join(host, this.#fetch, async () => {
+      await replicated.scope.ready
+      const areHeard = (): boolean => channel.hosts.every(one => peers.all.some(({ node }) => node?.name === one.name))
+      await pollUntil(clock, areHeard, settings.membership.dropTime)
+    })
+  }
+
+  /** Whether no member is silent. */
+  get hearsAll(): boolean {
+    return !this.broadcast.receivers.some(peer => this.#channel.peers.isSilent(peer))
+  }
+
+  /** Whether a write of another Node member is still on its way. */
+  lacks({ origin, seq }: Dot): boolean {
+    return this.#channel.peers.all.some(peer => {
+      const latest = this.#holders.get(peer)
+      return latest?.origin === origin && latest.seq < seq
+    })
+  }
+
+  status(): ForeignStatus {
+    const { peers, local } = this.#channel
+    const members = this.#tomcats.map(peer => ({
+      address: peer.address,
+      isSilent: peers.isSilent(peer),
+      hasSessions: this.#withContext.has(peer),
+    }))
+    const silent = this.broadcast.receivers.find(peer => peers.isSilent(peer))
+    return {
+      product: 'Tomcat',
+      address: addressText(local),
+      members,
+      sessions: this.table.byKey.size,
+      isLeaving: this.#settings.leaving,
+      dropped: this.#problems.dropped,
+      problem: (silent && `${silent.address} does not respond`) ?? this.#problems.recent ?? this.#whyAlone(),
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#expiry.cancel()
+    this.#order.close()
+    await this.#channel.close()
+  }
+
+  get #tomcats(): Peer[] {
+    return this.#channel.peers.oldestFirst.filter(({ node }) => node === undefined)
+  }
+
+  /** `awaitGroup` waits for the members of our own group. Tribes alone overlooks those that are too busy for a heartbeat. */
+  async #join(host: string, fetch: StateFetch, awaitGroup: () => Promise<void>): Promise<void> {
+    try {
+      await this.#channel.start(host)
+      const donor = await fetch.run()
+      if (donor === undefined) {
+        const asked = new Set(this.#channel.peers.all)
+        await awaitGroup()
+        if (this.#channel.peers.all.some(peer => !asked.has(peer))) await fetch.run()
+      }
+    } catch (error) {
+      if (!(error instanceof UnreadableError)) throw error
+      throw new TomcatJoinError([error.message, this.#problems.hint ?? []].flat().join('. '))
+    }
+    this.#fetch = undefined
+    for (const change of fetch.changes) this.#changes.receive(change)
+    this.#channel.joined()
+    const { local } = this.#channel
+    if (!isLoopback(local.host) && this.#settings.chain.every(link => typeof link === 'string')) {
+      this.#problems.warn(
+        'CLEAR_TEXT',
+        `Whoever reaches ${addressText(local)} can read and change all sessions. ` +
+          "The secret does not protect this port: add Tomcat's EncryptInterceptor",
+      )
+    }
+    const why = this.#whyAlone()
+    if (why !== undefined) this.#problems.warn('ALONE', why)
+  }
+
+  #whyAlone(): string | undefined {
+    const { leaving, context } = this.#settings
+    if (this.#fetch !== undefined) return undefined
+    if (leaving) {
+      const running = this.#tomcats.find(peer => this.#withContext.has(peer))
+      return (
+        running && `The Tomcat at ${running.address} still runs, but gets no new sessions because of the option leaving`
+      )
+    }
+    if (this.#tomcats.length === 0)
+      return [`No Tomcat is found ${this.#channel.where}`, this.#problems.hint ?? []].flat().join('. ')
+    if (this.#isContextKnown) return undefined
+    const other = this.#otherContext === undefined ? '' : `, but one has "${this.#otherContext}"`
+    return `No Tomcat has the context "${context}"${other}. Check the option contextName, and that web.xml has <distributable/>`
+  }
+
+  #receive(message: SessionMessage | undefined, from: Peer, body: Buffer): void {
+    if (message === undefined) return
+    const { kind, context } = message
+    if (kind === 'getAll') void this.#donor.answer(context, from, body)
+    if (context !== this.#settings.context) return void (this.#otherContext = printable(context))
+    if (kind !== 'noContext' && from.node === undefined) this.#isContextKnown = true
+    // A Node member that gives its sessions has checked the name of the context.
+    if (kind === 'complete' && message.label !== CONTEXT_MISSING) this.#isContextKnown = true
+    if (kind === 'noContext') this.#withContext.delete(from)
+    else this.#withContext.add(from)
+    if (kind === 'getAll' || kind === 'noContext') this.#holders.delete(from)
+    else this.#noteWrite(from, readLabel(message.label)?.dot)
+    if (this.#fetch !== undefined) this.#fetch.receive(message, from)
+    else if (isChange(message)) this.#changes.receive(message)
+  }
+
+  #noteWrite(from: Peer, dot: Dot | undefined): void {
+    const known = this.#holders.get(from)
+    this.#holders.set(from, dot === undefined || (dot.origin === known?.origin && dot.seq < known.seq) ? known : dot)
+  }
+
+  #refused(service: string, from: Peer): void {
+    if (service !== `${this.#settings.context}-map`) return
+    this.#dropped(
+      `The Tomcat at ${from.address} uses BackupManager for this context. Only DeltaManager can be joined`,
+      from,
+    )
+  }
+
+  #dropped(sentence: string, from: Peer | undefined): void {
+    if (from !== undefined) {
+      this.#fetch?.fail(from, sentence)
+      return this.#missed(sentence)
+    }
+    this.#problems.dropped++
+    this.#problems.hint = sentence
+  }
+
+  #missed(sentence: string): void {
+    this.#mayHaveMissed = true
+    this.#problems.dropped++
+    this.#problems.report('UNREADABLE', sentence)
+  }
+
+  /** Node members keep their messages for a silent member, but a Tomcat does not. */
+  #resumed(pauseMs: number): void {
+    if (pauseMs <= this.#settings.membership.dropTime || this.#fetch !== undefined || this.#tomcats.length === 0) return
+    this.#problems.report(
+      'PAUSED',
+      `This process did not run for ${Math.round(pauseMs / 1_000)} s, so it may lack changes and logouts of the Tomcats. Restart it`,
+    )
+  }
+
+  #returned({ address }: Peer): void {
+    this.#mayHaveMissed = true
+    // It may have served the sessions that this member would end as idle.
+    for (const held of this.table.byKey.values()) held.ownedAtMs = undefined
+    this.#problems.report(
+      'RETURNED',
+      `${address} was running while it could not be reached. ` +
+        'Tribes repairs nothing, so sessions and logouts can differ. Restart the member that was cut off',
+    )
+  }
+}

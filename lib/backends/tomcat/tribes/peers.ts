@@ -1,0 +1,103 @@
+import { LRUCache } from 'lru-cache'
+import { addressText } from '../../../channel/membership/address-text.js'
+import type { LaneDeps } from './lane.js'
+import type { TribesMember } from './member-package.js'
+import { Peer } from './peer.js'
+import { PING } from './rpc.js'
+
+const PEERS_MAX = 256
+/** Messages wait this long for a silent member, because nothing in Tribes repairs a loss. */
+const GIVE_UP_MS = 60_000
+const QUEUED_BYTES_MAX = 64 * 2 ** 20
+
+/** What {@link Peers} needs. */
+export interface PeersDeps extends Pick<LaneDeps, 'runtime' | 'frame'> {
+  readonly dropTime: number
+  /** A member is here that has been running while it was not known. */
+  returned(peer: Peer): void
+}
+
+/** The other members, by address. One is removed if it says goodbye, if its port is closed, or after a long silence. */
+export class Peers {
+  /** Why a message has last arrived only in part. Its sender is not known. */
+  lastLoss: string | undefined
+  readonly #deps: PeersDeps
+  readonly #all = new Map<string, Peer>()
+  /** When members were removed, unless they said goodbye. */
+  readonly #lostAtMs = new LRUCache<string, number | 'left'>({ max: PEERS_MAX })
+  /** From then on, a member that is older has sessions that this one has not asked for. */
+  #joinedAtMs = Infinity
+
+  constructor(deps: PeersDeps) {
+    this.#deps = deps
+  }
+
+  get all(): Peer[] {
+    return [...this.#all.values()]
+  }
+
+  get oldestFirst(): Peer[] {
+    return this.all.sort((a, b) => b.aliveMs - a.aliveMs)
+  }
+
+  at(address: string): Peer | undefined {
+    return this.#all.get(address)
+  }
+
+  /** Nobody waits for a silent member. */
+  isSilent(peer: Peer): boolean {
+    return peer.silentMs > this.#deps.dropTime
+  }
+
+  joined(): void {
+    this.#joinedAtMs = this.#deps.runtime.clock.monotonic()
+  }
+
+  /** Notes a heartbeat or a message. */
+  heard(member: TribesMember): Peer | undefined {
+    const known = this.#all.get(addressText(member))
+    const isSame = known?.member.uniqueId === member.uniqueId
+    if (known !== undefined && isSame === member.isLeaving) this.remove(known, 'left')
+    if (member.isLeaving) return undefined
+    if (!isSame) return this.#add(member)
+    known.heard(member)
+    return known
+  }
+
+  tick(): void {
+    for (const peer of this.all) {
+      if (peer.silentMs > GIVE_UP_MS + this.#deps.dropTime || peer.queuedBytes > QUEUED_BYTES_MAX) this.remove(peer)
+      // The attempt tells whether its process has ended.
+      else if (this.isSilent(peer)) this.ping(peer)
+      peer.tick()
+    }
+  }
+
+  ping(peer: Peer): void {
+    const lane = peer.lane('control')
+    if (lane.queuedBytes === 0) lane.send(PING)
+  }
+
+  remove(peer: Peer, how?: 'left'): void {
+    if (peer.isGone) return
+    this.#all.delete(peer.address)
+    this.#lostAtMs.set(peer.address, how ?? this.#deps.runtime.clock.monotonic())
+    peer.close()
+  }
+
+  #add(member: TribesMember): Peer | undefined {
+    const { runtime, frame, dropTime, returned } = this.#deps
+    if (this.#all.size >= PEERS_MAX) return undefined
+    const peer: Peer = new Peer(member, { runtime, frame, failed: end => end === 'refused' && this.remove(peer) })
+    this.#all.set(peer.address, peer)
+    const nowMs = runtime.clock.monotonic()
+    const unknownSinceMs = this.#lostAtMs.get(peer.address) ?? this.#joinedAtMs
+    if (unknownSinceMs === 'left') return peer
+    // A static member can give the date in place of its age.
+    const hasAge = member.aliveMs < runtime.clock.wall() / 2
+    const wasRunning = hasAge && member.aliveMs > Math.min(nowMs - unknownSinceMs + dropTime, GIVE_UP_MS)
+    // A late heartbeat can follow the end of a process. So the member must prove that it is still there.
+    if (wasRunning && nowMs >= this.#joinedAtMs) peer.lane('control').send(PING, isThere => isThere && returned(peer))
+    return peer
+  }
+}

@@ -1,0 +1,175 @@
+import type { FaultyMember } from '../channel/topic.js'
+import { brand } from './library-copies.js'
+
+/** Base class of every error of this library. Test `code`, never the message: messages may change. */
+export class TribelineError extends Error {
+  /** Identifies the kind of error, in capitals. It does not change between versions. */
+  readonly code: string
+  /** Whether the same call may succeed later without a change by the caller. */
+  readonly retriable: boolean
+
+  constructor(code: string, message: string, options: { retriable?: boolean; cause?: unknown } = {}) {
+    super(message, options.cause === undefined ? undefined : { cause: options.cause })
+    this.name = new.target.name
+    this.code = code
+    this.retriable = options.retriable ?? false
+  }
+}
+
+/** An option has an unknown name, a wrong value, or contradicts another option. The call has done nothing. */
+export class InvalidOptionError extends TribelineError {
+  /** The option's full name, such as `membership.dropTime`. */
+  readonly option: string
+  constructor(option: string, expected: string, got: unknown) {
+    super('INVALID_OPTION', `Option ${option} must be ${expected}; got ${describe(got)}`)
+    this.option = option
+  }
+}
+
+/** The object's state does not allow this call. Example: sending on a channel that was stopped. */
+export class InvalidStateError extends TribelineError {
+  constructor(expected: string, actual: string) {
+    super('INVALID_STATE', `Expected ${expected}, but it is ${actual}`)
+  }
+}
+
+/** This member cannot listen: no port is free, or the address or multicast interface is not one of this host. */
+export class ListenError extends TribelineError {
+  constructor(what: string, cause?: unknown) {
+    super('LISTEN_FAILED', what, { cause, retriable: true })
+  }
+}
+
+/** Too few members acknowledged a message or a write, and the caller had asked for an error in that case. */
+export class SendError extends TribelineError {
+  /** Each member that did not acknowledge, with the reason. Empty if there was no other member. */
+  readonly faultyMembers: readonly FaultyMember[]
+  constructor(faultyMembers: readonly FaultyMember[]) {
+    const list = faultyMembers.map(f => `${f.member.name} (${f.reason})`).join(', ')
+    super('SEND_FAILED', `Not acknowledged by ${list || 'any member'}`, { retriable: true })
+    this.faultyMembers = faultyMembers
+  }
+}
+
+/** A message or a value exceeds a size limit. Nothing was sent or changed. */
+export class MessageTooLargeError extends TribelineError {
+  constructor(what: string, size: number, limit: number, unit = 'bytes') {
+    super('MESSAGE_TOO_LARGE', `${what} has ${size} ${unit}; the limit is ${limit}`)
+  }
+}
+
+/**
+ * Bytes cannot be decoded. `Session.get` throws this error, and the event `listenerError` of a ReplicatedMap has it.
+ * Bad messages from the network are counted and dropped instead.
+ */
+export class ProtocolError extends TribelineError {
+  constructor(reason: string) {
+    super('PROTOCOL', reason)
+  }
+}
+
+/** The session was invalidated or has expired. */
+export class SessionInvalidError extends TribelineError {
+  constructor(id: string) {
+    super('SESSION_INVALID', `Session ${id.slice(0, 6)}… is no longer valid`)
+  }
+}
+
+/** The `reason` of {@link Session.signal} after the session has ended. No method throws this error. */
+export class SessionEndedError extends TribelineError {
+  /** Why the session ended; see {@link SessionWhy}. */
+  readonly why: string
+  constructor(why: string) {
+    super('SESSION_ENDED', `The session has ended (${why})`)
+    this.why = why
+  }
+}
+
+/** The principal has as many sessions as allowed, and the policy is `refuse`. The session is unchanged. */
+export class LoginRefusedError extends TribelineError {
+  /** The number of sessions that the principal may have. */
+  readonly maxSessions: number
+  constructor(maxSessions: number) {
+    super('LOGIN_REFUSED', `The principal already has the maximum number of sessions (${maxSessions})`, {
+      retriable: true,
+    })
+    this.maxSessions = maxSessions
+  }
+}
+
+/** The session was opened with `readOnly`, and the caller tried to change it. Nothing was changed. */
+export class SessionReadOnlyError extends TribelineError {
+  constructor(id: string) {
+    super('SESSION_READ_ONLY', `Session ${id.slice(0, 6)}… is open for reading only`)
+  }
+}
+
+/**
+ * The session cannot be read or written now: no owner has responded, Redis has refused the write, or there is no room for a new
+ * session. Web frameworks respond with the status of this error.
+ */
+export class SessionUnavailableError extends TribelineError {
+  /** 503. Express and Koa read this name, Fastify the other one. */
+  readonly status: number = 503
+  readonly statusCode: number = 503
+  /** Express adds them to its response. */
+  readonly headers: Readonly<Record<string, string>> = { 'Retry-After': '1' }
+  constructor(message = 'The servers that store the session have not responded in time, or have refused the change') {
+    super('SESSION_UNAVAILABLE', message, { retriable: true })
+  }
+}
+
+/** The codec cannot encode the value of a session attribute; see `cause`. Nothing of this commit was written. */
+export class SessionValueError extends TribelineError {
+  /** Name of the attribute. */
+  readonly attribute: string
+  constructor(attribute: string, cause: unknown) {
+    const why = cause instanceof Error ? cause.message : String(cause)
+    super('SESSION_VALUE', `The session attribute ${JSON.stringify(attribute)} cannot be stored: ${why}`, { cause })
+    this.attribute = attribute
+  }
+}
+
+/**
+ * This process was paused between reading and writing a session, and other members changed the same attributes. Nothing
+ * of this commit was written. Load the session again and repeat the change.
+ */
+export class SessionOvertakenError extends TribelineError {
+  /** The attributes that both sides changed. */
+  readonly names: readonly string[]
+  constructor(id: string, names: readonly string[]) {
+    super(
+      'SESSION_OVERTAKEN',
+      `Session ${id.slice(0, 6)}… was changed by another member while this process was paused`,
+      {
+        retriable: true,
+      },
+    )
+    this.names = names
+  }
+}
+
+brand({
+  TribelineError,
+  InvalidOptionError,
+  InvalidStateError,
+  ListenError,
+  SendError,
+  MessageTooLargeError,
+  ProtocolError,
+  SessionInvalidError,
+  SessionEndedError,
+  LoginRefusedError,
+  SessionReadOnlyError,
+  SessionUnavailableError,
+  SessionValueError,
+  SessionOvertakenError,
+})
+
+function describe(value: unknown): string {
+  if (typeof value === 'string') return JSON.stringify(value.length > 80 ? `${value.slice(0, 80)}…` : value)
+  if (typeof value === 'function') return 'a function'
+  if (typeof value === 'bigint') return `${value}n`
+  if (typeof value === 'object' && value !== null) return Array.isArray(value) ? 'an array' : 'an object'
+  return String(value)
+}

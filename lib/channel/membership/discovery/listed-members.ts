@@ -1,0 +1,94 @@
+import { InvalidOptionError } from '../../../base/errors.js'
+import type { Endpoint, Network } from '../../../base/runtime/runtime.js'
+import { isAddress, parseAddress, type WrittenAddress } from '../address-text.js'
+import type { Discovery, DiscoveryHandlers } from './discovery.js'
+
+/** Look-ups at a time. The system has few threads for them, and files are read by the same ones. */
+const LOOKUPS_MAX = 2
+/** Errors that do not show whether a name has addresses, because no name server gave a result. */
+const TEMPORARY = new Set(['EAI_AGAIN', 'ETIMEOUT', 'ESERVFAIL', 'EREFUSED', 'ECONNREFUSED'])
+
+/** A name to look up. Without a port, its SRV records have the ports. */
+type Name = Pick<WrittenAddress, 'host' | 'port'>
+
+/**
+ * The addresses of `membership.members` and `membership.dns`. A name may stand for several members, and for others tomorrow,
+ * so all names are looked up each time.
+ */
+export class ListedMembers implements Discovery {
+  readonly unanswered: Set<string>
+  readonly #network: Pick<Network, 'lookup' | 'services'>
+  readonly #addresses: readonly Endpoint[]
+  readonly #names: readonly Name[]
+  #isLookingUp = false
+
+  /**
+   * @param members `host:port` or `[IPv6]:port` each
+   * @param dns the same, or a name with SRV records
+   * @throws {InvalidOptionError} for anything else
+   */
+  constructor(
+    network: Pick<Network, 'lookup' | 'services'>,
+    members: readonly string[],
+    dns: string | readonly string[] = [],
+  ) {
+    this.#network = network
+    const all = members.map(parseEndpoint)
+    // A network that looks up no names does so when it connects.
+    const isReady = ({ host }: Endpoint): boolean => network.lookup === undefined || isAddress(host)
+    this.#addresses = all.filter(isReady)
+    this.#names = [...all.filter(endpoint => !isReady(endpoint)), ...[dns].flat().map(parseName)]
+    this.unanswered = new Set(this.#names.map(nameText))
+  }
+
+  find(handlers: DiscoveryHandlers): void {
+    if (this.#addresses.length > 0) handlers.found(this.#addresses)
+    if (this.#isLookingUp || this.#names.length === 0) return
+    this.#isLookingUp = true
+    const waiting = [...this.#names]
+    const workers = Array.from({ length: LOOKUPS_MAX }, () => this.#lookUp(waiting, handlers))
+    void Promise.all(workers).then(() => {
+      this.#isLookingUp = false
+    })
+  }
+
+  async #lookUp(waiting: Name[], { found, failed }: DiscoveryHandlers): Promise<void> {
+    for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
+      const name = nameText(next)
+      try {
+        const endpoints = await this.#endpointsOf(next)
+        this.unanswered.delete(name)
+        if (endpoints.length > 0) found(endpoints, name)
+        else failed(name, 'no address')
+      } catch (error) {
+        const { code, message } = error as Error & { readonly code?: string }
+        if (!TEMPORARY.has(code ?? '')) this.unanswered.delete(name)
+        failed(name, code ?? message)
+      }
+    }
+  }
+
+  async #endpointsOf({ host, port }: Name): Promise<readonly Endpoint[]> {
+    if (port === undefined) return (await this.#network.services?.(host)) ?? []
+    const addresses = (await this.#network.lookup?.(host)) ?? [host]
+    return addresses.map(address => ({ host: address, port }))
+  }
+}
+
+function nameText({ host, port }: Name): string {
+  return port === undefined ? host : `${host}:${port}`
+}
+
+function parseEndpoint(text: unknown, place: number): Endpoint {
+  const address = parseAddress(text)
+  if (address?.port === undefined) {
+    throw new InvalidOptionError(`membership.members[${place}]`, "'host:port' (of IPv6 '[address]:port')", text)
+  }
+  return { host: address.host, port: address.port }
+}
+
+function parseName(text: unknown): Name {
+  const address = parseAddress(text)
+  if (address !== undefined && !(address.port === undefined && isAddress(address.host))) return address
+  throw new InvalidOptionError('membership.dns', "'name:port', or a name with SRV records", text)
+}

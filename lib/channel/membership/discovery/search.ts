@@ -1,0 +1,175 @@
+import debugging from 'debug'
+import type { Clock, Endpoint, Random } from '../../../base/runtime/runtime.js'
+import type { Hello, Welcome } from '../../wire/messages.js'
+import { addressText } from '../address-text.js'
+import { DialBook, type DialResult, endpointKey, type HintSource, jitter } from '../dial-book.js'
+import type { Member } from '../member.js'
+import { memberTableDefaults } from '../member-table-types.js'
+import type { Discovery } from './discovery.js'
+import { Solitude, type SolitudeParts } from './solitude.js'
+import { UnansweredDials } from './unanswered-dials.js'
+
+/** What a search needs of its member. */
+export interface SearchParts extends SolitudeParts {
+  readonly clock: Clock
+  readonly random: Random
+  /** Unset: nobody is asked. */
+  readonly discovery: Discovery | undefined
+  members(): readonly Member[]
+  /** Whether the member has not ended. */
+  running(): boolean
+  /** Asks at an address who is there. The answer makes no member. */
+  ask(endpoint: Endpoint, settled: (answer: DialResult) => void): void
+  /** A member exists, or so somebody says: worth a dial at the address it announces. */
+  hint(member: Member, source?: HintSource): void
+}
+
+/**
+ * The first gap between two looks, also after another member was met. Each gap doubles the one before up to a limit, and may
+ * be up to twice as long by chance.
+ */
+const GAP_MIN_MS = 1_000
+/** The limit while this member is alone: names may get their answers only after the members have started. */
+const GAP_ALONE_MS = 2_000
+/** The limit while there are others. */
+const GAP_IN_COMPANY_MS = 30_000
+
+const debug = debugging('tribeline:membership')
+
+/**
+ * Looks for other members as long as this one runs. Behind one address, such as a load balancer's, may be this member now
+ * and another one later. So every address is asked again and again, also if a member has answered there: two halves of a
+ * group may each have found one of their own.
+ */
+export class Search {
+  readonly #parts: SearchParts
+  readonly #solitude: Solitude
+  readonly #book: DialBook
+  readonly #unanswered: UnansweredDials
+  #gapMs = GAP_MIN_MS
+
+  constructor(parts: SearchParts) {
+    this.#parts = parts
+    this.#solitude = new Solitude(parts)
+    this.#unanswered = new UnansweredDials(parts.random)
+    const { dialsMax: atOnceMax, membersMax: entriesMax, backOffMinMs, backOffMaxMs } = memberTableDefaults
+    this.#book = new DialBook(parts.random, { atOnceMax, entriesMax, backOffMinMs, backOffMaxMs })
+  }
+
+  start(): void {
+    const { after, discovery } = this.#parts
+    if (discovery === undefined) return
+    discovery.find({
+      found: (endpoints, asked) => {
+        if (asked !== undefined) this.#solitude.resolved(asked)
+        this.found(endpoints)
+      },
+      failed: (asked, reason) => {
+        debug('%s cannot be looked up: %s', asked, reason)
+        this.#solitude.noticed(asked, `cannot be looked up (${reason})`)
+      },
+    })
+    after(this.#nextGapMs(), () => this.start())
+  }
+
+  joined(): void {
+    this.#gapMs = GAP_MIN_MS
+    this.#solitude.end()
+  }
+
+  /** A member has stopped responding, but its process may still run. */
+  lost(member: Member): void {
+    this.#unanswered.finished(member, { kind: 'failed', end: 'timeout' }, this.#parts.clock.monotonic())
+  }
+
+  /** See `Topic.pollDiscovery`. `dialling`: addresses that the member table is trying. */
+  poll(dialling: readonly Endpoint[]): string[] {
+    const { clock, discovery, members, ask, running } = this.#parts
+    if (!running()) return []
+    this.#unanswered.retry(clock.monotonic(), (endpoint, done) =>
+      ask(endpoint, answer => {
+        done()
+        if (running()) this.#learn(endpoint, answer)
+      }),
+    )
+    const addresses = new Set([...dialling, ...this.#book.pending, ...this.#unanswered.endpoints].map(addressText))
+    for (const member of members()) addresses.delete(addressText(member))
+    return [...Array.from(discovery?.unanswered ?? [], name => `the DNS for ${name}`), ...addresses]
+  }
+
+  dialled(endpoint: Endpoint, answer: DialResult): void {
+    this.#unanswered.finished(endpoint, answer, this.#parts.clock.monotonic())
+    if (isSelf(answer)) {
+      this.#solitude.noticed(addressText(endpoint), 'is announced by another member and leads back to this one')
+    } else this.#solitude.answered(endpoint, answer)
+  }
+
+  /** Somebody of another group, or with another version, is there. */
+  stranger({ group, member }: Pick<Hello, 'group' | 'member'>): void {
+    const where = `${member.name} at ${addressText(member)}`
+    const what = group === this.#parts.group ? 'another version of the protocol' : `the group ${JSON.stringify(group)}`
+    this.#solitude.heard(`${what}, ${where}`)
+  }
+
+  heard(what: string): void {
+    this.#solitude.heard(what)
+  }
+
+  #nextGapMs(): number {
+    const { members, random } = this.#parts
+    const gapMs = Math.min(this.#gapMs, members().length > 0 ? GAP_IN_COMPANY_MS : GAP_ALONE_MS)
+    this.#gapMs = gapMs * 2
+    return gapMs + jitter(random, gapMs)
+  }
+
+  /** Members may be at these addresses. */
+  found(endpoints: readonly Endpoint[], source?: HintSource): void {
+    if (!this.#parts.running()) return
+    const nowMs = this.#parts.clock.monotonic()
+    const known = new Set([this.#parts.local(), ...this.#parts.members()].map(endpointKey))
+    for (const endpoint of endpoints) {
+      if (!known.has(endpointKey(endpoint))) this.#book.want(endpoint, undefined, nowMs, source)
+    }
+    this.#ask(nowMs)
+  }
+
+  #ask(nowMs: number): void {
+    for (let endpoint = this.#book.take(nowMs); endpoint; endpoint = this.#book.take(nowMs)) {
+      const asked = endpoint
+      this.#parts.ask(asked, answer => this.#answered(asked, answer))
+    }
+  }
+
+  #answered(endpoint: Endpoint, answer: DialResult): void {
+    if (!this.#parts.running()) return
+    const nowMs = this.#parts.clock.monotonic()
+    this.#book.finished(endpoint, answer.kind === 'welcome' || isSelf(answer), nowMs)
+    this.#learn(endpoint, answer)
+    this.#ask(nowMs)
+  }
+
+  #learn(endpoint: Endpoint, answer: DialResult): void {
+    this.#unanswered.finished(endpoint, answer, this.#parts.clock.monotonic())
+    this.#solitude.answered(endpoint, answer)
+    if (answer.kind === 'welcome') this.#met(endpoint, answer.welcome)
+    else if (!isSelf(answer)) debug('%s was asked for members: %s', addressText(endpoint), reasonOf(answer))
+  }
+
+  #met(endpoint: Endpoint, { member, known }: Welcome): void {
+    const local = this.#parts.local()
+    if (endpointKey(member) === endpointKey(local)) {
+      this.#solitude.noticed(addressText(endpoint), `is ${member.name}, which announces the address of this member`)
+    }
+    // It answered at the address it announces, so earlier failures there are over.
+    this.#parts.hint(member, endpointKey(member) === endpointKey(endpoint) ? 'greeted' : 'told')
+    for (const other of known) this.#parts.hint(other.member)
+  }
+}
+
+function isSelf(answer: DialResult): boolean {
+  return answer.kind === 'refused' && answer.reason === 'self'
+}
+
+function reasonOf(answer: Exclude<DialResult, { kind: 'welcome' }>): string {
+  return answer.kind === 'failed' ? answer.end : `${answer.reason} (${answer.detail})`
+}

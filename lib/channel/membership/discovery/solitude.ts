@@ -1,0 +1,122 @@
+import type { Endpoint, StreamEnd } from '../../../base/runtime/runtime.js'
+import { addressText } from '../address-text.js'
+import type { DialResult } from '../dial-book.js'
+import type { Member } from '../member.js'
+
+/** Why a member believes that it should not be alone; the event `alone` carries it. */
+export interface AloneReport {
+  /** Where this member listens, as others are told. */
+  readonly local: Member
+  readonly group: string
+  /** The addresses and names it asked, and what each answered last, in words. */
+  readonly asked: readonly { readonly address: string; readonly answer: string }[]
+  /** Who else is on the network but cannot be a member, in words: other groups, other versions. */
+  readonly heard: readonly string[]
+}
+
+/** What a solitude needs to know of its member. */
+export interface SolitudeParts {
+  readonly group: string
+  local(): Member
+  /** Runs something later, unless the member has ended by then. */
+  after(delayMs: number, run: () => void): void
+  alone(report: AloneReport): void
+}
+
+/** From the first sign that others should be there to the report. */
+const PATIENCE_MS = 5_000
+/** Addresses, and groups, that are remembered; the first ones, since they are as good as any. */
+const ASKED_MAX = 1_024
+const HEARD_MAX = 32
+const TEXT_MAX = 300
+
+/** A member that encrypts does so to one that does not, and the other way round. */
+const CLOSES = 'closes the connection, as a member with another `secret` does'
+const ENDS: { readonly [end in StreamEnd | 'protocol']: string } = {
+  refused: 'refuses connections',
+  timeout: 'does not answer',
+  unreachable: 'cannot be reached',
+  reset: CLOSES,
+  end: CLOSES,
+  local: 'does not answer',
+  protocol: 'speaks another protocol',
+  untrusted: 'has another `secret` or certificate',
+}
+
+/**
+ * Notes what a member that is alone hears, and reports it once. A single server on purpose gets no report: it takes a
+ * wrong answer from an address that was asked, or another group or version on the network.
+ */
+export class Solitude {
+  readonly #parts: SolitudeParts
+  readonly #asked = new Map<string, string>()
+  readonly #heard = new Set<string>()
+  #state: 'waiting' | 'noticed' | 'over' = 'waiting'
+
+  constructor(parts: SolitudeParts) {
+    this.#parts = parts
+  }
+
+  answered(endpoint: Endpoint, answer: DialResult): void {
+    const address = addressText(endpoint)
+    if (answer.kind === 'failed') this.noticed(address, ENDS[answer.end])
+    else if (answer.kind === 'refused' && answer.reason === 'group') this.noticed(address, 'belongs to another group')
+    else if (answer.kind === 'refused' && answer.reason === 'protocol')
+      this.noticed(address, `has another version of the protocol (${answer.detail})`)
+    else if (answer.kind === 'refused' && (answer.reason === 'clock' || answer.reason === 'limit'))
+      this.noticed(address, `refuses this member: ${answer.detail}`)
+    // Whoever starts, stops or is this member itself is no reason to expect another.
+    else this.#asked.delete(address)
+  }
+
+  /** An address or a name that was asked is of no use, and why. */
+  noticed(address: string, why: string): void {
+    if (this.#state === 'over' || (this.#asked.size >= ASKED_MAX && !this.#asked.has(address))) return
+    this.#asked.set(printable(address), printable(why))
+    this.#wait()
+  }
+
+  /** A name that was of no use leads somewhere now. */
+  resolved(name: string): void {
+    this.#asked.delete(printable(name))
+  }
+
+  /** Somebody is there who cannot be a member. */
+  heard(what: string): void {
+    if (this.#state === 'over' || this.#heard.size >= HEARD_MAX) return
+    this.#heard.add(printable(what))
+    this.#wait()
+  }
+
+  /** There is another member: from now on, joins and departures tell enough. */
+  end(): void {
+    this.#state = 'over'
+    this.#asked.clear()
+    this.#heard.clear()
+  }
+
+  #wait(): void {
+    if (this.#state !== 'waiting') return
+    this.#state = 'noticed'
+    this.#parts.after(PATIENCE_MS, () => this.#report())
+  }
+
+  #report(): void {
+    if (this.#state !== 'noticed') return
+    this.#state = 'waiting'
+    if (this.#asked.size === 0 && this.#heard.size === 0) return
+    const report: AloneReport = {
+      local: this.#parts.local(),
+      group: this.#parts.group,
+      asked: [...this.#asked].map(([address, answer]) => ({ address, answer })),
+      heard: [...this.#heard],
+    }
+    this.end()
+    this.#parts.alone(report)
+  }
+}
+
+/** Much of this comes from the network and goes into logs. */
+function printable(text: string): string {
+  return text.replace(/\p{C}/gu, '?').slice(0, TEXT_MAX)
+}

@@ -1,0 +1,119 @@
+import debugging from 'debug'
+import { ListenError } from '../../base/errors.js'
+import type { Clock, DatagramSocket, Endpoint, Network, Timer } from '../../base/runtime/runtime.js'
+import { isSealed } from '../security/sealed-datagram.js'
+import { decodeDatagram, encodeDatagram } from '../wire/datagram.js'
+import type { Heartbeat } from '../wire/messages.js'
+import { addressText } from './address-text.js'
+import type { MembershipCounts, MembershipService, MembershipServiceHandlers } from './membership-service.js'
+import { multicastGroup } from './own-address.js'
+
+/** Where heartbeats are sent to. */
+export interface MulticastServiceOptions {
+  readonly group: string
+  readonly address: string
+  readonly port: number
+  /** Address of the interface, or `auto`. */
+  readonly bind: string
+  readonly ttl: number
+}
+
+/** A socket that broke is opened again after this time. */
+const REOPEN_MS = 1_000
+
+const debug = debugging('tribeline:membership')
+
+/** Heartbeats by UDP multicast, as Tribes' McastService sends them. What is not ours is counted and dropped. */
+export class MulticastService implements MembershipService {
+  readonly broadcasts = true
+
+  readonly #clock: Clock
+  readonly #network: Network
+  readonly #options: MulticastServiceOptions
+  readonly #counts = { sent: 0, heard: 0, foreign: 0, garbage: 0 }
+  #handlers: MembershipServiceHandlers | undefined
+  #socket: DatagramSocket | undefined
+  #reopen: Timer | undefined
+  #group: string
+
+  constructor(world: { readonly clock: Clock; readonly network: Network }, options: MulticastServiceOptions) {
+    this.#clock = world.clock
+    this.#network = world.network
+    this.#options = options
+    this.#group = options.address
+  }
+
+  get counts(): MembershipCounts {
+    return { ...this.#counts }
+  }
+
+  async start(handlers: MembershipServiceHandlers): Promise<void> {
+    this.#handlers = handlers
+    try {
+      await this.#open()
+    } catch (error) {
+      this.#handlers = undefined
+      const { port, bind } = this.#options
+      const group = addressText({ host: this.#group, port })
+      throw new ListenError(`Cannot join the multicast group ${group} on interface ${bind}`, error)
+    }
+  }
+
+  broadcast(heartbeat: Heartbeat): void {
+    if (!this.#socket) return
+    this.#counts.sent++
+    this.#socket.send(encodeDatagram(heartbeat), { host: this.#group, port: this.#options.port })
+  }
+
+  stop(): void {
+    this.#handlers = undefined
+    this.#reopen?.cancel()
+    this.#socket?.close()
+    this.#socket = undefined
+  }
+
+  async #open(): Promise<void> {
+    const { port, bind, ttl } = this.#options
+    // An interface that is named has an IPv4 address.
+    if (bind === 'auto') this.#group = multicastGroup(this.#options.address, ttl, this.#network)
+    const address = this.#group
+    const multicast = bind === 'auto' ? { address, ttl } : { address, bind, ttl }
+    const socket = await this.#network.bindDatagram(
+      { port, multicast },
+      { message: (bytes, from) => this.#received(bytes, from), failed: error => this.#failed(error) },
+    )
+    if (this.#handlers) this.#socket = socket
+    else socket.close()
+  }
+
+  #received(bytes: Uint8Array, from: Endpoint): void {
+    if (!this.#handlers) return
+    let heartbeat: Heartbeat | undefined
+    try {
+      heartbeat = decodeDatagram(bytes)
+    } catch {
+      heartbeat = undefined
+    }
+    if (!heartbeat) {
+      this.#counts.garbage++
+      if (isSealed(bytes)) this.#handlers.encrypted(from)
+      return
+    }
+    if (heartbeat.group !== this.#options.group) {
+      this.#counts.foreign++
+      this.#handlers.foreign(heartbeat)
+      return
+    }
+    this.#counts.heard++
+    this.#handlers.heartbeat(heartbeat)
+  }
+
+  #failed(error: Error): void {
+    this.#socket = undefined
+    if (!this.#handlers) return
+    debug('multicast socket broke, opening another: %s', error.message)
+    this.#reopen = this.#clock.setTimer(REOPEN_MS, () => {
+      this.#open().catch((again: unknown) => this.#failed(again instanceof Error ? again : new Error(String(again))))
+    })
+  }
+}

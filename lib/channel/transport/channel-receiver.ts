@@ -1,0 +1,268 @@
+import { ListenError, ProtocolError } from '../../base/errors.js'
+import {
+  type Clock,
+  type Endpoint,
+  type Listener,
+  type Network,
+  recentOf,
+  type Stream,
+  type StreamHandlers,
+  type Timer,
+} from '../../base/runtime/runtime.js'
+import type { Member, MemberId } from '../membership/member.js'
+import { ownAddress } from '../membership/own-address.js'
+import { encodeFrame } from '../wire/codec.js'
+import type { ConnectionPurpose, Frame, Hello, Refusal } from '../wire/messages.js'
+import { Connection, type ConnectionEnd } from './connection.js'
+import type { ReceiverOptions } from './options.js'
+import type { ReceiverHandlers } from './types.js'
+
+/** Counters since the start; `connections` and `strangers` are the present numbers. */
+export interface ReceiverStats {
+  connections: number
+  strangers: number
+  accepted: number
+  refused: number
+  messages: number
+  messageBytes: number
+  acks: number
+  badFrames: number
+  dropped: number
+}
+
+/** Each other member opens up to five connections, and more with `poolSize`. */
+const CONNECTION_LIMIT = 8_192
+const STRANGER_LIMIT = 32
+/** A connection must introduce itself within this time. */
+const HELLO_TIMEOUT_MS = 2_000
+const REPLY_LIMIT_BYTES = 1_048_576
+const LINGER_MS = 1_000
+/** Messages without acknowledgement get one this often, so that the sender can tell a slow reader from a dead one. */
+const PROGRESS_MS = 100
+const EXCEPTION_LIMIT = 65_536
+
+/** What accepted connections share. */
+interface ReceiverContext {
+  readonly clock: Clock
+  readonly handlers: ReceiverHandlers
+  readonly maxFrameBytes: number
+  readonly helloTimeoutMs: number
+  readonly stats: Omit<ReceiverStats, 'connections' | 'strangers'>
+}
+
+/** Accepts connections, answers handshakes and echoes, numbers and acknowledges messages (Tribes' ChannelReceiver). */
+export class ChannelReceiver {
+  readonly #network: Network
+  readonly #options: ReceiverOptions
+  readonly #context: ReceiverContext
+  readonly #connections = new Set<AcceptedConnection>()
+  #listener: Listener | undefined
+  #strangers = 0
+
+  constructor(
+    { clock, network }: { readonly clock: Clock; readonly network: Network },
+    options: ReceiverOptions,
+    handlers: ReceiverHandlers,
+    helloTimeoutMs: number = HELLO_TIMEOUT_MS,
+  ) {
+    this.#network = network
+    this.#options = options
+    const stats = { accepted: 0, refused: 0, messages: 0, messageBytes: 0, acks: 0, badFrames: 0, dropped: 0 }
+    this.#context = { clock, handlers, maxFrameBytes: options.maxFrameBytes, helloTimeoutMs, stats }
+  }
+
+  get endpoint(): Endpoint | undefined {
+    return this.#listener?.endpoint
+  }
+
+  /**
+   * Listens on the first free port of the range.
+   *
+   * @throws {ListenError} when no port of the range is free or the address is not this host's
+   */
+  async start(): Promise<Endpoint> {
+    const { address, port, autoBind } = this.#options
+    const host = address === 'auto' ? ownAddress(this.#network) : address
+    const last = port === 0 ? 0 : Math.min(65_535, port + Math.max(1, autoBind) - 1)
+    let cause: unknown
+    for (let tried = port; tried <= last; tried += 1) {
+      try {
+        this.#listener = await this.#network.listen({ host, port: tried }, stream => this.#accept(stream))
+        return this.#listener.endpoint
+      } catch (error) {
+        if ((error as { code?: string }).code !== 'EADDRINUSE') {
+          throw new ListenError(`Cannot listen on ${host}:${tried}: ${(error as Error).message}`, error)
+        }
+        cause = error
+      }
+    }
+    throw new ListenError(`No free port on ${host} from ${port} to ${last}`, cause)
+  }
+
+  stop(): void {
+    this.#listener?.close()
+    this.#listener = undefined
+    for (const connection of this.#connections) connection.destroy()
+  }
+
+  disconnect(id: MemberId): void {
+    for (const connection of this.#connections) if (connection.member?.id === id) connection.destroy()
+  }
+
+  stats(): ReceiverStats {
+    return { connections: this.#connections.size, strangers: this.#strangers, ...this.#context.stats }
+  }
+
+  #accept(stream: Stream): StreamHandlers {
+    this.#context.stats.accepted += 1
+    const full = this.#strangers >= STRANGER_LIMIT || this.#connections.size >= CONNECTION_LIMIT
+    this.#strangers += 1
+    const connection = new AcceptedConnection(this.#context, stream, {
+      introduced: (member, purpose) => {
+        this.#strangers -= 1
+        const isRepeated = [...this.#connections].some(
+          other => other !== connection && other.member?.id === member.id && other.purpose === purpose,
+        )
+        if (isRepeated && purpose !== 'probe') this.#context.handlers.repeated(member)
+      },
+      closed: introduced => {
+        if (!introduced) this.#strangers -= 1
+        this.#connections.delete(connection)
+      },
+    })
+    this.#connections.add(connection)
+    if (full) connection.refuseForLimit()
+    return connection.streamHandlers
+  }
+}
+
+interface AcceptedHandlers {
+  introduced(member: Member, purpose: ConnectionPurpose): void
+  closed(introduced: boolean): void
+}
+
+class AcceptedConnection {
+  readonly #clock: Clock
+  readonly #handlers: ReceiverHandlers
+  readonly #stats: Omit<ReceiverStats, 'connections' | 'strangers'>
+  readonly #connection: Connection
+  readonly #owner: AcceptedHandlers
+  #timer: Timer | undefined
+  #state: 'stranger' | 'welcomed' | 'refused' = 'stranger'
+  #received = 0
+  #exceptions: { number: number; reason: 'rejected' | 'deferred' }[] = []
+  #ackWanted = false
+  #acknowledged = 0
+  #acknowledgedMs = 0
+  member: Member | undefined
+  purpose: ConnectionPurpose = 'probe'
+
+  constructor(context: ReceiverContext, stream: Stream, owner: AcceptedHandlers) {
+    const { clock, handlers, stats, maxFrameBytes, helloTimeoutMs } = context
+    this.#clock = clock
+    this.#handlers = handlers
+    this.#stats = stats
+    this.#owner = owner
+    this.#connection = new Connection(clock, maxFrameBytes, {
+      frame: frame => this.#frame(frame),
+      read: () => this.#sendAck(),
+      drained: () => this.#sendAck(),
+      closed: end => this.#closed(end),
+    })
+    this.#connection.attach(stream)
+    this.#timer = clock.setTimer(helloTimeoutMs * (handlers.slowdown?.() ?? 1), () => this.#drop())
+  }
+
+  get streamHandlers(): StreamHandlers {
+    return this.#connection.streamHandlers
+  }
+
+  destroy(): void {
+    this.#connection.destroy()
+  }
+
+  refuseForLimit(): void {
+    this.#stats.dropped += 1
+    this.#refuse({ kind: 'refused', reason: 'limit', detail: 'Too many connections' })
+  }
+
+  #drop(): void {
+    if (this.#state === 'stranger') this.#stats.dropped += 1
+    this.destroy()
+  }
+
+  #frame(frame: Frame): void {
+    if (this.#state === 'refused') return
+    if (this.#state === 'stranger') {
+      if (frame.kind !== 'hello') throw new ProtocolError('The first frame is not a hello')
+      return this.#hello(frame)
+    }
+    if (frame.kind === 'message') return this.#message(frame)
+    if (frame.kind === 'echo') return this.#echo(frame.nonce)
+    if (frame.kind !== 'heartbeat' && frame.kind !== 'goodbye') throw new ProtocolError(`Unexpected ${frame.kind}`)
+    if (this.purpose === 'probe') throw new ProtocolError(`${frame.kind} on a probe`)
+    this.#handlers.control(frame, this.member as Member)
+  }
+
+  #hello(hello: Hello): void {
+    const answer = this.#handlers.hello(hello)
+    if (answer.kind === 'refused') return this.#refuse(answer)
+    this.#state = 'welcomed'
+    this.#timer?.cancel()
+    this.purpose = hello.purpose
+    if (hello.purpose === 'bulk') this.#connection.carryBulk()
+    this.member = hello.member
+    this.#connection.write(encodeFrame(answer))
+    this.#owner.introduced(hello.member, hello.purpose)
+  }
+
+  #refuse(answer: Refusal): void {
+    this.#stats.refused += 1
+    this.#state = 'refused'
+    this.#connection.write(encodeFrame(answer))
+    this.#connection.end()
+    this.#timer?.cancel()
+    this.#timer = this.#clock.setTimer(LINGER_MS, () => this.#drop())
+  }
+
+  #echo(nonce: number): void {
+    // A peer that asks and does not read the answers must not fill our memory.
+    if (this.#connection.bufferedBytes > REPLY_LIMIT_BYTES) throw new ProtocolError('Answers are not read')
+    this.#connection.send(encodeFrame({ kind: 'echoReply', nonce, clusterTime: this.#handlers.clusterTime() }))
+  }
+
+  #message({ topic, ack, payload }: Extract<Frame, { kind: 'message' }>): void {
+    if (this.purpose !== 'data' && this.purpose !== 'bulk') throw new ProtocolError(`Message on ${this.purpose}`)
+    this.#received += 1
+    this.#stats.messages += 1
+    this.#stats.messageBytes += payload.length
+    const number = this.#received
+    const outcome = this.#handlers.message(topic, payload, this.member as Member)
+    if (ack === 0) return
+    if (outcome !== 'applied') this.#exceptions.push({ number, reason: outcome })
+    if (this.#exceptions.length > EXCEPTION_LIMIT) throw new ProtocolError('Acknowledgements are not read')
+    this.#ackWanted = true
+  }
+
+  /** An acknowledgement is cumulative, so a peer that does not read gets one later instead of many. */
+  #sendAck(): void {
+    if (this.#acknowledged === this.#received || this.#connection.congested) return
+    const nowMs = recentOf(this.#clock)
+    if (!this.#ackWanted && nowMs - this.#acknowledgedMs < PROGRESS_MS) return
+    this.#ackWanted = false
+    this.#acknowledged = this.#received
+    this.#acknowledgedMs = nowMs
+    this.#stats.acks += 1
+    const exceptions = this.#exceptions
+    this.#exceptions = []
+    this.#connection.send(encodeFrame({ kind: 'ack', received: this.#received, applied: this.#received, exceptions }))
+  }
+
+  #closed(end: ConnectionEnd): void {
+    this.#timer?.cancel()
+    if (end === 'protocol') this.#stats.badFrames += 1
+    this.#owner.closed(this.#state === 'welcomed')
+    const unexpected = this.#state === 'welcomed' && this.purpose !== 'probe' && end !== 'local'
+    if (unexpected) this.#handlers.ended(this.member as Member, end === 'protocol' ? 'reset' : end)
+  }
+}

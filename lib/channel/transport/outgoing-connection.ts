@@ -1,0 +1,168 @@
+import { ProtocolError } from '../../base/errors.js'
+import type { Clock, Endpoint, Network, StreamEnd, Timer } from '../../base/runtime/runtime.js'
+import type { DialResult } from '../membership/dial-book.js'
+import { encodeFrame } from '../wire/codec.js'
+import type { Frame, Hello, Welcome } from '../wire/messages.js'
+import { Connection, type ConnectionEnd } from './connection.js'
+
+/** An open, welcomed connection of ours; its owner is told through the handlers last given. */
+export interface OutgoingHandlers {
+  frame(frame: Frame): void
+  drained(): void
+  closed(end: ConnectionEnd): void
+}
+
+/** What every connection of ours is made with. */
+export interface DialContext {
+  readonly clock: Clock
+  readonly network: Network
+  readonly maxFrameBytes: number
+  readonly dialTimeoutMs: number
+  /** See `LocalHealth.slowdown`. Default 1. */
+  slowdown?(): number
+  hello(purpose: Hello['purpose']): Hello
+}
+
+/** An attempt that is not accepted within this time is begun anew. The system would only repeat it after 1, 3 and 7 seconds. */
+const ATTEMPT_MS = 750
+
+const NOBODY: OutgoingHandlers = { frame() {}, drained() {}, closed() {} }
+
+/** The dialling side of a connection: hello out, welcome or refusal back, then frames. */
+export class OutgoingConnection {
+  readonly #context: DialContext
+  readonly #endpoint: Endpoint
+  readonly #purpose: Hello['purpose']
+  #connection: Connection
+  #answered: ((result: DialResult) => void) | undefined
+  #handlers: OutgoingHandlers = NOBODY
+  #timer: Timer | undefined
+  #attempt: Timer | undefined
+  /** Whether the stream was connected: something accepts at that address. */
+  opened = false
+  welcome: Welcome | undefined
+  closed = false
+
+  /** `answered` is called exactly once, never within the constructor. */
+  constructor(
+    context: DialContext,
+    endpoint: Endpoint,
+    purpose: Hello['purpose'],
+    timeoutMs: number,
+    answered: (result: DialResult) => void,
+  ) {
+    this.#context = context
+    this.#endpoint = endpoint
+    this.#purpose = purpose
+    this.#answered = answered
+    this.#connection = this.#connect(timeoutMs)
+    this.#timer = context.clock.setTimer(timeoutMs, () => {
+      const moreMs = this.opened ? timeoutMs * ((context.slowdown?.() ?? 1) - 1) : 0
+      if (moreMs === 0) this.#timedOut()
+      else this.#timer = context.clock.setTimer(moreMs, () => this.#timedOut())
+    })
+  }
+
+  get congested(): boolean {
+    return this.#connection.congested
+  }
+
+  own(handlers: OutgoingHandlers): void {
+    this.#handlers = handlers
+  }
+
+  write(frame: Uint8Array): void {
+    this.#connection.write(frame)
+  }
+
+  flush(): void {
+    this.#connection.flush()
+  }
+
+  /** Sends what is written, then closes; cut off if the peer does not close within a second. */
+  end(): void {
+    if (this.closed) return
+    this.#handlers = NOBODY
+    this.#connection.end()
+    this.#timer?.cancel()
+    this.#timer = this.#context.clock.setTimer(1_000, () => this.destroy())
+  }
+
+  destroy(): void {
+    this.#connection.destroy()
+  }
+
+  reset(): void {
+    this.#connection.reset()
+  }
+
+  /** Resets it without another word to its owner. */
+  discard(): void {
+    this.#handlers = NOBODY
+    this.reset()
+  }
+
+  #connect(timeoutMs: number): Connection {
+    const { clock, network, maxFrameBytes } = this.#context
+    const connection: Connection = new Connection(clock, maxFrameBytes, {
+      opened: () => {
+        this.opened = true
+        this.#attempt?.cancel()
+      },
+      frame: frame => this.#frame(frame),
+      drained: () => this.#handlers.drained(),
+      closed: end => {
+        if (this.#connection === connection) this.#closed(end)
+      },
+    })
+    connection.attach(network.connect(this.#endpoint, timeoutMs, connection.streamHandlers))
+    connection.write(encodeFrame(this.#context.hello(this.#purpose)))
+    if (timeoutMs <= ATTEMPT_MS) return connection
+    const again = (): void => {
+      if (this.opened || this.closed) return
+      this.#connection = this.#connect(timeoutMs - ATTEMPT_MS)
+      connection.destroy()
+    }
+    // In a busy process timers run before it reads that a connection is open.
+    this.#attempt = clock.setTimer(ATTEMPT_MS, () => clock.soon(again))
+    return connection
+  }
+
+  #timedOut(): void {
+    this.#answer({ kind: 'failed', end: 'timeout' })
+    this.destroy()
+  }
+
+  #frame(frame: Frame): void {
+    if (this.welcome !== undefined) return this.#handlers.frame(frame)
+    if (frame.kind === 'welcome') {
+      this.welcome = frame
+      this.#timer?.cancel()
+      this.#answer({ kind: 'welcome', welcome: frame })
+    } else if (frame.kind === 'refused') {
+      this.#answer({ kind: 'refused', reason: frame.reason, detail: frame.detail })
+      this.destroy()
+    } else {
+      throw new ProtocolError(`${frame.kind} instead of a welcome`)
+    }
+  }
+
+  #answer(result: DialResult): void {
+    const answered = this.#answered
+    this.#answered = undefined
+    answered?.(result)
+  }
+
+  #closed(end: ConnectionEnd): void {
+    this.closed = true
+    this.#timer?.cancel()
+    this.#attempt?.cancel()
+    this.#answer({ kind: 'failed', end })
+    this.#handlers.closed(end)
+  }
+}
+
+/** How a connection's end is told to those who only know streams. */
+export function streamEndOf(end: ConnectionEnd): StreamEnd {
+  return end === 'protocol' ? 'reset' : end
+}

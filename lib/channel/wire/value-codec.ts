@@ -1,0 +1,154 @@
+import { Buffer } from 'node:buffer'
+import { Packr, Unpackr } from 'msgpackr'
+import { ProtocolError } from '../../base/errors.js'
+import { type FrameSpace, frames, scratch } from './frame-space.js'
+import { APART_BYTES } from './hot-frames.js'
+import { hasProtoNames, restoreProtoNames } from './proto-names.js'
+import { memoryFor, POOLED_BYTES_MAX } from './value-memory.js'
+
+// msgpackr's records must be on. Without them a Map would come back as an object.
+const options = { structuredClone: true, moreTypes: true, mapsAsObjects: false }
+const packr = new Packr(options)
+// The application can change a decoded value, so it must not share memory with the stored bytes.
+const unpackr = new Unpackr({ ...options, copyBuffers: true })
+
+/** MessagePack's first byte of a text: up to 31 bytes (plus the length), and up to 255 bytes (the length follows). */
+const FIX_STR = 0xa0
+const STR_8 = 0xd9
+/** A smaller number is its own first byte. Up to 255 it follows UINT_8, up to 65,535 the next first byte. */
+const FIX_NUMBER_END = 0x40
+const UINT_8 = 0xcc
+/** MessagePack's first byte of up to 255 bytes. The next two first bytes are for longer lengths, as for texts. */
+const BIN_8 = 0xc4
+/** These methods of Buffer work with any Uint8Array. */
+const { utf8Slice, utf8Write, latin1Write } = Buffer.prototype as unknown as {
+  utf8Slice: (this: Uint8Array, start: number, end: number) => string
+  utf8Write: (this: Uint8Array, text: string, at: number, length: number) => number
+  latin1Write: (this: Uint8Array, text: string, at: number, length: number) => number
+}
+
+/**
+ * Encodes a value. It keeps what structured clone keeps: Date, Map, Set, BigInt, typed arrays, undefined and cycles.
+ */
+export function encodeValue(value: unknown): Uint8Array {
+  if (typeof value === 'string') return packText(value)
+  if (typeof value === 'number' && value >>> 0 === value && value < 0x1_0000) return packCount(value)
+  if (Buffer.isBuffer(value) && value.constructor === Buffer) return packBytes(value)
+  return packr.pack(value)
+}
+
+/** Encodes a large text or Buffer into memory that is soon used again (see `Loan`). Undefined for any other value. */
+export function lendValue(value: unknown): Uint8Array | undefined {
+  if (typeof value === 'string') {
+    if (!isLendable(value.length)) return undefined
+    const length = Buffer.byteLength(value)
+    return isLendable(length) ? packText(value, length, lent) : undefined
+  }
+  if (!Buffer.isBuffer(value) || value.constructor !== Buffer || !isLendable(value.length)) return undefined
+  return packBytes(value, lent)
+}
+
+/** Most attributes are texts. msgpackr would take longer to start than to encode one. */
+function packText(text: string, length: number = Buffer.byteLength(text), take = memoryFor): Uint8Array {
+  const bytes = take((length < 32 ? 1 : headBytes(length)) + length)
+  let at = 1
+  if (length < 32) bytes[0] = FIX_STR | length
+  else at = writeHead(bytes, STR_8, length)
+  // If the text has as many bytes as characters, it is ASCII.
+  if (length === text.length) latin1Write.call(bytes, text, at, length)
+  else utf8Write.call(bytes, text, at, length)
+  return bytes
+}
+
+/** Numbers from 64 to 127 need two bytes, because msgpackr uses their values for records. */
+function packCount(value: number): Uint8Array {
+  const bytes = memoryFor(value < FIX_NUMBER_END ? 1 : value < 0x100 ? 2 : 3)
+  if (value < FIX_NUMBER_END) bytes[0] = value
+  else if (value < 0x100) {
+    bytes[0] = UINT_8
+    bytes[1] = value
+  } else {
+    bytes[0] = UINT_8 + 1
+    bytes[1] = value >>> 8
+    bytes[2] = value
+  }
+  return bytes
+}
+
+function packBytes(value: Buffer, take = memoryFor): Uint8Array {
+  const { length } = value
+  const bytes = take(headBytes(length) + length)
+  bytes.set(value, writeHead(bytes, BIN_8, length))
+  return bytes
+}
+
+function headBytes(length: number): number {
+  return length < 0x100 ? 2 : length < 0x1_0000 ? 3 : 5
+}
+
+/** Writes the first byte and the length, and returns where they end. */
+function writeHead(bytes: Uint8Array, mark8: number, length: number): number {
+  if (length < 0x100) {
+    bytes[0] = mark8
+    bytes[1] = length
+    return 2
+  }
+  if (length < 0x1_0000) {
+    bytes[0] = mark8 + 1
+    bytes[1] = length >>> 8
+    bytes[2] = length
+    return 3
+  }
+  bytes[0] = mark8 + 2
+  bytes[1] = length >>> 24
+  bytes[2] = length >>> 16
+  bytes[3] = length >>> 8
+  bytes[4] = length
+  return 5
+}
+
+/** Where values of this length are lent. If they are sent without a copy, they lie between the frames. */
+export function spaceOf(length: number): FrameSpace {
+  return length < APART_BYTES ? scratch : frames
+}
+
+/** The encoded value is longer than the value itself. */
+function isLendable(length: number): boolean {
+  return length > POOLED_BYTES_MAX && length + headBytes(length) <= spaceOf(length).sharedBytesMax
+}
+
+function lent(length: number): Uint8Array {
+  return spaceOf(length).room(length).view(length)
+}
+
+/** Decodes a value from `encodeValue`. @throws {ProtocolError} if the bytes are not such a value */
+export function decodeValue(bytes: Uint8Array): unknown {
+  const plain = decodePlain(bytes)
+  if (plain !== undefined) return plain
+  try {
+    // msgpackr returns a Buffer in a value as a Buffer only if it reads from one.
+    const source = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+    const value = unpackr.unpack(source) as unknown
+    if (hasProtoNames(source)) restoreProtoNames(value)
+    return value
+  } catch (error) {
+    throw new ProtocolError(`The bytes are no encoded value: ${error instanceof Error ? error.message : String(error)}`)
+  }
+}
+
+/**
+ * Decodes a text of up to 255 bytes or a number below 65,536; undefined for anything else. Most attributes are of this
+ * kind, and msgpackr would take longer to start than to read one.
+ */
+function decodePlain(bytes: Uint8Array): string | number | undefined {
+  const head = bytes[0] as number
+  if (head < FIX_NUMBER_END) return bytes.length === 1 ? head : undefined
+  if (head === UINT_8 && bytes.length === 2) return bytes[1]
+  if (head === UINT_8 + 1 && bytes.length === 3) return ((bytes[1] as number) << 8) | (bytes[2] as number)
+  if (head === STR_8 && bytes.length === 2 + (bytes[1] as number)) return textIn(bytes, 2)
+  return head >= FIX_STR && head < FIX_STR + 32 && bytes.length === 1 + head - FIX_STR ? textIn(bytes, 1) : undefined
+}
+
+function textIn(bytes: Uint8Array, start: number): string {
+  return utf8Slice.call(bytes, start, bytes.length)
+}

@@ -1,0 +1,71 @@
+import type { Clock, Random } from '../../base/runtime/runtime.js'
+import type { Channel } from '../../channel/channel.js'
+import type { MemberId } from '../../channel/membership/member.js'
+import type { RpcChannel, RpcHandler } from '../../channel/rpc-channel.js'
+import type { Topic, TopicListener } from '../../channel/topic.js'
+import { HybridClock } from '../../replication/model/hybrid-clock.js'
+import type { ReplicaOptionsInput } from '../../replication/model/options.js'
+import type { RecordKey } from '../../replication/model/record-key.js'
+import type { RecordChange } from '../../replication/model/record-store.js'
+import type { Outbox } from '../../replication/outbox.js'
+import type { MemberStorage } from '../../replication/record-keeper.js'
+import { ReplicaScope } from '../../replication/replica-scope.js'
+import type { StoredReceipt } from '../../replication/stored-writes.js'
+import { StoredWrites } from '../../replication/stored-writes.js'
+import { CompositeStore } from './composite-store.js'
+
+const SESSIONS_TOPIC = '~sessions'
+const STORED_TOPIC = '~stored'
+/** The name under which these records are persisted. */
+const PERSISTED_AS = 'all'
+
+/** What {@link ReplicatedRecords} needs. */
+export interface ReplicatedRecordsDeps {
+  readonly clock: Clock
+  readonly random: Random
+  readonly channel: Channel
+  readonly replication: ReplicaOptionsInput
+  /** Collects the writes. Undefined: they are sent at once. */
+  readonly outbox: Outbox | undefined
+  /** Undefined: the records end with the last member. */
+  readonly storage: MemberStorage | undefined
+  /** Whether another member drains, so that a hand-over must not count it. */
+  isLeaving(id: MemberId): boolean
+  /** The sign-on of a session. An access to the session is an access to the sign-on. */
+  signOnOf(key: RecordKey): RecordKey | undefined
+}
+
+/**
+ * The records that every member has, whatever the backend: sign-ons and revocations, and with `manager: 'delta'` the sessions.
+ * A backend attaches its other records to `store`, and passes their changes to `emit`.
+ */
+export class ReplicatedRecords {
+  readonly scope: ReplicaScope
+  readonly store: CompositeStore
+  /** Stamps the writes. A backend shares it, so that logins and revocations can be ordered. */
+  readonly hybridClock: HybridClock = new HybridClock()
+  /** Waits until a write is on disk. Undefined without a disk. */
+  readonly stored: StoredReceipt | undefined
+  readonly #listeners = new Set<(change: RecordChange) => void>()
+
+  constructor({ clock, random, channel, replication, outbox, storage, isLeaving, signOnOf }: ReplicatedRecordsDeps) {
+    const keeper = storage?.scope(PERSISTED_AS)
+    const openTopic = (listener: TopicListener): Topic => channel.topic(SESSIONS_TOPIC, listener, false)
+    const environment = { clock, random, openTopic, hybridClock: this.hybridClock, outbox, keeper, isLeaving }
+    this.scope = new ReplicaScope(environment, replication, { onChange: this.emit })
+    const { replica } = this.scope
+    const openRpc = (handler: RpcHandler): RpcChannel => channel.rpc(STORED_TOPIC, handler)
+    this.stored = keeper && new StoredWrites({ clock, keeper, copy: replica.kept, openRpc }).receipt
+    this.store = new CompositeStore(replica, signOnOf)
+  }
+
+  /** Adds a listener for every change of `store`. Returns a function that removes it. */
+  readonly onChange = (listener: (change: RecordChange) => void): (() => void) => {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+
+  readonly emit = (change: RecordChange): void => {
+    for (const listener of this.#listeners) listener(change)
+  }
+}

@@ -1,0 +1,99 @@
+import type { Clock, Random, Runtime } from '../../base/runtime/runtime.js'
+import type { Channel } from '../../channel/channel.js'
+import type { RecordKey } from '../../replication/model/record-key.js'
+import type { Dot } from '../../replication/model/stamp.js'
+import type { RecordMemory } from '../../replication/records/record-table.js'
+import type { HandOverReport } from '../../replication/repair/hand-over.js'
+import type { Freshness } from '../../replication/repair/stall-fence.js'
+import type { ScopeStats } from '../../replication/replica-scope.js'
+import type { CompositeStore } from './composite-store.js'
+import type { ReplicatedRecords } from './replicated-records.js'
+import type { SessionIndex } from './session-index.js'
+import type { Topology } from './topology.js'
+
+/**
+ * What a member can say about a session.
+ *
+ * - `current`: the store has it.
+ * - `stale`: the store has a copy that may be shown, but that may lack changes.
+ * - `absent`: there is no such session.
+ * - `unavailable`: this member cannot tell whether it exists. It must not be shown, and no new session may replace it.
+ */
+export type SessionState = 'current' | 'stale' | 'absent' | 'unavailable'
+
+/**
+ * Where the sessions are stored. Sessions, users, HTTP and administration know a backend only through this contract.
+ * `test/conformance/backend-suite.ts` checks it for each set-up.
+ */
+export interface SessionBackend {
+  /** The records on this member. Synchronous. */
+  readonly store: CompositeStore
+  /** Finds sessions in the whole cluster. */
+  readonly index: SessionIndex
+  readonly topology: Topology
+  readonly freshness: Freshness
+  /** Whether the store has every session, so that none must be loaded. It can change while the member runs. */
+  readonly hasAllLocally: boolean
+  /** Whether members that cannot be reached may be storing new sessions. */
+  mayBeSplit(): Promise<boolean>
+  /**
+   * Resolves when this member has all sessions that it should own. Rejects with an InvalidOptionError if its options differ
+   * from those of the other members.
+   */
+  readonly ready: Promise<void>
+  /**
+   * Brings a session into the store. This counts as an access. `seen`: writes that the client knows of. The result holds for
+   * this client only, because it depends on `seen`. Undefined: there is nothing to wait for, and `stateOf` has the result.
+   * Never rejects.
+   */
+  load(id: string, seen: readonly Dot[]): Promise<SessionState> | undefined
+  /** As `load`, but it is no access, so the session does not live longer. */
+  peek(id: string): Promise<SessionState> | undefined
+  /** What this member knows without a request to others. Never remember it: a cache can evict the session at any time. */
+  stateOf(id: string): SessionState
+  /** Whether a record has been unused for too long. Undefined: its idle limit decides. */
+  hasExpired?(key: RecordKey): boolean | undefined
+  /** Changes a random id so that it leads to the right owners. `key`: the record that gets it, if it is stored. */
+  placedId(id: string, key: RecordKey | undefined): string
+  /** From now on this member learns when the record ends, wherever it is stored. */
+  watch(key: RecordKey): void
+  stats(): ScopeStats
+  /** The memory of the records that this member owns. */
+  memory(): RecordMemory
+  /** This member will leave. It begins to move its sessions to others, while it still serves requests. */
+  beginHandOver(): void
+  /** Waits until others have everything that only this member has, for `timeoutMs` at most. Never rejects. */
+  handOver(timeoutMs: number, signal?: AbortSignal): Promise<HandOverReport>
+  /** Waits for pending writes, for a limited time, and stops. */
+  close(): Promise<void>
+}
+
+/** What a backend gets from its cluster. */
+export interface BackendContext {
+  readonly clock: Clock
+  readonly random: Random
+  readonly runtime: Runtime
+  readonly channel: Channel
+  /** The records that every member has, such as sign-ons. The backend closes it. */
+  readonly replicated: ReplicatedRecords
+  /** Finds the sessions that this member owns. */
+  readonly localIndex: SessionIndex
+  /** The record in the store that has this session id. */
+  keyOf(id: string): RecordKey | undefined
+  /** The cluster's options `sessions`. */
+  readonly sessions: {
+    readonly copies: number | 'all'
+    readonly onShortfall: 'report' | 'throw'
+    readonly maxInactiveInterval: number
+    readonly maxLifetime: number
+  }
+  readonly codec: { encode(value: unknown): Uint8Array; decode(bytes: Uint8Array): unknown }
+}
+
+/** Another way to store the sessions than the members' own replication. Pass it as `sessions.home`. */
+export interface SessionHome {
+  /** Whether every member holds all sessions, so that the limits of its memory apply. Default false. */
+  readonly isInMembers?: boolean
+  /** For `createCluster`. */
+  open(context: BackendContext): SessionBackend
+}

@@ -1,0 +1,432 @@
+import { Buffer } from 'node:buffer'
+import { InvalidOptionError, InvalidStateError, SessionUnavailableError } from '../../base/errors.js'
+import type { SendReceipt } from '../../channel/topic.js'
+import type { RecordKey } from '../../replication/model/record-key.js'
+import type { RecordChange } from '../../replication/model/record-store.js'
+import { type FreshWaits, untilCaughtUp } from '../../replication/repair/fresh-waits.js'
+import type { Freshness } from '../../replication/repair/stall-fence.js'
+import type { StoredReceipt } from '../../replication/stored-writes.js'
+import { hexId, isHexId } from '../contract/hex-ids.js'
+import type { SessionBackend, SessionState } from '../contract/session-backend.js'
+import type { SessionIndex } from '../contract/session-index.js'
+import { scanAll } from '../contract/session-index.js'
+import type { ForeignCookie } from '../contract/topology.js'
+import { AttributeScope } from './attribute-scope.js'
+import type { CommitOptions } from './delta-manager-options.js'
+import { checkOverride, type DeltaManagerOptions, resolveDeltaManagerOptions } from './delta-manager-options.js'
+import type { IdIndex } from './id-index.js'
+import { LocalAttributes } from './local-attributes.js'
+import { LocalRule } from './local-rule.js'
+import { CREATED, ENDS_AT, Session, type SessionBacking, sessionBehind } from './session.js'
+import { OWN_CODEC, type SessionCodec } from './session-codec.js'
+import { noCounts, type SessionCounters } from './session-counters.js'
+import { ID_LENGTH_MAX, SessionDirectory } from './session-directory.js'
+import { endingOf, type InvalidateOptions } from './session-ending.js'
+import { clusterTimeOf, type SessionEnvironment } from './session-environment.js'
+import type {
+  CreateSessionOptions,
+  SessionEvents,
+  SessionManager,
+  SessionStats,
+  ViewOptions,
+  WriteWhereabouts,
+} from './session-manager.js'
+import { isOverdue, writeNumber } from './session-numbers.js'
+import type { SessionRoom } from './session-room.js'
+import { SessionSignals } from './session-signals.js'
+import { SessionWriter } from './session-writer.js'
+import { temporary, unavailable } from './temporary.js'
+import { CATCH_UP_MS, readWriteToken } from './write-token.js'
+
+const ID_BYTES = 24
+/** How many ids are tried to find owners that have room. */
+const IDS_TRIED = 32
+
+/** The part of a backend that a DeltaManager uses. */
+export interface ManagerBackend
+  extends Pick<
+    SessionBackend,
+    'hasAllLocally' | 'mayBeSplit' | 'load' | 'peek' | 'stateOf' | 'hasExpired' | 'placedId' | 'watch'
+  > {
+  readonly index: Pick<SessionIndex, 'scan'>
+}
+
+/** What a DeltaManager needs from its cluster. */
+export interface DeltaManagerParts extends SessionEnvironment {
+  /** Tells whether the store is up to date. Default: it always is. */
+  readonly freshness?: Freshness
+  /** Limits how long requests wait for that. Default: there is no limit. */
+  readonly freshWaits?: Pick<FreshWaits, 'wait'>
+  /** Default: the store has all sessions. */
+  readonly backend?: ManagerBackend
+  /** Undefined: the members keep nothing on disk. */
+  readonly stored?: StoredReceipt | undefined
+  /** Limits the number of sessions. Default: there is no limit. */
+  readonly room?: SessionRoom | undefined
+  /** Called with the digest of a session id that this member has replaced. Other members pass it to `noteFormer`. */
+  readonly replaced?: (digest: string) => void
+  /** The highest value of the option `copies`. Default: there is none. */
+  readonly copiesMax?: number | undefined
+  readonly foreignCookie?: ForeignCookie | undefined
+  /** Default: msgpackr with structured clone. All members must use the same codec. */
+  readonly codec?: SessionCodec
+}
+
+/** The session manager of a cluster (Tomcat: DeltaManager). {@link SessionManager} describes its methods. */
+export class DeltaManager implements SessionManager {
+  readonly #parts: DeltaManagerParts
+  readonly #options: Required<DeltaManagerOptions>
+  readonly #codec: SessionCodec
+  readonly #backing: SessionBacking
+  readonly #count: SessionCounters = noCounts()
+  readonly #directory: SessionDirectory
+  readonly #local: LocalAttributes = new LocalAttributes(() => this.#count.localDropped++)
+  readonly #rule: LocalRule | undefined
+  readonly #writer: SessionWriter
+  readonly #scope: AttributeScope
+  readonly #clusterMs: () => number
+  readonly #backend: ManagerBackend
+  #isStopped = false
+  #unsubscribe: (() => void) | undefined
+
+  readonly copiesMax: number | undefined
+  readonly foreignCookie?: ForeignCookie | undefined
+
+  /** @throws {InvalidOptionError} for an unknown name or a value that is not allowed */
+  constructor(parts: DeltaManagerParts, options: DeltaManagerOptions = {}) {
+    const resolved = resolveDeltaManagerOptions(options)
+    this.#parts = parts
+    this.#options = resolved
+    this.#codec = parts.codec ?? OWN_CODEC
+    this.#clusterMs = clusterTimeOf(parts)
+    this.#scope = resolved.application === '' ? AttributeScope.whole : new AttributeScope(resolved)
+    this.#rule = LocalRule.of(resolved.exclude, resolved.maxAttributeBytes)
+    const { store } = parts
+    this.#directory = new SessionDirectory({
+      store,
+      codec: this.#codec,
+      scope: this.#scope,
+      local: this.#local,
+      count: this.#count,
+      nowMs: () => parts.clock.monotonic(),
+      idSeed: parts.random.uint32(),
+      replaced: parts.replaced,
+      tellsRemote: resolved.notifyListenersOnReplication,
+    })
+    const { index } = this.#directory
+    this.#backend = parts.backend ?? localBackend(index)
+    this.#writer = new SessionWriter({
+      store,
+      freshness: parts.freshness,
+      codec: this.#codec,
+      options: resolved,
+      copiesMax: parts.copiesMax,
+      stored: parts.stored,
+      room: parts.room,
+      isEvicted: ({ id }) => !this.#backend.hasAllLocally && this.#backend.stateOf(id) !== 'absent',
+      directory: this.#directory,
+      count: this.#count,
+      rule: this.#rule,
+      local: this.#local,
+      checkStarted: () => this.#checkStarted(),
+    })
+    this.#backing = {
+      codec: this.#codec,
+      clusterMs: this.#clusterMs,
+      idleMs: key => store.idleMs(key),
+      holds: key => store.has(key),
+      idOf: key => (index.shows(key) ? index.id(key) : undefined),
+      touch: key => store.touch(key),
+      invalidate: (session, how) => this.invalidate(session, how),
+      changeId: (session, options = {}) =>
+        this.#writer.changeId(session, this.#backing.newId(session.key, session.id), options),
+      newId: (key, like = '') => this.#newId(isHexId(like), key),
+      signals: new SessionSignals(parts.onChange, key => this.#backend.watch(key)),
+    }
+    this.copiesMax = parts.copiesMax
+    this.foreignCookie = parts.foreignCookie
+  }
+
+  get load(): SessionManager['load'] {
+    return this.#backend.hasAllLocally && !this.#isStopped ? undefined : this.#load
+  }
+
+  mayBeSplit(): Promise<boolean> {
+    return this.#backend.mayBeSplit()
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped
+  }
+
+  stateOf(id: string): SessionState {
+    return this.#isStopped ? 'unavailable' : this.#backend.stateOf(id)
+  }
+
+  peek(id: string): Promise<unknown> | undefined {
+    return this.#checked(id, this.#isStopped ? undefined : this.#backend.peek(id))
+  }
+
+  async scan(idPrefix: string): Promise<Iterable<string>> {
+    this.#checkStarted()
+    return await scanAll(this.#backend.index, idPrefix)
+  }
+
+  /** The ids of the sessions on this member, expired ones included. Sessions may begin and end meanwhile. For `Cluster`. */
+  localIds(): IterableIterator<string> {
+    return this.#directory.index.ids()
+  }
+
+  get size(): number {
+    return this.#directory.index.size
+  }
+
+  /** The record that is shown for a session id. */
+  keyOf(id: string): RecordKey | undefined {
+    return this.#directory.index.key(id)
+  }
+
+  get ready(): boolean {
+    return this.#parts.store.ready
+  }
+
+  get fresh(): boolean {
+    return this.#parts.freshness?.fresh ?? true
+  }
+
+  whenFresh(): Promise<void> | undefined {
+    return this.#parts.freshness?.whenFresh()
+  }
+
+  waitForFresh(): Promise<void> {
+    return this.#parts.freshWaits?.wait() ?? untilCaughtUp(this)
+  }
+
+  whenCaughtUp(token: string, timeoutMs: number = CATCH_UP_MS): Promise<boolean> | undefined {
+    const { store } = this.#parts
+    const dot = readWriteToken(token)
+    if (dot === undefined || store.seen(dot.origin, dot.seq)) return undefined
+    return new Promise(resolve => store.catchUp(dot, timeoutMs, resolve))
+  }
+
+  whereabouts(token: string): WriteWhereabouts {
+    const { store } = this.#parts
+    const dot = readWriteToken(token)
+    if (dot === undefined || store.seen(dot.origin, dot.seq)) return 'here'
+    return store.present(dot.origin) ? 'coming' : 'missing'
+  }
+
+  start(): void {
+    if (this.#unsubscribe !== undefined) return
+    this.#isStopped = false
+    this.#directory.fill()
+    this.#unsubscribe = this.#parts.onChange((change: RecordChange) => this.#directory.changed(change))
+  }
+
+  /** Stops the events. With `expireSessionsOnShutdown`, ends all sessions first and waits for the acknowledgements. */
+  async stop(): Promise<void> {
+    if (this.#unsubscribe === undefined) return
+    if (this.#options.expireSessionsOnShutdown) {
+      const sessions = [...this.#directory.index.ids()]
+        .map(id => this.#view(id))
+        .filter(session => session !== undefined)
+      await Promise.allSettled(sessions.map(session => this.invalidate(session)))
+    }
+    this.#unsubscribe?.()
+    this.#unsubscribe = undefined
+    this.#isStopped = true
+  }
+
+  create(options: CreateSessionOptions = {}): Session {
+    // A request that outlasts this member still gets its session object. Its commit fails.
+    if (options.deferred !== true) this.#checkStarted()
+    if (options.id !== undefined && (options.id === '' || Buffer.byteLength(options.id) > ID_LENGTH_MAX)) {
+      throw new InvalidOptionError('id', `1 to ${ID_LENGTH_MAX} bytes`, Buffer.byteLength(options.id))
+    }
+    if (options.id !== undefined && this.#directory.index.key(options.id) !== undefined) {
+      throw new InvalidStateError('an unused id', 'already the id of a session')
+    }
+    checkOverride('maxLifetime', options.maxLifetime)
+    const { maxLifetime = this.#options.maxLifetime } = options
+    const session = this.#open(options.id ?? this.#newId(options.hexId === true), undefined, [], options)
+    session.setReserved(CREATED, writeNumber(Math.round(this.wallMs())))
+    if (maxLifetime !== 0) {
+      session.setReserved(ENDS_AT, writeNumber(Math.ceil(this.#clusterMs()) + maxLifetime * 1000))
+    }
+    session.maxInactiveInterval = options.maxInactiveInterval ?? this.#options.maxInactiveInterval
+    for (const [name, value] of options.attributes ?? []) session.set(name, value)
+    if (options.readOnly === true) session.freeze()
+    else if (options.deferred !== true) this.commit(session, { storeEmpty: true })
+    return session
+  }
+
+  find(id: string, options?: ViewOptions): Session | undefined {
+    // The owners may know of a logout that has not reached this member's copy yet.
+    const state = this.#backend.hasAllLocally ? 'current' : this.#backend.stateOf(id)
+    if (state === 'absent' || state === 'unavailable') return undefined
+    const session = this.#view(id, options)
+    if (session === undefined || this.#hasExpired(session)) return undefined
+    if (session.endsInMs === 0) {
+      if (session.key !== undefined && this.#unsubscribe !== undefined) this.#end(session.key)
+      return undefined
+    }
+    if (options?.readOnly === true) session.freeze()
+    return session
+  }
+
+  getOrCreate(id: string | undefined, options?: CreateSessionOptions): Session {
+    return (id === undefined ? undefined : this.find(id, options)) ?? this.create(options)
+  }
+
+  *ids(): IterableIterator<string> {
+    for (const session of this) yield session.id
+  }
+
+  *[Symbol.iterator](): IterableIterator<Session> {
+    for (const id of [...this.#directory.index.ids()]) {
+      const session = this.find(id)
+      if (session !== undefined) yield session
+    }
+  }
+
+  commit(view: Session, options: CommitOptions = {}): Promise<SendReceipt> | undefined {
+    return this.#writer.commit(sessionBehind(view), options)
+  }
+
+  invalidate(view: Session, options: InvalidateOptions = {}): Promise<SendReceipt> | undefined {
+    return this.#writer.invalidate(sessionBehind(view), options)
+  }
+
+  isOld({ key }: Session): boolean {
+    return key !== undefined && this.#parts.store.isOld?.(key) === true
+  }
+
+  isFormerId(id: string): boolean {
+    return this.#directory.former.has(id)
+  }
+
+  /** Notes that another member has replaced a session id. Needed if this member does not hold the session. */
+  noteFormer(digest: string): void {
+    this.#directory.former.add(digest)
+  }
+
+  discard(session: Session): void {
+    this.#writer.discard(session)
+  }
+
+  wallMs(): number {
+    return this.#parts.clock.wall()
+  }
+
+  clusterMs(): number {
+    return this.#clusterMs()
+  }
+
+  stats(): SessionStats {
+    return { sessions: this.#directory.index.size, local: this.#local.size, ...this.#count }
+  }
+
+  on<K extends keyof SessionEvents>(event: K, listener: (...args: SessionEvents[K]) => void): this {
+    this.#directory.emitter.on(event, listener)
+    return this
+  }
+
+  once<K extends keyof SessionEvents>(event: K, listener: (...args: SessionEvents[K]) => void): this {
+    this.#directory.emitter.once(event, listener)
+    return this
+  }
+
+  off<K extends keyof SessionEvents>(event: K, listener: (...args: SessionEvents[K]) => void): this {
+    this.#directory.emitter.off(event, listener)
+    return this
+  }
+
+  readonly #load = (id: string, tokens: readonly string[] = []): Promise<'current' | 'stale'> | undefined => {
+    const seen = tokens.map(readWriteToken).filter(dot => dot !== undefined)
+    return this.#checked(id, this.#isStopped ? undefined : this.#backend.load(id, seen))
+  }
+
+  /** Turns the state `unavailable` into a rejection. */
+  #checked(id: string, loaded: Promise<SessionState> | undefined): Promise<'current' | 'stale'> | undefined {
+    if (loaded === undefined) return this.stateOf(id) === 'unavailable' ? unavailable() : undefined
+    return loaded.then(state => {
+      if (state === 'unavailable' || (state === 'stale' && this.#mayHaveBeenUsed(id)))
+        throw new SessionUnavailableError()
+      return state === 'stale' ? 'stale' : 'current'
+    })
+  }
+
+  /** Whether the session seems to have expired, but only as far as this member's old state tells. */
+  #mayHaveBeenUsed(id: string): boolean {
+    const session = this.#view(id)
+    return session === undefined || (this.#hasExpired(session) && session.endsInMs !== 0)
+  }
+
+  #hasExpired(session: Session): boolean {
+    return (
+      this.#backend.hasExpired?.(session.key as RecordKey) ?? isOverdue(session.idleMs, session.maxInactiveInterval)
+    )
+  }
+
+  #checkStarted(): void {
+    if (this.#unsubscribe === undefined) throw temporary(new InvalidStateError('a started session manager', 'stopped'))
+  }
+
+  /** `key`: the record that gets the id, if it is stored. */
+  #newId(isHex: boolean, key?: RecordKey): string {
+    const { random, room } = this.#parts
+    const randomId = (): string =>
+      isHex || this.foreignCookie !== undefined
+        ? hexId(random)
+        : Buffer.from(random.bytes(ID_BYTES)).toString('base64url')
+    const id = this.#backend.placedId(randomId(), key)
+    if (key !== undefined || room === undefined || this.#backend.hasAllLocally || room.hasRoom(id)) return id
+    return Array.from({ length: IDS_TRIED }, randomId).find(other => room.hasRoom(other)) ?? id
+  }
+
+  #view(id: string, options?: ViewOptions): Session | undefined {
+    const key = this.#directory.index.key(id)
+    const base = key === undefined ? undefined : this.#parts.store.attributes(key)
+    return base === undefined ? undefined : this.#open(id, key, base, options)
+  }
+
+  #open(
+    id: string,
+    key: RecordKey | undefined,
+    base: Iterable<readonly [string, Uint8Array]>,
+    options: ViewOptions | undefined,
+  ): Session {
+    const epoch = this.#parts.freshness?.epoch ?? 0
+    const scope = options?.scope ?? this.#scope
+    if (scope === AttributeScope.whole && this.#rule === undefined) {
+      return new Session(this.#backing, { id, key, base, epoch })
+    }
+    const terms = { scope, rule: this.#rule, local: key === undefined ? undefined : this.#local.of(key) }
+    return new Session(this.#backing, { id, key, base, epoch, terms })
+  }
+
+  /** Ends a session that has reached its `maxLifetime`. */
+  #end(key: RecordKey): void {
+    this.#parts.store.invalidate(key, {}, endingOf('expired'))
+    this.#count.committed++
+  }
+}
+
+/** The backend of a manager without a cluster. */
+function localBackend(index: IdIndex): ManagerBackend {
+  return {
+    hasAllLocally: true,
+    mayBeSplit: async () => false,
+    index: {
+      scan: async ({ idPrefix }) => ({
+        items: [...index.ids()].filter(id => id.startsWith(idPrefix)),
+        isComplete: true,
+      }),
+    },
+    load: () => undefined,
+    peek: () => undefined,
+    stateOf: id => (index.key(id) === undefined ? 'absent' : 'current'),
+    placedId: id => id,
+    watch: () => {},
+  }
+}

@@ -1,0 +1,362 @@
+import { Buffer } from 'node:buffer'
+import { SmallMap } from '../../base/collections/small-map.js'
+import { InvalidOptionError, SessionValueError } from '../../base/errors.js'
+import type { DeltaWrites } from '../../replication/model/delta.js'
+import { AttributeScope } from './attribute-scope.js'
+import type { Loan } from './loan.js'
+import type { LocalRule } from './local-rule.js'
+import type { SessionCodec } from './session-codec.js'
+import { type AttributeBytes, ViewBase, type Written } from './view-base.js'
+
+/**
+ * How a commit finds the attributes that changed (JEUS: check-level).
+ *
+ * - `set`: only those changed by `set` or `delete`.
+ * - `modified`: also objects that were read and then changed in place.
+ * - `get`: every attribute that was read, changed or not.
+ * - `all`: every attribute.
+ */
+export type ChangeDetection = 'set' | 'modified' | 'get' | 'all'
+
+/** A decoded value, and whether `set` was called for it since the last commit. */
+interface Cell {
+  value: unknown
+  assigned: boolean
+}
+
+const NO_CELLS: SmallMap<Cell> = new SmallMap()
+const NO_TERMS: DeltaTerms = {}
+
+/** How a delta names its attributes, and which ones are not replicated. */
+export interface DeltaTerms {
+  /** Translates the application's names. Default: {@link AttributeScope.whole}. */
+  readonly scope?: AttributeScope | undefined
+  /** Selects the values that are not replicated. Default: none. */
+  readonly rule?: LocalRule | undefined
+  /** The values on this member that are not replicated, by stored name. The map is not copied. */
+  readonly local?: ReadonlyMap<string, unknown> | undefined
+}
+
+/**
+ * The changes that one view made to a session: what differs from the attributes when the view was opened, or after its
+ * last commit. So if two requests change different attributes, both changes are kept.
+ *
+ * `has`, `get`, `set`, `delete` and `names` use the application's names, all other methods stored names.
+ */
+export class SessionDelta {
+  readonly #codec: SessionCodec
+  readonly #scope: AttributeScope
+  readonly #rule: LocalRule | undefined
+  readonly #base: ViewBase
+  #local: ReadonlyMap<string, unknown> | undefined
+  // These are created on first use, because most requests only read.
+  /** Values that were read or set. */
+  #values: SmallMap<Cell> | undefined
+  /** Objects that were decoded from the base. The application may have changed them in place. */
+  #read: Set<string> | undefined
+  #removed: Set<string> | undefined
+  #reserved: SmallMap<Uint8Array | undefined> | undefined
+  #kept: Map<string, unknown> | undefined
+  /** The attributes that `takeAll` returned, until one of them changes. */
+  #taken: { readonly names: string[]; readonly values: unknown[] } | undefined
+  #isTaken = false
+
+  /** If `base` is a map, it is not copied and must not change. */
+  constructor(
+    codec: SessionCodec,
+    base: AttributeBytes | Iterable<readonly [string, Uint8Array]> = [],
+    terms: DeltaTerms = NO_TERMS,
+  ) {
+    this.#codec = codec
+    this.#base = new ViewBase('get' in base ? base : new Map(base))
+    this.#scope = terms.scope ?? AttributeScope.whole
+    this.#rule = terms.rule
+    this.#local = terms.local
+  }
+
+  get scope(): AttributeScope {
+    return this.#scope
+  }
+
+  has(name: string): boolean {
+    const stored = this.#scope.stored(name)
+    return stored !== undefined && this.#has(stored)
+  }
+
+  /** Returns the decoded value; the same object each time. */
+  get(name: string): unknown {
+    const stored = this.#scope.stored(name)
+    return stored === undefined ? undefined : this.value(stored)
+  }
+
+  set(name: string, value: unknown): void {
+    const stored = this.#scope.stored(name)
+    if (stored === undefined) throw new InvalidOptionError('name', 'without a leading NUL', name)
+    this.#values ??= new SmallMap()
+    const cell = this.#values.get(stored)
+    if (cell === undefined) this.#values.set(stored, { value, assigned: true })
+    else {
+      cell.value = value
+      cell.assigned = true
+    }
+    this.#removed?.delete(stored)
+    this.#taken = undefined
+  }
+
+  delete(name: string): boolean {
+    const stored = this.#scope.stored(name)
+    if (stored === undefined || !this.#has(stored)) return false
+    this.#base.assumeUnchanged(stored)
+    this.#values?.delete(stored)
+    this.#taken = undefined
+    if (this.#base.has(stored) || this.#local?.has(stored) === true) {
+      this.#removed ??= new Set()
+      this.#removed.add(stored)
+    }
+    return true
+  }
+
+  /** Passes all attributes to `tell`, for callers that return the whole object with {@link putAll}. */
+  takeAll(tell: (name: string, value: unknown) => void): void {
+    this.#isTaken = true
+    const isPlain = this.#local === undefined && this.#rule === undefined
+    if (!isPlain || this.#values !== undefined || this.#removed !== undefined) {
+      for (const name of this.names()) tell(name, this.get(name))
+      return
+    }
+    const names: string[] = []
+    const values: unknown[] = []
+    this.#base.whole().forEach((bytes, stored) => {
+      const name = this.#scope.name(stored)
+      if (name === undefined) return
+      const value = this.#codec.decode(bytes)
+      if (isObject(value)) this.#markRead(stored)
+      names.push(name)
+      values.push(value)
+      tell(name, value)
+    })
+    this.#taken = { names, values }
+  }
+
+  /**
+   * Replaces all attributes by the properties of `data`, without functions and the property `except`. `isHidden`:
+   * whether an attribute can be missing in `data` although it still exists. Default: if the class of `data` has a
+   * member of that name.
+   */
+  putAll(
+    data: Readonly<Record<string, unknown>>,
+    except: string,
+    isHidden: (name: string) => boolean = name => name in data,
+  ): void {
+    const { names, values } = this.#taken ?? { names: this.names(), values: undefined }
+    let next = 0
+    let met = 0
+    for (const name of Object.keys(data)) {
+      if (name === except) continue
+      const value = data[name]
+      // Usually `data` has the same names in the same order. Then no search is needed.
+      if (name !== names[next] && name === names[next + 1]) next++
+      const isNext = name === names[next]
+      if (isNext) {
+        met++
+        next++
+      }
+      if (typeof value === 'function') continue
+      const mayDiffer = isObject(value)
+      const before = isNext && values !== undefined ? values[next - 1] : mayDiffer ? undefined : this.get(name)
+      // A primitive value that is still the same needs no encoding to be compared.
+      if (mayDiffer || value !== before || (value === undefined && !this.has(name))) this.set(name, value)
+    }
+    if (met === names.length) return
+    for (const name of names) if (!Object.hasOwn(data, name) && !isHidden(name)) this.delete(name)
+  }
+
+  /** Names of all attributes: first those of the base in their order, then new ones. */
+  names(): string[] {
+    return this.#scope.names(this.stored())
+  }
+
+  /** Stored names of all attributes, including those of other applications. */
+  *stored(): IterableIterator<string> {
+    const base = this.#base.whole()
+    for (const stored of base.keys()) if (this.#has(stored)) yield stored
+    for (const stored of this.#local?.keys() ?? []) {
+      if (!base.has(stored) && this.#has(stored)) yield stored
+    }
+    for (const stored of this.#values?.keys() ?? []) {
+      if (!base.has(stored) && this.#local?.has(stored) !== true) yield stored
+    }
+  }
+
+  /** Returns the value for a stored name. */
+  value(stored: string): unknown {
+    const known = this.#values?.get(stored)
+    if (known !== undefined) return known.value
+    if (this.#removed?.has(stored) === true) return undefined
+    const bytes = this.base(stored)
+    if (bytes === undefined) return this.#local?.get(stored)
+    const value = this.#codec.decode(bytes)
+    if (isObject(value)) this.#markRead(stored)
+    this.#values ??= new SmallMap()
+    this.#values.set(stored, { value, assigned: false })
+    return value
+  }
+
+  #markRead(stored: string): void {
+    this.#read ??= new Set()
+    this.#read.add(stored)
+  }
+
+  #has(stored: string): boolean {
+    if (this.#values?.has(stored) === true) return true
+    return (this.#base.has(stored) || this.#local?.has(stored) === true) && this.#removed?.has(stored) !== true
+  }
+
+  base(name: string): Uint8Array | undefined {
+    return this.#base.get(name)
+  }
+
+  /** The attributes when the view was opened. */
+  get loaded(): AttributeBytes {
+    return this.#base.loaded
+  }
+
+  reserved(name: string): Uint8Array | undefined {
+    return this.#reserved?.has(name) === true ? this.#reserved.get(name) : this.base(name)
+  }
+
+  setReserved(name: string, bytes: Uint8Array | undefined): void {
+    this.#reserved ??= new SmallMap()
+    this.#reserved.set(name, bytes)
+  }
+
+  /**
+   * Returns the attributes to write. {@link kept} has further values. With a `loan`, large values are encoded by it.
+   * Throws a SessionValueError if a value cannot be encoded.
+   */
+  writes(detection: ChangeDetection, loan?: Loan): DeltaWrites {
+    const writes = new SmallMap<Uint8Array | undefined>()
+    this.#kept = undefined
+    if (this.#removed !== undefined) {
+      for (const name of this.#removed) if (this.#base.has(name)) writes.set(name, undefined)
+    }
+    const always = detection === 'get' || detection === 'all'
+    const maxBytes = this.#rule?.maxBytes ?? Infinity
+    const values = this.#values ?? NO_CELLS
+    for (let place = 0; place < values.size; place++) {
+      const name = values.nameAt(place)
+      const cell = values.valueAt(place)
+      const { value } = cell
+      // If the old bytes are lost, a value that was only read counts as unchanged.
+      if (!cell.assigned) this.#base.assumeUnchanged(name)
+      if (!mayHaveChanged(cell, detection)) continue
+      const before = this.base(name)
+      const stays = this.#rule !== undefined && this.#isExcluded(name, cell, before)
+      const lent = loan?.encode(name, value)
+      const bytes = stays ? undefined : (lent ?? this.encoded(name, value))
+      if (bytes !== undefined && !always && before !== undefined && !this.#differs(name, value, bytes, before)) {
+        if (lent !== undefined) loan?.takeBack(name, lent)
+        continue
+      }
+      if (bytes !== undefined && bytes.length <= maxBytes) {
+        writes.set(name, bytes)
+        continue
+      }
+      this.#kept ??= new Map()
+      this.#kept.set(name, value)
+      // Other members must not keep the old value.
+      if (before !== undefined) writes.set(name, undefined)
+    }
+    if (detection === 'all' || (detection === 'get' && this.#isTaken)) {
+      for (const [name, bytes] of this.#base.whole()) {
+        if (!writes.has(name) && this.#removed?.has(name) !== true && this.#scope.name(name) !== undefined)
+          writes.set(name, bytes)
+      }
+    }
+    if (this.#reserved !== undefined) {
+      for (const [name, bytes] of this.#reserved) if (!sameBytes(bytes, this.base(name))) writes.set(name, bytes)
+    }
+    return writes
+  }
+
+  /** Encodes a value. Throws a SessionValueError if that is impossible. */
+  encoded(stored: string, value: unknown): Uint8Array {
+    try {
+      return this.#codec.encode(value)
+    } catch (error) {
+      throw new SessionValueError(this.#scope.name(stored) ?? stored, error)
+    }
+  }
+
+  /** Values found by the last `writes` that are not replicated. */
+  get kept(): ReadonlyMap<string, unknown> | undefined {
+    return this.#kept
+  }
+
+  /** Stored names of removed attributes that were not replicated. */
+  unkept(): string[] {
+    return [...(this.#removed ?? [])].filter(name => this.#local?.has(name) === true)
+  }
+
+  /** After a commit: makes the written attributes part of the base, and forgets the changes. */
+  rebase(writes: Written, local: ReadonlyMap<string, unknown> | undefined = this.#local): void {
+    this.#base.rebase(writes)
+    if (this.#kept !== undefined) for (const name of this.#kept.keys()) this.#values?.delete(name)
+    this.#local = local
+    this.#kept = undefined
+    const values = this.#values ?? NO_CELLS
+    for (let place = 0; place < values.size; place++) values.valueAt(place).assigned = false
+    this.#removed = undefined
+    this.#reserved = undefined
+  }
+
+  /** Sets the value that a merge function returned, without marking it as a change. */
+  adopt(stored: string, value: unknown): void {
+    this.#values ??= new SmallMap()
+    if (value === undefined) this.#values.delete(stored)
+    else this.#values.set(stored, { value, assigned: false })
+  }
+
+  /** If the value was only read, another member may have a replicated value of the same name, which must stay. */
+  #isExcluded(stored: string, { value, assigned }: Cell, before: Uint8Array | undefined): boolean {
+    const name = this.#scope.name(stored)
+    if (name === undefined || this.#rule?.excludes(name, value) !== true) return false
+    if (before === undefined || assigned) return true
+    return this.#differs(stored, value, this.encoded(stored, value), before)
+  }
+
+  /**
+   * Some values have other bytes after decoding and encoding again, for example objects without a prototype. They must
+   * not count as changed because they were read, or reading would overwrite the write of another request.
+   */
+  #differs(name: string, value: unknown, bytes: Uint8Array, before: Uint8Array): boolean {
+    if (sameBytes(bytes, before)) return false
+    const wasRead = isObject(value) && this.#read?.has(name) === true
+    return !wasRead || !sameBytes(bytes, this.#codec.encode(this.#codec.decode(before)))
+  }
+}
+
+function mayHaveChanged({ value, assigned }: Cell, detection: ChangeDetection): boolean {
+  if (assigned) return true
+  if (detection === 'set') return false
+  // A primitive value that was only read cannot have changed.
+  return detection !== 'modified' || isObject(value)
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null
+}
+
+const COMPARED_MAX = 16
+
+/** Whether both are undefined or have the same bytes. */
+export function sameBytes(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
+  if (a === undefined || b === undefined) return a === b
+  if (a.length !== b.length) return false
+  // Values that differ usually differ in the first bytes.
+  for (let i = 0; i < a.length; i++) {
+    if (a[i] !== b[i]) return false
+    if (i === COMPARED_MAX) return Buffer.compare(a, b) === 0
+  }
+  return true
+}

@@ -1,0 +1,163 @@
+import { decodeText } from '../../channel/wire/text.js'
+import type { RecordKey } from '../../replication/model/record-key.js'
+import type { RecordChange, RecordStore } from '../../replication/model/record-store.js'
+import { compareStamps } from '../../replication/model/stamp.js'
+import type { AttributeScope } from './attribute-scope.js'
+import { digestOf, FORMER_ID, FormerIds } from './former-ids.js'
+import { IdIndex } from './id-index.js'
+import type { LocalAttributes } from './local-attributes.js'
+import { SafeEmitter } from './safe-emitter.js'
+import { PUBLIC_ID } from './session.js'
+import type { SessionCodec } from './session-codec.js'
+import type { SessionCounters } from './session-counters.js'
+import { whyOf } from './session-ending.js'
+import type { SessionCause, SessionEnd, SessionEvents } from './session-manager.js'
+
+/** Maximum length of a session id in bytes. Records with longer ids are ignored. */
+export const ID_LENGTH_MAX = 512
+
+/** What a SessionDirectory needs from its manager. */
+export interface DirectoryParts {
+  readonly store: RecordStore
+  readonly codec: SessionCodec
+  /** Selects the attribute names in events. */
+  readonly scope: AttributeScope
+  readonly local: LocalAttributes
+  readonly count: SessionCounters
+  readonly nowMs: () => number
+  /** A random number; see `TextTable`. */
+  readonly idSeed: number
+  /** Called with the digest of an id that this member has replaced by a new one. */
+  readonly replaced: ((digest: string) => void) | undefined
+  /** Whether listeners also get events that other members caused. */
+  readonly tellsRemote: boolean
+}
+
+/** Finds the record for a session id. It follows the changes of the store, and emits the events of sessions. */
+export class SessionDirectory {
+  readonly index: IdIndex
+  readonly emitter: SafeEmitter<SessionEvents>
+  /** Ids that were recently replaced by new ones, on any member. */
+  readonly former: FormerIds
+  readonly #parts: DirectoryParts
+
+  constructor(parts: DirectoryParts) {
+    this.#parts = parts
+    this.index = new IdIndex((a, b) => this.#precedes(a, b), parts.idSeed)
+    this.former = new FormerIds(parts.nowMs)
+    this.emitter = new SafeEmitter((error, event) => this.#listenerFailed(error, event))
+  }
+
+  /** Reads all stored sessions, without events. */
+  fill(): void {
+    for (const key of this.#parts.store.keys()) this.#claim(key)
+  }
+
+  /** Call it for every change of the store. */
+  changed(change: RecordChange): void {
+    const { count, local, scope, store } = this.#parts
+    const { key, cause } = change
+    const tell = cause === 'local' || this.#parts.tellsRemote
+    if (change.kind === 'removed') return this.#removed(change, tell)
+    if (local.size > 0) local.drop(key, change.names)
+    const claims = change.kind === 'created' || change.names.includes(PUBLIC_ID)
+    // Most changes are of attributes, and most applications do not listen to them. This saves the rest of the work.
+    if (!claims && !(tell && this.emitter.hears('changed'))) return
+    const previousId = this.index.id(key)
+    const loser = claims ? this.#claim(key, change.record?.value(PUBLIC_ID)) : undefined
+    const id = this.index.id(key)
+    if (claims) this.#noteFormer(change, previousId, id)
+    if (id === undefined) return
+    if (previousId === undefined && loser !== key) {
+      count.created++
+      if (tell && this.emitter.hears('created')) this.emitter.emit('created', { id, cause })
+    }
+    if (loser !== undefined) this.#end(id, 'replaced', cause, store.attributes(loser), tell)
+    if (previousId === undefined || !tell) return
+    if (!this.index.shows(key)) return
+    if (previousId !== id) this.emitter.emit('idChanged', { id, previousId, cause })
+    if (!this.emitter.hears('changed')) return
+    const names = scope.names(change.names)
+    if (names.length > 0) this.emitter.emit('changed', { id, names, cause })
+  }
+
+  #noteFormer(change: RecordChange, previousId: string | undefined, id: string | undefined): void {
+    const { key, kind, record, cause } = change
+    const note = (digest: string): void => {
+      this.former.add(digest)
+      if (cause === 'local') this.#parts.replaced?.(digest)
+    }
+    if (previousId !== undefined && previousId !== id) note(digestOf(previousId))
+    if (kind !== 'created') return
+    const digest = record === undefined ? this.#parts.store.attribute(key, FORMER_ID) : record.value(FORMER_ID)
+    if (digest !== undefined && digest.length <= ID_LENGTH_MAX) note(decodeText(digest))
+  }
+
+  #removed(change: RecordChange, tell: boolean): void {
+    const { key, cause, reason = 'invalidated', before } = change
+    this.#parts.local.forget(key)
+    const id = this.index.id(key)
+    if (id === undefined) return
+    const shown = this.index.shows(key)
+    this.index.release(key)
+    // The end of a hidden record was reported when the other record replaced it.
+    if (shown && reason !== 'moved')
+      this.#end(id, whyOf(change) === 'expired' ? 'expired' : reason, cause, before, tell)
+  }
+
+  #end(
+    id: string,
+    reason: SessionEnd,
+    cause: SessionCause,
+    before: ReadonlyMap<string, Uint8Array> | undefined,
+    tell: boolean,
+  ): void {
+    this.#parts.count[reason]++
+    if (!tell || !this.emitter.hears('destroyed')) return
+    const decode = (): ReadonlyMap<string, unknown> => this.#decodeAll(before ?? new Map())
+    let attributes: ReadonlyMap<string, unknown> | undefined
+    this.emitter.emit('destroyed', {
+      id,
+      reason,
+      cause,
+      get attributes() {
+        attributes ??= decode()
+        return attributes
+      },
+    })
+  }
+
+  #decodeAll(attributes: ReadonlyMap<string, Uint8Array>): ReadonlyMap<string, unknown> {
+    const { codec, count, scope } = this.#parts
+    const values = new Map<string, unknown>()
+    for (const [stored, bytes] of attributes) {
+      const name = scope.name(stored)
+      if (name === undefined) continue
+      try {
+        values.set(name, codec.decode(bytes))
+      } catch {
+        count.undecodable++
+      }
+    }
+    return values
+  }
+
+  #claim(key: RecordKey, known?: Uint8Array): RecordKey | undefined {
+    const bytes = known ?? this.#parts.store.attribute(key, PUBLIC_ID)
+    if (bytes === undefined || bytes.length === 0 || bytes.length > ID_LENGTH_MAX) return undefined
+    return this.index.claim(key, decodeText(bytes))
+  }
+
+  /** If two records have the same id, the one that took it later is used. Their stamps always differ. */
+  #precedes(a: RecordKey, b: RecordKey): boolean {
+    const left = this.#parts.store.stamp(a, PUBLIC_ID)
+    const right = this.#parts.store.stamp(b, PUBLIC_ID)
+    if (left === undefined || right === undefined) return left !== undefined || (right === undefined && a < b)
+    return compareStamps(left, right) > 0
+  }
+
+  #listenerFailed(error: unknown, event: string): void {
+    this.#parts.count.listenerErrors++
+    if (event !== 'listenerError') this.emitter.emit('listenerError', error, event)
+  }
+}

@@ -1,0 +1,47 @@
+import { decodeText, encodeText } from '../../channel/wire/text.js'
+import type { AttributeWrites, RecordChange } from '../../replication/model/record-store.js'
+import type { CommitOptions } from './delta-manager-options.js'
+
+/** Reserved attribute in the last write of a record: why the session ended. */
+export const WHY = '\u0000why'
+
+/** Reasons that a caller of `invalidate` can give; see {@link SessionWhy}. */
+export type ToldWhy = 'logout' | 'limit' | 'forced' | 'signOff' | 'expired'
+
+const TOLD: readonly ToldWhy[] = ['logout', 'limit', 'forced', 'signOff', 'expired']
+
+/**
+ * Why a session ended.
+ *
+ * - `logout`: the user logged out, or the application called `invalidate`.
+ * - `limit`: its principal had more sessions than allowed.
+ * - `forced`: `Users.end` or `Users.endAll` ended it.
+ * - `signOff`: the sign-on that it belonged to has ended.
+ * - `expired`: it was unused for too long, or reached its `maxLifetime`.
+ * - `unknown`: no reason was given. This is so for sessions without a principal, for those that an older version ended,
+ *   and for those that ended while this member was disconnected.
+ */
+export type SessionWhy = ToldWhy | 'unknown'
+
+const BYTES: ReadonlyMap<ToldWhy, AttributeWrites> = new Map(
+  TOLD.map(why => [why, new Map([[WHY, encodeText(why)]])] as const),
+)
+
+/** Options for ending a session. */
+export interface InvalidateOptions extends CommitOptions {
+  /** The reason, which all members learn. Default: `logout` if the session has a principal, otherwise none. */
+  readonly why?: ToldWhy
+}
+
+/** The attributes that carry the reason in the last write. */
+export function endingOf(why: ToldWhy | undefined): AttributeWrites | undefined {
+  return why === undefined ? undefined : BYTES.get(why)
+}
+
+/** Reads the reason from the removal of a record. */
+export function whyOf({ reason, before }: RecordChange): SessionWhy {
+  if (reason === 'expired') return 'expired'
+  const bytes = before?.get(WHY)
+  const text = bytes === undefined || bytes.length > 16 ? undefined : decodeText(bytes)
+  return TOLD.find(why => why === text) ?? 'unknown'
+}

@@ -1,0 +1,32 @@
+import { Buffer } from 'node:buffer'
+import { InvalidOptionError, InvalidStateError } from '../../base/errors.js'
+import { decodeNumber } from '../../channel/wire/text.js'
+
+/** Encodes an interval in whole seconds. Undefined: never. */
+export function writeInterval(seconds: number): Uint8Array | undefined {
+  if (typeof seconds !== 'number' || Number.isNaN(seconds) || seconds > MAX_INTERVAL_SECONDS) {
+    throw new InvalidOptionError('maxInactiveInterval', `seconds up to ${MAX_INTERVAL_SECONDS}`, seconds)
+  }
+  return seconds <= 0 ? undefined : writeNumber(Math.ceil(seconds))
+}
+
+/** A hundred years. Longer times would exceed the range of dates. */
+export const MAX_INTERVAL_SECONDS = 3_153_600_000
+
+/** Encodes a whole number as decimal text. */
+export function writeNumber(value: number): Uint8Array {
+  if (!Number.isSafeInteger(value)) throw new InvalidStateError('a whole number', String(value))
+  return Buffer.from(String(value), 'latin1')
+}
+
+/** Decodes a number. Undefined if the bytes, which may come from the network, are not a whole number. */
+export function readNumber(bytes: Uint8Array | undefined): number | undefined {
+  const value = bytes === undefined ? Number.NaN : decodeNumber(bytes)
+  return Number.isSafeInteger(value) ? value : undefined
+}
+
+/** Whether something was unused for too long. Other members announce uses late, by up to 5 % of the interval. */
+export function isOverdue(idleMs: number, intervalSeconds: number): boolean {
+  const intervalMs = intervalSeconds * 1000
+  return intervalMs > 0 && idleMs >= intervalMs + Math.min(60_000, intervalMs / 20)
+}

@@ -1,0 +1,223 @@
+import { Buffer } from 'node:buffer'
+import { SmallMap } from '../../base/collections/small-map.js'
+import { SessionOvertakenError } from '../../base/errors.js'
+import type { SendReceipt } from '../../channel/topic.js'
+import type { DeltaWrites } from '../../replication/model/delta.js'
+import type { RecordKey } from '../../replication/model/record-key.js'
+import type { IssuedDelta, RecordStore } from '../../replication/model/record-store.js'
+import type { Freshness } from '../../replication/repair/stall-fence.js'
+import type { StoredReceipt } from '../../replication/stored-writes.js'
+import { isAttribute } from './attribute-scope.js'
+import { type CommitOptions, checkOverride, type DeltaManagerOptions } from './delta-manager-options.js'
+import { LargeAttributes } from './large-attributes.js'
+import { Loan } from './loan.js'
+import type { LocalAttributes } from './local-attributes.js'
+import type { LocalRule } from './local-rule.js'
+import type { MergeStrategy } from './merge-strategy.js'
+import { type Merged, mergedBy, unlessOvertaken, wholeView } from './merged-writes.js'
+import { PRINCIPAL } from './principal.js'
+import { type PendingReceipt, Receipts } from './receipts.js'
+import { PUBLIC_ID, type Session } from './session.js'
+import { OWN_CODEC, type SessionCodec } from './session-codec.js'
+import type { SessionCounters } from './session-counters.js'
+import type { SessionDirectory } from './session-directory.js'
+import { endingOf, type InvalidateOptions } from './session-ending.js'
+import type { SessionRoom } from './session-room.js'
+import { isSuccessor } from './session-room.js'
+import { unavailable } from './temporary.js'
+
+/** What a SessionWriter needs from its manager. */
+export interface SessionWriterParts {
+  readonly store: RecordStore
+  readonly freshness: Freshness | undefined
+  readonly codec: SessionCodec
+  readonly options: Required<DeltaManagerOptions>
+  readonly copiesMax: number | undefined
+  readonly stored: StoredReceipt | undefined
+  readonly room: SessionRoom | undefined
+  readonly directory: SessionDirectory
+  readonly count: SessionCounters
+  /** Selects the values that are not replicated. Undefined: all are. */
+  readonly rule: LocalRule | undefined
+  readonly local: LocalAttributes
+  /** Whether a session that the store does not have may go on at its owners. */
+  readonly isEvicted: (session: Session) => boolean
+  /** Throws an InvalidStateError if the manager is stopped. */
+  readonly checkStarted: () => void
+}
+
+/** Writes the changes of sessions to the store: commits, new ids and invalidations. */
+export class SessionWriter {
+  readonly #parts: SessionWriterParts
+  readonly #large: LargeAttributes
+  readonly #receipts: Receipts<Session>
+
+  constructor(parts: SessionWriterParts) {
+    const { options, count, directory } = parts
+    this.#parts = parts
+    const tell = (receipt: SendReceipt, session: Session, isLost: boolean): void => {
+      count.shortfalls++
+      if (isLost) session.wrote(undefined, 0)
+      directory.emitter.emit('shortfall', { id: session.id, receipt })
+    }
+    this.#receipts = new Receipts(options, tell, parts)
+    this.#large = new LargeAttributes(options.warnAttributeBytes, event => {
+      count.largeAttributes++
+      directory.emitter.emit('largeAttribute', event)
+    })
+  }
+
+  commit(session: Session, options: CommitOptions): Promise<SendReceipt> | undefined {
+    if (session.isInvalidated) return undefined
+    if (session.isReadOnly) return this.#unchanged()
+    checkOverride('detect', options.detect)
+    checkOverride('merge', options.merge)
+    const { key } = session
+    if (key === undefined) return this.#commitNew(session, options)
+    const loan = new Loan()
+    try {
+      return this.#commit(session, key, options, loan)
+    } finally {
+      loan.end()
+    }
+  }
+
+  invalidate(session: Session, options: InvalidateOptions): Promise<SendReceipt> | undefined {
+    const { key } = session
+    if (key === undefined) return undefined
+    const last = endingOf(options.why ?? (session.principal === undefined ? undefined : 'logout'))
+    const { directory, store } = this.#parts
+    const send = this.#sending(session, options)
+    // Other records with the same id are hidden behind this one. They must end too, or one of them would appear now.
+    const rivals = directory.index.shows(key)
+      ? directory.index.claimants(session.id).filter(other => other !== key)
+      : []
+    for (const rival of rivals) store.invalidate(rival)
+    return this.#sent(session, store.invalidate(key, send, last), send)
+  }
+
+  changeId(session: Session, id: string, options: CommitOptions): Promise<SendReceipt> | undefined {
+    const { key } = session
+    const writes = new SmallMap([[PUBLIC_ID, Buffer.from(id)]])
+    if (key === undefined) {
+      session.renamed(id)
+      return undefined
+    }
+    const send = this.#sending(session, options)
+    const receipt = this.#sent(session, this.#parts.store.write(key, writes, send), send)
+    session.renamed(id)
+    return receipt
+  }
+
+  discard(session: Session): void {
+    const names = [...session.pendingDelta.stored()].filter(isAttribute)
+    if (names.length > 0) this.#discarded(session, names)
+  }
+
+  #commitNew(session: Session, options: CommitOptions): Promise<SendReceipt> | undefined {
+    const { pendingDelta: delta } = session
+    const writes = delta.writes(options.detect ?? this.#parts.options.detect)
+    if (writes.size > 0) this.#large.look(writes, delta.scope)
+    const isEmpty = delta.kept === undefined && !writes.has(PRINCIPAL) && ![...writes.keys()].some(isAttribute)
+    if (options.storeEmpty !== true && isEmpty) return this.#unchanged()
+    const all: DeltaWrites = new SmallMap([...writes, [PUBLIC_ID, Buffer.from(session.id)] as const])
+    const send = this.#sending(session, options)
+    if (!isSuccessor(session)) this.#parts.room?.claim(session.id, all)
+    const issued = this.#parts.store.create(all, send)
+    this.#stored(session, issued.key, all)
+    return this.#sent(session, issued, send)
+  }
+
+  #commit(session: Session, key: RecordKey, options: CommitOptions, loan: Loan): Promise<SendReceipt> | undefined {
+    const { pendingDelta: delta } = session
+    const { codec, freshness, local, options: defaults, rule, store } = this.#parts
+    const merge = options.merge ?? defaults.merge
+    const detect = options.detect ?? defaults.detect
+    const hasPaused = freshness !== undefined && session.epoch !== freshness.epoch
+    const overtakable = hasPaused || store.isOld?.(key) === true
+    const isPlain = merge === 'attribute' && !overtakable
+    // `Loan` explains these conditions.
+    const lends = isPlain && rule === undefined && codec === OWN_CODEC && (detect === 'set' || detect === 'modified')
+    const pending = delta.writes(detect, lends ? loan : undefined)
+    const merged: Merged = isPlain ? { writes: pending } : this.#merged(session, key, pending, merge, overtakable)
+    const { writes, values } = merged
+    if (writes.size === 0) {
+      if (delta.kept !== undefined && !store.has(key)) return this.#discarded(session, delta.kept.keys())
+      if (delta.kept !== undefined || local.size > 0) this.#stored(session, key, writes)
+      return this.#unchanged()
+    }
+    this.#large.look(writes, delta.scope)
+    const send = this.#sending(session, options, loan.isEmpty ? undefined : delta.loaded)
+    const issued = store.write(key, writes, send)
+    if (issued === undefined) return this.#sent(session, issued, send) ?? this.#discarded(session, writes.keys())
+    if (values !== undefined) for (const [stored, value] of values) delta.adopt(stored, value)
+    if (loan.isEmpty) this.#stored(session, key, writes)
+    else delta.rebase(loan.written(writes, store, key, issued.stamp))
+    return this.#sent(session, issued, send)
+  }
+
+  /** Applies the merge strategy: returns what to write, considering what other requests have written. */
+  #merged(session: Session, key: RecordKey, pending: DeltaWrites, merge: MergeStrategy, overtakable: boolean): Merged {
+    const { codec, count, store } = this.#parts
+    if (!store.has(key)) return { writes: pending }
+    const current = (stored: string): Uint8Array | undefined => store.attribute(key, stored)
+    let writes = pending
+    // A merge function needs the current values. Without them, nothing can be merged.
+    const isOld = store.isOld?.(key) === true
+    if (overtakable && (typeof merge !== 'function' || isOld)) {
+      try {
+        writes = unlessOvertaken(session, pending, isOld ? undefined : current)
+      } catch (error) {
+        if (error instanceof SessionOvertakenError) count.overtaken++
+        throw error
+      }
+    }
+    if (typeof merge === 'function') {
+      const merged = mergedBy(merge, session, writes, current, codec)
+      count.merged += merged.values?.size ?? 0
+      return merged
+    }
+    return merge === 'last-write' ? wholeView(session, writes, store.attributes(key)?.keys() ?? []) : { writes }
+  }
+
+  /** The store has the changes. From now on the view compares with them. */
+  #stored(session: Session, key: RecordKey, writes: DeltaWrites): void {
+    const { local, rule } = this.#parts
+    const { pendingDelta: delta } = session
+    session.stored(key)
+    if (rule === undefined) return delta.rebase(writes)
+    if (delta.kept !== undefined) local.keep(key, delta.kept)
+    local.drop(key, delta.unkept())
+    delta.rebase(writes, local.of(key))
+  }
+
+  /** Reports changes that are not written, because the session has ended or the client has another one now. */
+  #discarded(session: Session, stored: Iterable<string>): undefined {
+    const { count, directory } = this.#parts
+    count.discarded++
+    const names = session.pendingDelta.scope.names(stored)
+    directory.emitter.emit('discarded', { id: session.id, names })
+  }
+
+  #unchanged(): undefined {
+    this.#parts.count.unchanged++
+  }
+
+  #sending(session: Session, options: CommitOptions, over?: ReadonlyMap<string, Uint8Array>): PendingReceipt<Session> {
+    // After the member has left, a write would reach no other member and be lost. The caller must learn that.
+    this.#parts.checkStarted()
+    return this.#receipts.of(session, options, over)
+  }
+
+  /** Returns the promise for the caller. Undefined if the store wrote nothing, because the session has ended. */
+  #sent(
+    session: Session,
+    issued: IssuedDelta | undefined,
+    send: PendingReceipt<Session>,
+  ): Promise<SendReceipt> | undefined {
+    if (issued === undefined) return this.#parts.isEvicted(session) ? unavailable() : undefined
+    session.wrote(issued.dot, issued.bytes)
+    this.#parts.count.committed++
+    return send.promise()
+  }
+}

@@ -1,0 +1,250 @@
+import { mapLimited } from '../../base/collections/map-limited.js'
+import { InvalidOptionError, LoginRefusedError, SessionInvalidError } from '../../base/errors.js'
+import { type MemberId, startedAtMs } from '../../channel/membership/member.js'
+import type { SendReceipt } from '../../channel/topic.js'
+import type { RecordKey } from '../../replication/model/record-key.js'
+import { compareStamps } from '../../replication/model/stamp.js'
+import type { SessionIndex, SessionSummary } from '../contract/session-index.js'
+import { PAGE_MAX } from '../contract/session-index.js'
+import type { Topology } from '../contract/topology.js'
+import { LOGIN } from '../session/principal.js'
+import type { ReceiptOptions } from '../session/receipts.js'
+import type { Session } from '../session/session.js'
+import { endingOf } from '../session/session-ending.js'
+import { clusterTimeOf, type SessionEnvironment } from '../session/session-environment.js'
+import type { SessionManager } from '../session/session-manager.js'
+import { CHECK_LEAST_MS, CHECK_MOST_MS } from './enforcement.js'
+import { decodeLogin, type LoginPolicy, surplusOf } from './login-policy.js'
+import { checkValid, type LoginWriteOptions, type LoginWriter, loginAttributes } from './login-writer.js'
+import { distinct, type GroupLogin, loginsOf } from './session-summaries.js'
+import { TaskList } from './task-list.js'
+import type { UserRecords } from './user-records.js'
+
+/** How many principals one request names, and how many logins are looked at for it. */
+const BATCH_MAX = 50
+const LOOKS_MAX = 5_000
+/** Members notice this late that they are separated, and their clocks differ a little. */
+const MARGIN_MS = 30_000
+/** How many members that are gone are remembered. */
+const GONE_MAX = 1_024
+/** After members met, records can arrive for this long. */
+const REPAIR_MS = 600_000
+/** A login that arrives later than this was not sent to this member when it was made. */
+const LATE_MS = 5_000
+/** How many principals wait for a check. Further ones are checked at their next login. */
+const DUE_MAX = 100_000
+const TASK = 'check'
+
+/** What the limits need from outside. */
+export interface LoginLimitsDeps extends SessionEnvironment {
+  readonly receipts: ReceiptOptions
+  readonly records: UserRecords
+  readonly sessions: SessionManager
+  readonly index: Pick<SessionIndex, 'byPrincipal'>
+  readonly topology: Pick<Topology, 'ownership'>
+  /** Calls `listener` when another member appears or is gone. */
+  onMember(listener: (id: MemberId, isHere: boolean) => void): void
+  readonly logins: LoginWriter
+  /** Ends a session, whoever holds it, unless `mayEnd` says no. Rejects if no owner has answered. */
+  end(id: string, mayEnd: (session: Session) => boolean): Promise<unknown> | undefined
+}
+
+/**
+ * Keeps the number of a principal's logins within its limit if each member holds only some of the sessions. A member that
+ * has written a login asks all others for the logins of that principal. Of two members that log in the same principal at
+ * the same time, at least one sees both logins, because each of them writes before it asks.
+ *
+ * If members meet that were separated, or if one dies, the others check again what was written in the meantime.
+ */
+export class LoginLimits {
+  readonly #deps: LoginLimitsDeps
+  readonly #tasks: TaskList
+  /** Principals to check. */
+  readonly #due = new Set<string>()
+  /** When members that are gone were last here. */
+  readonly #goneAtMs = new Map<MemberId, number>()
+  /** Principals to look at, and since when their logins count. */
+  #scan: { readonly principals: Iterator<string>; readonly sinceMs: number } | undefined
+  #sinceMs = Number.POSITIVE_INFINITY
+  /** When members last appeared or went, and since when logins may be unknown to some member because of that. */
+  #changed = { atMs: Number.NEGATIVE_INFINITY, sinceMs: Number.POSITIVE_INFINITY }
+  #isStopped = false
+
+  constructor(deps: LoginLimitsDeps) {
+    const { clock, random } = deps
+    this.#deps = deps
+    this.#tasks = new TaskList(clock, random, () => void this.#check())
+    deps.onMember((id, isHere) => this.#viewChanged(id, isHere))
+  }
+
+  /** Logs in; see `Users.login`. */
+  async login(
+    session: Session,
+    principal: string,
+    policy: LoginPolicy,
+    options: LoginWriteOptions,
+  ): Promise<SendReceipt> {
+    const { logins, receipts } = this.#deps
+    const { maxSessions, whenFull } = policy
+    if (whenFull === 'refuse') {
+      const others = (await this.#logins(principal)).filter(login => !has(login, session.key))
+      if (others.length >= maxSessions) throw new LoginRefusedError(maxSessions)
+      checkValid(this.#deps.sessions, session)
+    }
+    const before = loginAttributes(session)
+    // The other members can find the login only if one of its owners has it.
+    const ack = (options.ack ?? receipts.ack) === 'none' ? 'applied' : options.ack
+    const receipt = logins.write(session, principal, policy, ack === undefined ? options : { ...options, ack })
+    const { key } = session
+    if (receipt === undefined || key === undefined) throw new SessionInvalidError(session.id)
+    // If too few members acknowledge the login, it is written all the same. The caller gets the error at the end.
+    const isConfirmed = await receipt.then(
+      ({ outcome }) => outcome === 'met',
+      () => false,
+    )
+    if (!isConfirmed) this.#again([principal])
+    if (await this.#admits(principal, key)) return receipt
+    logins.rollBack(session, before)
+    throw new LoginRefusedError(maxSessions)
+  }
+
+  /** Call it if another member has sent a login. After a separation, it can arrive when the check is over. */
+  arrived(session: RecordKey): void {
+    const { topology, records, store } = this.#deps
+    const principal = records.limited.text(session)
+    const nowMs = clusterTimeOf(this.#deps)()
+    if (principal === undefined || nowMs - this.#changed.atMs > REPAIR_MS) return
+    const atMs = decodeLogin(store.attribute(session, LOGIN))?.atMs ?? 0
+    const isLate = atMs >= this.#changed.sinceMs && atMs < nowMs - LATE_MS
+    if (isLate && topology.ownership(session) !== undefined) this.#again([principal])
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#tasks.stop()
+    this.#due.clear()
+  }
+
+  /** Ends what is above the limit after a login. Returns false if that login itself must be taken back. */
+  async #admits(principal: string, session: RecordKey): Promise<boolean> {
+    const { index, records } = this.#deps
+    const {
+      items: [found = []],
+      isComplete,
+    } = await index.byPrincipal([principal])
+    // It may be that no owner with this login has answered.
+    const own = records.summarize(session)
+    const logins = this.#joined([...found, ...(own === undefined ? [] : [own])])
+    const surplus = surplusOf(logins)
+    const refuses = logins.find(login => has(login, session))?.policy?.whenFull === 'refuse'
+    if (!refuses) await this.#endAll(principal, surplus)
+    // If logins are refused, another member may be taking its own login back at this moment.
+    if (!isComplete || found.length >= PAGE_MAX || (refuses && surplus.some(login => !has(login, session))))
+      this.#again([principal])
+    return !refuses || !surplus.some(login => has(login, session))
+  }
+
+  async #logins(principal: string): Promise<GroupLogin[]> {
+    const { items, isComplete } = await this.#deps.index.byPrincipal([principal])
+    if (!isComplete) this.#again([principal])
+    return this.#joined(items[0] ?? [])
+  }
+
+  #joined(sessions: readonly SessionSummary[]): GroupLogin[] {
+    return loginsOf(distinct(sessions), key => this.#deps.records.signOnLogin(key))
+  }
+
+  #again(principals: Iterable<string>): void {
+    for (const principal of principals) if (this.#due.size < DUE_MAX) this.#due.add(principal)
+    this.#tasks.later(TASK, CHECK_LEAST_MS, CHECK_MOST_MS)
+  }
+
+  #viewChanged(id: MemberId, isHere: boolean): void {
+    const nowMs = clusterTimeOf(this.#deps)()
+    const goneAtMs = this.#goneAtMs.get(id)
+    this.#goneAtMs.delete(id)
+    if (!isHere) this.#goneAtMs.set(id, nowMs)
+    if (this.#goneAtMs.size > GONE_MAX) this.#goneAtMs.delete(this.#goneAtMs.keys().next().value as MemberId)
+    // A member that dies may have written a login and not asked the others yet.
+    const sinceMs = (isHere ? (goneAtMs ?? startedAtMs(id)) : nowMs) - MARGIN_MS
+    this.#sinceMs = Math.min(this.#sinceMs, sinceMs)
+    const { atMs, sinceMs: before } = this.#changed
+    this.#changed = { atMs: nowMs, sinceMs: nowMs - atMs > REPAIR_MS ? sinceMs : Math.min(before, sinceMs) }
+    this.#tasks.later(TASK, CHECK_LEAST_MS, CHECK_MOST_MS)
+  }
+
+  /** Checks some principals with one request to each member, and plans the next ones. */
+  async #check(): Promise<void> {
+    this.#look()
+    const principals = [...this.#due].slice(0, BATCH_MAX)
+    for (const principal of principals) this.#due.delete(principal)
+    if (principals.length > 0) {
+      const { items, isComplete } = await this.#deps.index.byPrincipal(principals)
+      // The check is repeated until the outage is over.
+      if (!isComplete) this.#again(principals)
+      const checks = principals.map(async (principal, place) => {
+        const sessions = items[place] ?? []
+        const mayBeCut = sessions.length >= PAGE_MAX / BATCH_MAX
+        const surplus = surplusOf(mayBeCut ? await this.#logins(principal) : this.#joined(sessions))
+        await this.#endAll(principal, surplus)
+        if (mayBeCut && surplus.length > 0) this.#again([principal])
+      })
+      await Promise.all(checks)
+    }
+    if (this.#due.size > 0 || this.#scan !== undefined) this.#again([])
+  }
+
+  /** Finds principals with recent logins here. */
+  #look(): void {
+    const { records } = this.#deps
+    if (this.#sinceMs < Number.POSITIVE_INFINITY) {
+      const sinceMs = Math.min(this.#sinceMs, this.#scan?.sinceMs ?? this.#sinceMs)
+      this.#scan = { principals: records.limited.texts(), sinceMs }
+      this.#sinceMs = Number.POSITIVE_INFINITY
+    }
+    for (let n = 0; n < LOOKS_MAX && this.#due.size < BATCH_MAX && this.#scan !== undefined; n++) {
+      const { value: principal, done } = this.#scan.principals.next()
+      if (done === true) this.#scan = undefined
+      else if (this.#isRecent(principal, this.#scan.sinceMs)) this.#due.add(principal)
+    }
+  }
+
+  #isRecent(principal: string, sinceMs: number): boolean {
+    const { records, store } = this.#deps
+    return records.limited.keys(principal).some(key => (decodeLogin(store.attribute(key, LOGIN))?.atMs ?? 0) >= sinceMs)
+  }
+
+  async #endAll(principal: string, logins: readonly GroupLogin[]): Promise<void> {
+    if (this.#isStopped) return
+    const ended = await mapLimited(logins, login => this.#end(login))
+    if (ended.includes(false)) this.#again([principal])
+  }
+
+  /** If it is a sign-on, the owners of its sessions end them as soon as it has ended. */
+  async #end({ signOn, sessions }: GroupLogin): Promise<boolean> {
+    const { records, store, end } = this.#deps
+    if (signOn !== undefined) return store.invalidate(signOn, undefined, endingOf('limit')) !== undefined
+    const ends = sessions.map(async ({ id, key, stamp }) => {
+      // The user may have logged in again in the same session.
+      const isSame = (login = records.summarize(key)): boolean =>
+        login !== undefined && compareStamps(login.stamp, stamp) === 0
+      await end(id, session => session.key === key && isSame())
+    })
+    const results = await Promise.allSettled(ends)
+    return results.every(({ status }) => status === 'fulfilled')
+  }
+}
+
+function has({ sessions }: GroupLogin, session: RecordKey | undefined): boolean {
+  return sessions.some(({ key }) => key === session)
+}
+
+/** A limit is only known to hold if one answer can describe all sessions. Throws an InvalidOptionError. */
+export function checkDistributedPolicy({ maxSessions }: LoginPolicy, path: string): void {
+  if (maxSessions < PAGE_MAX) return
+  throw new InvalidOptionError(
+    `${path}maxSessions`,
+    `less than ${PAGE_MAX} with sessions.manager 'backup' or sessions.home`,
+    maxSessions,
+  )
+}

@@ -1,0 +1,123 @@
+import { LoginRefusedError } from '../../base/errors.js'
+import type { SendReceipt } from '../../channel/topic.js'
+import type { RecordKey } from '../../replication/model/record-key.js'
+import type { RecordChange } from '../../replication/model/record-store.js'
+import { MAX_INACTIVE } from '../../replication/model/record-store.js'
+import type { SessionBackend } from '../contract/session-backend.js'
+import type { Topology } from '../contract/topology.js'
+import type { CommitOptions } from '../session/delta-manager-options.js'
+import type { ReceiptOptions } from '../session/receipts.js'
+import type { Session } from '../session/session.js'
+import type { SessionEnvironment } from '../session/session-environment.js'
+import type { SessionManager } from '../session/session-manager.js'
+import type { Enforcement } from './enforcement.js'
+import { LocalEnforcement, ORPHAN_MS } from './enforcement.js'
+import type { LoginLimitsDeps } from './login-limits.js'
+import { checkDistributedPolicy, LoginLimits } from './login-limits.js'
+import type { LoginPolicy } from './login-policy.js'
+import type { LoginWriteOptions } from './login-writer.js'
+import { LoginWriter } from './login-writer.js'
+import { isAwake, OwnerEnforcement } from './owner-enforcement.js'
+import type { UserLogin } from './user-records.js'
+import { SIGN_ON, type UserRecords } from './user-records.js'
+
+/** The rules for logins that depend on whether this member owns all sessions. `Users` picks one strategy when it is made. */
+export interface LoginStrategy {
+  readonly enforcement: Enforcement
+  /** Defaults for the acknowledgement of a revocation. */
+  readonly revocation: CommitOptions
+  /** See `Users.login`. */
+  login(
+    session: Session,
+    principal: string,
+    policy: LoginPolicy,
+    options: LoginWriteOptions,
+  ): Promise<SendReceipt> | undefined
+  /** Whether a sign-on may still have a session that has not expired. */
+  isInUse(signOn: RecordKey): boolean
+  /** Call it if a record is new or changed. `concernsUsers`: see `UserRecords.changed`. */
+  changed(change: RecordChange, concernsUsers: boolean): void
+  stop(): void
+}
+
+/** What a strategy needs from its `Users`. */
+export interface StrategyDeps extends SessionEnvironment {
+  readonly sessions: SessionManager
+  readonly records: UserRecords
+  readonly receipts: ReceiptOptions
+  /** Whether the session of a record has not expired. */
+  isLive(key: RecordKey): boolean
+  /** Whether the application listens for the end of sessions. */
+  isObserved(): boolean
+  /** See `LoginLimitsDeps.end`. */
+  readonly end: LoginLimitsDeps['end']
+}
+
+/** What `Users` needs of the backend and of the group. */
+export interface UsersBackend extends Pick<SessionBackend, 'index' | 'watch'>, Pick<LoginLimitsDeps, 'onMember'> {
+  readonly topology: Pick<Topology, 'kind' | 'ownership'>
+  /** Shared with the index. */
+  readonly records: UserRecords
+}
+
+/** For a member that owns all sessions. It decides alone, so a refused login throws at once. */
+export function localLogins(deps: StrategyDeps): LoginStrategy {
+  const { records, store } = deps
+  const enforcement = new LocalEnforcement(deps)
+  const writer = new LoginWriter({ ...deps, enforcement, signOnsExpire: false })
+  return {
+    enforcement,
+    revocation: {},
+    login(session, principal, policy, options) {
+      const { maxSessions, whenFull } = policy
+      const isOther = ({ sessions }: UserLogin): boolean => sessions.length > 0 && !sessions.includes(session.key ?? '')
+      if (maxSessions > 0 && whenFull === 'refuse' && records.logins(principal).filter(isOther).length >= maxSessions) {
+        throw new LoginRefusedError(maxSessions)
+      }
+      return writer.write(session, principal, policy, options)
+    },
+    isInUse(signOn) {
+      const linked = records.linked.keys(signOn)
+      return linked.length === 0 ? (store.idleMs(signOn) ?? 0) < ORPHAN_MS : linked.some(deps.isLive)
+    },
+    changed() {},
+    stop() {
+      enforcement.stop()
+      writer.stop()
+    },
+  }
+}
+
+/** For a member that owns some sessions, or none. It asks the index. Throws an InvalidOptionError for too high a limit. */
+export function distributedLogins(deps: StrategyDeps, backend: UsersBackend, defaults: LoginPolicy): LoginStrategy {
+  checkDistributedPolicy(defaults, 'users.')
+  const { records, store } = deps
+  const { index, topology, onMember } = backend
+  const enforcement = new OwnerEnforcement(deps, topology)
+  const writer = new LoginWriter({ ...deps, enforcement, signOnsExpire: true })
+  const limits = new LoginLimits({ ...deps, index, topology, onMember, logins: writer })
+  return {
+    enforcement,
+    // Any other member may own a session that must end.
+    revocation: { copies: 'all' },
+    login(session, principal, policy, options) {
+      if (policy.maxSessions === 0) return writer.write(session, principal, policy, options)
+      checkDistributedPolicy(policy, '')
+      return limits.login(session, principal, policy, options)
+    },
+    isInUse: signOn => isAwake(store, signOn),
+    changed({ key, cause, names }, concernsUsers) {
+      if (cause === 'local' && (names.includes(MAX_INACTIVE) || names.includes(SIGN_ON))) enforcement.interval(key)
+      if (!concernsUsers) return
+      if (cause === 'remote') limits.arrived(key)
+      // The owners report the end of a session that is only cached here, if the application wants to know.
+      const isUser = records.sessions.text(key) !== undefined
+      if (isUser && deps.isObserved() && topology.ownership(key) === undefined) backend.watch(key)
+    },
+    stop() {
+      enforcement.stop()
+      limits.stop()
+      writer.stop()
+    },
+  }
+}

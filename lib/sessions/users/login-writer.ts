@@ -1,0 +1,133 @@
+import { Buffer } from 'node:buffer'
+import { SessionInvalidError, SessionUnavailableError } from '../../base/errors.js'
+import type { SendReceipt } from '../../channel/topic.js'
+import { decodeText, encodeText } from '../../channel/wire/text.js'
+import type { RecordKey } from '../../replication/model/record-key.js'
+import { type AttributeWrites, MAX_INACTIVE } from '../../replication/model/record-store.js'
+import type { CommitOptions } from '../session/delta-manager-options.js'
+import { LOGIN, PRINCIPAL, ROLES, writeRoles } from '../session/principal.js'
+import { ENDS_AT, PUBLIC_ID, type Session, sessionBehind } from '../session/session.js'
+import type { SessionEnvironment } from '../session/session-environment.js'
+import type { SessionManager } from '../session/session-manager.js'
+import type { Enforcement } from './enforcement.js'
+import { encodeLogin, type LoginPolicy } from './login-policy.js'
+import { LostLogins, restore } from './lost-logins.js'
+import { SIGN_ON, SIGN_ON_ID, SUBJECT, type UserRecords } from './user-records.js'
+
+const SIGN_ON_ID_BYTES = 24
+
+/** How a login is written. */
+export interface LoginWriteOptions extends Omit<CommitOptions, 'storeEmpty'> {
+  /** Whether the session keeps its id. Default: false, against session fixation. */
+  readonly keepId?: boolean
+  /** Whether this login is a sign-on, which sessions of other applications can join. Default: false. */
+  readonly signOn?: boolean
+  /** The roles of the principal in this session; see `Users.rolesOf`. Default: none. */
+  readonly roles?: readonly string[]
+}
+
+/** What a LoginWriter needs from its `Users`. */
+export interface LoginWriterParts extends SessionEnvironment {
+  readonly sessions: SessionManager
+  readonly records: UserRecords
+  readonly enforcement: Enforcement
+  /** Whether a sign-on expires by itself. Otherwise it ends with its sessions. */
+  readonly signOnsExpire: boolean
+}
+
+/** The record of the sign-on that a session belongs to. */
+export function signOnOf(session: Session): RecordKey | undefined {
+  const link = sessionBehind(session).reserved(SIGN_ON)
+  return link === undefined ? undefined : decodeText(link)
+}
+
+/** Throws a SessionInvalidError if the session has ended, and a SessionUnavailableError if a cache has only evicted it. */
+export function checkValid(sessions: SessionManager, session: Session): void {
+  if (session.isValid) return
+  const isEvicted = !session.isInvalidated && sessions.stateOf?.(session.id) === 'unavailable'
+  throw isEvicted ? new SessionUnavailableError() : new SessionInvalidError(session.id)
+}
+
+/** Writes logins and sign-ons to the store. */
+export class LoginWriter {
+  readonly #parts: LoginWriterParts
+  readonly #lost: LostLogins
+
+  constructor(parts: LoginWriterParts) {
+    this.#parts = parts
+    this.#lost = new LostLogins(parts)
+  }
+
+  /** Assigns the session to the principal and commits it. After an error the session is unchanged. */
+  write(
+    session: Session,
+    principal: string,
+    policy: LoginPolicy,
+    { keepId, signOn, roles = [], ...send }: LoginWriteOptions,
+  ): Promise<SendReceipt> | undefined {
+    const { clock, records, enforcement, sessions, store } = this.#parts
+    const note = encodeLogin({ atMs: clock.wall(), policy })
+    const before = loginAttributes(session)
+    const { id, key } = session
+    const link = signOnOf(session)
+    const isSame = link !== undefined && records.signOns.text(link) === principal
+    session.principal = principal
+    const begun = signOn === true && !isSame ? this.#beginSignOn(principal, note, session) : undefined
+    session.setReserved(LOGIN, note)
+    session.setReserved(ROLES, writeRoles(roles))
+    if (!isSame) session.setReserved(SIGN_ON, begun === undefined ? undefined : encodeText(begun))
+    // The new id goes into the same write as the login. So the old id never belongs to a session that is logged in.
+    if (keepId !== true) session.renewId()
+    let receipt: Promise<SendReceipt> | undefined
+    try {
+      receipt = sessions.commit(session, { ...send, storeEmpty: true })
+    } catch (error) {
+      restore(session, before, id)
+      if (begun !== undefined) store.invalidate(begun)
+      throw error
+    }
+    const login = { id: session.id, formerId: id, note, before: key === undefined ? undefined : before, signOn: begun }
+    receipt?.catch(error => {
+      if (!(error instanceof SessionUnavailableError)) return
+      restore(session, before, id)
+      void this.#lost.rollBack(login)
+    })
+    if (isSame) store.write(link, new Map([[LOGIN, note]]))
+    else if (link !== undefined) enforcement.unlinked(link, 'local', 'logout')
+    enforcement.flush()
+    return receipt
+  }
+
+  /** Writes what `loginAttributes` returned before a login. The session keeps its new id, which the client may know. */
+  rollBack(session: Session, before: AttributeWrites): void {
+    const link = signOnOf(session)
+    for (const [name, bytes] of before) if (name !== PUBLIC_ID) session.setReserved(name, bytes)
+    this.#parts.sessions.commit(session)
+    if (link !== undefined && link !== signOnOf(session)) this.#parts.store.invalidate(link)
+    this.#parts.enforcement.flush()
+  }
+
+  stop(): void {
+    this.#lost.stop()
+  }
+
+  #beginSignOn(principal: string, note: Uint8Array, session: Session): RecordKey {
+    const { random, store, signOnsExpire } = this.#parts
+    const id = Buffer.from(random.bytes(SIGN_ON_ID_BYTES)).toString('base64url')
+    const endsAt = session.reserved(ENDS_AT)
+    const interval = signOnsExpire ? session.reserved(MAX_INACTIVE) : undefined
+    const writes = new Map([
+      [SIGN_ON_ID, encodeText(id)],
+      [SUBJECT, encodeText(principal)],
+      [LOGIN, note],
+      ...(endsAt === undefined ? [] : ([[ENDS_AT, endsAt]] as const)),
+      ...(interval === undefined ? [] : ([[MAX_INACTIVE, interval]] as const)),
+    ])
+    return store.create(writes).key
+  }
+}
+
+/** What a login changes in a session. */
+export function loginAttributes(session: Session): AttributeWrites {
+  return new Map([PUBLIC_ID, PRINCIPAL, ROLES, LOGIN, SIGN_ON].map(name => [name, session.reserved(name)]))
+}

@@ -1,0 +1,87 @@
+import type { Clock } from '../../base/runtime/runtime.js'
+import { sleep } from '../../base/runtime/waiting.js'
+import type { RecordKey } from '../../replication/model/record-key.js'
+import type { AttributeWrites, RecordStore } from '../../replication/model/record-store.js'
+import { LOGIN } from '../session/principal.js'
+import type { Session } from '../session/session.js'
+import { sameBytes } from '../session/session-delta.js'
+import type { SessionManager } from '../session/session-manager.js'
+
+const AGAIN_MS = 1_000
+/** After this time, a login that was stored all the same stays. */
+const GIVE_UP_MS = 60_000
+/** How often the holders must say that there is no such session. The login may still be on its way to them. */
+const DENIALS = 2
+
+/** A login that no holder of the session has acknowledged. */
+export interface LostLogin {
+  /** The id that the session got. */
+  readonly id: string
+  readonly formerId: string
+  /** The attribute `LOGIN`, which no other login has. */
+  readonly note: Uint8Array
+  /** What the login has changed. Undefined: the session was new. */
+  readonly before: AttributeWrites | undefined
+  /** The sign-on that began with it. */
+  readonly signOn: RecordKey | undefined
+}
+
+/** What LostLogins needs from its `LoginWriter`. */
+export interface LostLoginsParts {
+  readonly clock: Clock
+  readonly store: RecordStore
+  readonly sessions: SessionManager
+}
+
+/**
+ * Rolls back logins that have failed. If only the acknowledgements were lost, the holders have the login, and the client
+ * could not find its session under the old id.
+ */
+export class LostLogins {
+  readonly #parts: LostLoginsParts
+  #isStopped = false
+
+  constructor(parts: LostLoginsParts) {
+    this.#parts = parts
+  }
+
+  /** Looks for the login until the holders answer, for a minute at most. */
+  async rollBack(login: LostLogin): Promise<void> {
+    const { clock, sessions } = this.#parts
+    const endMs = clock.monotonic() + GIVE_UP_MS
+    for (let denials = 0; clock.monotonic() < endMs; await sleep(clock, AGAIN_MS)) {
+      if (this.#isStopped) return
+      try {
+        if ((await sessions.load?.(login.id)) === 'stale') continue
+        const session = sessions.find(login.id)
+        if (session !== undefined) await this.#undo(session, login)
+        if (session !== undefined || ++denials === DENIALS) return this.#endSignOn(login)
+      } catch {
+        // No holder has answered.
+      }
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  async #undo(session: Session, { before, formerId, note }: LostLogin): Promise<void> {
+    // The user may have logged in again in the same session.
+    if (!sameBytes(session.reserved(LOGIN), note)) return
+    if (before === undefined) return void (await session.invalidate())
+    restore(session, before, formerId)
+    await this.#parts.sessions.commit(session)
+  }
+
+  /** Only now, because the holders end a session whose sign-on has ended. */
+  #endSignOn({ signOn }: LostLogin): void {
+    if (signOn !== undefined) this.#parts.store.invalidate(signOn)
+  }
+}
+
+/** Gives a view of a session the id and the reserved attributes that it had before a login. */
+export function restore(session: Session, before: AttributeWrites, id: string): void {
+  for (const [name, bytes] of before) session.setReserved(name, bytes)
+  session.renamed(id)
+}

@@ -1,0 +1,184 @@
+import { decodeText } from '../../channel/wire/text.js'
+import type { RecordKey } from '../../replication/model/record-key.js'
+import type { RecordChange, RecordStore } from '../../replication/model/record-store.js'
+import { compareStamps, type Stamp } from '../../replication/model/stamp.js'
+import { TextTable } from '../../replication/records/text-table.js'
+import type { SessionSummary } from '../contract/session-index.js'
+import { LOGIN, PRINCIPAL, PRINCIPAL_BYTES_MAX } from '../session/principal.js'
+import { CREATED, PUBLIC_ID } from '../session/session.js'
+import { readNumber } from '../session/session-numbers.js'
+import { decodeLogin, type Login } from './login-policy.js'
+
+/** Reserved attribute of a session: the record of its sign-on. */
+export const SIGN_ON = '\u0000signOn'
+/** Reserved attribute of a sign-on, which is a record without a session id: the secret id in the client's cookie. */
+export const SIGN_ON_ID = '\u0000signOnId'
+/** Reserved attribute of a sign-on: its principal. */
+export const SUBJECT = '\u0000subject'
+/** Reserved attribute of a revocation, which has no session id either: the principal whose earlier logins ended. */
+export const REVOKED = '\u0000revoked'
+/** Reserved attribute of a revocation: the record of the session or sign-on that continues. */
+export const EXCEPT = '\u0000except'
+
+const OURS: ReadonlySet<string> = new Set([PRINCIPAL, LOGIN, SIGN_ON, SIGN_ON_ID, SUBJECT, REVOKED, EXCEPT])
+
+/** One login: a single session, or all sessions of one sign-on. */
+export interface UserLogin extends Login {
+  readonly signOn: RecordKey | undefined
+  readonly sessions: RecordKey[]
+}
+
+/** Indexes of the records that concern users. They follow the changes of the store. */
+export class UserRecords {
+  readonly sessions: TextTable
+  /** Sessions by the record of their sign-on, which may not have arrived yet. */
+  readonly linked: TextTable
+  readonly signOns: TextTable
+  /** Sign-ons by the id in the client's cookie. */
+  readonly signOnIds: TextTable
+  /** Sessions and sign-ons with a limited number of logins, by principal. */
+  readonly limited: TextTable
+  readonly revocations: TextTable
+  readonly #store: RecordStore
+  readonly #all: readonly TextTable[]
+
+  /** `seed`: see `TextTable`. */
+  constructor(store: RecordStore, seed: number) {
+    this.#store = store
+    this.sessions = new TextTable(seed)
+    this.linked = new TextTable(seed)
+    this.signOns = new TextTable(seed)
+    this.signOnIds = new TextTable(seed)
+    this.limited = new TextTable(seed)
+    this.revocations = new TextTable(seed)
+    this.#all = [this.sessions, this.linked, this.signOns, this.signOnIds, this.limited, this.revocations]
+  }
+
+  fill(): void {
+    for (const key of this.#store.keys()) this.#file(key)
+  }
+
+  clear(): void {
+    for (const index of this.#all) index.clear()
+  }
+
+  /** Whether there are no such records. */
+  get isEmpty(): boolean {
+    return this.sessions.size + this.signOns.size + this.revocations.size === 0
+  }
+
+  /** Call it if a record is new or changed. Returns whether the change concerns users. */
+  changed({ key, names, record }: RecordChange): boolean {
+    if (!names.some(isOurs)) return false
+    this.#file(key, record)
+    return true
+  }
+
+  forget(key: RecordKey): void {
+    for (const index of this.#all) index.file(key, undefined)
+  }
+
+  /** Returns the principal's logins, also sign-ons without a session. A session without its sign-on is a login too. */
+  logins(principal: string): UserLogin[] {
+    const logins: UserLogin[] = []
+    const bySignOn = new Map<RecordKey, UserLogin>()
+    for (const key of this.signOns.keys(principal)) {
+      const login = this.#login(key, SUBJECT, key)
+      bySignOn.set(key, login)
+      logins.push(login)
+    }
+    for (const key of this.sessions.keys(principal)) {
+      const signOn = this.linked.text(key)
+      const shared = signOn === undefined ? undefined : bySignOn.get(signOn)
+      const login = shared ?? this.#login(key, PRINCIPAL, undefined)
+      login.sessions.push(key)
+      if (shared === undefined) logins.push(login)
+    }
+    return logins
+  }
+
+  /** Whether a revocation ends this login. */
+  isRevoked(principal: string, { stamp, signOn, sessions }: UserLogin): boolean {
+    return this.revocations.keys(principal).some(key => {
+      const revoked = this.#store.stamp(key, REVOKED)
+      if (revoked === undefined || compareStamps(stamp, revoked) > 0) return false
+      const except = this.#text(key, EXCEPT)
+      if (except === undefined) return true
+      return signOn !== except && !sessions.some(one => one === except || this.linked.text(one) === except)
+    })
+  }
+
+  /** Whether a record is a session that a revocation ends. False while its sign-on is not here, because that may be newer. */
+  isRevokedSession(key: RecordKey): boolean {
+    const principal = this.revocations.size === 0 ? undefined : this.sessions.text(key)
+    if (principal === undefined || this.revocations.count(principal) === 0) return false
+    const signOn = this.linked.text(key)
+    if (signOn !== undefined && this.signOns.text(signOn) !== principal) return false
+    const login = signOn === undefined ? this.#login(key, PRINCIPAL, undefined) : this.#login(signOn, SUBJECT, signOn)
+    return this.isRevoked(principal, { ...login, sessions: [key] })
+  }
+
+  /** Describes a session of a principal that is in the store. */
+  summarize(key: RecordKey): SessionSummary | undefined {
+    const store = this.#store
+    const id = store.attribute(key, PUBLIC_ID)
+    const stamp = store.stamp(key, LOGIN) ?? store.stamp(key, PRINCIPAL)
+    if (id === undefined || stamp === undefined) return undefined
+    const { wallMs, counter, origin, seq } = stamp
+    return {
+      key,
+      id: decodeText(id),
+      signOn: this.linked.text(key),
+      stamp: { wallMs, counter, origin, seq },
+      note: store.attribute(key, LOGIN),
+      createdAt: readNumber(store.attribute(key, CREATED)) ?? 0,
+      idleMs: store.idleMs(key) ?? 0,
+    }
+  }
+
+  /** The login of a sign-on. Undefined if the sign-on has ended or has not arrived. */
+  signOnLogin(key: RecordKey): Login | undefined {
+    return this.signOns.text(key) === undefined ? undefined : this.#note(key, SUBJECT)
+  }
+
+  #login(key: RecordKey, name: string, signOn: RecordKey | undefined): UserLogin {
+    const { stamp: made, policy } = this.#note(key, name)
+    return { stamp: made, policy, signOn, sessions: [] }
+  }
+
+  #note(key: RecordKey, name: string): Login {
+    const stamp = this.#store.stamp(key, LOGIN) ?? this.#store.stamp(key, name) ?? FIRST
+    return { stamp, policy: decodeLogin(this.#store.attribute(key, LOGIN))?.policy }
+  }
+
+  #file(key: RecordKey, record?: RecordChange['record']): void {
+    const principal = this.#text(key, PRINCIPAL, record)
+    const subject = this.#text(key, SUBJECT, record)
+    this.sessions.file(key, principal)
+    this.linked.file(key, principal === undefined ? undefined : this.#text(key, SIGN_ON, record))
+    this.signOns.file(key, subject)
+    this.signOnIds.file(key, subject === undefined ? undefined : this.#text(key, SIGN_ON_ID, record))
+    this.revocations.file(key, this.#text(key, REVOKED, record))
+    const owner = principal ?? subject
+    const note = owner === undefined ? undefined : decodeLogin(this.#bytes(key, LOGIN, record))
+    this.limited.file(key, note !== undefined && note.policy.maxSessions > 0 ? owner : undefined)
+  }
+
+  #text(key: RecordKey, name: string, record?: RecordChange['record']): string | undefined {
+    const bytes = this.#bytes(key, name, record)
+    return bytes === undefined || bytes.length === 0 || bytes.length > PRINCIPAL_BYTES_MAX
+      ? undefined
+      : decodeText(bytes)
+  }
+
+  #bytes(key: RecordKey, name: string, record?: RecordChange['record']): Uint8Array | undefined {
+    return record === undefined ? this.#store.attribute(key, name) : record.value(name)
+  }
+}
+
+/** A stamp before all others, for a record that was removed in the meantime. */
+const FIRST: Stamp = { wallMs: 0, counter: 0, origin: '', seq: 0 }
+
+function isOurs(name: string): boolean {
+  return name.charCodeAt(0) === 0 && OURS.has(name)
+}

@@ -1,0 +1,419 @@
+import {
+  InvalidOptionError,
+  InvalidStateError,
+  SessionInvalidError,
+  SessionUnavailableError,
+} from '../../base/errors.js'
+import type { SendReceipt } from '../../channel/topic.js'
+import { decodeText, encodeText } from '../../channel/wire/text.js'
+import { creationDot, type RecordKey } from '../../replication/model/record-key.js'
+import { MAX_INACTIVE, type RecordChange } from '../../replication/model/record-store.js'
+import type { StoredReceipt } from '../../replication/stored-writes.js'
+import type { SessionIndex } from '../contract/session-index.js'
+import { PAGE_MAX } from '../contract/session-index.js'
+import type { Ownership } from '../contract/topology.js'
+import type { CommitOptions } from '../session/delta-manager-options.js'
+import { checkPrincipal, checkRoles, ROLES, readRoles } from '../session/principal.js'
+import { type ReceiptOptions, Receipts } from '../session/receipts.js'
+import { SafeEmitter } from '../session/safe-emitter.js'
+import { ENDS_AT, idIn, PUBLIC_ID, type Session, sessionBehind } from '../session/session.js'
+import { endingOf, type InvalidateOptions, type SessionWhy, whyOf } from '../session/session-ending.js'
+import { clusterTimeOf, type SessionEnvironment } from '../session/session-environment.js'
+import type { SessionCause, SessionManager } from '../session/session-manager.js'
+import { readNumber } from '../session/session-numbers.js'
+import { temporary } from '../session/temporary.js'
+import { writeToken } from '../session/write-token.js'
+import type { Enforcement } from './enforcement.js'
+import { LocalIndex } from './local-index.js'
+import { type LoginPolicy, resolveLoginPolicy, type UsersOptions } from './login-policy.js'
+import type { LoginStrategy, StrategyDeps, UsersBackend } from './login-strategy.js'
+import { distributedLogins, localLogins } from './login-strategy.js'
+import { checkValid, type LoginWriteOptions, signOnOf } from './login-writer.js'
+import {
+  type ListPrincipalsOptions,
+  type PrincipalList,
+  principalListOf,
+  sessionListOf,
+  type UserSessionList,
+} from './user-lists.js'
+import { SIGN_ON, UserRecords } from './user-records.js'
+
+const NOTHING_ENDED: SendReceipt = { outcome: 'met', wanted: 0, received: 0, applied: 0, faulty: [] }
+
+/** A session that belonged to a principal has ended. Each member emits the event once. */
+export interface UserSessionEndedEvent {
+  readonly principal: string
+  /** The id it had. No request can use it any more. */
+  readonly id: string
+  readonly why: SessionWhy
+  /** Whether this member or another one ended it. */
+  readonly cause: SessionCause
+}
+
+/** Events of {@link Users}. */
+export interface UsersEvents {
+  /** A session of a principal ended, on any member. */
+  ended: [event: UserSessionEndedEvent]
+  /** A listener of `ended` threw an error, or its promise rejected. */
+  listenerError: [error: unknown, event: string]
+}
+
+/** Options of one login. The defaults are the cluster's options `users` and those of a commit. */
+export interface LoginOptions extends LoginWriteOptions, UsersOptions {}
+
+/** Options of {@link Users.endAll}. */
+export interface EndAllOptions extends Omit<CommitOptions, 'storeEmpty' | 'detect'> {
+  /** A session that continues, together with all sessions of the same sign-on. */
+  readonly except?: Session
+}
+
+/** What Users needs from its cluster. */
+export interface UsersParts extends SessionEnvironment {
+  readonly sessions: SessionManager
+  /** How {@link Users.endAll} is acknowledged: the options of the session manager. */
+  readonly receipts: ReceiptOptions
+  /** Undefined: the members keep nothing on disk. */
+  readonly stored?: StoredReceipt | undefined
+  /** Default: the store has all sessions. */
+  readonly backend?: UsersBackend
+}
+
+/**
+ * The users that are logged in, on all members: finds the sessions of a principal, limits their number, ends them, and
+ * manages sign-ons: one login for several applications (Tomcat: ClusterSingleSignOn).
+ *
+ * Reads use this member's copy. If two members log in the same principal at the same moment, both logins succeed, and
+ * the sessions above the limit end within a second. So do those after a network partition.
+ *
+ * With `manager: 'backup'`, {@link sessions}, {@link count} and {@link principals} know only the sessions that are on this
+ * member. {@link listSessions} and {@link listPrincipals} ask all members.
+ */
+export class Users {
+  readonly #parts: UsersParts
+  readonly #policy: LoginPolicy
+  readonly #records: UserRecords
+  readonly #index: SessionIndex
+  readonly #strategy: LoginStrategy
+  readonly #enforcement: Enforcement
+  readonly #receipts: Receipts<undefined>
+  readonly #emitter: SafeEmitter<UsersEvents>
+  #unsubscribe: (() => void) | undefined
+
+  /** For `Cluster`. Throws an InvalidOptionError. */
+  constructor(parts: UsersParts, options?: UsersOptions) {
+    this.#parts = parts
+    this.#policy = resolveLoginPolicy(options, 'users.')
+    const { backend = localBackend(parts) } = parts
+    this.#records = backend.records
+    this.#index = backend.index
+    const deps: StrategyDeps = {
+      ...parts,
+      records: backend.records,
+      isLive: key => this.#view(key) !== undefined,
+      isObserved: () => this.#emitter.hears('ended'),
+      end: (id, mayEnd) =>
+        this.#found(id, session => (mayEnd(session) ? this.#end(session, { why: 'limit' }) : undefined)),
+    }
+    this.#strategy =
+      backend.topology.kind === 'replicated' ? localLogins(deps) : distributedLogins(deps, backend, this.#policy)
+    this.#enforcement = this.#strategy.enforcement
+    this.#receipts = new Receipts(parts.receipts, () => {}, parts)
+    this.#emitter = new SafeEmitter((error, event) => {
+      if (event !== 'listenerError') this.#emitter.emit('listenerError', error, event)
+    })
+  }
+
+  /** Returns views of the principal's sessions that have not expired, in no particular order. */
+  sessions(principal: string): Session[] {
+    const found: Session[] = []
+    for (const key of this.#records.sessions.keys(principal)) {
+      const session = this.#view(key)
+      if (session !== undefined) found.push(session)
+    }
+    return found
+  }
+
+  /** Number of the principal's sessions. Includes expired ones that are not removed yet. */
+  count(principal: string): number {
+    return this.#records.sessions.count(principal)
+  }
+
+  /** All principals that have a session, in no particular order. */
+  principals(): IterableIterator<string> {
+    return this.#records.sessions.texts()
+  }
+
+  /** Returns the principal's sessions on all members, 1,000 at most. Includes expired ones that are not removed yet. */
+  async listSessions(principal: string): Promise<UserSessionList> {
+    checkPrincipal(principal)
+    return sessionListOf(await this.#index.byPrincipal([principal]))
+  }
+
+  /**
+   * Returns the principals that have a session on any member, page by page.
+   *
+   * @throws {InvalidOptionError} if `limit` is not a whole number from 1 to 1,000, or `after` is not a text
+   */
+  async listPrincipals({ after = '', limit = 100 }: ListPrincipalsOptions = {}): Promise<PrincipalList> {
+    if (typeof after !== 'string') throw new InvalidOptionError('after', 'a text', after)
+    if (!Number.isInteger(limit) || limit < 1 || limit > PAGE_MAX) {
+      throw new InvalidOptionError('limit', `a whole number from 1 to ${PAGE_MAX}`, limit)
+    }
+    return principalListOf(await this.#index.principals({ cursor: after, limit }))
+  }
+
+  /**
+   * Logs in: assigns the session to the principal and commits it, with all other changes of the view. The session gets
+   * a new id, unless `keepId` is set. If the principal already has `maxSessions` sessions, the oldest ones end or this
+   * login is refused, depending on `whenFull`. An unused session counts until it is removed.
+   *
+   * If the session belonged to another principal, its attributes are kept. End that session first if the new principal
+   * must not see them. With express-session, see `sessionOf` of `tribeline/express`.
+   *
+   * After an error the session is unchanged. With `manager: 'backup'` and a limit, the other members are asked, and a
+   * LoginRefusedError is not thrown: the promise rejects with it. If another login was made at the same moment, the session
+   * has a new id then.
+   *
+   * @throws {LoginRefusedError} if the limit is reached and `whenFull` is `refuse`
+   * @throws {InvalidOptionError} if the principal is not a text of 1 to 256 bytes, or an option value is not allowed
+   * @throws {SessionInvalidError} if the session has ended
+   * @throws all errors of `SessionManager.commit`
+   */
+  login(view: Session, principal: string, options: LoginOptions = {}): Promise<SendReceipt> | undefined {
+    const session = sessionBehind(view)
+    checkPrincipal(principal)
+    checkRoles(options.roles ?? [])
+    const { maxSessions = this.#policy.maxSessions, whenFull = this.#policy.whenFull, ...rest } = options
+    const policy = resolveLoginPolicy({ maxSessions, whenFull }, '')
+    checkValid(this.#parts.sessions, session)
+    return this.#strategy.login(session, principal, policy, rest)
+  }
+
+  /** The roles that the login of this session has named. */
+  rolesOf(session: Session): string[] {
+    return session.principal === undefined ? [] : readRoles(sessionBehind(session).reserved(ROLES))
+  }
+
+  /**
+   * Logs out: ends the session on every member. If it belongs to a sign-on, that ends too, with all its sessions.
+   * Returns undefined if there was nothing to end.
+   *
+   * @throws {SessionInvalidError} if `invalidate` was already called on this view
+   */
+  logout(session: Session, options: CommitOptions = {}): Promise<SendReceipt> | undefined {
+    return this.#end(session, { ...options, why: 'logout' })
+  }
+
+  /**
+   * As {@link logout}, for an administrator who has the id. Returns undefined if there is no such session. If other members
+   * would have it, the receipt says so with `wanted: 0`. The promise rejects with a SessionUnavailableError if none answers.
+   */
+  end(id: string, options: CommitOptions = {}): Promise<SendReceipt> | undefined {
+    return this.#found(id, session => this.#end(session, { ...options, why: 'forced' }))
+  }
+
+  /**
+   * Ends all sessions of the principal on every member, except those of logins after this call. This includes sessions
+   * on members that are disconnected now and return within a day. The receipt tells which members know of it. Its outcome is not `met`
+   * if the owners of some sessions cannot be reached. The promise rejects with a SessionUnavailableError if Redis does not respond.
+   *
+   * @throws {InvalidOptionError} if the principal is not a text of 1 to 256 bytes
+   * @throws {InvalidStateError} if this member has left the group
+   */
+  endAll(principal: string, options: EndAllOptions = {}): Promise<SendReceipt> {
+    checkPrincipal(principal)
+    this.#checkStarted()
+    const kept = options.except === undefined ? undefined : sessionBehind(options.except)
+    const except = kept && { id: kept.id, key: kept.key, signOn: signOnOf(kept) }
+    const send = this.#receipts.of(undefined, { ...this.#strategy.revocation, ...options })
+    this.#index.revoke(principal, except, send)
+    this.#enforcement.flush()
+    // An external backend ends only sessions. A sign-on that is left would log the user in again.
+    for (const signOn of this.#records.signOns.keys(principal)) {
+      if (signOn !== except?.signOn) this.#parts.store.invalidate(signOn, undefined, endingOf('forced'))
+    }
+    return send.promise()
+  }
+
+  /** Returns the principal of a sign-on, by the id in its cookie. Undefined if it has ended or is unknown here. */
+  signedOn(signOnId: string): string | undefined {
+    const key = this.#standing(signOnId)
+    return key === undefined ? undefined : this.#records.signOns.text(key)
+  }
+
+  /** Returns the id for the client's sign-on cookie. It is a secret. Undefined if the session belongs to no sign-on. */
+  signOnOf(session: Session): string | undefined {
+    const link = signOnOf(session)
+    return link === undefined ? undefined : this.#records.signOnIds.text(link)
+  }
+
+  /** Returns a token with which another member can wait for the session's sign-on (`SessionManager.whenCaughtUp`). */
+  signOnToken(session: Session): string | undefined {
+    const link = signOnOf(session)
+    return link === undefined ? undefined : writeToken(creationDot(link))
+  }
+
+  /**
+   * Adds the session to a sign-on and assigns it to its principal, which is returned. The next commit stores that; a
+   * session that is already stored gets a new id at once. The session ends with the sign-on, or with the `maxLifetime`
+   * of the session that began it. Returns undefined if the sign-on has ended or is unknown here.
+   *
+   * @throws {SessionInvalidError} if the session has ended
+   */
+  join(view: Session, signOnId: string): string | undefined {
+    const session = sessionBehind(view)
+    const key = this.#standing(signOnId)
+    const principal = key === undefined ? undefined : this.#records.signOns.text(key)
+    if (key === undefined || principal === undefined) return undefined
+    if (!session.isValid) throw new SessionInvalidError(session.id)
+    session.principal = principal
+    session.setReserved(SIGN_ON, encodeText(key))
+    session.endBy(this.#parts.store.attribute(key, ENDS_AT))
+    session.changeId()
+    return principal
+  }
+
+  /** Calls `listener` for each such event, synchronously within the call that made the change. */
+  on<K extends keyof UsersEvents>(event: K, listener: (...args: UsersEvents[K]) => void): this {
+    this.#emitter.on(event, listener)
+    return this
+  }
+
+  /** Calls `listener` for the next such event only. */
+  once<K extends keyof UsersEvents>(event: K, listener: (...args: UsersEvents[K]) => void): this {
+    this.#emitter.once(event, listener)
+    return this
+  }
+
+  /** Removes a listener that `on` or `once` added. */
+  off<K extends keyof UsersEvents>(event: K, listener: (...args: UsersEvents[K]) => void): this {
+    this.#emitter.off(event, listener)
+    return this
+  }
+
+  /** The sign-on of a session that is here. A use of the session is a use of the sign-on. For `Cluster`. */
+  signOnKey(session: RecordKey): RecordKey | undefined {
+    const { linked } = this.#records
+    const signOn = linked.size === 0 ? undefined : linked.text(session)
+    // A sign-on expires only if a member with `manager: 'backup'` has begun it.
+    const expires = signOn !== undefined && this.#parts.store.attribute(signOn, MAX_INACTIVE) !== undefined
+    return expires ? signOn : undefined
+  }
+
+  /** Ends now, and not at the end of this turn, what must end because of the last changes. For the HTTP layer. */
+  settle(): void {
+    this.#enforcement.flush()
+  }
+
+  /** Reads the stored sessions and follows all changes from now on. `Cluster` calls it. */
+  start(): void {
+    if (this.#unsubscribe !== undefined) return
+    this.#records.fill()
+    this.#unsubscribe = this.#parts.onChange(change => this.#changed(change))
+  }
+
+  /** Stops following changes and forgets all users. `Cluster.leave` calls it. */
+  stop(): void {
+    this.#unsubscribe?.()
+    this.#unsubscribe = undefined
+    this.#strategy.stop()
+    this.#records.clear()
+  }
+
+  #checkStarted(): void {
+    if (this.#unsubscribe === undefined) throw temporary(new InvalidStateError('a running cluster', 'stopped'))
+  }
+
+  /** Returns the record of a sign-on, if the sign-on has not ended. */
+  #standing(signOnId: string): RecordKey | undefined {
+    const { store } = this.#parts
+    const [key] = this.#records.signOnIds.keys(signOnId)
+    if (key === undefined) return undefined
+    const endsAt = readNumber(store.attribute(key, ENDS_AT))
+    if (endsAt !== undefined && endsAt <= clusterTimeOf(this.#parts)()) return undefined
+    // All sessions of the sign-on may have expired without being removed yet. Then the sign-on has ended as well.
+    return this.#strategy.isInUse(key) ? key : undefined
+  }
+
+  /** Calls `use` with a session, which is loaded first if other members hold it. */
+  #found(id: string, use: (session: Session) => Promise<SendReceipt> | undefined): Promise<SendReceipt> | undefined {
+    const { sessions } = this.#parts
+    const find = (): Promise<SendReceipt> | undefined => {
+      const session = sessions.find(id)
+      return session === undefined ? undefined : use(session)
+    }
+    const loaded = sessions.load?.(id)
+    if (loaded === undefined) return find()
+    return loaded.then(state => {
+      if (state === 'stale' || sessions.stateOf?.(id) === 'unavailable') throw new SessionUnavailableError()
+      return find() ?? NOTHING_ENDED
+    })
+  }
+
+  #end(view: Session, options: InvalidateOptions): Promise<SendReceipt> | undefined {
+    const session = sessionBehind(view)
+    const link = signOnOf(session)
+    // The sign-on ends first, so that members mostly know this when they learn that the session has ended.
+    if (link !== undefined && !session.isInvalidated && !session.isReadOnly)
+      this.#enforcement.signOff(link, session.key)
+    const receipt = session.invalidate(options)
+    this.#enforcement.flush()
+    return receipt
+  }
+
+  #view(key: RecordKey): Session | undefined {
+    const id = this.#parts.store.attribute(key, PUBLIC_ID)
+    const session = id === undefined ? undefined : this.#parts.sessions.find(decodeText(id))
+    return session?.key === key ? session : undefined
+  }
+
+  #changed(change: RecordChange): void {
+    const { key, kind, cause, reason } = change
+    const records = this.#records
+    // It goes on at other members.
+    if (reason === 'moved') return records.forget(key)
+    const signOnBefore = records.linked.size === 0 ? undefined : records.linked.text(key)
+    if (kind === 'removed') {
+      if (records.isEmpty) return
+      const principal = records.sessions.text(key)
+      const wasSignOn = records.signOns.text(key) !== undefined
+      records.forget(key)
+      const why = whyOf(change)
+      if (signOnBefore !== undefined) this.#enforcement.unlinked(signOnBefore, cause, why)
+      if (wasSignOn) this.#enforcement.signedOff(key, cause, why)
+      if (principal !== undefined) this.#emitEnded(principal, why, change)
+      return
+    }
+    const concernsUsers = records.changed(change)
+    this.#strategy.changed(change, concernsUsers)
+    if (!concernsUsers) return
+    const link = records.linked.text(key)
+    if (signOnBefore !== undefined && signOnBefore !== link) this.#enforcement.unlinked(signOnBefore, cause)
+    if (link !== undefined) this.#enforcement.linked(link, cause)
+    const subject = records.signOns.text(key)
+    if (subject !== undefined) this.#enforcement.signOn(key)
+    const principal = subject ?? records.sessions.text(key) ?? records.revocations.text(key)
+    // The member that revoked may never have had a session that arrives only now. So this member ends it, without delay.
+    if (principal !== undefined) this.#enforcement.principal(principal, records.isRevokedSession(key) ? 'local' : cause)
+  }
+
+  #emitEnded(principal: string, why: SessionWhy, { cause, before }: RecordChange): void {
+    if (!this.#emitter.hears('ended')) return
+    this.#emitter.emit('ended', { principal, id: idIn(before) ?? '', why, cause })
+  }
+}
+
+/** The backend of users without a cluster. */
+function localBackend({ clock, random, store, sessions }: UsersParts): UsersBackend {
+  const records = new UserRecords(store, random.uint32())
+  const ownership = (): Ownership => ({ isPrimary: true, isInSync: true })
+  const index = new LocalIndex({
+    clock,
+    store,
+    records,
+    ownership,
+    ids: () => sessions.ids(),
+    liveKey: id => sessions.find(id)?.key,
+  })
+  return { records, index, topology: { kind: 'replicated', ownership }, watch: () => {}, onMember: () => {} }
+}

@@ -1,0 +1,252 @@
+import { hashText } from '../base/collections/hash64.js'
+import { mapLimited } from '../base/collections/map-limited.js'
+import { InvalidOptionError, InvalidStateError, TribelineError } from '../base/errors.js'
+import { accepted, checkNames, flag, wholeNumber } from '../base/options.js'
+import type { Timer } from '../base/runtime/runtime.js'
+import type { Channel } from '../channel/channel.js'
+import type { Member } from '../channel/membership/member.js'
+import type { RpcChannel } from '../channel/rpc-channel.js'
+import { decodeText, encodeText } from '../channel/wire/text.js'
+import { type ReplicaOptionsInput, resolveReplicaOptions } from '../replication/model/options.js'
+import { FRESH_WAITS_MAX, FreshWaits } from '../replication/repair/fresh-waits.js'
+import type { HandOverReport } from '../replication/repair/hand-over.js'
+import { MapEntries, type MapEnvironment } from './map-entries.js'
+
+const KEY_LENGTH_MAX = 1_024
+const WINDOW = wholeNumber(0, 1, 366 * 86_400_000)
+const AMOUNT = wholeNumber(0, -(2 ** 40), 2 ** 40)
+const EXACT = flag(false)
+const EXACT_TIMEOUT_MS = 1_000
+const RESET = { ack: 'applied', copies: 'all' } as const
+
+/** Options of `Cluster.counters`. */
+export interface CountersOptions {
+  /** Hits are collected for so many milliseconds, and sent together. 0: each is sent at once. Default 20. */
+  readonly flushMs?: number | undefined
+  /** The most counts, of which there is one for each key, window and member. The oldest is evicted. Default 0: no limit. */
+  readonly maxSize?: number | undefined
+}
+
+/** Which count of a key is meant. */
+export interface CountOptions {
+  /** The count begins anew at each multiple of so many milliseconds since the epoch, on the group's clock. */
+  readonly windowMs: number
+}
+
+/** The count of a key in the present window. */
+export interface Count {
+  readonly count: number
+  /** When the window ends, by the clock of this host. */
+  readonly resetAt: Date
+}
+
+/** The member that counts a key has not answered. The hit may have been counted, so it is not repeated. */
+export class CountUnavailableError extends TribelineError {
+  /** For web frameworks. */
+  readonly status: number = 503
+  constructor(member: string) {
+    super('COUNT_UNAVAILABLE', `The member ${member} counts this key, and has not answered`, { retriable: true })
+  }
+}
+
+/** What {@link Counters} needs from its cluster. */
+export interface CountersParts {
+  readonly name: string
+  readonly env: MapEnvironment
+  readonly channel: Pick<Channel, 'local' | 'hosts' | 'rpc'>
+  readonly replication: ReplicaOptionsInput
+  readonly flushMs: number
+  readonly maxSize: number
+}
+
+/**
+ * Counts hits on all members, for rate limits. Each process has its own entry for a key and window, named
+ * `<end>/<window> <member> <key>`, and the count is their sum. So no hit counts twice, whatever is repeated or merged.
+ */
+export class Counters {
+  readonly #parts: CountersParts
+  readonly #entries: MapEntries
+  readonly #freshWaits: FreshWaits
+  readonly #rpc: RpcChannel
+  /** The counts of each key, by the names of their entries. */
+  readonly #counts = new Map<string, Map<string, number>>()
+  /** Hits that are not sent yet, by the names of their entries. */
+  readonly #pending = new Map<string, number>()
+  #timer: Timer | undefined
+  #isClosed = false
+
+  /** For `Cluster.counters`. */
+  constructor(parts: CountersParts) {
+    this.#parts = parts
+    this.#entries = new MapEntries(parts.env, parts.replication, parts.maxSize, {
+      changed: name => this.#changed(name),
+      ready() {},
+    })
+    this.#freshWaits = new FreshWaits(this.#entries.scope, parts.env.clock, resolveReplicaOptions(parts.replication))
+    this.#rpc = parts.channel.rpc(`~counters:${parts.name}`, request => {
+      const [key, by, windowMs] = request as [string, number, number]
+      check(key, by, { windowMs })
+      return this.#addAsOwner(key, by, windowMs)
+    })
+  }
+
+  /** Resolves when this member has the counts of the others. Until then they can be too low. */
+  get ready(): Promise<void> {
+    return this.#entries.scope.ready
+  }
+
+  /**
+   * Has one member count this key, so that hits at the same moment get different counts. It costs a round trip. Rejects with a
+   * {@link CountUnavailableError} if that member does not answer.
+   */
+  add(key: string, by: number, options: CountOptions & { readonly exact: true }): Promise<Count>
+  /**
+   * Adds a whole number, which may be negative. The result lacks the hits that are still on their way from other members.
+   *
+   * @throws {InvalidOptionError} for a wrong argument
+   */
+  add(key: string, by: number, options: CountOptions & { readonly exact?: false }): Count
+  /** One of the two above. */
+  add(key: string, by: number, options: CountOptions & { readonly exact?: boolean }): Count | Promise<Count>
+  add(key: string, by: number, options: CountOptions & { readonly exact?: boolean }): Count | Promise<Count> {
+    check(key, by, options)
+    if (this.#isClosed) throw new InvalidStateError('a running cluster', 'stopped')
+    if (options.exact === true) return this.#addExactly(key, by, options.windowMs)
+    return this.#countOf(this.#add(key, by, options.windowMs, this.#parts.flushMs))
+  }
+
+  /** The count as far as this member knows it. */
+  get(key: string, options: CountOptions): Count {
+    check(key, 0, options)
+    return this.#countOf(this.#add(key, 0, options.windowMs, 0))
+  }
+
+  /** Removes the counts of a key that this member knows, in all windows. Resolves when the others have done so, or after a second. */
+  async reset(key: string): Promise<void> {
+    this.#send()
+    await Promise.all(
+      [...(this.#counts.get(wellFormed(key))?.keys() ?? [])].flatMap(name => this.#entries.delete(name, RESET)),
+    )
+  }
+
+  /** As `reset`, for all keys. */
+  async clear(): Promise<void> {
+    this.#send()
+    await mapLimited([...this.#counts.keys()], key => this.reset(key))
+  }
+
+  /** For `Cluster.drain`. */
+  handOver(timeoutMs: number, signal?: AbortSignal): Promise<HandOverReport> {
+    this.#send()
+    return this.#entries.scope.handOver(timeoutMs, signal)
+  }
+
+  /** For `Cluster.leave`, which calls it until the last hits have arrived. */
+  flush(): boolean {
+    this.#send()
+    return this.#entries.scope.replica.handOver.flush()
+  }
+
+  /** For `Cluster.leave`. */
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
+    this.#rpc.close()
+    this.#entries.scope.close()
+  }
+
+  /** Returns the count, and the end of its window. */
+  #add(given: string, by: number, windowMs: number, flushMs: number): [number, number] {
+    const key = wellFormed(given)
+    const endMs = (Math.floor(this.#entries.now() / windowMs) + 1) * windowMs
+    const window = `${endMs}/${windowMs} `
+    const own = `${window}${this.#parts.channel.local.id} ${key}`
+    const pending = (this.#pending.get(own) ?? 0) + by
+    let count = pending
+    for (const [name, hits] of this.#counts.get(key) ?? []) if (name.startsWith(window)) count += hits
+    if (by === 0) return [count, endMs]
+    this.#pending.set(own, pending)
+    if (flushMs === 0) this.#send()
+    else this.#timer ??= this.#parts.env.clock.setTimer(flushMs, () => this.#sendIfRunning())
+    return [count, endMs]
+  }
+
+  async #addAsOwner(key: string, by: number, windowMs: number): Promise<[number, number]> {
+    await this.ready
+    // Another member may have counted the key while this one was paused.
+    for (let waits = 0; !this.#entries.scope.fresh; waits++) {
+      if (waits === FRESH_WAITS_MAX) throw new CountUnavailableError(this.#parts.channel.local.name)
+      await this.#freshWaits.wait()
+    }
+    return this.#add(key, by, windowMs, 0)
+  }
+
+  async #addExactly(key: string, by: number, windowMs: number): Promise<Count> {
+    await this.ready
+    const { local, hosts } = this.#parts.channel
+    const rank = ({ id }: Member): number => hashText(id + key, 0)
+    const counting = hosts.filter(({ id }) => this.#entries.scope.replica.isHeldBy(id))
+    const owner = counting.reduce((best, one) => (rank(one) > rank(best) ? one : best), local)
+    if (owner === local) return this.#countOf(await this.#addAsOwner(key, by, windowMs))
+    const { replies } = await this.#rpc.request([key, by, windowMs], { to: [owner.id], timeoutMs: EXACT_TIMEOUT_MS })
+    const value = replies[0]?.value
+    if (!Array.isArray(value) || value.length !== 2 || !value.every(Number.isFinite))
+      throw new CountUnavailableError(owner.name)
+    return this.#countOf(value as [number, number])
+  }
+
+  #countOf([count, endMs]: readonly [number, number]): Count {
+    return { count, resetAt: new Date(Math.round(this.#parts.env.clock.wall() + endMs - this.#entries.now())) }
+  }
+
+  #sendIfRunning(): void {
+    try {
+      this.#send()
+    } catch (error) {
+      // The channel was destroyed.
+      if (!(error instanceof InvalidStateError)) throw error
+    }
+  }
+
+  #send(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+    for (const [name, hits] of this.#pending) {
+      this.#pending.delete(name)
+      const value = encodeText(String((this.#counts.get(keyIn(name))?.get(name) ?? 0) + hits))
+      if (!this.#entries.update(name, value)) this.#entries.set(name, value, Number.parseInt(name, 10))
+    }
+  }
+
+  #changed(name: string): void {
+    const key = keyIn(name)
+    const bytes = this.#entries.get(name)
+    const hits = bytes === undefined ? Number.NaN : Number(decodeText(bytes))
+    const counts = this.#counts.get(key) ?? new Map<string, number>()
+    if (Number.isFinite(hits)) this.#counts.set(key, counts.set(name, hits))
+    else if (counts.delete(name) && counts.size === 0) this.#counts.delete(key)
+  }
+}
+
+function keyIn(name: string): string {
+  return name.slice(name.indexOf(' ', name.indexOf(' ') + 1) + 1)
+}
+
+/** A key as it comes back from its bytes. Otherwise a key with half a surrogate pair would never find its count. */
+function wellFormed(key: string): string {
+  return /\p{Surrogate}/u.test(key) ? decodeText(encodeText(key)) : key
+}
+
+function check(key: unknown, by: unknown, options: CountOptions & { readonly exact?: boolean }): void {
+  if (typeof key !== 'string' || key.length > KEY_LENGTH_MAX) {
+    throw new InvalidOptionError(
+      'key',
+      `a string of up to ${KEY_LENGTH_MAX} characters`,
+      typeof key === 'string' ? key.length : key,
+    )
+  }
+  accepted(AMOUNT, by, 'by')
+  accepted(WINDOW, options?.windowMs, 'windowMs')
+  accepted(EXACT, options.exact ?? false, 'exact')
+  checkNames(options, ['windowMs', 'exact'])
+}

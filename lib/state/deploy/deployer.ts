@@ -1,0 +1,211 @@
+import type { KeyObject } from 'node:crypto'
+import { mkdir, realpath } from 'node:fs/promises'
+import { resolve } from 'node:path'
+import { LRUCache } from 'lru-cache'
+import { Emitter } from '../../base/emitter.js'
+import { InvalidOptionError } from '../../base/errors.js'
+import { accepted, checkNames, text, wholeNumber } from '../../base/options.js'
+import { createNodeRuntime } from '../../base/runtime/node-runtime.js'
+import type { Timer } from '../../base/runtime/runtime.js'
+import { DeployFolder } from './deploy-folder.js'
+import { type DeployChannel, Exchange } from './exchange.js'
+import { type DeployKey, DeployRefusedError, isSigned, keyOf, type Manifest } from './manifest.js'
+import type { Offer } from './offer.js'
+import { WatchedFolder } from './watched-folder.js'
+
+/** After a failure, an offer rests for so many intervals. */
+const RETRY_ROUNDS = 10
+/** A member may have repaired the file that was refused. */
+const REFUSED_ROUNDS = 600
+const OFFERS_REMEMBERED = 10_000
+const FOLDER = text('', /./, 'the path of a folder')
+
+/** Options of {@link startDeployer}. */
+export interface DeployOptions {
+  /** The result of `createCluster`. The deployer stops with it. */
+  readonly cluster: { readonly channel: DeployChannel; readonly signal: AbortSignal }
+  /** Where the files appear. It is made if it is missing. */
+  readonly deployDir: string
+  /** Only what one of these keys has signed is taken. */
+  readonly publicKeys: readonly DeployKey[]
+  /** Where you put files with their signatures. Default: this member only takes files from others. */
+  readonly watchDir?: string | undefined
+  /** How often this member looks for news. Default 1,000. */
+  readonly intervalMs?: number | undefined
+}
+
+/** A file in `deployDir`. */
+export interface DeployedFile {
+  readonly name: string
+  readonly version: number
+  readonly path: string
+}
+
+/** Why a file was not taken. */
+export interface DeployProblem {
+  /** As it was offered, so it may be any text. Empty if `watchDir` cannot be read. */
+  readonly name: string
+  /** The name of the member that offered it. Undefined: it is in `watchDir`. */
+  readonly from: string | undefined
+  readonly error: Error
+}
+
+/** Events of a {@link Deployer}. Without a listener, the last two become process warnings. */
+export interface DeployerEvents {
+  /** The file is whole and in place. */
+  deployed: [file: DeployedFile]
+  removed: [file: DeployedFile]
+  /** Its signature, version, name or content is wrong. */
+  refused: [problem: DeployProblem]
+  /** The disk or the network has failed. It is tried again. */
+  failed: [problem: DeployProblem]
+}
+
+/** What {@link startDeployer} has prepared. */
+export interface DeployerParts {
+  readonly folder: DeployFolder
+  readonly watched: WatchedFolder | undefined
+  readonly keys: readonly KeyObject[]
+  readonly intervalMs: number
+}
+
+/** Brings signed files to all members that run one (Tomcat: FarmWarDeployer). It never unpacks or runs them. */
+export class Deployer extends Emitter<DeployerEvents> {
+  readonly #parts: DeployerParts
+  readonly #exchange: Exchange
+  readonly #clock = createNodeRuntime().clock
+  readonly #closing = new AbortController()
+  /** Offers that were not taken: until which round they rest, and what was reported. */
+  readonly #resting = new LRUCache<string, { readonly until: number; readonly message: string }>({
+    max: OFFERS_REMEMBERED,
+  })
+  #round = 0
+  #timer: Timer | undefined
+  #running: Promise<void> | undefined
+
+  /** For {@link startDeployer}. */
+  constructor({ channel, signal }: DeployOptions['cluster'], parts: DeployerParts) {
+    super()
+    this.#parts = parts
+    this.#exchange = new Exchange(channel, parts.folder)
+    this.#exchange.announce()
+    this.#schedule(0)
+    signal.addEventListener('abort', () => this.close(), { signal: this.#closing.signal })
+    if (signal.aborted) void this.close()
+  }
+
+  /** The files that are in place. Those from before the start get no event. */
+  get files(): DeployedFile[] {
+    return [...this.#parts.folder.done.values()].filter(({ sha256 }) => sha256 !== '').map(one => this.#fileOf(one))
+  }
+
+  /** Gives up a transfer that is running. The files stay. */
+  async close(): Promise<void> {
+    this.#closing.abort()
+    this.#timer?.cancel()
+    this.#exchange.close()
+    await this.#running
+  }
+
+  #schedule(delayMs: number): void {
+    if (this.#closing.signal.aborted) return
+    this.#timer = this.#clock.setTimer(delayMs, () => {
+      this.#running = this.#look().then(() => this.#schedule(this.#parts.intervalMs))
+    })
+  }
+
+  async #look(): Promise<void> {
+    this.#round++
+    // Other members come first: a new member must learn of a higher version before it takes an old file from `watchDir`.
+    for (const source of [this.#exchange, this.#parts.watched]) {
+      await this.#attempt({ name: '', state: String(source === this.#exchange) }, async () => {
+        for (const offer of (await source?.offers()) ?? []) await this.#attempt(offer, () => this.#take(offer))
+      })
+    }
+  }
+
+  async #take(offer: Offer): Promise<void> {
+    const { folder, keys } = this.#parts
+    const manifest = await offer.manifest()
+    // A member that is behind catches up by itself.
+    if (folder.done.get(manifest.name)?.signature === manifest.signature || (offer.from && folder.isOlder(manifest))) {
+      return await offer.unchanged?.(manifest)
+    }
+    if (!isSigned(manifest, keys)) throw new DeployRefusedError('none of the publicKeys has signed it')
+    if (!folder.needs(manifest)) return
+    await folder.apply(manifest, offer.pieces(manifest), this.#closing.signal)
+    this.#exchange.announce()
+    this.#clock.soon(() => this.emit(manifest.sha256 === '' ? 'removed' : 'deployed', this.#fileOf(manifest)))
+  }
+
+  async #attempt(
+    { name, from, state }: Pick<Offer, 'name' | 'from' | 'state'>,
+    work: () => Promise<void>,
+  ): Promise<void> {
+    const { signal } = this.#closing
+    const key = `${from?.id} ${state} ${name}`
+    const before = this.#resting.get(key)
+    if (signal.aborted || this.#round < (before?.until ?? 0)) return
+    try {
+      await work()
+      // A file in `watchDir` needs no second look while it stays the same.
+      if (from === undefined && name !== '') this.#resting.set(key, { until: Infinity, message: '' })
+      else this.#resting.delete(key)
+    } catch (caught) {
+      const error = caught as Error
+      const event = error instanceof DeployRefusedError ? 'refused' : 'failed'
+      this.#resting.set(key, {
+        until: this.#round + (event === 'refused' ? REFUSED_ROUNDS : RETRY_ROUNDS),
+        message: error.message,
+      })
+      if (!signal.aborted && error.message !== before?.message)
+        this.#clock.soon(() => this.#report(event, { name, from: from?.name, error }))
+    }
+  }
+
+  #report(event: 'refused' | 'failed', problem: DeployProblem): void {
+    if (this.emit(event, problem)) return
+    const { name, from = 'watchDir', error } = problem
+    const text = `${name || 'What comes'} from ${from} is not deployed: ${error.message}`
+    process.emitWarning(text.replace(/\p{C}/gu, '?'), { code: 'TRIBELINE_NOT_DEPLOYED' })
+  }
+
+  #fileOf({ name, version }: Manifest): DeployedFile {
+    return { name, version, path: this.#parts.folder.pathOf(name) }
+  }
+}
+
+/**
+ * Has this member take part in deployments. Resolves when it has checked the files that are already in `deployDir`.
+ *
+ * @throws {InvalidOptionError} if an option is unknown or has a wrong value, or the cluster has a deployer already
+ */
+export async function startDeployer(options: DeployOptions): Promise<Deployer> {
+  checkNames(options, ['cluster', 'deployDir', 'publicKeys', 'watchDir', 'intervalMs'])
+  const { cluster, deployDir, publicKeys, watchDir, intervalMs = 1_000 } = options
+  if (typeof cluster?.channel?.rpc !== 'function') throw new InvalidOptionError('cluster', 'a cluster', cluster)
+  if (!Array.isArray(publicKeys) || publicKeys.length === 0) {
+    throw new InvalidOptionError(
+      'publicKeys',
+      'a list with at least one key',
+      Array.isArray(publicKeys) ? 'none' : typeof publicKeys,
+    )
+  }
+  const keys = publicKeys.map((key, at) => keyOf(key, 'public', `publicKeys[${at}]`))
+  accepted(FOLDER, deployDir, 'deployDir')
+  accepted(FOLDER, watchDir ?? deployDir, 'watchDir')
+  accepted(wholeNumber(0, 10, 3_600_000), intervalMs, 'intervalMs')
+  const folder = new DeployFolder(resolve(deployDir), cluster.channel.local.id)
+  await folder.open()
+  if (watchDir !== undefined) {
+    await mkdir(watchDir, { recursive: true })
+    if ((await realpath(watchDir)) === (await realpath(deployDir)))
+      throw new InvalidOptionError('watchDir', 'another folder than deployDir', watchDir)
+  }
+  return new Deployer(cluster, {
+    folder,
+    keys,
+    intervalMs,
+    watched: watchDir === undefined ? undefined : new WatchedFolder(resolve(watchDir)),
+  })
+}

@@ -1,0 +1,82 @@
+import { Buffer } from 'node:buffer'
+import { createPrivateKey, createPublicKey, KeyObject, sign, verify } from 'node:crypto'
+import { InvalidOptionError, TribelineError } from '../../base/errors.js'
+import { isBlock } from '../../base/options.js'
+
+/** The end of the name of a file that holds a manifest. */
+export const SUFFIX = '.sig'
+/** The rule for names, in words. */
+export const NAMES: string = `a file name of up to 200 bytes, without / \\ : or a first or last dot, that does not end with ${SUFFIX}`
+
+/** What is signed of a file, or of its removal. */
+export interface Manifest {
+  readonly name: string
+  /** A higher one replaces a lower one. */
+  readonly version: number
+  readonly size: number
+  /** In hex. Empty for a removal. */
+  readonly sha256: string
+  /** Ed25519, in base64. */
+  readonly signature: string
+}
+
+/** An Ed25519 key: PEM text, its bytes, or a KeyObject. */
+export type DeployKey = string | Uint8Array | KeyObject
+
+/** A file is not deployed, and will not be as long as it stays the same. */
+export class DeployRefusedError extends TribelineError {
+  constructor(why: string) {
+    super('DEPLOY_REFUSED', why)
+  }
+}
+
+/** Whether a name stays within its folder on every system, and cannot be one of ours. */
+export function isFileName(name: unknown): name is string {
+  if (typeof name !== 'string' || name === '' || Buffer.byteLength(name) > 200) return false
+  return !/^\.|[/\\:\p{Cc}\p{Cf}\p{Cs}]|[. ]$/u.test(name) && !name.toLowerCase().endsWith(SUFFIX)
+}
+
+/** Checks the form, but not the signature. Throws a DeployRefusedError. */
+export function manifestOf(value: unknown): Manifest {
+  const { name, version, size, sha256, signature } = isBlock(value) ? value : ({} as Record<string, unknown>)
+  const isCount = (one: unknown): one is number => Number.isSafeInteger(one) && (one as number) >= 0
+  const matches = (one: unknown, pattern: RegExp): one is string => typeof one === 'string' && pattern.test(one)
+  if (
+    !isCount(version) ||
+    !isCount(size) ||
+    !matches(sha256, /^([\da-f]{64})?$/) ||
+    !matches(signature, /^[\w+/]{86}==$/)
+  ) {
+    throw new DeployRefusedError('its signature is damaged')
+  }
+  if (!isFileName(name)) throw new DeployRefusedError(`its name must be ${NAMES}`)
+  return { name, version, size, sha256, signature }
+}
+
+/** Adds the signature. */
+export function signed(content: Omit<Manifest, 'signature'>, key: KeyObject): Manifest {
+  return { ...content, signature: sign(null, bytesOf(content), key).toString('base64') }
+}
+
+/** Whether one of these keys has signed it. */
+export function isSigned(manifest: Manifest, keys: readonly KeyObject[]): boolean {
+  return keys.some(key => verify(null, bytesOf(manifest), key, Buffer.from(manifest.signature, 'base64')))
+}
+
+/** Reads a key. A private one is refused in place of a public one, because it must not lie on the servers. */
+export function keyOf(given: DeployKey, type: 'public' | 'private', option: string): KeyObject {
+  let key: KeyObject | undefined
+  try {
+    const text = given instanceof KeyObject ? '' : Buffer.from(given).toString()
+    key = given instanceof KeyObject ? given : (text.includes('PRIVATE KEY') ? createPrivateKey : createPublicKey)(text)
+  } catch {
+    // The error below says more, and does not show the text.
+  }
+  if (key?.type === type && key.asymmetricKeyType === 'ed25519') return key
+  const got = key === undefined ? 'no key, or one with a passphrase' : `a ${key.type} ${key.asymmetricKeyType} key`
+  throw new InvalidOptionError(option, `a ${type} Ed25519 key in PEM`, got)
+}
+
+function bytesOf({ name, version, size, sha256 }: Omit<Manifest, 'signature'>): Buffer {
+  return Buffer.from(JSON.stringify(['tribeline deploy 1', name, version, size, sha256]))
+}

@@ -1,0 +1,198 @@
+import { Buffer } from 'node:buffer'
+import { Emitter } from '../base/emitter.js'
+import { InvalidStateError } from '../base/errors.js'
+import type { Clock, Timer } from '../base/runtime/runtime.js'
+import type { Member, MemberId } from '../channel/membership/member.js'
+import type { DeliveryOutcome, SendReceipt, Topic, TopicListener } from '../channel/topic.js'
+import { Ballot, VOTE_MS } from './ballot.js'
+
+const ASK_EVERY_MS = 1_000
+const ANSWER_MS = 2_000
+/** Counted from the request for votes. It is shorter than a vote, because clocks run at different rates. */
+const LEASE_MS = VOTE_MS - 500
+/** If the wall clock gains this much, the machine may have been suspended, and the lease cannot be measured. */
+const JUMP_MS = 250
+const REQUEST = 1
+const RESIGN = 2
+/** Its kind, the quorum, and the time of the sender. */
+const MESSAGE_BYTES = 11
+
+/** Options of `Cluster.leader`. Give the same ones on all members. */
+export interface LeaderOptions {
+  /**
+   * How many votes a leader needs, its own included. It must be more than half of the most members that ever have this name open
+   * at a time. Then there are never two leaders. Default 0: each side of a network partition has one.
+   */
+  readonly quorum?: number | undefined
+}
+
+/** Events of a {@link Leader}. */
+export interface LeaderEvents {
+  /** This member leads until the signal aborts. */
+  elected: [signal: AbortSignal]
+}
+
+/** What a {@link Leader} needs from its cluster. */
+export interface LeaderParts {
+  readonly clock: Clock
+  readonly quorum: number
+  openTopic(listener: TopicListener): Topic
+  /** False once this member drains. */
+  mayLead(): boolean
+  closed(): void
+}
+
+/**
+ * Chooses one of the members that have opened a name: the oldest (Tribes: the coordinator). It asks all others once a second, and
+ * their acknowledgements are their votes. A member that hears an older one stays silent.
+ */
+export class Leader extends Emitter<LeaderEvents> {
+  readonly #parts: LeaderParts
+  readonly #topic: Topic
+  readonly #ballot: Ballot
+  /** Answers count only while the campaign lasts in which they were requested. */
+  #campaign: object | undefined
+  #term: AbortController | undefined
+  #leaseEndMs = -Infinity
+  /** The wall clock less the monotonic one, when the lease was requested. */
+  #leaseOffsetMs = 0
+  #leaseTimer: Timer | undefined
+  #askTimer: Timer | undefined
+  #stampMs = -Infinity
+  #isClosed = false
+  #hasWarned = false
+
+  /** For `Cluster.leader`. */
+  constructor(parts: LeaderParts) {
+    super()
+    this.#parts = parts
+    this.#topic = parts.openTopic({
+      receive: (payload, from) => this.#receive(Buffer.from(payload), from),
+      memberDisappeared: ({ id }) => this.#ballot.gone(id) && this.#askIn(0),
+    })
+    this.#ballot = new Ballot(parts.quorum > 0, parts.clock.monotonic())
+    this.#askIn(0)
+  }
+
+  /** Whether this member leads now. Ask right before each action: after a pause of the process it is false at once. */
+  get isLeader(): boolean {
+    if (!this.#isLeaseValid) this.#endTerm()
+    return this.#term !== undefined
+  }
+
+  /** Aborts when this member stops leading. It is already aborted if this member does not lead. */
+  get signal(): AbortSignal {
+    return (this.isLeader && this.#term?.signal) || AbortSignal.abort()
+  }
+
+  /** Ends this member's term, and frees its votes. For `Cluster.drain`; otherwise it asks again within a second. */
+  resign(): void {
+    if (this.#campaign === undefined) return
+    const sentAtMs = this.#nextStamp()
+    this.#campaign = undefined
+    this.#endTerm()
+    this.#ballot.resigned(this.#topic.local.id, sentAtMs)
+    this.#send(RESIGN, sentAtMs)
+  }
+
+  /** This member neither leads nor votes any more. `Cluster.leader` can open the name again. */
+  close(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    this.resign()
+    this.#askTimer?.cancel()
+    this.#topic.close()
+    this.#parts.closed()
+  }
+
+  get #isLeaseValid(): boolean {
+    const { clock } = this.#parts
+    const nowMs = clock.monotonic()
+    return nowMs < this.#leaseEndMs && clock.wall() - nowMs < this.#leaseOffsetMs + JUMP_MS
+  }
+
+  /** Orders this member's messages, also within one tick of its clock. */
+  #nextStamp(): number {
+    return (this.#stampMs = Math.max(this.#parts.clock.monotonic(), this.#stampMs + 0.001))
+  }
+
+  #askIn(delayMs: number): void {
+    this.#askTimer?.cancel()
+    this.#askTimer = this.#parts.clock.setTimer(delayMs, () => {
+      this.#askIn(ASK_EVERY_MS)
+      this.#ask()
+    })
+  }
+
+  #ask(): void {
+    const { clock, quorum, mayLead } = this.#parts
+    const { local, members } = this.#topic
+    const wallMs = clock.wall()
+    const askedAtMs = clock.monotonic()
+    if (!mayLead() || this.#ballot.isNew(askedAtMs) || this.#ballot.knowsOlder(local.id, askedAtMs)) return
+    const sentAtMs = this.#nextStamp()
+    const campaign = (this.#campaign ??= {})
+    // Without a quorum, it leads if no member objects.
+    let missing = quorum || members.length + 1
+    const count = (isFor: boolean): void => {
+      if (isFor && --missing === 0 && this.#campaign === campaign) this.#renew(askedAtMs, wallMs)
+    }
+    for (const { id } of members) {
+      this.#send(REQUEST, sentAtMs, id, ({ applied, faulty }) =>
+        count(quorum > 0 ? applied > 0 : faulty[0]?.reason !== 'deferred'),
+      )
+    }
+    count(this.#ballot.vote(local.id, sentAtMs, askedAtMs))
+  }
+
+  #renew(askedAtMs: number, wallMs: number): void {
+    const { clock } = this.#parts
+    // If the old lease has run out, another member may have led since. So that term ends first.
+    if (this.isLeader && askedAtMs + LEASE_MS <= this.#leaseEndMs) return
+    this.#leaseEndMs = askedAtMs + LEASE_MS
+    this.#leaseOffsetMs = wallMs - askedAtMs
+    if (!this.#isLeaseValid || this.#campaign === undefined) return
+    this.#leaseTimer?.cancel()
+    this.#leaseTimer = clock.setTimer(this.#leaseEndMs - clock.monotonic(), () => this.#endTerm())
+    if (this.#term !== undefined) return
+    const { signal } = (this.#term = new AbortController())
+    clock.soon(() => this.isLeader && !signal.aborted && this.emit('elected', signal))
+  }
+
+  #endTerm(): void {
+    const term = this.#term
+    this.#term = undefined
+    this.#leaseTimer?.cancel()
+    term?.abort()
+  }
+
+  #receive(message: Buffer, { id, name }: Member): DeliveryOutcome {
+    const { clock, quorum, mayLead } = this.#parts
+    if (message.length < MESSAGE_BYTES) return 'rejected'
+    const sentAtMs = message.readDoubleBE(3)
+    if (message[0] === RESIGN && this.#ballot.resigned(id, sentAtMs)) this.#askIn(1)
+    if (message[0] !== REQUEST) return 'applied'
+    if (message.readUInt16BE(1) !== quorum) return this.#refuseOtherQuorum(name)
+    if (id < this.#topic.local.id) this.resign()
+    else if (quorum === 0 ? mayLead() : this.#campaign !== undefined) return 'deferred'
+    return this.#ballot.vote(id, sentAtMs, clock.monotonic()) ? 'applied' : 'deferred'
+  }
+
+  #refuseOtherQuorum(member: string): 'deferred' {
+    const warning = `${member} has another quorum for ${this.#topic.name.slice(1)}, so it gets no vote from this member`
+    if (!this.#hasWarned) process.emitWarning(warning, { code: 'TRIBELINE_QUORUM' })
+    this.#hasWarned = true
+    return 'deferred'
+  }
+
+  #send(kind: number, atMs: number, to?: MemberId, answered?: (receipt: SendReceipt) => void): void {
+    const message = Buffer.alloc(MESSAGE_BYTES, kind)
+    message.writeDoubleBE(atMs, message.writeUInt16BE(this.#parts.quorum, 1))
+    try {
+      this.#topic.send(message, to === undefined ? {} : { to: [to], ack: 'applied', timeoutMs: ANSWER_MS }, answered)
+    } catch (error) {
+      // The channel was destroyed, and the lease runs out.
+      if (!(error instanceof InvalidStateError)) throw error
+    }
+  }
+}

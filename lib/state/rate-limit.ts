@@ -1,0 +1,92 @@
+/** Everything that applications import from `tribeline/rate-limit`. */
+
+import { createHash } from 'node:crypto'
+import { InvalidOptionError } from '../base/errors.js'
+import { accepted, checkNames, flag, text } from '../base/options.js'
+import type { Count, Counters, CountersOptions } from './counters.js'
+
+/** A longer key is replaced by its hash, because clients often choose it. */
+const KEY_LENGTH_MAX = 128
+
+/** Options of {@link RateLimitStore}. */
+export interface RateLimitStoreOptions extends CountersOptions {
+  /** The result of `createCluster`. */
+  readonly cluster: { counters(name: string, options?: CountersOptions): Counters }
+  /** The name of the counters. Give each limiter its own. Default `rl:`. */
+  readonly prefix?: string
+  /** Whether one member counts each key, so that no burst passes the limit. Use it for passwords. Default false. */
+  readonly exact?: boolean
+}
+
+/** The hits of a client in the present window. */
+export interface RateLimitHits {
+  totalHits: number
+  resetTime: Date
+}
+
+/**
+ * A store for express-rate-limit: `rateLimit({ windowMs, limit, store: new RateLimitStore({ cluster }) })`. Windows are cut from
+ * the group's clock, and do not begin at a client's first hit.
+ */
+export class RateLimitStore {
+  readonly prefix: string
+  readonly localKeys: boolean = false
+  readonly #counters: Counters
+  #options: { readonly windowMs: number; readonly exact: boolean }
+
+  /** @throws {InvalidOptionError} if an option is unknown or has a wrong value */
+  constructor(options: RateLimitStoreOptions) {
+    checkNames(options, ['cluster', 'prefix', 'exact', 'flushMs', 'maxSize'])
+    const { cluster, prefix = 'rl:', exact = false, ...rest } = options
+    if (typeof cluster?.counters !== 'function') throw new InvalidOptionError('cluster', 'a cluster', cluster)
+    accepted(text('', /^[\w.:-]{1,64}$/, '1 to 64 letters, digits or -_.:'), prefix, 'prefix')
+    accepted(flag(false), exact, 'exact')
+    this.prefix = prefix
+    this.#counters = cluster.counters(prefix, rest)
+    this.#options = { windowMs: 60_000, exact }
+  }
+
+  init({ windowMs }: { readonly windowMs: number }): void {
+    this.#options = { ...this.#options, windowMs: Math.ceil(windowMs) }
+  }
+
+  async increment(key: string): Promise<RateLimitHits> {
+    return hitsOf(await this.#add(key, 1))
+  }
+
+  async decrement(key: string): Promise<void> {
+    // The hit may belong to a window that is over.
+    if ((await this.#add(key, 0)).count > 0) await this.#add(key, -1)
+  }
+
+  async get(key: string): Promise<RateLimitHits | undefined> {
+    const count = await this.#add(key, 0)
+    return count.count > 0 ? hitsOf(count) : undefined
+  }
+
+  async resetKey(key: string): Promise<void> {
+    await this.#counters.ready
+    await this.#counters.reset(shortened(key))
+  }
+
+  async resetAll(): Promise<void> {
+    await this.#counters.ready
+    await this.#counters.clear()
+  }
+
+  async #add(key: string, by: number): Promise<Count> {
+    await this.#counters.ready
+    return await this.#counters.add(shortened(key), by, this.#options)
+  }
+}
+
+/** Two members can take back the same hit, but a hit that is counted now is at least one. */
+function hitsOf({ count, resetAt }: Count): RateLimitHits {
+  return { totalHits: Math.max(1, count), resetTime: resetAt }
+}
+
+/** A `keyGenerator` in JavaScript can also return a number, or nothing. */
+function shortened(key: unknown): string {
+  const text = String(key)
+  return text.length > KEY_LENGTH_MAX ? createHash('sha256').update(text).digest('base64') : text
+}

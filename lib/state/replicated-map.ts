@@ -1,0 +1,270 @@
+import { Emitter } from '../base/emitter.js'
+import { InvalidOptionError, ProtocolError } from '../base/errors.js'
+import { custom, oneOf, type RulesOf, resolve } from '../base/options.js'
+import { COPIES_RULE, RECEIPT_TIMEOUT_RULE } from '../channel/receipt-rules.js'
+import type { SendReceipt } from '../channel/topic.js'
+import { decodeValue, encodeValue } from '../channel/wire/value-codec.js'
+import type { ReplicaOptionsInput } from '../replication/model/options.js'
+import type { WriteOptions } from '../replication/model/record-store.js'
+import type { HandOverReport } from '../replication/repair/hand-over.js'
+import type { ReplicaScope, ScopeEnvironment, ScopeStats } from '../replication/replica-scope.js'
+import { MapEntries } from './map-entries.js'
+
+/** Events of a map. The cause is `remote` if another member made the change. */
+export interface ReplicatedMapEvents<V> {
+  /** `get` now returns another value. */
+  set: [key: string, value: V, cause: 'local' | 'remote']
+  /** The key was removed or evicted, or its time is over. Each member notices the last by itself, with the cause `local`. */
+  delete: [key: string, cause: 'local' | 'remote']
+  /** Emitted once, when the copy is complete. */
+  ready: []
+  /**
+   * A listener threw, or a value arrived that cannot be decoded (a ProtocolError; checked only if `set` has a
+   * listener). The map itself has changed as intended. Without a listener for this event, the error is only counted.
+   */
+  listenerError: [error: unknown]
+}
+
+/** The figures of the scope, and the number of unreadable values. */
+export interface ReplicatedMapStats extends ScopeStats {
+  /** How often a read or a `set` event met a value that cannot be decoded. */
+  readonly undecodable: number
+}
+
+/** How many members must confirm a `setAcked` or `deleteAcked`, and what. */
+export interface AckOptions {
+  /** What each member confirms: that it received the value, or that it applied it. Default: `applied`. */
+  readonly ack?: 'received' | 'applied'
+  /** How many other members must confirm. `all`: all that have opened the map, and at least one. Default: 1. */
+  readonly copies?: number | 'all'
+  /** Milliseconds until the receipt says `unknown`. Default: 1,000. */
+  readonly timeoutMs?: number
+}
+
+/** Options of one `set`. */
+export interface MapSetOptions {
+  /** After so many milliseconds the key is gone on all members. Default: it stays. */
+  readonly ttlMs?: number | undefined
+}
+
+/** Options of a map. Give the same ones on all members. */
+export interface MapOptions {
+  /** The most keys. Above it, the key that was written longest ago is evicted on all members. Default 0: no limit. */
+  readonly maxSize?: number | undefined
+}
+
+/** The longest `ttlMs`: 100 years. */
+export const TTL_MS_MAX: number = 100 * 365 * 86_400_000
+const SET_RULES = {
+  ttlMs: custom(
+    Infinity,
+    'milliseconds above 0, up to 100 years',
+    value => typeof value === 'number' && value > 0 && value <= TTL_MS_MAX,
+  ),
+}
+/** The rules for {@link AckOptions}. */
+export const ACK_RULES: RulesOf<Required<AckOptions>> = {
+  ack: oneOf('applied', 'received', 'applied'),
+  copies: COPIES_RULE,
+  timeoutMs: RECEIPT_TIMEOUT_RULE,
+}
+
+/**
+ * A map of which every member holds a whole copy (Tribes: ReplicatedMap). Reads and writes are local and take effect at
+ * once. If members write the same key, the later write wins on all members. If a key is deleted, values that the
+ * deleting member had seen do not come back.
+ *
+ * Values can be everything that structured clone supports. Each read decodes a new value.
+ *
+ * A value may be unreadable because another version or a fault wrote it. Reads do not throw then: `get` returns
+ * undefined, `entries` skips the key, and `undecodable` counts it. `has`, `keys` and `size` include the key, so that
+ * `set` or `delete` can repair it.
+ */
+export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
+  readonly #scope: ReplicaScope
+  readonly #entries: MapEntries
+  readonly #closed: (() => void) | undefined
+  #listenerErrors = 0
+  #undecodable = 0
+
+  /** For `Cluster.map`. Throws an InvalidOptionError. */
+  constructor(
+    env: Omit<ScopeEnvironment, 'limits' | 'outbox'>,
+    options: ReplicaOptionsInput = {},
+    maxSize: number = 0,
+    closed?: () => void,
+  ) {
+    super()
+    this.#closed = closed
+    this.#entries = new MapEntries(env, options, maxSize, {
+      changed: (key, cause) => this.#guarded(() => this.#emitChange(key, cause)),
+      ready: () => this.#guarded(() => this.emit('ready')),
+    })
+    this.#scope = this.#entries.scope
+  }
+
+  /** Fulfilled once the copy is complete. Never rejected; stays pending if the map is closed before. */
+  get ready(): Promise<void> {
+    return this.#scope.ready
+  }
+
+  /** Number of keys, including those with an unreadable value. */
+  get size(): number {
+    return this.#entries.size
+  }
+
+  /** Whether the map has this key. Its value may be unreadable. */
+  has(key: string): boolean {
+    return this.#entries.has(key)
+  }
+
+  /** The value, or undefined if the key is missing or its value is unreadable. */
+  get(key: string): V | undefined {
+    return this.#read(key)?.value
+  }
+
+  /**
+   * All keys. Their order differs between members. If the map changes during the loop, the loop may or may not show the
+   * change.
+   */
+  keys(): IterableIterator<string> {
+    return this.#entries.keys()
+  }
+
+  /** All keys and values, without unreadable ones. */
+  *entries(): IterableIterator<[string, V]> {
+    for (const key of this.#entries.keys()) {
+      const found = this.#read(key)
+      if (found !== undefined) yield [key, found.value]
+    }
+  }
+
+  [Symbol.iterator](): IterableIterator<[string, V]> {
+    return this.entries()
+  }
+
+  /**
+   * Stores a value here at once and sends it to the other members. If members write the same key at the same time, the
+   * later write wins. After `close`, only this copy changes.
+   *
+   * @throws {MessageTooLargeError} if the key or the encoded value is larger than 1 MiB; nothing has changed then
+   * @throws {Error} if the value cannot be encoded, such as a symbol (a function arrives as undefined)
+   */
+  set(key: string, value: V, options?: MapSetOptions): void {
+    this.#set(
+      key,
+      value,
+      options === undefined ? Infinity : resolve<{ ttlMs: number }>(SET_RULES, options as never).ttlMs,
+    )
+  }
+
+  /**
+   * Stores a value like `set`, and tells how many members confirmed it. If the receipt says `short` or `unknown`, the
+   * value is stored all the same, and is still sent to members that lack it (not after `close`).
+   *
+   * Rejects with the errors of `set`, or with an InvalidOptionError; nothing has changed then.
+   */
+  setAcked(key: string, value: V, options: AckOptions & MapSetOptions = {}): Promise<SendReceipt> {
+    return new Promise(fulfil => {
+      const { ttlMs, ...send } = resolve<Required<AckOptions> & { ttlMs: number }>(
+        { ...ACK_RULES, ...SET_RULES },
+        options as never,
+      )
+      this.#set(key, value, ttlMs, { ...send, settled: fulfil })
+    })
+  }
+
+  /**
+   * Removes a key here and on all other members. Returns false if the key was not here.
+   *
+   * A concurrent `set` of another member is lost if it replaced a value seen here. It stays if it created the key anew,
+   * or if one of the two values has a `ttlMs`.
+   * After `close`, only this copy changes.
+   */
+  delete(key: string): boolean {
+    const wasHere = this.has(key)
+    this.#entries.delete(key)
+    return wasHere
+  }
+
+  /** Removes a key like `delete`, and tells how many members confirmed it. If the key was not here, the receipt has `wanted: 0`. */
+  async deleteAcked(key: string, options: AckOptions = {}): Promise<SendReceipt> {
+    const receipts = await Promise.all(this.#entries.delete(key, resolve(ACK_RULES, options)))
+    const nothing = { outcome: 'met', wanted: 0, received: 0, applied: 0, faulty: [] } as const
+    return receipts.find(({ outcome }) => outcome !== 'met') ?? receipts.at(-1) ?? nothing
+  }
+
+  /** Removes all keys that are here now, as `delete` does. */
+  clear(): void {
+    for (const key of [...this.keys()]) this.#entries.delete(key)
+  }
+
+  /** Waits until the other members have this copy. `Cluster.drain` calls it. */
+  handOver(timeoutMs: number, signal?: AbortSignal): Promise<HandOverReport> {
+    return this.#scope.handOver(timeoutMs, signal)
+  }
+
+  /** Sends pending writes. Returns whether they have arrived. For `Cluster.leave`, which calls it until they have. */
+  flush(): boolean {
+    return this.#scope.replica.handOver.flush()
+  }
+
+  /** The current figures. Counters are for this member only, and start when the map is opened. */
+  stats(): ReplicatedMapStats {
+    const stats = this.#scope.stats()
+    return {
+      ...stats,
+      listenerErrors: stats.listenerErrors + this.#listenerErrors,
+      undecodable: this.#undecodable,
+    }
+  }
+
+  /**
+   * Sends and receives nothing more. Reads still work, and the other members keep the map. `Cluster.map` then opens a new
+   * copy. `Cluster.leave` calls it.
+   */
+  close(): void {
+    this.#scope.close()
+    this.#closed?.()
+  }
+
+  #set(key: string, value: V, ttlMs: number, send?: WriteOptions): void {
+    if (typeof key !== 'string') throw new InvalidOptionError('key', 'a string', key)
+    this.#entries.set(key, encodeValue(value), ttlMs === Infinity ? ttlMs : this.#entries.now() + ttlMs, send)
+  }
+
+  /** The value, wrapped in an object because it may be undefined. */
+  #read(key: string, failed?: (error: ProtocolError) => void): { readonly value: V } | undefined {
+    const bytes = this.#entries.get(key)
+    if (bytes === undefined) return undefined
+    try {
+      return { value: decodeValue(bytes) as V }
+    } catch (error) {
+      if (!(error instanceof ProtocolError)) throw error
+      this.#undecodable++
+      failed?.(error)
+      return undefined
+    }
+  }
+
+  #emitChange(key: string, cause: 'local' | 'remote'): void {
+    if (!this.has(key)) return void this.emit('delete', key, cause)
+    if (this.listenerCount('set') === 0) return
+    const found = this.#read(key, error => this.emit('listenerError', error))
+    if (found !== undefined) this.emit('set', key, found.value, cause)
+  }
+
+  /** Runs listeners. They are called during a merge, so an error must not escape. */
+  #guarded(run: () => void): void {
+    try {
+      run()
+    } catch (error) {
+      this.#listenerErrors++
+      try {
+        this.emit('listenerError', error)
+      } catch {
+        this.#listenerErrors++
+      }
+    }
+  }
+}

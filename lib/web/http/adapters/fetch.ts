@@ -1,0 +1,152 @@
+import { derive, type Lazy } from '../../../base/collections/lazy.js'
+import { isTemporary } from '../../../sessions/session/temporary.js'
+import { FetchExchange, responseOf } from '../requests/fetch-exchange.js'
+import { refusalOf, UNAVAILABLE } from '../requests/refusal.js'
+import type { RequestSession } from '../requests/request-session.js'
+import { SessionGate } from '../requests/session-gate.js'
+import type { SessionHost } from '../requests/session-host.js'
+import { checkSessionOptions, type SessionOptions } from '../requests/session-options.js'
+
+/** Options of {@link fetchSession}. `filter`, `readOnly`, `onMoved` and `onError` get the `Request`. */
+export interface FetchSessionOptions extends Omit<SessionOptions<Request>, 'cluster'> {
+  /** The result of `createCluster` or of `sharedCluster`. A function is called at the first request. */
+  readonly cluster: Lazy<SessionHost>
+}
+
+/**
+ * Works with the session of a request. `regenerate` and `reload` replace the session object: `context.session` is always the
+ * current one. Both are undefined if `filter` or the cookie's path excludes the request.
+ */
+export type SessionWork<T> = (session: RequestSession, context: { readonly session: RequestSession }) => T | Promise<T>
+
+/** Calls `handler` with the session, and resolves with its response when the changes are acknowledged. */
+export type WithSession = (request: Request, handler: SessionWork<Response>) => Promise<Response>
+
+const LOST_COOKIE =
+  'The handler of withSession threw, so the client cannot get its new session cookie. Return or throw a Response instead'
+
+/**
+ * Sessions of the cluster for servers that turn a `Request` into a `Response`.
+ *
+ * ```ts
+ * const withSession = fetchSession({ cluster })
+ * const response = await withSession(request, session => Response.json(session.cart ?? []))
+ * ```
+ *
+ * If the handler throws, its changes are written and the error is thrown again. Only a thrown `Response` can carry cookies.
+ * Everything else is as with `clusterSession` of `tribeline/http`.
+ *
+ * @throws {InvalidOptionError} if an option is unknown or has a wrong value
+ */
+export function fetchSession(options: FetchSessionOptions): WithSession {
+  const getGate = lazyGate(options)
+  /** Calls inside `withSession` share its session. */
+  const running = new WeakMap<Request, FetchExchange | undefined>()
+  return async function withSession(request, handler) {
+    checkArguments(request, handler)
+    if (running.has(request)) return await runWork(running.get(request), handler)
+    const gate = await getGate().catch(unlessTemporary)
+    if (gate === undefined) return responseOf(UNAVAILABLE)
+    const run = (admitted: FetchExchange | undefined): Response | Promise<Response> => {
+      running.set(request, admitted)
+      return runWork(admitted, handler)
+    }
+    return await respond(new FetchExchange(gate, request, request), run, cookies =>
+      reportLost(gate, request, cookies),
+    ).finally(() => running.delete(request))
+  }
+}
+
+/** Whether these `Set-Cookie` values hold a session id that the client has not sent. */
+export function hasNewId(gate: SessionGate<Request>, request: Request, cookies: readonly string[]): boolean {
+  const known = [undefined, gate.read(request.headers.get('cookie') ?? undefined).id]
+  return cookies.some(cookie => !known.includes(gate.read(cookie).id))
+}
+
+/** Calls `onError` if the client needs one of these cookies, which will not be sent. */
+export function reportLost(gate: SessionGate<Request>, request: Request, cookies: readonly string[]): void {
+  if (hasNewId(gate, request, cookies)) gate.report(new Error(LOST_COOKIE), request)
+}
+
+/** Throws the error again, unless it stands for status 503. */
+export function unlessTemporary(error: unknown): undefined {
+  if (!isTemporary(error)) throw error
+}
+
+/** Checks the options now, as far as that needs no cluster. */
+export function lazyGate(options: FetchSessionOptions): () => Promise<SessionGate<Request>> {
+  checkSessionOptions(options as SessionOptions<Request>)
+  return derive<SessionHost, SessionGate<Request>>(options.cluster, cluster => new SessionGate({ ...options, cluster }))
+}
+
+/** Throws a TypeError unless these are a `Request` and a function. */
+export function checkArguments(request: Request, handler: unknown): void {
+  if (typeof request?.headers?.get === 'function' && typeof handler === 'function') return
+  throw new TypeError('withSession takes a Request of the Fetch API and a function')
+}
+
+/** Calls the application's function with the session. */
+export function runWork<T>(exchange: FetchExchange | undefined, work: SessionWork<T>): T | Promise<T> {
+  const context = {
+    get session() {
+      return exchange?.facade as RequestSession
+    },
+  }
+  return work(context.session, context)
+}
+
+/**
+ * Serves one request. `run` gets no exchange if the request has no session. `onThrow` gets the cookies if `run` throws something
+ * that cannot carry them.
+ */
+export async function respond(
+  exchange: FetchExchange,
+  run: (admitted: FetchExchange | undefined) => Response | Promise<Response>,
+  onThrow: (cookies: readonly string[], error: unknown) => void,
+): Promise<Response> {
+  const admission = await exchange.admit()
+  if (admission.kind === 'skip') return await run(undefined)
+  if (admission.kind !== 'proceed') return responseOf(admission)
+  let response: Response
+  try {
+    response = await run(exchange)
+    if (!isResponse(response)) throw new TypeError('The handler of withSession must return a Response')
+  } catch (error) {
+    if (isResponse(error)) throw await complete(exchange, error)
+    const cookies = await exchange.finish()
+    // Frameworks also throw to redirect, and a redirect must not hide a dropped change.
+    const refusal = exchange.refusal(200) ?? (isTemporary(error) ? refusalOf(error) : undefined)
+    if (refusal !== undefined) return copyOf(responseOf(refusal), cookies)
+    onThrow(cookies, error)
+    throw error
+  }
+  return await complete(exchange, response)
+}
+
+async function complete(exchange: FetchExchange, response: Response): Promise<Response> {
+  const cookies = await exchange.finish()
+  const refusal = exchange.refusal(response.status)
+  if (refusal !== undefined) return copyOf(responseOf(refusal, response), cookies)
+  // Nobody can construct a copy of a network error or of an upgrade.
+  if (response.status < 200) return response
+  const body = isFixed(response) || exchange.isClosed ? null : response.body
+  if (body !== null) return copyOf(response, cookies, exchange.follow(body))
+  return cookies.length === 0 ? response : copyOf(response, cookies)
+}
+
+/** Whether a body is passed on untouched. Bun chooses a missing type by the body, and could not do so for a stream. */
+function isFixed({ headers }: Response): boolean {
+  return headers.has('content-length') || ('bun' in process.versions && !headers.has('content-type'))
+}
+
+/** The original may be immutable, or the application may send it to other clients too. */
+function copyOf(response: Response, cookies: readonly string[], body = response.body): Response {
+  const headers = new Headers(response.headers)
+  for (const cookie of cookies) headers.append('Set-Cookie', cookie)
+  return new Response(body, { status: response.status, statusText: response.statusText, headers })
+}
+
+/** Some servers replace the global class, so `instanceof` would miss the result of `fetch`. */
+function isResponse(value: unknown): value is Response {
+  return typeof (value as Response | undefined)?.arrayBuffer === 'function' && 'status' in (value as Response)
+}

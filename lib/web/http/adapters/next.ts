@@ -1,0 +1,165 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { derive } from '../../../base/collections/lazy.js'
+import { InvalidOptionError, InvalidStateError, SessionUnavailableError } from '../../../base/errors.js'
+import { FetchExchange, responseOf } from '../requests/fetch-exchange.js'
+import { UNAVAILABLE } from '../requests/refusal.js'
+import type { RequestSession } from '../requests/request-session.js'
+import { endUse } from '../requests/running-uses.js'
+import type { SessionGate } from '../requests/session-gate.js'
+import type { SessionHost } from '../requests/session-host.js'
+import {
+  checkArguments,
+  type FetchSessionOptions,
+  lazyGate,
+  reportLost,
+  respond,
+  runWork,
+  type SessionWork,
+  unlessTemporary,
+} from './fetch.js'
+import { type CookieJar, cookieHeader, isSealed, setCookies } from './next-cookies.js'
+import { forwardNewSession } from './next-proxy.js'
+import { forRendering, freezeDeep } from './next-read-only.js'
+
+/** Options of `nextSession`. There is no `filter` or `readOnly`, because Next.js does not tell a page or an action its path. */
+export interface NextSessionOptions extends Omit<FetchSessionOptions, 'cluster' | 'filter' | 'readOnly'> {
+  /** The result of `sharedCluster`. It is called at the first request, so a build joins no group. */
+  readonly cluster: () => SessionHost | Promise<SessionHost>
+}
+
+/** The ways to the session of the current request. */
+export interface NextSession {
+  /** For a route handler or `proxy.js`: as `withSession` of `tribeline/fetch`. The handler may call `redirect()`. */
+  withSession(request: Request, handler: SessionWork<Response>): Promise<Response>
+  /**
+   * For a server action. Resolves with the result of `work` when its changes are acknowledged. Rejects if they were not
+   * stored: with a {@link SessionUnavailableError} if the client can try again.
+   */
+  withSession<T>(work: SessionWork<T>): Promise<T>
+  /** For a server component: the session, read-only. Rejects with a {@link SessionUnavailableError} if it cannot be loaded. */
+  readSession(): Promise<RequestSession>
+}
+
+/** What `next/headers` exports. */
+export interface NextRequestApi {
+  cookies(): Promise<CookieJar>
+  headers(): Promise<Headers>
+}
+
+/** `nextSession`, with the functions of Next.js as an argument. */
+export function nextSessionOn(next: NextRequestApi, options: NextSessionOptions): NextSession {
+  checkOptions(options)
+  const cluster = derive(options.cluster, (host: SessionHost) => host)
+  const writing = lazyGate({ ...options, cluster })
+  // A page cannot set the route cookie, so it would report the same move again and again.
+  const reading = lazyGate({ ...options, cluster, readOnly: true, onMoved: () => {} })
+  /** Calls inside `withSession` share its session. */
+  const running = new AsyncLocalStorage<{ exchange: FetchExchange | undefined }>()
+
+  async function open(getGate: () => Promise<SessionGate<Request>>, given?: Request): Promise<FetchExchange> {
+    // These calls come first: they tell a build that the route is dynamic, and it goes no further.
+    const jar = await next.cookies()
+    const headers = await next.headers()
+    if (process.env.NEXT_PHASE === 'phase-production-build') {
+      throw new InvalidStateError('a request for a session', 'a static route in `next build`')
+    }
+    const gate = await getGate()
+    const request = given ?? requestOf(headers, gate.cookie.options.path)
+    return new FetchExchange(gate, request, request, cookieHeader(jar, headers.get('cookie')))
+  }
+
+  async function share<T>(exchange: FetchExchange | undefined, work: SessionWork<T>): Promise<T> {
+    const store = { exchange }
+    try {
+      return await running.run(store, () => runWork(exchange, work))
+    } finally {
+      store.exchange = undefined
+    }
+  }
+
+  async function readSession(): Promise<RequestSession> {
+    const outer = running.getStore()?.exchange?.facade
+    if (outer !== undefined) return forRendering(outer)
+    const exchange = await open(reading)
+    await admit(exchange)
+    endUse(exchange)
+    for (const [, value] of exchange.facade.entries()) freezeDeep(value)
+    return forRendering(exchange.facade)
+  }
+
+  async function inAction<T>(work: SessionWork<T>): Promise<T> {
+    const jar = await next.cookies()
+    if (isSealed(jar)) return await readSession().then(session => work(session, { session }))
+    const exchange = await open(writing)
+    await admit(exchange)
+    // `redirect()` throws, so the changes are written after an error too.
+    return await share(exchange, work).finally(async () => {
+      setCookies(jar, await exchange.finish())
+      const refusal = exchange.refusal(200)
+      if (refusal?.status === 503) throw new SessionUnavailableError()
+      if (refusal !== undefined)
+        throw new Error('A change of the session was not stored. onError or a warning says why')
+    })
+  }
+
+  async function inRoute(request: Request, handler: SessionWork<Response>): Promise<Response> {
+    checkArguments(request, handler)
+    const jar = await next.cookies()
+    const exchange = await open(writing, request).catch(unlessTemporary)
+    if (exchange === undefined) return responseOf(UNAVAILABLE)
+    const gate = await writing()
+    const response = await respond(
+      exchange,
+      admitted => share(admitted, handler),
+      (cookies, error) => {
+        setCookies(jar, cookies)
+        if (!isRedirect(error)) reportLost(gate, request, cookies)
+      },
+    )
+    forwardNewSession(gate, request, response.headers)
+    return response
+  }
+
+  async function withSession(first: Request | SessionWork<unknown>, handler: SessionWork<Response>): Promise<unknown> {
+    const outer = running.getStore()?.exchange
+    if (outer !== undefined) return await runWork(outer, typeof first === 'function' ? first : handler)
+    return await (typeof first === 'function' ? inAction(first) : inRoute(first, handler))
+  }
+
+  return { withSession: withSession as NextSession['withSession'], readSession }
+}
+
+/** Whether `redirect()` threw this. After other errors of a route handler, Next.js sends no cookies. */
+function isRedirect(error: unknown): boolean {
+  return error instanceof Error && error.message === 'NEXT_REDIRECT'
+}
+
+async function admit(exchange: FetchExchange): Promise<void> {
+  if ((await exchange.admit()).kind !== 'proceed') throw new SessionUnavailableError()
+}
+
+/** Stands for the request of a page or an action. It is a POST, because those are never redirected to another member. */
+function requestOf(headers: Headers, path = '/'): Request {
+  // Next.js sets this header if no proxy has, and makes the URL of a route handler from it.
+  const protocol = headers.get('x-forwarded-proto')?.includes('https') === true ? 'https' : 'http'
+  return new Request(`${protocol}://localhost${path}`, { method: 'POST', headers: [...headers] })
+}
+
+function checkOptions(options: FetchSessionOptions): void {
+  if (typeof options?.cluster !== 'function') {
+    throw new InvalidOptionError(
+      'cluster',
+      'the result of sharedCluster, so that a build joins no group',
+      options?.cluster,
+    )
+  }
+  for (const name of ['filter', 'readOnly'] as const) {
+    if (options[name] !== undefined) {
+      throw new InvalidOptionError(
+        name,
+        'left out: call withSession or readSession where you need the session',
+        options[name],
+      )
+    }
+  }
+}

@@ -1,0 +1,74 @@
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { InvalidStateError } from '../../../base/errors.js'
+import { toDictionaryMode } from '../requests/dictionary-mode.js'
+import { NodeExchange } from '../requests/node-exchange.js'
+import { attach, exchangeOf, exposeSession } from '../requests/node-hooks.js'
+import { carryOut } from '../requests/node-request.js'
+import type { RequestSession } from '../requests/request-session.js'
+import { SessionGate } from '../requests/session-gate.js'
+import type { ClusterSessionOptions } from '../requests/session-options.js'
+
+/** A request that passed through {@link clusterSession}. */
+export interface SessionRequest extends IncomingMessage {
+  /** Loaded when first read. Assign null or undefined to end the session. */
+  session: RequestSession
+}
+
+/** Properties that Connect, Express and express-session add to a request. */
+interface ConnectRequest extends IncomingMessage {
+  readonly originalUrl?: string
+  readonly sessionStore?: unknown
+}
+
+/** Middleware for Connect, Express and plain `node:http`. */
+export type SessionHandler = (req: IncomingMessage, res: ServerResponse, next: (error?: unknown) => void) => void
+
+/** `req.session` with its type. Undefined if the request has no session: without the middleware, or by `filter`. */
+export function sessionOf(req: IncomingMessage): RequestSession | undefined {
+  return exchangeOf(req)?.facade
+}
+
+/**
+ * Sessions of the cluster on `req.session`, for `node:http`, Connect and Express.
+ *
+ * ```ts
+ * app.use(clusterSession({ cluster, secret }))
+ * app.post('/cart', (req, res) => {
+ *   req.session.cart = [...(req.session.cart ?? []), req.body.item]
+ *   res.redirect('/cart')
+ * })
+ * ```
+ *
+ * - All changes of a request are written together, just before the response's headers go out; later changes when the
+ *   response ends. The response ends when other members have acknowledged the write (`ack`, `ackTimeoutMs`).
+ * - Any member may respond: one that lacks the client's last write waits for it first. See {@link
+ *   SessionOptions.seenCookie}.
+ * - A session does not expire while a request that uses it is running.
+ * - Passport and similar libraries find the methods that they expect: {@link RequestSessionMethods}, {@link
+ *   ExpressMembers}.
+ * - After a pause of the process (see {@link SessionManager.whenFresh}) requests wait until this member has caught up.
+ *   If a request was running meanwhile, and another member has changed the same attributes, nothing of it is stored.
+ * - If a change is not stored, the client gets status 503 if it can try again, and otherwise 500. If the headers have
+ *   already gone out, the connection breaks.
+ *
+ * @throws {InvalidOptionError} if an option is unknown or has a wrong value
+ */
+export function clusterSession(options: ClusterSessionOptions): SessionHandler {
+  const gate = new SessionGate(options)
+  return function handleSession(req: ConnectRequest, res, next) {
+    toDictionaryMode(req, res)
+    if (exchangeOf(req) !== undefined) return next()
+    const exchange = new NodeExchange(gate, req, res)
+    carryOut(exchange.admit(), res, next, () => {
+      // express-session would look for its own cookie object in our session, and throw an uncaught exception.
+      if (req.sessionStore !== undefined) {
+        return next(new InvalidStateError('a request without a session', 'one to which express-session gave its own'))
+      }
+      // While this request waited, the application may have passed it to the middleware again.
+      if (exchangeOf(req) !== undefined) return
+      attach(exchange, req, res)
+      exposeSession(req)
+      next()
+    })
+  }
+}

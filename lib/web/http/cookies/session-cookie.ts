@@ -1,0 +1,255 @@
+import { Buffer } from 'node:buffer'
+import { parseCookie, stringifySetCookie } from 'cookie'
+import { LRUCache } from 'lru-cache'
+import { InvalidOptionError } from '../../../base/errors.js'
+import { checkNames, custom, flag, type OptionRule, oneOf, pick } from '../../../base/options.js'
+import { withTrimmed } from '../../../channel/security/secrets.js'
+import { cookiesIn, isRepeated, plainCookie } from './cookie-header.js'
+import { lifeSeconds } from './cookie-life.js'
+import { isSecureName, type SessionCookieOptions } from './cookie-options.js'
+import { type CookieRouting, type CookieValue, readCookieValue, writeCookieValue } from './cookie-value.js'
+import { type IdSigner, idSigner } from './id-signer.js'
+
+/** How many verified cookies are remembered, because it is expensive to verify them. */
+const VERIFIED_MAX = 10_000
+/** Longer cookie values are not remembered. */
+const VERIFIED_LENGTH_MAX = 1_024
+/** Longer cookie values are ignored. */
+const VALUE_LENGTH_MAX = 4096
+/** The form of a member's name. Another route is ignored. */
+export const ROUTE: RegExp = /^[\w-]{1,64}$/
+
+const RULES: { readonly [Name in keyof Required<SessionCookieOptions>]: OptionRule<unknown> } = {
+  path: custom<unknown>(undefined, "a path: '/' and what follows, without ;", isPath),
+  httpOnly: flag(true),
+  sameSite: oneOf('lax', 'lax', 'strict', 'none'),
+  secure: custom<unknown>(undefined, "true, false or 'auto'", value => typeof value === 'boolean' || value === 'auto'),
+  maxAge: custom<unknown>(undefined, 'a positive number of milliseconds', isDuration),
+  domain: custom<unknown>(undefined, 'a host name, without a port', isDomain),
+  partitioned: flag(false),
+}
+
+/** What cookies depend on in a client's connection. */
+export interface ClientConnection {
+  /** Whether the client uses TLS. Read only if there is a cookie to send. */
+  readonly isSecure: boolean
+}
+
+/** What a request's cookies say. */
+export interface SentCookies {
+  /** The session's id, if one of the secrets signed it. */
+  readonly id: string | undefined
+  /** Name of the member that served the client before. Not signed, so it is only a hint. */
+  readonly route: string | undefined
+  /** Whether the session cookie has the current format and is signed with the first secret. */
+  readonly isCurrent: boolean
+}
+
+/** What was read from a session cookie with a good signature, and the name of the route cookie at that time. */
+interface Verified {
+  readonly sent: SentCookies & { readonly id: string }
+  readonly routeCookie: string | undefined
+}
+
+/** A request without a session cookie. */
+export const NO_COOKIES: SentCookies = { id: undefined, route: undefined, isCurrent: true }
+
+/** Reads and writes the session cookie, in the format of express-session or with a route; see {@link CookieValue}. */
+export class SessionCookie {
+  readonly name: string
+  /** Its attributes, as passed to the constructor. */
+  readonly options: SessionCookieOptions
+  readonly routing: CookieRouting
+  readonly #signers: readonly IdSigner[]
+  readonly #prefix: string
+  /** By the value of the session cookie, without decoding. */
+  readonly #verified = new LRUCache<string, Verified>({ max: VERIFIED_MAX })
+
+  /**
+   * The first secret signs, all of them verify. `signers` is for this library only.
+   *
+   * @throws {InvalidOptionError} if a secret is missing or empty, or a cookie cannot have this name or these attributes
+   */
+  constructor(
+    name: string,
+    secret: string | readonly string[],
+    options: SessionCookieOptions = {},
+    routing: CookieRouting = 'cookie',
+    signers: readonly IdSigner[] = secretsOf(secret).map(one => idSigner(one)),
+  ) {
+    this.#signers = signers
+    checkNames(options, Object.keys(RULES), 'cookie.')
+    pick(RULES, options, 'cookie.')
+    const isCrossSite = options.sameSite === 'none' || options.partitioned === true
+    if (isCrossSite && options.secure === false) {
+      throw new InvalidOptionError('cookie.secure', "true or 'auto' for what browsers take over TLS only", false)
+    }
+    this.name = name
+    this.#prefix = `${name}=`
+    this.options = options
+    this.routing = routing
+    this.issue('check', true)
+  }
+
+  /** Reads a `Cookie` header. `choose` picks an id if there are several good session cookies. Default: the first. */
+  read(
+    header: string | undefined,
+    routeCookie: string | undefined,
+    choose?: (ids: readonly string[]) => string | undefined,
+  ): SentCookies {
+    if (header === undefined) return NO_COOKIES
+    if (choose !== undefined && isRepeated(header, this.#prefix)) return this.#readAll(header, routeCookie, choose)
+    const plain = plainCookie(header, this.name)
+    if (plain === undefined) return this.#parse(header, routeCookie)
+    const known = this.#verified.get(plain)
+    if (known !== undefined && known.routeCookie === routeCookie) {
+      const { sent } = known
+      if (routeCookie === undefined) return sent
+      const route = plainCookie(header, routeCookie)
+      if (route !== undefined && route === sent.route) return sent
+    }
+    const sent = this.#parse(header, routeCookie, known?.sent)
+    this.#remember(plain, sent, routeCookie)
+    return sent
+  }
+
+  /** The ids in all session cookies of a `Cookie` header that one of the secrets signed. Nearly always one. */
+  ids(header: string, routeCookie: string | undefined): readonly string[] {
+    let all: readonly string[] = []
+    const { id } = this.read(header, routeCookie, ids => {
+      all = ids
+      return undefined
+    })
+    return all.length > 0 || id === undefined ? all : [id]
+  }
+
+  /**
+   * The `Set-Cookie` value that gives `id` to the client.
+   *
+   * - `secure`: whether the client uses TLS. `route`: name of this member, for the formats that contain it.
+   * - `leftMs`: how long the session can live at most. The cookie does not live longer.
+   * - `maxAgeMs`: how long the browser keeps the cookie; null: until it closes. Default: the option `maxAge`.
+   */
+  issue(
+    id: string,
+    secure: boolean,
+    route = '',
+    leftMs: number = Infinity,
+    maxAgeMs: number | null = this.options.maxAge ?? null,
+  ): string {
+    const value = writeCookieValue((this.#signers[0] as IdSigner).sign(id), this.routing, route)
+    // Whole seconds, rounded down: rounded up, the cookie would outlive the session.
+    const lastsMs = maxAgeMs === null ? null : Math.min(maxAgeMs, Math.floor(leftMs / 1000) * 1000)
+    return setCookie(this.name, value, secure, this.options, lastsMs)
+  }
+
+  /** The `Set-Cookie` value that deletes the session cookie. */
+  clear(secure: boolean): string {
+    return setCookie(this.name, '', secure, this.options, 0)
+  }
+
+  /** The `Set-Cookie` value of another cookie with the same attributes. `maxAgeMs`: as for {@link issue}. */
+  companion(name: string, value: string, secure: boolean, maxAgeMs?: number | null): string {
+    return setCookie(name, value, secure, this.options, maxAgeMs)
+  }
+
+  /** After a change of the cookie's path or domain, browsers send the old cookie too. */
+  #readAll(
+    header: string,
+    routeCookie: string | undefined,
+    choose: (ids: readonly string[]) => string | undefined,
+  ): SentCookies {
+    // Read each of them as if it were the first.
+    const all = cookiesIn(header, this.#prefix).map(value =>
+      this.read(`${this.#prefix}${value}; ${header}`, routeCookie),
+    )
+    const ours = all.filter(({ id }) => id !== undefined)
+    const chosen = choose(ours.map(({ id }) => id as string))
+    return ours.find(({ id }) => id === chosen) ?? ours[0] ?? this.read(header, routeCookie)
+  }
+
+  /** `known`: the result of reading the same session cookie before. */
+  #parse(header: string, routeCookie: string | undefined, known?: SentCookies): SentCookies {
+    const cookies = parseCookie(header)
+    const sent = cookies[this.name]
+    const value = sent === undefined || sent.length > VALUE_LENGTH_MAX ? undefined : readCookieValue(sent)
+    const companion = routeCookie === undefined ? undefined : cookies[routeCookie]
+    const route = companion ?? value?.route
+    const { id, isCurrent } = known ?? this.#verify(value)
+    return { id, route: route !== undefined && ROUTE.test(route) ? route : undefined, isCurrent }
+  }
+
+  /** The id is undefined if none of the secrets signed it. */
+  #verify(value: CookieValue | undefined): Pick<SentCookies, 'id' | 'isCurrent'> {
+    if (value === undefined) return NO_COOKIES
+    const isCurrent = value.routing === this.routing
+    for (const [place, signer] of this.#signers.entries()) {
+      const id = signer.verify(value.signed)
+      if (id !== undefined) return { id, isCurrent: isCurrent && place === 0 }
+    }
+    return { id: undefined, isCurrent }
+  }
+
+  #remember(plain: string, { id, route, isCurrent }: SentCookies, routeCookie: string | undefined): void {
+    if (id === undefined || plain.length > VERIFIED_LENGTH_MAX) return
+    const sent = { id: copied(id), route: route === undefined ? undefined : copied(route), isCurrent }
+    this.#verified.set(copied(plain), { sent, routeCookie })
+  }
+}
+
+/** A copy of a text in its own memory. A slice would keep the whole `Cookie` header in memory. */
+export function copied(text: string): string {
+  return Buffer.from(text).toString()
+}
+
+function isPath(value: unknown): boolean {
+  return typeof value === 'string' && /^\/[ -:<-~]*$/.test(value)
+}
+
+function isDuration(value: unknown): boolean {
+  return typeof value === 'number' && value > 0
+}
+
+function isDomain(value: unknown): boolean {
+  return typeof value === 'string' && /^\.?[a-z\d-]+(\.[a-z\d-]+)*$/i.test(value)
+}
+
+/** The secrets as a list, or else those of the cluster. Throws an InvalidOptionError if one is missing or empty. */
+export function secretsOf(
+  secret: string | readonly string[] | undefined,
+  ofCluster: readonly string[] = [],
+): readonly string[] {
+  if (secret === undefined && ofCluster.length > 0) return ofCluster
+  const secrets: readonly unknown[] = Array.isArray(secret) ? secret : [secret]
+  if (secrets.length === 0 || secrets.some(one => typeof one !== 'string' || one === '')) {
+    // The message must not contain the secret.
+    const got: unknown = typeof secret === 'number' ? 'number' : secret
+    throw new InvalidOptionError('secret', 'a string, or a list of them, unless createCluster has a secret', got)
+  }
+  return withTrimmed(secrets as readonly string[])
+}
+
+/** Makes a `Set-Cookie` value. `maxAgeMs`: 0 deletes the cookie; null: the browser keeps it until it closes. */
+export function setCookie(
+  name: string,
+  value: string,
+  connectionSecure: boolean,
+  options: SessionCookieOptions,
+  maxAgeMs: number | null = options.maxAge ?? null,
+): string {
+  const { path = '/', httpOnly = true, sameSite = 'lax', secure = 'auto', domain, partitioned = false } = options
+  try {
+    return stringifySetCookie(name, value, {
+      path,
+      httpOnly,
+      sameSite,
+      partitioned,
+      // Browsers refuse a cookie with such a name if it is not secure.
+      secure: secure === 'auto' ? connectionSecure || isSecureName(name) : secure,
+      ...(domain === undefined ? {} : { domain }),
+      ...(maxAgeMs === null ? {} : { maxAge: maxAgeMs === 0 ? 0 : lifeSeconds(maxAgeMs) }),
+    })
+  } catch (error) {
+    throw new InvalidOptionError('cookie', 'what a cookie allows', error instanceof Error ? error.message : name)
+  }
+}

@@ -1,0 +1,83 @@
+import { type SerializeOptions, stringifySetCookie } from 'cookie'
+import type { SessionManager } from '../../../sessions/session/session-manager.js'
+import type { CookieData } from '../stores/stored-cookie.js'
+
+/** How applications say that a cookie ends with the browser. */
+type NoExpiry = null | undefined | false
+
+/** `req.session.cookie`. */
+export class Cookie {
+  [attribute: string]: unknown
+  path: unknown = '/'
+  /** Applications read this name, although express-session does not document it. */
+  _expires: Date | NoExpiry = null
+  originalMaxAge: number | NoExpiry = null
+  httpOnly: unknown = true
+  readonly #clock: Pick<SessionManager, 'wallMs'>
+
+  /** Of `maxAge` and `expires`, the later one in `attributes` counts. */
+  constructor(clock: Pick<SessionManager, 'wallMs'>, attributes: object | undefined) {
+    this.#clock = clock
+    for (const name in attributes) if (name !== 'data') this[name] = (attributes as CookieData)[name]
+  }
+
+  get expires(): Date | NoExpiry {
+    return this._expires
+  }
+
+  set expires(date: Date | NoExpiry) {
+    this._expires = date
+    this.originalMaxAge = this.maxAge
+  }
+
+  get maxAge(): number | NoExpiry {
+    return this._expires instanceof Date ? this._expires.getTime() - this.#nowMs() : this._expires
+  }
+
+  set maxAge(ms: number | Date | NoExpiry) {
+    if (typeof ms === 'number') {
+      this._expires = new Date(this.#nowMs() + ms)
+      this.originalMaxAge = ms
+    } else if (!ms || ms instanceof Date) this.expires = ms
+    else throw new TypeError('maxAge must be a number or Date')
+  }
+
+  get data(): CookieData {
+    const { originalMaxAge, partitioned, priority, expires, secure, httpOnly, domain, path, sameSite } = this
+    return { originalMaxAge, partitioned, priority, expires, secure, httpOnly, domain, path, sameSite }
+  }
+
+  /** A `Set-Cookie` value. Throws a TypeError if a cookie cannot have these attributes. */
+  serialize(name: string, value: string): string {
+    return stringifySetCookie(name, value, this.data as SerializeOptions)
+  }
+
+  toJSON(): CookieData {
+    return this.data
+  }
+
+  #nowMs(): number {
+    return Math.floor(this.#clock.wallMs())
+  }
+}
+
+/** The cookie of a session that was last used `idleMs` ago. The stored expiry is of no use, because reads do not write it. */
+export function restoredCookie(clock: Pick<SessionManager, 'wallMs'>, data: CookieData, idleMs: number): Cookie {
+  const { expires, ...attributes } = data
+  const cookie = new Cookie(clock, attributes)
+  const age = cookie.originalMaxAge
+  if (typeof age === 'number') cookie.maxAge = Number.isFinite(age) ? age - Math.round(idleMs) : null
+  else cookie.expires = expires as Date | NoExpiry
+  if (Number.isFinite(age)) cookie.originalMaxAge = age
+  return cookie
+}
+
+/** The attributes as they follow the value in `Set-Cookie`. Throws as {@link Cookie.serialize} does. */
+export function attributeText(cookie: Cookie): string {
+  return cookie.serialize('a', '').slice('a='.length)
+}
+
+/** Whether the application has set an expiry in the past, in order to end the session. */
+export function isExpired(cookie: Cookie | undefined): boolean {
+  return typeof cookie?.originalMaxAge === 'number' && cookie.originalMaxAge <= 0
+}

@@ -1,0 +1,199 @@
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { SessionInvalidError } from '../../../base/errors.js'
+import type { SendReceipt } from '../../../channel/topic.js'
+import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
+import type { Session } from '../../../sessions/session/session.js'
+import type { LoginOptions } from '../../../sessions/users/users.js'
+import type { SentCookies } from '../cookies/session-cookie.js'
+import { addCookies, NodeExchange } from '../requests/node-exchange.js'
+import type { OwnCookie } from '../requests/own-cookie.js'
+import type { RegenerateOptions, RequestSession } from '../requests/request-session.js'
+import { NONE } from '../requests/session-gate.js'
+import { Cookie, isExpired } from './cookie.js'
+import type { ExpressGate } from './gate.js'
+import { RequestStore, type StoreOwner } from './request-store.js'
+import { SessionHandle, type SessionOwner } from './session-object.js'
+
+/** A request whose session looks and behaves like that of express-session. */
+export class ExpressExchange extends NodeExchange implements SessionOwner, StoreOwner {
+  declare readonly request: IncomingMessage & { session?: unknown }
+  declare protected readonly gate: ExpressGate
+  #handle!: SessionHandle
+  #store: RequestStore | undefined
+  /** For how long the session was not used before this request. */
+  #idleMs = 0
+  #isRegenerated = false
+  #change: 'cookie' | 'data' | undefined
+  /** The `Set-Cookie` value that deletes the cookie, if the application has let it expire. */
+  #expired: string | undefined
+
+  /** Sets `req.session`. It is a plain property, because an accessor of the prototype would not notice `delete`. */
+  open(): void {
+    this.#handle = new SessionHandle(this, this.current)
+    this.request.session = this.#handle.object
+  }
+
+  get sessionID(): string {
+    return this.idOf(this.#handle.session)
+  }
+
+  get sessionStore(): RequestStore {
+    this.#store ??= new RequestStore(this.gate.stored, this)
+    return this.#store
+  }
+
+  override get showsFacade(): boolean {
+    return false
+  }
+
+  override get isSecure(): boolean {
+    const { proxy } = this.gate.options
+    if (typeof proxy !== 'boolean') return super.isSecure
+    const { socket, headers } = this.request
+    return (
+      (socket as { encrypted?: boolean }).encrypted === true ||
+      this.gate.isForwardedSecure(headers['x-forwarded-proto'])
+    )
+  }
+
+  idOf(session: Session): string {
+    return session.id.slice(this.gate.prefix.length)
+  }
+
+  makeCookie(session: Session, attributes?: object): Cookie {
+    if (attributes === undefined) return this.gate.cookieOf(session, this, this.#idleMs)
+    return attributes instanceof Cookie ? attributes : new Cookie(this.gate.sessions, attributes)
+  }
+
+  override cookieOf(): OwnCookie {
+    return this.#handle.cookie as never
+  }
+
+  running(sid: string): SessionHandle | undefined {
+    return sid === this.sessionID && !this.isOver ? this.#handle : undefined
+  }
+
+  perform(method: 'save' | 'reload' | 'destroy' | 'regenerate', handle: SessionHandle): unknown {
+    const { current } = this
+    // After `reload` the application may still hold the earlier object.
+    const session = handle.session.id === current.id ? current : handle.session
+    if (method === 'save') return this.#save(handle)
+    if (method === 'destroy') return this.destroy(session)
+    if (method === 'regenerate') return void this.regenerate(current, {})
+    return this.reload(session).catch(cause => {
+      throw cause instanceof SessionInvalidError ? new Error('failed to load session', { cause }) : cause
+    })
+  }
+
+  endCurrent(): unknown {
+    return this.endIfOpen(this.current)
+  }
+
+  override save(session: Session): Promise<SendReceipt | undefined> {
+    return session === this.#handle.session ? this.#save(this.#handle) : super.save(session)
+  }
+
+  #save(handle: SessionHandle): Promise<SendReceipt | undefined> {
+    handle.session.touch()
+    this.#keepCookie(handle)
+    return super.save(handle.session)
+  }
+
+  override regenerate(old: Session, options: RegenerateOptions): RequestSession {
+    this.gate.chooseCookie(this)
+    this.#isRegenerated = true
+    return super.regenerate(old, options)
+  }
+
+  override login(session: Session, principal: string, options: LoginOptions): Promise<SendReceipt | undefined> {
+    const moves = this.gate.prefix !== '' && options.keepId !== true
+    if (moves) this.#move(session)
+    this.#keepCookie(this.#handle)
+    return super.login(moves ? this.current : session, principal, moves ? { ...options, keepId: true } : options)
+  }
+
+  override changeId(session: Session): Promise<SendReceipt> | undefined {
+    if (this.gate.prefix === '') return super.changeId(session)
+    const { principal } = session
+    this.#move(session)
+    this.current.principal = principal
+    return undefined
+  }
+
+  /** Moves the attributes to a new session. The cluster's new id for the same session would lack the prefix. */
+  #move(session: Session): void {
+    const { cookie } = this.#handle
+    this.regenerate(session, { keep: session.names() })
+    this.#handle.usedCookie = cookie
+  }
+
+  protected override use(session: Session): void {
+    this.#idleMs = session.idleMs
+    session.touch()
+  }
+
+  protected override facadeReplaced(facade: RequestSession | undefined): void {
+    if (this.#handle.session.writtenBytes > 0) this.#change ??= 'data'
+    if (facade === undefined) delete this.request.session
+    else this.open()
+  }
+
+  protected override beforeCommit(session: Session, send: CommitOptions): CommitOptions | undefined {
+    const shown = this.request.session
+    if (!shown) {
+      if (this.gate.options.unset === 'destroy') this.invalidate()
+      return undefined
+    }
+    if (shown !== this.#handle.object) throw new TypeError('req.session can only be deleted or set to null')
+    const how = this.#isRegenerated ? { ...send, storeEmpty: true } : send
+    const isEmpty = session.key === undefined && session.names().length === 0 && session.principal === undefined
+    if (!isEmpty || how.storeEmpty === true) this.#keepCookie(this.#handle)
+    return session.isInvalidated ? undefined : how
+  }
+
+  #keepCookie(handle: SessionHandle): void {
+    const { gate } = this
+    const { session } = handle
+    if (session.isInvalidated || session.isReadOnly) return
+    if (handle.usedCookie === undefined && !session.isNew && !gate.isCutShort(session)) return
+    if (isExpired(handle.cookie)) {
+      this.#expired = handle.cookie.serialize(gate.cookie.name, '')
+      this.endIfOpen(session)
+    } else if (gate.keepCookie(session, handle.cookie)) this.#change = 'cookie'
+  }
+
+  protected override sessionCookies(session: Session, sent: SentCookies): readonly string[] {
+    if (!this.request.session) return NONE
+    if (session.isInvalidated && this.#expired !== undefined) return [this.#expired]
+    return this.gate.sessionCookies(
+      session,
+      sent,
+      this,
+      this.#change ?? (session.writtenBytes > 0 ? 'data' : undefined),
+    )
+  }
+}
+
+/** The request of a WebSocket. Its response is `{}`, or an object of Socket.IO that only collects headers. */
+export class SocketExchange extends ExpressExchange {
+  readonly #res: ServerResponse
+
+  constructor(gate: ExpressGate, req: IncomingMessage, res: ServerResponse) {
+    super(gate, req, res)
+    this.#res = res
+  }
+
+  protected override get isOver(): boolean {
+    return true
+  }
+
+  override writeHead(original: ServerResponse['writeHead'], args: unknown[]): ServerResponse {
+    addCookies(this.#res, args, this.commitAndTakeCookies('head'))
+    return Reflect.apply(original, this.#res, args) as ServerResponse
+  }
+
+  override end(original: ServerResponse['end'], args: unknown[]): ServerResponse {
+    this.commit('end')
+    return Reflect.apply(original, this.#res, args) as ServerResponse
+  }
+}

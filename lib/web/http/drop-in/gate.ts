@@ -1,0 +1,193 @@
+import type { IncomingMessage } from 'node:http'
+import type { Request } from 'express'
+import { InvalidOptionError } from '../../../base/errors.js'
+import { encodeValue } from '../../../channel/wire/value-codec.js'
+import type { Session } from '../../../sessions/session/session.js'
+import type { CreateSessionOptions } from '../../../sessions/session/session-manager.js'
+import { lifeSeconds } from '../cookies/cookie-life.js'
+import { writeCookieValue } from '../cookies/cookie-value.js'
+import { type IdSigner, idSigner } from '../cookies/id-signer.js'
+import type { SentCookies } from '../cookies/session-cookie.js'
+import { type Admission, type GateRequest, SKIP } from '../requests/admission.js'
+import type { SeenChange } from '../requests/read-your-writes.js'
+import { NONE, SessionGate } from '../requests/session-gate.js'
+import type { ClusterSessionOptions } from '../requests/session-options.js'
+import { COOKIE, onSharedClock, sameButExpiry, storedCookieOf } from '../stores/stored-cookie.js'
+import { StoredSessions, type StoreOptions } from '../stores/stored-sessions.js'
+import { attributeText, Cookie, isExpired, restoredCookie } from './cookie.js'
+import { type CookieOptions, checkExpressOptions, type ExpressSessionOptions, keysOf } from './options.js'
+
+type Client = GateRequest<IncomingMessage>
+
+/** The gate with the options and cookies of express-session. Each session keeps its cookie, as in a `TribelineStore`. */
+export class ExpressGate extends SessionGate<IncomingMessage> {
+  readonly options: ExpressSessionOptions
+  readonly prefix: string
+  readonly stored: StoredSessions
+  readonly #signer: IdSigner
+  readonly #chosen = new WeakMap<IncomingMessage, CookieOptions>()
+  /** The life of a session whose cookie has the `maxAge` of the options. */
+  readonly #usualSeconds: number | undefined
+  /** The attributes of the `seenCookie`, if they are the same for all requests. */
+  readonly #seenEnd: string | undefined
+
+  /** @throws {InvalidOptionError} if an option is unknown or has a wrong value */
+  constructor(options: ExpressSessionOptions) {
+    checkExpressOptions(options)
+    const { cookie, genid, key, prefix = '', proxy, resave, rolling, store, ttl, unset, ...shared } = options
+    const { cluster, application, detect, maxLifetime, merge, saveUninitialized = true } = options
+    const keys = keysOf(options)
+    const signers = keys.map(one => idSigner(one, prefix))
+    const translated = {
+      ...shared,
+      name: options.name || key || 'connect.sid',
+      // The other cookies need a string as their secret. No session id begins with NUL.
+      secret: keys.map(one => (typeof one === 'string' ? one : idSigner(one).sign('\u0000tribeline'))),
+      saveUninitialized: Boolean(saveUninitialized),
+      trustProxy: proxy === true,
+      ...(options.signOn && cookie && typeof cookie === 'object' && { cookie: forSignOn(cookie) }),
+    }
+    super(translated as unknown as ClusterSessionOptions, 'gate', signers)
+    this.options = options
+    this.prefix = prefix
+    this.#signer = signers[0] as IdSigner
+    const ofStore = { cluster, prefix, ttl, application, shared: options.shared, detect, maxLifetime, merge }
+    this.stored = new StoredSessions(ofStore as StoreOptions)
+    if (typeof cookie === 'function') return
+    try {
+      const usual = this.#newCookie(cookie, { isSecure: true })
+      attributeText(usual)
+      if (usual.originalMaxAge) this.#usualSeconds = lifeSeconds(usual.originalMaxAge)
+      if (cookie?.secure !== 'auto' && cookie?.sameSite !== 'auto') this.#seenEnd = seenEnd(usual)
+    } catch (error) {
+      throw new InvalidOptionError('cookie', 'what a cookie allows', (error as Error).message)
+    }
+  }
+
+  override admit(client: Client): Admission | Promise<Admission> {
+    this.chooseCookie(client)
+    const path = this.#cookieOptions(client)?.path
+    return !path || path === '/' || client.url.startsWith(path) ? super.admit(client) : SKIP
+  }
+
+  /** Calls the option `cookie` if it is a function. Its errors are thrown here, and not while the headers are written. */
+  chooseCookie(client: Client): void {
+    const { cookie } = this.options
+    if (typeof cookie !== 'function') return
+    const options = cookie(client.request as Request)
+    attributeText(this.#newCookie(options, client))
+    this.#chosen.set(client.request, options)
+  }
+
+  protected override startOf(req: IncomingMessage): CreateSessionOptions {
+    const { genid } = this.options
+    const start = super.startOf(req)
+    if (genid === undefined && this.prefix === '') return start
+    const id = genid === undefined ? this.sessions.create({ deferred: true }).id : genid(req as Request)
+    if (typeof id !== 'string' || id === '')
+      throw new InvalidOptionError('genid', 'a function that returns a string', id)
+    return { ...start, id: this.prefix + id }
+  }
+
+  /** The stored cookie of a session, or else a new one. */
+  cookieOf(session: Session, client: Client, idleMs = 0): Cookie {
+    const stored = storedCookieOf(session)
+    if (stored !== undefined) return restoredCookie(this.sessions, stored.data, idleMs)
+    return this.#newCookie(this.#cookieOptions(client), client)
+  }
+
+  /** Whether a session was stored with only the rest of its cookie's life, as those of connect-redis are. */
+  isCutShort(session: Session): boolean {
+    if (this.#usualSeconds !== undefined && session.maxInactiveInterval === this.#usualSeconds) return false
+    const stored = storedCookieOf(session)
+    return typeof stored?.lifetimeMs === 'number' && Number(stored.data.originalMaxAge) - stored.lifetimeMs >= 1_000
+  }
+
+  /** Adds the cookie to the session's next write if it has changed, and returns whether it has. Throws if it is invalid. */
+  keepCookie(session: Session, cookie: Cookie): boolean {
+    const stored = storedCookieOf(session)
+    const isSameKind = typeof stored?.data.originalMaxAge === typeof cookie.originalMaxAge
+    if (stored !== undefined && isSameKind && sameButExpiry(stored.data, cookie.data) && !this.isCutShort(session))
+      return false
+    attributeText(cookie)
+    const { sessions } = this
+    const { data, originalMaxAge } = restoredCookie(sessions, cookie.data, 0)
+    const lifetimeMs = originalMaxAge || null
+    const aheadMs = sessions.wallMs() - (sessions.clusterMs?.() ?? sessions.wallMs())
+    session.setReserved(COOKIE, encodeValue(onSharedClock({ data, lifetimeMs }, aheadMs)))
+    const { ttl } = this.options
+    if (lifetimeMs !== null) session.maxInactiveInterval = lifeSeconds(lifetimeMs)
+    else if (ttl !== undefined) session.maxInactiveInterval = lifeSeconds(ttl * 1_000)
+    return true
+  }
+
+  /** `change`: what the request has written. */
+  override sessionCookies(
+    session: Session,
+    sent: SentCookies,
+    client: Client,
+    change?: 'cookie' | 'data',
+  ): readonly string[] {
+    if (session.isInvalidated || session.key === undefined) return NONE
+    const { route } = this
+    const member = this.memberFor(session.id, sent)
+    const renews = this.options.rolling || change === 'cookie' || (change === 'data' && this.#hasExpiry(session))
+    const tellsId = renews || session.id !== sent.id || route.tellsId(sent, member)
+    const tellsRoute = route.cookie !== undefined && (renews || sent.route !== member)
+    // If another request has given the session a new id, only that request's client may learn it.
+    if ((!tellsId && !tellsRoute) || !session.isValid || session.isRenamed) return NONE
+    const cookie = this.cookieOf(session, client)
+    if (cookie.secure && !client.isSecure) return NONE
+    const { endsInMs = Infinity } = session
+    if (Number(cookie.originalMaxAge) > endsInMs) cookie.maxAge = endsInMs
+    const end = attributeText(cookie)
+    const cookies: string[] = []
+    if (tellsId) {
+      const value = writeCookieValue(this.#signer.sign(session.id), route.routing, member)
+      cookies.push(`${this.cookie.name}=${encodeURIComponent(value)}${end}`)
+    }
+    if (tellsRoute) cookies.push(`${route.cookie}=${member}${end}`)
+    return cookies
+  }
+
+  /** A route cookie has the attributes of its session's cookie, so a client without a session gets none. */
+  override routeCookies(): readonly string[] {
+    return NONE
+  }
+
+  protected override seenCookie({ name, value }: SeenChange, client: Client): string {
+    const end = this.#seenEnd ?? seenEnd(this.#newCookie(this.#cookieOptions(client), client))
+    return `${name}=${value}${value === '' ? `${end.replace(/; Max-Age=\d+$/, '')}; Max-Age=0` : end}`
+  }
+
+  #hasExpiry(session: Session): boolean {
+    const stored = storedCookieOf(session)
+    return stored === undefined ? this.#usualSeconds !== undefined : (stored.data.expires ?? null) !== null
+  }
+
+  #cookieOptions({ request }: Client): CookieOptions | undefined {
+    const { cookie } = this.options
+    return typeof cookie === 'function' ? this.#chosen.get(request) : cookie
+  }
+
+  #newCookie(options: CookieOptions | undefined, client: Pick<Client, 'isSecure'>): Cookie {
+    const cookie = new Cookie(this.sessions, options)
+    if (cookie.secure === 'auto') cookie.secure = client.isSecure
+    if (cookie.sameSite === 'auto') cookie.sameSite = client.isSecure ? 'none' : 'lax'
+    return cookie
+  }
+}
+
+/** The attributes that the cookie of a sign-on takes from the session cookie, in the words of `clusterSession`. */
+function forSignOn({ secure, partitioned, sameSite }: CookieOptions): object {
+  const site = sameSite === true ? 'strict' : String(sameSite).toLowerCase()
+  return { secure: secure || 'auto', partitioned, sameSite: site === 'strict' || site === 'none' ? site : 'lax' }
+}
+
+/** Browsers must send the `seenCookie` wherever they send the session cookie. */
+function seenEnd(cookie: Cookie): string {
+  const { originalMaxAge } = cookie
+  const life = originalMaxAge && !isExpired(cookie) ? `; Max-Age=${lifeSeconds(originalMaxAge)}` : ''
+  cookie.expires = null
+  return attributeText(cookie) + life
+}

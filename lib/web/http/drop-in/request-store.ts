@@ -1,0 +1,96 @@
+import { EventEmitter } from 'node:events'
+import type { Session } from '../../../sessions/session/session.js'
+import { answer, type Callback, settle } from '../stores/callbacks.js'
+import { storedCookieOf } from '../stores/stored-cookie.js'
+import type { StoredData, StoredSessions } from '../stores/stored-sessions.js'
+import { remember, viewOf } from '../stores/stored-view.js'
+import { restoredCookie } from './cookie.js'
+import { callBack, type SessionHandle } from './session-object.js'
+
+/** The request of a store. Its own session is written through it, so that the response waits and names the write. */
+export interface StoreOwner {
+  /** The session of the request, if it has this id and the response is not over. */
+  running(sid: string): SessionHandle | undefined
+  save(session: Session): Promise<unknown>
+  endCurrent(): unknown
+}
+
+/** `req.sessionStore`: the documented methods of a store, for the sessions of the whole cluster. */
+export class RequestStore extends EventEmitter {
+  readonly #stored: StoredSessions
+  readonly #owner: StoreOwner
+
+  constructor(stored: StoredSessions, owner: StoreOwner) {
+    super()
+    this.#stored = stored
+    this.#owner = owner
+  }
+
+  get(sid: string, callback?: Callback<[data?: StoredData | null]>): void {
+    answer(this.#stored, { sid }, later(callback), () => {
+      const view = this.#stored.findLoaded(sid)
+      return view === undefined ? null : this.#dataOf(view)
+    })
+  }
+
+  set(sid: string, data: StoredData, callback?: Callback<[]>): void {
+    const own = this.#owner.running(sid)
+    if (own !== undefined && own.object === data) return callBack(callback, () => this.#owner.save(own.session))
+    const stored = this.#stored
+    const loaded = viewOf(data)
+    const base = loaded !== undefined && stored.isOf(loaded, sid) ? loaded : undefined
+    settle(stored, { sid, view: base }, later(callback), () => {
+      const cookie = stored.cookieFrom(data.cookie, true)
+      return stored.save(sid, data, cookie, { base, isReadOnly: false, isSuccessor: false }).receipt
+    })
+  }
+
+  destroy(sid: string, callback?: Callback<[]>): void {
+    if (this.#owner.running(sid) !== undefined) callBack(callback, () => this.#owner.endCurrent())
+    else settle(this.#stored, { sid }, later(callback), () => this.#stored.end(sid))
+  }
+
+  touch(sid: string, data: StoredData | undefined, callback?: Callback<[]>): void {
+    answer(this.#stored, { sid }, later(callback), () => {
+      const view = this.#stored.findLoaded(sid)
+      if (view === undefined || data?.cookie === undefined) view?.touch()
+      else this.#stored.touch(view, this.#stored.cookieFrom(data.cookie, true))
+    })
+  }
+
+  all(callback?: Callback<[sessions?: Record<string, StoredData>]>): void {
+    answer(this.#stored, undefined, callback, async () => {
+      const all: Record<string, StoredData> = Object.create(null)
+      await this.#stored.visitAll((sid, view) => void (all[sid] = this.#dataOf(view)))
+      return all
+    })
+  }
+
+  ids(callback?: Callback<[ids?: string[]]>): void {
+    answer(this.#stored, undefined, later(callback), () => this.#stored.ids())
+  }
+
+  length(callback?: Callback<[length?: number]>): void {
+    this.ids((error, ids) => callback?.(error, ids?.length))
+  }
+
+  clear(callback?: Callback<[]>): void {
+    settle(this.#stored, undefined, callback, () => this.#stored.clear())
+  }
+
+  #dataOf(view: Session): StoredData {
+    const data = this.#stored.attributesOf(view)
+    data.cookie = restoredCookie(
+      this.#stored.sessions,
+      storedCookieOf(view)?.data ?? { expires: null },
+      view.idleMs,
+    ).data
+    remember(data, view)
+    return data
+  }
+}
+
+/** Applications rely on it that a store does not call back before it has returned. */
+function later<T extends unknown[]>(callback: Callback<T> | undefined): Callback<T> | undefined {
+  return callback && ((...args) => process.nextTick(callback, ...args))
+}

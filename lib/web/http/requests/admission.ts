@@ -1,0 +1,57 @@
+import type { Session } from '../../../sessions/session/session.js'
+import type { ClientConnection } from '../cookies/session-cookie.js'
+import type { Unseen } from './read-your-writes.js'
+import { ALL_SEEN } from './read-your-writes.js'
+import type { OwnResponse } from './refusal.js'
+
+/** A request in any framework. */
+export interface GateRequest<R> extends ClientConnection {
+  /** The framework's object, for the application's callbacks. */
+  readonly request: R
+  readonly method: string | undefined
+  /** The path as the client sent it, with the query. */
+  readonly url: string
+  header(name: 'accept' | 'cookie' | 'upgrade'): string | undefined
+}
+
+/** What happens to a request. `skip`: it goes on without a session. `redirect`, `unavailable`: the application does not see it. */
+export type Admission =
+  | { readonly kind: 'skip' }
+  | ({ readonly kind: 'redirect' | 'unavailable' } & OwnResponse)
+  | Admitted
+
+/** The request goes on with its session. */
+export interface Admitted {
+  readonly kind: 'proceed'
+  /** The client's writes that this member lacks. */
+  readonly unseen: Unseen
+  /** Whether the session may be older than the client has seen it. */
+  readonly isStale: boolean
+  /** The session as it was loaded. A cache can evict it before the application asks for it. */
+  readonly loaded?: Session | undefined
+  /** The client's last writes, if a store still has to load the session with them. */
+  readonly tokens?: readonly string[]
+}
+
+/** The request has no session. */
+export const SKIP: Admission = { kind: 'skip' }
+/** The usual case: everything is here. */
+export const PROCEED: Admitted = { kind: 'proceed', unseen: ALL_SEEN, isStale: false }
+
+/** Whether a request asks for a page, so that it may be redirected to another member. */
+export function isPageRequest(request: GateRequest<unknown>): boolean {
+  if ((request.method !== 'GET' && request.method !== 'HEAD') || request.header('upgrade') !== undefined) return false
+  return request.header('accept')?.includes('text/html') === true
+}
+
+/** A redirect to the same page. The cookies lead the client to another member. */
+export function redirectTo(url: string, cookies: readonly string[]): Admission {
+  // A relative link: a proxy may have changed the path, and the link cannot lead to another site.
+  const query = url.indexOf('?')
+  const location = query === -1 ? `./${url.slice(url.lastIndexOf('/') + 1)}` : url.slice(query)
+  return {
+    kind: 'redirect',
+    status: 307,
+    headers: { Location: location, 'Cache-Control': 'no-store', 'Set-Cookie': [...cookies] },
+  }
+}

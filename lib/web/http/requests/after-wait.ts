@@ -1,0 +1,41 @@
+import { SessionUnavailableError } from '../../../base/errors.js'
+import { FRESH_WAITS_MAX, untilCaughtUp } from '../../../replication/repair/fresh-waits.js'
+import type { SessionManager } from '../../../sessions/session/session-manager.js'
+
+type Sessions = Pick<SessionManager, 'whenFresh' | 'waitForFresh'>
+
+/** Calls `run` after a promise that never rejects, and outside of it: so an error in `run` is an uncaught exception. */
+export function callAfter<T>(promise: Promise<T>, run: (value: T) => void): void {
+  void promise.then(value => process.nextTick(run, value))
+}
+
+/** The error of a request that has waited in vain for this member to catch up. */
+export function pausedTooOften(): SessionUnavailableError {
+  return new SessionUnavailableError('This process was paused again and again, so its sessions are not up to date')
+}
+
+/** Waits once for this member to catch up after a pause of the process. Check afterwards whether it has. Never rejects. */
+export function waitForFresh(sessions: Sessions): Promise<void> {
+  return sessions.waitForFresh?.() ?? untilCaughtUp(sessions)
+}
+
+/** Calls `run` when this member has caught up, and at once if it is up to date. Calls `fail` if that takes too long. */
+export function callWhenFresh(
+  sessions: Sessions,
+  run: () => void,
+  fail: (error: unknown) => void,
+  waitsLeft: number = FRESH_WAITS_MAX,
+): void {
+  if (sessions.whenFresh() === undefined) return run()
+  if (waitsLeft === 0) return fail(pausedTooOften())
+  callAfter(waitForFresh(sessions), () => callWhenFresh(sessions, run, fail, waitsLeft - 1))
+}
+
+/** Resolves to true when this member has caught up, or to false if that takes too long. Never rejects. */
+export async function untilFresh(sessions: Sessions): Promise<boolean> {
+  for (let waits = 0; sessions.whenFresh() !== undefined; waits++) {
+    if (waits === FRESH_WAITS_MAX) return false
+    await waitForFresh(sessions)
+  }
+  return true
+}

@@ -1,0 +1,148 @@
+import type { SessionManager } from '../../../sessions/session/session-manager.js'
+import { CATCH_UP_MS } from '../../../sessions/session/write-token.js'
+import { SEATS, type SeenCookie } from '../cookies/seen-cookie.js'
+import type { SessionHost } from './session-host.js'
+import type { SessionHttpStats } from './session-http-stats.js'
+
+/** What {@link ReadYourWrites} needs. */
+export interface ReadYourWritesParts {
+  readonly cluster: SessionHost
+  readonly cookie: SeenCookie
+  /** Milliseconds that a request waits for a missing write, 0 to 60,000; 0: it does not wait. Default 250. */
+  readonly catchUpMs: number | undefined
+  readonly stats: SessionHttpStats
+}
+
+/** A write that one of the client's cookies names. */
+export interface SeenWrite {
+  readonly token: string
+  /** The number of the cookie that names it; see {@link SeenCookie}. */
+  readonly seat: number
+}
+
+/** A new value for one of the cookies. `''`: the client should delete the cookie. */
+export interface SeenChange {
+  readonly name: string
+  readonly value: string
+}
+
+/** What the cookies of a request name and this member does not have. */
+export interface Unseen {
+  readonly lacking: readonly SeenWrite[]
+  /** The numbers of cookies that this application did not sign, and that name no write which may still arrive. */
+  readonly refused: readonly number[]
+}
+
+/** Nothing is missing, and no cookie is refused. */
+export const ALL_SEEN: Unseen = { lacking: [], refused: [] }
+const NO_CHANGES: readonly SeenChange[] = []
+
+/**
+ * Lets clients go from member to member and still read their own writes ("read your writes" in Terry et al., Session
+ * Guarantees for Weakly Consistent Replicated Data, 1994). Cookies name the client's last writes. One is enough,
+ * because a member applies it only after the earlier writes that its writer had seen. There are more only if a request
+ * wrote at a member that lacked an earlier one.
+ */
+export class ReadYourWrites {
+  readonly cookie: SeenCookie
+  readonly #cluster: SessionHost
+  readonly #sessions: SessionManager
+  readonly #catchUpMs: number
+  readonly #stats: SessionHttpStats
+
+  constructor({ cluster, cookie, catchUpMs = CATCH_UP_MS, stats }: ReadYourWritesParts) {
+    this.cookie = cookie
+    this.#cluster = cluster
+    this.#sessions = cluster.sessions
+    this.#catchUpMs = catchUpMs
+    this.#stats = stats
+  }
+
+  /** The writes that the cookies name, if this application signed them. */
+  tokens(header: string): readonly string[] {
+    const values = this.cookie.find(header).map(({ value }) => value)
+    return values.flatMap(value => (this.cookie.isOurs(value) ? (this.cookie.tokens(value) ?? []) : []))
+  }
+
+  /** What the cookies name and this member does not have. Undefined: nothing is missing and nothing to refuse. */
+  unseen(header: string | undefined): Unseen | undefined {
+    if (header === undefined) return undefined
+    let unseen: Unseen | undefined
+    const found = this.cookie.find(header)
+    for (const one of found) {
+      const { seat, value } = one
+      const tokens = this.cookie.tokens(value)
+      if (tokens !== undefined && this.#areHere(tokens)) continue
+      // After a change of its path or domain, browsers also send the old cookie, which no response changes.
+      const isAlone = found.length === 1 || !found.some(other => other !== one && other.seat === seat)
+      // Check the signature only now: if all writes are here, nobody waits, and it does not matter who made the cookie.
+      const { lacking, refused } = unseen ?? ALL_SEEN
+      if (tokens !== undefined && this.cookie.isOurs(value)) {
+        // If the write of an old cookie is lost, every request would wait for it. So wait only if it is on its way.
+        const awaited = isAlone ? tokens : tokens.filter(token => this.#sessions.whereabouts(token) === 'coming')
+        unseen = { lacking: [...lacking, ...awaited.map(token => ({ token, seat }))], refused }
+        continue
+      }
+      this.#stats.refusedTokens++
+      // The cookie may belong to another application of this cluster, with the same name and another secret.
+      const isForOthers = tokens?.some(token => this.#sessions.whereabouts(token) === 'coming') === true
+      if (isAlone && !isForOthers) unseen = { lacking, refused: [...refused, seat] }
+    }
+    return unseen
+  }
+
+  /** Waits for missing writes, for `catchUpMs` at most. Returns whether all of them are here now. */
+  async catchUp(lacking: readonly SeenWrite[]): Promise<boolean> {
+    if (this.#catchUpMs > 0) {
+      this.#stats.waits++
+      await Promise.all(lacking.map(({ token }) => this.#sessions.whenCaughtUp(token, this.#catchUpMs)))
+    }
+    return lacking.every(({ token }) => this.#isHere(token))
+  }
+
+  /**
+   * The changes of the client's cookies after a request. `written`: tokens of its own writes. Refused cookies are
+   * deleted.
+   *
+   * A missing write stays in its cookie as long as its writer is in the group, because it will arrive. Otherwise it may
+   * be lost; this request was told by `stale`, and the next one does not wait again.
+   */
+  after({ lacking, refused }: Unseen, written: readonly string[]): readonly SeenChange[] {
+    if (lacking.length === 0 && refused.length === 0 && written.length === 0) return NO_CHANGES
+    const own = written.length > 0 ? this.#seat() : undefined
+    if (own !== undefined && lacking.length === 0 && refused.length === 0) {
+      return [{ name: this.cookie.names[own] as string, value: this.cookie.value(written) }]
+    }
+    return this.#changes({ lacking, refused }, own, written)
+  }
+
+  #changes({ lacking, refused }: Unseen, own: number | undefined, written: readonly string[]): readonly SeenChange[] {
+    const changes: SeenChange[] = []
+    this.cookie.names.forEach((name, seat) => {
+      const named = lacking.filter(write => write.seat === seat).map(({ token }) => token)
+      const left = named.filter(token => this.#sessions.whereabouts(token) !== 'missing')
+      if (seat === own) {
+        const missed = left.filter(token => !this.#isHere(token))
+        changes.push({ name, value: this.cookie.value([...missed, ...written]) })
+      } else if (left.length < named.length || refused.includes(seat)) {
+        changes.push({ name, value: left.length === 0 ? '' : this.cookie.value(left) })
+      }
+    })
+    return changes
+  }
+
+  #areHere(tokens: readonly string[]): boolean {
+    for (const token of tokens) if (!this.#isHere(token)) return false
+    return true
+  }
+
+  #isHere(token: string): boolean {
+    return this.#sessions.whereabouts(token) === 'here'
+  }
+
+  /** The number of the cookie that this member writes. The first four members, by name, have one each. */
+  #seat(): number {
+    const { name, members = [] } = this.#cluster
+    return members.filter(other => other.name < name).length % SEATS
+  }
+}

@@ -1,0 +1,56 @@
+import type { ServerResponse } from 'node:http'
+import { SessionOvertakenError, SessionUnavailableError } from '../../../base/errors.js'
+import { isTemporary } from '../../../sessions/session/temporary.js'
+
+/** A response without a body, which this library sends in place of the application's. */
+export interface OwnResponse {
+  readonly status: 307 | 500 | 503
+  readonly headers: Readonly<Record<string, string | string[]>>
+}
+
+/** The session cannot be read or written now. */
+export const UNAVAILABLE: OwnResponse = { status: 503, headers: { 'Retry-After': '1', 'Cache-Control': 'no-store' } }
+const OVERTAKEN: OwnResponse = { status: 503, headers: { ...UNAVAILABLE.headers, 'Retry-After': '0' } }
+const FAILED: OwnResponse = { status: 500, headers: { 'Cache-Control': 'no-store' } }
+
+/** The response to a request whose change was dropped because of this error. */
+export function refusalOf(error: unknown): OwnResponse {
+  if (error instanceof SessionOvertakenError) return OVERTAKEN
+  return isTemporary(error) ? UNAVAILABLE : FAILED
+}
+
+/** Reports a dropped change if the application has no `onError`. */
+export function warnNotStored(error: unknown): void {
+  // The limit of sessions has its own warning, which comes once.
+  if (error instanceof SessionUnavailableError) return
+  process.emitWarning(error instanceof Error ? error.message : String(error), { code: 'TRIBELINE_SESSION_NOT_STORED' })
+}
+
+/** Whether a refusal replaces a response with this status. The application's own error says more than a 500 does. */
+export function replaces(refusal: OwnResponse, status: number): boolean {
+  return status < 400 || refusal !== FAILED
+}
+
+/** Whether a header belongs to the response that a refusal replaces. `name` in lower case. */
+export function describesResult(name: string): boolean {
+  return /^(content-|etag$|last-modified$|location$|transfer-encoding$)/.test(name)
+}
+
+/** Sets the status and the headers, and removes those that describe the application's response. */
+export function setHead(res: ServerResponse, { status, headers }: OwnResponse): void {
+  for (const name of res.getHeaderNames()) if (describesResult(name)) res.removeHeader(name)
+  res.statusCode = status
+  // HTTP/2 has no status message, and warns if somebody sets one.
+  if (res.req?.httpVersionMajor !== 2) res.statusMessage = ''
+  for (const [name, value] of Object.entries(headers)) res.setHeader(name, value)
+}
+
+/** As {@link setHead}, if the application is already writing its response. What it writes is then ignored. */
+export function replaceResponse(res: ServerResponse, refusal: OwnResponse): void {
+  setHead(res, refusal)
+  // Node has no public way to drop a body. Where this flag has no effect, the client gets the body with the error status.
+  const internals = res as { _hasBody?: boolean }
+  if (internals._hasBody === undefined) return
+  internals._hasBody = false
+  res.setHeader('Content-Length', 0)
+}

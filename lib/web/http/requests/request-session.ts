@@ -1,0 +1,281 @@
+import type { SendReceipt } from '../../../channel/topic.js'
+import { Session } from '../../../sessions/session/session.js'
+import type { SessionDelta } from '../../../sessions/session/session-delta.js'
+import { ignorable } from '../../../sessions/session/temporary.js'
+import type { LoginOptions } from '../../../sessions/users/users.js'
+import type { OwnCookie } from './own-cookie.js'
+
+/** What `regenerate` keeps. */
+export interface RegenerateOptions {
+  /**
+   * `true`: the session stays the same and only its id changes. A list: the new session gets these attributes of the
+   * old one. Default `false`: the new session is empty.
+   */
+  readonly keep?: boolean | readonly string[]
+}
+
+/** A callback as express-session calls it: once, with the error if there was one. */
+export type SessionCallback = (error?: unknown) => void
+
+/** Also accepts the options, because a session type that was written for the first release accepts only these. */
+type RegenerateCallback = SessionCallback & RegenerateOptions
+
+/**
+ * What `req.session` can do beyond {@link Session}. Methods that take a callback do so as in express-session, for
+ * Passport and similar libraries: errors go to the callback, and the method returns the session.
+ */
+export interface RequestSessionMethods {
+  /**
+   * Gives the client a new session id. The old id stops working at once. Call it at login, against session fixation.
+   *
+   * By default the old session ends and an empty one begins. With `keep: true` it stays the same session, also for
+   * other running requests. `regenerate(['cart'])` is short for `regenerate({ keep: ['cart'] })`.
+   */
+  regenerate(options?: RegenerateOptions | readonly string[]): RequestSession
+  /** As above, with a callback, which can still read the old session object and copy attributes from it. */
+  regenerate(callback: RegenerateCallback): RequestSession
+  /** As above, with options and a callback. */
+  regenerate(options: RegenerateOptions | readonly string[] | undefined, callback: SessionCallback): RequestSession
+  /**
+   * Writes the changes now. Resolves with undefined if there was nothing to write. Rejects if a value cannot be stored,
+   * and with `onShortfall: 'throw'` also if too few members acknowledged. You need not await it.
+   */
+  save(): Promise<SendReceipt | undefined>
+  /** As above, with a callback in place of the promise. */
+  save(callback: SessionCallback): void
+  /** Marks the session as used, as {@link Session.touch}, then calls the callback. */
+  touch(callback?: SessionCallback): void
+  /**
+   * Logs a user in: the session gets a new id, belongs to `principal`, and is stored. See {@link Users.login}. Call it
+   * before the headers go out. Rejects with a {@link LoginRefusedError} if the principal already has as many sessions
+   * as allowed and the cluster refuses more, and with the other errors of `Users.login`.
+   */
+  login(principal: string, options?: LoginOptions): Promise<SendReceipt | undefined>
+  /**
+   * Logs the user out: ends the session on every member, and with a sign-on also those of the other applications.
+   * Rejects with a {@link SessionInvalidError} if this request has already ended the session.
+   */
+  logout(): Promise<SendReceipt | undefined>
+  /**
+   * True if this member lacks a write or a sign-on that the client made at another member, although the request waited
+   * for `catchUpMs`. The session may then be older than the client has seen, or missing, and writes may overwrite
+   * changes. The application decides whether to go on, to warn, or to ask the client to try again.
+   */
+  readonly stale: boolean
+}
+
+/**
+ * Further members of `req.session`, as in express-session. In TypeScript write `(req.session as
+ * ExpressMembers).cookie`. They are not part of {@link RequestSession}, because an attribute with such a name replaces
+ * them.
+ */
+export interface ExpressMembers {
+  /**
+   * Ends the session on every member and removes it from the request: `req.session` is undefined afterwards. Resolves
+   * when the other members have acknowledged it as the option `ack` asks.
+   */
+  destroy(): Promise<void>
+  /** As above, with a callback in place of the promise. */
+  destroy(callback: SessionCallback): RequestSession
+  /**
+   * Reads the session again and drops the changes of this request that are not saved. `req.session` is then a new
+   * object. Rejects with a {@link SessionInvalidError} if the session has ended, has another id, or was never stored.
+   */
+  reload(): Promise<void>
+  /** As above, with a callback in place of the promise. */
+  reload(callback: SessionCallback): RequestSession
+  /** The session's cookie: how long it lives, and its attributes. */
+  readonly cookie: OwnCookie
+}
+
+/**
+ * The type of `req.session`. Attributes are also properties: `req.session.cart = []` does the same as
+ * `req.session.set('cart', [])`. Names of its members, such as `id`, `save` and `get`, always mean the member, and
+ * assigning to them throws a TypeError; use `set` for an attribute with such a name.
+ */
+// biome-ignore lint/suspicious/noExplicitAny: an application's attributes have the application's types.
+export type RequestSession = Session & RequestSessionMethods & { [name: string]: any }
+
+/** Carries out the methods of `req.session` that need the request and not only the {@link Session}. */
+export interface FacadeOwner {
+  readonly stale: boolean
+  regenerate(session: Session, options: RegenerateOptions): RequestSession
+  save(session: Session): Promise<SendReceipt | undefined>
+  destroy(session: Session): Promise<unknown> | undefined
+  reload(session: Session): Promise<void>
+  cookieOf(session: Session): OwnCookie
+  login(session: Session, principal: string, options: LoginOptions): Promise<SendReceipt | undefined>
+  logout(session: Session): Promise<SendReceipt | undefined>
+  /** As {@link Session.invalidate}. If the session belongs to a principal, it is a logout. */
+  endSession(session: Session): Promise<SendReceipt> | undefined
+  changeId(session: Session): Promise<SendReceipt> | undefined
+}
+
+/** Sessions that can still be read after their end, because express-session allows that after the same call. */
+const readable = new WeakSet<Session>()
+
+type Method = (owner: FacadeOwner, session: Session, facade: RequestSession) => unknown
+
+const METHODS: Readonly<Record<string, Method>> = Object.assign(Object.create(null), {
+  regenerate: (owner, session, facade) => (first?: unknown, second?: unknown) => {
+    const [given, callback] = isCallback(first) ? [undefined, first] : [first, second]
+    const options = Array.isArray(given) ? { keep: given } : ((given ?? {}) as RegenerateOptions)
+    if (!isCallback(callback)) return owner.regenerate(session, options)
+    readable.add(session)
+    return calledBack(facade, callback, () => owner.regenerate(session, options))
+  },
+  save: (owner, session, facade) => (callback?: unknown) =>
+    isCallback(callback) ? calledBack(facade, callback, () => owner.save(session)) : owner.save(session),
+  destroy: (owner, session, facade) => (callback?: unknown) => {
+    readable.add(session)
+    const destroy = async (): Promise<void> => void (await owner.destroy(session))
+    return isCallback(callback) ? calledBack(facade, callback, destroy) : ignorable(destroy())
+  },
+  reload: (owner, session, facade) => (callback?: unknown) =>
+    isCallback(callback) ? calledBack(facade, callback, () => owner.reload(session)) : owner.reload(session),
+  touch: (_owner, session, facade) => (callback?: unknown) => {
+    session.touch()
+    return isCallback(callback) ? calledBack(facade, callback, () => undefined) : facade
+  },
+  cookie: (owner, session) => owner.cookieOf(session),
+  stale: owner => owner.stale,
+  login:
+    (owner, session) =>
+    (principal: string, options: LoginOptions = {}) =>
+      owner.login(session, principal, options),
+  logout: (owner, session) => () => owner.logout(session),
+  invalidate: (owner, session) => () => owner.endSession(session),
+  changeId: (owner, session) => () => owner.changeId(session),
+} satisfies Record<string, Method>)
+
+function isCallback(value: unknown): value is SessionCallback {
+  return typeof value === 'function'
+}
+
+/** Runs `work` and calls back once, outside promises: an error in the callback is no unhandled rejection. */
+function calledBack(facade: RequestSession, callback: SessionCallback, work: () => unknown): RequestSession {
+  const done = (error?: unknown): void => process.nextTick(callback, error)
+  try {
+    const result = work()
+    if (result instanceof Promise) result.then(() => done(), done)
+    else done()
+  } catch (error) {
+    done(error)
+  }
+  return facade
+}
+
+/** Members that an attribute of the same name does not replace. Assigning to them throws. */
+const FIXED: ReadonlySet<string> = new Set([
+  'constructor',
+  'id',
+  'isNew',
+  'isValid',
+  'isInvalidated',
+  'isReadOnly',
+  'isRenamed',
+  'createdAt',
+  'idleMs',
+  'endsInMs',
+  'writeToken',
+  'maxInactiveInterval',
+  'get',
+  'set',
+  'delete',
+  'has',
+  'names',
+  'entries',
+  'touch',
+  'principal',
+  'signal',
+  'invalidate',
+  'changeId',
+  'regenerate',
+  'save',
+  'login',
+  'logout',
+  'stale',
+] satisfies ('constructor' | keyof Session | keyof RequestSessionMethods)[])
+
+/** Members that an attribute of the same name replaces. */
+const YIELDING: ReadonlySet<string> = new Set(
+  [...Object.getOwnPropertyNames(Session.prototype), ...Object.keys(METHODS)].filter(name => !FIXED.has(name)),
+)
+
+/** Properties of the session itself that an application may assign. */
+const ASSIGNABLE: ReadonlySet<string> = new Set(['maxInactiveInterval', 'principal'])
+
+/** Whether an application may use this name for an attribute by assignment. */
+function isFree(name: string | symbol): name is string {
+  return typeof name === 'string' && !FIXED.has(name)
+}
+
+/** Makes the object that the application gets as `req.session`: the session, with its attributes as properties. */
+export function facadeOf(session: Session, owner: FacadeOwner): RequestSession {
+  return new Proxy(session, new FacadeTraps(owner)) as RequestSession
+}
+
+/** One small object for each session object. The traps are methods, so all objects share them. */
+class FacadeTraps implements ProxyHandler<Session> {
+  readonly #owner: FacadeOwner
+
+  constructor(owner: FacadeOwner) {
+    this.#owner = owner
+  }
+
+  get(target: Session, name: string | symbol, facade: unknown): unknown {
+    const isAttribute = isFree(name) && (!YIELDING.has(name) || target.pendingDelta.has(name))
+    if (isAttribute) return attributesOf(target).get(name)
+    const method = METHODS[name as string]
+    if (method !== undefined) return method(this.#owner, target, facade as RequestSession)
+    const value: unknown = Reflect.get(target, name, target)
+    return typeof value === 'function' && name !== 'constructor' ? value.bind(target) : value
+  }
+
+  set(target: Session, name: string | symbol, value: unknown): boolean {
+    if (!isFree(name)) {
+      if (typeof name === 'string' && !ASSIGNABLE.has(name)) throw ownName(name)
+      return Reflect.set(target, name, value, target)
+    }
+    target.set(name, value)
+    return true
+  }
+
+  has(target: Session, name: string | symbol): boolean {
+    return !isFree(name) || YIELDING.has(name) || attributesOf(target).has(name)
+  }
+
+  deleteProperty(target: Session, name: string | symbol): boolean {
+    if (!isFree(name)) return false
+    target.delete(name)
+    return true
+  }
+
+  ownKeys(target: Session): string[] {
+    return attributesOf(target).names().filter(isFree)
+  }
+
+  defineProperty(target: Session, name: string | symbol, descriptor: PropertyDescriptor): boolean {
+    if (!isFree(name) && typeof name === 'string') throw ownName(name)
+    if (!isFree(name) || !('value' in descriptor)) return false
+    target.set(name, descriptor.value)
+    return true
+  }
+
+  getOwnPropertyDescriptor(target: Session, name: string | symbol): PropertyDescriptor | undefined {
+    if (!isFree(name) || !attributesOf(target).has(name)) return undefined
+    return { value: attributesOf(target).get(name), writable: true, enumerable: true, configurable: true }
+  }
+}
+
+/** The attributes to read. After `regenerate` Passport copies attributes from the old session. */
+function attributesOf(session: Session): Pick<SessionDelta, 'get' | 'has' | 'names'> {
+  return session.isInvalidated && readable.has(session) ? session.pendingDelta : session
+}
+
+/** Without this error, code that is not strict would lose the value of `session.id = 7` silently. */
+function ownName(name: string): TypeError {
+  return new TypeError(
+    `A session has ${name} of its own; an attribute of that name needs session.set(${JSON.stringify(name)}, value)`,
+  )
+}

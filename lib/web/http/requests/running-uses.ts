@@ -1,0 +1,67 @@
+import type { ServerResponse } from 'node:http'
+import { pulse } from '../../../base/runtime/node-pulse.js'
+import type { Session } from '../../../sessions/session/session.js'
+
+/** Less than a third of the shortest life that a session can have. */
+const PERIOD_MS = 250
+/** Another member may shorten a session's life, so each session is looked at after this time at the latest. */
+const REST_MAX_MS = 10_000
+
+/** A running request, whose session must not expire. */
+export interface RunningUse {
+  /** Keeps the request's session alive. Returns false if the request is over. */
+  keepAlive(): boolean
+  /** Only if a store has loaded the session. */
+  readonly session?: Session
+  readonly res?: ServerResponse
+}
+
+// One timer serves all requests of the process. Most requests end before it fires.
+const running = new Set<RunningUse>()
+let isPulsing = false
+
+/** Keeps a session alive from now on, until {@link endUse} or until `use.keepAlive` returns false. */
+export function startUse(use: RunningUse): void {
+  running.add(use)
+  if (isPulsing) return
+  isPulsing = true
+  pulse(PERIOD_MS, keepAllAlive)
+}
+
+/** The request is over. */
+export function endUse(use: RunningUse): void {
+  running.delete(use)
+}
+
+/** Keeps a session alive until the response is over. For stores of other session libraries. */
+export function keepAliveDuring(session: Session, res: ServerResponse): void {
+  const use: RunningUse = {
+    session,
+    res,
+    keepAlive() {
+      touchInTime(session)
+      return !res.destroyed
+    },
+  }
+  startUse(use)
+  res.once('close', () => endUse(use))
+}
+
+/** The running responses for which a store has loaded this session. */
+export function responsesUsing(id: string): ServerResponse[] {
+  const responses = new Set<ServerResponse>()
+  for (const { session, res } of running) if (res !== undefined && session?.id === id) responses.add(res)
+  return [...responses]
+}
+
+/** Marks a session as used, if a quarter of its life has passed since its last use. */
+export function touchInTime(session: Session): void {
+  const { idleMs, maxInactiveInterval } = session
+  if (maxInactiveInterval > 0 && idleMs >= Math.min(maxInactiveInterval * 250, REST_MAX_MS)) session.touch()
+}
+
+function keepAllAlive(): boolean {
+  for (const use of running) if (!use.keepAlive()) running.delete(use)
+  isPulsing = running.size > 0
+  return isPulsing
+}

@@ -1,0 +1,507 @@
+import { InvalidStateError, SendError, SessionInvalidError, SessionOvertakenError } from '../../../base/errors.js'
+import type { SendReceipt } from '../../../channel/topic.js'
+import { FRESH_WAITS_MAX } from '../../../replication/repair/fresh-waits.js'
+import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
+import type { Session } from '../../../sessions/session/session.js'
+import type { ViewOptions } from '../../../sessions/session/session-manager.js'
+import { markSuccessor } from '../../../sessions/session/session-room.js'
+import { isTemporary } from '../../../sessions/session/temporary.js'
+import type { LoginOptions } from '../../../sessions/users/users.js'
+import { TOKENS_MAX } from '../cookies/seen-cookie.js'
+import type { SentCookies } from '../cookies/session-cookie.js'
+import type { Admission, Admitted, GateRequest } from './admission.js'
+import { PROCEED } from './admission.js'
+import { callAfter, pausedTooOften, untilFresh } from './after-wait.js'
+import { type OwnCookie, ownCookie } from './own-cookie.js'
+import type { OwnResponse } from './refusal.js'
+import { refusalOf, replaces, UNAVAILABLE } from './refusal.js'
+import { type FacadeOwner, facadeOf, type RegenerateOptions, type RequestSession } from './request-session.js'
+import { hasChanges, RequestWrites } from './request-writes.js'
+import { endUse, type RunningUse, startUse, touchInTime } from './running-uses.js'
+import { NONE, type SessionGate } from './session-gate.js'
+import type { HostUsers } from './session-host.js'
+import { SignOnVisit } from './sign-on.js'
+
+/** After a pause of the process, a commit with the `head` leaves the changes to the `end` of the response, which can wait. */
+type Occasion = 'head' | 'end'
+
+const NOTHING_PENDING: readonly Promise<void>[] = []
+
+/**
+ * One request and its session, in any framework: loads the session when the application asks for it, writes the
+ * changes, and says which cookies the response needs.
+ */
+export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>, RunningUse {
+  protected readonly gate: SessionGate<R>
+  readonly #header: string | undefined
+  readonly #signOn: SignOnVisit | undefined
+  #sent: SentCookies | undefined
+  #admitted: Admitted = PROCEED
+  /** How the request sees its session. Undefined until it is needed. */
+  #viewed: { readonly view: ViewOptions | undefined } | undefined
+  #session: Session | undefined
+  #facade: RequestSession | undefined
+  #writes: RequestWrites | undefined
+  /** Tokens of the writes to sessions that `regenerate` or `reload` has replaced. */
+  #earlierTokens: readonly string[] = NONE
+  /** Whether the application itself asked for a new session or a new id. */
+  #isRenewed = false
+  #isDestroyed = false
+  #hasTakenCookies = false
+  /** The cookies for the session and its sign-on that the response got. */
+  #sessionCookies: readonly string[] = NONE
+  /** All cookies that the response got. */
+  #ownCookies: readonly string[] = NONE
+  /** Set if a commit has failed. */
+  #refusal: OwnResponse | undefined
+  /** Logins and logouts that are not decided yet. The response waits, because its cookies depend on them. */
+  #pending: readonly Promise<void>[] = NOTHING_PENDING
+  /** Whether the request has waited in vain for this member to catch up. Its response does not wait for that again. */
+  #hasGivenUp = false
+  #isClosed = false
+
+  constructor(gate: SessionGate<R>, header: string | undefined) {
+    this.gate = gate
+    this.#header = header
+    this.#signOn = gate.signOn === undefined ? undefined : new SignOnVisit(gate.signOn, header)
+  }
+
+  abstract get request(): R
+  abstract get method(): string | undefined
+  abstract get url(): string
+  abstract header(name: 'accept' | 'cookie' | 'upgrade'): string | undefined
+  abstract get isSecure(): boolean
+  protected abstract get areHeadersSent(): boolean
+  /** Whether the response is complete or its client has hung up. */
+  protected abstract get isOver(): boolean
+
+  /** Begins the request; see {@link SessionGate.admit}. Also waits for the client's sign-on. */
+  admit(): Admission | Promise<Admission> {
+    const admission = this.gate.admit(this)
+    if (!(admission instanceof Promise) && admission.kind !== 'proceed') return admission
+    startUse(this)
+    const arrived = this.#signOn?.whenArrived()
+    const approves = arrived !== undefined || this.#signOn?.mayAsk === true
+    if (approves || admission instanceof Promise) return this.#admitLater(admission, arrived, approves)
+    this.#admitted = admission
+    return admission
+  }
+
+  async #admitLater(
+    decided: Admission | Promise<Admission>,
+    arrived: Promise<void> | undefined,
+    approves: boolean,
+  ): Promise<Admission> {
+    const admission = await decided
+    if (admission.kind !== 'proceed') {
+      endUse(this)
+      return admission
+    }
+    this.#admitted = admission
+    await arrived
+    if (!approves || this.#signOn === undefined) return admission
+    await this.#approve(this.#signOn)
+    // The application may have taken long, and the process may have been paused meanwhile.
+    if (await untilFresh(this.gate.sessions)) return admission
+    endUse(this)
+    return this.gate.unavailable()
+  }
+
+  /** Asks the application whether the principal may go on, if the option `signOn` says so. */
+  async #approve(signOn: SignOnVisit): Promise<void> {
+    const { id } = this.#sentCookies()
+    const { gate } = this
+    if (signOn.isLate && this.#admitted.unseen.lacking.length === 0) gate.stats.stale++
+    try {
+      const joins = !this.stale && this.#view?.readOnly !== true
+      if (joins || signOn.asksAlways)
+        await signOn.approve(() => (id === undefined ? undefined : gate.sessions.find(id)))
+    } catch (error) {
+      gate.report(error, this.request)
+    }
+  }
+
+  keepAlive(): boolean {
+    if (this.isOver) return false
+    // During an upload the handler may not have asked for the session yet. Until it does, another one may take its place.
+    const { id } = this.#sent ?? this.gate.read(this.#header)
+    const session = this.#session ?? (id === undefined ? undefined : this.gate.sessions.find(id))
+    if (session !== undefined) touchInTime(session)
+    return true
+  }
+
+  get stale(): boolean {
+    return this.#admitted.isStale || this.#signOn?.isLate === true
+  }
+
+  /** The session as the application sees it; loads it. Undefined after {@link destroy}, although the type does not say so. */
+  get facade(): RequestSession {
+    if (this.#isDestroyed) return undefined as never
+    if (this.#facade === undefined) this.#facade = facadeOf(this.#load(), this)
+    return this.#facade
+  }
+
+  /** Called if the application has to see another session object, or none. For frameworks that keep the object. */
+  protected facadeReplaced(_facade: RequestSession | undefined): void {}
+
+  /** The session behind {@link facade}; loads it. */
+  protected get current(): Session {
+    return this.#load()
+  }
+
+  /** Called when the client's session was found. */
+  protected use(session: Session): void {
+    session.touch()
+  }
+
+  /** Called before the response writes the changes. Returns how to write them, or undefined to leave them out. */
+  protected beforeCommit(_session: Session, send: CommitOptions): CommitOptions | undefined {
+    return send
+  }
+
+  protected sessionCookies(session: Session, sent: SentCookies): readonly string[] {
+    return this.gate.sessionCookies(session, sent, this)
+  }
+
+  /** What must replace the application's response with this status, because a change was dropped. Later changes are dropped too. */
+  refusal(status: number): OwnResponse | undefined {
+    const refusal = this.#writes?.isLost === true ? UNAVAILABLE : this.#refusal
+    if (refusal === undefined) return undefined
+    this.#isClosed = true
+    return replaces(refusal, status) ? refusal : undefined
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
+
+  /** Later changes of the session are not written any more. */
+  close(): void {
+    this.#isClosed = true
+  }
+
+  /** Call it just before the headers are sent: writes the changes, and returns the `Set-Cookie` values to add. Works once. */
+  commitAndTakeCookies(occasion: Occasion): readonly string[] {
+    if (this.#hasTakenCookies) return NONE
+    this.#hasTakenCookies = true
+    this.commit(occasion)
+    const { gate } = this
+    // The route cookie names this member from now on, also if the application did not ask for the session.
+    if (this.#session === undefined && gate.isBoundElsewhere(this.#header)) this.#session = this.#find()
+    const session = this.#session
+    if (session?.key !== undefined && this.#writes === undefined) gate.stats.reads++
+    const cookies = session === undefined || this.#isSuperseded(session) ? NONE : this.#cookiesFor(session)
+    this.#sessionCookies = cookies
+    const token = session?.writeToken
+    const tokens = token === undefined ? this.#earlierTokens : [...this.#earlierTokens, token]
+    const seen = gate.seenCookies(this.#admitted.unseen, tokens, this)
+    this.#ownCookies = seen.length === 0 ? cookies : [...cookies, ...seen]
+    return this.#ownCookies
+  }
+
+  #cookiesFor(session: Session): readonly string[] {
+    const own = this.sessionCookies(session, this.#sentCookies())
+    const signOn = this.#signOn?.cookies(session, this)
+    return signOn === undefined ? own : [...own, ...signOn]
+  }
+
+  /** Removes our cookies from a response that waited, if they name a write that was lost, or the client has a new id now. */
+  protected withoutOutdated(cookies: readonly string[]): readonly string[] {
+    if (this.#writes?.isLost === true) return cookies.filter(one => !this.#ownCookies.includes(one))
+    const outdated = this.#sessionCookies
+    const session = this.#session
+    if (outdated.length === 0 || session === undefined || session.isInvalidated || !this.#isReplaced(session))
+      return cookies
+    return cookies.filter(one => !outdated.includes(one))
+  }
+
+  #isReplaced(session: Session): boolean {
+    const { access, send } = this.gate
+    if (access.isFormerId(session.id)) return true
+    const { id } = this.#sentCookies()
+    const isBegun = session.isNew && !this.#isRenewed && id !== undefined
+    if (!isBegun || !access.isFormerId(id)) return false
+    // This request began a new session, because it did not find the one to which a login has just given a new id.
+    access.discard(session)
+    this.#write(() => session.invalidate(send))
+    return true
+  }
+
+  /** Whether this request began an empty session because the client has a new id, which it must not overwrite. */
+  #isSuperseded(session: Session): boolean {
+    if (session.key !== undefined || this.#isRenewed) return false
+    const { id } = this.#sentCookies()
+    return id !== undefined && this.gate.access.isFormerId(id)
+  }
+
+  /** Writes the changes. An error is not thrown: it goes to `onError`, and leads to a {@link refusal}. */
+  commit(occasion: Occasion): void {
+    if (this.#isClosed) return
+    const { gate } = this
+    try {
+      // If something is missing here, an empty session could take the place of the client's real one.
+      const send = this.stale ? { ...gate.send, storeEmpty: false } : gate.send
+      if (send.storeEmpty === true && !this.areHeadersSent) this.#load()
+      const session = this.#session
+      if (session === undefined || session.isInvalidated) return
+      if (this.#isSuperseded(session)) return gate.access.discard(session)
+      const how = this.beforeCommit(session, send)
+      if (how === undefined) return
+      const isTooLate = session.key === undefined && this.areHeadersSent
+      if (isTooLate && session.names().length === 0) return
+      if (isTooLate)
+        throw new Error('A session was begun after the headers were sent; its client cannot get the cookie')
+      if (this.isFresh) this.#count(gate.sessions.commit(session, how))
+      else if (occasion === 'end' && hasChanges(session)) throw pausedTooOften()
+    } catch (error) {
+      this.#refusal = refusalOf(error)
+      gate.report(error, this.request)
+    }
+  }
+
+  /** Whether the request may write now: this member is up to date, or the session is new and cannot conflict. */
+  get isFresh(): boolean {
+    if (this.#pending.length > 0) return false
+    return this.#session?.key === undefined || this.gate.access.isWritable(this.#session)
+  }
+
+  // The rare waits below are methods of their own. Otherwise V8 would allocate their closures in every request.
+
+  /** Calls `run` in a moment in which {@link isFresh} is true, or when the request gives up. Then a commit of changes fails. */
+  protected whenFresh(run: () => void, waitsLeft: number = FRESH_WAITS_MAX): void {
+    if (this.#pending.length > 0) return callAfter(Promise.all(this.#pending), () => this.whenFresh(run))
+    if (this.isFresh) return run()
+    if (waitsLeft === 0) this.#hasGivenUp = true
+    if (this.#hasGivenUp) return run()
+    // Asks again, because another request may block the event loop before this one goes on.
+    callAfter(this.gate.access.waitForWritable(this.#session), () => this.whenFresh(run, waitsLeft - 1))
+  }
+
+  get isAwaitingReceipts(): boolean {
+    return this.#writes?.isPending === true
+  }
+
+  /** Calls `run` when all writes so far are acknowledged as the option `ack` asks. */
+  protected afterReceipts(run: () => void): void {
+    callAfter(this.#writes?.acknowledged() ?? Promise.resolve(), run)
+  }
+
+  /**
+   * For frameworks with a hook before the response is sent. Writes the changes, and calls back with the `Set-Cookie`
+   * values when the writes are acknowledged. Ask {@link refusal} afterwards.
+   */
+  conclude(done: (cookies: readonly string[]) => void): void {
+    if (this.isFresh) this.#concludeNow(done)
+    else this.#concludeLater(done)
+  }
+
+  #concludeNow(done: (cookies: readonly string[]) => void): void {
+    const cookies = this.commitAndTakeCookies('end')
+    if (this.isAwaitingReceipts) this.#concludeAfterReceipts(done, cookies)
+    else done(cookies)
+  }
+
+  #concludeAfterReceipts(done: (cookies: readonly string[]) => void, cookies: readonly string[]): void {
+    this.afterReceipts(() => done(this.withoutOutdated(cookies)))
+  }
+
+  #concludeLater(done: (cookies: readonly string[]) => void): void {
+    this.whenFresh(() => this.#concludeNow(done))
+  }
+
+  invalidate(): void {
+    this.endIfOpen(this.#load())
+  }
+
+  regenerate(old: Session, options: RegenerateOptions): RequestSession {
+    if (options.keep === true) {
+      this.changeId(old)
+      return this.facade
+    }
+    const names = typeof options.keep === 'object' ? options.keep : []
+    const isThere = old.isValid || this.gate.access.needsReload(old)
+    const kept = isThere ? names.filter(name => old.has(name)).map(name => [name, old.get(name)] as const) : []
+    this.endIfOpen(old)
+    this.#isRenewed = true
+    const session = this.gate.create(this.#view, this.request, kept, this.#sentCookies().id)
+    if (old.key !== undefined) markSuccessor(session)
+    return this.#replace(old, session)
+  }
+
+  destroy(session: Session): Promise<unknown> | undefined {
+    const receipt = this.endIfOpen(session)
+    if (session !== this.#session) return receipt
+    this.#isDestroyed = true
+    this.facadeReplaced(undefined)
+    return receipt
+  }
+
+  async reload(old: Session): Promise<void> {
+    const { sessions } = this.gate
+    if (!(await untilFresh(sessions))) throw pausedTooOften()
+    if (old.key !== undefined && !old.isInvalidated) await this.gate.access.load(old.id)
+    const session = old.isValid && old.key !== undefined ? sessions.find(old.id, this.#view) : undefined
+    if (session === undefined) throw new SessionInvalidError(old.id)
+    this.#signOn?.hideUnapproved(session)
+    this.#replace(old, session)
+  }
+
+  cookieOf(session: Session): OwnCookie {
+    const { cookie, sessions } = this.gate
+    return ownCookie({ session, options: cookie.options, client: this, now: () => sessions.wallMs() })
+  }
+
+  #replace(old: Session, session: Session): RequestSession {
+    if (old.writeToken !== undefined) this.#earlierTokens = [...this.#earlierTokens, old.writeToken].slice(-TOKENS_MAX)
+    this.#isDestroyed = false
+    this.#session = session
+    this.#facade = undefined
+    const { facade } = this
+    this.facadeReplaced(facade)
+    return facade
+  }
+
+  /** See {@link RequestSession.save}. Writes at once, unless the member is still catching up after a pause of the process. */
+  save(session: Session): Promise<SendReceipt | undefined> {
+    const { gate } = this
+    const isLast = this.#hasTakenCookies
+    const saved = this.#writeWhenFresh(session, () => {
+      if (!this.#isSuperseded(session)) return gate.sessions.commit(session, { ...gate.send, storeEmpty: true })
+      return gate.access.discard(session)
+    })
+    // If the response is still to come, its commit fails with the same error and reports it.
+    saved.catch(error => {
+      if (isLast && !(error instanceof SendError)) gate.report(error, this.request)
+    })
+    return saved
+  }
+
+  login(session: Session, principal: string, options: LoginOptions): Promise<SendReceipt | undefined> {
+    const signOn = this.#signOn !== undefined
+    const succeeded = (): void => {
+      this.#signOn?.loggedIn(principal)
+      this.#isRenewed = true
+    }
+    const login = this.#writeWhenFresh(session, () =>
+      this.#users().login(session, principal, { ...this.gate.send, signOn, ...options }),
+    )
+    const failed = (error: unknown): void => {
+      // The login was written if only its acknowledgements are missing.
+      if (error instanceof SendError) succeeded()
+    }
+    login.then(succeeded, failed)
+    return this.#holdFor(login)
+  }
+
+  /** Has the response wait for a promise, which is returned. */
+  #holdFor<T>(promise: Promise<T>): Promise<T> {
+    const release = (): void => {
+      this.#pending = this.#pending.filter(one => one !== released)
+    }
+    const released = promise.then(release, release)
+    this.#pending = [...this.#pending, released]
+    return promise
+  }
+
+  logout(session: Session): Promise<SendReceipt | undefined> {
+    return this.#holdFor(this.#writeWhenFresh(session, () => this.#users().logout(session, this.gate.send)))
+  }
+
+  endSession(session: Session): Promise<SendReceipt> | undefined {
+    return this.#write(() => this.#invalidate(session))
+  }
+
+  #invalidate(session: Session): Promise<SendReceipt> | undefined {
+    const { users, send } = this.gate
+    // Ask the view and not the record: a session that has just joined a sign-on is not stored with it yet.
+    const isLogin = users !== undefined && session.principal !== undefined
+    return isLogin ? users.logout(session, send) : session.invalidate(send)
+  }
+
+  /** Ends a session unless it has ended. If it must be loaded again for that, the response waits. */
+  protected endIfOpen(session: Session): Promise<unknown> | undefined {
+    if (session.isValid) return this.endSession(session)
+    const { access } = this.gate
+    if (session.isInvalidated || !(access.needsReload(session) || access.isUnknown(session.id))) return undefined
+    return this.#holdFor(
+      this.#writeWhenFresh(session, () => (session.isInvalidated ? undefined : this.#invalidate(session))),
+    )
+  }
+
+  changeId(session: Session): Promise<SendReceipt> | undefined {
+    this.#isRenewed = true
+    return this.#write(() => session.changeId(this.gate.send))
+  }
+
+  async #writeWhenFresh(
+    session: Session,
+    write: () => Promise<SendReceipt> | undefined,
+  ): Promise<SendReceipt | undefined> {
+    const { access } = this.gate
+    // If it can, it writes at once: the response can end right after a `login()` without `await`.
+    for (let waits = 0; !access.isWritable(session); waits++) {
+      if (waits === FRESH_WAITS_MAX) {
+        this.#hasGivenUp = true
+        return await this.#count(Promise.reject(pausedTooOften()))
+      }
+      await access.waitForWritable(session)
+    }
+    return await this.#write(write)
+  }
+
+  /** A temporary failure is not thrown into the handler. It is a lost write like any other. */
+  #write(write: () => Promise<SendReceipt> | undefined): Promise<SendReceipt> | undefined {
+    try {
+      return this.#count(write())
+    } catch (error) {
+      if (!isTemporary(error) || error instanceof SessionOvertakenError) throw error
+      return this.#count(Promise.reject(error))
+    }
+  }
+
+  /** Counts a write, and has the response wait until it is acknowledged. */
+  #count(receipt: Promise<SendReceipt> | undefined): Promise<SendReceipt> | undefined {
+    if (receipt === undefined) return undefined
+    this.#writes ??= new RequestWrites(this.gate.stats)
+    this.#writes.add(receipt, this.#session)
+    return receipt
+  }
+
+  #load(): Session {
+    if (this.#session === undefined) {
+      this.#session = this.#find() ?? this.gate.create(this.#view, this.request)
+      // After the headers the client could not get the new id. If a write is missing here, the user may be logged in
+      // already.
+      if (!this.#hasTakenCookies && !this.areHeadersSent && !this.stale) this.#signOn?.join(this.#session)
+    }
+    return this.#session
+  }
+
+  #find(): Session | undefined {
+    const { gate } = this
+    const { loaded } = this.#admitted
+    let session = gate.find(this.#sentCookies(), this.request, this.#view)
+    if (session !== undefined) this.use(session)
+    else if (loaded !== undefined && gate.access.isUnknown(loaded.id)) session = loaded
+    if (this.#view?.readOnly === true) session?.freeze()
+    if (session !== undefined) this.#signOn?.hideUnapproved(session)
+    return session
+  }
+
+  #users(): HostUsers {
+    const { users } = this.gate
+    if (users === undefined) throw new InvalidStateError('a cluster with users', 'one without')
+    return users
+  }
+
+  get #view(): ViewOptions | undefined {
+    // The application's function for `readOnly` is called once for each request.
+    this.#viewed ??= { view: this.gate.view(this.url, this.request) }
+    return this.#viewed.view
+  }
+
+  #sentCookies(): SentCookies {
+    this.#sent ??= this.gate.read(this.#header)
+    return this.#sent
+  }
+}

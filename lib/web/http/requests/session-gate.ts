@@ -1,0 +1,372 @@
+import { InvalidOptionError } from '../../../base/errors.js'
+import { steadyMs } from '../../../base/runtime/node-time.js'
+import { encodeText } from '../../../channel/wire/text.js'
+import { scopeOf } from '../../../sessions/session/attribute-scope.js'
+import { type CommitOptions, overridesOf } from '../../../sessions/session/delta-manager-options.js'
+import { digestOf, FORMER_ID } from '../../../sessions/session/former-ids.js'
+import { checkCopies } from '../../../sessions/session/receipts.js'
+import type { Session } from '../../../sessions/session/session.js'
+import type { CreateSessionOptions, SessionManager, ViewOptions } from '../../../sessions/session/session-manager.js'
+import { BetterRoute } from '../cookies/better-route.js'
+import { cookieMaxAge, hasOwnMaxAge, lifeSeconds } from '../cookies/cookie-life.js'
+import { checkPrefix, type SessionCookieOptions } from '../cookies/cookie-options.js'
+import type { IdSigner } from '../cookies/id-signer.js'
+import { RouteBinding } from '../cookies/route-binding.js'
+import { SeenCookie } from '../cookies/seen-cookie.js'
+import type { ClientConnection, SentCookies } from '../cookies/session-cookie.js'
+import { SessionCookie, secretsOf, setCookie } from '../cookies/session-cookie.js'
+import { TomcatCookie } from '../cookies/tomcat-cookie.js'
+import type { Admission, Admitted, GateRequest } from './admission.js'
+import { isPageRequest, PROCEED, redirectTo, SKIP } from './admission.js'
+import { untilFresh } from './after-wait.js'
+import { ALL_SEEN, ReadYourWrites, type SeenChange, type Unseen } from './read-your-writes.js'
+import { UNAVAILABLE, warnNotStored } from './refusal.js'
+import { isNamed, matches, pathOf } from './request-test.js'
+import { SessionAccess } from './session-access.js'
+import type { HostUsers } from './session-host.js'
+import { SessionHttpStats } from './session-http-stats.js'
+import { checkSessionOptions, type SessionOptions } from './session-options.js'
+import { SignOnGate } from './sign-on.js'
+import { refuseTomcat, withTomcatCookie } from './tomcat-routing.js'
+
+/** How often a request loads its session, if other loads evict it from the cache in the same turn. */
+const LOADS_MAX = 3
+
+/** The sessions of one application, as its options say. Holds everything that is the same for all requests. */
+export class SessionGate<R> {
+  readonly sessions: SessionManager
+  readonly access: SessionAccess
+  readonly cookie: SessionCookie
+  /** Undefined if the option `seenCookie` is false. */
+  readonly readYourWrites: ReadYourWrites | undefined
+  readonly stats: SessionHttpStats
+  readonly users: HostUsers | undefined
+  readonly signOn: SignOnGate | undefined
+  readonly trustsProxy: boolean
+  /** Options for the writes of a request. */
+  readonly send: CommitOptions
+  readonly #options: SessionOptions<R>
+  readonly #loader: 'gate' | 'store'
+  readonly #path: string
+  protected readonly route: RouteBinding
+  /** Undefined if clients can stay at this member. */
+  readonly #betterRoute: BetterRoute | undefined
+  readonly #start: CreateSessionOptions
+  /** How a request sees its session, if it is not read-only. */
+  readonly #usualView: ViewOptions | undefined
+  readonly #readOnlyView: ViewOptions
+  /** Of several session cookies, the one whose session exists counts, or else one whose id was replaced. */
+  readonly #chooseId = (ids: readonly string[]): string | undefined =>
+    ids.find(id => this.sessions.find(id) !== undefined) ?? ids.find(id => this.access.isFormerId(id))
+  /** The attributes of the `seenCookie`, as text: for plain connections, for TLS. */
+  readonly #seenEnds: [string | undefined, string | undefined] = [undefined, undefined]
+
+  /**
+   * `loader`: who loads the session. A store does it, if only another session library can read the cookie.
+   * `signers`: sign the session cookie in place of the option `secret`.
+   *
+   * @throws {InvalidOptionError} if an option is unknown or has a wrong value
+   */
+  constructor(given: SessionOptions<R>, loader: 'gate' | 'store' = 'gate', signers?: readonly IdSigner[]) {
+    checkSessionOptions(given)
+    const { cluster, routing } = given
+    if (typeof cluster?.sessions?.find !== 'function') throw new InvalidOptionError('cluster', 'a cluster', cluster)
+    if (loader === 'store' || signers !== undefined) refuseTomcat(cluster.sessions, routing)
+    const options = withTomcatCookie(given)
+    const isShared = cluster.sessions.foreignCookie !== undefined
+    const { name = 'tribeline.sid', seenCookie = 'tribeline_seen', saveUninitialized, trustProxy, cookie } = options
+    const secrets = secretsOf(options.secret, cluster.cookieSecrets)
+    this.#options = options
+    this.sessions = cluster.sessions
+    this.access = new SessionAccess(cluster.sessions)
+    this.#loader = loader
+    this.route = new RouteBinding(cluster.name, name, options, isShared)
+    const Cookie = routing === 'tomcat' ? TomcatCookie : SessionCookie
+    this.cookie = new Cookie(name, secrets, cookie, this.route.routing, signers)
+    const { routeOf } = cluster
+    // Without a `seenCookie`, the next member could not wait for the client's last write.
+    const rebalancer = seenCookie === false || isShared ? undefined : cluster.rebalancer
+    this.#betterRoute =
+      routeOf === undefined && rebalancer === undefined
+        ? undefined
+        : new BetterRoute(cluster.name, { routeOf, rebalancer })
+    cluster.serve?.()
+    if (this.route.cookie !== undefined) this.cookie.companion(this.route.cookie, cluster.name, true)
+    this.stats = options.stats ?? new SessionHttpStats()
+    if (seenCookie !== false) this.cookie.companion(seenCookie, 'check', true)
+    this.readYourWrites =
+      seenCookie === false
+        ? undefined
+        : new ReadYourWrites({
+            cluster,
+            cookie: new SeenCookie(seenCookie, secrets, name),
+            catchUpMs: options.catchUpMs,
+            stats: this.stats,
+          })
+    this.users = cluster.users
+    this.signOn = (options.signOn ?? false) === false ? undefined : new SignOnGate(options)
+    checkNames([
+      ['name', name, cookie],
+      ['routeCookie', this.route.cookie, cookie],
+      ...(this.readYourWrites?.cookie.names ?? []).map(one => ['seenCookie', one, cookie] as const),
+      ['signOn.name', this.signOn?.cookie.name, this.signOn?.cookie.options],
+    ])
+    this.trustsProxy = trustProxy === true
+    const { maxLifetime, ...send } = overridesOf(options)
+    checkCopies(send.copies, cluster.sessions.copiesMax)
+    this.send = saveUninitialized === true ? { ...send, storeEmpty: true } : send
+    this.#path = cookie?.path ?? '/'
+    this.#start = {
+      ...(cookie?.maxAge === undefined ? {} : { maxInactiveInterval: lifeSeconds(cookie.maxAge) }),
+      ...(maxLifetime === undefined ? {} : { maxLifetime }),
+      ...(routing === 'tomcat' && { hexId: true }),
+    }
+    const scope = scopeOf(options)
+    this.#usualView = scope === undefined ? undefined : { scope }
+    this.#readOnlyView = { ...this.#usualView, readOnly: true }
+  }
+
+  /**
+   * Decides what happens to a request. Waits until this member is up to date, has the client's last writes, and has loaded the
+   * session. Returns no promise if there is nothing to wait for. Never rejects.
+   */
+  admit(request: GateRequest<R>): Admission | Promise<Admission> {
+    if (!this.#covers(request)) return SKIP
+    const header = request.header('cookie')
+    const away =
+      this.#betterRoute?.redirects === true && isPageRequest(request) ? this.#awayCookies(header, request) : undefined
+    if (away !== undefined) return redirectTo(request.url, away)
+    this.stats.requests++
+    const unseen = this.readYourWrites?.unseen(header)
+    if (unseen === undefined && this.sessions.whenFresh() === undefined) return this.#load(header, PROCEED)
+    return this.#catchUp(header, unseen)
+  }
+
+  async #catchUp(header: string | undefined, { lacking, refused }: Unseen = ALL_SEEN): Promise<Admission> {
+    const { sessions, stats } = this
+    if (this.access.hasLeft) return this.unavailable()
+    const beganMs = steadyMs()
+    if (sessions.whenFresh() !== undefined) stats.waits++
+    const wasFresh = await untilFresh(sessions)
+    const isStale = wasFresh && lacking.length > 0 && (await this.readYourWrites?.catchUp(lacking)) !== true
+    const isFresh = wasFresh && (await untilFresh(sessions))
+    stats.waitMs += Math.max(0, steadyMs() - beganMs)
+    if (!isFresh) return this.unavailable()
+    if (isStale) stats.stale++
+    return await this.#load(header, {
+      kind: 'proceed',
+      unseen: { lacking: isStale ? lacking : ALL_SEEN.lacking, refused },
+      isStale,
+    })
+  }
+
+  #load(header: string | undefined, admitted: Admitted): Admission | Promise<Admission> {
+    if (this.access.hasAllLocally) return admitted
+    if (this.access.hasLeft) return this.unavailable()
+    if (header === undefined) return admitted
+    const tokens = this.readYourWrites?.tokens(header) ?? NONE
+    if (this.#loader === 'store') return { ...admitted, tokens }
+    return this.#loadIds(this.cookie.ids(header, this.route.cookie), tokens, admitted, LOADS_MAX)
+  }
+
+  #loadIds(
+    ids: readonly string[],
+    tokens: readonly string[],
+    admitted: Admitted,
+    loadsLeft: number,
+  ): Admission | Promise<Admission> {
+    const open = (isStale: boolean): Admission | Promise<Admission> => {
+      for (const id of ids) {
+        const loaded = this.sessions.find(id, this.#usualView)
+        if (loaded !== undefined) return { ...admitted, isStale, loaded }
+      }
+      if (!ids.some(id => this.access.isUnknown(id))) return admitted
+      return loadsLeft > 1 ? this.#loadIds(ids, tokens, admitted, loadsLeft - 1) : this.unavailable()
+    }
+    const loads = ids.map(id => this.access.load(id, tokens)).filter(load => load !== undefined)
+    if (loads.length === 0) return open(admitted.isStale)
+    this.stats.waits++
+    const beganMs = steadyMs()
+    return Promise.all(loads.map(load => load.catch(() => 'unavailable'))).then(states => {
+      this.stats.waitMs += Math.max(0, steadyMs() - beganMs)
+      return states.includes('unavailable') ? this.unavailable() : open(admitted.isStale || states.includes('stale'))
+    })
+  }
+
+  /** Counts a request that gets 503 before the application has seen it. */
+  unavailable(): Admission {
+    this.stats.unavailable = (this.stats.unavailable ?? 0) + 1
+    return { kind: 'unavailable', ...UNAVAILABLE }
+  }
+
+  /** Whether a request may have a session. */
+  #covers(request: GateRequest<R>): boolean {
+    const { filter } = this.#options
+    if (filter === undefined && this.#path === '/') return true
+    const path = pathOf(request.url)
+    if (!isWithin(path, this.#path)) return false
+    if (filter === undefined) return true
+    return !(typeof filter === 'function' ? filter(request.request) : matches(filter, path))
+  }
+
+  /** How a request sees its session. Undefined: as usual. `url`: its path, with or without the query. */
+  view(url: string, req: R): ViewOptions | undefined {
+    const { readOnly = false } = this.#options
+    return isNamed(readOnly, url, req) ? this.#readOnlyView : this.#usualView
+  }
+
+  read(header: string | undefined): SentCookies {
+    const sent = this.cookie.read(header, this.route.cookie, this.#chooseId)
+    const { member } = this.route
+    // After the application changed the route cookie's path or domain, browsers send the old one too.
+    const isBound = sent.route === undefined || sent.route === member || this.route.isElsewhere(header)
+    return isBound ? sent : { ...sent, route: member }
+  }
+
+  /** Whether the client's route names another member. Cheap. */
+  isBoundElsewhere(header: string | undefined): boolean {
+    return this.route.isElsewhere(header)
+  }
+
+  /** The client's session. Reports it to `onMoved` if the client comes from another member. */
+  find(sent: SentCookies, req: R, view: ViewOptions | undefined): Session | undefined {
+    const session = sent.id === undefined ? undefined : this.sessions.find(sent.id, view)
+    if (session === undefined) return undefined
+    this.reportMove(sent, req)
+    return session
+  }
+
+  /** Counts a client that comes from another member, and calls `onMoved`. */
+  reportMove(sent: SentCookies, req: R): void {
+    const from = this.route.from(sent)
+    if (from === undefined || sent.id === undefined) return
+    this.stats.moves++
+    try {
+      this.#options.onMoved?.({ id: sent.id, from, to: this.route.member }, req)
+    } catch (error) {
+      this.report(error, req)
+    }
+  }
+
+  /**
+   * The `Set-Cookie` value that names this member, for the session cookies of other libraries. `id`: that of the session, if
+   * only the library can read it.
+   */
+  routeCookies(sent: SentCookies, isSecure: boolean, id: string | undefined = sent.id): readonly string[] {
+    const { cookie } = this.route
+    if (cookie === undefined) return NONE
+    const member = this.memberFor(id, sent)
+    return sent.route === member ? NONE : [this.cookie.companion(cookie, member, isSecure)]
+  }
+
+  /** How the new session of a request begins. */
+  protected startOf(_req: R): CreateSessionOptions {
+    return this.#start
+  }
+
+  /** Starts a session, which is not stored yet. `formerId`: the client's id that it replaces. */
+  create(
+    view: ViewOptions | undefined,
+    req: R,
+    attributes: Iterable<readonly [string, unknown]> = [],
+    formerId?: string,
+  ): Session {
+    const session = this.sessions.create({ ...this.startOf(req), ...view, attributes, deferred: true })
+    if (formerId !== undefined) session.setReserved(FORMER_ID, encodeText(digestOf(formerId)))
+    return session
+  }
+
+  /** The `Set-Cookie` values for the session and the route, if the client does not have them yet. */
+  sessionCookies(session: Session, sent: SentCookies, client: ClientConnection): readonly string[] {
+    const { cookie } = this
+    if (session.isInvalidated) return sent.id === undefined ? NONE : [cookie.clear(client.isSecure)]
+    if (session.key === undefined) return NONE
+    const { cookie: routeCookie } = this.route
+    const member = this.memberFor(session.id, sent)
+    const maxAgeMs = cookieMaxAge(session, cookie.options)
+    // If the cookie has a maximum age, every write of the session starts it anew.
+    const isOwn = maxAgeMs !== null || hasOwnMaxAge(session)
+    const renews = this.#options.rolling === true || (isOwn && session.writtenBytes > 0)
+    const tellsId = renews || session.id !== sent.id || this.route.tellsId(sent, member)
+    const tellsRoute = routeCookie !== undefined && (renews || sent.route !== member)
+    if (!tellsId && !tellsRoute) return NONE
+    // Another request has given the session a new id. Only that request's client may learn it.
+    if (!session.isValid || session.isRenamed) return NONE
+    const { isSecure } = client
+    const cookies: string[] = []
+    // Tomcat finds a session only by its id and route together.
+    const route = this.sessions.foreignCookie?.fullId(session.id)?.slice(session.id.length + 1) ?? member
+    if (tellsId) cookies.push(cookie.issue(session.id, isSecure, route, undefined, maxAgeMs))
+    if (tellsRoute) cookies.push(cookie.companion(routeCookie, member, isSecure, maxAgeMs))
+    return cookies
+  }
+
+  /** The member that the client's route should name. */
+  protected memberFor(id: string | undefined, { id: formerId, route }: SentCookies): string {
+    const { member } = this.route
+    return id === undefined || this.#betterRoute === undefined ? member : this.#betterRoute.of(id, route, formerId)
+  }
+
+  /** If the client should get a page from another member: the `Set-Cookie` values that lead it there. */
+  #awayCookies(header: string | undefined, client: ClientConnection): readonly string[] | undefined {
+    const sent = this.read(header)
+    if (sent.id === undefined || this.#betterRoute?.sendsAway(sent.id, sent.route) !== true) return undefined
+    const session = this.sessions.find(sent.id, this.#readOnlyView)
+    const cookies =
+      session === undefined ? this.routeCookies(sent, client.isSecure) : this.sessionCookies(session, sent, client)
+    return cookies.length === 0 ? undefined : cookies
+  }
+
+  /** The `Set-Cookie` values that name the request's writes; see {@link ReadYourWrites.after}. */
+  seenCookies(unseen: Unseen, written: readonly string[], client: ClientConnection): readonly string[] {
+    const changes = this.readYourWrites?.after(unseen, written)
+    if (changes === undefined || changes.length === 0) return NONE
+    const cookies: string[] = []
+    for (const one of changes) cookies.push(this.seenCookie(one, client))
+    return cookies
+  }
+
+  protected seenCookie({ name, value }: SeenChange, { isSecure }: ClientConnection): string {
+    if (value === '') return setCookie(name, '', isSecure, this.cookie.options, 0)
+    const index = isSecure ? 1 : 0
+    // The value needs no encoding, and the attributes are always the same.
+    this.#seenEnds[index] ??= setCookie(name, '', isSecure, this.cookie.options).slice(name.length + 1)
+    return `${name}=${value}${this.#seenEnds[index]}`
+  }
+
+  /** Whether a trusted proxy says that the client uses TLS. `header`: `X-Forwarded-Proto`. */
+  isForwardedSecure(header: string | string[] | undefined): boolean {
+    if (!this.trustsProxy || header === undefined) return false
+    const first = String(header).split(',', 1)[0] as string
+    return first.trim().toLowerCase() === 'https'
+  }
+
+  /** Passes an error to `onError`, or emits a process warning. */
+  report(error: unknown, req: R): void {
+    const { onError } = this.#options
+    if (onError === undefined) warnNotStored(error)
+    else onError(error, req)
+  }
+}
+
+/** No cookies. */
+export const NONE: readonly string[] = []
+
+type NamedCookie = readonly [option: string, name: string | undefined, attributes: SessionCookieOptions | undefined]
+
+/** Refuses two cookies with one name, and names that browsers refuse together with the cookie's attributes. */
+function checkNames(cookies: readonly NamedCookie[]): void {
+  const known = new Set<string>()
+  for (const [option, name, attributes = {}] of cookies) {
+    if (name === undefined) continue
+    if (known.has(name)) throw new InvalidOptionError(option, 'the name of no other cookie of ours', name)
+    known.add(name)
+    checkPrefix(option, name, attributes)
+  }
+}
+
+/** Whether a browser sends a cookie with this path (RFC 6265, 5.1.4): `/shop` matches `/shop/cart`, not `/shopping`. */
+function isWithin(path: string, cookiePath: string): boolean {
+  if (!path.startsWith(cookiePath)) return false
+  return path.length === cookiePath.length || cookiePath.endsWith('/') || path[cookiePath.length] === '/'
+}

@@ -1,0 +1,29 @@
+import type { SessionManager } from '../../../sessions/session/session-manager.js'
+import type { Users } from '../../../sessions/users/users.js'
+import type { ClientMover } from '../cookies/better-route.js'
+
+/** The part of a cluster that the HTTP layer uses. Pass the result of `createCluster`. */
+export interface SessionHost {
+  /** This member's name, for the route cookie: 1 to 64 letters, digits, `-` or `_`. Keep it over restarts. */
+  readonly name: string
+  /** The other members. Default: all members name their last writes in the same cookie. */
+  readonly members?: readonly { readonly name: string }[]
+  /**
+   * Name of the member to which a session's clients should go, if not every member holds it. Undefined: they can stay at this
+   * one.
+   */
+  routeOf?: ((id: string) => string | undefined) | undefined
+  /** Moves clients from members with too many to those with too few. Undefined: they can stay. */
+  rebalancer?: ClientMover | undefined
+  /** Called by each middleware: this member answers requests of clients. */
+  serve?(): void
+  /** Reads and writes the sessions. */
+  readonly sessions: SessionManager
+  /** Sign the cookies of applications that have no `secret` of their own: the first signs, all are accepted. */
+  readonly cookieSecrets?: readonly string[]
+  /** Knows the logged-in users. `login`, `logout` and the option `signOn` need it. */
+  readonly users?: HostUsers
+}
+
+/** What the HTTP layer needs to know of the users. */
+export type HostUsers = Pick<Users, 'login' | 'logout' | 'signedOn' | 'signOnOf' | 'signOnToken' | 'join' | 'settle'>

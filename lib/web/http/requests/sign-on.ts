@@ -1,0 +1,208 @@
+import { InvalidOptionError } from '../../../base/errors.js'
+import { hidePrincipal, type Session } from '../../../sessions/session/session.js'
+import type { SessionManager } from '../../../sessions/session/session-manager.js'
+import { CATCH_UP_MS } from '../../../sessions/session/write-token.js'
+import { cookieIn, isCookieName } from '../cookies/cookie-header.js'
+import type { SessionCookieOptions } from '../cookies/cookie-options.js'
+import { type ClientConnection, SessionCookie, secretsOf } from '../cookies/session-cookie.js'
+import type { HostUsers } from './session-host.js'
+import type { SessionOptions } from './session-options.js'
+import type { Reauthenticate, SignOnOptions } from './sign-on-options.js'
+
+/** The sign-ons of one application, as its option `signOn` says. Holds everything that is the same for all requests. */
+export class SignOnGate {
+  readonly users: HostUsers
+  readonly sessions: SessionManager
+  readonly cookie: SessionCookie
+  readonly reauthenticate: Reauthenticate | undefined
+  /** Whether `reauthenticate` is called for every request, and not only when a session joins the sign-on. */
+  readonly asksAlways: boolean
+  /** Milliseconds that a request waits for a sign-on that has not arrived yet. */
+  readonly catchUpMs: number
+  readonly #prefix: string
+
+  /** @throws {InvalidOptionError} if the cluster has no `users`, or if an option is unknown or has a wrong value */
+  constructor({ cluster, secret, cookie = {}, signOn, catchUpMs = CATCH_UP_MS }: SessionOptions<never>) {
+    const options: SignOnOptions = typeof signOn === 'object' ? signOn : {}
+    if (cluster.users === undefined) throw new InvalidOptionError('cluster', 'a cluster with users', cluster)
+    const unknown = Object.keys(options).find(name => !NAMES.includes(name))
+    if (unknown !== undefined || (signOn !== true && typeof signOn !== 'object')) {
+      throw new InvalidOptionError('signOn', `true, or an object of ${NAMES.join(', ')}`, unknown ?? signOn)
+    }
+    const { name = 'tribeline.sso', requireReauthentication = false, reauthenticate } = options
+    const asksAlways = requireReauthentication === 'everyRequest'
+    if (typeof requireReauthentication !== 'boolean' && !asksAlways) {
+      const expected = "true, false or 'everyRequest'"
+      throw new InvalidOptionError('signOn.requireReauthentication', expected, requireReauthentication)
+    }
+    const asks = requireReauthentication !== false
+    if (asks !== (typeof reauthenticate === 'function')) {
+      const expected = asks ? 'a function' : 'left out without requireReauthentication'
+      throw new InvalidOptionError('signOn.reauthenticate', expected, reauthenticate)
+    }
+    if (!isCookieName(name)) throw new InvalidOptionError('signOn.name', 'a name that a cookie may have', name)
+    this.users = cluster.users
+    this.sessions = cluster.sessions
+    this.reauthenticate = reauthenticate
+    this.asksAlways = asksAlways
+    this.catchUpMs = catchUpMs
+    const secrets = secretsOf(options.secret ?? secret, cluster.cookieSecrets)
+    this.cookie = new SessionCookie(name, secrets, cookieOptions(options, cookie))
+    this.#prefix = `${name}=`
+  }
+
+  /** The sign-on that the client's cookie names. Undefined if there is none or its signature is wrong. */
+  read(header: string | undefined): SentSignOn | undefined {
+    if (header === undefined || cookieIn(header, this.#prefix) === undefined) return undefined
+    const sent = this.cookie.read(header, undefined, texts => texts.find(text => this.#isLive(text)))
+    const [id, token] = sent.id?.split('~') ?? []
+    return id === undefined || token === undefined ? undefined : { id, token, isCurrent: sent.isCurrent }
+  }
+
+  /** Whether the sign-on exists or may still arrive. */
+  #isLive(text: string): boolean {
+    const [id = '', token = ''] = text.split('~')
+    return this.users.signedOn(id) !== undefined || this.sessions.whereabouts(token) === 'coming'
+  }
+
+  issue(id: string, session: Session, secure: boolean): string {
+    return this.cookie.issue(`${id}~${this.users.signOnToken(session)}`, secure)
+  }
+}
+
+/** A sign-on as the client's cookie names it. */
+interface SentSignOn {
+  /** Secret. */
+  readonly id: string
+  /** Names the write that created the sign-on. It tells a member that lacks the sign-on whether it may still arrive. */
+  readonly token: string
+  /** Whether the cookie is signed with the first secret. */
+  readonly isCurrent: boolean
+}
+
+/** The sign-on of one request's client. */
+export class SignOnVisit {
+  readonly #gate: SignOnGate
+  readonly #header: string | undefined
+  #sent: SentSignOn | undefined
+  #isRead = false
+  /** Whether the client may need another cookie now. */
+  #hasChanged = false
+  /** The principal for which `reauthenticate` returned true. */
+  #approved: string | undefined
+  #isLate = false
+
+  constructor(gate: SignOnGate, header: string | undefined) {
+    this.#gate = gate
+    this.#header = header
+  }
+
+  /** Waits for a sign-on that may still arrive, up to `catchUpMs`. Undefined: nothing to wait for. Never rejects. */
+  whenArrived(): Promise<void> | undefined {
+    const { sessions, catchUpMs } = this.#gate
+    const { sent } = this
+    if (sent === undefined || sessions.whereabouts(sent.token) !== 'coming') return undefined
+    this.#isLate = true
+    const wait = catchUpMs === 0 ? undefined : sessions.whenCaughtUp(sent.token, catchUpMs)
+    return Promise.resolve(wait).then(isHere => {
+      this.#isLate = isHere !== true
+    })
+  }
+
+  /** Whether the sign-on has still not arrived. It may exist all the same. */
+  get isLate(): boolean {
+    return this.#isLate
+  }
+
+  /** Whether {@link approve} may call the application. */
+  get mayAsk(): boolean {
+    const { reauthenticate, asksAlways } = this.#gate
+    return reauthenticate !== undefined && (this.sent !== undefined || (asksAlways && this.#header !== undefined))
+  }
+
+  /** Whether it may do so also for a session that joins no sign-on. */
+  get asksAlways(): boolean {
+    return this.#gate.asksAlways
+  }
+
+  /**
+   * Asks the application whether the principal may go on: that of the session, or of the sign-on that it will join.
+   * Call it before {@link join}. Rejects with the application's error.
+   */
+  async approve(find: () => Session | undefined): Promise<void> {
+    const { reauthenticate, asksAlways } = this.#gate
+    const own = find()?.principal
+    if (reauthenticate === undefined || (own !== undefined && !asksAlways)) return
+    const principal = own ?? this.#signedOn()
+    if (principal !== undefined && (await reauthenticate(principal)) === true) this.#approved = principal
+  }
+
+  /** Logs a session in as the principal of the client's sign-on, if it has no principal yet. */
+  join(session: Session): void {
+    if (session.principal !== undefined || session.isReadOnly || this.sent === undefined) return
+    const { reauthenticate, users } = this.#gate
+    if (reauthenticate !== undefined && (this.#approved === undefined || this.#signedOn() !== this.#approved)) return
+    if (users.join(session, this.sent.id) === undefined) this.#hasChanged = true
+  }
+
+  /** If the request needs approval and did not get it, it sees the session without its principal. */
+  hideUnapproved(session: Session): void {
+    const { principal } = session
+    if (this.#gate.asksAlways && principal !== undefined && principal !== this.#approved) hidePrincipal(session)
+  }
+
+  /** Call it when the request has logged its session in. */
+  loggedIn(principal: string): void {
+    this.#hasChanged = true
+    this.#approved = principal
+  }
+
+  #signedOn(): string | undefined {
+    return this.sent === undefined ? undefined : this.#gate.users.signedOn(this.sent.id)
+  }
+
+  cookies(session: Session, client: ClientConnection): readonly string[] {
+    const isCurrent = this.sent?.isCurrent !== false
+    if (!this.#hasChanged && !session.isInvalidated && isCurrent) return []
+    const { users, cookie } = this.#gate
+    users.settle()
+    const id = session.isValid ? users.signOnOf(session) : undefined
+    if (id !== undefined)
+      return id === this.sent?.id && isCurrent ? [] : [this.#gate.issue(id, session, client.isSecure)]
+    return this.sent === undefined || !this.#isOver(this.sent) ? [] : [cookie.clear(client.isSecure)]
+  }
+
+  /** Whether the sign-on has ended. If it is only unknown here, it may still exist at another member. */
+  #isOver({ id, token }: SentSignOn): boolean {
+    const { users, sessions } = this.#gate
+    return users.signedOn(id) === undefined && sessions.whereabouts(token) === 'here'
+  }
+
+  get sent(): SentSignOn | undefined {
+    if (!this.#isRead) this.#sent = this.#gate.read(this.#header)
+    this.#isRead = true
+    return this.#sent
+  }
+}
+
+const NAMES: readonly string[] = [
+  'name',
+  'secret',
+  'domain',
+  'sameSite',
+  'secure',
+  'partitioned',
+  'requireReauthentication',
+  'reauthenticate',
+] satisfies (keyof SignOnOptions)[]
+
+function cookieOptions(options: SignOnOptions, application: SessionCookieOptions): SessionCookieOptions {
+  const {
+    domain,
+    sameSite = application.sameSite,
+    secure = application.secure,
+    partitioned = application.partitioned,
+  } = options
+  const given = Object.entries({ domain, sameSite, secure, partitioned }).filter(([, value]) => value !== undefined)
+  return { path: '/', ...(Object.fromEntries(given) as SessionCookieOptions) }
+}

@@ -1,0 +1,84 @@
+import { Buffer } from 'node:buffer'
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Lazy } from '../../../base/collections/lazy.js'
+import { InvalidOptionError } from '../../../base/errors.js'
+import { Http2Connections } from './http2-connections.js'
+
+/**
+ * The state of a member:
+ *
+ * - `joining`: it does not have all sessions yet.
+ * - `ready`: it serves.
+ * - `draining`: it still serves, but will leave soon.
+ * - `left`: it is not a member any more.
+ */
+export type ClusterState = 'joining' | 'ready' | 'draining' | 'left'
+
+/** The part of a cluster that the readiness check reads. Pass the result of `createCluster`. */
+export interface ReadinessHost {
+  readonly state: ClusterState
+  /** `fresh` is false after a pause of the process, until the member has caught up with the others. */
+  readonly sessions: { readonly fresh: boolean }
+}
+
+/** The response to a readiness check. */
+export interface ReadyAnswer {
+  /** 200: the load balancer should send requests to this member. 503: it should not. */
+  readonly status: 200 | 503
+  /** `Content-Type`, and `Cache-Control: no-store`. */
+  readonly headers: Readonly<Record<string, string>>
+  /** JSON: `{"ready":true}`, or for example `{"ready":false,"reason":"draining"}`. */
+  readonly body: string
+}
+
+const HEADERS: ReadyAnswer['headers'] = Object.freeze({
+  'content-type': 'application/json',
+  'cache-control': 'no-store',
+})
+
+/**
+ * Tells a load balancer whether this member wants requests now. If not, the reason is `joining`, `draining`, `left`, or
+ * `stalled` (the process was paused and is catching up). For `node:http`, Connect and Express there is {@link
+ * readyHandler}.
+ *
+ * ```ts
+ * app.get('/ready', c => {
+ *   const { status, headers, body } = readyAnswer(cluster)
+ *   return c.body(body, status, headers) // Hono; in Fastify: reply.code(status).headers(headers).send(body)
+ * })
+ * ```
+ */
+export function readyAnswer({ state, sessions }: ReadinessHost): ReadyAnswer {
+  const reason = state !== 'ready' ? state : sessions.fresh ? undefined : 'stalled'
+  const status = reason === undefined ? 200 : 503
+  return { status, headers: HEADERS, body: JSON.stringify({ ready: reason === undefined, reason }) }
+}
+
+/**
+ * Responds with {@link readyAnswer}, for `node:http`, Connect and Express. Mount it before sessions and logins:
+ * `app.use('/ready', readyHandler(cluster))`. Do not use it as a liveness check: a member that drains or catches up
+ * must not be restarted.
+ *
+ * @throws {InvalidOptionError} if `cluster` is not a cluster
+ */
+export function readyHandler(cluster: ReadinessHost): (req: IncomingMessage, res: ServerResponse) => void {
+  if (typeof cluster?.state !== 'string') throw new InvalidOptionError('cluster', 'a cluster', cluster)
+  return function handleReady(req, res) {
+    Http2Connections.note(req)
+    if (req.method !== 'GET' && req.method !== 'HEAD') {
+      res.writeHead(405, { allow: 'GET, HEAD' }).end()
+      return
+    }
+    const { status, headers, body } = readyAnswer(cluster)
+    res.writeHead(status, { ...headers, 'content-length': Buffer.byteLength(body) })
+    res.end(req.method === 'HEAD' ? undefined : body)
+  }
+}
+
+/** {@link readyAnswer} as a `Response`. With the result of `sharedCluster`, the first check joins the group. */
+export async function readyResponse(cluster: Lazy<ReadinessHost>): Promise<Response> {
+  const host = typeof cluster === 'function' ? await cluster() : cluster
+  if (typeof host?.state !== 'string') throw new InvalidOptionError('cluster', 'a cluster', host)
+  const { body, status, headers } = readyAnswer(host)
+  return new Response(body, { status, headers: { ...headers } })
+}

@@ -1,0 +1,59 @@
+import { isAtOnce } from '../../../sessions/session/receipts.js'
+import { callWhenFresh } from '../requests/after-wait.js'
+import type { Needed, StoredSessions } from './stored-sessions.js'
+
+/** A callback of a store's method. Optional. */
+export type Callback<T extends unknown[]> = (error?: unknown, ...values: T) => void
+
+/** Runs `work` when the session is here and up to date, and calls back with its result or its error. */
+export function answer<T>(
+  stored: StoredSessions<never>,
+  needed: Needed | undefined,
+  callback: Callback<[T?]> | undefined,
+  work: () => T | Promise<T>,
+): void {
+  callWhenHere(stored, needed, callback, () => {
+    let result: T | Promise<T>
+    try {
+      result = work()
+    } catch (error) {
+      if (callback === undefined) throw error
+      return callback(error)
+    }
+    if (result instanceof Promise) {
+      // Call back outside the promise, so that an error of the callback is not an unhandled rejection.
+      result.then(
+        value => process.nextTick(() => succeed(callback, value)),
+        error => process.nextTick(() => callback?.(error)),
+      )
+    } else succeed(callback, result)
+  })
+}
+
+function succeed<T>(callback: Callback<[T?]> | undefined, result: T): void {
+  if (result === undefined) callback?.(null)
+  else callback?.(null, result)
+}
+
+/** Runs `work` when the session is here and up to date, and calls back when its write is acknowledged, or with an error. */
+export function settle(
+  stored: StoredSessions<never>,
+  needed: Needed | undefined,
+  callback: Callback<[]> | undefined,
+  work: () => Promise<unknown> | undefined,
+): void {
+  answer(stored, needed && { ...needed, isWrite: true }, callback && (error => callback(error)), () => {
+    const receipt = work()
+    return receipt === undefined || isAtOnce(receipt) ? undefined : receipt
+  })
+}
+
+function callWhenHere(
+  stored: StoredSessions<never>,
+  needed: Needed | undefined,
+  callback: ((error: unknown) => void) | undefined,
+  run: () => void,
+): void {
+  const fail = (error: unknown): void => callback?.(error)
+  callWhenFresh(stored.sessions, needed === undefined ? run : () => stored.whenLoaded(needed, run, fail), fail)
+}

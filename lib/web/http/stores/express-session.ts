@@ -1,0 +1,211 @@
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Request } from 'express'
+import type { Session as ExpressSession, SessionData } from 'express-session'
+// A static import, which every bundler and test runner understands. If the package is not installed, Node says so.
+import session from 'express-session'
+import { SendError, SessionReadOnlyError } from '../../../base/errors.js'
+import { nextTurn } from '../../../base/runtime/node-turn.js'
+import type { Session } from '../../../sessions/session/session.js'
+import { urlOf } from '../requests/node-request.js'
+import { keepAliveDuring } from '../requests/running-uses.js'
+import { answer, type Callback, settle } from './callbacks.js'
+import { saveEarly } from './early-save.js'
+import { guarded, guardResponse, responseOf } from './response-guard.js'
+import { type StoredData, StoredSessions, type StoreOptions } from './stored-sessions.js'
+import { remember, viewOf } from './stored-view.js'
+
+const Store: typeof session.Store = session.Store
+
+/** Options of {@link TribelineStore}. Pass `cluster`, or only its session manager as `sessions`. */
+export interface TribelineStoreOptions extends StoreOptions<IncomingMessage> {}
+
+/**
+ * A store for express-session that keeps the sessions in the cluster.
+ *
+ * ```ts
+ * app.use(session({ secret, store: new TribelineStore({ cluster }), resave: false, saveUninitialized: false }))
+ * ```
+ *
+ * Use one store object for each `session()` call. Any number of stores may share a cluster.
+ *
+ * - Parallel requests are merged by attribute: each writes only what it changed since it loaded the session.
+ * - A session that was destroyed stays destroyed. If a running request saves it, nothing is written.
+ * - The callbacks of `set` and `destroy` wait until other members have acknowledged the write. Every callback is
+ *   optional.
+ * - If a change is not stored, the response gets an error status, or breaks if express-session has already made its headers.
+ * - `all`, `length`, `ids` and `clear` reach the sessions of the whole cluster, or fail with a {@link SessionUnavailableError}.
+ * - After a pause of the process (see {@link SessionManager.whenFresh}) every method waits until this member has caught
+ *   up. If another member has changed the same attributes meanwhile, the `set` of a running request fails with a {@link
+ *   SessionOvertakenError} and writes nothing.
+ * - With `readOnly`, `destroy` is still allowed, because express-session does not tell the store which request calls
+ *   it.
+ *
+ * express-session compares JSON to find changes, so it misses those inside a Map or Set. It never answers a request
+ * whose session has a BigInt or a circular reference.
+ */
+export class TribelineStore extends Store {
+  readonly #stored: StoredSessions<IncomingMessage>
+  /** Requests that have ended a stored session in order to begin a new one. */
+  readonly #regenerated = new WeakSet<IncomingMessage>()
+  #generate: ((req: Request) => void) | undefined
+
+  /** @throws {InvalidOptionError} without a cluster, or when an option is out of range. */
+  constructor(options: TribelineStoreOptions) {
+    super()
+    this.#stored = new StoredSessions(options)
+    // express-session assigns this method. It is the only call by which a store learns of a request without a session.
+    Object.defineProperty(this, 'generate', {
+      configurable: true,
+      get: () => this.#generate,
+      set: (generate: (req: Request) => void) => {
+        this.#generate = req => {
+          generate.call(this, req)
+          guard(req)
+        }
+      },
+    })
+  }
+
+  override get(sid: string, callback?: Callback<[data?: SessionData | null]>): void {
+    const find = (): SessionData | null => {
+      const view = this.#stored.findLoaded(sid)
+      return view === undefined ? null : this.#load(view)
+    }
+    // MemoryStore also waits for the next turn. Answering requests together costs a tenth less CPU for each.
+    nextTurn(() => answer(this.#stored, { sid }, callback, find))
+  }
+
+  override set(sid: string, data: SessionData, callback?: Callback<[]>): void {
+    const base = this.#viewOf(data, sid)
+    const req = requestOf(data)
+    // A session object without a view is new, so no other member can have it.
+    const needed = base === undefined && req !== undefined ? undefined : { sid, view: base }
+    settle(this.#stored, needed, guarded([responseOf(req)], callback), () => {
+      const cookie = this.#stored.cookieFrom(data?.cookie, true)
+      const { view, receipt } = this.#stored.save(sid, data as never as StoredData, cookie, {
+        base,
+        isReadOnly: this.#isReadOnly(data),
+        isSuccessor: base === undefined && req !== undefined && this.#regenerated.has(req),
+      })
+      if (view !== undefined) remember(data, view)
+      return receipt
+    })
+  }
+
+  override destroy(sid: string, callback?: Callback<[]>): void {
+    // express-session does not say which request calls. But it has taken the session from that request.
+    const responses = this.#stored.responsesOf(sid).filter(({ req }) => !(req as { session?: object }).session)
+    settle(this.#stored, { sid }, guarded(responses, callback), () => this.#stored.end(sid))
+  }
+
+  /** Names the write that ended a session, for `SessionManager.whenCaughtUp`. The last 1,000 are remembered. */
+  endOf(sid: string): string | undefined {
+    return this.#stored.endOf(sid)
+  }
+
+  /** Keeps the session alive. Writes no data, and does not bring back a session that has ended. */
+  override touch(sid: string, data: SessionData, callback?: Callback<[]>): void {
+    const base = this.#viewOf(data, sid)
+    answer(this.#stored, { sid, view: base }, callback, () => {
+      const view = base?.isValid === true && !base.isRenamed ? base : this.#stored.find(sid)
+      if (view === undefined || (base !== undefined && base.key !== view.key)) return
+      this.#stored.touch(view, this.#stored.cookieFrom(data?.cookie, true), this.#isReadOnly(data))
+    })
+  }
+
+  /** All sessions by id. Slow: it loads and decodes every session. */
+  override all(callback?: Callback<[sessions?: { [sid: string]: SessionData } | null]>): void {
+    answer(this.#stored, undefined, callback, () => {
+      const all: { [sid: string]: SessionData } = Object.create(null)
+      return this.#stored.visitAll((sid, view) => void (all[sid] = this.#load(view))).then(() => all)
+    })
+  }
+
+  /** The number of sessions that have not expired. It looks at every session. */
+  override length(callback?: Callback<[length?: number]>): void {
+    this.ids((error, ids) => callback?.(error, ids?.length))
+  }
+
+  /** The ids of all sessions that have not expired. */
+  ids(callback?: Callback<[ids?: string[]]>): void {
+    answer(this.#stored, undefined, callback, () => this.#stored.ids())
+  }
+
+  /** Ends every session of this store (those with its `prefix`) on every member. */
+  override clear(callback?: Callback<[]>): void {
+    settle(this.#stored, undefined, callback, () => this.#stored.clear())
+  }
+
+  /** As in express-session. The new object also remembers the state that its changes are compared with. */
+  override createSession(req: Request, data: SessionData): ExpressSession & SessionData {
+    const view = viewOf(data)
+    const created = super.createSession(req, data)
+    if (view === undefined) return created
+    remember(created, view)
+    const res = guard(req)
+    if (res !== undefined) keepAliveDuring(view, res)
+    return created
+  }
+
+  /** As in express-session, but the request keeps its session if that cannot be ended, or `readOnly` selects the request. */
+  override regenerate(req: Request, callback: (error?: unknown) => unknown): void {
+    if (this.#stored.isReadOnly(urlOf(req), req)) return void callback(new SessionReadOnlyError(req.sessionID))
+    const generate = (error: unknown): void => {
+      if (!error || error instanceof SendError) this.#generate?.(req)
+      callback(error)
+    }
+    // The session of a new visitor is stored nowhere. To ask for it would fail while one of its owners hangs.
+    if (req.session && viewOf(req.session) === undefined) return generate(null)
+    this.#regenerated.add(req)
+    this.destroy(req.sessionID, guarded([responseOf(req)], generate))
+  }
+
+  #load(view: Session): SessionData {
+    const data = this.#stored.dataOf(view)
+    remember(data, view)
+    return data as unknown as SessionData
+  }
+
+  /** Whether `readOnly` selects the request of this session object. */
+  #isReadOnly(data: SessionData): boolean {
+    const req = requestOf(data)
+    return req !== undefined && this.#stored.isReadOnly(urlOf(req), req)
+  }
+
+  /** The view from which `data` was loaded, if it belongs to the session with this id. */
+  #viewOf(data: object, sid: string): Session | undefined {
+    const view = viewOf(data)
+    return view !== undefined && this.#stored.isOf(view, sid) ? view : undefined
+  }
+}
+
+/** Keeps the response of a request from reporting a change that is not stored. Returns it. */
+function guard(req: IncomingMessage): ServerResponse | undefined {
+  const res = responseOf(req)
+  if (res !== undefined) guardResponse(res, () => saveEarly(req))
+  return res
+}
+
+/** The request of a session object, which express-session puts on it as `req`. */
+function requestOf(data: SessionData): IncomingMessage | undefined {
+  const { req } = (data ?? {}) as { req?: IncomingMessage }
+  return req?.headers === undefined ? undefined : req
+}
+
+/**
+ * The cluster's session behind express-session's `req.session`, for `cluster.users.login`, {@link Session.signal} and
+ * {@link Session.principal}. Undefined until the session has been stored. Change attributes only on `req.session`: its
+ * next save overwrites attributes that you set here.
+ *
+ * ```ts
+ * app.post('/login', async (req, res) => {
+ *   await promisify(done => req.session.regenerate(done))()
+ *   await promisify(done => req.session.save(done))()
+ *   await cluster.users.login(sessionOf(req)!, 'ann', { keepId: true }) // express-session chose the new id
+ *   res.redirect('/')
+ * })
+ * ```
+ */
+export function sessionOf(req: { readonly session?: object | null }): Session | undefined {
+  return viewOf(req.session ?? undefined)
+}

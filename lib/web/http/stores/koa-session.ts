@@ -1,0 +1,166 @@
+import type { Context } from 'koa'
+import { processWide } from '../../../base/library-copies.js'
+import type { Session } from '../../../sessions/session/session.js'
+import { pausedTooOften, untilFresh } from '../requests/after-wait.js'
+import { keepAliveDuring } from '../requests/running-uses.js'
+import { settle } from './callbacks.js'
+import { guarded } from './response-guard.js'
+import { type StoredCookie, storedCookieOf } from './stored-cookie.js'
+import type { Needed } from './stored-sessions.js'
+import { type StoredData, StoredSessions, type StoreOptions } from './stored-sessions.js'
+
+/** What our stores have done for one request, for `routeCookie`. */
+export interface KoaVisit {
+  /** The key of the session that was found. */
+  foundKey?: string
+  /** A token that names the last write, for each session key. */
+  readonly written: Map<string, string>
+}
+
+const visits = processWide('koa-session.visits', () => new WeakMap<object, KoaVisit>())
+
+/** `ctx`: the context of the request. */
+export function visitOf(ctx: object): KoaVisit {
+  let visit = visits.get(ctx)
+  if (visit === undefined) {
+    visit = { written: new Map() }
+    visits.set(ctx, visit)
+  }
+  return visit
+}
+
+/** The last argument that koa-session passes to every method of a store. */
+export interface KoaStoreContext {
+  /** The request's context. */
+  readonly ctx?: object
+}
+
+/** Names that koa-session uses on its session objects, besides names that begin with `_`. */
+const OWN_NAMES = new Set(['isNew', 'length', 'populated', 'maxAge', 'externalKey', 'toJSON'])
+
+function isOwnName(name: string): boolean {
+  return name.startsWith('_') || OWN_NAMES.has(name)
+}
+
+/**
+ * An external store for koa-session that keeps the sessions in the cluster.
+ *
+ * ```ts
+ * app.use(session({ store: new KoaSessionStore({ cluster }) }, app))
+ * ```
+ *
+ * Parallel requests, destroyed sessions and pauses of the process are handled as by `TribelineStore`. A forced or
+ * rolling save of an unchanged session writes nothing, except a new expiry that has moved by 5 % of the lifetime
+ * (`touchAfterMs`). Attributes of other applications whose names begin with `_`, which koa-session uses itself, are
+ * kept.
+ */
+export class KoaSessionStore {
+  readonly #stored: StoredSessions<Context>
+  readonly #loaded = new WeakMap<object, Map<string, Session>>()
+
+  /** @throws {InvalidOptionError} without a cluster, or when an option is out of range. */
+  constructor(options: StoreOptions<Context>) {
+    this.#stored = new StoredSessions(options, isOwnName)
+  }
+
+  /** The session's data, or undefined. */
+  async get(key: string, _maxAge?: unknown, { ctx }: KoaStoreContext = {}): Promise<StoredData | undefined> {
+    if (!(await untilFresh(this.#stored.sessions))) throw pausedTooOften()
+    await this.#stored.load(key)
+    const view = this.#stored.findLoaded(key)
+    if (view === undefined) return undefined
+    this.#remember(ctx, key, view)
+    const { res } = (ctx ?? {}) as Partial<Context>
+    if (res !== undefined) keepAliveDuring(view, res)
+    if (ctx !== undefined) visitOf(ctx).foundKey = key
+    const { expires, originalMaxAge } = this.#stored.cookieOf(view) ?? {}
+    const data = this.#stored.attributesOf(view)
+    view.touch()
+    if (typeof originalMaxAge !== 'number') return Object.assign(data, { _session: true })
+    // A session that never expires has a maximum age (Infinity), but no date.
+    if (expires instanceof Date) data._expire = expires.getTime()
+    return Object.assign(data, { _maxAge: originalMaxAge })
+  }
+
+  /** Resolves when other members have acknowledged the write as `sessions.ack` of the cluster asks. */
+  async set(key: string, session: object, maxAge?: unknown, { ctx }: KoaStoreContext = {}): Promise<void> {
+    const base = ctx === undefined ? undefined : this.#loaded.get(ctx)?.get(key)
+    // A session that this request did not load is new, so no other member can have it.
+    const needed = base !== undefined || ctx === undefined ? { sid: key, view: base } : undefined
+    await this.#write(ctx, needed, () => {
+      const data = Object.fromEntries(Object.entries(session).filter(([name]) => !name.startsWith('_')))
+      const cookie = cookieOf(session, maxAge, base ?? this.#stored.find(key))
+      const saving = {
+        base,
+        isReadOnly: this.#isReadOnly(ctx),
+        isSuccessor: ctx !== undefined && this.#loaded.has(ctx),
+      }
+      const { view, receipt } = this.#stored.save(key, data, cookie, saving)
+      if (view !== undefined) this.#remember(ctx, key, view)
+      this.#tell(ctx, key, view?.writeToken)
+      return receipt
+    })
+  }
+
+  /** Resolves when other members have acknowledged the end of the session. */
+  async destroy(key: string, { ctx }: KoaStoreContext = {}): Promise<void> {
+    const isReadOnly = this.#isReadOnly(ctx)
+    // The session of a new visitor is stored nowhere. To ask for it would fail while one of its owners hangs.
+    const isNew =
+      ctx !== undefined &&
+      !this.#loaded.has(ctx) &&
+      (ctx as { session?: { externalKey?: string } }).session?.externalKey === key
+    if (isNew && !isReadOnly) return
+    await this.#write(ctx, { sid: key }, () => {
+      const receipt = this.#stored.end(key, isReadOnly)
+      this.#tell(ctx, key, this.#stored.endOf(key))
+      return receipt
+    })
+  }
+
+  #write(
+    ctx: Partial<Context> | undefined,
+    needed: Needed | undefined,
+    work: () => Promise<unknown> | undefined,
+  ): Promise<void> {
+    return new Promise((resolve, reject) => {
+      settle(
+        this.#stored,
+        needed,
+        guarded([ctx?.res], error => (error ? reject(error) : resolve())),
+        work,
+      )
+    })
+  }
+
+  /** Remembers the write for `routeCookie`, which names it in the response. */
+  #tell(ctx: object | undefined, key: string, token: string | undefined): void {
+    if (ctx !== undefined && token !== undefined) visitOf(ctx).written.set(key, token)
+  }
+
+  #isReadOnly(ctx: object | undefined): boolean {
+    return ctx !== undefined && this.#stored.isReadOnly((ctx as Context).originalUrl, ctx as Context)
+  }
+
+  #remember(ctx: object | undefined, key: string, view: Session): void {
+    if (ctx === undefined) return
+    const views = this.#loaded.get(ctx) ?? new Map<string, Session>()
+    this.#loaded.set(ctx, views.set(key, view))
+  }
+}
+
+/** Koa-session's lifetime as all our stores keep it. Keeps what another library stored in the cookie. */
+function cookieOf(session: object, maxAge: unknown, view: Session | undefined): StoredCookie {
+  const { _expire, _maxAge } = session as { _expire?: unknown; _maxAge?: unknown }
+  const known = view === undefined ? undefined : storedCookieOf(view)?.data
+  const expires = isDateable(_expire) ? new Date(_expire) : null
+  return {
+    data: { httpOnly: true, path: '/', ...known, originalMaxAge: _maxAge ?? null, expires },
+    lifetimeMs: typeof maxAge === 'number' ? maxAge : null,
+  }
+}
+
+/** Whether a Date can represent this moment. For an infinite age it cannot. */
+function isDateable(ms: unknown): ms is number {
+  return typeof ms === 'number' && !Number.isNaN(new Date(ms).getTime())
+}

@@ -1,0 +1,74 @@
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { processWide } from '../../../base/library-copies.js'
+import type { Admitted } from '../requests/admission.js'
+import { addCookies } from '../requests/node-exchange.js'
+import type { NodeRequest } from '../requests/node-request.js'
+import type { SessionGate } from '../requests/session-gate.js'
+import type { ClusterSessionOptions } from '../requests/session-options.js'
+import { foundStale } from './client-writes.js'
+
+/** Options of `routeCookie`. They mean the same as those of `clusterSession`. */
+export interface RouteCookieOptions
+  extends Pick<
+    ClusterSessionOptions,
+    | 'cluster'
+    | 'secret'
+    | 'cookie'
+    | 'routeCookie'
+    | 'seenCookie'
+    | 'catchUpMs'
+    | 'trustProxy'
+    | 'filter'
+    | 'stats'
+    | 'onMoved'
+    | 'onError'
+  > {
+  /** Name of the session library's cookie. Default: `connect.sid`, `sessionId` or `koa.sess`, as in the library. */
+  readonly name?: string
+}
+
+/** What a session library did for one request. Asked when the headers of the response go out. */
+export interface LibraryVisit {
+  /** The id under which the library found the client's session, if `onMoved` is still to be called for it. */
+  readonly foundId?: string | undefined
+  /** Tokens that name the writes of the library's store for this request. */
+  readonly written: readonly string[]
+}
+
+const staleRequests = processWide('routed-request.staleRequests', () => new WeakSet<IncomingMessage>())
+
+/** True if this member still lacks a write that the client made at another one; see `routeCookie`. */
+export function isStale(req: IncomingMessage): boolean {
+  return staleRequests.has(req) || foundStale(req)
+}
+
+/** Adds our cookies when the headers go out. */
+export function route(
+  gate: SessionGate<IncomingMessage>,
+  client: NodeRequest,
+  res: ServerResponse,
+  { unseen, isStale }: Admitted,
+  look: () => LibraryVisit,
+): void {
+  const { request: req } = client
+  if (isStale) staleRequests.add(req)
+  beforeHeaders(res, () => {
+    const sent = gate.read(req.headers.cookie)
+    const { foundId, written } = look()
+    if (foundId !== undefined) gate.reportMove({ ...sent, id: foundId }, req)
+    return [
+      ...gate.routeCookies(sent, client.isSecure, sent.id ?? foundId),
+      ...gate.seenCookies(unseen, written, client),
+    ]
+  })
+}
+
+function beforeHeaders(res: ServerResponse, cookies: () => readonly string[]): void {
+  const { writeHead } = res
+  let isDone = false
+  res.writeHead = function writeHeadWithRoute(this: ServerResponse, ...args: unknown[]): ServerResponse {
+    if (!isDone) addCookies(this, args, cookies())
+    isDone = true
+    return Reflect.apply(writeHead, this, args) as ServerResponse
+  } as ServerResponse['writeHead']
+}

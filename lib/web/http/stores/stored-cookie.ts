@@ -1,0 +1,144 @@
+import { InvalidOptionError } from '../../../base/errors.js'
+import { decodeValue } from '../../../channel/wire/value-codec.js'
+import type { Session } from '../../../sessions/session/session.js'
+import { sameBytes } from '../../../sessions/session/session-delta.js'
+
+/** Reserved attribute: the cookie of another session library. It changes with every request. */
+export const COOKIE = '\u0000cookie'
+/** Two values of `originalMaxAge` that differ by less are the same. */
+const DRIFT_MAX_MS = 10
+/** Two clocks that differ by less are treated as the same: members know their shared time only this exactly. */
+const CLOCKS_APART_MS = 1_000
+/** The latest time that a Date can represent. */
+const DATE_MAX_MS = 8.64e15
+
+/** A cookie as a session library keeps it. */
+export type CookieData = Readonly<Record<string, unknown>>
+
+/** A cookie as our stores keep it. */
+export interface StoredCookie {
+  readonly data: CookieData
+  /** How long the session lives after its last use. Null: as long as the manager says. */
+  readonly lifetimeMs: number | null
+  /** When the cookie expires, by the clock that all members share. Only if a use of the session moves the expiry. */
+  readonly endsAtMs?: number
+}
+
+/** The cookie that was decoded last. If cookies have no expiry, all sessions of an application have the same bytes. */
+let lastCookie: { readonly bytes: Uint8Array; readonly cookie: StoredCookie } | undefined
+
+/** The stored cookie of a session. */
+export function storedCookieOf(view: Session): StoredCookie | undefined {
+  const bytes = view.reserved(COOKIE)
+  if (bytes === undefined) return undefined
+  if (lastCookie !== undefined && sameBytes(lastCookie.bytes, bytes)) return lastCookie.cookie
+  try {
+    const { data, lifetimeMs, endsAtMs } = decodeValue(bytes) as StoredCookie
+    const cookie = {
+      data: { ...data },
+      lifetimeMs: typeof lifetimeMs === 'number' ? lifetimeMs : null,
+      ...(typeof endsAtMs === 'number' ? { endsAtMs } : {}),
+    }
+    lastCookie = { bytes: bytes.slice(), cookie }
+    return cookie
+  } catch {
+    // Another release's cookie: the session is still good, and the next save writes ours.
+    return undefined
+  }
+}
+
+/** Adds the expiry by the clock that all members share. `aheadMs`: how much this host's clock is ahead of it. */
+export function onSharedClock(cookie: StoredCookie, aheadMs: number): StoredCookie {
+  const { expires, originalMaxAge } = cookie.data
+  // An expiry without an age was set by the application as a date, which every host compares with its own clock.
+  if (!(expires instanceof Date) || typeof originalMaxAge !== 'number') return cookie
+  return { ...cookie, endsAtMs: expires.getTime() - aheadMs }
+}
+
+/** Changes the expiry to this host's clock, whichever host wrote the cookie. */
+export function onOwnClock(cookie: StoredCookie, aheadMs: number): StoredCookie {
+  const { data, endsAtMs } = cookie
+  if (endsAtMs === undefined || Math.abs(endsAtMs + aheadMs - expiryOf(data)) <= CLOCKS_APART_MS) return cookie
+  return { ...cookie, data: { ...data, expires: new Date(endsAtMs + aheadMs) } }
+}
+
+/** When a cookie expires. 0: never. NaN without a cookie, because it is not close to any other value. */
+export function expiryOf(cookie: CookieData | undefined): number {
+  if (cookie === undefined) return Number.NaN
+  return cookie.expires instanceof Date ? cookie.expires.getTime() : 0
+}
+
+/** Whether two cookies are equal apart from their expiry. */
+export function sameButExpiry(a: CookieData, b: CookieData): boolean {
+  // express-session computes the age from the expiry at every touch, and may lose a millisecond.
+  const [ageA, ageB] = [Number(a.originalMaxAge ?? 0), Number(b.originalMaxAge ?? 0)]
+  return (ageA === ageB || Math.abs(ageA - ageB) <= DRIFT_MAX_MS) && hasAll(a, b) && hasAll(b, a)
+}
+
+/** Whether `b` has all properties of `a`. In a cookie that was loaded, properties that were never set are undefined. */
+function hasAll(a: CookieData, b: CookieData): boolean {
+  for (const name of Object.keys(a)) {
+    if (name !== 'expires' && name !== 'originalMaxAge' && (a[name] ?? null) !== (b[name] ?? null)) return false
+  }
+  return true
+}
+
+/**
+ * The cookie to store, made from that of a session library. One with an infinite `maxAge` has no date. `isChecked`: the
+ * library itself reports an invalid date; the session is then stored without an expiry.
+ *
+ * @throws {InvalidOptionError} if the expiry is an invalid date, unless `isChecked`
+ */
+export function cookieFrom(cookie: unknown, wallMs: number, isChecked = false): StoredCookie {
+  const given = cookie as { toJSON?: () => unknown } | undefined
+  const data = { ...((typeof given?.toJSON === 'function' ? given.toJSON() : given) as Record<string, unknown>) }
+  const maxAge = data.originalMaxAge ?? data.maxAge
+  const isWritten = typeof data.expires === 'string' || typeof data.expires === 'number'
+  const expires = isWritten ? new Date(data.expires as string | number) : data.expires
+  if (!(expires instanceof Date)) return { data, lifetimeMs: typeof maxAge === 'number' ? maxAge : null }
+  if (!Number.isNaN(expires.getTime())) {
+    return { data: { ...data, expires }, lifetimeMs: expires.getTime() - wallMs }
+  }
+  if (maxAge === Infinity) return { data: { ...data, expires: null }, lifetimeMs: Infinity }
+  if (!isChecked) throw new InvalidOptionError('cookie.expires', 'a valid date', data.expires)
+  return { data: { ...data, expires: null, originalMaxAge: null }, lifetimeMs: null }
+}
+
+/** By how many milliseconds a use extends the cookie's life. */
+export function ageOf({ data: { originalMaxAge }, lifetimeMs }: StoredCookie): number {
+  return typeof originalMaxAge === 'number' ? Math.max(0, originalMaxAge) : (lifetimeMs ?? 0)
+}
+
+/** Whether the cookie has expired, so that its session should end. */
+export function isOver({ lifetimeMs }: StoredCookie): boolean {
+  return lifetimeMs !== null && lifetimeMs <= 0
+}
+
+/** Whether an expired cookie expired during this request. If not, the application ended the session that way. */
+export function hasRunOut(cookie: StoredCookie, stored: StoredCookie | undefined): boolean {
+  if (stored === undefined || !(stored.data.expires instanceof Date)) return false
+  return expiryOf(cookie.data) >= expiryOf(stored.data) && sameButExpiry(stored.data, cookie.data)
+}
+
+/** When and how a cookie is shown to a session library. */
+export interface CookieUse {
+  readonly wallMs: number
+  /** Since the last use that this member knows of. */
+  readonly idleMs: number
+  /** By how many milliseconds the stored expiry may be too early, because smaller moves are not written. */
+  readonly slackMs: number
+}
+
+/**
+ * The expiry to show to a session library. It is never before the session's real end. Close to the end it is the latest
+ * possible time, because another member may know of a later use.
+ */
+export function shownExpiry({ expires, originalMaxAge }: CookieData, { wallMs, idleMs, slackMs }: CookieUse): unknown {
+  if (!(expires instanceof Date)) return expires
+  const storedMs = expires.getTime()
+  // Without an age, the application set the date itself, and a use does not move it.
+  if (typeof originalMaxAge !== 'number' || originalMaxAge <= 0) return new Date(storedMs)
+  const latestMs = Math.min(storedMs + slackMs, DATE_MAX_MS)
+  const leftMs = originalMaxAge - idleMs
+  return new Date(leftMs > slackMs ? Math.min(Math.max(wallMs + leftMs, storedMs), latestMs) : latestMs)
+}

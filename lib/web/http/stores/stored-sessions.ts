@@ -1,0 +1,401 @@
+import type { ServerResponse } from 'node:http'
+import { LRUCache } from 'lru-cache'
+import {
+  InvalidOptionError,
+  SessionInvalidError,
+  SessionReadOnlyError,
+  SessionUnavailableError,
+} from '../../../base/errors.js'
+import { checkNames, pick } from '../../../base/options.js'
+import { encodeValue } from '../../../channel/wire/value-codec.js'
+import { type AttributeScopeOptions, scopeOf } from '../../../sessions/session/attribute-scope.js'
+import { type CommitOptions, overridesOf } from '../../../sessions/session/delta-manager-options.js'
+import type { Session } from '../../../sessions/session/session.js'
+import type { CreateSessionOptions, SessionManager, ViewOptions } from '../../../sessions/session/session-manager.js'
+import { MAX_INTERVAL_SECONDS } from '../../../sessions/session/session-numbers.js'
+import { markSuccessor } from '../../../sessions/session/session-room.js'
+import { isNamed, REQUEST_TEST, type RequestTest } from '../requests/request-test.js'
+import { responsesUsing } from '../requests/running-uses.js'
+import { SessionAccess } from '../requests/session-access.js'
+import type { SessionHost } from '../requests/session-host.js'
+import { refuseTomcat } from '../requests/tomcat-routing.js'
+import { clientWrites } from './client-writes.js'
+import type { StoredCookie } from './stored-cookie.js'
+import {
+  ageOf,
+  COOKIE,
+  type CookieData,
+  cookieFrom,
+  expiryOf,
+  hasRunOut,
+  isOver,
+  onOwnClock,
+  onSharedClock,
+  sameButExpiry,
+  shownExpiry,
+  storedCookieOf,
+} from './stored-cookie.js'
+
+/** A new expiry is sent to the other members only if it moved by more than this share of the lifetime. */
+const TOUCH_SHARE = 1 / 20
+const TOUCH_MAX_MS = 60_000
+
+/** How many ended sessions are remembered with their last write, for responses that still have to name it. */
+const ENDED_MAX = 1_000
+
+/** For a touch: writes the cookie, but not attributes that a handler changed in place. */
+const SILENT: CommitOptions = { ack: 'none', detect: 'set' }
+
+/**
+ * Options of the stores. Pass `cluster`, or only its session manager as `sessions`. `detect`, `merge`, `application`
+ * and `shared` replace the value in `sessions` of the cluster. `R` is the type of a request.
+ */
+// biome-ignore lint/suspicious/noExplicitAny: options that name no request are for every store.
+export interface StoreOptions<R = any> extends Pick<CommitOptions, 'detect' | 'merge'>, AttributeScopeOptions {
+  /** The cluster that holds the sessions. */
+  readonly cluster?: SessionHost
+  /** The session manager, in place of `cluster`. */
+  readonly sessions?: SessionManager
+  /** Put before each session id, so that several applications can share one cluster. Default: none. */
+  readonly prefix?: string
+  /** Seconds without use after which a session whose cookie has no `maxAge` ends. Default: `maxInactiveInterval`. */
+  readonly ttl?: number
+  /** Seconds after which a new session ends, even if it is used; 0: never. Default: `sessions.maxLifetime`. */
+  readonly maxLifetime?: number
+  /** Milliseconds by which a use must move the expiry to be written. Default: 5 % of the lifetime, at most 60,000. */
+  readonly touchAfterMs?: number
+  /**
+   * Requests that may read the session but not change it: all (`true`), those whose path matches a pattern, or those
+   * for which a function returns true. If such a request changed the session, the store writes nothing and fails with a
+   * {@link SessionReadOnlyError}. The request still counts as a use of the session. Default: none.
+   */
+  readonly readOnly?: RequestTest<R>
+}
+
+const NAMES: readonly string[] = Object.keys({
+  cluster: true,
+  sessions: true,
+  prefix: true,
+  ttl: true,
+  maxLifetime: true,
+  touchAfterMs: true,
+  readOnly: true,
+  detect: true,
+  merge: true,
+  application: true,
+  shared: true,
+} satisfies Record<keyof StoreOptions, true>)
+
+/** The data that a session library keeps for a session: its attributes, and `cookie`. */
+export type StoredData = Record<string, unknown>
+
+/** A session that a store's method needs: its id, and the view that the caller already has. */
+export interface Needed {
+  readonly sid: string
+  readonly view?: Session | undefined
+  readonly isWrite?: boolean
+}
+
+/** What a store knows of the request that saves. */
+export interface Saving {
+  /** The view from which the data was loaded. */
+  readonly base: Session | undefined
+  readonly isReadOnly: boolean
+  /** Whether the request came with a stored session, so that a new session takes its place. */
+  readonly isSuccessor: boolean
+}
+
+/** The result of a save. */
+export interface Saved {
+  /** The state that the next save of the same object is compared with. */
+  readonly view: Session | undefined
+  /** Resolves when other members have acknowledged the write. */
+  readonly receipt: Promise<unknown> | undefined
+}
+
+/**
+ * Sessions as the stores of other libraries use them: they load a whole object and later save it. A save writes only
+ * what differs from the view from which the object was loaded, or else from the current session.
+ */
+export class StoredSessions<R = never> {
+  readonly sessions: SessionManager
+  readonly #access: SessionAccess
+  readonly #prefix: string
+  readonly #ttl: number | undefined
+  readonly #touchAfterMs: number | undefined
+  readonly #view: ViewOptions | undefined
+  readonly #start: CreateSessionOptions
+  readonly #send: CommitOptions
+  readonly #readOnly: RequestTest<R>
+  readonly #isOwnName: ((name: string) => boolean) | undefined
+  /** For each session, the last write that waits for its load. */
+  readonly #writing = new Map<string, Promise<void>>()
+  /** For each session that ended here, a token that names the write that ended it. */
+  readonly #ended = new LRUCache<string, string>({ max: ENDED_MAX })
+
+  /**
+   * `isOwnName`: whether the library uses a name on its own session objects. An attribute with such a name is kept but
+   * not given to the library. Default: see {@link SessionDelta.putAll}.
+   *
+   * @throws {InvalidOptionError} without a cluster, or if an option is unknown or has a wrong value
+   */
+  constructor(options: StoreOptions<R>, isOwnName?: (name: string) => boolean) {
+    const sessions = options?.sessions ?? options?.cluster?.sessions
+    if (typeof sessions?.find !== 'function') {
+      throw new InvalidOptionError('cluster', 'a cluster (or give sessions)', options?.cluster ?? options?.sessions)
+    }
+    refuseTomcat(sessions)
+    // A cluster itself is accepted too, because it has a property `sessions`.
+    if (Object.getPrototypeOf(options) === Object.prototype) checkNames(options, NAMES)
+    const { prefix = '', ttl, touchAfterMs, detect, merge } = options
+    if (typeof prefix !== 'string') throw new InvalidOptionError('prefix', 'a text', prefix)
+    if (ttl !== undefined && !(ttl > 0)) throw new InvalidOptionError('ttl', 'a positive number of seconds', ttl)
+    if (touchAfterMs !== undefined && !(touchAfterMs >= 0)) {
+      throw new InvalidOptionError('touchAfterMs', 'milliseconds, 0 or more', touchAfterMs)
+    }
+    const { maxLifetime, ...send } = overridesOf({ detect, merge, maxLifetime: options.maxLifetime })
+    pick({ readOnly: REQUEST_TEST }, options)
+    this.#readOnly = options.readOnly ?? false
+    this.sessions = sessions
+    this.#access = new SessionAccess(sessions)
+    this.#prefix = prefix
+    this.#ttl = ttl
+    this.#touchAfterMs = touchAfterMs
+    const scope = scopeOf(options)
+    this.#view = scope === undefined ? undefined : { scope }
+    this.#start = { ...this.#view, ...(maxLifetime === undefined ? {} : { maxLifetime }), deferred: true }
+    this.#send = { ...send, storeEmpty: true }
+    this.#isOwnName = isOwnName
+  }
+
+  /**
+   * Brings the session here if other members hold it. Undefined if there is nothing to wait for. `view`: a view of it that
+   * the caller has. Rejects with a SessionUnavailableError.
+   */
+  load(sid: string, view?: Session): Promise<unknown> | undefined {
+    if (typeof sid !== 'string' || (view !== undefined && this.#access.isCached(view))) return undefined
+    const writes = clientWrites()
+    return this.#access.load(this.#prefix + sid, writes?.tokens)?.then(result => {
+      if (writes !== undefined) writes.isStale = result === 'stale'
+    })
+  }
+
+  /**
+   * Calls `run` when the session is here, or `fail`. Calls that come after a write wait for it, because their loads could
+   * overtake its load.
+   */
+  whenLoaded({ sid, view, isWrite }: Needed, run: () => void, fail: (error: unknown) => void): void {
+    const load = this.#writing.get(sid)?.then(() => this.load(sid, view)) ?? this.load(sid, view)
+    if (load === undefined) return run()
+    const turn = new Promise<void>(resolve => {
+      const finish = (call: () => void): void => {
+        if (this.#writing.get(sid) === turn) this.#writing.delete(sid)
+        resolve()
+        call()
+      }
+      load.then(
+        () => process.nextTick(finish, run),
+        error => process.nextTick(finish, () => fail(error)),
+      )
+    })
+    if (isWrite === true) this.#writing.set(sid, turn)
+  }
+
+  /** As {@link find}, after {@link load}. Throws a SessionUnavailableError if the cache has evicted the session meanwhile. */
+  findLoaded(sid: string): Session | undefined {
+    const view = this.find(sid)
+    if (view === undefined && typeof sid === 'string' && this.#access.isUnknown(this.#prefix + sid))
+      throw new SessionUnavailableError()
+    return view
+  }
+
+  /** The running responses whose requests have loaded this session. */
+  responsesOf(sid: string): ServerResponse[] {
+    return responsesUsing(this.#prefix + sid)
+  }
+
+  /** A view of the session. Undefined if it does not exist or has expired. */
+  find(sid: string): Session | undefined {
+    if (typeof sid !== 'string') return undefined
+    const view = this.sessions.find(this.#prefix + sid, this.#view)
+    const lifetimeMs = view === undefined ? null : (storedCookieOf(view)?.lifetimeMs ?? null)
+    return lifetimeMs !== null && (view?.idleMs ?? 0) >= lifetimeMs + this.#slackMs(lifetimeMs) ? undefined : view
+  }
+
+  /** Whether a view belongs to the session with this id. Not if an application copied it to another id. */
+  isOf(view: Session, sid: string): boolean {
+    return view.id === this.#prefix + sid
+  }
+
+  /**
+   * Saves what differs in `data` from `base`, or else from the current session. If there is no session, one begins. If
+   * the cookie's lifetime is 0 or less, the session ends. Throws a SessionReadOnlyError if `isReadOnly` and changed.
+   */
+  save(sid: string, data: StoredData, cookie: StoredCookie, { base, isReadOnly, isSuccessor }: Saving): Saved {
+    if (isReadOnly) return { view: this.#unchanged(sid, data, cookie, base), receipt: undefined }
+    const old = base ?? this.find(sid)
+    if (this.#isToEnd(old, cookie)) {
+      return { view: undefined, receipt: old?.isInvalidated === false ? old.invalidate() : undefined }
+    }
+    const view = old ?? this.#begin(sid)
+    if (old === undefined && isSuccessor) markSuccessor(view)
+    this.#merge(view, data, cookie)
+    const receipt = this.sessions.commit(view, this.#send)
+    if (receipt === undefined) view.touch()
+    return { view, receipt }
+  }
+
+  /** Whether the option `readOnly` selects a request. `url`: its path, with or without the query. */
+  isReadOnly(url: string, req: R): boolean {
+    return isNamed(this.#readOnly, url, req)
+  }
+
+  /** Ends the session. Undefined if there is none. Throws a SessionReadOnlyError if `isReadOnly`. */
+  end(sid: string, isReadOnly = false): Promise<unknown> | undefined {
+    if (isReadOnly) throw new SessionReadOnlyError(sid)
+    const view = this.findLoaded(sid)
+    const receipt = view?.invalidate()
+    if (view?.writeToken !== undefined) this.#ended.set(sid, view.writeToken)
+    return receipt
+  }
+
+  /** Names the write by which {@link end} ended a session. The last 1,000 are remembered. */
+  endOf(sid: string): string | undefined {
+    return this.#ended.get(sid)
+  }
+
+  /** Marks the session as used. Writes its cookie only if the expiry has moved far enough and the request may write. */
+  touch(view: Session, cookie: StoredCookie, isReadOnly = false): void {
+    if (isReadOnly) return view.touch()
+    if (this.#isToEnd(view, cookie)) {
+      view.invalidate()
+      return
+    }
+    view.touch()
+    if (this.#setCookie(view, cookie, false)) this.sessions.commit(view, SILENT)
+  }
+
+  /** Checks that nothing has changed, and returns the session. */
+  #unchanged(sid: string, data: StoredData, cookie: StoredCookie, base: Session | undefined): Session | undefined {
+    const view = base ?? this.find(sid)
+    view?.pendingDelta.putAll(data, 'cookie', this.#isOwnName)
+    const isChanged = view === undefined ? hasAttributes(data) : view.pendingDelta.writes('modified').size > 0
+    if (isChanged || this.#isToEnd(view, cookie)) throw new SessionReadOnlyError(sid)
+    view?.touch()
+    return view
+  }
+
+  #begin(sid: string): Session {
+    return this.sessions.create({ ...this.#start, id: this.#prefix + sid })
+  }
+
+  /** The ids of all sessions of this store, in the whole cluster. Rejects with a SessionUnavailableError if some may be missing. */
+  ids(): string[] | Promise<string[]> {
+    const sidsOf = (ids: Iterable<string>): string[] => [...ids].map(id => id.slice(this.#prefix.length))
+    const ids = this.#access.scan(this.#prefix)
+    return ids instanceof Promise ? ids.then(sidsOf) : sidsOf(ids).filter(sid => this.find(sid) !== undefined)
+  }
+
+  /** Calls `visit` for each of them, and waits for its results. Rejects as {@link ids} does. */
+  visitAll(visit: (sid: string, view: Session) => unknown): Promise<void> {
+    return this.#access.visitAll(this.#prefix, id => {
+      const sid = id.slice(this.#prefix.length)
+      const view = this.find(sid)
+      return view === undefined ? undefined : visit(sid, view)
+    })
+  }
+
+  /** Ends each of them. Rejects with a SessionUnavailableError if some may be left. */
+  async clear(): Promise<void> {
+    await this.visitAll((_sid, view) => view.invalidate())
+    if (await this.#access.mayBeSplit())
+      throw new SessionUnavailableError('A server cannot be reached, so its newest sessions may not have ended')
+  }
+
+  #merge(view: Session, data: StoredData, cookie: StoredCookie): void {
+    if (view.isInvalidated) throw new SessionInvalidError(view.id)
+    view.pendingDelta.putAll(data, 'cookie', this.#isOwnName)
+    this.#setCookie(view, cookie, view.key === undefined)
+  }
+
+  /** Whether the application set the cookie's expiry to the past in order to end the session. */
+  #isToEnd(view: Session | undefined, cookie: StoredCookie): boolean {
+    return isOver(cookie) && !hasRunOut(cookie, view === undefined ? undefined : this.#knownCookie(view))
+  }
+
+  /** Stores the cookie if more than its expiry differs, or the expiry differs much. Returns whether it did. */
+  #setCookie(view: Session, cookie: StoredCookie, always: boolean): boolean {
+    const stored = this.#knownCookie(view)
+    // The cookie expired while the request was running. The request is a use of the session, so keep the stored cookie.
+    if (isOver(cookie)) return false
+    const apart = Math.abs(expiryOf(cookie.data) - expiryOf(stored?.data))
+    const near = apart <= this.#slackMs(ageOf(cookie))
+    if (!always && stored !== undefined && near && sameButExpiry(stored.data, cookie.data)) return false
+    view.setReserved(COOKIE, encodeValue(onSharedClock(cookie, this.#aheadMs())))
+    const seconds = cookie.lifetimeMs === null ? this.#ttl : Math.ceil(cookie.lifetimeMs / 1000)
+    if (seconds !== undefined) view.maxInactiveInterval = Math.min(seconds, MAX_INTERVAL_SECONDS)
+    return true
+  }
+
+  #knownCookie(view: Session): StoredCookie | undefined {
+    const stored = storedCookieOf(view)
+    return stored?.endsAtMs === undefined ? stored : onOwnClock(stored, this.#aheadMs())
+  }
+
+  /** How many milliseconds this host's clock is ahead of the clock that all members share. */
+  #aheadMs(): number {
+    const wallMs = this.sessions.wallMs()
+    return wallMs - (this.sessions.clusterMs?.() ?? wallMs)
+  }
+
+  /** By how many milliseconds the stored expiry may be too early, because smaller moves are not written. */
+  #slackMs(lifetimeMs: number): number {
+    return this.#touchAfterMs ?? Math.min(TOUCH_MAX_MS, lifetimeMs * TOUCH_SHARE)
+  }
+
+  /** The cookie to store; see {@link cookieFrom}. */
+  cookieFrom(cookie: unknown, isChecked = false): StoredCookie {
+    return cookieFrom(cookie, this.sessions.wallMs(), isChecked)
+  }
+
+  dataOf(view: Session): StoredData {
+    const data = this.attributesOf(view)
+    data.cookie = { ...(this.cookieOf(view) ?? NO_COOKIE) }
+    return data
+  }
+
+  attributesOf(view: Session): StoredData {
+    const data: StoredData = {}
+    const isOwnName = this.#isOwnName
+    view.pendingDelta.takeAll((name, value) => {
+      if (isOwnName?.(name) !== true) define(data, name, value)
+    })
+    return data
+  }
+
+  /** The cookie to show to a session library. Undefined if none is stored. */
+  cookieOf(view: Session): CookieData | undefined {
+    const stored = this.#knownCookie(view)
+    if (stored === undefined || !(stored.data.expires instanceof Date)) return stored?.data
+    const use = {
+      wallMs: this.sessions.wallMs(),
+      idleMs: view.idleMs,
+      slackMs: this.#slackMs(ageOf(stored)),
+    }
+    return { ...stored.data, expires: shownExpiry(stored.data, use) }
+  }
+}
+
+/** express-session's default cookie. */
+const NO_COOKIE = { originalMaxAge: null, expires: null, httpOnly: true, path: '/' }
+
+/** Whether there is anything to store besides the cookie. */
+export function hasAttributes(data: object): boolean {
+  return Object.entries(data).some(([name, value]) => name !== 'cookie' && typeof value !== 'function')
+}
+
+/** An attribute may be called `__proto__`; it must become a property, not a prototype. */
+function define(data: Record<string, unknown>, name: string, value: unknown): void {
+  if (name !== '__proto__') data[name] = value
+  else Object.defineProperty(data, name, { value, writable: true, enumerable: true, configurable: true })
+}

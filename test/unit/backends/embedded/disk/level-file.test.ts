@@ -1,0 +1,177 @@
+import { randomBytes } from 'node:crypto'
+import { renameSync } from 'node:fs'
+import { chmod, mkdir, mkdtemp, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+import test, { type ExecutionContext } from 'ava'
+import type { KeptFileError } from '../../../../../lib/backends/embedded/disk/kept-file.js'
+import { LevelFile } from '../../../../../lib/backends/embedded/disk/level-file.js'
+import { databaseFolder, setAside } from '../../../../../lib/backends/embedded/disk/level-folder.js'
+
+async function folder(t: ExecutionContext): Promise<string> {
+  const made = await mkdtemp(path.join(tmpdir(), 'tribeline-'))
+  t.teardown(() => rm(made, { recursive: true, force: true }))
+  return path.join(made, 'a', 'b')
+}
+
+async function problemOf(work: () => Promise<unknown>): Promise<string | undefined> {
+  try {
+    await work()
+    return undefined
+  } catch (error) {
+    return (error as KeptFileError).problem
+  }
+}
+
+test('it makes missing folders, and keeps what was written', async t => {
+  const where = await folder(t)
+  const file = await LevelFile.open(where)
+  await file.write([
+    ['a/1', Buffer.from('one')],
+    ['a/2', Buffer.from('two')],
+    ['b/1', Buffer.alloc(0)],
+  ])
+  await file.write([['a/1', undefined]])
+  await file.close()
+  const again = await LevelFile.open(where)
+  t.teardown(() => again.close())
+  t.is(await again.get('a/1'), undefined)
+  t.deepEqual(again.read('a/2'), Buffer.from('two'))
+  const found: string[] = []
+  for await (const some of again.entries('a/')) found.push(...some.map(([key, value]) => `${key}=${value}`))
+  t.deepEqual(found, ['a/2=two'])
+  await again.clear('a/')
+  t.is(await again.get('a/2'), undefined)
+  t.deepEqual(await again.get('b/1'), Buffer.alloc(0))
+})
+
+test('a second process on one folder learns that it is in use', async t => {
+  const where = await folder(t)
+  const file = await LevelFile.open(where)
+  t.teardown(() => file.close())
+  t.is(await problemOf(() => LevelFile.open(where)), 'in use')
+})
+
+test('a changed byte is noticed', async t => {
+  const where = await folder(t)
+  const file = await LevelFile.open(where)
+  await file.write([['key', Buffer.from('a value that nothing compresses')]])
+  await file.close()
+  // Opening it moves the log into a table.
+  await (await LevelFile.open(where)).close()
+  for (const name of await readdir(where)) {
+    if (!name.endsWith('.ldb')) continue
+    const bytes = await readFile(path.join(where, name))
+    const at = bytes.indexOf('nothing')
+    if (at < 0) continue
+    bytes[at] = 0x4e
+    await writeFile(path.join(where, name), bytes)
+  }
+  t.is(await problemOf(() => LevelFile.open(where)), 'damaged')
+})
+
+test('a folder whose list of files is cut is damaged, and can be put aside', async t => {
+  const where = await folder(t)
+  const file = await LevelFile.open(where)
+  await file.write([['key', Buffer.from('value')]])
+  await file.close()
+  await writeFile(path.join(where, 'CURRENT'), 'MANIFEST')
+  t.is(await problemOf(() => LevelFile.open(where)), 'damaged')
+  t.is(await setAside(where), path.join(where, 'tribeline-damaged'))
+  t.deepEqual(await readdir(path.dirname(where)), ['b'], 'nothing outside the folder is needed')
+  const next = await LevelFile.open(where)
+  t.teardown(() => next.close())
+  t.is(await next.get('key'), undefined)
+})
+
+test('a file in the place of the folder cannot be used', async t => {
+  const where = await folder(t)
+  await writeFile(path.dirname(where), '')
+  t.is(await problemOf(() => LevelFile.open(where)), 'unusable')
+})
+
+/** Opens the database, and returns how often that was done since it is new. */
+async function count(where: string): Promise<number> {
+  const file = await LevelFile.open(where)
+  const times = Number(String((await file.get('times')) ?? 0)) + 1
+  await file.write([['times', Buffer.from(String(times))]])
+  await file.close()
+  return times
+}
+
+async function modeOf(...parts: string[]): Promise<number> {
+  return (await stat(path.join(...parts))).mode & 0o777
+}
+
+test('only its user can enter the folder, also one that an earlier release has made', async t => {
+  const where = await folder(t)
+  await count(where)
+  t.is(await modeOf(where), 0o700)
+  await chmod(where, 0o755)
+  t.is(await count(where), 2)
+  t.is(await modeOf(where), 0o700)
+})
+
+for (const isFirst of [true, false]) {
+  test(`files that the application puts there ${isFirst ? 'before' : 'after'} the first start stay as they are`, async t => {
+    const where = await folder(t)
+    await (isFirst ? mkdir(where, { recursive: true }) : count(where))
+    await chmod(where, 0o755)
+    const names = ['orders.db', '20240131.log', '1.log', '000001.log', ...(isFirst ? ['LOG', 'CURRENT'] : [])]
+    for (const name of names) await writeFile(path.join(where, name), name)
+    t.is(await count(where), isFirst ? 1 : 2)
+    for (let round = 0; round < 2; round++) {
+      await rm(path.join(where, 'tribeline-sessions', 'CURRENT'))
+      t.is(await problemOf(() => count(where)), 'damaged')
+      await setAside(where)
+      t.is(await count(where), 1)
+    }
+    const own = ['tribeline-damaged', 'tribeline-sessions']
+    t.deepEqual((await readdir(where)).sort(), [...names, ...own].sort())
+    for (const name of names) t.is(await readFile(path.join(where, name), 'utf8'), name)
+    t.deepEqual(await Promise.all(['', ...own].map(name => modeOf(where, name))), [0o755, 0o700, 0o700])
+  })
+}
+
+test('a move into the inner folder that broke off is finished', async t => {
+  for (const moved of [/\.ldb$/, /\.(ldb|log)$/, /\.(ldb|log)$|CURRENT/]) {
+    const where = await folder(t)
+    await count(where)
+    await count(where)
+    const inner = path.join(where, 'tribeline-sessions')
+    await mkdir(inner)
+    for (const name of await readdir(where))
+      if (moved.test(name)) await rename(path.join(where, name), path.join(inner, name))
+    t.is(await count(where), 3)
+  }
+})
+
+test('a compaction frees the room of deleted keys, and leaves a database that is proven whole', async t => {
+  const where = await folder(t)
+  const file = await LevelFile.open(where)
+  const keys = Array.from({ length: 1_000 }, (_, n) => `a key that is long enough for a compressed index/${n}`)
+  await file.write(keys.map(key => [key, randomBytes(1_000)]))
+  await file.write(keys.slice(500).map(key => [key, undefined]))
+  t.true((await file.bytes()) > 1_000_000)
+  await file.compact()
+  t.true((await file.bytes()) < 550_000)
+  await file.close()
+  const again = await LevelFile.open(where)
+  t.false(again.isRolledBack)
+  await again.close()
+})
+
+test("files that another process's LevelDB makes meanwhile are no reason to move the database", async t => {
+  const where = await folder(t)
+  await (await LevelFile.open(where)).close()
+  let number = 100_000
+  const table = (): string => path.join(where, `${number}.ldb`)
+  await writeFile(table(), '')
+  let timer = setImmediate(function replace() {
+    const old = table()
+    number++
+    renameSync(old, table())
+    timer = setImmediate(replace)
+  })
+  t.is(await databaseFolder(where).finally(() => clearImmediate(timer)), where)
+})

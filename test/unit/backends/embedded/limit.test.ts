@@ -1,0 +1,61 @@
+import test from 'ava'
+import { AnonymousSessions } from '../../../../lib/backends/embedded/limit/anonymous-sessions.js'
+import type { SessionLimitOptions } from '../../../../lib/backends/embedded/limit/limit-options.js'
+import { LIMIT_NAMES, limitsOf, resolveLimitOptions } from '../../../../lib/backends/embedded/limit/limit-options.js'
+import { createCluster } from '../../../../lib/cluster/cluster.js'
+import { AttributeScope } from '../../../../lib/sessions/session/attribute-scope.js'
+import type { Session } from '../../../../lib/sessions/session/session.js'
+import { SimCluster } from '../../../../lib/testing/sim-cluster.js'
+import { oneManager } from '../../../helpers/session-managers.js'
+
+const MIB = 1_048_576
+
+test('the default limit follows the memory of the process, and a given one replaces it', t => {
+  const memory = { processBytes: 512 * MIB, heapBytes: 264 * MIB }
+  const of = (options: SessionLimitOptions) => limitsOf(resolveLimitOptions(options), memory)
+  t.deepEqual(of({}), { sessions: Infinity, bytes: 128 * MIB, objectBytes: 100 * MIB })
+  t.deepEqual(of({ maxActiveSessions: 5, maxMemoryBytes: 7 }), { sessions: 5, bytes: 7, objectBytes: Infinity })
+  t.deepEqual(of({ maxActiveSessions: 0, maxMemoryBytes: 0 }), {
+    sessions: Infinity,
+    bytes: Infinity,
+    objectBytes: Infinity,
+  })
+  t.throws(() => of({ isAnonymous: (async () => true) as never }), { message: /not async/ })
+  for (const name of LIMIT_NAMES)
+    t.throws(() => of({ [name]: 'many' }), { message: new RegExp(`sessions.${name} must be`) })
+})
+
+test('a session that is in use or logged in is not the oldest anonymous one', t => {
+  const { sessions, store, clock } = oneManager()
+  const anonymous = new AnonymousSessions({
+    clock,
+    view: key => [...sessions].find(session => session.key === key),
+    isAnonymous: session => !session.has('user'),
+  })
+  store.onChange(change => anonymous.changed(change))
+  const [user, busy] = ['user', 'busy', 'idle'].map(id => sessions.create({ id, attributes: [[id, 1]] }))
+  clock.nowMs += 5_000
+  busy?.touch()
+  const evict = (): string | undefined => {
+    const oldest = anonymous.oldest()
+    oldest?.invalidate()
+    return oldest?.id
+  }
+  t.deepEqual([evict(), evict(), evict()], ['idle', 'busy', undefined])
+  user?.delete('user')
+  sessions.commit(user!)
+  t.is(evict(), 'user')
+})
+
+test('a login within one application keeps a session from being evicted', async t => {
+  const options = { maxActiveSessions: 2, isAnonymous: (session: Session) => !session.has('user') }
+  const sim = new SimCluster({
+    seed: 1,
+    launch: ({ name, runtime }) => createCluster({ name, runtime, sessions: options }),
+  })
+  await sim.started('a')
+  const { sessions } = sim.node('a')
+  const scope = new AttributeScope({ application: 'shop' })
+  for (const id of ['user', 'first', 'second']) sessions.create({ id, scope, attributes: [[id, 1]] })
+  t.deepEqual([...sessions.ids()].sort(), ['second', 'user'])
+})

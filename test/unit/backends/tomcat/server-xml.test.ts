@@ -1,0 +1,124 @@
+import { cpSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import test from 'ava'
+import { fromServerXml, type ServerXmlOptions } from '../../../../lib/backends/tomcat/index.js'
+
+const FOLDER = 'test/vectors/server-xml'
+const KEY = '000102030405060708090a0b0c0d0e0f'
+const MULTICAST = { service: 'multicast', address: '228.0.0.4', port: 45_564, frequency: 500, dropTime: 3_000 }
+const read = (name: string, more: Partial<ServerXmlOptions> = {}) =>
+  fromServerXml(resolve(FOLDER, name), { context: '/shop', ...more })
+const idOf = (first: string, last: string): string => first + '0'.repeat(28) + last
+const code = 'SERVER_XML'
+
+test('a bare Cluster has the defaults, whatever a comment says', async t => {
+  const { serverXml, ...options } = await read('1-comments.xml')
+  t.deepEqual(options, {
+    context: '/shop',
+    contextName: 'localhost#/shop',
+    membership: MULTICAST,
+    interceptors: [],
+    cookie: { name: 'JSESSIONID', path: '/shop' },
+  })
+  t.like(serverXml, { sendOptions: 8, jvmRoute: undefined, port: 4_000 })
+  t.regex(String(serverXml.notes), /1-comments.xml:11: channelSendOptions is 8.*old values$/)
+})
+
+test('placeholders come from the properties', async t => {
+  const properties = { number: 2, 'shop.port': ['$', '{other}'].join(''), other: 45_600, 'shop.key': KEY }
+  const options = await read('2-placeholders.xml', { properties, version: '9.0.70' })
+  t.like(options, {
+    contextName: 'shop.example#/shop',
+    membership: { ...MULTICAST, address: '228.0.0.9', port: 45_600, dropTime: 8_000 },
+    serverXml: { sendOptions: 6, jvmRoute: 'java2', port: 4_102 },
+  })
+  t.deepEqual(options.interceptors, [{ type: 'gzip' }, { type: 'encrypt', key: KEY }])
+  t.regex(String(options.serverXml.notes), /^[^,]*:10: Receiver has the unknown attribute selectTimeout$/)
+  await t.throwsAsync(read('2-placeholders.xml', { properties }), { code, message: /:7: Option version must/ })
+  await t.throwsAsync(read('2-placeholders.xml'), {
+    code,
+    message: /^.*:7: encryptionKey needs shop.key in the option properties$/,
+  })
+})
+
+test('static members of an interceptor, in a Host', async t => {
+  const { contextName, membership, interceptors, serverXml } = await read('3-static-host.xml')
+  t.deepEqual([contextName, interceptors, serverXml.sendOptions], ['/shop', [{ type: 'staticMembership' }], 6])
+  t.deepEqual(membership, {
+    service: 'staticInterceptor',
+    domain: 'café',
+    members: [
+      { host: '127.0.0.1', port: 4_101, uniqueId: idOf('07', '01') },
+      { host: 'localhost', port: 4_102, uniqueId: idOf('07', '02') },
+      { host: '127.0.0.3', port: 4_103, uniqueId: idOf('07', 'ff') },
+    ],
+  })
+  t.regex(String(serverXml.notes), /Deployer.*filter.*outside of Channel.*<Member> for each Node process/)
+})
+
+test('entities are expanded', async t => {
+  const { contextName, membership, serverXml } = await read('4-entities.xml')
+  t.deepEqual([contextName, serverXml.sendOptions], ['localhost#/shop', 8])
+  t.deepEqual(membership, {
+    service: 'static',
+    members: [1, 2].map(n => ({ host: `127.0.0.${n}`, port: 4_200, uniqueId: idOf('09', `0${n}`) })),
+  })
+})
+
+test('the Manager of a Context wins', async t => {
+  const file = '5-context-manager.xml'
+  await t.throwsAsync(read(file), { code, message: /:8: BackupManager cannot be joined.*contextXml/ })
+  const shop = await read(file, { contextXml: `${FOLDER}/5-context-manager.context.xml` })
+  t.like(shop, { contextName: '/shop', cookie: { name: 'SHOPID', path: '/' } })
+  t.regex(String(shop.serverXml.notes), /context.xml:2: .*user\|cart.*tribeline.*ReplicatedContext/)
+  for (const context of ['', '/'])
+    t.like(await read(file, { context }), { contextName: '', cookie: { name: 'FRONTID', path: '/' } })
+})
+
+test('a cluster that cannot be joined is refused with all reasons', async t => {
+  const refused: [Partial<ServerXmlOptions>, RegExp][] = [
+    [{}, /several clusters.*pods.example, old.example$/],
+    [{ host: 'pods.example' }, /:8: membership through Kubernetes/],
+    [
+      { host: 'OLD.example' },
+      /^.*:17: .*example.shop.StampInterceptor is unknown.*\n.*:15: port still has @GROUP_PORT@.*$/,
+    ],
+    [{ host: 'plain.example' }, /:21: there is no Cluster, except in a comment/],
+    [{ host: 'none' }, /host must be one of/],
+  ]
+  for (const [options, message] of refused) await t.throwsAsync(read('6-cannot-join.xml', options), { code, message })
+})
+
+test('a broken or boundless file gives an error without the key', async t => {
+  const folder = mkdtempSync(join(tmpdir(), 'server-xml-'))
+  t.teardown(() => rmSync(folder, { recursive: true }))
+  const file = join(folder, 'server.xml')
+  cpSync(`${FOLDER}/4-entities.xml`, file)
+  await t.throwsAsync(read(file), { code, message: /server.xml:14: cannot read 4-entities.members.xml/ })
+  symlinkSync(resolve(FOLDER, '4-entities.members.xml'), join(folder, '4-entities.members.xml'))
+  await t.throwsAsync(read(file), { code, message: /is outside of/ })
+  writeFileSync(join(folder, 'self.xml'), '&a;')
+  const using = (entities: string): string => `<!DOCTYPE x [${entities}]><Cluster>&a;</Cluster>`
+  const doubling = Array.from({ length: 25 }, (_, n) => `<!ENTITY a${n || ''} "&a${n + 1};&a${n + 1};">`).join('')
+  const intercepting = (rest: string): string =>
+    `<Cluster><Channel>\n<Interceptor className="org.apache.catalina.${rest}/></Channel></Cluster>`
+  const refused: [string, RegExp][] = [
+    ['', /server.xml:1: /],
+    ['<a>'.repeat(50_000), /nested deeper/],
+    [using('<!ENTITY a "&a;">'), /nested deeper/],
+    [using('<!ENTITY a SYSTEM "self.xml">'), /nested deeper/],
+    [using(`${doubling}<!ENTITY a25 "">`), /more than 1048576 bytes/],
+    [intercepting(`EncryptInterceptor" encryptionKey=${KEY}`), /server.xml:2: /],
+    [intercepting(`EncryptInterceptor" encryptionKey="${KEY}0"`), /:2: Option key must/],
+    [intercepting('OrderInterceptor"'), /OrderInterceptor is not supported/],
+    [intercepting('cluster.Any"'), /Tomcat 5/],
+  ]
+  for (const [text, message] of refused) {
+    writeFileSync(file, text)
+    t.notRegex((await t.throwsAsync(read(file, { clusterIn: 'Host' }), { code, message })).message, /00010203/)
+  }
+  writeFileSync(file, '\ufeff<Cluster/>', 'utf16le')
+  await t.throwsAsync(read(file), { code, message: /clusterIn/ })
+  t.is((await read(file, { clusterIn: 'Engine' })).contextName, 'localhost#/shop')
+})

@@ -1,0 +1,86 @@
+import { once } from 'node:events'
+import { type ClientRequest, type IncomingMessage, request } from 'node:http'
+import { createRequire } from 'node:module'
+import type { AddressInfo } from 'node:net'
+import type { Readable } from 'node:stream'
+import fastifyCookie from '@fastify/cookie'
+import test, { type ExecutionContext } from 'ava'
+import fastify from 'fastify'
+import { FastifySessionStore } from '../../../../../lib/web/http/fastify.js'
+import { Browser } from '../../../../conformance/adapter-suite.js'
+import { type ManagerFixture, oneManager } from '../../../../helpers/session-managers.js'
+
+const fastifySession = createRequire(import.meta.url)('@fastify/session')
+const secret = 'thirty-two characters at the very least'
+
+type Session = Record<string, unknown> & { destroy(): Promise<void> }
+
+/** Answers an upload from a callback of its stream, which has the async context of the connection, not of the request. */
+async function serve(t: ExecutionContext, { sessions }: ManagerFixture, hasPlugin: boolean): Promise<number> {
+  const store = new FastifySessionStore({ sessions, readOnly: /^\/look/ })
+  const app = fastify({ forceCloseConnections: true })
+  if (hasPlugin) await app.register(store.plugin)
+  await app.register(fastifyCookie)
+  await app.register(fastifySession, { secret, store, cookie: { secure: false } })
+  app.addContentTypeParser('*', (_request, payload, done) => done(null, payload))
+  const sessionOf = (one: unknown): Session => (one as { session: Session }).session
+  app.get('/begin', async one => Object.assign(sessionOf(one), { a: 0, b: 0 }))
+  app.get('/fast', async one => Object.assign(sessionOf(one), { b: 1 }))
+  app.get('/end', async one => sessionOf(one).destroy())
+  app.get('/', async one => sessionOf(one))
+  app.post('/*', (one, reply) => {
+    sessionOf(one).a = 1
+    const body = one.body as Readable
+    body.resume().on('end', () => reply.send('done'))
+  })
+  await app.listen({ port: 0, host: '127.0.0.1' })
+  t.teardown(() => app.close())
+  return (app.server.address() as AddressInfo).port
+}
+
+/** An upload of which the handler has seen the first part; to be ended by `finish`. */
+async function upload(t: ExecutionContext, port: number, path: string, browser: Browser): Promise<ClientRequest> {
+  const cookie = [...browser.cookies].map(pair => pair.join('=')).join('; ')
+  const headers = { cookie, 'content-type': 'application/octet-stream', expect: '100-continue' }
+  const req = request({ host: '127.0.0.1', port, path, method: 'POST', headers })
+  t.teardown(() => req.destroy())
+  req.flushHeaders()
+  await once(req, 'continue')
+  req.write('first')
+  return req
+}
+
+async function finish(req: ClientRequest): Promise<number | undefined> {
+  req.end('last')
+  const [res] = (await once(req, 'response')) as [IncomingMessage]
+  await once(res.resume(), 'end')
+  return res.statusCode
+}
+
+for (const hasPlugin of [false, true]) {
+  const how = hasPlugin ? 'with the store’s plugin' : 'without a plugin'
+
+  test(`an answer from a stream’s callback loses no write and ends no logout, ${how}`, async t => {
+    const cluster = oneManager()
+    const port = await serve(t, cluster, hasPlugin)
+    const browser = new Browser(port)
+    await browser.get('/begin')
+    let slow = await upload(t, port, '/upload', browser)
+    await browser.get('/fast')
+    t.is(await finish(slow), 200)
+    t.like(JSON.parse((await browser.get('/')).text), { a: 1, b: 1 })
+    slow = await upload(t, port, '/upload', browser)
+    await browser.get('/end')
+    await finish(slow)
+    t.is(cluster.sessions.size, 0)
+  })
+
+  test(`an answer from a stream’s callback is read-only if its request is, ${how}`, async t => {
+    const cluster = oneManager()
+    const port = await serve(t, cluster, hasPlugin)
+    const browser = new Browser(port)
+    await browser.get('/begin')
+    t.is(await finish(await upload(t, port, '/look', browser)), 500)
+    t.like(JSON.parse((await browser.get('/')).text), { a: 0, b: 0 })
+  })
+}
