@@ -94,7 +94,7 @@ test('the administration knows a backend only by its contract', t => {
 
 test('files do not import each other in a circle, not even for types', t => {
   const targets = new Map(
-    lib.map(({ path, code }) => [
+    [...lib, ...sources('bench')].map(({ path, code }) => [
       path.replace(/\.ts$/, ''),
       imports(code).flatMap(({ specifier }) => resolveFrom(path, specifier) ?? []),
     ]),

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { createRequire } from 'node:module'
-import { type Answer, answer, type Orders, takeOrders, Waits } from '../orders.js'
-import { peakMiB, resetPeak } from '../peak-memory.js'
+import { type Answer, answer, type Orders, takeOrders, Waits } from '../harness/orders.js'
+import { peakMiB, resetPeak } from '../harness/peak-memory.js'
 
 /** The server's port, and the client library. */
 export interface RedisMemberConfig {

@@ -1,9 +1,9 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { delimiter, join } from 'node:path'
-import type { Group } from '../measurement.js'
-import { MemberProcess } from '../member-process.js'
-import { RedisProcess } from '../redis-process.js'
+import { MemberProcess } from '../harness/member-process.js'
+import { RedisProcess } from '../harness/redis-process.js'
+import type { Group } from '../replication/measurement.js'
 import type { RedisMemberConfig } from './redis-member.js'
 
 /** One server with nothing but memory, on a port of its own at 127.0.0.1, and clients in processes of their own. */

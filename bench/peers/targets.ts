@@ -1,4 +1,4 @@
-import { type Row, ratio, type Target } from '../bench.js'
+import { type Row, ratio, type Target } from '../harness/bench.js'
 
 type Find = (labels: Row['labels'], key: string) => number | null
 

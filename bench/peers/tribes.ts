@@ -4,11 +4,8 @@ import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { LoopbackGroup } from '../loopback.js'
-import { type Group, Groups } from '../measurement.js'
-import { MemberProcess } from '../member-process.js'
-import type { Candidate } from '../membership-group.js'
-import { TribesCandidate } from './tribes-candidate.js'
+import { MemberProcess } from '../harness/member-process.js'
+import { type Group, Groups } from '../replication/measurement.js'
 
 const JARS = '/usr/share/java'
 const PROGRAMS = ['TribesMember', 'TribesMembership'] as const
@@ -55,9 +52,9 @@ export class TribesPeer {
     return group
   }
 
-  /** A process that may join `group` and leave it again. */
-  candidate(group: LoopbackGroup): Candidate {
-    return new TribesCandidate(this.#start('TribesMembership', 'tribes', '256m', []), group)
+  /** Starts a process that joins a group and leaves it on request. */
+  candidate(): MemberProcess {
+    return this.#start('TribesMembership', 'tribes', '256m', [])
   }
 
   /** Ends the groups; more may follow. */

@@ -5,7 +5,7 @@
 import { once } from 'node:events'
 import { Agent, createServer, get } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { peakMiB } from '../../bench/peak-memory.js'
+import { peakMiB } from '../../bench/harness/peak-memory.js'
 import { createCluster } from '../../lib/index.js'
 import { clusterSession, sessionOf } from '../../lib/web/http/index.js'
 

@@ -1,5 +1,5 @@
-import { type LoopbackGroup, loopbackOptions } from '../../bench/loopback.js'
-import { serve } from '../../bench/worker.js'
+import { type LoopbackGroup, loopbackOptions } from '../../bench/harness/loopback.js'
+import { serve } from '../../bench/harness/worker.js'
 import { type Cluster, compress, createCluster, dispatch, tcpFailureDetector } from '../../lib/index.js'
 import { startDeployer } from '../../lib/state/deploy/index.js'
 import { KeyvTribeline } from '../../lib/state/keyv.js'

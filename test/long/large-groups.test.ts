@@ -1,5 +1,5 @@
 import test from 'ava'
-import { SimulatedGroup } from '../../bench/simulated-group.js'
+import { SimulatedGroup } from '../../bench/scale/simulated-group.js'
 import type { ClusterOptions } from '../../lib/index.js'
 
 for (const [manager, service] of [

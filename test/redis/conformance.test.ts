@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import test from 'ava'
-import { RedisProcess } from '../../bench/redis-process.js'
+import { RedisProcess } from '../../bench/harness/redis-process.js'
 import { redisHome } from '../../lib/backends/redis/index.js'
 import { adapterSuite } from '../conformance/adapter-suite.js'
 import { adapters } from '../conformance/adapters.js'

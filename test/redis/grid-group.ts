@@ -1,7 +1,7 @@
 import type { ExecutionContext } from 'ava'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
-import { RedisProcess } from '../../bench/redis-process.js'
+import { RedisProcess } from '../../bench/harness/redis-process.js'
 import { type AnyRedisClient, type RedisHomeOptions, redisHome } from '../../lib/backends/redis/index.js'
 import type { Cluster, ClusterOptions, Session, SessionsOptions } from '../../lib/index.js'
 import { loopbackGroup } from '../helpers/loopback-cluster.js'

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import test from 'ava'
 import { createClient } from 'redis'
-import { RedisProcess } from '../../bench/redis-process.js'
+import { RedisProcess } from '../../bench/harness/redis-process.js'
 import { until } from '../helpers/loopback-cluster.js'
 import { clientOf, gridGroup, open } from './grid-group.js'
 

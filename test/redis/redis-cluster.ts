@@ -4,7 +4,7 @@ import path from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 import { Redis } from 'ioredis'
-import { RedisProcess } from '../../bench/redis-process.js'
+import { RedisProcess } from '../../bench/harness/redis-process.js'
 import { freePort } from '../../examples/demo/free-port.js'
 
 const SLOTS = 16_384

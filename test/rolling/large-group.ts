@@ -1,7 +1,7 @@
 // A simulated group that is large enough for the ring, and members of a release from before the ring that come and go.
 import assert from 'node:assert/strict'
 import { parseArgs } from 'node:util'
-import { SimulatedGroup } from '../../bench/simulated-group.js'
+import { SimulatedGroup } from '../../bench/scale/simulated-group.js'
 import type { Cluster, createCluster, SendReceipt } from '../../lib/index.js'
 import { buildOld, NoHistoryError } from './old-build.js'
 

@@ -48,7 +48,7 @@ test.serial(
     const membership = { port: multicastPort() }
     // With this buffer, the Tomcat needs far longer than its timeout.
     const channel = multicastXml(membership.port) + senderXml('txBufSize="1024"')
-    const java = await group.tomcat('java1', { channel, servlet: 'bench/peers/Counter.java', javaOptions: ['-Xmx1g'] })
+    const java = await group.tomcat('java1', { channel, servlet: 'bench/tomcat/Counter.java', javaOptions: ['-Xmx1g'] })
     await new Visitor().java(java, '/fill?50000')
     const code = 'TOMCAT_JOIN_FAILED'
     await t.throwsAsync(group.node('node1', { membership }), { code, message: /broken off.*sendAllSessions/ })

@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { find, isReached, median, medianRows, nameOf, percentile, ratio } from '../../../bench/bench.js'
+import { find, isReached, median, medianRows, nameOf, percentile, ratio } from '../../../bench/harness/bench.js'
 
 test('median and percentile: of nothing null, else as in the books', t => {
   t.is(median([]), null)

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { HAND_CODECS } from '../../../bench/hand-codecs.js'
+import { HAND_CODECS } from '../../../bench/codec/hand-codecs.js'
 
 for (const [what, pair] of Object.entries(HAND_CODECS)) {
   test(`${what}: the hand-written code and protobufjs write the same fields`, t => {

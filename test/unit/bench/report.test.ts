@@ -1,7 +1,7 @@
 import test from 'ava'
-import { comparison } from '../../../bench/compare.js'
-import { pageOf } from '../../../bench/html.js'
-import { columnsOf, figure, headOf, rowsOf, table, textOf } from '../../../bench/report.js'
+import { comparison } from '../../../bench/report/compare.js'
+import { pageOf } from '../../../bench/report/html.js'
+import { columnsOf, figure, headOf, rowsOf, table, textOf } from '../../../bench/report/report.js'
 import { RESULT, reportOf } from './sample-report.js'
 
 const [PART] = reportOf().benches

@@ -1,5 +1,5 @@
-import type { Bench, BenchResult } from '../../../bench/bench.js'
-import { type Report, reportPart } from '../../../bench/report.js'
+import type { Bench, BenchResult } from '../../../bench/harness/bench.js'
+import { type Report, reportPart } from '../../../bench/report/report.js'
 
 /** A bench of two cases, one measured in part. */
 export const BENCH: Bench = {

@@ -1,0 +1,217 @@
+import { once } from 'node:events'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { createServer, type Server } from 'node:http'
+import { createRequire } from 'node:module'
+import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+import express, { type Express, type Request } from 'express'
+import session, { type Store } from 'express-session'
+import { createClient } from 'redis'
+import { AdminService } from '../../lib/admin/index.js'
+import { diskStorage } from '../../lib/backends/embedded/disk/index.js'
+import { redisHome } from '../../lib/backends/redis/index.js'
+import { type Cluster, createCluster, type SessionsOptions } from '../../lib/index.js'
+import { clusterSession } from '../../lib/web/http/adapters/node.js'
+import { TribelineStore } from '../../lib/web/http/express.js'
+import dropIn from '../../lib/web/http/express-session.js'
+import { FastifySessionStore, fastifySession } from '../../lib/web/http/fastify.js'
+import { toDictionaryMode } from '../../lib/web/http/requests/dictionary-mode.js'
+import { type LoopbackGroup, loopbackOptions } from '../harness/loopback.js'
+import { certificate } from '../harness/redis-process.js'
+import { attributesOf } from '../harness/sessions.js'
+import { serve } from '../harness/worker.js'
+import { DELAYED } from './delay-line.js'
+
+/**
+ * The kind of session. `store`: the framework's session with our store.
+ * `middleware`: `clusterSession`. `drop-in`: `tribeline/express-session`.
+ */
+type HttpStack = 'none' | 'memory' | 'store' | 'middleware' | 'drop-in' | 'redis'
+
+/** How a server is built. */
+export interface HttpServerConfig {
+  readonly framework: 'express' | 'fastify'
+  readonly stack: HttpStack
+  readonly name: string
+  readonly group: LoopbackGroup
+  readonly redisPort: number
+  readonly isRedisEncrypted?: boolean
+  /** Whether Express gets the trick that our middleware applies to it. */
+  readonly isTuned?: boolean
+  /** Whether Redis and the other members are behind the delay line. */
+  readonly isDelayed?: boolean
+  /** Where our sessions lie. Default: in the memory of all members. */
+  readonly home?: 'redis' | 'disk' | 'backup' | undefined
+  /** Size of a session. Default: 1,000. */
+  readonly bytes?: number
+}
+
+/** Orders to a server. */
+export interface HttpServerOrders {
+  /** The port, or why there is none. */
+  start(config: HttpServerConfig): Promise<{ port: number } | { missing: string }>
+  members(): number
+  /** Asks the cluster so many times for all that an open page of an administrator shows. */
+  refresh(times: number): Promise<void>
+  /** Opens such a page, which asks every two seconds, or closes it. */
+  page(isOpen: boolean): void
+}
+
+const REFRESH_MS = 2_000
+const SECRET = 'a secret of the benchmark, no more'
+let shape = { sessions: 1, bytes: 1_000, attributes: 10 }
+
+/** The session in a handler, the same for every kind. */
+type Bag = Record<string, unknown>
+
+let cluster: Cluster | undefined
+let pageTimer: NodeJS.Timeout | undefined
+
+serve<HttpServerOrders>({
+  async start(config) {
+    shape = { ...shape, bytes: config.bytes ?? shape.bytes }
+    try {
+      const server =
+        config.framework === 'express' ? createServer(await expressApp(config)) : await fastifyServer(config)
+      // Connections stay idle while the other servers are measured.
+      server.keepAliveTimeout = 0
+      if (!server.listening) {
+        server.listen(0, '127.0.0.1')
+        await once(server, 'listening')
+      }
+      return { port: (server.address() as AddressInfo).port }
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'MODULE_NOT_FOUND') throw error
+      return { missing: (error as Error).message.split('\n')[0] as string }
+    }
+  },
+  members: () => cluster?.members.length ?? 0,
+  async refresh(times) {
+    for (let n = 0; n < times; n++) await refresh()
+  },
+  page(isOpen) {
+    clearInterval(pageTimer)
+    if (isOpen) pageTimer = setInterval(refresh, REFRESH_MS)
+  },
+})
+
+async function refresh(): Promise<void> {
+  if (cluster === undefined) return
+  const service = AdminService.of(cluster)
+  await Promise.all([service.report(), service.events()])
+}
+
+/** The application, the same for all: begin a session, read it, count in it. */
+function answer(path: string, bag: Bag | undefined): { n: unknown } {
+  if (bag === undefined) return { n: 0 }
+  if (path === '/begin') {
+    for (const [name, value] of attributesOf(shape)) bag[name] = value
+    bag.n = 0
+  }
+  if (path === '/write') bag.n = (bag.n as number) + 1
+  if (bag.a3 === undefined) return { n: 'lost' }
+  return { n: bag.n }
+}
+
+async function expressApp(config: HttpServerConfig): Promise<Express> {
+  const app = express()
+  app.disable('x-powered-by')
+  if (config.isTuned) {
+    app.use((req, res, next) => {
+      toDictionaryMode(req, res)
+      next()
+    })
+  }
+  if (config.stack === 'middleware') {
+    app.use(clusterSession({ cluster: await join(config), secret: SECRET }))
+  } else if (config.stack === 'drop-in') {
+    app.use(dropIn({ cluster: await join(config), secret: SECRET, resave: false, saveUninitialized: false }))
+  } else if (config.stack !== 'none') {
+    const store = await storeOf(config)
+    app.use(session({ secret: SECRET, resave: false, saveUninitialized: false, ...(store ? { store } : {}) }))
+  }
+  for (const path of ['/begin', '/read', '/write']) {
+    app.get(path, (req: Request, res) => {
+      res.json(answer(path, config.stack === 'none' ? undefined : (req.session as unknown as Bag)))
+    })
+  }
+  return app
+}
+
+/** The parts of Fastify used here, declared so that the package is optional. */
+interface FastifyApp {
+  readonly server: Server
+  register(plugin: unknown, options?: object): Promise<unknown>
+  get(path: string, handler: (req: { session?: Bag }) => Promise<unknown>): void
+  listen(options: { port: number; host: string }): Promise<unknown>
+}
+
+async function fastifyServer(config: HttpServerConfig): Promise<Server> {
+  const app = (load('fastify') as (options?: object) => FastifyApp)()
+  if (config.stack === 'middleware') {
+    await app.register(fastifySession, { cluster: await join(config), secret: SECRET })
+  } else if (config.stack !== 'none') {
+    const store = config.stack === 'store' ? await mergingStore(app, config) : await storeOf(config)
+    await app.register(load('@fastify/cookie'))
+    const more = store ? { store } : {}
+    await app.register(load('@fastify/session'), {
+      secret: SECRET,
+      cookie: { secure: false },
+      saveUninitialized: false,
+      rolling: false,
+      ...more,
+    })
+  }
+  for (const path of ['/begin', '/read', '/write']) {
+    app.get(path, async req => answer(path, config.stack === 'none' ? undefined : req.session))
+  }
+  await app.listen({ port: 0, host: '127.0.0.1' })
+  return app.server
+}
+
+async function mergingStore(app: FastifyApp, config: HttpServerConfig): Promise<FastifySessionStore> {
+  const store = new FastifySessionStore({ cluster: await join(config) })
+  await app.register(store.plugin)
+  return store
+}
+
+async function storeOf(config: HttpServerConfig): Promise<Store | undefined> {
+  if (config.stack === 'store') return new TribelineStore({ cluster: await join(config) })
+  if (config.stack !== 'redis') return undefined
+  const { RedisStore } = load('connect-redis') as { RedisStore: new (options: { client: unknown }) => Store }
+  const address = { host: config.isDelayed ? DELAYED.dial : '127.0.0.1', port: config.redisPort }
+  // The certificate names no host.
+  const tls = {
+    tls: true,
+    ca: readFileSync(certificate('authority.crt')),
+    checkServerIdentity: () => undefined,
+  } as const
+  const client = createClient({ socket: config.isRedisEncrypted ? { ...address, ...tls } : address })
+  await client.connect()
+  return new RedisStore({ client })
+}
+
+async function join({ name, group, home, redisPort, isDelayed }: HttpServerConfig): Promise<Cluster> {
+  cluster = await createCluster({
+    ...loopbackOptions(name, group, isDelayed ? DELAYED : undefined),
+    secret: SECRET,
+    sessions: sessionsIn(home, redisPort),
+  })
+  return cluster
+}
+
+function sessionsIn(home: HttpServerConfig['home'], redisPort: number): SessionsOptions {
+  if (home === 'backup') return { manager: 'backup' }
+  if (home === 'redis') return { home: redisHome({ client: createClient({ url: `redis://127.0.0.1:${redisPort}` }) }) }
+  if (home === undefined) return {}
+  const folder = mkdtempSync(path.join(tmpdir(), 'tribeline-bench-'))
+  process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
+  return { storage: diskStorage({ path: folder }) }
+}
+
+/** Uses `require`, so that a missing package gives a row with a note and does not end the bench. */
+function load(name: string): unknown {
+  const found = createRequire(import.meta.url)(name) as { default?: unknown }
+  return typeof found === 'object' && found.default !== undefined ? found.default : found
+}

@@ -1,0 +1,105 @@
+import { setTimeout as delay } from 'node:timers/promises'
+import { freePort } from '../../examples/demo/free-port.js'
+import { percentile, type Row } from '../harness/bench.js'
+import { loopbackGroup } from '../harness/loopback.js'
+import { certificate, RedisProcess } from '../harness/redis-process.js'
+import { cpuMsOf, serve, Worker } from '../harness/worker.js'
+import { DELAYED } from './delay-line.js'
+import type { LoadOrders, LoadRun } from './http-load.js'
+import type { HttpServerConfig, HttpServerOrders } from './http-server.js'
+import { type Stack, serverOf } from './http-stacks.js'
+
+/** What a side is made of. */
+export interface SideConfig {
+  readonly framework: HttpServerConfig['framework']
+  readonly stack: Stack
+  readonly nodes: number
+  readonly bytes: number
+  /** Whether this process runs behind the delay line. */
+  readonly isDelayed: boolean
+}
+
+/** Orders to the process that starts the servers, clients and Redis of one stack. They share its network namespace. */
+export interface SideOrders {
+  /** Returns what is not installed, if anything. */
+  start(config: SideConfig): Promise<string | undefined>
+  measure(run: LoadRun): Promise<Omit<Row, 'labels'>>
+  stop(): Promise<void>
+}
+
+const CONNECTIONS = 32
+const SESSIONS = 1_024
+const REPLICA_WITHIN_MS = 20_000
+const INSTALL = 'npm install --no-save fastify @fastify/cookie @fastify/session connect-redis redis'
+
+const load = new Worker<LoadOrders>('http/http-load.js')
+const servers: Worker<HttpServerOrders>[] = []
+const redises: RedisProcess[] = []
+
+serve<SideOrders>({
+  async start({ stack, nodes, ...config }) {
+    const kind = serverOf(stack)
+    const redisPort = kind.stack === 'redis' ? await startRedis(kind.isRedisEncrypted === true, config.isDelayed) : 0
+    if (redisPort === undefined) return 'not installed: redis-server (Debian: apt-get install redis-server)'
+    servers.push(...Array.from({ length: nodes }, () => new Worker<HttpServerOrders>('http/http-server.js')))
+    const group = loopbackGroup(nodes, config.isDelayed ? 'static' : 'multicast')
+    const ports: number[] = []
+    for (const [index, server] of servers.entries()) {
+      const started = await server.ask('start', { ...config, ...kind, name: `node${index}`, group, redisPort })
+      if ('missing' in started) return `not installed: ${started.missing}; ${INSTALL}`
+      ports.push(started.port)
+    }
+    await load.ask('prepare', { ports, connections: CONNECTIONS, sessions: SESSIONS })
+    if (['none', 'memory', 'redis'].includes(kind.stack)) return undefined
+    const members = await Promise.all(servers.map(server => server.ask('members', undefined)))
+    if (members.some(count => count !== nodes - 1)) throw new Error(`Members see ${members} others of ${nodes - 1}`)
+    return undefined
+  },
+  async measure(run) {
+    const processes = [...servers, ...redises]
+    const before = await cpuMsOf(processes)
+    const { elapsedMs, wrong, waits } = await load.ask('run', run)
+    // Work that follows the last response counts for this side, and must not disturb the next one.
+    await delay(20)
+    const usedMs = (await cpuMsOf(processes)) - before
+    return {
+      values: {
+        perSecond: (run.requests * 1_000) / elapsedMs,
+        cpuUs: (usedMs * 1_000) / run.requests,
+        p50Ms: percentile(waits, 0.5),
+        p99Ms: percentile(waits, 0.99),
+      },
+      ...(wrong > 0 ? { note: `${wrong} wrong answers` } : {}),
+    }
+  },
+  async stop() {
+    await Promise.all([load, ...servers].map(worker => worker.stop()))
+    await Promise.all(redises.map(redis => redis.stop()))
+  },
+})
+
+/** Starts one plain Redis, or a primary and a replica with TLS. Returns the port for the servers. */
+async function startRedis(isEncrypted: boolean, isDelayed: boolean): Promise<number | undefined> {
+  const tlsPort = await freePort()
+  const tls = [
+    ...['--tls-cert-file', certificate('member.crt'), '--tls-key-file', certificate('member.key')],
+    ...['--tls-ca-cert-file', certificate('authority.crt'), '--tls-auth-clients', 'no', '--tls-replication', 'yes'],
+    ...['--repl-diskless-sync-delay', '0', '--repl-diskless-load', 'swapdb'],
+  ]
+  const primary = await RedisProcess.start(undefined, [
+    ...(isDelayed ? ['--bind', '127.0.0.1', DELAYED.listen, '--protected-mode', 'no'] : []),
+    ...(isEncrypted ? [...tls, '--tls-port', String(tlsPort)] : []),
+  ])
+  if (primary === undefined) return undefined
+  redises.push(primary)
+  if (!isEncrypted) return primary.port
+  const host = isDelayed ? DELAYED.dial : '127.0.0.1'
+  const replica = (await RedisProcess.start(undefined, [...tls, '--replicaof', host, String(tlsPort)])) as RedisProcess
+  redises.push(replica)
+  const until = performance.now() + REPLICA_WITHIN_MS
+  while (!(await replica.info('replication')).includes('master_link_status:up')) {
+    if (performance.now() > until) throw new Error('The replica of Redis does not reach its primary')
+    await delay(50)
+  }
+  return tlsPort
+}

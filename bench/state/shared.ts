@@ -1,0 +1,118 @@
+import { generateKeyPairSync, randomBytes } from 'node:crypto'
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { signFile } from '../../lib/state/deploy/index.js'
+import { type Bench, type BenchOptions, type BenchResult, find, medianRows, type Row, ratio } from '../harness/bench.js'
+import { loopbackGroup } from '../harness/loopback.js'
+import { RedisProcess } from '../harness/redis-process.js'
+import { cpuMsOf, Worker } from '../harness/worker.js'
+import type { SharedOrders } from './shared-member.js'
+
+const NODES = 3
+const KEYS = 1_000
+const FILE_BYTES = 200_000_000
+
+/** What rate limits and deployments cost. */
+export const shared: Bench = {
+  name: 'shared',
+  title: 'Rate limits and deployment',
+  describe:
+    'Three processes count hits of 1,000 clients, with a pause of 1 ms after each hit or after each 32. Ours use a secret, and ' +
+    'Redis clear text. CPU is that of all processes, Redis included. deploy: one file of 200 MB goes to all three.',
+  measures: [
+    { key: 'cpuUs', title: 'CPU of a hit', unit: 'µs CPU', better: 'less' },
+    { key: 'moreMiB', title: 'more memory', unit: 'MiB', better: 'less' },
+    { key: 'seconds', title: 'time', unit: 's', better: 'less' },
+  ],
+  run,
+}
+
+async function run({ quick, passes, progress }: BenchOptions): Promise<BenchResult> {
+  const redis = await RedisProcess.start()
+  const all: Row[] = []
+  try {
+    for (let pass = 1; pass <= passes; pass++) {
+      progress(`shared: pass ${pass}`)
+      for (const kind of [...(redis ? ['rate-limit-redis'] : []), 'sum', 'exact']) {
+        const peer = kind === 'rate-limit-redis' ? redis : undefined
+        all.push(...(await withMembers(peer === undefined, members => hits(members, kind, peer, quick ? 100 : 3_000))))
+      }
+      all.push(await withMembers(true, members => deployment(members, quick ? FILE_BYTES / 100 : FILE_BYTES)))
+    }
+  } finally {
+    await redis?.stop()
+  }
+  const rows = medianRows(all)
+  const single = (kind: string): number | null => find(rows, { kind, together: 1 }, 'cpuUs')
+  return {
+    rows,
+    targets: [
+      {
+        what: 'CPU of a single hit, of rate-limit-redis',
+        wanted: { atMost: 1 },
+        unit: 'x',
+        measured: ratio(single('sum'), single('rate-limit-redis')),
+      },
+      {
+        what: 'more memory for a file of 200 MB',
+        wanted: { atMost: 47 },
+        unit: 'MiB',
+        measured: find(rows, { kind: 'deploy' }, 'moreMiB'),
+      },
+    ],
+  }
+}
+
+type Members = Worker<SharedOrders>[]
+
+async function withMembers<T>(areJoined: boolean, work: (members: Members) => Promise<T>): Promise<T> {
+  const members = Array.from({ length: NODES }, () => new Worker<SharedOrders>('state/shared-member.js'))
+  const group = loopbackGroup(NODES)
+  try {
+    if (areJoined) await Promise.all(members.map((one, at) => one.ask('join', { name: `node${at}`, group })))
+    return await work(members)
+  } finally {
+    await Promise.all(members.map(one => one.stop()))
+  }
+}
+
+async function hits(members: Members, kind: string, redis: RedisProcess | undefined, count: number): Promise<Row[]> {
+  const all = redis ? [...members, redis] : members
+  const cpuUs = async (hits: number, together: number): Promise<number> => {
+    const before = await cpuMsOf(all)
+    await Promise.all(members.map(one => one.ask('hit', { hits, together, keys: KEYS })))
+    return (((await cpuMsOf(all)) - before) * 1_000) / (hits * NODES)
+  }
+  for (const one of members) await one.ask('limit', redis ? { redisPort: redis.port } : { exact: kind === 'exact' })
+  // The first hits run before the code is compiled.
+  await cpuUs(count * 4, 4)
+  const rows: Row[] = []
+  for (const together of [32, 1])
+    rows.unshift({
+      labels: { kind, together },
+      values: { cpuUs: await cpuUs(together > 1 ? count * 8 : count, together) },
+    })
+  return rows
+}
+
+async function deployment(members: Members, bytes: number): Promise<Row> {
+  const root = mkdtempSync(join(tmpdir(), 'bench-deploy-'))
+  const { publicKey, privateKey } = generateKeyPairSync('ed25519')
+  const publicKeys = [String(publicKey.export({ type: 'spki', format: 'pem' }))]
+  try {
+    writeFileSync(join(root, 'app'), randomBytes(bytes))
+    await signFile(join(root, 'app'), { privateKey })
+    for (const [at, one] of members.entries())
+      await one.ask('deploy', { publicKeys, deployDir: join(root, `to${at}`), watchDir: join(root, `from${at}`) })
+    const startMs = performance.now()
+    for (const file of ['app', 'app.sig']) renameSync(join(root, file), join(root, 'from0', file))
+    await Promise.all(members.map(one => one.ask('deployed', null)))
+    const seconds = (performance.now() - startMs) / 1_000
+    const moreMiB = Math.max(...(await Promise.all(members.map(one => one.ask('peak', null)))))
+    return { labels: { kind: 'deploy', together: 1 }, values: { moreMiB, seconds } }
+  } finally {
+    await Promise.all(members.map(one => one.stop()))
+    rmSync(root, { recursive: true })
+  }
+}
