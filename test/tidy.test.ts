@@ -130,6 +130,13 @@ test('only the command line writes to the terminal', t => {
   )
 })
 
+test('only one file emits process warnings', t => {
+  t.deepEqual(
+    lib.filter(({ code }) => /\bemitWarning\b/.test(code)).map(({ path }) => path),
+    ['lib/base/warnings.ts'],
+  )
+})
+
 test('every export has a doc comment', t => {
   const wrong = lib.flatMap(({ path, text }) => {
     const lines = text.split('\n')

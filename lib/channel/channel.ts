@@ -3,6 +3,7 @@ import { Emitter } from '../base/emitter.js'
 import { InvalidStateError, ProtocolError } from '../base/errors.js'
 import type { Network, Runtime } from '../base/runtime/runtime.js'
 import { pollUntil } from '../base/runtime/waiting.js'
+import { Warnings } from '../base/warnings.js'
 import { APPLICATION, isApplicationTopic, outcomeOf } from './application-topics.js'
 import type { ChannelOptions, MembershipOptions } from './channel-options.js'
 import { warnOfClearText } from './clear-text-warning.js'
@@ -37,8 +38,6 @@ import { decodeValue, encodeValue } from './wire/value-codec.js'
 
 /** Bytes of a frame that are not payload, with room to spare. */
 const FRAME_OVERHEAD_BYTES = 1_024
-/** Without a listener, each kind of problem gives a warning at most this often. */
-const WARN_EVERY_MS = 60_000
 /** How long a member that leaves waits until the messages of the application have arrived. */
 const FLUSH_MS = 1_000
 
@@ -83,7 +82,7 @@ export class Channel extends Emitter<ChannelEvents> {
   readonly #application: Topic
   readonly #chain: ChainEnds
   readonly #fragments: Fragments
-  readonly #warnedAtMs = new Map<string, number>()
+  readonly #warnings = new Warnings({ monotonic: () => this.#runtime.clock.monotonic() })
   readonly #refusals: Refusals
   readonly #isSimulated: boolean
   #started: Promise<void> | undefined
@@ -355,21 +354,14 @@ export class Channel extends Emitter<ChannelEvents> {
   #listenerFailed(error: unknown, topic: string): void {
     if (!isApplicationTopic(topic)) return this.#report(error)
     const text = (): string => `A listener of ${topic} has failed: ${inspect(error)}`
-    this.#tell(() => this.emit('listenerError', error, topic) || this.#warn('TRIBELINE_LISTENER_FAILED', text))
+    this.#tell(() => this.emit('listenerError', error, topic) || this.#warnings.emit('TRIBELINE_LISTENER_FAILED', text))
   }
 
   #dropped(message: DroppedMessage): void {
     const { topic, member, reason } = message
     const text = (): string =>
       `A message of ${topic} to ${member.name || 'a member'} was dropped (${reason}). The event dropped reports each`
-    this.#tell(() => this.emit('dropped', message) || this.#warn('TRIBELINE_MESSAGE_DROPPED', text))
-  }
-
-  #warn(code: string, text: () => string): void {
-    const nowMs = this.#runtime.clock.monotonic()
-    if (nowMs - (this.#warnedAtMs.get(code) ?? -Infinity) < WARN_EVERY_MS) return
-    this.#warnedAtMs.set(code, nowMs)
-    process.emitWarning(text(), { code })
+    this.#tell(() => this.emit('dropped', message) || this.#warnings.emit('TRIBELINE_MESSAGE_DROPPED', text))
   }
 
   async #join(): Promise<void> {

@@ -12,6 +12,7 @@ import {
   wholeNumber,
 } from '../base/options.js'
 import type { Runtime } from '../base/runtime/runtime.js'
+import { warn } from '../base/warnings.js'
 import type { ChannelOptions, MembershipOptions, ReceiverOptions, SenderOptions } from '../channel/channel-options.js'
 import { MESSAGE_BYTES_MAX } from '../channel/fragments.js'
 import type { Interceptor } from '../channel/interceptor.js'
@@ -252,10 +253,10 @@ function warnOfNoAddresses(given: Partial<MembershipOptions>): void {
   const unset = named.filter(name => !Array.isArray(given[name]) || given[name].length > 0)
   const isStatic = given.service === 'static'
   if (unset.length === 0 && (named.length > 0 || !isStatic)) return
-  process.emitWarning(
+  warn(
+    'TRIBELINE_NO_ADDRESSES',
     `The option membership.${unset[0] ?? 'dns or membership.members'} is not set, so this member ` +
       `${isStatic ? 'looks for no others' : 'can find others by multicast only'}. If that is meant, give an empty list.`,
-    { code: 'TRIBELINE_NO_ADDRESSES' },
   )
 }
 

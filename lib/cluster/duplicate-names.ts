@@ -1,5 +1,6 @@
 import { OVERLAP_MS } from '../admin/report.js'
 import type { Clock } from '../base/runtime/runtime.js'
+import { Warnings } from '../base/warnings.js'
 import type { Member } from '../channel/membership/member.js'
 
 /** What {@link DuplicateNames} asks its cluster. */
@@ -17,7 +18,7 @@ export interface DuplicateNamesDeps {
  */
 export class DuplicateNames {
   readonly #deps: DuplicateNamesDeps
-  #hasWarned = false
+  readonly #warnings = new Warnings()
 
   constructor(deps: DuplicateNamesDeps) {
     this.#deps = deps
@@ -35,14 +36,12 @@ export class DuplicateNames {
   }
 
   #warn({ name, host, port }: Member): void {
-    if (this.#hasWarned) return
-    this.#hasWarned = true
     const local = this.#deps.local()
-    process.emitWarning(
+    this.#warnings.emit(
+      'TRIBELINE_DUPLICATE_NAME',
       `The members at ${host}:${port} and ${local.host}:${local.port} have the same name, ${JSON.stringify(name)}. ` +
         'Give each process its own name. Load balancers tell members apart by it, and a member that returns after an ' +
         'absence could be taken for a restart of the other one.',
-      { code: 'TRIBELINE_DUPLICATE_NAME' },
     )
   }
 }

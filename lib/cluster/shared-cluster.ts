@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
 import { InvalidStateError, SessionUnavailableError } from '../base/errors.js'
 import { processWide } from '../base/library-copies.js'
+import { warn } from '../base/warnings.js'
 import { type Cluster, createCluster } from './cluster.js'
 import { type ClusterOptions, type ClusterOptionsInput, checkClusterOptions, DEFAULT_GROUP } from './cluster-options.js'
 import { type DrainOptions, type DrainReport, resolveDrainOptions } from './drain.js'
@@ -104,9 +105,9 @@ function memberOf(slot: Slot, options: ClusterOptionsInput): Promise<Cluster> {
     slot.member.joined.catch(() => (slot.member = undefined))
   } else if (slot.member.optionsHash !== optionsHash) {
     slot.member.optionsHash = optionsHash
-    process.emitWarning(
+    warn(
+      'TRIBELINE_OPTIONS_CHANGED',
       `The options for group ${options.group ?? DEFAULT_GROUP} have changed. They apply after a restart of this process.`,
-      { code: 'TRIBELINE_OPTIONS_CHANGED' },
     )
   }
   return slot.member.joined

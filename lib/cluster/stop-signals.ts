@@ -1,6 +1,7 @@
 import { subscribe } from 'node:diagnostics_channel'
 import type { Server } from 'node:http'
 import { processWide } from '../base/library-copies.js'
+import { warn } from '../base/warnings.js'
 import type { DrainOptions } from './drain.js'
 
 type Stop = (options: DrainOptions) => Promise<unknown>
@@ -31,9 +32,7 @@ function listen(handler: { stop: Stop }): { stop: Stop } {
     process.env['NODE_ENV'] === 'production' &&
     !process.env['NEXT_MANUAL_SIG_HANDLE']
   ) {
-    process.emitWarning('Next.js will end this process before it has drained. Set NEXT_MANUAL_SIG_HANDLE=true.', {
-      code: 'TRIBELINE_SIGNALS',
-    })
+    warn('TRIBELINE_SIGNALS', 'Next.js will end this process before it has drained. Set NEXT_MANUAL_SIG_HANDLE=true.')
   }
   return handler
 }

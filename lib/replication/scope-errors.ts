@@ -1,8 +1,7 @@
+import { Warnings } from '../base/warnings.js'
+
 /** Where an error came from: this library, or a listener of the application. */
 export type ScopeErrorSource = 'internal' | 'listener'
-
-/** Largest number of process warnings for one scope. Later errors are only counted. */
-const WARNINGS_MAX = 10
 
 /** Catches, counts and reports the errors around a replica, so that none of them ends the process or stops a merge. */
 export class ScopeErrors {
@@ -10,6 +9,7 @@ export class ScopeErrors {
   internal = 0
   /** Errors that listeners of the application threw. */
   listener = 0
+  readonly #warnings = new Warnings()
   readonly #onError: ((error: unknown, source: ScopeErrorSource) => void) | undefined
 
   /** @param onError - receives every error; without it, the first ten become process warnings */
@@ -39,10 +39,10 @@ export class ScopeErrors {
 
   #report(error: unknown, source: ScopeErrorSource): void {
     if (this.#onError !== undefined) this.#onError(error, source)
-    else if (this.internal + this.listener <= WARNINGS_MAX) {
+    else {
       const warning = error instanceof Error ? error : new Error(String(error))
       const code = source === 'internal' ? 'TRIBELINE_INTERNAL_ERROR' : 'TRIBELINE_LISTENER_ERROR'
-      process.emitWarning(warning.message, { code, detail: warning.stack ?? '' })
+      this.#warnings.emit(code, warning.message, `error ${this.internal + this.listener}`, warning.stack ?? '')
     }
   }
 }

@@ -1,3 +1,4 @@
+import { warn } from '../base/warnings.js'
 import type { AwaitListener } from './repair/awaited-peers.js'
 
 const NAMED_MAX = 5
@@ -8,14 +9,10 @@ export function startWarning(name: string): AwaitListener {
     const rest = awaited.length - NAMED_MAX
     const list = awaited.slice(0, NAMED_MAX).join(', ') + (rest > 0 ? ` and ${rest} more` : '')
     if (phase === 'waiting') {
-      process.emitWarning(`The member ${name} waits for a response from ${list} before it starts`, {
-        code: 'TRIBELINE_WAITING',
-      })
+      warn('TRIBELINE_WAITING', `The member ${name} waits for a response from ${list} before it starts`)
     } else {
       const effect = 'It may lack sessions, so requests with an unknown session id get 503 for up to a minute'
-      process.emitWarning(`The member ${name} starts without a response from ${list}. ${effect}`, {
-        code: 'TRIBELINE_INCOMPLETE',
-      })
+      warn('TRIBELINE_INCOMPLETE', `The member ${name} starts without a response from ${list}. ${effect}`)
     }
   }
 }

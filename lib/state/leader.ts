@@ -2,6 +2,7 @@ import { Buffer } from 'node:buffer'
 import { Emitter } from '../base/emitter.js'
 import { InvalidStateError } from '../base/errors.js'
 import type { Clock, Timer } from '../base/runtime/runtime.js'
+import { Warnings } from '../base/warnings.js'
 import type { Member, MemberId } from '../channel/membership/member.js'
 import type { DeliveryOutcome, SendReceipt, Topic, TopicListener } from '../channel/topic.js'
 import { Ballot, VOTE_MS } from './ballot.js'
@@ -60,7 +61,7 @@ export class Leader extends Emitter<LeaderEvents> {
   #askTimer: Timer | undefined
   #stampMs = -Infinity
   #isClosed = false
-  #hasWarned = false
+  readonly #warnings = new Warnings()
 
   /** For `Cluster.leader`. */
   constructor(parts: LeaderParts) {
@@ -180,8 +181,7 @@ export class Leader extends Emitter<LeaderEvents> {
 
   #refuseOtherQuorum(member: string): 'deferred' {
     const warning = `${member} has another quorum for ${this.#topic.name.slice(1)}, so it gets no vote from this member`
-    if (!this.#hasWarned) process.emitWarning(warning, { code: 'TRIBELINE_QUORUM' })
-    this.#hasWarned = true
+    this.#warnings.emit('TRIBELINE_QUORUM', warning)
     return 'deferred'
   }
 

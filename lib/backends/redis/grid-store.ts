@@ -1,6 +1,7 @@
 import type { Buffer } from 'node:buffer'
 import type { Clock } from '../../base/runtime/runtime.js'
 import { pollUntil, sleep } from '../../base/runtime/waiting.js'
+import { warn } from '../../base/warnings.js'
 import { decodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type {
@@ -25,7 +26,6 @@ import { GridReceipt } from './grid-receipt.js'
 import type { GridRecord, Sent } from './grid-record.js'
 import { GridWriter } from './grid-writer.js'
 import type { GridLayout } from './layout.js'
-import { warn } from './link/grid-errors.js'
 import type { GridAnswer } from './link/grid-link.js'
 import { GridLink } from './link/grid-link.js'
 import { READ } from './scripts.js'
@@ -274,7 +274,10 @@ export class GridStore implements RecordStore {
     this.#isClosed = true
     await pollUntil(this.#deps.clock, () => this.pending === 0, CLOSE_MS)
     if (this.pending > 0) {
-      warn(`This member has left, and Redis has not confirmed the last changes of ${this.pending} sessions.`)
+      warn(
+        'TRIBELINE_REDIS',
+        `This member has left, and Redis has not confirmed the last changes of ${this.pending} sessions.`,
+      )
     }
     this.#writer.close()
     this.users.close()

@@ -1,5 +1,6 @@
 import { InvalidOptionError } from '../../base/errors.js'
 import { flag, type RulesOf, resolve, text, wholeNumber } from '../../base/options.js'
+import { warn } from '../../base/warnings.js'
 import type { SessionHome } from '../../sessions/contract/session-backend.js'
 import type { IoRedis } from './clients/ioredis.js'
 import { fromIoRedis } from './clients/ioredis.js'
@@ -9,7 +10,6 @@ import type { AnyRedisClient, GridClient } from './clients/redis-client.js'
 import type { FormerLayout } from './connect-redis.js'
 import { GridBackend } from './grid-backend.js'
 import { GridLayout } from './layout.js'
-import { warn } from './link/grid-errors.js'
 
 /** Options of {@link redisHome}. */
 export interface RedisHomeOptions {
@@ -93,6 +93,7 @@ function warnOfKeyPrefix(keyPrefix: string, prefix: string): void {
     JSON.stringify(one),
   )
   warn(
+    'TRIBELINE_REDIS',
     `The keyPrefix ${theirs} of the Redis client does not apply to sessions. Applications with the same prefix (${ours}) share them. ` +
       `Give redisHome prefix: ${both}. To keep the sessions that exist, see fallbackPrefix in the manual.`,
   )

@@ -1,12 +1,10 @@
 import createDebug from 'debug'
 import type { Clock } from '../../base/runtime/runtime.js'
+import { type WarningCode, Warnings } from '../../base/warnings.js'
 
 const debug = createDebug('tribeline:tomcat')
-/** A problem is shown for this long, and its warning is not repeated meanwhile. */
+/** A problem is shown for this long. */
 const SHOWN_MS = 600_000
-
-/** The end of the code of a warning. */
-export type ProblemKind = 'ALONE' | 'CLEAR_TEXT' | 'PAUSED' | 'PRINCIPAL' | 'RETURNED' | 'UNREADABLE'
 
 /** Tells the operator what has gone wrong with the Tomcats: by process warnings, and in the status. */
 export class Problems {
@@ -15,11 +13,12 @@ export class Problems {
   /** Why something of a stranger was last dropped. It matters only if no Tomcat is found. */
   hint: string | undefined
   readonly #clock: Clock
-  readonly #warnedAtMs = new Map<ProblemKind, number>()
+  readonly #warnings: Warnings
   #last: { readonly text: string; readonly atMs: number } | undefined
 
   constructor(clock: Clock) {
     this.#clock = clock
+    this.#warnings = new Warnings(clock)
   }
 
   get recent(): string | undefined {
@@ -29,16 +28,13 @@ export class Problems {
   }
 
   /** Warns, and shows it in the status. */
-  report(kind: ProblemKind, text: string): void {
+  report(code: WarningCode, text: string): void {
     this.#last = { text, atMs: this.#clock.monotonic() }
-    this.warn(kind, text)
+    this.warn(code, text)
   }
 
-  warn(kind: ProblemKind, text: string): void {
-    const nowMs = this.#clock.monotonic()
+  warn(code: WarningCode, text: string): void {
     debug('%s', text)
-    if (nowMs - (this.#warnedAtMs.get(kind) ?? -Infinity) < SHOWN_MS) return
-    this.#warnedAtMs.set(kind, nowMs)
-    process.emitWarning(text, { code: `TRIBELINE_TOMCAT_${kind}` })
+    this.#warnings.emit(code, text)
   }
 }

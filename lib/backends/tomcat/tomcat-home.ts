@@ -1,3 +1,4 @@
+import { warn } from '../../base/warnings.js'
 import type { SessionHome } from '../../sessions/contract/session-backend.js'
 import { settingsOf } from './settings.js'
 import { TomcatBackend } from './tomcat-backend.js'
@@ -19,6 +20,6 @@ import type { TomcatHomeOptions } from './tomcat-options.js'
 export function tomcatHome(options: TomcatHomeOptions): SessionHome {
   const settings = settingsOf(options)
   const notes = options.serverXml?.notes ?? []
-  if (notes.length > 0) process.emitWarning(notes.join('\n'), { code: 'TRIBELINE_TOMCAT_SERVER_XML' })
+  if (notes.length > 0) warn('TRIBELINE_TOMCAT_SERVER_XML', notes.join('\n'))
   return { isInMembers: true, open: context => new TomcatBackend(context, settings) }
 }

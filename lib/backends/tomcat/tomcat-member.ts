@@ -66,7 +66,8 @@ export class TomcatMember {
     const attributes = new Attributes({
       ...settings,
       codec,
-      failed: error => problems.report('PRINCIPAL', `principalOf has thrown: ${printable(String(error))}`),
+      failed: error =>
+        problems.report('TRIBELINE_TOMCAT_PRINCIPAL', `principalOf has thrown: ${printable(String(error))}`),
     })
     const table = new SessionTable({ clock, origin, attributes, maxBytes, changed: replicated.emit })
     this.#channel = new TribesChannel(
@@ -179,13 +180,13 @@ export class TomcatMember {
     const { local } = this.#channel
     if (!isLoopback(local.host) && this.#settings.chain.every(link => typeof link === 'string')) {
       this.#problems.warn(
-        'CLEAR_TEXT',
+        'TRIBELINE_TOMCAT_CLEAR_TEXT',
         `Whoever reaches ${addressText(local)} can read and change all sessions. ` +
           "The secret does not protect this port: add Tomcat's EncryptInterceptor",
       )
     }
     const why = this.#whyAlone()
-    if (why !== undefined) this.#problems.warn('ALONE', why)
+    if (why !== undefined) this.#problems.warn('TRIBELINE_TOMCAT_ALONE', why)
   }
 
   #whyAlone(): string | undefined {
@@ -245,14 +246,14 @@ export class TomcatMember {
   #missed(sentence: string): void {
     this.#mayHaveMissed = true
     this.#problems.dropped++
-    this.#problems.report('UNREADABLE', sentence)
+    this.#problems.report('TRIBELINE_TOMCAT_UNREADABLE', sentence)
   }
 
   /** Node members keep their messages for a silent member, but a Tomcat does not. */
   #resumed(pauseMs: number): void {
     if (pauseMs <= this.#settings.membership.dropTime || this.#fetch !== undefined || this.#tomcats.length === 0) return
     this.#problems.report(
-      'PAUSED',
+      'TRIBELINE_TOMCAT_PAUSED',
       `This process did not run for ${Math.round(pauseMs / 1_000)} s, so it may lack changes and logouts of the Tomcats. Restart it`,
     )
   }
@@ -262,7 +263,7 @@ export class TomcatMember {
     // It may have served the sessions that this member would end as idle.
     for (const held of this.table.byKey.values()) held.ownedAtMs = undefined
     this.#problems.report(
-      'RETURNED',
+      'TRIBELINE_TOMCAT_RETURNED',
       `${address} was running while it could not be reached. ` +
         'Tribes repairs nothing, so sessions and logouts can differ. Restart the member that was cut off',
     )

@@ -1,6 +1,7 @@
 import { statSync } from 'node:fs'
 import { performance } from 'node:perf_hooks'
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls'
+import { warn } from '../warnings.js'
 import type { Certificates } from './certificate-files.js'
 import { isPem, readCertificates } from './certificate-files.js'
 import type { CertificateFiles } from './runtime.js'
@@ -42,8 +43,7 @@ export class CertificateLoader {
     const warning = failure
       ? `The renewed certificates cannot be used, and the old ones stay: ${failure}`
       : this.#loaded.flawAt(Date.now())
-    if (warning !== undefined && warning !== this.#warning)
-      process.emitWarning(warning, { code: 'TRIBELINE_CERTIFICATE' })
+    if (warning !== undefined && warning !== this.#warning) warn('TRIBELINE_CERTIFICATE', warning)
     this.#warning = warning
     return this.#loaded
   }

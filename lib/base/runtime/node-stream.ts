@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type OnReadOpts, Socket, type SocketConstructorOpts } from 'node:net'
+import { warn } from '../warnings.js'
 import type { Endpoint, Listener, Stream, StreamEnd, StreamHandlers } from './runtime.js'
 
 /**
@@ -125,16 +126,12 @@ export class NodeStream implements Stream {
   }
 }
 
-let hasWarned = false
-
 /** Warns once. Otherwise the user would only see that healthy members do not respond. */
 function warnOfOpenFiles(code: string, { host, port }: Endpoint): void {
-  if (hasWarned) return
-  hasWarned = true
-  process.emitWarning(
+  warn(
+    'TRIBELINE_OPEN_FILES',
     `This process cannot connect to ${host}:${port}, because it has too many open files (${code}). Raise its limit (ulimit -Hn). ` +
       'It needs up to 10 sockets for each other member, besides those of the application',
-    { code: 'TRIBELINE_OPEN_FILES' },
   )
 }
 

@@ -1,13 +1,11 @@
 import type { Endpoint } from '../../base/runtime/runtime.js'
-
-/** Hosts that a warning names, so that nobody can fill a log. All refusals are counted. */
-const WARNED_MAX = 16
+import { Warnings } from '../../base/warnings.js'
 
 /** Counts connections and datagrams that were not accepted, and warns once for each host and reason. */
 export class Refusals {
   readonly #name: () => string
   readonly #counts: Record<string, number> = {}
-  readonly #warned = new Set<string>()
+  readonly #warnings = new Warnings()
 
   /** `name`: the member that refuses. */
   constructor(name: () => string) {
@@ -28,8 +26,6 @@ export class Refusals {
   connection({ host }: Endpoint, why: string): void {
     this.count(why)
     const warning = `The member ${this.#name()} has no connection with ${host || 'a host'}, which ${why}`
-    if (this.#warned.size >= WARNED_MAX || this.#warned.has(warning)) return
-    this.#warned.add(warning)
-    process.emitWarning(warning, { code: 'TRIBELINE_REFUSED' })
+    this.#warnings.emit('TRIBELINE_REFUSED', warning, warning)
   }
 }

@@ -1,8 +1,6 @@
+import { Warnings } from '../../base/warnings.js'
 import type { DeltaWrites } from '../../replication/model/delta.js'
 import type { AttributeScope } from './attribute-scope.js'
-
-/** Number of names for which a warning is remembered. After that many there are no further warnings. */
-const NAMES_MAX = 1_000
 
 /** An attribute has a value larger than `warnAttributeBytes`. */
 export interface LargeAttributeEvent {
@@ -15,7 +13,7 @@ export interface LargeAttributeEvent {
 export class LargeAttributes {
   readonly #limit: number
   readonly #tell: (event: LargeAttributeEvent) => void
-  readonly #told = new Set<string>()
+  readonly #warnings = new Warnings()
 
   constructor(bytes: number, tell: (event: LargeAttributeEvent) => void) {
     this.#limit = bytes === 0 ? Infinity : bytes
@@ -28,17 +26,13 @@ export class LargeAttributes {
       const bytes = writes.valueAt(place)
       if (bytes === undefined || bytes.length <= this.#limit) continue
       const stored = writes.nameAt(place)
-      if (this.#told.has(stored)) continue
       const name = scope.name(stored)
-      if (name === undefined || this.#told.size >= NAMES_MAX) continue
-      this.#told.add(stored)
-      process.emitWarning(
+      if (name === undefined) continue
+      const text = (): string =>
         `The session attribute ${JSON.stringify(name.slice(0, 80))} has ${bytes.length} bytes, more than ` +
-          `warnAttributeBytes (${this.#limit}). ` +
-          'Every change sends the whole value to every member.',
-        { code: 'TRIBELINE_LARGE_ATTRIBUTE' },
-      )
-      this.#tell({ name, bytes: bytes.length })
+        `warnAttributeBytes (${this.#limit}). ` +
+        'Every change sends the whole value to every member.'
+      if (this.#warnings.emit('TRIBELINE_LARGE_ATTRIBUTE', text, stored)) this.#tell({ name, bytes: bytes.length })
     }
   }
 }

@@ -7,6 +7,7 @@ import { InvalidOptionError } from '../../base/errors.js'
 import { accepted, checkNames, text, wholeNumber } from '../../base/options.js'
 import { createNodeRuntime } from '../../base/runtime/node-runtime.js'
 import type { Timer } from '../../base/runtime/runtime.js'
+import { warn } from '../../base/warnings.js'
 import { DeployFolder } from './deploy-folder.js'
 import { type DeployChannel, Exchange } from './exchange.js'
 import { type DeployKey, DeployRefusedError, isSigned, keyOf, type Manifest } from './manifest.js'
@@ -167,7 +168,7 @@ export class Deployer extends Emitter<DeployerEvents> {
     if (this.emit(event, problem)) return
     const { name, from = 'watchDir', error } = problem
     const text = `${name || 'What comes'} from ${from} is not deployed: ${error.message}`
-    process.emitWarning(text.replace(/\p{C}/gu, '?'), { code: 'TRIBELINE_NOT_DEPLOYED' })
+    warn('TRIBELINE_NOT_DEPLOYED', text.replace(/\p{C}/gu, '?'))
   }
 
   #fileOf({ name, version }: Manifest): DeployedFile {

@@ -1,6 +1,7 @@
 import { Emitter } from '../../base/emitter.js'
 import type { Listener, Runtime, Timer, WaitMeter } from '../../base/runtime/runtime.js'
 import { untilTick } from '../../base/runtime/tick.js'
+import { Warnings, warn } from '../../base/warnings.js'
 import type { Member, MemberId } from '../../channel/membership/member.js'
 import type { Topic, TopicListener } from '../../channel/topic.js'
 import { serveAgent } from './agent.js'
@@ -84,7 +85,7 @@ export class Rebalancer extends Emitter<RebalanceEvents> {
   /** The last status that went to all members of a large group. */
   #toldAll: Status | undefined
   #weight: number
-  #hasWarnedOfAgent = false
+  readonly #warnings = new Warnings()
   #isClosed = false
   #isReached = false
   #decision = { isOn: true, decidedAtMs: 0 }
@@ -242,9 +243,7 @@ export class Rebalancer extends Emitter<RebalanceEvents> {
     this.#returnedFrom = []
     if (!isPointless || !this.isOn || this.#stopped !== undefined) return
     this.#stopped = BACK
-    process.emitWarning(`${this.#host.name} does not move clients any more. ${BACK}`, {
-      code: 'TRIBELINE_REBALANCE_STOPPED',
-    })
+    warn('TRIBELINE_REBALANCE_STOPPED', `${this.#host.name} does not move clients any more. ${BACK}`)
     this.emit('stopped', BACK)
   }
 
@@ -302,11 +301,10 @@ export class Rebalancer extends Emitter<RebalanceEvents> {
       if (this.#isClosed || this.#agent !== undefined) agent.close()
       else this.#agent = agent
     } catch (error) {
-      if (this.#hasWarnedOfAgent) return
-      this.#hasWarnedOfAgent = true
-      process.emitWarning(`The load balancer cannot ask for the weight on ${host}:${port}: ${error}`, {
-        code: 'TRIBELINE_AGENT_PORT',
-      })
+      this.#warnings.emit(
+        'TRIBELINE_AGENT_PORT',
+        `The load balancer cannot ask for the weight on ${host}:${port}: ${error}`,
+      )
     }
   }
 }

@@ -1,4 +1,5 @@
 import type { Clock } from '../../../base/runtime/runtime.js'
+import { Warnings } from '../../../base/warnings.js'
 import type { RecordKey } from '../../../replication/model/record-key.js'
 import type { RecordChange } from '../../../replication/model/record-store.js'
 import type { Session } from '../../../sessions/session/session.js'
@@ -27,7 +28,7 @@ export class AnonymousSessions {
   /** One iterator serves many searches, because a new one would have to skip all deleted entries. */
   #rest: Iterator<RecordKey, undefined> | undefined
   #first: RecordKey | undefined
-  #hasWarned = false
+  readonly #warnings = new Warnings()
 
   constructor(deps: AnonymousSessionsDeps) {
     this.#deps = deps
@@ -65,11 +66,10 @@ export class AnonymousSessions {
     try {
       return this.#deps.isAnonymous(session) === true
     } catch (error) {
-      if (!this.#hasWarned)
-        process.emitWarning(`sessions.isAnonymous has thrown, so the session stays: ${error}`, {
-          code: 'TRIBELINE_LISTENER_ERROR',
-        })
-      this.#hasWarned = true
+      this.#warnings.emit(
+        'TRIBELINE_LISTENER_ERROR',
+        () => `sessions.isAnonymous has thrown, so the session stays: ${error}`,
+      )
       return false
     }
   }

@@ -1,5 +1,6 @@
 import { SessionUnavailableError } from '../../../base/errors.js'
 import type { Timer } from '../../../base/runtime/runtime.js'
+import { Warnings } from '../../../base/warnings.js'
 import type { Channel } from '../../../channel/channel.js'
 import type { RecordKey } from '../../../replication/model/record-key.js'
 import type { AttributeWrites } from '../../../replication/model/record-store.js'
@@ -18,8 +19,6 @@ import { RoomNotices } from './room-notices.js'
 
 /** A member at its limit repeats its notice this often. */
 const REPEAT_MS = 1_000
-/** After this time without a lack of room, the next lack is worth a new warning. */
-const WARN_AGAIN_MS = 3_600_000
 
 /** What a {@link SessionLimit} needs. */
 export interface SessionLimitDeps extends Pick<SessionEnvironment, 'clock' | 'onChange'> {
@@ -38,18 +37,19 @@ export class SessionLimit implements SessionRoom {
   readonly #deps: SessionLimitDeps
   readonly #notices: RoomNotices
   readonly #anonymous: AnonymousSessions | undefined
+  readonly #warnings: Warnings
   readonly #unsubscribe: () => void
   #announced: Room = 'free'
   /** How many sessions of any size still fit. Until they have come, nothing is counted. */
   #spare = 0
   #isCheckDue = false
   #repeat: Timer | undefined
-  #lackedAtMs = Number.NEGATIVE_INFINITY
   #isClosed = false
 
   constructor(deps: SessionLimitDeps) {
     const { clock, channel, isAnonymous } = deps
     this.#deps = deps
+    this.#warnings = new Warnings(clock)
     this.#notices = new RoomNotices(clock, channel, bytes => this.#evict(bytes))
     this.#anonymous =
       isAnonymous &&
@@ -180,10 +180,11 @@ export class SessionLimit implements SessionRoom {
   }
 
   #warn(member: string): void {
-    const { clock, channel, limits } = this.#deps
-    const sinceMs = clock.monotonic() - this.#lackedAtMs
-    this.#lackedAtMs = clock.monotonic()
-    if (sinceMs < WARN_AGAIN_MS) return
+    this.#warnings.emit('TRIBELINE_SESSION_LIMIT', () => this.#warningOf(member))
+  }
+
+  #warningOf(member: string): string {
+    const { channel, limits } = this.#deps
     const limit = {
       sessions: `sessions.maxActiveSessions (${limits.sessions})`,
       bytes: `sessions.maxMemoryBytes (${limits.bytes})`,
@@ -194,9 +195,7 @@ export class SessionLimit implements SessionRoom {
       this.#anonymous === undefined
         ? 'New sessions get status 503'
         : 'New sessions replace anonymous ones, or get status 503'
-    process.emitWarning(`Member ${member} has reached ${limit}. ${result}. Other sessions go on.`, {
-      code: 'TRIBELINE_SESSION_LIMIT',
-    })
+    return `Member ${member} has reached ${limit}. ${result}. Other sessions go on.`
   }
 }
 

@@ -48,8 +48,3 @@ export function withHint(problem: string): string {
 export function ignoreRefusal(error: unknown): undefined {
   if (!(error instanceof GridRefusedError) || needsReconnect(error)) throw error
 }
-
-/** Tells the operator of a fault or a mistake that concerns Redis. */
-export function warn(message: string): void {
-  process.emitWarning(message, { code: 'TRIBELINE_REDIS' })
-}

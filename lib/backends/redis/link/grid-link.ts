@@ -1,5 +1,6 @@
 import type { Buffer } from 'node:buffer'
 import { pollUntil } from '../../../base/runtime/waiting.js'
+import { Warnings } from '../../../base/warnings.js'
 import type { CommandPart, Endpoint, GridClient } from '../clients/redis-client.js'
 import type { ScriptCall } from '../scripts.js'
 import { ClusterDiscovery } from './cluster-discovery.js'
@@ -8,7 +9,7 @@ import { ConnectionSet } from './connection-set.js'
 import type { CopiesWanted } from './copied-writes.js'
 import { CopiedWrites } from './copied-writes.js'
 import type { Discovery, DiscoveryParts } from './discovery.js'
-import { GridAwayError, GridRefusedError, warn, withHint } from './grid-errors.js'
+import { GridAwayError, GridRefusedError, withHint } from './grid-errors.js'
 import { SentinelDiscovery } from './sentinel-discovery.js'
 import type { TrackingParts } from './tracking.js'
 import { Tracking } from './tracking.js'
@@ -20,7 +21,6 @@ const LARGE_BYTES = 262_144
 const REDIRECTS_MAX = 5
 /** How long an error of the server counts as a problem. */
 const ERROR_MS = 5_000
-const WARNINGS_MAX = 20
 
 /** The answer to a script: texts as bytes, numbers, and null for what is missing. */
 export type GridAnswer = readonly (Buffer | number | null)[]
@@ -51,7 +51,7 @@ export class GridLink {
   readonly #waiting: ConnectionSet
   readonly #copied = new WeakMap<Connection, CopiedWrites>()
   /** What was reported since the last connection. */
-  readonly #warned = new Set<string>()
+  readonly #warnings = new Warnings()
   #error: { readonly message: string; readonly untilMs: number } | undefined
   #isClosed = false
 
@@ -175,7 +175,7 @@ export class GridLink {
   }
 
   #up(connection: Connection): void {
-    this.#warned.clear()
+    this.#warnings.reset()
     this.#error = undefined
     // It may be another server, which does not have the last changes.
     this.#parts.invalid(undefined)
@@ -201,9 +201,7 @@ export class GridLink {
   }
 
   #warnOnce(kind: string, message: string): void {
-    if (this.#isClosed || this.#warned.has(kind) || this.#warned.size >= WARNINGS_MAX) return
-    this.#warned.add(kind)
-    warn(message)
+    if (!this.#isClosed) this.#warnings.emit('TRIBELINE_REDIS', message, kind)
   }
 }
 

@@ -1,6 +1,7 @@
 import type { Clock, Timer } from '../../../base/runtime/runtime.js'
+import { warn } from '../../../base/warnings.js'
 import { Connection, PING } from './connection.js'
-import { GridRefusedError, gridErrorOf, ignoreRefusal, warn } from './grid-errors.js'
+import { GridRefusedError, gridErrorOf, ignoreRefusal } from './grid-errors.js'
 
 const INVALIDATE = '__redis__:invalidate'
 const OUTAGE_MS = 1_000
@@ -100,6 +101,7 @@ export class Tracking {
     if (this.wasRefused || !(error instanceof GridRefusedError)) return
     this.wasRefused = true
     warn(
+      'TRIBELINE_REDIS',
       `Redis refuses client tracking, so every request asks it for its session: ${error.message}. ` +
         `Allow CLIENT ID, CLIENT TRACKING and SUBSCRIBE to ${INVALIDATE}, or set tracking: false.`,
     )

@@ -1,3 +1,4 @@
+import { warn } from '../../../base/warnings.js'
 import { addressText, isLoopback } from '../address-text.js'
 import type { AloneReport } from './solitude.js'
 
@@ -6,7 +7,7 @@ const NAMED_MAX = 5
 
 /** Says by a process warning that this member is alone, and what may be wrong. */
 export function warnAlone(report: AloneReport): void {
-  process.emitWarning(textOf(report), { code: 'TRIBELINE_ALONE' })
+  warn('TRIBELINE_ALONE', textOf(report))
 }
 
 function textOf({ local, group, asked, heard }: AloneReport): string {

@@ -1,6 +1,7 @@
 import type { ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { SessionUnavailableError } from '../../../base/errors.js'
+import { warn } from '../../../base/warnings.js'
 
 const SENT: PropertyDescriptor = { value: true, configurable: true }
 
@@ -28,7 +29,7 @@ export function endLate(res: ServerResponse, end: () => void): void {
     end()
   } catch (error) {
     breakResponse(res)
-    process.emitWarning(`A response could not be sent: ${String(error)}`, { code: 'TRIBELINE_RESPONSE_FAILED' })
+    warn('TRIBELINE_RESPONSE_FAILED', `A response could not be sent: ${String(error)}`)
   }
 }
 

@@ -1,5 +1,6 @@
 import type { ServerResponse } from 'node:http'
 import { SessionOvertakenError, SessionUnavailableError } from '../../../base/errors.js'
+import { warn } from '../../../base/warnings.js'
 import { isTemporary } from '../../../sessions/session/temporary.js'
 
 /** A response without a body, which this library sends in place of the application's. */
@@ -23,7 +24,7 @@ export function refusalOf(error: unknown): OwnResponse {
 export function warnNotStored(error: unknown): void {
   // The limit of sessions has its own warning, which comes once.
   if (error instanceof SessionUnavailableError) return
-  process.emitWarning(error instanceof Error ? error.message : String(error), { code: 'TRIBELINE_SESSION_NOT_STORED' })
+  warn('TRIBELINE_SESSION_NOT_STORED', error instanceof Error ? error.message : String(error))
 }
 
 /** Whether a refusal replaces a response with this status. The application's own error says more than a 500 does. */

@@ -1,0 +1,106 @@
+import type { Clock } from './runtime/runtime.js'
+
+/** When a source repeats a warning. Without any field, it warns each time. */
+interface Repeats {
+  /** It warns once for each subject, and of this many subjects at most. */
+  readonly subjects?: number
+  /** It warns at most once in this time. */
+  readonly everyMs?: number
+  /** It warns again only if the cause was absent for this time. */
+  readonly afterQuietMs?: number
+  /** The source is the process, however many members it has. */
+  readonly isPerProcess?: true
+}
+
+/** The code of every process warning, and its {@link Repeats}. */
+export const WARNINGS = {
+  TRIBELINE_AGENT_PORT: { subjects: 1 },
+  TRIBELINE_ALONE: {},
+  /** The cause is that the files or their flaw have changed. */
+  TRIBELINE_CERTIFICATE: {},
+  TRIBELINE_CLEAR_TEXT: { subjects: 1, isPerProcess: true },
+  /** The cause is that the disk has a new problem. */
+  TRIBELINE_DISK: {},
+  TRIBELINE_DUPLICATE_NAME: { subjects: 1 },
+  TRIBELINE_INCOMPLETE: {},
+  /** The first errors of a scope, counted together with those of its listeners. */
+  TRIBELINE_INTERNAL_ERROR: { subjects: 10 },
+  /** For each name of an attribute. */
+  TRIBELINE_LARGE_ATTRIBUTE: { subjects: 1_000 },
+  TRIBELINE_LISTENER_ERROR: { subjects: 10 },
+  TRIBELINE_LISTENER_FAILED: { everyMs: 60_000 },
+  TRIBELINE_MESSAGE_DROPPED: { everyMs: 60_000 },
+  TRIBELINE_NO_ADDRESSES: {},
+  TRIBELINE_NOT_DEPLOYED: {},
+  TRIBELINE_OPEN_FILES: { subjects: 1, isPerProcess: true },
+  TRIBELINE_OPTIONS_CHANGED: {},
+  TRIBELINE_QUORUM: { subjects: 1 },
+  TRIBELINE_REBALANCE_STOPPED: {},
+  /** For each kind of failure, until Redis is available again. */
+  TRIBELINE_REDIS: { subjects: 20 },
+  /** For each host and reason. The limit is low, so that strangers cannot fill a log. */
+  TRIBELINE_REFUSED: { subjects: 16 },
+  TRIBELINE_RESPONSE_FAILED: {},
+  TRIBELINE_SESSION_LIMIT: { afterQuietMs: 3_600_000 },
+  TRIBELINE_SESSION_NOT_STORED: {},
+  TRIBELINE_SIGNALS: {},
+  TRIBELINE_TOMCAT_ALONE: { everyMs: 600_000 },
+  TRIBELINE_TOMCAT_CLEAR_TEXT: { everyMs: 600_000 },
+  TRIBELINE_TOMCAT_PAUSED: { everyMs: 600_000 },
+  TRIBELINE_TOMCAT_PRINCIPAL: { everyMs: 600_000 },
+  TRIBELINE_TOMCAT_RETURNED: { everyMs: 600_000 },
+  TRIBELINE_TOMCAT_SERVER_XML: {},
+  TRIBELINE_TOMCAT_UNREADABLE: { everyMs: 600_000 },
+  /** For each thing that a start waits for. */
+  TRIBELINE_WAITING: { subjects: 10 },
+} as const
+
+/** The `code` of a process warning. */
+export type WarningCode = keyof typeof WARNINGS
+
+/** One source of warnings, such as a channel. Each has its own memory, so members in one process do not mute each other. */
+export class Warnings {
+  readonly #clock: Pick<Clock, 'monotonic'> | undefined
+  /** When each subject last counted. */
+  readonly #lastMs = new Map<string, number>()
+
+  /** @param clock - needed for the codes whose rule names a time */
+  constructor(clock?: Pick<Clock, 'monotonic'>) {
+    this.#clock = clock
+  }
+
+  /** Warns if the rule of the code allows it, and returns whether it did. Pass a function if the text is costly. */
+  emit(code: WarningCode, text: string | (() => string), subject = '', detail?: string): boolean {
+    if (!this.#isDue(code, subject)) return false
+    process.emitWarning(typeof text === 'string' ? text : text(), detail === undefined ? { code } : { code, detail })
+    return true
+  }
+
+  /** The trouble is over, so the next one is worth a warning again. */
+  reset(): void {
+    this.#lastMs.clear()
+  }
+
+  #isDue(code: WarningCode, subject: string): boolean {
+    const { subjects, everyMs, afterQuietMs }: Repeats = WARNINGS[code]
+    const key = subjects === undefined ? code : `${code} ${subject}`
+    const lastMs = this.#lastMs.get(key)
+    const nowMs = this.#clock?.monotonic() ?? 0
+    const isDue =
+      subjects === undefined
+        ? lastMs === undefined || nowMs - lastMs >= (everyMs ?? afterQuietMs ?? 0)
+        : lastMs === undefined && this.#lastMs.size < subjects
+    if (isDue || afterQuietMs !== undefined) this.#lastMs.set(key, nowMs)
+    return isDue
+  }
+}
+
+const ofProcess = new Map<WarningCode, Warnings>()
+
+/** Warns without a source that remembers it. Only a rule for the whole process holds it back. */
+export function warn(code: WarningCode, text: string): void {
+  const source = ofProcess.get(code) ?? new Warnings()
+  const { isPerProcess }: Repeats = WARNINGS[code]
+  if (isPerProcess) ofProcess.set(code, source)
+  source.emit(code, text)
+}
