@@ -1,5 +1,6 @@
 import type { Clock, Timer } from '../base/runtime/runtime.js'
 import type { SimCore } from './sim-core.js'
+import { SimRandom } from './sim-random.js'
 import type { Simulator } from './simulator.js'
 
 /** A machine. It outlives its processes, and its wall clock may be wrong and may jump. */
@@ -28,7 +29,7 @@ export class SimProcess {
   /** Virtual time as this process sees it; the monotonic one starts somewhere else in every life. */
   readonly clock: Clock
   readonly #sim: Simulator
-  readonly #held: (() => void)[] = []
+  readonly #held: { readonly run: () => void; readonly isFirst: boolean }[] = []
   readonly #onDeath: (() => void)[] = []
   readonly #monotonicOriginMs: number
   #state: 'running' | 'paused' | 'dead' = 'running'
@@ -72,8 +73,7 @@ export class SimProcess {
 
   /** Runs process code now, once its core is free, on resume, or never. */
   enter(run: () => void): void {
-    if (this.core === undefined) this.#run(run)
-    else this.core.run(() => this.#run(run))
+    this.#enter(run, false)
   }
 
   /** Stops it as SIGSTOP does, until `resume`; virtual time goes on. Nothing happens unless it is running. */
@@ -81,14 +81,17 @@ export class SimProcess {
     if (this.#state === 'running') this.#state = 'paused'
   }
 
-  /** Runs all that piled up, in order and within the call. Nothing happens unless it is paused. */
+  /**
+   * Runs all that piled up, within the call. The seed decides whether in the order of arrival, or due timers before input: Node
+   * does either, depending on where its event loop stood. Nothing happens unless it is paused.
+   */
   resume(): void {
     if (this.#state !== 'paused' || this.#suspendedAtMs !== undefined) return
     this.#state = 'running'
-    for (let run = this.#held.shift(); run !== undefined; run = this.#held.shift()) {
-      if (this.#state !== 'running') return
-      run()
-    }
+    // A stream of its own, so that a pause does not change the other random numbers of a run.
+    const random = new SimRandom(`${this.#sim.seed}/resume/${this.host.name}/${this.#sim.now}`)
+    if (random.chance(0.5)) this.#held.sort((a, b) => Number(b.isFirst) - Number(a.isFirst))
+    while (this.#state === 'running' && this.#held.length > 0) this.#held.shift()?.run()
   }
 
   /** Stops the process as its machine is suspended, until `wake`. Nothing happens unless it is running. */
@@ -124,9 +127,14 @@ export class SimProcess {
     return (this.#suspendedAtMs ?? this.#sim.now) - this.#suspendedMs
   }
 
-  #run(run: () => void): void {
-    if (this.#state === 'running') run()
-    else if (this.#state === 'paused') this.#held.push(run)
+  /** `isFirst`: after a pause, it may run before input that arrived earlier. */
+  #enter(run: () => void, isFirst: boolean): void {
+    const runOrHold = (): void => {
+      if (this.#state === 'running') run()
+      else if (this.#state === 'paused') this.#held.push({ run, isFirst })
+    }
+    if (this.core === undefined) runOrHold()
+    else this.core.run(runOrHold)
   }
 
   #timer(delayMs: number, kind: string, run: () => void): Timer {
@@ -142,7 +150,7 @@ export class SimProcess {
       }
     }
     const due = (): void => {
-      if (this.#state !== 'dead') this.enter(fire)
+      if (this.#state !== 'dead') this.#enter(fire, kind !== 'soon')
     }
     let timer = this.#sim.schedule(delayMs, kind, this.host.name, due)
     return {
