@@ -2,6 +2,7 @@ import { InvalidOptionError, TribelineError } from '../base/errors.js'
 import { brand, processWide } from '../base/library-copies.js'
 import { createNodeRuntime } from '../base/runtime/node-runtime.js'
 import type { Clock } from '../base/runtime/runtime.js'
+import { TimeLimit } from '../base/runtime/time-limit.js'
 import type { Member } from '../channel/membership/member.js'
 import type { RpcChannel } from '../channel/rpc-channel.js'
 import type { AdminChannel, AdminCluster, AdminParts } from './admin-host.js'
@@ -268,13 +269,14 @@ export class AdminService {
     member: Member,
   ): Promise<MemberAnswer<Name>> {
     if (member.id === this.#channel.local.id) return { member, ...(await this.#answerOwn(name, question)) }
-    const startedMs = this.#clock.monotonic()
+    const limit = new TimeLimit(this.#clock, TIMEOUT_MS - 100)
     const request = { ask: name, ...question }
     const { replies } = await this.#rpc.request(request, { to: [member.id], timeoutMs: TIMEOUT_MS })
+    const isLate = limit.leftMs === 0
+    limit.cancel()
     const [reply] = replies
     if (reply?.error !== undefined) return { member, problem: `failed: ${reply.error}` }
     if (reply !== undefined) return { member, ...(reply.value as Reply<Name>) }
-    const isLate = this.#clock.monotonic() - startedMs >= TIMEOUT_MS - 100
     if (isLate) return { member, problem: 'did not answer', isSilent: true }
     return { member, problem: 'has no sessions, or runs an older version' }
   }

@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto'
 import { inspect } from 'node:util'
 import { LRUCache } from 'lru-cache'
 import type { Clock } from '../base/runtime/runtime.js'
+import { TimeLimit } from '../base/runtime/time-limit.js'
 import type { Session } from '../sessions/session/session.js'
 import type { AdminCluster, AdminGrid, AdminStore } from './admin-host.js'
 import { limitOf } from './question-rules.js'
@@ -107,7 +108,7 @@ export class SessionSearch {
       return await this.#open({ ...stored, ids: [...new Set([...local.ids, ...stored.ids])] }, grid)
     }
     const found = await new Promise<Found | undefined>(resolve => {
-      const timer = this.#clock.setTimer(GRID_MS, () => resolve(undefined))
+      const timer = new TimeLimit(this.#clock, GRID_MS, () => resolve(undefined))
       void search()
         .then(resolve, () => resolve(undefined))
         .finally(() => timer.cancel())

@@ -1,5 +1,5 @@
-import { TIMEOUT_STEPS } from '../base/runtime/running-timer.js'
 import type { Clock, Timer } from '../base/runtime/runtime.js'
+import { setStepTimer } from '../base/runtime/time-limit.js'
 
 /** Those that wait equally long, the first due first, and the timer of the first. */
 interface Queue {
@@ -22,12 +22,10 @@ export abstract class Dated {
 
 /** Different waits remembered while nobody waits as long. */
 const IDLE_QUEUES_MAX = 16
-/** A timer that is later than this shows a pause of the process. */
-const LATE_MS = 20
 
 /**
  * Deadlines of many things that are nearly all removed before. All that wait equally long share one timer. The time
- * in which this process is paused counts only in part; see `TIMEOUT_STEPS`.
+ * in which this process is paused counts only in part; see `stepOf`.
  *
  * Links, not a Set: a Set that grows and shrinks replaces its table every few operations, and V8 keeps the later tables
  * as long as an old one. That was a third of a writer's memory.
@@ -56,10 +54,11 @@ export class Deadlines<D extends Dated = Dated> implements Iterable<D> {
 
   /** Calls its `timeout` once after `timeoutMs`, unless it is removed. It must not be waiting already. */
   add(dated: D, timeoutMs: number): void {
-    dated.dueMs = this.#clock.monotonic() + timeoutMs
+    const now = this.#clock.monotonic()
+    dated.dueMs = now + timeoutMs
     let queue = this.#queues.get(timeoutMs)
     if (queue === undefined) {
-      queue = { timeoutMs, first: undefined, last: undefined, timer: this.#timer(timeoutMs, timeoutMs) }
+      queue = { timeoutMs, first: undefined, last: undefined, timer: this.#timer(timeoutMs, now, dated.dueMs) }
       this.#queues.set(timeoutMs, queue)
     }
     dated.queue = queue
@@ -93,20 +92,17 @@ export class Deadlines<D extends Dated = Dated> implements Iterable<D> {
     this.#queues.clear()
   }
 
-  #timer(timeoutMs: number, inMs: number): Timer {
-    const stepMs = Math.min(inMs, timeoutMs / TIMEOUT_STEPS)
-    const plannedMs = this.#clock.monotonic() + stepMs
-    return this.#clock.setTimer(stepMs, () => this.#due(timeoutMs, plannedMs))
+  #timer(timeoutMs: number, nowMs: number, dueMs: number): Timer {
+    return setStepTimer(this.#clock, timeoutMs, nowMs, dueMs, (pauseMs, now) => this.#due(timeoutMs, pauseMs, now))
   }
 
-  #due(timeoutMs: number, plannedMs: number): void {
+  #due(timeoutMs: number, pauseMs: number, now: number): void {
     const queue = this.#queues.get(timeoutMs)
     if (queue === undefined) return
-    const now = this.#clock.monotonic()
-    if (now - plannedMs > LATE_MS) postpone(queue, now - plannedMs, now)
+    if (pauseMs > 0) postpone(queue, pauseMs, now)
     for (let dated = queue.first; dated !== undefined; dated = queue.first) {
       if (dated.dueMs > now) {
-        queue.timer = this.#timer(timeoutMs, dated.dueMs - now)
+        queue.timer = this.#timer(timeoutMs, now, dated.dueMs)
         return
       }
       this.remove(dated as D)

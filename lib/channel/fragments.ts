@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer'
 import type { Clock, Timer } from '../base/runtime/runtime.js'
+import { TimeLimit } from '../base/runtime/time-limit.js'
 import type { ChannelMessage, IncomingMessage } from './interceptor.js'
 import type { Member, MemberId } from './membership/member.js'
 import type { DeliveryOutcome } from './topic.js'
@@ -101,7 +102,7 @@ export class Fragments {
     if (isFull || size > this.#maxBytes) return undefined
     const message: Unfinished = { bytes: Buffer.allocUnsafeSlow(size), filled: 0 }
     const watch = (before: number): void => {
-      message.timer = this.#clock.setTimer(STALLED_MS, () =>
+      message.timer = new TimeLimit(this.#clock, STALLED_MS, () =>
         message.filled === before ? this.#drop(key) : watch(message.filled),
       )
     }

@@ -1,6 +1,7 @@
 import { ProtocolError } from '../base/errors.js'
 import { oneOf, pick } from '../base/options.js'
 import type { Clock } from '../base/runtime/runtime.js'
+import { TimeLimit } from '../base/runtime/time-limit.js'
 import { MEMBER_IDS, MILLISECONDS } from './application-topics.js'
 import type { Member, MemberId } from './membership/member.js'
 import type { DeliveryOutcome, Topic, TopicListener } from './topic.js'
@@ -12,7 +13,7 @@ export interface RpcRequestOptions {
   readonly to?: readonly MemberId[]
   /** How many answers without error are waited for: one, more than half of those asked, or each. Default `all`. */
   readonly mode?: 'first' | 'majority' | 'all'
-  /** Milliseconds until the result is what has come by then. Default 3,000. */
+  /** Milliseconds until the result is what has come by then. A pause of this process counts only in part. Default 3,000. */
   readonly timeoutMs?: number
   /** Stops the wait; the members asked are not told. */
   readonly signal?: AbortSignal
@@ -114,7 +115,7 @@ export class RpcChannel {
         end()
         reject(signal?.reason)
       }
-      const timer = this.#clock.setTimer(timeoutMs, finish)
+      const timer = new TimeLimit(this.#clock, timeoutMs, finish)
       signal?.addEventListener('abort', abort, { once: true })
       const pending = { asked: new Set(asked.map(({ id }) => id)), total, mode, replies, finish }
       this.#pending.set(id, pending)

@@ -74,15 +74,13 @@ function ofThisHost({ receiver, membership }: ClusterOptions): Pick<ClusterOptio
 }
 
 async function membersFound(channel: Channel, clock: Clock): Promise<boolean> {
-  const startedMs = clock.monotonic()
-  let changedMs = startedMs
-  for (let known = 0; ; ) {
+  // It counts its looks, so that a pause of this process does not use up the time.
+  for (let known = 0, changedMs = 0, nowMs = LOOK_MS; ; nowMs += LOOK_MS) {
     await sleep(clock, LOOK_MS)
-    const nowMs = clock.monotonic()
     const { length } = channel.hosts
     if (length !== known) changedMs = nowMs
     known = length
     if (known > 0 && nowMs - changedMs >= QUIET_MS) return true
-    if (known === 0 && nowMs - startedMs >= FIND_MS) return false
+    if (known === 0 && nowMs >= FIND_MS) return false
   }
 }

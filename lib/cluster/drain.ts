@@ -1,6 +1,7 @@
 import { InvalidOptionError } from '../base/errors.js'
 import { checkNames, type RulesOf, resolve, wholeNumber } from '../base/options.js'
 import type { Clock } from '../base/runtime/runtime.js'
+import { TimeLimit } from '../base/runtime/time-limit.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
 import { type EndableServer, ServerEnd } from '../web/http/service/server-end.js'
 
@@ -108,8 +109,10 @@ export async function drain(deps: DrainDeps, options: ResolvedDrainOptions): Pro
   })
   let reports: readonly HandOverReport[] = []
   const handOverMs = await timed(clock, async () => {
-    const waitedMs = await timed(clock, async () => await begun)
-    reports = await deps.handOver(Math.max(0, options.handOverTimeoutMs - waitedMs), cut)
+    const limit = new TimeLimit(clock, options.handOverTimeoutMs)
+    await begun
+    reports = await deps.handOver(limit.leftMs, cut)
+    limit.cancel()
   })
   const aborted = cut.aborted
   const leaveMs = await timed(clock, () => deps.leave())

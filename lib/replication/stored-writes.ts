@@ -1,4 +1,5 @@
 import type { Clock } from '../base/runtime/runtime.js'
+import { TimeLimit } from '../base/runtime/time-limit.js'
 import { sleep } from '../base/runtime/waiting.js'
 import type { MemberId } from '../channel/membership/member.js'
 import type { RpcChannel, RpcHandler } from '../channel/rpc-channel.js'
@@ -37,19 +38,15 @@ export class StoredWrites {
 
   readonly receipt: StoredReceipt = async (applied, copies, timeoutMs) => {
     const { clock, keeper, copy } = this.#parts
-    const untilMs = clock.monotonic() + timeoutMs
+    const limit = new TimeLimit(clock, timeoutMs)
     const { origin, seq } = copy.written
     const ask = async (to: readonly MemberId[], mode: 'first' | 'all'): Promise<number> => {
-      const request = this.#rpc.request([origin, seq], {
-        to,
-        mode,
-        timeoutMs: Math.max(1, untilMs - clock.monotonic()),
-      })
+      const request = this.#rpc.request([origin, seq], { to, mode, timeoutMs: Math.max(1, limit.leftMs) })
       // It rejects if this member has left.
       return (await request.catch(() => undefined))?.replies.filter(({ error }) => error === undefined).length ?? 0
     }
     const until = async (isDone: () => Promise<boolean>): Promise<boolean> => {
-      for (; clock.monotonic() < untilMs; await sleep(clock, AGAIN_MS)) if (await isDone()) return true
+      for (; limit.leftMs > 0; await sleep(clock, AGAIN_MS)) if (await isDone()) return true
       return false
     }
     // During a reload, two processes of this server have one disk. Either may have it open, and neither is a second copy.
@@ -65,6 +62,7 @@ export class StoredWrites {
       })
     }
     const isStored = (await isStoredHere) && stored >= wanted
+    limit.cancel()
     return {
       ...applied,
       wanted,

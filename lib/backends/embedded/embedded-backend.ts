@@ -1,4 +1,5 @@
 import type { InvalidOptionError } from '../../base/errors.js'
+import { TimeLimit } from '../../base/runtime/time-limit.js'
 import { pollUntil, sleep } from '../../base/runtime/waiting.js'
 import type { Topic, TopicListener } from '../../channel/topic.js'
 import type { ReplicaOptionsInput } from '../../replication/model/options.js'
@@ -184,11 +185,12 @@ export class EmbeddedBackend implements SessionBackend {
   /** Gives all partitions to other members. What cannot be given away in time is counted. */
   async handOver(timeoutMs: number, signal?: AbortSignal): Promise<HandOverReport> {
     const { clock } = this.#deps
-    const endMs = clock.monotonic() + timeoutMs
+    const limit = new TimeLimit(clock, timeoutMs)
     const until = (isDone: () => boolean): Promise<void> =>
       pollUntil(clock, () => isDone() || signal?.aborted === true, timeoutMs)
     const reports = this.#partitioned === undefined ? [] : await handOverPartitions(this.#partitioned, until)
-    reports.push(await this.#replicated.handOver(Math.max(0, endMs - clock.monotonic()), signal))
+    reports.push(await this.#replicated.handOver(limit.leftMs, signal))
+    limit.cancel()
     this.#hasHandedOver = true
     return {
       undelivered: reports.reduce((sum, report) => sum + report.undelivered, 0),

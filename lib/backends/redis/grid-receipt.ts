@@ -1,5 +1,5 @@
-import { setRunningTimer } from '../../base/runtime/running-timer.js'
 import type { Clock, Timer } from '../../base/runtime/runtime.js'
+import { TimeLimit } from '../../base/runtime/time-limit.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import type { WriteOptions } from '../../replication/model/record-store.js'
 
@@ -29,7 +29,7 @@ export class GridReceipt {
     this.timeoutMs = timeoutMs
     this.#settled = settled
     if (settled === undefined || this.wanted === 0) return
-    this.#timer = setRunningTimer(clock, timeoutMs + (this.wanted > 1 ? REPLICAS_MS : 0), () => this.unconfirmed())
+    this.#timer = new TimeLimit(clock, timeoutMs + (this.wanted > 1 ? REPLICAS_MS : 0), () => this.unconfirmed())
   }
 
   /** The write is in the queue. That is enough for a writer that waits for no copy. */

@@ -1,5 +1,6 @@
 import type { Buffer } from 'node:buffer'
 import type { Clock } from '../../base/runtime/runtime.js'
+import { TimeLimit } from '../../base/runtime/time-limit.js'
 import { pollUntil, sleep } from '../../base/runtime/waiting.js'
 import { warn } from '../../base/warnings.js'
 import { decodeText } from '../../channel/wire/text.js'
@@ -321,15 +322,16 @@ export class GridStore implements RecordStore {
 
   async #load(id: string, seen: readonly Dot[]): Promise<LoadOutcome> {
     const { clock } = this.#deps
-    const endMs = clock.monotonic() + CATCH_UP_MS
+    let limit: TimeLimit | undefined
     for (let waitMs = FIRST_WAIT_MS; ; waitMs *= 2) {
       const outcome = await this.#read(id)
       if (outcome !== 'here' && outcome !== 'none') return outcome
       const record = this.#cache.find(id)
       const isWhole = !seen.some(dot => isWriteTo(dot, id) && record?.covers(dot) !== true && this.#isComing(dot))
       if (isWhole) return outcome
+      limit ??= new TimeLimit(clock, CATCH_UP_MS)
       // Its client knows that the session exists.
-      if (clock.monotonic() >= endMs) return record === undefined ? 'busy' : 'old'
+      if (limit.leftMs === 0) return record === undefined ? 'busy' : 'old'
       await sleep(clock, waitMs)
     }
   }

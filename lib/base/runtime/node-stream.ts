@@ -2,7 +2,9 @@ import { Buffer } from 'node:buffer'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type OnReadOpts, Socket, type SocketConstructorOpts } from 'node:net'
 import { warn } from '../warnings.js'
+import { NodeClock } from './node-clock.js'
 import type { Endpoint, Listener, Stream, StreamEnd, StreamHandlers } from './runtime.js'
+import { TimeLimit } from './time-limit.js'
 
 /**
  * All sockets are read into this memory, one after the other. Otherwise Node allocates 64 KiB for each read, and the
@@ -46,9 +48,10 @@ export class NodeStream implements Stream {
   attach(handlers: StreamHandlers, timeoutMs?: number): void {
     const socket = this.#socket
     this.#handlers = handlers
-    const timer = timeoutMs === undefined ? undefined : setTimeout(() => this.#close('timeout'), timeoutMs).unref()
+    const timer =
+      timeoutMs === undefined ? undefined : new TimeLimit(new NodeClock(), timeoutMs, () => this.#close('timeout'))
     socket.on('connect', () => {
-      clearTimeout(timer)
+      timer?.cancel()
       if (this.#end !== undefined) return
       this.#opened = true
       handlers.opened?.()
@@ -66,7 +69,7 @@ export class NodeStream implements Stream {
       this.#end ??= ENDS[error.code ?? ''] ?? otherEnd(error, this.#opened)
     })
     socket.on('close', () => {
-      clearTimeout(timer)
+      timer?.cancel()
       handlers.closed((this.#end ??= 'reset'))
     })
   }

@@ -1,18 +1,76 @@
 import type { Clock, Timer } from './runtime.js'
 
-/**
- * A time limit for a response runs in this many steps, so that a pause of this process uses up only one of them. During a pause
- * the request may not even have been sent, and no response is read.
- */
-export const TIMEOUT_STEPS = 4
+const STEPS = 4
+/** A timer that is later than this shows a pause of the process. */
+const LATE_MS = 20
 
-/** As `clock.setTimer`, for the time limit of a response; see {@link TIMEOUT_STEPS}. */
-export function setRunningTimer(clock: Clock, timeoutMs: number, run: () => void): Timer {
-  let stepsLeft = TIMEOUT_STEPS
-  const step = (): void => {
-    if (--stepsLeft === 0) run()
-    else timer = clock.setTimer(timeoutMs / TIMEOUT_STEPS, step)
+/**
+ * The most that one pause of this process uses up of a limit on another process's response. During a pause the request may not
+ * even have been sent, and no response is read. Some of it counts, so that the wait also ends in a process that is always late.
+ */
+export function stepOf(timeoutMs: number): number {
+  return timeoutMs / STEPS
+}
+
+/** Waits for the next step of a limit that ends at `dueMs`. `run` gets the time by which a pause has moved that end. */
+export function setStepTimer(
+  clock: Clock,
+  timeoutMs: number,
+  nowMs: number,
+  dueMs: number,
+  run: (pauseMs: number, nowMs: number) => void,
+): StepTimer {
+  const endMs = Math.min(dueMs, nowMs + stepOf(timeoutMs))
+  let isCancelled = false
+  const pauseMs = (atMs: number): number => (atMs - endMs > LATE_MS ? atMs - endMs : 0)
+  const end = (): void => {
+    if (isCancelled) return
+    const atMs = clock.monotonic()
+    run(pauseMs(atMs), atMs)
   }
-  let timer = clock.setTimer(timeoutMs / TIMEOUT_STEPS, step)
-  return { cancel: () => timer.cancel() }
+  // Node can run due timers before it reads a response that is already here.
+  const timer = clock.setTimer(Math.max(0, endMs - nowMs), endMs < dueMs ? end : () => clock.soon(end))
+  const cancel = (): void => {
+    isCancelled = true
+    timer.cancel()
+  }
+  return { pauseMs, cancel }
+}
+
+interface StepTimer extends Timer {
+  /** The pause that `run` would be told of at this time. */
+  pauseMs(atMs: number): number
+}
+
+/** A limit on the response of another process; see {@link stepOf}. Not for leases, which must count real time. */
+export class TimeLimit implements Timer {
+  readonly #clock: Clock
+  #dueMs: number
+  #step: StepTimer | undefined
+
+  /** @param expired - called when the time is up, unless the limit is cancelled */
+  constructor(clock: Clock, timeoutMs: number, expired?: () => void) {
+    this.#clock = clock
+    const startMs = clock.monotonic()
+    this.#dueMs = startMs + timeoutMs
+    const next = (pauseMs: number, nowMs: number): void => {
+      this.#dueMs += pauseMs
+      this.#step = nowMs < this.#dueMs ? setStepTimer(clock, timeoutMs, nowMs, this.#dueMs, next) : undefined
+      if (this.#step === undefined) expired?.()
+    }
+    this.#step = setStepTimer(clock, timeoutMs, startMs, this.#dueMs, next)
+  }
+
+  /** 0 if the time is up or the limit is cancelled. Never 0 right after a pause, because the input is not read yet. */
+  get leftMs(): number {
+    if (this.#step === undefined) return 0
+    const nowMs = this.#clock.monotonic()
+    const pauseMs = this.#step.pauseMs(nowMs)
+    return Math.max(pauseMs > 0 ? 1 : 0, this.#dueMs + pauseMs - nowMs)
+  }
+
+  cancel(): void {
+    this.#step?.cancel()
+    this.#step = undefined
+  }
 }

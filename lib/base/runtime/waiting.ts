@@ -1,4 +1,5 @@
 import type { Clock } from './runtime.js'
+import { TimeLimit } from './time-limit.js'
 
 const POLL_MS = 20
 
@@ -7,8 +8,9 @@ export function sleep(clock: Clock, ms: number): Promise<void> {
   return new Promise(resolve => void clock.setTimer(ms, resolve))
 }
 
-/** Resolves when `isDone` returns true, or after `timeoutMs`. */
+/** Resolves when `isDone` returns true, or after a {@link TimeLimit} of `timeoutMs`. */
 export async function pollUntil(clock: Clock, isDone: () => boolean, timeoutMs: number): Promise<void> {
-  const endMs = clock.monotonic() + timeoutMs
-  while (!isDone() && clock.monotonic() < endMs) await sleep(clock, POLL_MS)
+  const limit = new TimeLimit(clock, timeoutMs)
+  while (!isDone() && limit.leftMs > 0) await sleep(clock, POLL_MS)
+  limit.cancel()
 }

@@ -1,4 +1,5 @@
 import { positive, type RulesOf, resolve } from '../../base/options.js'
+import { TimeLimit } from '../../base/runtime/time-limit.js'
 import type { Interceptor, InterceptorContext, Suspicion } from '../interceptor.js'
 import type { SuspicionVerdict } from '../membership/member-table-types.js'
 
@@ -67,12 +68,14 @@ function verify(
   { suspicion: { member, why }, timeoutMs, running }: Verification,
   decided: (verdict: SuspicionVerdict) => void,
 ): void {
+  const limit = new TimeLimit(context.clock, timeoutMs)
   let done = false
   let echoFailed = why === 'leaving'
   let probed: SuspicionVerdict | undefined
   const decide = (result: SuspicionVerdict): void => {
     if (done) return
     done = true
+    limit.cancel()
     decided(result)
   }
   const judge = (): void => {
@@ -87,13 +90,11 @@ function verify(
       judge()
     })
   }
-  const endMs = context.clock.monotonic() + timeoutMs
   const probe = (count: number): void => {
-    const leftMs = endMs - context.clock.monotonic()
-    context.probe(member, leftMs, result => {
+    context.probe(member, limit.leftMs, result => {
       if (done) return
       // Cut before its time is up: as the system does for a process that is just ending, which is not one that hangs.
-      const cut = result === 'hung' && context.clock.monotonic() + PROBE_AGAIN_MS < endMs
+      const cut = result === 'hung' && limit.leftMs > PROBE_AGAIN_MS
       if (cut && count < PROBES_MAX) {
         context.clock.setTimer(PROBE_AGAIN_MS, () => {
           if (!done && running()) probe(count + 1)

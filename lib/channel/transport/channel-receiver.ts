@@ -9,6 +9,7 @@ import {
   type StreamHandlers,
   type Timer,
 } from '../../base/runtime/runtime.js'
+import { TimeLimit } from '../../base/runtime/time-limit.js'
 import type { Member, MemberId } from '../membership/member.js'
 import { ownAddress } from '../membership/own-address.js'
 import { encodeFrame } from '../wire/codec.js'
@@ -170,7 +171,7 @@ class AcceptedConnection {
       closed: end => this.#closed(end),
     })
     this.#connection.attach(stream)
-    this.#timer = clock.setTimer(helloTimeoutMs * (handlers.slowdown?.() ?? 1), () => this.#drop())
+    this.#timer = new TimeLimit(clock, helloTimeoutMs * (handlers.slowdown?.() ?? 1), () => this.#drop())
   }
 
   get streamHandlers(): StreamHandlers {

@@ -1,5 +1,6 @@
 import debugging from 'debug'
 import type { Clock, Endpoint, Network, Random, StreamEnd, Timer } from '../../base/runtime/runtime.js'
+import { TimeLimit } from '../../base/runtime/time-limit.js'
 import type { DialResult } from '../membership/dial-book.js'
 import type { Member, MemberId } from '../membership/member.js'
 import type { SuspicionVerdict } from '../membership/member-table-types.js'
@@ -235,7 +236,7 @@ export class ChannelSender {
 
   probe(endpoint: Endpoint, timeoutMs: number, done: (result: SuspicionVerdict, memberId?: MemberId) => void): void {
     let finished = false
-    const timer = this.#clock.setTimer(timeoutMs * (this.#context.slowdown?.() ?? 1), () =>
+    const timer = new TimeLimit(this.#clock, timeoutMs * (this.#context.slowdown?.() ?? 1), () =>
       finish(connection.opened ? 'hung' : 'silent'),
     )
     const finish = (result: SuspicionVerdict, memberId?: MemberId): void => {
@@ -267,7 +268,7 @@ export class ChannelSender {
     if (!asked || queue?.putControl(encodeFrame({ kind: 'echo', nonce })) !== true) {
       return this.#clock.soon(() => done(undefined))
     }
-    const timer = this.#clock.setTimer(timeoutMs, () => this.#settleEcho(nonce, undefined))
+    const timer = new TimeLimit(this.#clock, timeoutMs, () => this.#settleEcho(nonce, undefined))
     this.#echoes.set(nonce, { memberId, timer, done })
   }
 

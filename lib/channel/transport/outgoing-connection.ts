@@ -1,5 +1,6 @@
 import { ProtocolError } from '../../base/errors.js'
 import type { Clock, Endpoint, Network, StreamEnd, Timer } from '../../base/runtime/runtime.js'
+import { TimeLimit } from '../../base/runtime/time-limit.js'
 import type { DialResult } from '../membership/dial-book.js'
 import { encodeFrame } from '../wire/codec.js'
 import type { Frame, Hello, Welcome } from '../wire/messages.js'
@@ -56,10 +57,10 @@ export class OutgoingConnection {
     this.#purpose = purpose
     this.#answered = answered
     this.#connection = this.#connect(timeoutMs)
-    this.#timer = context.clock.setTimer(timeoutMs, () => {
+    this.#timer = new TimeLimit(context.clock, timeoutMs, () => {
       const moreMs = this.opened ? timeoutMs * ((context.slowdown?.() ?? 1) - 1) : 0
       if (moreMs === 0) this.#timedOut()
-      else this.#timer = context.clock.setTimer(moreMs, () => this.#timedOut())
+      else this.#timer = new TimeLimit(context.clock, moreMs, () => this.#timedOut())
     })
   }
 
@@ -85,7 +86,7 @@ export class OutgoingConnection {
     this.#handlers = NOBODY
     this.#connection.end()
     this.#timer?.cancel()
-    this.#timer = this.#context.clock.setTimer(1_000, () => this.destroy())
+    this.#timer = new TimeLimit(this.#context.clock, 1_000, () => this.destroy())
   }
 
   destroy(): void {
@@ -123,8 +124,7 @@ export class OutgoingConnection {
       this.#connection = this.#connect(timeoutMs - ATTEMPT_MS)
       connection.destroy()
     }
-    // In a busy process timers run before it reads that a connection is open.
-    this.#attempt = clock.setTimer(ATTEMPT_MS, () => clock.soon(again))
+    this.#attempt = new TimeLimit(clock, ATTEMPT_MS, again)
     return connection
   }
 

@@ -1,3 +1,4 @@
+import { stepOf } from '../../base/runtime/time-limit.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Peers } from '../copy/peers.js'
 import { type Dot, dotText } from '../model/stamp.js'
@@ -5,9 +6,17 @@ import { type Dot, dotText } from '../model/stamp.js'
 /** Largest number of waiting callers. Above it, a caller is told at once that the delta is not here. */
 const WAITING_MAX = 4_096
 
+interface Caller {
+  /** A replica has no timers, so each tick takes off the time since `countedAtMs`, but no more than `stepMs`. */
+  leftMs: number
+  countedAtMs: number
+  readonly stepMs: number
+  readonly run: (here: boolean) => void
+}
+
 interface Waiting {
   readonly dot: Dot
-  readonly done: { readonly untilMs: number; readonly run: (here: boolean) => void }[]
+  readonly done: Caller[]
 }
 
 /**
@@ -39,7 +48,9 @@ export class CatchUp {
     this.waits++
     const name = dotText(dot)
     const entry = this.#waiting.get(name)
-    const one = { untilMs: this.#copy.env.monotonic() + timeoutMs, run: done }
+    // A tick that comes a little late is no pause.
+    const stepMs = Math.max(stepOf(timeoutMs), 2 * this.#copy.options.tickMs)
+    const one = { leftMs: timeoutMs, countedAtMs: this.#copy.env.monotonic(), stepMs, run: done }
     const present = this.#peers.present()
     if (this.#isClosed || present.length === 0 || this.#size >= WAITING_MAX) {
       this.timeouts++
@@ -70,20 +81,25 @@ export class CatchUp {
   tick(): void {
     if (this.#size === 0) return
     this.merged(undefined)
-    this.#giveUp(this.#copy.env.monotonic())
+    this.#giveUp()
   }
 
   /** Ends all waits. Later ones end at once. */
   close(): void {
     this.#isClosed = true
-    this.#giveUp(Infinity)
+    this.#giveUp()
   }
 
-  #giveUp(now: number): void {
+  #giveUp(): void {
+    const now = this.#copy.env.monotonic()
     for (const [name, entry] of [...this.#waiting]) {
-      const late = entry.done.filter(({ untilMs }) => now >= untilMs)
+      for (const caller of entry.done) {
+        caller.leftMs -= this.#isClosed ? Infinity : Math.min(now - caller.countedAtMs, caller.stepMs)
+        caller.countedAtMs = now
+      }
+      const late = entry.done.filter(({ leftMs }) => leftMs <= 0)
       if (late.length === 0) continue
-      const rest = entry.done.filter(({ untilMs }) => now < untilMs)
+      const rest = entry.done.filter(({ leftMs }) => leftMs > 0)
       if (rest.length === 0) this.#waiting.delete(name)
       else this.#waiting.set(name, { dot: entry.dot, done: rest })
       this.timeouts += late.length

@@ -1,4 +1,5 @@
 import type { Clock } from '../../base/runtime/runtime.js'
+import { TimeLimit } from '../../base/runtime/time-limit.js'
 import { sleep } from '../../base/runtime/waiting.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { AttributeWrites, RecordStore } from '../../replication/model/record-store.js'
@@ -48,8 +49,8 @@ export class LostLogins {
   /** Looks for the login until the holders answer, for a minute at most. */
   async rollBack(login: LostLogin): Promise<void> {
     const { clock, sessions } = this.#parts
-    const endMs = clock.monotonic() + GIVE_UP_MS
-    for (let denials = 0; clock.monotonic() < endMs; await sleep(clock, AGAIN_MS)) {
+    const limit = new TimeLimit(clock, GIVE_UP_MS)
+    for (let denials = 0; limit.leftMs > 0; await sleep(clock, AGAIN_MS)) {
       if (this.#isStopped) return
       try {
         if ((await sessions.load?.(login.id)) === 'stale') continue

@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { LRUCache } from 'lru-cache'
 import type { Clock, Random } from '../../../base/runtime/runtime.js'
+import { TimeLimit } from '../../../base/runtime/time-limit.js'
 import type { MemberId } from '../../../channel/membership/member.js'
 import type { SendReceipt } from '../../../channel/topic.js'
 import type { MessageSendOptions } from '../../../replication/copy/local-copy.js'
@@ -217,7 +218,8 @@ export class GuestCopies {
     giveUp: () => void,
   ): void {
     const { clock, partitions } = this.#parts
-    const startMs = clock.monotonic()
+    const longerMs = Math.max(0, LOST_MS - timeoutMs)
+    const limit = new TimeLimit(clock, timeoutMs + longerMs)
     // Messages with one key share a connection, so the parts arrive in order.
     const key = frames.length > 1 ? String(partition) : undefined
     let againMs = AGAIN_MS
@@ -230,6 +232,7 @@ export class GuestCopies {
     const finish = (failure: 'short' | 'unknown' = 'unknown'): void => {
       if (isOver) return
       isOver = true
+      limit.cancel()
       const { size } = applied
       this.#pending.delete(finish)
       if (size === 0) {
@@ -247,8 +250,7 @@ export class GuestCopies {
     }
     const send = (isLast = false): void => {
       if (applied.size >= wanted || partitions.isClosed || !partitions.hasHolders) return finish()
-      const limitMs = applied.size === 0 ? Math.max(timeoutMs, LOST_MS) : timeoutMs
-      const leftMs = isLast ? TIMEOUT_MS : startMs + limitMs - clock.monotonic()
+      const leftMs = isLast ? TIMEOUT_MS : limit.leftMs - (applied.size === 0 ? 0 : longerMs)
       if (leftMs <= 0) {
         finish()
         if (applied.size > 0) clock.setTimer(SPREAD_MS, () => send(true))

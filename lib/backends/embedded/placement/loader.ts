@@ -1,5 +1,6 @@
 import { ProtocolError } from '../../../base/errors.js'
 import type { Clock } from '../../../base/runtime/runtime.js'
+import { TimeLimit } from '../../../base/runtime/time-limit.js'
 import type { MemberId } from '../../../channel/membership/member.js'
 import type { RpcChannel } from '../../../channel/rpc-channel.js'
 import { decodeMessage, encodeMessage } from '../../../replication/messages/message-codec.js'
@@ -168,21 +169,21 @@ interface LoadParts {
 
 class Load {
   readonly #parts: LoadParts
-  readonly #endMs: number
+  readonly #limit: TimeLimit
   /** Writes that no holder has, when all were last asked. */
   #lost: readonly Dot[] = []
   #isOver = false
 
   constructor(parts: LoadParts) {
     this.#parts = parts
-    this.#endMs = parts.clock.monotonic() + WITHIN_MS
+    this.#limit = new TimeLimit(parts.clock, WITHIN_MS)
   }
 
   begin(): void {
     if (this.#isOver) return
     const { clock, partitions, request, own } = this.#parts
     if (!partitions.hasHolders) return this.#finish({ kind: 'busy' })
-    if (clock.monotonic() >= this.#endMs) return this.#giveUp()
+    if (this.#limit.leftMs === 0) return this.#giveUp()
     const { partition } = request
     const holders = partitions.holders(partition)
     // Holders that do not have the record.
@@ -230,8 +231,8 @@ class Load {
   }
 
   async #ask(owner: MemberId): Promise<LoadAnswer | undefined> {
-    const { clock, rpc, large, request } = this.#parts
-    const leftMs = (): number => this.#endMs - clock.monotonic()
+    const { rpc, large, request } = this.#parts
+    const leftMs = (): number => this.#limit.leftMs
     const { replies } = await rpc.request(request, { to: [owner], timeoutMs: Math.max(1, leftMs()) })
     const answer = replies[0]?.value as LoadAnswer | undefined
     if (answer?.kind !== 'large' || this.#isOver) return answer
@@ -257,6 +258,7 @@ class Load {
   async #crossCheck(record: RecordSnapshot, from: MemberId): Promise<void> {
     const { partitions, rpc, own, done } = this.#parts
     this.#isOver = true
+    this.#limit.cancel()
     const request = { ...this.#parts.request, key: record.key, seen: [creationDot(record.key)] }
     const to = partitions.holders(request.partition).flatMap(({ id }) => (id === from ? [] : [id]))
     // It rejects if this member has left the group.
@@ -284,6 +286,7 @@ class Load {
   #finish(loaded: Loaded): void {
     if (this.#isOver) return
     this.#isOver = true
+    this.#limit.cancel()
     this.#parts.done(loaded)
   }
 }

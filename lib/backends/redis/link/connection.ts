@@ -1,5 +1,5 @@
-import { setRunningTimer } from '../../../base/runtime/running-timer.js'
 import type { Clock, Timer } from '../../../base/runtime/runtime.js'
+import { TimeLimit } from '../../../base/runtime/time-limit.js'
 import type { ClientSocket, CommandPart, Endpoint } from '../clients/redis-client.js'
 import { GridAwayError, GridRefusedError, gridErrorOf, ignoreRefusal, needsReconnect } from './grid-errors.js'
 
@@ -55,7 +55,7 @@ export class Connection {
     this.tried = new Promise(resolve => {
       this.#endFirstAttempt = resolve
     })
-    this.#limit(ANSWER_MS, () => this.#noteTried())
+    new TimeLimit(this.#parts.clock, ANSWER_MS, () => this.#noteTried())
     void this.#attempt()
   }
 
@@ -91,8 +91,7 @@ export class Connection {
         isOver = true
         timer.cancel()
       }
-      const timer = this.#limit(timeoutMs, () => {
-        if (isOver) return
+      const timer = new TimeLimit(this.#parts.clock, timeoutMs, () => {
         end()
         const error = new GridAwayError('it does not answer')
         if (answers === this.#answers && socket === this.#socket) this.#silent(error)
@@ -209,11 +208,5 @@ export class Connection {
   #after(delayMs: number, run: () => void): void {
     this.#timer?.cancel()
     if (!this.#isClosed) this.#timer = this.#parts.clock.setTimer(delayMs, run)
-  }
-
-  /** If this process was busy, the answer may be here already and waits to be read. */
-  #limit(timeoutMs: number, late: () => void): Timer {
-    const { clock } = this.#parts
-    return setRunningTimer(clock, timeoutMs, () => clock.soon(() => clock.soon(late)))
   }
 }

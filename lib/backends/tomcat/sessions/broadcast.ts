@@ -1,6 +1,6 @@
 import type { Buffer } from 'node:buffer'
-import { setRunningTimer } from '../../../base/runtime/running-timer.js'
 import type { Clock } from '../../../base/runtime/runtime.js'
+import { TimeLimit } from '../../../base/runtime/time-limit.js'
 import type { SendReceipt } from '../../../channel/topic.js'
 import type { WriteOptions } from '../../../replication/model/record-store.js'
 import type { Peer } from '../tribes/peer.js'
@@ -118,7 +118,7 @@ export class Broadcast {
       timer?.cancel()
       tell?.({ outcome, wanted, received: applied, applied, faulty: [] })
     }
-    const timer = awaited.size > 0 ? setRunningTimer(this.#clock, timeoutMs, settle) : undefined
+    const timer = awaited.size > 0 ? new TimeLimit(this.#clock, timeoutMs, settle) : undefined
     if (awaited.size === 0) settle()
     if (open.size > 0) this.pending++
     return (peer, isApplied) => {

@@ -1,6 +1,6 @@
 import type { Buffer } from 'node:buffer'
 import type { Clock } from '../../../base/runtime/runtime.js'
-import { sleep } from '../../../base/runtime/waiting.js'
+import { TimeLimit } from '../../../base/runtime/time-limit.js'
 import type { Peer } from '../tribes/peer.js'
 import type { TribesChannel } from '../tribes/tribes-channel.js'
 import { CONTEXT_MISSING } from './label.js'
@@ -62,8 +62,7 @@ export class StateDonor {
     const { clock, table, channel } = this.#deps
     // A Tomcat drops the changes that arrive before its request. Those of a third member may not be here yet.
     if (asker.node === undefined && channel.peers.all.length > 1) {
-      // In steps, so that a busy process reads its sockets in between.
-      for (let step = 0; step < 4; step++) await sleep(clock, SETTLE_MS / 4)
+      await new Promise<void>(resolve => new TimeLimit(clock, SETTLE_MS, resolve))
     }
     const rest = [...table.byKey.values()]
     this.#transfers.get(asker)?.splice(0)

@@ -2,6 +2,7 @@ import { Buffer } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import { InvalidOptionError } from '../../../base/errors.js'
 import type { Endpoint, Runtime, Timer } from '../../../base/runtime/runtime.js'
+import { TimeLimit } from '../../../base/runtime/time-limit.js'
 import { pollUntil, sleep } from '../../../base/runtime/waiting.js'
 import { addressText } from '../../../channel/membership/address-text.js'
 import { printable, UnreadableError } from '../bytes.js'
@@ -144,7 +145,7 @@ export class TribesChannel {
       const stream = network.connect(to.member, FORWARD_TIMEOUT_MS, {
         opened() {
           stream.write(frameOf(body))
-          clock.setTimer(FORWARD_TIMEOUT_MS, () => stream.destroy())
+          new TimeLimit(clock, FORWARD_TIMEOUT_MS, () => stream.destroy())
           resolve(true)
         },
         data() {},

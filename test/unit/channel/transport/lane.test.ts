@@ -349,6 +349,8 @@ test('where the clock is looked at anyway, waiting costs a look for the first on
     recent: () => recent,
   })
   t.true(put('one'))
+  // The first message also dials, which starts two time limits.
+  looks -= 2
   t.is(looks, 1)
   stage.now = 1_900
   t.true(put('two'))

@@ -1,23 +1,15 @@
 import test from 'ava'
-import type { Clock, Network, Stream, StreamHandlers } from '../../../../lib/base/runtime/runtime.js'
+import type { Network, Stream, StreamHandlers } from '../../../../lib/base/runtime/runtime.js'
 import { type DialContext, OutgoingConnection } from '../../../../lib/channel/transport/outgoing-connection.js'
+import { VirtualClock } from '../../../helpers/virtual-clock.js'
 
 const times = { incarnation: 0, clusterTime: 0, clockSettled: true }
 
 /** A dial whose first attempt has taken too long, and how many attempts there are after this turn of the event loop. */
 function slowDial(): { readonly streams: StreamHandlers[]; endTurn(): number } {
   const streams: StreamHandlers[] = []
-  const timers: { readonly delayMs: number; readonly run: () => void }[] = []
   const soon: (() => void)[] = []
-  const clock: Clock = {
-    wall: () => 0,
-    monotonic: () => 0,
-    soon: run => void soon.push(run),
-    setTimer: (delayMs, run) => {
-      timers.push({ delayMs, run })
-      return { cancel() {} }
-    },
-  }
+  const clock = Object.assign(new VirtualClock(), { soon: (run: () => void) => void soon.push(run) })
   const connect: Network['connect'] = (remote, _timeoutMs, handlers) => {
     streams.push(handlers)
     const stream: Partial<Stream> = {
@@ -37,7 +29,7 @@ function slowDial(): { readonly streams: StreamHandlers[]; endTurn(): number } {
     hello: purpose => ({ kind: 'hello', protocolMin: 1, protocolMax: 1, group: 'g', purpose, member, ...times }),
   }
   new OutgoingConnection(context, member, 'control', context.dialTimeoutMs, () => {})
-  timers.find(({ delayMs }) => delayMs < context.dialTimeoutMs)?.run()
+  clock.advance(750)
   return {
     streams,
     endTurn() {

@@ -1,0 +1,62 @@
+import { uptime } from 'node:os'
+import { performance } from 'node:perf_hooks'
+import type { Clock } from './runtime.js'
+
+/**
+ * Milliseconds for which one reading of the wall clock is good. A session write needs it several times. After a
+ * suspension, a request takes longer than this to reach its handler.
+ */
+const WALL_READ_MS = 0.02
+
+/** The host's clocks and timers. */
+export class NodeClock implements Clock {
+  /** Elsewhere the monotonic clock goes on while the machine is suspended. */
+  readonly uptime?: () => number
+  #recent = performance.now()
+  /** How far the wall clock was ahead of the monotonic one when it was read last, and when that was. */
+  #wallAheadMs = 0
+  #wallReadMs = Number.NEGATIVE_INFINITY
+
+  constructor() {
+    if (process.platform === 'linux') this.uptime = () => uptime() * 1_000
+  }
+
+  wall(): number {
+    return Date.now()
+  }
+
+  monotonic(): number {
+    this.#recent = performance.now()
+    return this.#recent
+  }
+
+  recent(): number {
+    return this.#recent
+  }
+
+  recentWall(): number {
+    if (this.#recent - this.#wallReadMs > WALL_READ_MS) {
+      this.#wallReadMs = this.#recent
+      this.#wallAheadMs = Date.now() - this.#recent
+    }
+    return this.#recent + this.#wallAheadMs
+  }
+
+  setTimer(delayMs: number, run: () => void): { cancel(): void } {
+    const looking = (): void => {
+      this.monotonic()
+      run()
+    }
+    const timer = setTimeout(looking, delayMs).unref()
+    return { cancel: () => clearTimeout(timer) }
+  }
+
+  soon(run: () => void): void {
+    setImmediate(run)
+  }
+
+  /** After the promises that are settled, so that all who waited for one acknowledgement go on in one batch. */
+  next(run: () => void): void {
+    process.nextTick(run)
+  }
+}
