@@ -8,7 +8,7 @@ import type { Member } from '../channel/membership/member.js'
 import type { RpcChannel } from '../channel/rpc-channel.js'
 import { decodeText, encodeText } from '../channel/wire/text.js'
 import { type ReplicaOptionsInput, resolveReplicaOptions } from '../replication/model/options.js'
-import { FRESH_WAITS_MAX, FreshWaits } from '../replication/repair/fresh-waits.js'
+import { FreshWaits, runWhenFresh } from '../replication/repair/fresh-waits.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
 import { MapEntries, type MapEnvironment } from './map-entries.js'
 
@@ -174,11 +174,14 @@ export class Counters {
   async #addAsOwner(key: string, by: number, windowMs: number): Promise<[number, number]> {
     await this.ready
     // Another member may have counted the key while this one was paused.
-    for (let waits = 0; !this.#entries.scope.fresh; waits++) {
-      if (waits === FRESH_WAITS_MAX) throw new CountUnavailableError(this.#parts.channel.local.name)
-      await this.#freshWaits.wait()
-    }
-    return this.#add(key, by, windowMs, 0)
+    return await runWhenFresh(
+      () => this.#entries.scope.fresh,
+      () => this.#freshWaits.wait(),
+      isFresh => {
+        if (!isFresh) throw new CountUnavailableError(this.#parts.channel.local.name)
+        return this.#add(key, by, windowMs, 0)
+      },
+    )
   }
 
   async #addExactly(key: string, by: number, windowMs: number): Promise<Count> {

@@ -8,7 +8,6 @@ import type { Dot } from '../../replication/model/stamp.js'
 import type { Outbox } from '../../replication/outbox.js'
 import type { MemberStorage } from '../../replication/record-keeper.js'
 import type { RecordMemory } from '../../replication/records/record-table.js'
-import { FRESH_WAITS_MAX } from '../../replication/repair/fresh-waits.js'
 import type { HandOverReport } from '../../replication/repair/hand-over.js'
 import type { Freshness } from '../../replication/repair/stall-fence.js'
 import type { ReplicaScope, ScopeStats } from '../../replication/replica-scope.js'
@@ -35,6 +34,8 @@ import { StartDoubt } from './start-doubt.js'
 const PARTITIONS_TOPIC = '~partitions'
 /** How often the backend checks whether it has all its partitions, or has given all away. */
 const POLL_MS = 50
+/** How often a session is loaded if this process is paused during each load. */
+const LOADS_MAX = 4
 
 /** What an {@link EmbeddedBackend} needs. */
 export interface EmbeddedBackendDeps extends BackendContext {
@@ -119,7 +120,7 @@ export class EmbeddedBackend implements SessionBackend {
   }
 
   load(id: string, seen: readonly Dot[], isPeek = false): Promise<SessionState> | undefined {
-    return this.#load(id, seen, isPeek, FRESH_WAITS_MAX)
+    return this.#load(id, seen, isPeek, LOADS_MAX)
   }
 
   #load(id: string, seen: readonly Dot[], isPeek: boolean, loadsLeft: number): Promise<SessionState> | undefined {

@@ -3,8 +3,41 @@ import type { ReplicaOptions } from '../model/options.js'
 import type { Freshness } from './stall-fence.js'
 
 /** How often a request waits for a copy to catch up. After that it fails. */
-export const FRESH_WAITS_MAX = 4
+const FRESH_WAITS_MAX = 4
 const WAIT_MIN_MS = 1_000
+
+/**
+ * Calls `done` with true when `isFresh` is true, at once if it can, or with false after the last wait. It calls in the turn of
+ * the check, because any other code may block the event loop and make the copy old again. `wait` must not reject.
+ */
+export function callWhenFresh(
+  isFresh: () => boolean,
+  wait: () => Promise<void>,
+  done: (isFresh: boolean) => void,
+  waitsLeft: number = FRESH_WAITS_MAX,
+): void {
+  if (isFresh()) return done(true)
+  if (waitsLeft === 0) return done(false)
+  // Outside of the promise, so that an error in `done` is an uncaught exception, as in any other callback.
+  void wait().then(() => process.nextTick(callWhenFresh, isFresh, wait, done, waitsLeft - 1))
+}
+
+/** {@link callWhenFresh} as a promise of what `run` returns or throws. */
+export function runWhenFresh<T>(
+  isFresh: () => boolean,
+  wait: () => Promise<void>,
+  run: (isFresh: boolean) => T | Promise<T>,
+): Promise<T> {
+  return new Promise((resolve, reject) => {
+    callWhenFresh(isFresh, wait, outcome => {
+      try {
+        resolve(run(outcome))
+      } catch (error) {
+        reject(error)
+      }
+    })
+  })
+}
 
 /**
  * Limits each wait for a copy to `stallFenceTimeoutMs`. The fence has the same limit, but begins again with each pause. So it

@@ -1,5 +1,5 @@
 import { SessionUnavailableError } from '../../../base/errors.js'
-import { FRESH_WAITS_MAX, untilCaughtUp } from '../../../replication/repair/fresh-waits.js'
+import { runWhenFresh, untilCaughtUp } from '../../../replication/repair/fresh-waits.js'
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
 
 type Sessions = Pick<SessionManager, 'whenFresh' | 'waitForFresh'>
@@ -19,23 +19,11 @@ export function waitForFresh(sessions: Sessions): Promise<void> {
   return sessions.waitForFresh?.() ?? untilCaughtUp(sessions)
 }
 
-/** Calls `run` when this member has caught up, and at once if it is up to date. Calls `fail` if that takes too long. */
-export function callWhenFresh(
-  sessions: Sessions,
-  run: () => void,
-  fail: (error: unknown) => void,
-  waitsLeft: number = FRESH_WAITS_MAX,
-): void {
-  if (sessions.whenFresh() === undefined) return run()
-  if (waitsLeft === 0) return fail(pausedTooOften())
-  callAfter(waitForFresh(sessions), () => callWhenFresh(sessions, run, fail, waitsLeft - 1))
-}
-
 /** Resolves to true when this member has caught up, or to false if that takes too long. Never rejects. */
-export async function untilFresh(sessions: Sessions): Promise<boolean> {
-  for (let waits = 0; sessions.whenFresh() !== undefined; waits++) {
-    if (waits === FRESH_WAITS_MAX) return false
-    await waitForFresh(sessions)
-  }
-  return true
+export function untilFresh(sessions: Sessions): Promise<boolean> {
+  return runWhenFresh(
+    () => sessions.whenFresh() === undefined,
+    () => waitForFresh(sessions),
+    isFresh => isFresh,
+  )
 }

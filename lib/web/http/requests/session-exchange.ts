@@ -1,6 +1,6 @@
 import { InvalidStateError, SendError, SessionInvalidError, SessionOvertakenError } from '../../../base/errors.js'
 import type { SendReceipt } from '../../../channel/topic.js'
-import { FRESH_WAITS_MAX } from '../../../replication/repair/fresh-waits.js'
+import { callWhenFresh, runWhenFresh } from '../../../replication/repair/fresh-waits.js'
 import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { ViewOptions } from '../../../sessions/session/session-manager.js'
@@ -268,13 +268,18 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
   // The rare waits below are methods of their own. Otherwise V8 would allocate their closures in every request.
 
   /** Calls `run` in a moment in which {@link isFresh} is true, or when the request gives up. Then a commit of changes fails. */
-  protected whenFresh(run: () => void, waitsLeft: number = FRESH_WAITS_MAX): void {
+  protected whenFresh(run: () => void): void {
     if (this.#pending.length > 0) return callAfter(Promise.all(this.#pending), () => this.whenFresh(run))
-    if (this.isFresh) return run()
-    if (waitsLeft === 0) this.#hasGivenUp = true
-    if (this.#hasGivenUp) return run()
-    // Asks again, because another request may block the event loop before this one goes on.
-    callAfter(this.gate.access.waitForWritable(this.#session), () => this.whenFresh(run, waitsLeft - 1))
+    callWhenFresh(
+      () => this.isFresh || this.#hasGivenUp || this.#pending.length > 0,
+      () => this.gate.access.waitForWritable(this.#session),
+      isInTime => {
+        // A login or logout has begun meanwhile.
+        if (this.#pending.length > 0) return this.whenFresh(run)
+        if (!isInTime) this.#hasGivenUp = true
+        run()
+      },
+    )
   }
 
   get isAwaitingReceipts(): boolean {
@@ -433,20 +438,18 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
     return this.#write(() => session.changeId(this.gate.send))
   }
 
-  async #writeWhenFresh(
-    session: Session,
-    write: () => Promise<SendReceipt> | undefined,
-  ): Promise<SendReceipt | undefined> {
+  #writeWhenFresh(session: Session, write: () => Promise<SendReceipt> | undefined): Promise<SendReceipt | undefined> {
     const { access } = this.gate
     // If it can, it writes at once: the response can end right after a `login()` without `await`.
-    for (let waits = 0; !access.isWritable(session); waits++) {
-      if (waits === FRESH_WAITS_MAX) {
+    return runWhenFresh(
+      () => access.isWritable(session),
+      () => access.waitForWritable(session),
+      isWritable => {
+        if (isWritable) return this.#write(write)
         this.#hasGivenUp = true
-        return await this.#count(Promise.reject(pausedTooOften()))
-      }
-      await access.waitForWritable(session)
-    }
-    return await this.#write(write)
+        return this.#count(Promise.reject(pausedTooOften()))
+      },
+    )
   }
 
   /** A temporary failure is not thrown into the handler. It is a lost write like any other. */

@@ -1,5 +1,6 @@
+import { callWhenFresh } from '../../../replication/repair/fresh-waits.js'
 import { isAtOnce } from '../../../sessions/session/receipts.js'
-import { callWhenFresh } from '../requests/after-wait.js'
+import { pausedTooOften, waitForFresh } from '../requests/after-wait.js'
 import type { Needed, StoredSessions } from './stored-sessions.js'
 
 /** A callback of a store's method. Optional. */
@@ -55,5 +56,14 @@ function callWhenHere(
   run: () => void,
 ): void {
   const fail = (error: unknown): void => callback?.(error)
-  callWhenFresh(stored.sessions, needed === undefined ? run : () => stored.whenLoaded(needed, run, fail), fail)
+  const { sessions } = stored
+  callWhenFresh(
+    () => sessions.whenFresh() === undefined,
+    () => waitForFresh(sessions),
+    isFresh => {
+      if (!isFresh) fail(pausedTooOften())
+      else if (needed === undefined) run()
+      else stored.whenLoaded(needed, run, fail)
+    },
+  )
 }
