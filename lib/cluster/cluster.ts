@@ -33,7 +33,7 @@ import {
 import { Departures } from './departures.js'
 import { type DrainOptions, type DrainReport, drain, type ResolvedDrainOptions, resolveDrainOptions } from './drain.js'
 import { DuplicateNames } from './duplicate-names.js'
-import { adminPartsOf, awaitedAtStart } from './health.js'
+import { adminPartsOf } from './health.js'
 import { SessionLayer } from './session-layer.js'
 import { StartWatch } from './start-watch.js'
 
@@ -131,7 +131,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     this.#backend = backend
     this.routeOf = backend.topology.kind === 'partitioned' ? id => backend.topology.routeOf(id) : undefined
     this.rebalancer = options.rebalance && new Rebalancer(this, runtime, options.rebalance)
-    this.#start = new StartWatch(runtime.clock, this.name, () => awaitedAtStart(this.#layer, channel))
+    this.#start = new StartWatch(runtime.clock, this.#layer, channel)
     AdminService.of(this, {
       ...adminPartsOf(this.#layer),
       clock: runtime.clock,

@@ -1,24 +1,34 @@
 import type { Clock, Timer } from '../base/runtime/runtime.js'
-import { Warnings } from '../base/warnings.js'
+import { Warnings, warn } from '../base/warnings.js'
+import type { Channel } from '../channel/channel.js'
+import type { SessionLayer } from './session-layer.js'
 
 const REPORT_AFTER_MS = 5_000
+const NAMED_MAX = 5
 
-/** Says in process warnings what a slow start waits for, once for each reason. */
+/** Says in process warnings what a slow start waits for, once for each reason, and if the member starts without some peers. */
 export class StartWatch {
   readonly #reason: () => string
   #isSlow = false
   #timer: Timer
 
-  constructor(clock: Clock, name: string, reason: () => string) {
-    this.#reason = reason
+  constructor(clock: Clock, layer: SessionLayer, channel: Channel) {
+    const member = `The member ${channel.local.name}`
     const warnings = new Warnings()
+    this.#reason = () => awaitedAtStart(layer, channel)
     const check = (): void => {
-      const awaited = reason()
+      const awaited = this.#reason()
       this.#isSlow = true
-      warnings.emit('TRIBELINE_WAITING', `The member ${name} has not started: it waits for ${awaited}`, awaited)
+      warnings.emit('TRIBELINE_WAITING', `${member} has not started: it waits for ${awaited}`, awaited)
       this.#timer = clock.setTimer(REPORT_AFTER_MS, check)
     }
     this.#timer = clock.setTimer(REPORT_AFTER_MS, check)
+    layer.replicated.scope.onAwait = (phase, peers) => {
+      const response = `a response from ${listed(peers)}`
+      const effect = 'It may lack sessions, so requests with an unknown session id get 503 for up to a minute'
+      if (phase === 'waiting') warn('TRIBELINE_WAITING', `${member} waits for ${response} before it starts`)
+      else warn('TRIBELINE_INCOMPLETE', `${member} starts without ${response}. ${effect}`)
+    }
   }
 
   /** Undefined in the first seconds, and after the start. */
@@ -30,4 +40,28 @@ export class StartWatch {
     this.#timer.cancel()
     this.#isSlow = false
   }
+}
+
+/** What a member that has not started waits for, as the end of a sentence. */
+function awaitedAtStart(
+  { backend: { topology }, replicated, storage }: SessionLayer,
+  { local, hosts }: Channel,
+): string {
+  const { replica } = replicated.scope
+  if (storage?.isReading === true) return 'its disk to be read'
+  const disks = replica.kept.awaited.pending
+  if (disks.length > 0) return `${listed(disks)}, whose disk may have newer sessions (option awaitMembersMs)`
+  if (replica.ready && topology.foreign !== undefined) {
+    const { product, members } = topology.foreign.status()
+    return `the sessions of the ${product} cluster${members.length === 0 ? '' : ` (${listed(members.map(({ address }) => address))})`}`
+  }
+  const owners = [local, ...hosts].filter(({ id }) => topology.weightOf?.(id) !== 0)
+  if (owners.length === 0) return 'a session server, because every member that it has found has sessions.weight 0'
+  const donors = (replica.ready ? owners : hosts).filter(({ id }) => id !== local.id).map(({ name }) => name)
+  return donors.length === 0 ? 'other members to respond' : `${listed(donors)} to respond and to finish copying`
+}
+
+function listed(names: readonly string[]): string {
+  const rest = names.length - NAMED_MAX
+  return names.slice(0, NAMED_MAX).join(', ') + (rest > 0 ? ` and ${rest} more` : '')
 }

@@ -6,11 +6,11 @@ import { type ReplicaOptionsInput, resolveReplicaOptions } from './model/options
 import type { RecordChange } from './model/record-store.js'
 import type { ReplicaStats } from './model/stats.js'
 import type { RecordKeeper } from './record-keeper.js'
+import type { AwaitListener } from './repair/awaited-peers.js'
 import type { HandOverReport } from './repair/hand-over.js'
 import type { Freshness } from './repair/stall-fence.js'
 import { Replica } from './replica.js'
 import { type ScopeErrorSource, ScopeErrors } from './scope-errors.js'
-import { startWarning } from './start-warning.js'
 import { type SharedEnvironment, TopicEnvironment } from './topic-environment.js'
 import { TopicReceiver } from './topic-receiver.js'
 
@@ -57,6 +57,7 @@ export class ReplicaScope implements Freshness {
   readonly replica: Replica
   /** Fulfilled once the local copy is complete. Never rejected; stays pending if the scope is closed before. */
   readonly ready: Promise<void>
+  onAwait: AwaitListener | undefined
   readonly #topic: Topic
   readonly #environment: TopicEnvironment
   readonly #receiver: TopicReceiver
@@ -98,7 +99,7 @@ export class ReplicaScope implements Freshness {
         fulfil()
       },
       freshened: () => this.#freshen(),
-      awaits: startWarning(this.#topic.local.name),
+      awaits: (phase, awaited) => this.onAwait?.(phase, awaited),
     })
     if (env.keeper === undefined) this.#begin(env)
     else void env.keeper.open(this.replica.kept).then(() => this.#begin(env))
