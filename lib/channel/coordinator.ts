@@ -92,7 +92,7 @@ export class ChannelCoordinator {
       running: () => this.#state === 'running',
       awake: () => this.#awake(),
       viewHash: () => this.viewHash(),
-      slowdown: () => this.slowdown,
+      health: this.#health,
     })
     this.#heartbeats = new Heartbeats({
       clock: this.#clock,
@@ -115,7 +115,7 @@ export class ChannelCoordinator {
         advertisements: leaving ? [] : parts.events.advertisements(),
       }),
       needsAll: () => parts.events.needsAll(),
-      slowdown: () => this.slowdown,
+      health: this.#health,
       sent: count => this.#clocks.readAgain(this.members, count, parts.options.frequency),
     })
   }
@@ -227,7 +227,7 @@ export class ChannelCoordinator {
       ring: this.#ring,
       table: this.#table,
       dropTimeMs: options.dropTime,
-      slowdown: () => this.slowdown,
+      health: this.#health,
       ping: member => this.#ping(member),
       alarm: ids => this.#heartbeats.alarm(ids),
     })
@@ -436,7 +436,7 @@ export class ChannelCoordinator {
         if (hello.purpose === 'control' && this.#isLive(hello.member)) this.#heartbeats.include(hello.member.id)
         return this.#introductions.greeted(hello)
       },
-      slowdown: () => this.slowdown,
+      health: this.#health,
       repeated: member => {
         if (this.#isLive(member)) this.#transport.check(member)
       },
@@ -458,7 +458,7 @@ export class ChannelCoordinator {
         if (this.#state === 'running') this.#parts.events.refill(member, topic, keys, lost)
       },
       silent: (member, isSilent) => this.#parts.events.silent(member, isSilent),
-      slowdown: () => this.slowdown,
+      health: this.#health,
       hello: purpose => this.#introductions.hello(purpose),
     }
   }

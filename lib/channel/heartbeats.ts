@@ -5,6 +5,7 @@ import { untilTick } from '../base/runtime/tick.js'
 import { Audience } from './audience.js'
 import type { After } from './coordinator-types.js'
 import { alarmMark, hasMark, NO_DATAGRAMS, ON_RING, withMark } from './heartbeat-marks.js'
+import type { Health } from './membership/local-health.js'
 import type { Member, MemberId } from './membership/member.js'
 import type { HeardVia } from './membership/member-table-types.js'
 import type { MembershipService } from './membership/membership-service.js'
@@ -29,8 +30,7 @@ export interface HeartbeatParts {
   content(leaving: boolean): Omit<Heartbeat, 'count'>
   /** See `TopicListener.needsAll`. */
   needsAll(): boolean
-  /** See `LocalHealth.slowdown`. */
-  slowdown(): number
+  readonly health: Health
   sent(count: number): void
 }
 
@@ -161,9 +161,9 @@ export class Heartbeats {
   }
 
   #gapMs(): number {
-    const { frequencyMs, dropTimeMs, slowdown } = this.#parts
+    const { frequencyMs, dropTimeMs, health } = this.#parts
     const wantedMs = ((this.#parts.members().length + 1) * 1_000) / HEARD_PER_SECOND
-    return Math.max(frequencyMs, Math.min(wantedMs, dropTimeMs * (slowdown() > 1 ? BUSY_GAP_SHARE : GAP_SHARE)))
+    return Math.max(frequencyMs, Math.min(wantedMs, dropTimeMs * (health.slowdown > 1 ? BUSY_GAP_SHARE : GAP_SHARE)))
   }
 
   #warn(member: Member): void {

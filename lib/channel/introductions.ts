@@ -4,6 +4,7 @@ import type { ClockReader } from './clock-reader.js'
 import { type HandshakeContext, helloOf, judgeHello } from './handshake.js'
 import type { DialResult } from './membership/dial-book.js'
 import type { Search } from './membership/discovery/search.js'
+import type { Health } from './membership/local-health.js'
 import type { Member } from './membership/member.js'
 import type { MemberTable } from './membership/member-table.js'
 import { memberTableDefaults } from './membership/member-table-types.js'
@@ -25,8 +26,7 @@ export interface IntroductionParts {
   running(): boolean
   awake(): number
   viewHash(): string
-  /** See `LocalHealth.slowdown`. */
-  slowdown(): number
+  readonly health: Health
 }
 
 /** A member whose view differs is asked whom it knows, with growing gaps while the views stay different. */
@@ -78,7 +78,7 @@ export class Introductions {
    */
   compare(member: Member, view: string, nowMs: number): void {
     const isDialling = (this.#parts.table()?.dialling ?? 0) > 0
-    const slowdown = this.#parts.slowdown()
+    const { slowdown } = this.#parts.health
     // Each question costs a handshake. While a large group forms, the next welcome brings a list anyway.
     if (isDialling && (slowdown > 1 || nowMs - this.#listedAtMs < 2 * LIST_GAP_MS)) return
     const gapMs = isDialling || slowdown > 1 ? slowdown * Math.max(ASK_GAP_BUSY_MS, this.#askGapMs) : this.#askGapMs
@@ -105,7 +105,7 @@ export class Introductions {
     // A machine that was suspended learns here what the time is.
     this.#parts.clocks.clusterClock.told(hello.clusterTime, hello.clockSettled, nowMs)
     // In a busy process a hello can wait for many seconds. If the caller's clock is really behind, the caller sees that in our welcome.
-    const mayBeOld = this.#parts.slowdown() > 1 && hello.clusterTime < this.#parts.clocks.time()
+    const mayBeOld = this.#parts.health.slowdown > 1 && hello.clusterTime < this.#parts.clocks.time()
     const answer = judgeHello(this.#context(table), mayBeOld ? { ...hello, clockSettled: false } : hello, nowMs)
     if (answer.kind === 'refused') {
       tally(this.counts.hellosRefused, answer.reason)

@@ -23,3 +23,6 @@ export class LocalHealth {
     this.#lastLateMs = lateMs
   }
 }
+
+/** What the parts of a channel read of it. */
+export type Health = Pick<LocalHealth, 'slowdown'>

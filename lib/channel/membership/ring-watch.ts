@@ -1,3 +1,4 @@
+import type { Health } from './local-health.js'
 import type { Member, MemberId } from './member.js'
 import type { MemberTable } from './member-table.js'
 import type { Ring } from './ring.js'
@@ -13,8 +14,7 @@ export interface RingWatchParts {
   readonly ring: Ring
   readonly table: MemberTable
   readonly dropTimeMs: number
-  /** See `LocalHealth.slowdown`. */
-  slowdown(): number
+  readonly health: Health
   /** Asks for a sign of life. The response must reach `MemberTable.seen`. */
   ping(member: Member): void
   /** Tells all members that these are silent. */
@@ -47,7 +47,7 @@ export class RingWatch {
     table.watchOnly(ring.isOn ? ring.predecessors : undefined)
     if (!ring.isOn) return
     for (const [id, silentMs] of owing) this.#check(id, nowMs, silentMs)
-    const patienceMs = dropTimeMs * this.#parts.slowdown()
+    const patienceMs = dropTimeMs * this.#parts.health.slowdown
     const isSilent = ({ id }: Member, share: number): boolean => table.silentMs(id, nowMs) >= share * patienceMs
     const failing = this.#pinged.filter(member => isSilent(member, ALARM_SHARE)).map(({ id }) => id)
     const late = ring.predecessors.filter(member => isSilent(member, PING_SHARE))

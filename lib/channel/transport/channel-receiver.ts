@@ -171,7 +171,7 @@ class AcceptedConnection {
       closed: end => this.#closed(end),
     })
     this.#connection.attach(stream)
-    this.#timer = new TimeLimit(clock, helloTimeoutMs * (handlers.slowdown?.() ?? 1), () => this.#drop())
+    this.#timer = new TimeLimit(clock, helloTimeoutMs * (handlers.health?.slowdown ?? 1), () => this.#drop())
   }
 
   get streamHandlers(): StreamHandlers {

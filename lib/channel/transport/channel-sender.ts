@@ -84,7 +84,7 @@ export class ChannelSender {
       network,
       maxFrameBytes: options.maxFrameBytes,
       dialTimeoutMs: options.timeout,
-      slowdown: () => handlers.slowdown?.() ?? 1,
+      health: handlers.health,
       hello: purpose => {
         this.#stats.dials += 1
         return handlers.hello(purpose)
@@ -236,7 +236,7 @@ export class ChannelSender {
 
   probe(endpoint: Endpoint, timeoutMs: number, done: (result: SuspicionVerdict, memberId?: MemberId) => void): void {
     let finished = false
-    const timer = new TimeLimit(this.#clock, timeoutMs * (this.#context.slowdown?.() ?? 1), () =>
+    const timer = new TimeLimit(this.#clock, timeoutMs * (this.#context.health?.slowdown ?? 1), () =>
       finish(connection.opened ? 'hung' : 'silent'),
     )
     const finish = (result: SuspicionVerdict, memberId?: MemberId): void => {

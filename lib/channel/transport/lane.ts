@@ -172,7 +172,7 @@ export class Lane {
   tick(): void {
     if (this.#closed) return
     if (!this.open) return this.#watch.tickClosed(this.queued > 0 || this.#owing || this.#purpose === 'control')
-    if (this.#watch.tick(this.#first !== undefined, this.#context.slowdown?.())) this.ask()
+    if (this.#watch.tick(this.#first !== undefined, this.#context.health?.slowdown)) this.ask()
     const spare = this.#spare.tick(this.#watch.silentTicks)
     if (spare !== undefined) return this.#replace(spare)
     this.#isHeld = this.#watch.silentTicks > 0 && !this.#spare.hangs

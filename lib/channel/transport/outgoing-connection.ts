@@ -2,6 +2,7 @@ import { ProtocolError } from '../../base/errors.js'
 import type { Clock, Endpoint, Network, StreamEnd, Timer } from '../../base/runtime/runtime.js'
 import { TimeLimit } from '../../base/runtime/time-limit.js'
 import type { DialResult } from '../membership/dial-book.js'
+import type { Health } from '../membership/local-health.js'
 import { encodeFrame } from '../wire/codec.js'
 import type { Frame, Hello, Welcome } from '../wire/messages.js'
 import { Connection, type ConnectionEnd } from './connection.js'
@@ -19,8 +20,7 @@ export interface DialContext {
   readonly network: Network
   readonly maxFrameBytes: number
   readonly dialTimeoutMs: number
-  /** See `LocalHealth.slowdown`. Default 1. */
-  slowdown?(): number
+  readonly health?: Health | undefined
   hello(purpose: Hello['purpose']): Hello
 }
 
@@ -58,7 +58,7 @@ export class OutgoingConnection {
     this.#answered = answered
     this.#connection = this.#connect(timeoutMs)
     this.#timer = new TimeLimit(context.clock, timeoutMs, () => {
-      const moreMs = this.opened ? timeoutMs * ((context.slowdown?.() ?? 1) - 1) : 0
+      const moreMs = this.opened ? timeoutMs * ((context.health?.slowdown ?? 1) - 1) : 0
       if (moreMs === 0) this.#timedOut()
       else this.#timer = new TimeLimit(context.clock, moreMs, () => this.#timedOut())
     })

@@ -50,7 +50,7 @@ export class SpareConnection {
   tick(silentTicks: number): OutgoingConnection | undefined {
     this.#ticksSinceTaken++
     if (silentTicks === 0) this.drop()
-    if (silentTicks < DIAL_TICKS * this.#patience * (this.#context.slowdown?.() ?? 1)) return undefined
+    if (silentTicks < DIAL_TICKS * this.#patience * (this.#context.health?.slowdown ?? 1)) return undefined
     const connection = this.#connection
     if (connection === undefined) this.#dial()
     else if (connection.welcome === undefined) return undefined

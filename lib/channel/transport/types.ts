@@ -1,4 +1,5 @@
 import type { StreamEnd } from '../../base/runtime/runtime.js'
+import type { Health } from '../membership/local-health.js'
 import type { Member } from '../membership/member.js'
 import type { AckMode, DeliveryOutcome } from '../topic.js'
 import type { Frame, Hello, Refusal, Welcome } from '../wire/messages.js'
@@ -15,8 +16,7 @@ export interface ReceiverHandlers {
   control(frame: Frame, from: Member): void
   ended(member: Member, end: StreamEnd): void
   clusterTime(): number
-  /** See `LocalHealth.slowdown`. Default 1. */
-  slowdown?(): number
+  readonly health?: Health | undefined
 }
 
 /** What became of a message at one member. */
@@ -51,7 +51,6 @@ export interface SenderHandlers {
   refill(member: Member, topic: string, keys: ReadonlySet<string>, lost: boolean): void
   /** A member has not answered for 2 s (`true`), or answers again. Not told of one that is removed. */
   silent(member: Member, isSilent: boolean): void
-  /** See `LocalHealth.slowdown`. Default 1. */
-  slowdown?(): number
+  readonly health?: Health | undefined
   hello(purpose: 'control' | 'data' | 'bulk' | 'probe'): Hello
 }

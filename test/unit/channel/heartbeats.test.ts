@@ -50,7 +50,7 @@ function bench({ broadcasts: reaches = true, host = a.host, others = [b, c] } = 
     },
     after: clock.after,
     ring: new Ring(a.id),
-    slowdown: () => 1,
+    health: { slowdown: 1 },
     needsAll: () => false,
     frequencyMs: FREQUENCY_MS,
     dropTimeMs: DROP_TIME_MS,

@@ -30,10 +30,11 @@ interface Bench {
   readonly wanted: number[]
   running: boolean
   started: boolean
-  slowdown: number
+  readonly health: { slowdown: number }
 }
 
 function bench(): Bench {
+  const health = { slowdown: 1 }
   const clock = new VirtualClock()
   const random = { bytes: (length: number) => new Uint8Array(length), uint32: () => 0 }
   const wanted: number[] = []
@@ -63,7 +64,7 @@ function bench(): Bench {
     wanted,
     running: true,
     started: true,
-    slowdown: 1,
+    health,
     introductions: new Introductions({
       clock,
       clocks,
@@ -72,7 +73,7 @@ function bench(): Bench {
         ask: (endpoint, settle) => asks.push({ endpoint, settle }),
       },
       search: { dialled() {}, stranger() {} },
-      slowdown: () => it.slowdown,
+      health,
       group: 'g',
       local: () => a,
       table: () => (it.started ? table : undefined),
@@ -209,7 +210,7 @@ for (const [reason, more, before] of refused) {
 
 test('a process that lacks CPU accepts a hello that has waited for long, but none from the future', t => {
   const it = bench()
-  it.slowdown = 2
+  it.health.slowdown = 2
   const { clusterTime } = hello(it)
   t.is(it.introductions.greeted(hello(it, { clusterTime: clusterTime - 15_000 })).kind, 'welcome')
   t.like(it.introductions.greeted(hello(it, { clusterTime: clusterTime + 15_000 })), { reason: 'clock' })
@@ -217,11 +218,11 @@ test('a process that lacks CPU accepts a hello that has waited for long, but non
 
 test('a process that lacks CPU asks for no list of members while it dials', t => {
   const it = bench()
-  it.slowdown = 2
+  it.health.slowdown = 2
   it.table.hint(c, it.clock.nowMs)
   it.introductions.compare(b, 'theirs', it.clock.nowMs)
   t.is(it.asks.length, 0)
-  it.slowdown = 1
+  it.health.slowdown = 1
   it.introductions.compare(b, 'theirs', it.clock.nowMs)
   t.is(it.asks.length, 1)
 })
