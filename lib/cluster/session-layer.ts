@@ -15,6 +15,7 @@ import { ReplicatedRecords } from '../sessions/contract/replicated-records.js'
 import type { SessionBackend } from '../sessions/contract/session-backend.js'
 import { DeltaManager } from '../sessions/session/delta-manager.js'
 import { OWN_CODEC } from '../sessions/session/session-codec.js'
+import { idIndexOf } from '../sessions/session/session-directory.js'
 import { LocalIndex } from '../sessions/users/local-index.js'
 import { UserRecords } from '../sessions/users/user-records.js'
 import { Users } from '../sessions/users/users.js'
@@ -57,15 +58,16 @@ export class SessionLayer {
     })
     const { store, stored, onChange } = replicated
     const records = new UserRecords(store, random.uint32())
+    const ids = idIndexOf(store, random.uint32())
     const localIndex = new LocalIndex({
       clock,
       store,
       records,
-      ids: () => this.sessions.localIds(),
+      ids: () => ids.ids(),
       liveKey: id => this.sessions.find(id)?.key,
       ownership: key => this.backend.topology.ownership(key),
     })
-    const keyOf = (id: string): RecordKey | undefined => this.sessions.keyOf(id)
+    const keyOf = (id: string): RecordKey | undefined => ids.key(id)
     const context = { ...base, runtime, replicated, localIndex, keyOf, codec, sessions: options.sessions }
     const backend: SessionBackend =
       options.home?.open(context) ??
@@ -98,6 +100,7 @@ export class SessionLayer {
     this.sessions = new DeltaManager(
       {
         ...environment,
+        ids,
         backend,
         freshness,
         freshWaits: new FreshWaits(freshness, clock, resolveReplicaOptions(replication)),

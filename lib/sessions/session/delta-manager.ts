@@ -20,7 +20,7 @@ import { LocalRule } from './local-rule.js'
 import { CREATED, ENDS_AT, Session, type SessionBacking, sessionBehind } from './session.js'
 import { OWN_CODEC, type SessionCodec } from './session-codec.js'
 import { noCounts, type SessionCounters } from './session-counters.js'
-import { ID_LENGTH_MAX, SessionDirectory } from './session-directory.js'
+import { ID_LENGTH_MAX, idIndexOf, SessionDirectory } from './session-directory.js'
 import { endingOf, type InvalidateOptions } from './session-ending.js'
 import { clusterTimeOf, type SessionEnvironment } from './session-environment.js'
 import type {
@@ -57,6 +57,8 @@ export interface DeltaManagerParts extends SessionEnvironment {
   readonly freshness?: Freshness
   /** Limits how long requests wait for that. Default: there is no limit. */
   readonly freshWaits?: Pick<FreshWaits, 'wait'>
+  /** The manager fills it, and the backend reads it. Default: an index of its own. */
+  readonly ids?: IdIndex
   /** Default: the store has all sessions. */
   readonly backend?: ManagerBackend
   /** Undefined: the members keep nothing on disk. */
@@ -109,7 +111,7 @@ export class DeltaManager implements SessionManager {
       local: this.#local,
       count: this.#count,
       nowMs: () => parts.clock.monotonic(),
-      idSeed: parts.random.uint32(),
+      index: parts.ids ?? idIndexOf(store, parts.random.uint32()),
       replaced: parts.replaced,
       tellsRemote: resolved.notifyListenersOnReplication,
     })
@@ -172,7 +174,7 @@ export class DeltaManager implements SessionManager {
     return await scanAll(this.#backend.index, idPrefix)
   }
 
-  /** The ids of the sessions on this member, expired ones included. Sessions may begin and end meanwhile. For `Cluster`. */
+  /** The ids of the sessions on this member, expired ones included. Sessions may begin and end meanwhile. */
   localIds(): IterableIterator<string> {
     return this.#directory.index.ids()
   }

@@ -25,8 +25,7 @@ export interface DirectoryParts {
   readonly local: LocalAttributes
   readonly count: SessionCounters
   readonly nowMs: () => number
-  /** A random number; see `TextTable`. */
-  readonly idSeed: number
+  readonly index: IdIndex
   /** Called with the digest of an id that this member has replaced by a new one. */
   readonly replaced: ((digest: string) => void) | undefined
   /** Whether listeners also get events that other members caused. */
@@ -43,7 +42,7 @@ export class SessionDirectory {
 
   constructor(parts: DirectoryParts) {
     this.#parts = parts
-    this.index = new IdIndex((a, b) => this.#precedes(a, b), parts.idSeed)
+    this.index = parts.index
     this.former = new FormerIds(parts.nowMs)
     this.emitter = new SafeEmitter((error, event) => this.#listenerFailed(error, event))
   }
@@ -148,16 +147,18 @@ export class SessionDirectory {
     return this.index.claim(key, decodeText(bytes))
   }
 
-  /** If two records have the same id, the one that took it later is used. Their stamps always differ. */
-  #precedes(a: RecordKey, b: RecordKey): boolean {
-    const left = this.#parts.store.stamp(a, PUBLIC_ID)
-    const right = this.#parts.store.stamp(b, PUBLIC_ID)
-    if (left === undefined || right === undefined) return left !== undefined || (right === undefined && a < b)
-    return compareStamps(left, right) > 0
-  }
-
   #listenerFailed(error: unknown, event: string): void {
     this.#parts.count.listenerErrors++
     if (event !== 'listenerError') this.emitter.emit('listenerError', error, event)
   }
+}
+
+/** An empty index for the sessions of a store. If two records have the same id, it shows the one that took it later. */
+export function idIndexOf(store: RecordStore, seed: number): IdIndex {
+  return new IdIndex((a, b) => {
+    const left = store.stamp(a, PUBLIC_ID)
+    const right = store.stamp(b, PUBLIC_ID)
+    if (left === undefined || right === undefined) return left !== undefined || (right === undefined && a < b)
+    return compareStamps(left, right) > 0
+  }, seed)
 }
