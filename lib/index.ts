@@ -32,6 +32,7 @@ export type { DisappearedReason, SuspicionVerdict, SuspicionWhy } from './channe
 export type { RpcChannel, RpcHandler, RpcReply, RpcRequestOptions, RpcResult } from './channel/rpc-channel.js'
 export { readSecrets, type SecretSource } from './channel/security/secrets.js'
 export type { SecurityOptions } from './channel/security/security-options.js'
+export { SendError } from './channel/send-error.js'
 export type {
   AckMode,
   ApplicationListener,

@@ -44,7 +44,7 @@ const FOLDERS = [
 const LAST_FOLDERS = ['testing', 'cli']
 /** The only file that writes to the terminal. */
 const TERMINAL = 'lib/cli/terminal.ts'
-/** Folders before these files may import their types. */
+/** The folders of the channel may import the types of these files. */
 const SHARED_TYPES = ['channel/topic', 'channel/membership/member']
 const LINE_LENGTH_MAX = 140
 
@@ -242,7 +242,7 @@ function rankOf(path: string): number {
 }
 
 function mayImport(rank: number, target: string, typeOnly: boolean): boolean {
-  if (typeOnly && SHARED_TYPES.some(shared => target === `lib/${shared}`)) return true
+  if (typeOnly && rank > FOLDERS.indexOf('base') && SHARED_TYPES.some(shared => target === `lib/${shared}`)) return true
   return rankOf(`${target}.ts`) <= rank
 }
 

@@ -1,4 +1,3 @@
-import type { FaultyMember } from '../channel/topic.js'
 import { brand } from './library-copies.js'
 
 /** Base class of every error of this library. Test `code`, never the message: messages may change. */
@@ -37,17 +36,6 @@ export class InvalidStateError extends TribelineError {
 export class ListenError extends TribelineError {
   constructor(what: string, cause?: unknown) {
     super('LISTEN_FAILED', what, { cause, retriable: true })
-  }
-}
-
-/** Too few members acknowledged a message or a write, and the caller had asked for an error in that case. */
-export class SendError extends TribelineError {
-  /** Each member that did not acknowledge, with the reason. Empty if there was no other member. */
-  readonly faultyMembers: readonly FaultyMember[]
-  constructor(faultyMembers: readonly FaultyMember[]) {
-    const list = faultyMembers.map(f => `${f.member.name} (${f.reason})`).join(', ')
-    super('SEND_FAILED', `Not acknowledged by ${list || 'any member'}`, { retriable: true })
-    this.faultyMembers = faultyMembers
   }
 }
 
@@ -154,7 +142,6 @@ brand({
   InvalidOptionError,
   InvalidStateError,
   ListenError,
-  SendError,
   MessageTooLargeError,
   ProtocolError,
   SessionInvalidError,

@@ -4,7 +4,8 @@ import { type AddressInfo, createServer } from 'node:net'
 import test from 'ava'
 import sinon from 'sinon'
 import { AdminService } from '../../lib/admin/admin-service.js'
-import * as errors from '../../lib/base/errors.js'
+import * as baseErrors from '../../lib/base/errors.js'
+import { SendError } from '../../lib/channel/send-error.js'
 import { Cluster, type ClusterOptions, dispatch, Session, sharedCluster } from '../../lib/index.js'
 import { hidePrincipal, sessionBehind } from '../../lib/sessions/session/session.js'
 import { Browser } from '../conformance/adapter-suite.js'
@@ -91,7 +92,8 @@ test('a drain waits for a join that is under way, and prevents a later one', asy
 })
 
 test('instanceof tells the errors of another copy apart', t => {
-  const names = Object.keys(errors) as (keyof typeof errors)[]
+  const errors = { ...baseErrors, SendError }
+  const names = Object.keys(errors).sort() as (keyof typeof errors)[]
   for (const name of names) {
     const error = Object.create(other[name].prototype)
     t.deepEqual(

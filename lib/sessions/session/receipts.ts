@@ -1,5 +1,6 @@
-import { InvalidOptionError, SendError, SessionUnavailableError } from '../../base/errors.js'
+import { InvalidOptionError, SessionUnavailableError } from '../../base/errors.js'
 import { processWide } from '../../base/library-copies.js'
+import { SendError } from '../../channel/send-error.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import type { WriteOptions } from '../../replication/model/record-store.js'
 import type { StoredReceipt } from '../../replication/stored-writes.js'

@@ -1,4 +1,5 @@
-import { InvalidStateError, SendError, SessionInvalidError, SessionOvertakenError } from '../../../base/errors.js'
+import { InvalidStateError, SessionInvalidError, SessionOvertakenError } from '../../../base/errors.js'
+import { SendError } from '../../../channel/send-error.js'
 import type { SendReceipt } from '../../../channel/topic.js'
 import { callWhenFresh, runWhenFresh } from '../../../replication/repair/fresh-waits.js'
 import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'

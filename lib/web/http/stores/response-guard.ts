@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { SendError, SessionUnavailableError } from '../../../base/errors.js'
+import { SessionUnavailableError } from '../../../base/errors.js'
+import { SendError } from '../../../channel/send-error.js'
 import { breakResponse, corkOutput, endLate, isResponseOver, showAsSent } from '../requests/held-response.js'
 import type { OwnResponse } from '../requests/refusal.js'
 import { refusalOf, replaceResponse } from '../requests/refusal.js'

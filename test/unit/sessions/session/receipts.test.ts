@@ -1,5 +1,5 @@
 import test from 'ava'
-import { SendError } from '../../../../lib/base/errors.js'
+import { SendError } from '../../../../lib/channel/send-error.js'
 import type { SendReceipt } from '../../../../lib/channel/topic.js'
 import { isAtOnce, type ReceiptOptions, Receipts } from '../../../../lib/sessions/session/receipts.js'
 
