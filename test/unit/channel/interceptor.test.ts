@@ -14,6 +14,7 @@ import { throughput } from '../../../lib/channel/interceptors/throughput.js'
 import type { Member } from '../../../lib/channel/membership/member.js'
 import type { SuspicionVerdict, SuspicionWhy } from '../../../lib/channel/membership/member-table-types.js'
 import { decodeValue, encodeValue } from '../../../lib/channel/wire/value-codec.js'
+import { VirtualClock } from '../../helpers/virtual-clock.js'
 
 const member: Member = { id: 'm', name: 'm', host: 'h', port: 1 }
 
@@ -228,10 +229,12 @@ test('the failure detector asks both ways; any answer means alive', t => {
   ]
   for (const [why, echo, probe, expected] of cases) {
     const it = tcpFailureDetector()
+    const clock = new VirtualClock()
     const world = context({
+      clock,
       echo: (_member, _timeoutMs, settled) => (echo === undefined ? undefined : settled(echo)),
       probe: (_member, timeoutMs, settled) => {
-        if (probe === 'hung') world.nowMs += timeoutMs
+        if (probe === 'hung') clock.advance(timeoutMs)
         if (probe !== undefined) settled(probe)
       },
     })
@@ -243,40 +246,32 @@ test('the failure detector asks both ways; any answer means alive', t => {
 })
 
 test('a connection that is accepted and cut is tried again until it is refused, and not after the end', t => {
-  const timers: [delayMs: number, run: () => void][] = []
+  const clock = new VirtualClock()
   const results: SuspicionVerdict[] = ['hung', 'hung', 'refused', 'hung']
   let probes = 0
-  const given = context({
+  const world = context({
+    clock,
     probe: (_member, _timeoutMs, settled) => {
       probes++
       settled(results.shift() ?? 'silent')
     },
   })
-  const world: InterceptorContext = {
-    ...given,
-    clock: {
-      ...given.clock,
-      setTimer: (delayMs, run) => {
-        timers.push([delayMs, run])
-        return { cancel() {} }
-      },
-    },
-  }
   const it = tcpFailureDetector()
   it.start?.(world)
   const verdicts: SuspicionVerdict[] = []
   const suspect = (): void =>
     interceptorChain([it], ends([])).memberSuspected({ member, why: 'ended' }, verdict => verdicts.push(verdict))
   suspect()
-  for (let timer = timers.shift(); timer; timer = timers.shift()) {
-    t.true(timer[0] <= 25)
-    timer[1]()
+  for (const expected of [2, 3]) {
+    clock.advance(25)
+    t.is(probes, expected)
   }
+  clock.advance(5_000)
   t.deepEqual(verdicts, ['refused'])
   t.is(probes, 3)
   suspect()
   it.stop?.()
-  for (const [, run] of timers) run()
+  clock.advance(5_000)
   t.is(probes, 4)
 })
 

@@ -8,7 +8,7 @@ const helpers = new URL('../../../../helpers/', import.meta.url)
 test('what a callback throws is an uncaught exception and no unhandled rejection, and it is called once', async t => {
   const code = `
     import { createServer } from 'node:http'
-    const { clusterSession } = await import('${lib}http/index.js')
+    const { clusterSession } = await import('${lib}web/http/index.js')
     const { oneManager } = await import('${helpers}session-managers.js')
     const handle = clusterSession({ cluster: oneManager(), secret: 'x' })
     const told = []
