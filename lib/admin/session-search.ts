@@ -2,6 +2,7 @@ import { Buffer } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import { inspect } from 'node:util'
 import { LRUCache } from 'lru-cache'
+import { upTo } from '../base/collections/up-to.js'
 import type { Clock } from '../base/runtime/runtime.js'
 import { TimeLimit } from '../base/runtime/time-limit.js'
 import type { Session } from '../sessions/session/session.js'
@@ -45,9 +46,9 @@ export class SessionSearch {
   readonly #local: LocalFinder
   readonly #grid: AdminGrid | undefined
   /** Ids of listed sessions by their `ref`. Only for a data grid, where the key of a session has its id in it. */
-  readonly #refs = new LRUCache<string, string>({ max: REFS_MAX })
+  readonly #refs = new LRUCache<string, string>(upTo(REFS_MAX))
   /** Keys of listed sessions by their `ref`, if their keys differ between members. */
-  readonly #keys = new LRUCache<string, string>({ max: REFS_MAX })
+  readonly #keys = new LRUCache<string, string>(upTo(REFS_MAX))
   readonly #isForeign: (key: string) => boolean
 
   constructor(

@@ -1,4 +1,5 @@
 import { LRUCache } from 'lru-cache'
+import { upTo } from '../../base/collections/up-to.js'
 import type { Clock } from '../../base/runtime/runtime.js'
 import { encodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
@@ -21,8 +22,8 @@ export class SessionCache {
   constructor(clock: Clock, sessionsMax: number, tell: (change: RecordChange) => void) {
     this.#tell = tell
     // A request must find the session that it has loaded, also if more arrive in the same turn than there is room for.
-    this.#used = new LRUCache({ max: sessionsMax, disposeAfter: (_, key) => clock.soon(() => this.release(key)) })
-    this.watched = new LRUCache({ max: WATCHED_MAX, disposeAfter: (_, key) => this.release(key) })
+    this.#used = new LRUCache({ ...upTo(sessionsMax), disposeAfter: (_, key) => clock.soon(() => this.release(key)) })
+    this.watched = new LRUCache({ ...upTo(WATCHED_MAX), disposeAfter: (_, key) => this.release(key) })
   }
 
   get size(): number {

@@ -1,4 +1,5 @@
 import { LRUCache } from 'lru-cache'
+import { upTo } from '../../base/collections/up-to.js'
 import { pollUntil } from '../../base/runtime/waiting.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { Dot } from '../../replication/model/stamp.js'
@@ -34,7 +35,7 @@ export class TomcatBackend implements SessionBackend {
   readonly #member: TomcatMember
   readonly #catchUpMs: number
   /** Ids that did not arrive. Later requests with them do not wait. */
-  readonly #awaited = new LRUCache<string, true>({ max: AWAITED_MAX })
+  readonly #awaited = new LRUCache<string, true>(upTo(AWAITED_MAX))
 
   constructor(context: BackendContext, settings: TomcatSettings) {
     const { channel, replicated, localIndex } = context

@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { createCipheriv, createDecipheriv, hkdfSync } from 'node:crypto'
 import { LRUCache } from 'lru-cache'
+import { upTo } from '../../base/collections/up-to.js'
 import type { Random } from '../../base/runtime/runtime.js'
 import type { GroupKeys } from './group-keys.js'
 import { ReplayWindow } from './replay-window.js'
@@ -64,7 +65,7 @@ interface Life {
 /** Decrypts datagrams of members that share one of the secrets. */
 export class DatagramOpener {
   readonly #keys: ReadonlyMap<string, Buffer>
-  readonly #lives = new LRUCache<string, Life>({ max: LIVES_MAX })
+  readonly #lives = new LRUCache<string, Life>(upTo(LIVES_MAX))
 
   constructor(keys: readonly GroupKeys[]) {
     this.#keys = new Map(keys.map(one => [one.id, one.datagram()]))

@@ -1,4 +1,5 @@
 import { LRUCache } from 'lru-cache'
+import { upTo } from '../../base/collections/up-to.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { SessionState } from './session-backend.js'
 
@@ -13,7 +14,7 @@ export type LoadOutcome = 'here' | 'old' | 'gone' | 'none' | 'busy'
 /** Ids that recently proved to name no session. Without them, a session that a cache has evicted would look like one that ended. */
 export class AbsentIds {
   /** For each id, the record that this member still had although the session had ended, or `''`. */
-  readonly #ids = new LRUCache<string, RecordKey>({ max: IDS_MAX })
+  readonly #ids = new LRUCache<string, RecordKey>(upTo(IDS_MAX))
 
   add(id: string): void {
     this.#ids.set(id, '')

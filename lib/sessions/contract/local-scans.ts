@@ -1,4 +1,5 @@
 import { LRUCache } from 'lru-cache'
+import { upTo } from '../../base/collections/up-to.js'
 import type { Clock } from '../../base/runtime/runtime.js'
 import type { Page, ScanQuery, SessionIndex } from './session-index.js'
 import { NO_RESPONSE } from './session-index.js'
@@ -16,7 +17,7 @@ export class LocalScans implements Pick<SessionIndex, 'scan'> {
   readonly #clock: Clock
   readonly #ids: () => Iterator<string>
   readonly #accepts: (id: string) => boolean
-  readonly #open = new LRUCache<string, Iterator<string>>({ max: OPEN_MAX })
+  readonly #open = new LRUCache<string, Iterator<string>>(upTo(OPEN_MAX))
   #cursors = 0
 
   /** `ids`: all candidates. Sessions begin and end while it is iterated. `accepts`: whether one belongs to the result. */

@@ -2,6 +2,7 @@ import type { KeyObject } from 'node:crypto'
 import { mkdir, realpath } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { LRUCache } from 'lru-cache'
+import { upTo } from '../../base/collections/up-to.js'
 import { Emitter } from '../../base/emitter.js'
 import { InvalidOptionError } from '../../base/errors.js'
 import { accepted, checkNames, text, wholeNumber } from '../../base/options.js'
@@ -77,9 +78,9 @@ export class Deployer extends Emitter<DeployerEvents> {
   readonly #clock = createNodeRuntime().clock
   readonly #closing = new AbortController()
   /** Offers that were not taken: until which round they rest, and what was reported. */
-  readonly #resting = new LRUCache<string, { readonly until: number; readonly message: string }>({
-    max: OFFERS_REMEMBERED,
-  })
+  readonly #resting = new LRUCache<string, { readonly until: number; readonly message: string }>(
+    upTo(OFFERS_REMEMBERED),
+  )
   #round = 0
   #timer: Timer | undefined
   #running: Promise<void> | undefined

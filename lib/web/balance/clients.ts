@@ -1,4 +1,5 @@
 import { LRUCache } from 'lru-cache'
+import { upTo } from '../../base/collections/up-to.js'
 import type { Move } from './plan.js'
 
 /** A client counts for this long after its last request, and is not moved again for as long. */
@@ -41,7 +42,7 @@ export class Clients {
   readonly #news: ClientNews
   /** The client used last is the last. */
   readonly #here = new Map<string, Client>()
-  readonly #left = new LRUCache<string, Left>({ max: LEFT_MAX })
+  readonly #left = new LRUCache<string, Left>(upTo(LEFT_MAX))
   #wanted: { readonly to: string; clients: number }[] = []
 
   /** `own`: name of this server. */

@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { LRUCache } from 'lru-cache'
+import { upTo } from '../../../base/collections/up-to.js'
 import type { Clock, Random } from '../../../base/runtime/runtime.js'
 import { TimeLimit } from '../../../base/runtime/time-limit.js'
 import type { MemberId } from '../../../channel/membership/member.js'
@@ -73,7 +74,7 @@ export class GuestCopies {
   constructor(parts: GuestCopiesParts) {
     this.#parts = parts
     this.#used = new LRUCache({
-      max: parts.recordsMax,
+      ...upTo(parts.recordsMax),
       dispose: (partition, key) => {
         if (!parts.isWatched(key)) this.#replicas.get(partition)?.forget(key)
       },

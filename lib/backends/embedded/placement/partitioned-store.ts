@@ -1,4 +1,5 @@
 import { LRUCache } from 'lru-cache'
+import { upTo } from '../../../base/collections/up-to.js'
 import { ProtocolError } from '../../../base/errors.js'
 import type { Clock, Random } from '../../../base/runtime/runtime.js'
 import type { MemberId } from '../../../channel/membership/member.js'
@@ -94,9 +95,9 @@ export class PartitionedStore implements RecordStore {
   readonly #rpc: RpcChannel
   readonly #loads: LoadCounts = { here: 0, gone: 0, none: 0, busy: 0 }
   /** Writes that some clients have seen, and that died with all members that had them. */
-  readonly #lost = new LRUCache<string, true>({ max: LOST_MAX })
+  readonly #lost = new LRUCache<string, true>(upTo(LOST_MAX))
   /** Why the last records ended here, by their texts. A logout is final. But another owner may know of a use after an expiry. */
-  readonly #reasons = new LRUCache<string, RemovalReason>({ max: REASONS_MAX })
+  readonly #reasons = new LRUCache<string, RemovalReason>(upTo(REASONS_MAX))
   #closedStats = NOTHING
 
   constructor(parts: PartitionedStoreParts) {

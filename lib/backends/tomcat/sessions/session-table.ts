@@ -1,5 +1,6 @@
 import { LRUCache } from 'lru-cache'
 import { hashText } from '../../../base/collections/hash64.js'
+import { upTo } from '../../../base/collections/up-to.js'
 import type { Clock } from '../../../base/runtime/runtime.js'
 import { keyText, type RecordKey } from '../../../replication/model/record-key.js'
 import type { AttributeWrites, RecordChange, RemovalReason } from '../../../replication/model/record-store.js'
@@ -47,7 +48,7 @@ export class SessionTable {
   bytes = 0
   readonly #deps: SessionTableDeps
   readonly #byId = new Map<string, HeldSession>()
-  readonly #ended = new LRUCache<string, { readonly createdAtMs: number; readonly untilMs: number }>({ max: ENDED_MAX })
+  readonly #ended = new LRUCache<string, { readonly createdAtMs: number; readonly untilMs: number }>(upTo(ENDED_MAX))
   #count = 0
 
   constructor(deps: SessionTableDeps) {

@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { type CipherGCM, createCipheriv, createDecipheriv, type DecipherGCM } from 'node:crypto'
 import { LRUCache } from 'lru-cache'
+import { upTo } from '../../../base/collections/up-to.js'
 import type { Clock, Random } from '../../../base/runtime/runtime.js'
 import { ByteReader, ByteWriter, UnreadableError } from '../bytes.js'
 import type { TribesInterceptor } from './interceptors.js'
@@ -26,7 +27,7 @@ export function encrypt({ key, mode, hasTimestamp }: Encryption, clock: Clock, r
   /** A message up to this time could be a replay whose nonce is forgotten. */
   let forgottenMs = 0
   const nonces = new LRUCache<string, number>({
-    max: NONCES_MAX,
+    ...upTo(NONCES_MAX),
     dispose: sentAtMs => (forgottenMs = Math.max(forgottenMs, sentAtMs)),
   })
 

@@ -1,4 +1,5 @@
 import { LRUCache } from 'lru-cache'
+import { upTo } from '../../../base/collections/up-to.js'
 import { addressText } from '../../../channel/membership/address-text.js'
 import type { LaneDeps } from './lane.js'
 import type { TribesMember } from './member-package.js'
@@ -24,7 +25,7 @@ export class Peers {
   readonly #deps: PeersDeps
   readonly #all = new Map<string, Peer>()
   /** When members were removed, unless they said goodbye. */
-  readonly #lostAtMs = new LRUCache<string, number | 'left'>({ max: PEERS_MAX })
+  readonly #lostAtMs = new LRUCache<string, number | 'left'>(upTo(PEERS_MAX))
   /** From then on, a member that is older has sessions that this one has not asked for. */
   #joinedAtMs = Infinity
 

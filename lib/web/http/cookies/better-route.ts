@@ -1,4 +1,5 @@
 import { LRUCache } from 'lru-cache'
+import { upTo } from '../../../base/collections/up-to.js'
 
 /** How many clients are remembered that did not go where their route led. */
 const STAYING_MAX = 10_000
@@ -29,7 +30,7 @@ export class BetterRoute {
   readonly #own: string
   readonly #advice: RouteAdvice
   /** Maps session ids to the member that their clients did not go to. */
-  readonly #staying = new LRUCache<string, string>({ max: STAYING_MAX })
+  readonly #staying = new LRUCache<string, string>(upTo(STAYING_MAX))
 
   /** `own`: name of this member. */
   constructor(own: string, advice: RouteAdvice) {

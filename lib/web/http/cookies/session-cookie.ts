@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { parseCookie, stringifySetCookie } from 'cookie'
 import { LRUCache } from 'lru-cache'
+import { upTo } from '../../../base/collections/up-to.js'
 import { InvalidOptionError } from '../../../base/errors.js'
 import { checkNames, custom, flag, type OptionRule, oneOf, pick } from '../../../base/options.js'
 import { withTrimmed } from '../../../channel/security/secrets.js'
@@ -63,7 +64,7 @@ export class SessionCookie {
   readonly #signers: readonly IdSigner[]
   readonly #prefix: string
   /** By the value of the session cookie, without decoding. */
-  readonly #verified = new LRUCache<string, Verified>({ max: VERIFIED_MAX })
+  readonly #verified = new LRUCache<string, Verified>(upTo(VERIFIED_MAX))
 
   /**
    * The first secret signs, all of them verify. `signers` is for this library only.

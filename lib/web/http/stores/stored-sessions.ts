@@ -1,5 +1,6 @@
 import type { ServerResponse } from 'node:http'
 import { LRUCache } from 'lru-cache'
+import { upTo } from '../../../base/collections/up-to.js'
 import {
   InvalidOptionError,
   SessionInvalidError,
@@ -131,7 +132,7 @@ export class StoredSessions<R = never> {
   /** For each session, the last write that waits for its load. */
   readonly #writing = new Map<string, Promise<void>>()
   /** For each session that ended here, a token that names the write that ended it. */
-  readonly #ended = new LRUCache<string, string>({ max: ENDED_MAX })
+  readonly #ended = new LRUCache<string, string>(upTo(ENDED_MAX))
 
   /**
    * `isOwnName`: whether the library uses a name on its own session objects. An attribute with such a name is kept but
