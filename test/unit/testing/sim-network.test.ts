@@ -16,7 +16,7 @@ class End implements StreamHandlers {
   }
 
   data(bytes: Uint8Array): void {
-    this.bytes.push(...bytes)
+    for (const byte of bytes) this.bytes.push(byte)
   }
 
   drain(): void {

@@ -116,7 +116,7 @@ const HEADER_CODES: readonly (readonly [number, string])[] = [
   ] as const),
 ]
 
-test('knows every header', t => {
+test('knows every header of a request', t => {
   t.is(HEADER_CODES.length, REQUEST_HEADERS.length)
   for (const [code, name] of HEADER_CODES) {
     t.deepEqual(decodeForwardRequest(forwardRequest({ headers: [[code, 'v']] })).headers, [name, 'v'])

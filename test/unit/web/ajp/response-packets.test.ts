@@ -51,7 +51,7 @@ const CODES: readonly (readonly [number, string])[] = [
   ] as const),
 ]
 
-test('knows every header', t => {
+test('knows every header of a response', t => {
   t.is(CODES.length, RESPONSE_HEADERS.length)
   for (const [code, name] of CODES) {
     const packet = headersPacket(200, '', [name, ''], PACKET)

@@ -211,7 +211,7 @@ test('a cookie’s date is the caller’s own', async t => {
   t.deepEqual(await read(), expires)
 })
 
-test('options out of range are refused', t => {
+test('options of the store that are out of range are refused', t => {
   t.throws(() => new TribelineStore({}), { code: 'INVALID_OPTION' })
   t.throws(() => new TribelineStore({ cluster: oneManager(), ttl: 0 }), { code: 'INVALID_OPTION' })
   t.throws(() => new TribelineStore({ cluster: oneManager(), touchAfterMs: -1 }), { code: 'INVALID_OPTION' })
