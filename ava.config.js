@@ -1,5 +1,134 @@
-export default {
-  files: ['dist/test/**/*.test.js', '!dist/test/{helpers,long,redis,tomcat}/**'],
-  timeout: '2m',
-  concurrency: 3,
+import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
+import { basename, dirname, relative, resolve } from 'node:path'
+
+/** From the sources, because `dist` keeps the files of tests that have moved. */
+const FILES = readdirSync('test', { recursive: true })
+  .filter(file => file.endsWith('.test.ts'))
+  .map(file => file.replace(/ts$/, 'js'))
+  .sort()
+
+/**
+ * The suites, and which test files share a worker. The variable `SUITE` chooses one.
+ *
+ * Each worker loads and compiles the library anew, and that takes longer
+ * than most files test. So AVA gets one entry file for each worker, which imports its test files.
+ *
+ * A worker is `[atOnce, ...paths]`. A file belongs to the longest path that it begins with. `atOnce` tests run at a time:
+ * one if they only compute, more if they wait for sockets. The slowest workers come first.
+ * Give a file its own worker if it changes a global while it loads, blocks the thread, or has `t.context` or a top-level `await`.
+ */
+const SUITES = {
+  quick: {
+    concurrency: 5,
+    workers: {
+      seeds: [1, 'simulation/simulation', 'simulation/disk/'],
+      members: [6, 'integration/'],
+      adapters: [4, 'conformance/'],
+      replication: [1, 'unit/replication/', 'unit/sessions/', 'unit/state/', 'unit/backends/embedded/'],
+      simulation: [1, 'simulation/'],
+      encryption: [6, 'integration/encryption', 'integration/finding', 'integration/false-member', 'integration/stall'],
+      unit: [1, 'unit/', 'unit/base/runtime/', 'unit/channel/wire/', 'tidy'],
+      stores: [
+        4,
+        'conformance/adapter-store',
+        'conformance/store-',
+        'conformance/moved-',
+        'conformance/passport',
+        'unit/web/',
+      ],
+      'frozen-member': [1, 'integration/frozen-member', 'integration/frame-memory'],
+      cost: [1, 'integration/cost'],
+      'placed-sessions': [1, 'integration/placed-sessions'],
+      'lost-from-cache': [1, 'integration/lost-from-cache'],
+      'http-hooks': [1, 'integration/http-hooks'],
+      'shared-cluster': [1, 'integration/shared-cluster'],
+    },
+  },
+  simulated: {
+    concurrency: 2,
+    workers: {
+      'set-ups': [1, 'long/set-ups/', 'long/tomcat-routing', 'long/http-simulation'],
+      placement: [
+        1,
+        'long/place',
+        'long/admin-placed',
+        'long/guest-uses',
+        'long/manager-change',
+        'long/session-servers',
+      ],
+      'large-groups': [1, 'long/large-groups'],
+      members: [1, 'long/'],
+      package: [1, 'long/package', 'long/drop-in'],
+      'lent-values': [1, 'long/lent-values'],
+    },
+  },
+  real: {
+    concurrency: 2,
+    workers: {
+      'cli-commands': [1, 'long/cli-commands'],
+      'cli-doctor': [1, 'long/cli-doctor', 'long/cli-server'],
+      demo: [4, 'long/demo', 'long/placed-demo'],
+      adapters: [16, 'long/set-ups/adapters'],
+      members: [
+        8,
+        'long/deploy',
+        'long/parallel-requests',
+        'long/shared-processes',
+        'long/sign-on',
+        'long/unavailable-',
+      ],
+      disks: [4, 'long/disk-', 'long/memory-cap'],
+      'round-robin': [4, 'long/round-robin'],
+      'admin-page': [1, 'long/admin-page'],
+    },
+  },
+  // These files start servers for all their tests, so each has its own worker.
+  redis: { concurrency: 1, workers: eachAlone('redis/') },
+  tomcat: { concurrency: 3, workers: eachAlone('tomcat/') },
 }
+
+// What differs between versions of Node are sockets, timers and streams.
+const { seeds, replication, simulation, ...withSockets } = SUITES.quick.workers
+SUITES.sockets = { concurrency: 3, workers: { ...withSockets, unit: [1, 'unit/base/runtime/', 'unit/channel/wire/'] } }
+
+function eachAlone(folder) {
+  const files = FILES.filter(file => file.startsWith(folder))
+  return Object.fromEntries(files.map(file => [basename(file, '.test.js'), [Infinity, file]]))
+}
+
+const PATHS = Object.values(SUITES).flatMap(({ workers }) => Object.values(workers).flatMap(([, ...paths]) => paths))
+
+function pathOf(file) {
+  const [longest] = PATHS.filter(path => file.startsWith(path)).sort((a, b) => b.length - a.length)
+  if (longest === undefined) throw new Error(`No suite in ava.config.js has test/${file}`)
+  return longest
+}
+
+function writeEntry(suite, [name, [atOnce, ...paths]]) {
+  const entry = resolve(`dist/suites/${suite}/${name}.js`)
+  const lines = [
+    ...FILES.filter(file => paths.includes(pathOf(file))).map(file => `import '../../test/${file}'`),
+    `import { takeTurns } from '../../test/helpers/take-turns.js'`,
+    `takeTurns(${atOnce})`,
+  ]
+  mkdirSync(dirname(entry), { recursive: true })
+  // Another run may be reading it.
+  writeFileSync(`${entry}.${process.pid}`, lines.join('\n'))
+  renameSync(`${entry}.${process.pid}`, entry)
+  return entry
+}
+
+function configOf(suite) {
+  if (!Object.hasOwn(SUITES, suite)) throw new Error(`SUITE is one of ${Object.keys(SUITES).join(', ')}; got ${suite}`)
+  const { concurrency, workers } = SUITES[suite]
+  // AVA runs a file from the command line only if `files` has it.
+  if (process.argv.some(word => word.includes('dist/test'))) return { concurrency, files: ['dist/test/**/*.test.js'] }
+  const entries = Object.entries(workers).map(worker => writeEntry(suite, worker))
+  return {
+    concurrency,
+    files: entries.map(entry => relative('.', entry)),
+    sortTestFiles: (a, b) => entries.indexOf(a) - entries.indexOf(b),
+  }
+}
+
+export default { ...configOf(process.env.SUITE ?? 'quick'), timeout: '4m' }

@@ -23,19 +23,10 @@ export const inMemory: SessionPlace = {
   },
 }
 
-/** All tests of a file start at once. Hundreds of members in one process would be too slow to respond in time. */
-const GROUPS_MAX = 16
-
 /** Members of a set-up, with real sockets and disks. */
 export function placeOf({ kind, servers, isDurable, sessionsOf }: EmbeddedSetUp): SessionPlace {
-  const turns = new Map<ExecutionContext, Promise<void>>()
   return {
     async members(t, count) {
-      if (!turns.has(t)) {
-        const earlier = [...turns.values()].at(-GROUPS_MAX)
-        turns.set(t, new Promise(resolve => t.teardown(resolve)))
-        await earlier
-      }
       const folder = await mkdtemp(path.join(tmpdir(), 'tribeline-suite-'))
       t.teardown(() => rm(folder, { recursive: true, force: true }))
       const start = loopbackGroup(t)

@@ -33,8 +33,10 @@ export async function buildOld(commit: string): Promise<string> {
   await run('git', ['-C', ROOT, 'archive', `--output=${archive}`, commit])
   await run('tar', ['-xf', archive, '-C', source])
   await symlink(join(ROOT, 'node_modules'), join(source, 'node_modules'))
-  const project = { extends: './tsconfig.json', include: ['lib', 'examples/demo'], compilerOptions: { outDir: 'dist' } }
+  // Its own build has checked the types.
+  const compilerOptions = { outDir: 'dist', noCheck: true, declaration: false, isolatedDeclarations: false }
+  const project = { extends: './tsconfig.json', include: ['lib', 'examples/demo'], compilerOptions }
   await writeFile(join(source, 'tsconfig.old.json'), JSON.stringify(project))
-  await run(process.execPath, [join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', join(source, 'tsconfig.old.json')])
+  await run(process.execPath, [join(ROOT, 'node_modules/ts7/bin/tsc'), '-p', join(source, 'tsconfig.old.json')])
   return join(source, 'dist')
 }

@@ -1,3 +1,0 @@
-import { adaptersOn } from './adapters.js'
-
-adaptersOn('delta with disks')
