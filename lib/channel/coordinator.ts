@@ -1,8 +1,8 @@
 import debugging from 'debug'
-import { LastTick } from '../base/runtime/last-tick.js'
+import { hexWord } from '../base/collections/hash64.js'
 import type { Clock, Timer } from '../base/runtime/runtime.js'
-import { untilTick } from '../base/runtime/tick.js'
-import { sleep } from '../base/runtime/waiting.js'
+import { LastTick, untilTick } from '../base/runtime/tick.js'
+import { sleep } from '../base/runtime/time-limit.js'
 import { ClockReader } from './clock-reader.js'
 import type { CoordinatorParts } from './coordinator-types.js'
 import { alarmIn, withoutMarks } from './heartbeat-marks.js'
@@ -16,7 +16,6 @@ import { MemberTable } from './membership/member-table.js'
 import { type HeardVia, type MemberEffect, memberTableDefaults } from './membership/member-table-types.js'
 import { Ring } from './membership/ring.js'
 import { RingWatch } from './membership/ring-watch.js'
-import { viewHash } from './membership/view-hash.js'
 import { TRANSPORT_TICK_MS } from './transport/answer-watch.js'
 import type { ReceiverHandlers, SenderHandlers } from './transport/types.js'
 import type { TransportPort } from './transport-port.js'
@@ -469,4 +468,20 @@ export class ChannelCoordinator {
     this.#heartbeats.include(member.id)
     this.#table?.connectionEnded(member.id, this.#clock.monotonic())
   }
+}
+
+/** 64 bits over the ids, whatever their order, as 16 hex digits: equal views have equal hashes (FNV-1a, two lanes). */
+export function viewHash(ids: readonly MemberId[]): string {
+  let low = 0x811c9dc5
+  let high = 0xcbf29ce4
+  for (const id of [...ids].sort()) {
+    for (let at = 0; at < id.length; at++) {
+      const code = id.charCodeAt(at)
+      low = Math.imul(low ^ code, 0x01000193)
+      high = Math.imul(high ^ code, 0x01000193 + 0x100)
+    }
+    low ^= 0x2c
+    high = Math.imul(high ^ (low >>> 16), 0x85ebca6b)
+  }
+  return hexWord(high) + hexWord(low)
 }

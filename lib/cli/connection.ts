@@ -1,15 +1,15 @@
 import { Buffer } from 'node:buffer'
 import { AdminService } from '../admin/index.js'
-import type { Clock } from '../base/runtime/runtime.js'
-import { sleep } from '../base/runtime/waiting.js'
+import type { Clock, Runtime, Stream } from '../base/runtime/runtime.js'
+import { sleep } from '../base/runtime/time-limit.js'
 import type { Channel } from '../channel/channel.js'
+import { isLoopback } from '../channel/membership/address-text.js'
 import { createChannel } from '../cluster/cluster.js'
 import type { ClusterOptions } from '../cluster/cluster-options.js'
 import { clusterOptionsOf, explained, GROUP_FLAGS, RECEIVER_FLAGS } from './cluster-flags.js'
 import { type AnyValues, type Call, ExitCode, type Flags, type Values } from './command.js'
 import { PROGRAM } from './help.js'
 import { aborted } from './stopping.js'
-import { onThisHost } from './this-host.js'
 
 /** What a command needs to ask the members of a group. */
 export const CONNECTION_FLAGS: typeof GROUP_FLAGS & typeof RECEIVER_FLAGS = { ...GROUP_FLAGS, ...RECEIVER_FLAGS }
@@ -83,4 +83,44 @@ async function membersFound(channel: Channel, clock: Clock): Promise<boolean> {
     if (known > 0 && nowMs - changedMs >= QUIET_MS) return true
     if (known === 0 && nowMs >= FIND_MS) return false
   }
+}
+
+/**
+ * A runtime that connects to this host only, and hears nobody else. Without a secret, a command could take anybody on the
+ * network for a member.
+ */
+function onThisHost({ clock, random, network }: Runtime): Runtime {
+  const isHere = (host: string): boolean =>
+    isLoopback(host) || network.addresses().some(({ address }) => address === host)
+  return {
+    clock,
+    random,
+    network: {
+      addresses: () => network.addresses(),
+      lookup: async name => (await network.lookup?.(name)) ?? [name],
+      services: async name => (await network.services?.(name)) ?? [],
+      listen: (...parameters) => network.listen(...parameters),
+      connect(endpoint, timeoutMs, handlers) {
+        if (isHere(endpoint.host)) return network.connect(endpoint, timeoutMs, handlers)
+        clock.soon(() => handlers.closed('unreachable'))
+        return { ...NOWHERE, remote: endpoint }
+      },
+      bindDatagram: (options, handlers) =>
+        network.bindDatagram(options, {
+          message: (bytes, from) => {
+            if (isHere(from.host)) handlers.message(bytes, from)
+          },
+          failed: error => handlers.failed(error),
+        }),
+    },
+  }
+}
+
+const NOWHERE: Omit<Stream, 'remote'> = {
+  bufferedBytes: 0,
+  write: () => true,
+  end() {},
+  destroy() {},
+  pause() {},
+  resume() {},
 }

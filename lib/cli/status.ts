@@ -1,5 +1,5 @@
 import type { ClusterReport, MemberReport, MemberStatus } from '../admin/index.js'
-import { sleep } from '../base/runtime/waiting.js'
+import { sleep } from '../base/runtime/time-limit.js'
 import { addressText } from '../channel/membership/address-text.js'
 import { type Call, type Command, ExitCode, type Values } from './command.js'
 import { CONNECTION_FLAGS, connected } from './connection.js'

@@ -23,9 +23,9 @@ import { SharedState } from '../state/shared-state.js'
 import { Rebalancer } from '../web/balance/rebalancer.js'
 import type { SessionHost } from '../web/http/requests/session-host.js'
 import type { ClusterState } from '../web/http/service/readiness.js'
-import type { ClusterOptionsInput } from './cluster-options.js'
 import {
   type ClusterOptions,
+  type ClusterOptionsInput,
   checkClusterOptions,
   type ResolvedClusterOptions,
   resolveClusterOptions,
@@ -33,8 +33,7 @@ import {
 import { Departures } from './departures.js'
 import { type DrainOptions, type DrainReport, drain, type ResolvedDrainOptions, resolveDrainOptions } from './drain.js'
 import { DuplicateNames } from './duplicate-names.js'
-import { adminPartsOf } from './health.js'
-import { SessionLayer } from './session-layer.js'
+import { adminPartsOf, SessionLayer } from './session-layer.js'
 import { StartWatch } from './start-watch.js'
 
 /** Events of a Cluster. It reports another member only after it has a working connection to that member. */

@@ -1,8 +1,9 @@
+import type { AdminParts } from '../admin/admin-host.js'
 import { EmbeddedBackend } from '../backends/embedded/embedded-backend.js'
 import { limitsOf } from '../backends/embedded/limit/limit-options.js'
 import { SessionLimit } from '../backends/embedded/limit/session-limit.js'
 import type { Clock, Runtime } from '../base/runtime/runtime.js'
-import { sleep } from '../base/runtime/waiting.js'
+import { sleep } from '../base/runtime/time-limit.js'
 import type { Channel } from '../channel/channel.js'
 import type { MemberId } from '../channel/membership/member.js'
 import { decodeText, encodeText } from '../channel/wire/text.js'
@@ -14,8 +15,11 @@ import { FreshWaits } from '../replication/repair/fresh-waits.js'
 import { ReplicatedRecords } from '../sessions/contract/replicated-records.js'
 import type { SessionBackend } from '../sessions/contract/session-backend.js'
 import { DeltaManager } from '../sessions/session/delta-manager.js'
+import { PRINCIPAL } from '../sessions/session/principal.js'
+import { idIn } from '../sessions/session/session.js'
 import { OWN_CODEC } from '../sessions/session/session-codec.js'
 import { idIndexOf } from '../sessions/session/session-directory.js'
+import { whyOf } from '../sessions/session/session-ending.js'
 import { LocalIndex } from '../sessions/users/local-index.js'
 import { UserRecords } from '../sessions/users/user-records.js'
 import { Users } from '../sessions/users/users.js'
@@ -163,4 +167,28 @@ function onHost(channel: Channel, listener: (id: MemberId, isHere: boolean) => v
     if (isGuest !== true) listener(id, true)
   })
   channel.on('memberDisappeared', ({ id }) => listener(id, false))
+}
+
+/** What the administration needs to know of the backend. */
+export function adminPartsOf({ backend, replicated, limit }: SessionLayer): AdminParts {
+  const { store, index, topology } = backend
+  return {
+    store,
+    external: topology.kind === 'external' ? index : undefined,
+    weightOf: id => (topology.weightOf === undefined ? 1 : topology.weightOf(id)),
+    isFull: () => limit?.isFull,
+    isForeign: key => topology.foreign?.has(key) === true,
+    lacksSessions() {
+      if (topology.foreign !== undefined)
+        return !store.ready || topology.foreign.status().members.some(({ isSilent }) => isSilent)
+      return topology.placement() === undefined ? !backend.hasAllLocally : topology.isCovered === false
+    },
+    // A listener of the users' event `ended` would make this member watch every session in its near cache.
+    onForcedLogout: listener =>
+      replicated.onChange(change => {
+        if (change.kind !== 'removed' || whyOf(change) !== 'forced' || idIn(change.before) === undefined) return
+        const principal = change.before?.get(PRINCIPAL)
+        listener(principal && decodeText(principal))
+      }),
+  }
 }

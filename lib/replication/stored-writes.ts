@@ -1,6 +1,5 @@
 import type { Clock } from '../base/runtime/runtime.js'
-import { TimeLimit } from '../base/runtime/time-limit.js'
-import { sleep } from '../base/runtime/waiting.js'
+import { sleep, TimeLimit } from '../base/runtime/time-limit.js'
 import type { MemberId } from '../channel/membership/member.js'
 import type { RpcChannel, RpcHandler } from '../channel/rpc-channel.js'
 import type { SendReceipt } from '../channel/topic.js'

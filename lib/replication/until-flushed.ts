@@ -1,6 +1,6 @@
 import { InvalidStateError } from '../base/errors.js'
 import type { Clock } from '../base/runtime/runtime.js'
-import { pollUntil } from '../base/runtime/waiting.js'
+import { pollUntil } from '../base/runtime/time-limit.js'
 
 /** How long a member that leaves waits for pending writes. */
 const FLUSH_MS = 2_500

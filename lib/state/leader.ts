@@ -5,10 +5,11 @@ import type { Clock, Timer } from '../base/runtime/runtime.js'
 import { Warnings } from '../base/warnings.js'
 import type { Member, MemberId } from '../channel/membership/member.js'
 import type { DeliveryOutcome, SendReceipt, Topic, TopicListener } from '../channel/topic.js'
-import { Ballot, VOTE_MS } from './ballot.js'
 
 const ASK_EVERY_MS = 1_000
 const ANSWER_MS = 2_000
+/** How long a vote binds the member that gave it. */
+const VOTE_MS = 5_000
 /** Counted from the request for votes. It is shorter than a vote, because clocks run at different rates. */
 const LEASE_MS = VOTE_MS - 500
 /** If the wall clock gains this much, the machine may have been suspended, and the lease cannot be measured. */
@@ -194,5 +195,55 @@ export class Leader extends Emitter<LeaderEvents> {
       // The channel was destroyed, and the lease runs out.
       if (!(error instanceof InvalidStateError)) throw error
     }
+  }
+}
+
+/** One member's vote for a leader. A smaller id is an older member. */
+class Ballot {
+  readonly #binds: boolean
+  readonly #openedAtMs: number
+  /** When each candidate last asked. */
+  readonly #candidates = new Map<MemberId, number>()
+  /** `sentAtMs` is by the clock of the candidate. */
+  #given: { readonly to: MemberId; readonly sentAtMs: number; readonly untilMs: number } | undefined
+
+  /** `binds`: false without a quorum. */
+  constructor(binds: boolean, nowMs: number) {
+    this.#binds = binds
+    this.#openedAtMs = nowMs
+  }
+
+  /** A new process does not know the vote of the one that it replaces, so it waits until that has run out. */
+  isNew(nowMs: number): boolean {
+    return this.#binds && nowMs < this.#openedAtMs + VOTE_MS
+  }
+
+  knowsOlder(id: MemberId, nowMs: number): boolean {
+    return [...this.#candidates].some(([other, askedAtMs]) => other < id && nowMs < askedAtMs + VOTE_MS)
+  }
+
+  /** Returns whether the candidate gets the vote. */
+  vote(to: MemberId, sentAtMs: number, nowMs: number): boolean {
+    const given = this.#given
+    this.#candidates.set(to, nowMs)
+    if (this.isNew(nowMs) || this.knowsOlder(to, nowMs)) return false
+    if (this.#binds && given !== undefined && given.to !== to && nowMs < given.untilMs) return false
+    this.#given = {
+      to,
+      sentAtMs: given?.to === to ? Math.max(given.sentAtMs, sentAtMs) : sentAtMs,
+      untilMs: nowMs + VOTE_MS,
+    }
+    return true
+  }
+
+  /** The candidate counts none of the votes that it requested before this time. Returns whether it was one. */
+  resigned(id: MemberId, sentAtMs: number): boolean {
+    if (this.#given?.to === id && this.#given.sentAtMs < sentAtMs) this.#given = undefined
+    return this.gone(id)
+  }
+
+  /** Its vote stays, because it may only be cut off. Returns whether it was a candidate. */
+  gone(id: MemberId): boolean {
+    return this.#candidates.delete(id)
   }
 }

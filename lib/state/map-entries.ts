@@ -8,7 +8,6 @@ import type { RecordChange, WriteOptions } from '../replication/model/record-sto
 import { compareStamps } from '../replication/model/stamp.js'
 import type { Replica } from '../replication/replica.js'
 import { ReplicaScope, type ScopeEnvironment } from '../replication/replica-scope.js'
-import { EndTimes } from './end-times.js'
 
 const KEY = '\u0000key'
 const VALUE = 'value'
@@ -19,6 +18,7 @@ const OWN_MS = 500
 /** The others do it if the writer has not. */
 const OTHERS_MS = 60_000
 const REMOVALS_PER_TICK = 5_000
+const SLOT_MS = 100
 
 type Cause = RecordChange['cause']
 
@@ -267,5 +267,44 @@ export class MapEntries {
   #later(a: RecordKey, b: RecordKey): RecordKey {
     const [first, second] = [this.#replica.stamp(a, VALUE), this.#replica.stamp(b, VALUE)]
     return second !== undefined && (first === undefined || compareStamps(second, first) > 0) ? b : a
+  }
+}
+
+/** Finds the keys whose time is over. */
+class EndTimes {
+  readonly #slots = new Map<number, Map<string, number>>()
+  /** No earlier slot has a key. */
+  #first = Infinity
+
+  add(key: string, endMs: number): void {
+    if (endMs === Infinity) return
+    const slot = Math.floor(endMs / SLOT_MS)
+    this.#first = Math.min(this.#first, slot)
+    this.#slots.set(slot, (this.#slots.get(slot) ?? new Map()).set(key, endMs))
+  }
+
+  delete(key: string, endMs: number): void {
+    const slot = Math.floor(endMs / SLOT_MS)
+    const keys = this.#slots.get(slot)
+    if (keys?.delete(key) === true && keys.size === 0) this.#slots.delete(slot)
+  }
+
+  /** Removes and yields them one by one. */
+  *take(nowMs: number): Generator<string> {
+    const first = this.#first
+    const last = Math.floor(nowMs / SLOT_MS)
+    if (first > last) return
+    this.#first = last
+    const due =
+      last - first < this.#slots.size
+        ? Array.from({ length: last - first + 1 }, (_, more) => first + more)
+        : [...this.#slots.keys()].filter(slot => slot <= last)
+    for (const slot of due) {
+      for (const [key, endMs] of this.#slots.get(slot) ?? []) {
+        if (endMs > nowMs) continue
+        this.delete(key, endMs)
+        yield key
+      }
+    }
   }
 }

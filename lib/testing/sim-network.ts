@@ -13,7 +13,6 @@ import { CALM_LINK, type LinkQuality, losesSegment, SimLink } from './sim-link.j
 import type { SimHost, SimProcess } from './sim-process.js'
 import type { SimRandom } from './sim-random.js'
 import { SimStream, type StreamContext, type StreamLimits } from './sim-stream.js'
-import { distrust } from './sim-trust.js'
 import type { Simulator } from './simulator.js'
 
 /** How a simulated network is set up; everything has a default. */
@@ -407,4 +406,25 @@ function isMulticast(host: string): boolean {
 
 function systemError(code: string, call: string, endpoint: Endpoint): Error {
   return Object.assign(new Error(`${call} ${code} ${endpoint.host}:${endpoint.port}`), { code, syscall: call })
+}
+
+/**
+ * Whether two ends of a simulated connection accept each other, as TLS with shared keys would decide. Undefined: they do;
+ * otherwise what each of them learns of the other.
+ */
+function distrust(
+  client: StreamSecurity | undefined,
+  server: StreamSecurity | undefined,
+): { readonly ofServer: string; readonly ofClient: string } | undefined {
+  if (client === undefined || server === undefined) {
+    if ((client ?? server)?.acceptsPlain !== false) return undefined
+    return { ofServer: 'may have no secret', ofClient: 'does not encrypt its connections' }
+  }
+  const [first] = client.keys
+  const isShared = server.keys.some(({ id, key }) => id === first?.id && equal(key, first.key))
+  return isShared ? undefined : { ofServer: 'has another secret', ofClient: 'has another secret' }
+}
+
+function equal(one: Uint8Array, other: Uint8Array): boolean {
+  return one.length === other.length && one.every((byte, at) => byte === other[at])
 }

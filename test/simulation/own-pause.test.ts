@@ -1,7 +1,7 @@
 import test, { type ExecutionContext } from 'ava'
 import { Loader } from '../../lib/backends/embedded/placement/loader.js'
 import type { Clock, StreamHandlers } from '../../lib/base/runtime/runtime.js'
-import { pollUntil, sleep } from '../../lib/base/runtime/waiting.js'
+import { pollUntil, sleep } from '../../lib/base/runtime/time-limit.js'
 import type { InterceptorContext } from '../../lib/channel/interceptor.js'
 import { tcpFailureDetector } from '../../lib/channel/interceptors/tcp-failure-detector.js'
 import { ChannelReceiver } from '../../lib/channel/transport/channel-receiver.js'

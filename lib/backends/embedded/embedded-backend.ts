@@ -1,6 +1,6 @@
 import type { InvalidOptionError } from '../../base/errors.js'
-import { TimeLimit } from '../../base/runtime/time-limit.js'
-import { pollUntil, sleep } from '../../base/runtime/waiting.js'
+import { pollUntil, sleep, TimeLimit } from '../../base/runtime/time-limit.js'
+import type { MemberId } from '../../channel/membership/member.js'
 import type { Topic, TopicListener } from '../../channel/topic.js'
 import type { ReplicaOptionsInput } from '../../replication/model/options.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
@@ -22,9 +22,8 @@ import { EmbeddedTopology } from './embedded-topology.js'
 import { MemberIndex } from './member-index.js'
 import { KeptPartitions } from './placement/kept-partitions.js'
 import { encodeNote, optionsOf } from './placement/notes.js'
-import { partitionOfOrigin } from './placement/opening-id.js'
+import { isOpeningOf, partitionOfOrigin } from './placement/opening-id.js'
 import type { PartitionCopy } from './placement/partition-copy.js'
-import { handOverPartitions } from './placement/partition-hand-over.js'
 import { PartitionedStore } from './placement/partitioned-store.js'
 import type { Place, PlacementOptions } from './placement/placement.js'
 import { NOTHING, PAUSES, sumOf, withClosed } from './placement/placement-stats.js'
@@ -315,4 +314,30 @@ export class EmbeddedBackend implements SessionBackend {
   async #until(test: () => boolean): Promise<void> {
     while (!this.#isClosed && !test()) await sleep(this.#deps.clock, POLL_MS)
   }
+}
+
+/**
+ * Gives all partitions to members that stay, and counts what they may lack afterwards. `until` waits for a condition, or for
+ * the end of the time.
+ */
+async function handOverPartitions(
+  store: PartitionedStore,
+  until: (isDone: () => boolean) => Promise<void>,
+): Promise<HandOverReport[]> {
+  const { partitions } = store
+  const { copies, introductions, topic } = partitions
+  const lostBefore = store.unacknowledged.lost
+  const canMove = (): boolean =>
+    [...copies].some(
+      ([each, copy]) => partitions.wanted(each).length > 0 && (introductions.doAllPlace || !copy.isEmpty),
+    )
+  partitions.leaveNow()
+  await until(() => !canMove() && store.unacknowledged.pending === 0)
+  const { pending, lost } = store.unacknowledged
+  const reports: HandOverReport[] = [{ undelivered: pending + lost - lostBefore, behind: [] }]
+  const isLeaving = (opening: MemberId): boolean =>
+    topic.members.some(({ id }) => isOpeningOf(id, opening) && partitions.isLeaving(id))
+  // Without time to wait, each copy reports at once.
+  for (const { replica } of copies.values()) replica.handOver.start(0, report => reports.push(report), isLeaving)
+  return reports
 }

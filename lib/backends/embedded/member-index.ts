@@ -1,22 +1,23 @@
+import { ProtocolError } from '../../base/errors.js'
 import type { Channel } from '../../channel/channel.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import type { RpcChannel } from '../../channel/rpc-channel.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import type { WriteOptions } from '../../replication/model/record-store.js'
-import type {
-  Page,
-  PageQuery,
-  PrincipalCount,
-  ScanQuery,
-  SessionIndex,
-  SessionSummary,
-  SparedSession,
+import {
+  NO_RESPONSE,
+  PAGE_MAX,
+  type Page,
+  type PageQuery,
+  type PrincipalCount,
+  principalsPage,
+  type ScanQuery,
+  type SessionIndex,
+  type SessionSummary,
+  type SparedSession,
 } from '../../sessions/contract/session-index.js'
-import { NO_RESPONSE, principalsPage } from '../../sessions/contract/session-index.js'
 import { firstAfter } from '../../sessions/users/local-index.js'
-import { distinct } from '../../sessions/users/session-summaries.js'
-import type { IndexRequest } from './member-requests.js'
-import { isPrincipalsResponse, isScanResponse, isSessionsResponse, respond } from './member-requests.js'
+import { distinct, isSessionSummary } from '../../sessions/users/session-summaries.js'
 
 const TOPIC = '~users'
 /** A member that does not respond must not delay a login for longer. */
@@ -123,4 +124,53 @@ export class MemberIndex implements SessionIndex {
     const result = await this.#rpc.request(request, { to, timeoutMs }).catch(() => undefined)
     return result?.replies.map(({ value }) => value).filter(isResponse) ?? []
   }
+}
+
+/** What members ask each other about the sessions that they own. The names of the fields are part of the protocol. */
+type IndexRequest =
+  | { readonly kind: 'sessions'; readonly principals: readonly string[] }
+  | { readonly kind: 'principals'; readonly after: string; readonly most: number }
+  | ({ readonly kind: 'scan' } & ScanQuery)
+
+/** Responds to a request from the network. Rejects with a ProtocolError if it is none. */
+async function respond(index: SessionIndex, request: unknown): Promise<unknown> {
+  const { kind, principals, after, most, idPrefix, cursor, limit } = (request ?? {}) as Record<string, unknown>
+  if (kind === 'sessions' && areStrings(principals)) return (await index.byPrincipal(principals)).items
+  if (kind === 'principals' && typeof after === 'string' && isLimit(most)) {
+    return (await index.principals({ cursor: after, limit: most })).items
+  }
+  if (kind === 'scan' && typeof idPrefix === 'string' && isCursor(cursor) && isLimit(limit)) {
+    return await index.scan({ idPrefix, cursor, limit })
+  }
+  throw new ProtocolError('An unknown request about sessions')
+}
+
+/** Whether a value from the network is a response to `sessions`. */
+function isSessionsResponse(value: unknown): value is SessionSummary[][] {
+  return Array.isArray(value) && value.every(all => Array.isArray(all) && all.every(isSessionSummary))
+}
+
+/** The same for `principals`. */
+function isPrincipalsResponse(value: unknown): value is PrincipalCount[] {
+  const isCount = (one: unknown): boolean =>
+    Array.isArray(one) && typeof one[0] === 'string' && Number.isSafeInteger(one[1])
+  return Array.isArray(value) && value.every(isCount)
+}
+
+/** The same for `scan`. */
+function isScanResponse(value: unknown): value is Page<string> {
+  const { items, cursor, isComplete } = (value ?? {}) as Record<string, unknown>
+  return areStrings(items) && isCursor(cursor) && typeof isComplete === 'boolean'
+}
+
+function areStrings(value: unknown): value is string[] {
+  return Array.isArray(value) && value.length <= PAGE_MAX && value.every(one => typeof one === 'string')
+}
+
+function isLimit(value: unknown): value is number {
+  return Number.isInteger(value) && (value as number) >= 1 && (value as number) <= PAGE_MAX
+}
+
+function isCursor(value: unknown): value is string | undefined {
+  return value === undefined || typeof value === 'string'
 }

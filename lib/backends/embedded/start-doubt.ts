@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/runtime/runtime.js'
-import { sleep } from '../../base/runtime/waiting.js'
+import { sleep } from '../../base/runtime/time-limit.js'
 import type { Channel } from '../../channel/channel.js'
 import type { RpcChannel } from '../../channel/rpc-channel.js'
 import { AWAITED_MS, type AwaitedDisks } from '../../replication/repair/awaited-disks.js'

@@ -1,7 +1,9 @@
 import { LRUCache } from 'lru-cache'
 import { upTo } from '../../base/collections/up-to.js'
-import { pollUntil } from '../../base/runtime/waiting.js'
+import { pollUntil } from '../../base/runtime/time-limit.js'
+import type { SendReceipt } from '../../channel/topic.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
+import type { RecordStore, WriteOptions } from '../../replication/model/record-store.js'
 import type { Dot } from '../../replication/model/stamp.js'
 import type { RecordMemory } from '../../replication/records/record-table.js'
 import type { HandOverReport } from '../../replication/repair/hand-over.js'
@@ -10,16 +12,17 @@ import type { ReplicaScope, ScopeStats } from '../../replication/replica-scope.j
 import { untilFlushed } from '../../replication/until-flushed.js'
 import type { CompositeStore } from '../../sessions/contract/composite-store.js'
 import type { BackendContext, SessionBackend, SessionState } from '../../sessions/contract/session-backend.js'
-import type { SessionIndex } from '../../sessions/contract/session-index.js'
+import type { SessionIndex, SparedSession } from '../../sessions/contract/session-index.js'
 import type { Topology } from '../../sessions/contract/topology.js'
 import { PUBLIC_ID } from '../../sessions/session/session.js'
+import { endingOf } from '../../sessions/session/session-ending.js'
 import { printable } from './bytes.js'
 import type { TomcatSettings } from './settings.js'
-import { tomcatIndex } from './tomcat-index.js'
 import { TomcatMember } from './tomcat-member.js'
 import type { Peer } from './tribes/peer.js'
 
 const AWAITED_MAX = 10_000
+const NOTHING_ENDED: SendReceipt = { outcome: 'met', wanted: 0, received: 0, applied: 0, faulty: [] }
 
 /** Keeps the sessions together with Tomcats. Records without a session id, such as sign-ons, stay among the Node members. */
 export class TomcatBackend implements SessionBackend {
@@ -152,4 +155,37 @@ export class TomcatBackend implements SessionBackend {
 
 function nameOf({ node, address }: Peer): string {
   return node === undefined ? address : printable(node.name)
+}
+
+/** Every member has all sessions. Tomcat knows no revocation, so the sessions of a principal are ended one by one. */
+function tomcatIndex(local: SessionIndex, store: RecordStore, hearsAll: () => boolean): SessionIndex {
+  async function endAll(
+    principal: string,
+    except: SparedSession | undefined,
+    send: WriteOptions,
+  ): Promise<SendReceipt> {
+    const receipts: Promise<SendReceipt>[] = []
+    for (let before = -1; receipts.length > before; ) {
+      before = receipts.length
+      const [sessions = []] = (await local.byPrincipal([principal])).items
+      for (const { key, signOn } of sessions) {
+        if (key === except?.key || (signOn !== undefined && signOn === except?.signOn) || !store.has(key)) continue
+        receipts.push(new Promise(settled => store.invalidate(key, { ...send, settled }, endingOf('forced'))))
+      }
+    }
+    const all = await Promise.all(receipts)
+    const receipt = all.find(({ outcome }) => outcome !== 'met') ?? all[0] ?? NOTHING_ENDED
+    return hearsAll() ? receipt : { ...receipt, outcome: 'unknown' }
+  }
+
+  return {
+    scan: query => local.scan(query),
+    byPrincipal: names => local.byPrincipal(names),
+    principals: query => local.principals(query),
+    revoke(principal, except, send) {
+      endAll(principal, except, send).then(send.settled, () =>
+        send.settled?.({ ...NOTHING_ENDED, outcome: 'short' }, true),
+      )
+    },
+  }
 }

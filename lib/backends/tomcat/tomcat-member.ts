@@ -1,8 +1,9 @@
 import type { Buffer } from 'node:buffer'
 import { TribelineError } from '../../base/errors.js'
-import type { Timer } from '../../base/runtime/runtime.js'
-import { pollUntil } from '../../base/runtime/waiting.js'
+import type { Clock, Timer } from '../../base/runtime/runtime.js'
+import { pollUntil } from '../../base/runtime/time-limit.js'
 import { addressText, isLoopback } from '../../channel/membership/address-text.js'
+import type { RecordStore } from '../../replication/model/record-store.js'
 import type { Dot } from '../../replication/model/stamp.js'
 import type { BackendContext } from '../../sessions/contract/session-backend.js'
 import type { ForeignStatus } from '../../sessions/contract/topology.js'
@@ -12,7 +13,6 @@ import { Problems } from './problems.js'
 import { Attributes } from './sessions/attributes.js'
 import { BacklogOrder } from './sessions/backlog-order.js'
 import { Broadcast } from './sessions/broadcast.js'
-import { startExpiry } from './sessions/expiry.js'
 import { CONTEXT_MISSING, readLabel } from './sessions/label.js'
 import { isChange, readMessage, type SessionMessage } from './sessions/messages.js'
 import { RemoteChanges } from './sessions/remote-changes.js'
@@ -23,6 +23,9 @@ import { TomcatStore } from './sessions/tomcat-store.js'
 import type { TomcatSettings } from './settings.js'
 import type { Peer } from './tribes/peer.js'
 import { TribesChannel } from './tribes/tribes-channel.js'
+
+const TICK_MS = 500
+const LOOKS_PER_TICK = 5_000
 
 /** Members are running, but none has given its sessions. To start without them would log their users out. */
 export class TomcatJoinError extends TribelineError {
@@ -268,4 +271,32 @@ export class TomcatMember {
         'Tribes repairs nothing, so sessions and logouts can differ. Restart the member that was cut off',
     )
   }
+}
+
+/** Ends idle sessions. Only the owner tells the others: for them, an end by mistake would be final. */
+function startExpiry(clock: Clock, table: SessionTable, store: RecordStore, hearsAll: () => boolean): Timer {
+  let rest = table.byKey.values()
+  let tickedAtMs = clock.monotonic()
+  let timer = clock.setTimer(TICK_MS, tick)
+
+  function tick(): void {
+    // After a pause of the process, the uses of other members still wait in the sockets.
+    const wasPaused = clock.monotonic() - tickedAtMs > 4 * TICK_MS
+    if (!wasPaused) look(hearsAll())
+    tickedAtMs = clock.monotonic()
+    timer = clock.setTimer(TICK_MS, tick)
+  }
+
+  function look(mayOwn: boolean): void {
+    for (let left = LOOKS_PER_TICK; left > 0; left--) {
+      const { value: held } = rest.next()
+      if (held === undefined) return void (rest = table.byKey.values())
+      if (!table.hasExpired(held)) continue
+      if (held.ownedAtMs === undefined) table.remove(held, 'expired', 'local')
+      // A silent member may be serving the session.
+      else if (mayOwn) store.invalidate(held.key, {}, endingOf('expired'))
+    }
+  }
+
+  return { cancel: () => timer.cancel() }
 }

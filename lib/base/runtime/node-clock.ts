@@ -60,3 +60,21 @@ export class NodeClock implements Clock {
     process.nextTick(run)
   }
 }
+
+/** Runs `run` every `periodMs` milliseconds until it says false; never keeps the process alive. */
+export function pulse(periodMs: number, run: () => boolean): void {
+  const timer = setInterval(() => {
+    if (!run()) clearInterval(timer)
+  }, periodMs)
+  timer.unref()
+}
+
+/** Milliseconds by a clock that only goes forward, even if somebody sets the host's time. To measure how long something took. */
+export function steadyMs(): number {
+  return performance.now()
+}
+
+/** Runs `run` in the next round of the event loop, when what has come from the sockets in this one is read. */
+export function nextTurn(run: () => void): void {
+  setImmediate(run)
+}

@@ -4,11 +4,11 @@ import { lookup, resolveSrv } from 'node:dns/promises'
 import { once } from 'node:events'
 import { createConnection } from 'node:net'
 import { hostname, networkInterfaces, totalmem } from 'node:os'
+import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { getHeapStatistics } from 'node:v8'
 import { ListenError } from '../errors.js'
 import { NodeClock } from './node-clock.js'
 import { EncryptedStreams } from './node-encryption.js'
-import { measureLoopWaits } from './node-loop-wait.js'
 import { NodeStream, readInto, remoteOf, serve } from './node-stream.js'
 import type {
   DatagramHandlers,
@@ -22,12 +22,16 @@ import type {
   Stream,
   StreamHandlers,
   StreamSecurity,
+  WaitMeter,
 } from './runtime.js'
 
 const RANDOM_POOL_BYTES = 4_096
 const DEFAULT_TTL = 1
 /** SRV records of one name that are looked up. */
 const SERVICES_MAX = 256
+/** Each look wakes the process up. */
+const RESOLUTION_MS = 100
+const NS_PER_MS = 1e6
 
 /**
  * The host's clock, randomness and network. A listening socket keeps the process alive, as any server does; timers,
@@ -172,5 +176,21 @@ function datagramSocket(socket: UdpSocket, handlers: DatagramHandlers): Datagram
       open = false
       socket.close()
     },
+  }
+}
+
+/** Measures how long input waits until the event loop takes it. */
+function measureLoopWaits(): WaitMeter {
+  const turns = monitorEventLoopDelay({ resolution: RESOLUTION_MS })
+  turns.enable()
+  return {
+    read() {
+      const { mean, stddev } = turns
+      turns.reset()
+      // Input is more likely to arrive in a long turn than in a short one, and then waits for half of it.
+      const waitMs = mean > 0 ? (mean + stddev ** 2 / mean) / 2 / NS_PER_MS : 0
+      return Math.max(0, waitMs - RESOLUTION_MS / 2)
+    },
+    stop: () => void turns.disable(),
   }
 }

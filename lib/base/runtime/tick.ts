@@ -1,3 +1,5 @@
+import type { Clock } from './runtime.js'
+
 /**
  * How long to wait for the next tick of a period, in milliseconds. Ticks fall on multiples of their periods, so that those
  * of one process need a single wake-up, and heartbeats of one host arrive together. With 32 idle members on one host, each
@@ -7,4 +9,32 @@ export function untilTick(nowMs: number, periodMs: number): number {
   const restMs = periodMs - (nowMs % periodMs)
   // A timer can run a little early. It must not wait for the same tick again.
   return Math.ceil(restMs < periodMs / 10 ? restMs + periodMs : restMs)
+}
+
+/** The clocks that tell how long ago something was. */
+type TickClocks = Pick<Clock, 'monotonic'> & Partial<Pick<Clock, 'wall'>>
+
+/**
+ * When a repeated timer ran last, to notice that the process stood still. It takes two clocks, because the monotonic one
+ * leaves out the time in which the machine was suspended. If somebody sets the wall clock forward, that looks the same,
+ * so the reaction to a standstill must do no harm then.
+ */
+export class LastTick {
+  readonly #clocks: TickClocks
+  #monotonicMs = 0
+  #wallMs = 0
+
+  constructor(clocks: TickClocks) {
+    this.#clocks = clocks
+    this.now(clocks.monotonic())
+  }
+
+  now(nowMs: number): void {
+    this.#monotonicMs = nowMs
+    this.#wallMs = this.#clocks.wall?.() ?? nowMs
+  }
+
+  agoMs(nowMs: number): number {
+    return Math.max(nowMs - this.#monotonicMs, (this.#clocks.wall?.() ?? nowMs) - this.#wallMs)
+  }
 }

@@ -3,6 +3,7 @@ import type { Clock, Timer } from './runtime.js'
 const STEPS = 4
 /** A timer that is later than this shows a pause of the process. */
 const LATE_MS = 20
+const POLL_MS = 20
 
 /**
  * The most that one pause of this process uses up of a limit on another process's response. During a pause the request may not
@@ -73,4 +74,16 @@ export class TimeLimit implements Timer {
     this.#step?.cancel()
     this.#step = undefined
   }
+}
+
+/** Resolves after `ms` milliseconds. */
+export function sleep(clock: Clock, ms: number): Promise<void> {
+  return new Promise(resolve => void clock.setTimer(ms, resolve))
+}
+
+/** Resolves when `isDone` returns true, or after a {@link TimeLimit} of `timeoutMs`. */
+export async function pollUntil(clock: Clock, isDone: () => boolean, timeoutMs: number): Promise<void> {
+  const limit = new TimeLimit(clock, timeoutMs)
+  while (!isDone() && limit.leftMs > 0) await sleep(clock, POLL_MS)
+  limit.cancel()
 }

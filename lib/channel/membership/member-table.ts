@@ -2,7 +2,6 @@ import type { Endpoint, Random } from '../../base/runtime/runtime.js'
 import type { Heartbeat } from '../wire/messages.js'
 import { DialBook, type HintSource, jitter } from './dial-book.js'
 import { compareMembers, type Member, type MemberId } from './member.js'
-import { type MemberEntry, memberEntry } from './member-entry.js'
 import type {
   DialOutcome,
   DisappearedReason,
@@ -361,4 +360,46 @@ export class MemberTable {
 
 function sameEndpoint(a: Endpoint, b: Endpoint): boolean {
   return a.host === b.host && a.port === b.port
+}
+
+/** What the member table notes of a live member. */
+interface MemberEntry {
+  readonly member: Member
+  incarnation: number
+  count: number
+  /** Last sign of life, of any kind. While none is expected, it is the time of the last tick. */
+  heardMs: number
+  /** One sign of life is expected, although the member is not watched. */
+  isExpected: boolean
+  /** Last datagram; connections do not count. */
+  datagramMs: number
+  /** The verification under way, 0 for none. */
+  token: number
+  verifiedMs: number
+  /** Why it is verified, while `token` is not 0. */
+  why: SuspicionWhy
+  /** We were asleep meanwhile: no answer means nothing, a refusal still does. */
+  excused: boolean
+  /** When a datagram last said that it leaves. */
+  leavingMs: number
+  /** Set while suspect: when suspicion becomes death. */
+  deadlineMs: number | undefined
+}
+
+/** A member that has just been welcomed. */
+function memberEntry(member: Member, incarnation: number, count: number, nowMs: number): MemberEntry {
+  return {
+    member,
+    incarnation,
+    count,
+    heardMs: nowMs,
+    isExpected: false,
+    datagramMs: nowMs,
+    token: 0,
+    verifiedMs: nowMs,
+    why: 'silence',
+    excused: false,
+    leavingMs: Number.NEGATIVE_INFINITY,
+    deadlineMs: undefined,
+  }
 }

@@ -3,7 +3,6 @@ import { Packr, Unpackr } from 'msgpackr'
 import { ProtocolError } from '../../base/errors.js'
 import { type FrameSpace, frames, scratch } from './frame-space.js'
 import { APART_BYTES } from './hot-frames.js'
-import { hasProtoNames, restoreProtoNames } from './proto-names.js'
 import { memoryFor, POOLED_BYTES_MAX } from './value-memory.js'
 
 // msgpackr's records must be on. Without them a Map would come back as an object.
@@ -26,6 +25,10 @@ const { utf8Slice, utf8Write, latin1Write } = Buffer.prototype as unknown as {
   utf8Write: (this: Uint8Array, text: string, at: number, length: number) => number
   latin1Write: (this: Uint8Array, text: string, at: number, length: number) => number
 }
+/** msgpackr renames a property `__proto__` to this when it decodes an object. */
+const RENAMED = '__proto_'
+const NAME: Buffer = Buffer.from('__proto__')
+const PREFIX: Buffer = Buffer.from(RENAMED)
 
 /**
  * Encodes a value. It keeps what structured clone keeps: Date, Map, Set, BigInt, typed arrays, undefined and cycles.
@@ -151,4 +154,46 @@ function decodePlain(bytes: Uint8Array): string | number | undefined {
 
 function textIn(bytes: Uint8Array, start: number): string {
   return utf8Slice.call(bytes, start, bytes.length)
+}
+
+/**
+ * Whether `bytes` contain objects with a property `__proto__`, as `JSON.parse` can make them. False if they also
+ * contain msgpackr's name for it, because the two could not be told apart.
+ */
+function hasProtoNames(bytes: Buffer): boolean {
+  let at = bytes.indexOf(NAME)
+  if (at === -1) return false
+  for (at = bytes.indexOf(PREFIX); at !== -1; at = bytes.indexOf(PREFIX, at + NAME.length)) {
+    if (bytes[at + PREFIX.length] !== NAME[PREFIX.length]) return false
+  }
+  return true
+}
+
+/** Renames these properties back, in `value` and in everything it contains. */
+function restoreProtoNames(value: unknown, seen: Set<object> = new Set()): void {
+  if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value) || seen.has(value)) return
+  seen.add(value)
+  if (value instanceof Map || value instanceof Set) {
+    for (const [key, one] of value.entries()) {
+      restoreProtoNames(key, seen)
+      restoreProtoNames(one, seen)
+    }
+    return
+  }
+  if (Object.hasOwn(value, RENAMED)) rename(value as Record<string, unknown>)
+  for (const one of Object.values(value)) restoreProtoNames(one, seen)
+}
+
+/** Sets all properties again, so that they keep their order. */
+function rename(object: Record<string, unknown>): void {
+  for (const [name, value] of Object.entries(object)) {
+    delete object[name]
+    // An assignment would change the prototype.
+    Object.defineProperty(object, name === RENAMED ? '__proto__' : name, {
+      value,
+      writable: true,
+      enumerable: true,
+      configurable: true,
+    })
+  }
 }

@@ -7,10 +7,9 @@ import { connected } from '../connection.js'
 import { foreignLines } from '../foreign-lines.js'
 import { aborted } from '../stopping.js'
 import { jsonOf, printable } from '../terminal.js'
-import { type Diagnosis, diagnose } from './diagnosis.js'
+import { aboutTomcats, type Diagnosis, diagnose } from './diagnosis.js'
 import type { Answer, Evidence } from './evidence.js'
 import { examine } from './examination.js'
-import { aboutTomcats } from './tomcats.js'
 
 const FLAGS = {
   ...GROUP_FLAGS,

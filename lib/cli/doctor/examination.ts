@@ -1,6 +1,8 @@
+import { Buffer } from 'node:buffer'
+import { decodeMember } from '../../backends/tomcat/tribes/member-package.js'
 import type { Endpoint, Network, Runtime } from '../../base/runtime/runtime.js'
-import { sleep } from '../../base/runtime/waiting.js'
-import type { ChannelOptions } from '../../channel/channel-options.js'
+import { pollUntil, sleep } from '../../base/runtime/time-limit.js'
+import type { ChannelOptions, MembershipOptions } from '../../channel/channel-options.js'
 import { addressText, isLoopback } from '../../channel/membership/address-text.js'
 import { endpointKey } from '../../channel/membership/dial-book.js'
 import { ListedMembers } from '../../channel/membership/discovery/listed-members.js'
@@ -10,13 +12,14 @@ import { announcedEndpoint, ownAddress } from '../../channel/membership/own-addr
 import { SecureNetwork } from '../../channel/security/secure-network.js'
 import { Asker } from './asker.js'
 import type { Answer, Evidence, MulticastCheck, NameCheck, PortCheck, Stranger } from './evidence.js'
-import { isPortOfTomcat } from './tomcat-port.js'
 
 /** Several heartbeats of each member arrive in this time. */
 const LISTEN_MS = 2_500
 /** Members that are asked because others know them. */
 const ASKED_MAX = 256
 const NOBODY = '0'.repeat(16)
+/** Two heartbeats of a Tomcat. */
+const TOMCAT_LISTEN_MS = 1_200
 
 /** Tries everything that a member with these options needs to find others. Takes about three seconds. */
 export async function examine(runtime: Runtime, options: ChannelOptions): Promise<Evidence> {
@@ -161,4 +164,32 @@ function secured(
       }
     },
   })
+}
+
+/** Whether the heartbeats of a Tomcat on this host name a port. To ask at the port itself would put an error into its log. */
+async function isPortOfTomcat(
+  { clock, network }: Runtime,
+  membership: MembershipOptions,
+  port: number,
+): Promise<boolean> {
+  if (membership.service !== 'multicast') return false
+  const { address, bind, ttl } = membership
+  const own = network.addresses().map(one => one.address)
+  let isHeard = false
+  const message = (bytes: Uint8Array): void => {
+    try {
+      const tomcat = decodeMember(Buffer.from(bytes))
+      isHeard ||= tomcat.port === port && own.includes(tomcat.host)
+    } catch {
+      // Our own members send to the same group.
+    }
+  }
+  const multicast = { address, ttl, ...(bind !== 'auto' && { bind }) }
+  // The check of the multicast reports a failure.
+  const socket = await network
+    .bindDatagram({ port: membership.port, multicast }, { message, failed() {} })
+    .catch(() => undefined)
+  await pollUntil(clock, () => isHeard || socket === undefined, TOMCAT_LISTEN_MS)
+  socket?.close()
+  return isHeard
 }

@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { ProtocolError } from '../../base/errors.js'
 import { readId } from '../../channel/wire/protobuf.js'
+import { FieldReader } from '../../channel/wire/protobuf-reader.js'
 import { idBytes } from '../../channel/wire/protobuf-writer.js'
 import type { DeltaWriter } from '../copy/delta-writer.js'
 import type { LocalCopy } from '../copy/local-copy.js'
@@ -20,9 +21,9 @@ import type { Known } from '../messages/messages.js'
 import type { RecordKey } from '../model/record-key.js'
 import type { Glance } from '../model/record-store.js'
 import { SeenSet } from '../model/seen-set.js'
-import type { Dot } from '../model/stamp.js'
+import { type Dot, NEVER } from '../model/stamp.js'
 import { PackedRecord } from '../records/packed-record.js'
-import { salvageTorn } from '../records/torn-record.js'
+import { readRecord } from '../records/record-reader.js'
 import { AwaitedDisks } from './awaited-disks.js'
 import type { DigestExchange } from './digest-exchange.js'
 import type { StallFence } from './stall-fence.js'
@@ -32,6 +33,9 @@ import type { ValueRepair } from './value-repair.js'
 const RECORD_HEADER_BYTES = 16
 /** A tombstone begins with as many bytes of this value. No record was last used then. */
 const TOMBSTONE: Buffer = Buffer.alloc(RECORD_HEADER_BYTES, 0xff)
+const LARGE_BYTES = 8_192
+const ATTRIBUTE_FIELD = 3
+const VALUE_FIELD = 6
 
 /** Whether an entry is a record, and not a tombstone. */
 export function isRecordEntry(entry: Uint8Array): boolean {
@@ -327,4 +331,46 @@ export class KeptCopy {
     this.#header = undefined
     this.#parts.copy.donorSeen = undefined
   }
+}
+
+/**
+ * An earlier release left no room for large values when it wrote a record to disk: the fields that follow such a value overwrote its
+ * beginning. These values are lost, and all other fields are intact.
+ *
+ * @returns the record without the attributes that are lost. Undefined if it was not written that way
+ */
+function salvageTorn(record: Buffer): Buffer | undefined {
+  if (record.length < LARGE_BYTES) return undefined
+  try {
+    const fields: Buffer[] = []
+    let end = record.length
+    let at = 0
+    while (at < end) {
+      const reader = new FieldReader(record, at)
+      const field = reader.next(record.length)
+      const next = reader.nested()
+      const lostBytes = field === ATTRIBUTE_FIELD ? largeValueBytes(reader, next) : 0
+      if (lostBytes === 0) fields.push(record.subarray(at, next))
+      at = next - lostBytes
+      end -= lostBytes
+    }
+    if (at !== end || end === record.length) return undefined
+    const rest = Buffer.concat(fields)
+    const { context, access } = readRecord(new FieldReader(rest), rest.length)
+    return context.length > 0 && access !== NEVER ? rest : undefined
+  } catch (error) {
+    if (error instanceof ProtocolError) return undefined
+    throw error
+  }
+}
+
+function largeValueBytes(reader: FieldReader, end: number): number {
+  for (let field = reader.next(end); field !== 0; field = reader.next(end)) {
+    if (field === VALUE_FIELD) {
+      const bytes = end - reader.pass(end)
+      return bytes >= LARGE_BYTES ? bytes : 0
+    }
+    reader.skip()
+  }
+  return 0
 }

@@ -1,4 +1,4 @@
-import { LastTick } from '../../base/runtime/last-tick.js'
+import { LastTick } from '../../base/runtime/tick.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import { HEARD_WITHIN_MS, type Peer, type Peers } from '../copy/peers.js'

@@ -1,19 +1,26 @@
+import { LRUCache } from 'lru-cache'
+import { upTo } from '../../base/collections/up-to.js'
 import type { Clock } from '../../base/runtime/runtime.js'
 import { encodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
-import type { AttributeWrites, RecordStore, WriteOptions } from '../../replication/model/record-store.js'
-import { MAX_INACTIVE } from '../../replication/model/record-store.js'
-import { LocalScans } from '../contract/local-scans.js'
-import type {
-  Page,
-  PageQuery,
-  PrincipalCount,
-  ScanQuery,
-  SessionIndex,
-  SessionSummary,
-  SparedSession,
+import {
+  type AttributeWrites,
+  MAX_INACTIVE,
+  type RecordStore,
+  type WriteOptions,
+} from '../../replication/model/record-store.js'
+import {
+  NO_RESPONSE,
+  PAGE_MAX,
+  type Page,
+  type PageQuery,
+  type PrincipalCount,
+  principalsPage,
+  type ScanQuery,
+  type SessionIndex,
+  type SessionSummary,
+  type SparedSession,
 } from '../contract/session-index.js'
-import { PAGE_MAX, principalsPage } from '../contract/session-index.js'
 import type { Ownership } from '../contract/topology.js'
 import { writeNumber } from '../session/session-numbers.js'
 import { latestFirst } from './session-summaries.js'
@@ -21,6 +28,13 @@ import { EXCEPT, REVOKED, type UserRecords } from './user-records.js'
 
 /** How long a revocation also ends sessions of members that return after a disconnection: one day. */
 const REVOCATION_SECONDS = 86_400
+/** How long a scan may block the event loop in one turn, and how long one page may take. */
+const TURN_MS = 0.5
+const PAGE_MS = 200
+/** Ids between two readings of the clock: less than a tenth of a millisecond. */
+const STEP_IDS = 32
+/** If more scans are unfinished, the oldest one fails. */
+const OPEN_MAX = 64
 
 /** What a {@link LocalIndex} needs. */
 export interface LocalIndexDeps {
@@ -102,4 +116,39 @@ export function firstAfter(strings: Iterable<string>, after: string, limit: numb
     last = first.at(-1)
   }
   return first.sort().slice(0, limit)
+}
+
+/** Scans the session ids on this member, in short steps between which requests are served. */
+class LocalScans implements Pick<SessionIndex, 'scan'> {
+  readonly #clock: Clock
+  readonly #ids: () => Iterator<string>
+  readonly #accepts: (id: string) => boolean
+  readonly #open = new LRUCache<string, Iterator<string>>(upTo(OPEN_MAX))
+  #cursors = 0
+
+  /** `ids`: all candidates. Sessions begin and end while it is iterated. `accepts`: whether one belongs to the result. */
+  constructor(clock: Clock, ids: () => Iterator<string>, accepts: (id: string) => boolean) {
+    this.#clock = clock
+    this.#ids = ids
+    this.#accepts = accepts
+  }
+
+  async scan({ idPrefix, cursor, limit }: ScanQuery): Promise<Page<string>> {
+    const ids = cursor === undefined ? this.#ids() : this.#open.get(cursor)
+    if (ids === undefined) return NO_RESPONSE
+    if (cursor !== undefined) this.#open.delete(cursor)
+    const startMs = this.#clock.monotonic()
+    const items: string[] = []
+    for (let count = 1, turnMs = startMs; items.length < limit && turnMs - startMs < PAGE_MS; count++) {
+      const { value: id, done } = ids.next()
+      if (done === true) return { items, isComplete: true }
+      if (id.startsWith(idPrefix) && this.#accepts(id)) items.push(id)
+      if (count % STEP_IDS !== 0 || this.#clock.monotonic() - turnMs < TURN_MS) continue
+      await new Promise<void>(resolve => this.#clock.soon(resolve))
+      turnMs = this.#clock.monotonic()
+    }
+    const next = String(++this.#cursors)
+    this.#open.set(next, ids)
+    return { items, cursor: next, isComplete: true }
+  }
 }

@@ -1,6 +1,5 @@
 import type { Clock } from '../../base/runtime/runtime.js'
-import { TimeLimit } from '../../base/runtime/time-limit.js'
-import { sleep } from '../../base/runtime/waiting.js'
+import { sleep, TimeLimit } from '../../base/runtime/time-limit.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { AttributeWrites, RecordStore } from '../../replication/model/record-store.js'
 import { LOGIN } from '../session/principal.js'

@@ -17,8 +17,7 @@ import {
 } from './notes.js'
 import { checkClientWeight, type RebalanceOptions } from './options.js'
 import { planMoves, type ServerLoad } from './plan.js'
-import { Returns } from './returns.js'
-import { SpareWeight } from './spare-weight.js'
+import { Returns, SpareWeight } from './spare-weight.js'
 
 const TOPIC = '~balance'
 /** How often members look whether clients should move. */

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
 import type { Clock, Timer } from '../../../base/runtime/runtime.js'
-import { sleep } from '../../../base/runtime/waiting.js'
+import { sleep } from '../../../base/runtime/time-limit.js'
 import type { MemberStorage, RecordKeeper } from '../../../replication/record-keeper.js'
 import { isRecordEntry } from '../../../replication/repair/kept-copy.js'
 import { DiskScope, type ScopeDisk } from './disk-scope.js'

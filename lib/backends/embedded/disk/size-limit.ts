@@ -1,5 +1,5 @@
 import type { Clock } from '../../../base/runtime/runtime.js'
-import { sleep } from '../../../base/runtime/waiting.js'
+import { sleep } from '../../../base/runtime/time-limit.js'
 import type { KeptCopy } from '../../../replication/repair/kept-copy.js'
 import { isSession } from './housekeeping.js'
 import type { KeptFile } from './kept-file.js'

@@ -1,18 +1,16 @@
 import type { Buffer } from 'node:buffer'
-import { pollUntil } from '../../../base/runtime/waiting.js'
+import { pollUntil } from '../../../base/runtime/time-limit.js'
 import { Warnings } from '../../../base/warnings.js'
 import type { CommandPart, Endpoint, GridClient } from '../clients/redis-client.js'
 import type { ScriptCall } from '../scripts.js'
 import { ClusterDiscovery } from './cluster-discovery.js'
 import { ANSWER_MS, type Connection, PING } from './connection.js'
 import { ConnectionSet } from './connection-set.js'
-import type { CopiesWanted } from './copied-writes.js'
-import { CopiedWrites } from './copied-writes.js'
+import { CopiedWrites, type CopiesWanted } from './copied-writes.js'
 import type { Discovery, DiscoveryParts } from './discovery.js'
 import { GridAwayError, GridRefusedError, withHint } from './grid-errors.js'
 import { SentinelDiscovery } from './sentinel-discovery.js'
-import type { TrackingParts } from './tracking.js'
-import { Tracking } from './tracking.js'
+import { Tracking, type TrackingParts } from './tracking.js'
 
 /** How long a member waits for its first connection before it serves requests. */
 const CONNECT_MS = 2_000

@@ -1,23 +1,32 @@
 import { Buffer } from 'node:buffer'
 import { ByteReader, printable, UnreadableError } from '../bytes.js'
-import { knownFirstClass, rememberFirstClass } from './first-classes.js'
 import { decodeUtf, shortAscii } from './modified-utf8.js'
-import type {
-  JavaClass,
-  JavaContent,
-  JavaEnum,
-  JavaField,
-  JavaFieldValue,
-  JavaNode,
-  JavaObject,
-  JavaPart,
-  JavaString,
+import {
+  DEPTH_MAX,
+  FIRST_HANDLE,
+  FLAG,
+  isFlat,
+  type JavaClass,
+  type JavaContent,
+  type JavaEnum,
+  type JavaField,
+  type JavaFieldValue,
+  type JavaNode,
+  type JavaObject,
+  type JavaPart,
+  type JavaString,
+  lineageOf,
+  MAGIC,
+  TAG,
+  WIDTHS,
 } from './tree.js'
-import { DEPTH_MAX, FIRST_HANDLE, FLAG, isFlat, lineageOf, MAGIC, TAG, WIDTHS } from './tree.js'
 
 const ANCESTORS_MAX = 64
 /** How many values a stream may have by default. Each takes up to 200 bytes of memory. */
 const VALUES_MAX = 1_000_000
+const BYTES_MAX = 4_096
+/** A power of two. */
+const SLOTS = 256
 
 /** Java gave up writing a value, because a part of it is not serializable. */
 class Aborted extends UnreadableError {}
@@ -304,4 +313,36 @@ function utfAt(input: ByteReader, length: number): string {
 
 function unexpected(what: string): never {
   throw new UnreadableError(`the Java stream has ${what}`)
+}
+
+/** The description of a class at the start of a stream, and the handles that it has made. The class is the first. */
+interface FirstClass {
+  readonly bytes: Buffer
+  readonly handles: readonly JavaNode[]
+}
+
+/**
+ * Every message and every value is a stream of its own, which begins with the description of its class. At the start of a stream,
+ * equal bytes mean an equal class, so each is read once.
+ */
+const known: (FirstClass | undefined)[] = new Array(SLOTS).fill(undefined)
+
+/** The class whose description begins at `start`, behind its tag, if it has been read before. */
+function knownFirstClass(source: Buffer, start: number): FirstClass | undefined {
+  const first = known[slotOf(source, start)]
+  const end = Math.min(source.length, start + (first?.bytes.length ?? 0))
+  return first?.bytes.compare(source, start, end) === 0 ? first : undefined
+}
+
+/** Remembers a description. Annotations are views of their message, so a class with one is not kept. */
+function rememberFirstClass(bytes: Buffer, handles: readonly JavaNode[]): void {
+  const isPlain = handles.every(node => node?.kind !== 'class' || node.annotation.length === 0)
+  if (isPlain && bytes.length <= BYTES_MAX)
+    known[slotOf(bytes, 0)] = { bytes: Buffer.from(bytes), handles: [...handles] }
+}
+
+/** From the length of the name, its last letter, and the last byte of the serialVersionUID. */
+function slotOf(source: Buffer, start: number): number {
+  const length = source[start + 1] ?? 0
+  return (31 * length + (source[start + 1 + length] ?? 0) + (source[start + 9 + length] ?? 0)) & (SLOTS - 1)
 }

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../base/runtime/runtime.js'
-import { sleep } from '../../../base/runtime/waiting.js'
+import { sleep } from '../../../base/runtime/time-limit.js'
 import { UnreadableError } from '../bytes.js'
 import type { Peer } from '../tribes/peer.js'
 import type { Peers } from '../tribes/peers.js'

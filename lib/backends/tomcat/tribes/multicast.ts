@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { ListenError } from '../../../base/errors.js'
 import type { DatagramSocket } from '../../../base/runtime/runtime.js'
-import { sleep } from '../../../base/runtime/waiting.js'
+import { sleep } from '../../../base/runtime/time-limit.js'
 import { encodeMember, isMemberPackage, type TribesMember } from './member-package.js'
 import type { Membership, MembershipDeps } from './membership.js'
 

@@ -1,5 +1,5 @@
 import type { Endpoint, Network } from '../../../base/runtime/runtime.js'
-import { pollUntil } from '../../../base/runtime/waiting.js'
+import { pollUntil } from '../../../base/runtime/time-limit.js'
 import { addressText, isAddress } from '../../../channel/membership/address-text.js'
 import { ByteWriter, UnreadableError } from '../bytes.js'
 import { javaObject } from '../java/classes.js'

@@ -1,6 +1,12 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { parseSetCookie } from 'cookie'
 import { derive } from '../../../base/collections/lazy.js'
-import { InvalidOptionError, InvalidStateError, SessionUnavailableError } from '../../../base/errors.js'
+import {
+  InvalidOptionError,
+  InvalidStateError,
+  SessionReadOnlyError,
+  SessionUnavailableError,
+} from '../../../base/errors.js'
 import { FetchExchange, responseOf } from '../requests/fetch-exchange.js'
 import { UNAVAILABLE } from '../requests/refusal.js'
 import type { RequestSession } from '../requests/request-session.js'
@@ -10,6 +16,7 @@ import type { SessionHost } from '../requests/session-host.js'
 import {
   checkArguments,
   type FetchSessionOptions,
+  hasNewId,
   lazyGate,
   reportLost,
   respond,
@@ -18,8 +25,21 @@ import {
   unlessTemporary,
 } from './fetch.js'
 import { type CookieJar, cookieHeader, isSealed, setCookies } from './next-cookies.js'
-import { forwardNewSession } from './next-proxy.js'
-import { forRendering, freezeDeep } from './next-read-only.js'
+
+/** The headers in which `NextResponse.next({ request: { headers } })` replaces those of the request. */
+const NAMES = 'x-middleware-override-headers'
+const PREFIX = 'x-middleware-request-'
+const WRITES = new Set<unknown>([
+  'set',
+  'delete',
+  'save',
+  'login',
+  'logout',
+  'regenerate',
+  'changeId',
+  'invalidate',
+  'destroy',
+])
 
 /** Options of `nextSession`. There is no `filter` or `readOnly`, because Next.js does not tell a page or an action its path. */
 export interface NextSessionOptions extends Omit<FetchSessionOptions, 'cluster' | 'filter' | 'readOnly'> {
@@ -162,4 +182,54 @@ function checkOptions(options: FetchSessionOptions): void {
       )
     }
   }
+}
+
+/**
+ * If `proxy.js` has begun a session or changed its id, passes the new cookies on to the page, action or route handler of
+ * the same request. Otherwise these would begin a second session. `headers` are those of the proxy's response.
+ */
+function forwardNewSession(gate: SessionGate<Request>, request: Request, headers: Headers): void {
+  const rewrite = headers.get('x-middleware-rewrite')
+  const { origin } = new URL(request.url)
+  const staysHere = rewrite === null ? headers.has('x-middleware-next') : new URL(rewrite, origin).origin === origin
+  if (!staysHere || !hasNewId(gate, request, headers.getSetCookie())) return
+
+  // A route cookie that names another member would count as a move.
+  const cookies = headers.getSetCookie().flatMap(cookie => {
+    const { id, route } = gate.read(cookie)
+    const { name, value = '' } = parseSetCookie(cookie)
+    return id === undefined && route !== undefined ? [] : { name, value }
+  })
+  // Next.js drops each request header that is not listed.
+  const listed = headers.get(NAMES)?.split(',')
+  if (listed === undefined) for (const [name, value] of request.headers) headers.set(PREFIX + name, value)
+  headers.set(NAMES, [...new Set(listed ?? request.headers.keys()).add('cookie')].join(','))
+  const isUnchanged = (pair: string): boolean => cookies.every(({ name }) => !pair.startsWith(`${name}=`))
+  const unchanged = headers.get(`${PREFIX}cookie`)?.split(/; */).filter(isUnchanged) ?? []
+  headers.set(`${PREFIX}cookie`, [...unchanged, cookieHeader({ getAll: () => cookies }, null)].join('; '))
+}
+
+/** The session for a server component. A write throws an error that says where to write instead. */
+function forRendering(session: RequestSession): RequestSession {
+  const refuse = (): never => {
+    const error = new SessionReadOnlyError(session.id)
+    error.message = 'The session is read-only here. Change it with withSession, in a server action or a route handler'
+    throw error
+  }
+  return new Proxy(session, {
+    get(target, name) {
+      const value: unknown = Reflect.get(target, name)
+      return WRITES.has(name) && typeof value === 'function' ? refuse : value
+    },
+    set: refuse,
+    deleteProperty: refuse,
+    defineProperty: refuse,
+  })
+}
+
+/** Freezes arrays and plain objects, so that `session.cart.push(item)` throws and is not dropped in silence. */
+function freezeDeep(value: unknown): void {
+  if (Object.isFrozen(value) || !(Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype)) return
+  Object.freeze(value)
+  for (const part of Object.values(value as object)) freezeDeep(part)
 }

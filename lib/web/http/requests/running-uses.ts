@@ -1,5 +1,5 @@
 import type { ServerResponse } from 'node:http'
-import { pulse } from '../../../base/runtime/node-pulse.js'
+import { pulse } from '../../../base/runtime/node-clock.js'
 import type { Session } from '../../../sessions/session/session.js'
 
 /** Less than a third of the shortest life that a session can have. */

@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '../../../base/errors.js'
-import { steadyMs } from '../../../base/runtime/node-time.js'
+import { steadyMs } from '../../../base/runtime/node-clock.js'
 import { encodeText } from '../../../channel/wire/text.js'
 import { scopeOf } from '../../../sessions/session/attribute-scope.js'
 import { type CommitOptions, overridesOf } from '../../../sessions/session/delta-manager-options.js'
@@ -13,11 +13,23 @@ import { checkPrefix, type SessionCookieOptions } from '../cookies/cookie-option
 import type { IdSigner } from '../cookies/id-signer.js'
 import { RouteBinding } from '../cookies/route-binding.js'
 import { SeenCookie } from '../cookies/seen-cookie.js'
-import type { ClientConnection, SentCookies } from '../cookies/session-cookie.js'
-import { SessionCookie, secretsOf, setCookie } from '../cookies/session-cookie.js'
+import {
+  type ClientConnection,
+  type SentCookies,
+  SessionCookie,
+  secretsOf,
+  setCookie,
+} from '../cookies/session-cookie.js'
 import { TomcatCookie } from '../cookies/tomcat-cookie.js'
-import type { Admission, Admitted, GateRequest } from './admission.js'
-import { isPageRequest, PROCEED, redirectTo, SKIP } from './admission.js'
+import {
+  type Admission,
+  type Admitted,
+  type GateRequest,
+  isPageRequest,
+  PROCEED,
+  redirectTo,
+  SKIP,
+} from './admission.js'
 import { untilFresh } from './after-wait.js'
 import { ALL_SEEN, ReadYourWrites, type SeenChange, type Unseen } from './read-your-writes.js'
 import { UNAVAILABLE, warnNotStored } from './refusal.js'

@@ -4,7 +4,7 @@ import type { Session as ExpressSession, SessionData } from 'express-session'
 // A static import, which every bundler and test runner understands. If the package is not installed, Node says so.
 import session from 'express-session'
 import { SessionReadOnlyError } from '../../../base/errors.js'
-import { nextTurn } from '../../../base/runtime/node-turn.js'
+import { nextTurn } from '../../../base/runtime/node-clock.js'
 import { SendError } from '../../../channel/send-error.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { urlOf } from '../requests/node-request.js'

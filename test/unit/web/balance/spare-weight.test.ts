@@ -1,6 +1,5 @@
 import test from 'ava'
-import { Returns } from '../../../../lib/web/balance/returns.js'
-import { SpareWeight } from '../../../../lib/web/balance/spare-weight.js'
+import { Returns, SpareWeight } from '../../../../lib/web/balance/spare-weight.js'
 
 /** The weight's part after each of `waits`, 15 s apart. */
 function parts(spare: SpareWeight, waits: readonly number[], startMs = 0): number[] {
