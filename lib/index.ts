@@ -54,7 +54,7 @@ export type { ReplicaOptions, ReplicaOptionsInput } from './replication/model/op
 export type { Dot } from './replication/model/stamp.js'
 export type { ReplicaCounters, ReplicaStats } from './replication/model/stats.js'
 export type { ReplicationRules } from './replication/model/test-rules.js'
-export type { SessionStorage } from './replication/record-keeper.js'
+export type { SessionStorage } from './replication/record-persistence.js'
 export type { HandOverReport } from './replication/repair/hand-over.js'
 export type { ScopeStats } from './replication/replica-scope.js'
 export type { SessionHome, SessionState } from './sessions/contract/session-backend.js'
@@ -74,7 +74,7 @@ export type { MergeFunction, MergeStrategy, MergeValues } from './sessions/sessi
 export { Session } from './sessions/session/session.js'
 export type { SessionCodec } from './sessions/session/session-codec.js'
 export type { ChangeDetection } from './sessions/session/session-delta.js'
-export type { InvalidateOptions, SessionWhy, ToldWhy } from './sessions/session/session-ending.js'
+export type { InvalidateOptions, SessionWhy, ToldWhy } from './sessions/session/session-invalidation.js'
 export type {
   CreateSessionOptions,
   SessionCause,

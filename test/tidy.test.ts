@@ -16,7 +16,7 @@ const FOLDERS = [
   'replication/records',
   'replication/messages',
   'replication/copy',
-  'replication/endings',
+  'replication/invalidation',
   'replication/repair',
   'replication',
   'state/deploy',

@@ -6,7 +6,7 @@ import { checkNames } from '../base/options.js'
 import type { AdminChannel, AdminCluster } from './admin-host.js'
 import type { AdminRequest } from './admin-request.js'
 import { AdminService } from './admin-service.js'
-import { httpAnswer } from './http-answer.js'
+import { httpResponse } from './http-response.js'
 import type { AdminPermission } from './routes.js'
 
 /** Options of {@link adminHandler}. */
@@ -56,7 +56,7 @@ export function adminHandler(
   const service = serviceOf(cluster, options)
   return function handleAdmin(req, res) {
     const { method, url, originalUrl } = req
-    httpAnswer(service, {
+    httpResponse(service, {
       method,
       url,
       originalUrl,
@@ -89,7 +89,7 @@ export function adminFetch(
   const getService = derive(cluster, (host: AdminCluster | AdminChannel) => serviceOf(host, options))
   return async function handleAdmin(request) {
     const { host, pathname, search } = new URL(request.url)
-    const { body, ...init } = await httpAnswer(await getService(), {
+    const { body, ...init } = await httpResponse(await getService(), {
       method: request.method,
       url: pathname + search,
       mountPath,

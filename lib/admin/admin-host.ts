@@ -9,7 +9,7 @@ import type { SessionManager } from '../sessions/session/session-manager.js'
 import type { Users } from '../sessions/users/users.js'
 import type { Rebalancer } from '../web/balance/rebalancer.js'
 import type { ClusterState } from '../web/http/service/readiness.js'
-import type { MemberStatus, PlacementStatus } from './questions.js'
+import type { MemberStatus, PlacementStatus } from './requests.js'
 
 /** The part of a channel that an administrator uses. Pass the result of `createChannel`. */
 export type AdminChannel = Pick<
@@ -87,7 +87,7 @@ export interface AdminGrid {
   search(
     principal: string | undefined,
     idPrefix: string,
-    most: number,
+    limit: number,
   ): Promise<{ readonly ids: readonly string[]; readonly more: boolean }>
 }
 

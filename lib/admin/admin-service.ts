@@ -8,11 +8,11 @@ import type { RpcChannel } from '../channel/rpc-channel.js'
 import type { AdminChannel, AdminCluster, AdminParts } from './admin-host.js'
 import { checkDrain } from './drain-check.js'
 import { type ClusterHistory, mergedHistory } from './history.js'
-import { MemberAnswers } from './member-answers.js'
-import { type ClusterEvent, type MergedSession, mergedEvents, mergedSessions } from './merged-answers.js'
-import { checkedQuestion, isQuestion, LIMIT_MAX, limitOf } from './question-rules.js'
-import type { AdminQuestions, MemberAnswer, QuestionName, SessionQuery } from './questions.js'
+import { MemberResponder } from './member-responder.js'
+import { type ClusterEvent, type MergedSession, mergedEvents, mergedSessions } from './merged-responses.js'
 import { type ClusterReport, NO_SERVER, reportOf } from './report.js'
+import { checkedRequest, isRequestName, LIMIT_MAX, limitOf } from './request-rules.js'
+import type { AdminQuestions, MemberAnswer, QuestionName, SessionQuery } from './requests.js'
 import { indexFinder } from './session-finders.js'
 import { isHashedRef } from './session-search.js'
 
@@ -56,28 +56,28 @@ const services = processWide('adminServices', () => new WeakMap<AdminChannel, Ad
 export class AdminService {
   readonly #channel: AdminChannel
   readonly #clock: Clock
-  readonly #own: MemberAnswers | undefined
+  readonly #own: MemberResponder | undefined
   readonly #rpc: RpcChannel
   #report: Promise<ClusterReport> | undefined
 
-  private constructor(channel: AdminChannel, own: MemberAnswers | undefined, clock: Clock) {
+  private constructor(channel: AdminChannel, own: MemberResponder | undefined, clock: Clock) {
     this.#channel = channel
     this.#clock = clock
     this.#own = own
     // Without a handler, the others learn at once that this process has no sessions.
-    this.#rpc = channel.rpc(RPC, own && (request => this.#answer(request)))
+    this.#rpc = channel.rpc(RPC, own && (request => this.#respond(request)))
   }
 
   /** Returns the service of a cluster, or of a channel without sessions. Each call returns the same one. */
-  static of(target: AdminCluster | AdminChannel, parts: AdminParts = {}): AdminService {
+  static of(target: AdminCluster | AdminChannel, deps: AdminParts = {}): AdminService {
     const channel = 'channel' in target ? target.channel : target
     let service = services.get(channel)
     if (service === undefined) {
-      const { clock = createNodeRuntime().clock, external, grid } = parts
+      const { clock = createNodeRuntime().clock, external, grid } = deps
       const own =
         'channel' in target
-          ? new MemberAnswers(target, clock, {
-              ...parts,
+          ? new MemberResponder(target, clock, {
+              ...deps,
               grid: grid ?? (external && indexFinder(target, external, clock)),
             })
           : undefined
@@ -108,10 +108,10 @@ export class AdminService {
    */
   async ask<Name extends QuestionName>(
     name: Name,
-    question: AdminQuestions[Name]['ask'],
+    request: AdminQuestions[Name]['ask'],
     members: readonly Member[] = this.#members(),
   ): Promise<MemberAnswer<Name>[]> {
-    const checked = checkedQuestion(name, question)
+    const checked = checkedRequest(name, request)
     return await Promise.all(members.map(member => this.#ask(name, checked, member)))
   }
 
@@ -125,13 +125,13 @@ export class AdminService {
 
   /** How this member is. Nobody else is asked. */
   async ownReport(): Promise<ClusterReport> {
-    const answers = this.#own === undefined ? [] : await this.ask('status', {}, [this.#channel.local])
-    return reportOf(this.#channel, answers, [])
+    const responses = this.#own === undefined ? [] : await this.ask('status', {}, [this.#channel.local])
+    return reportOf(this.#channel, responses, [])
   }
 
   /** Finds sessions on all members. @throws {InvalidOptionError} for a value that is not allowed */
   async sessions(query: SessionQuery = {}): Promise<SessionList> {
-    const checked = checkedQuestion('sessions', query)
+    const checked = checkedRequest('sessions', query)
     const idPrefix = checked.idPrefix?.trim().replace(/(…|\.{3})$/, '') ?? ''
     // Also with Redis all members are asked, because only they know the exact time of a use.
     const pages = await this.ask('sessions', { ...checked, idPrefix })
@@ -170,8 +170,8 @@ export class AdminService {
    * @throws {AdminActionError} if the member that has it did not answer
    */
   async endSession(ref: string): Promise<boolean> {
-    const holder = (await this.ask('sessions', { ref })).find(({ answer }) => (answer?.sessions.length ?? 0) > 0)
-    return holder !== undefined && (await this.#act('endSession', { ref }, [holder.member]))
+    const owner = (await this.ask('sessions', { ref })).find(({ answer }) => (answer?.sessions.length ?? 0) > 0)
+    return owner !== undefined && (await this.#act('endSession', { ref }, [owner.member]))
   }
 
   /**
@@ -182,8 +182,8 @@ export class AdminService {
   async endUser(principal: string): Promise<EndUserResult> {
     const { sessions } = await this.sessions({ principal, limit: LIMIT_MAX })
     // Only a member that holds the sessions of another product can end them.
-    const holders = sessions.find(({ ref }) => isHashedRef(ref))?.members ?? []
-    const able = this.#members().filter(({ name }) => holders.length === 0 || holders.includes(name))
+    const owners = sessions.find(({ ref }) => isHashedRef(ref))?.members ?? []
+    const able = this.#members().filter(({ name }) => owners.length === 0 || owners.includes(name))
     const confirmed = await this.#act('endUser', { principal }, able)
     return { sessions: sessions.length, confirmed }
   }
@@ -227,12 +227,12 @@ export class AdminService {
   }
 
   async #makeReport(): Promise<ClusterReport> {
-    const answers = await this.ask('status', {})
-    const written = answers.flatMap(({ answer }) => (answer?.written === undefined ? [] : [answer.written]))
+    const responses = await this.ask('status', {})
+    const written = responses.flatMap(({ answer }) => (answer?.written === undefined ? [] : [answer.written]))
     // A write may have been under way. So the members are asked a second time whether they have it.
-    const asked = answers.filter(({ answer }) => answer?.written !== undefined).map(({ member }) => member)
+    const asked = responses.filter(({ answer }) => answer?.written !== undefined).map(({ member }) => member)
     const behind = await this.ask('behind', { written }, asked)
-    return reportOf(this.#channel, answers, behind)
+    return reportOf(this.#channel, responses, behind)
   }
 
   /** Members that can do something, this one first. */
@@ -251,12 +251,12 @@ export class AdminService {
   /** Has the first member that can do it act. */
   async #act<Name extends QuestionName>(
     name: Name,
-    question: AdminQuestions[Name]['ask'],
+    request: AdminQuestions[Name]['ask'],
     members: readonly Member[],
   ): Promise<AdminQuestions[Name]['answer']> {
     const problems: string[] = []
     for (const member of members) {
-      const [result] = await this.ask(name, question, [member])
+      const [result] = await this.ask(name, request, [member])
       if (result?.answer !== undefined) return result.answer
       problems.push(`${member.name} ${result?.problem}`)
     }
@@ -268,7 +268,7 @@ export class AdminService {
     question: AdminQuestions[Name]['ask'],
     member: Member,
   ): Promise<MemberAnswer<Name>> {
-    if (member.id === this.#channel.local.id) return { member, ...(await this.#answerOwn(name, question)) }
+    if (member.id === this.#channel.local.id) return { member, ...(await this.#respondLocally(name, question)) }
     const limit = new TimeLimit(this.#clock, TIMEOUT_MS - 100)
     const request = { ask: name, ...question }
     const { replies } = await this.#rpc.request(request, { to: [member.id], timeoutMs: TIMEOUT_MS })
@@ -282,16 +282,17 @@ export class AdminService {
   }
 
   /** Answers another member. */
-  async #answer(request: unknown): Promise<Reply<QuestionName>> {
+  async #respond(request: unknown): Promise<Reply<QuestionName>> {
     const { ask, ...question } = (request ?? {}) as { ask?: unknown }
-    if (!isQuestion(ask)) return { problem: `runs an older version, which does not know "${String(ask).slice(0, 32)}"` }
-    return await this.#answerOwn(ask, question)
+    if (!isRequestName(ask))
+      return { problem: `runs an older version, which does not know "${String(ask).slice(0, 32)}"` }
+    return await this.#respondLocally(ask, question)
   }
 
-  async #answerOwn<Name extends QuestionName>(name: Name, question: unknown): Promise<Reply<Name>> {
+  async #respondLocally<Name extends QuestionName>(name: Name, request: unknown): Promise<Reply<Name>> {
     try {
-      const answer = await this.#own?.[name](checkedQuestion(name, question) as never)
-      return { answer: answer as AdminQuestions[Name]['answer'] }
+      const response = await this.#own?.[name](checkedRequest(name, request) as never)
+      return { answer: response as AdminQuestions[Name]['answer'] }
     } catch (error) {
       return { problem: `failed: ${error instanceof Error ? error.message : String(error)}` }
     }

@@ -2,7 +2,7 @@ import { TribelineError } from '../base/errors.js'
 import { brand } from '../base/library-copies.js'
 import type { Member } from '../channel/membership/member.js'
 import { holdingOf } from './holdings.js'
-import type { MemberStatus } from './questions.js'
+import type { MemberStatus } from './requests.js'
 
 /** A drain with `ifSafe` has not begun, because it would lose sessions. */
 export class DrainRefusedError extends TribelineError {

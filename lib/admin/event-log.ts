@@ -1,5 +1,5 @@
 import type { AdminCluster } from './admin-host.js'
-import type { MemberEvent, RepairStatus } from './questions.js'
+import type { MemberEvent, RepairStatus } from './requests.js'
 import type { StorageProblem } from './storage-problems.js'
 
 const EVENTS_MAX = 200

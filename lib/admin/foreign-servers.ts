@@ -1,5 +1,5 @@
 import type { ForeignServer, ForeignStatus } from '../sessions/contract/topology.js'
-import type { MemberStatus } from './questions.js'
+import type { MemberStatus } from './requests.js'
 
 /** The servers of another product that share the sessions, as all members together see them. */
 export interface ForeignReport extends Pick<ForeignStatus, 'product' | 'members' | 'sessions' | 'isLeaving'> {}

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../base/runtime/runtime.js'
 import { untilTick } from '../base/runtime/tick.js'
 import { type Holding, totalSessions } from './holdings.js'
-import type { MemberAnswer, MemberHistory } from './questions.js'
+import type { MemberAnswer, MemberHistory } from './requests.js'
 
 /** Members note their figures at the same moments of the group's clock, so that the figures can be added. */
 const EVERY_MS = 10_000
@@ -76,9 +76,9 @@ export class History {
 }
 
 /** Adds the figures of all members. */
-export function mergedHistory(answers: readonly MemberAnswer<'history'>[]): ClusterHistory {
+export function mergedHistory(responses: readonly MemberAnswer<'history'>[]): ClusterHistory {
   const notes = new Map<number, Note[]>()
-  for (const { answer } of answers) {
+  for (const { answer } of responses) {
     if (answer === undefined) continue
     const { everyMs, lastMs, sessions, shares, writes } = answer
     for (const [at, count] of writes.entries()) {

@@ -1,4 +1,4 @@
-import type { MemberStatus } from './questions.js'
+import type { MemberStatus } from './requests.js'
 
 /** The sessions that a member holds. */
 export interface Holding {

@@ -2,7 +2,7 @@ import { type IntervalHistogram, monitorEventLoopDelay, performance } from 'node
 import { getHeapStatistics } from 'node:v8'
 import type { Clock, Timer } from '../base/runtime/runtime.js'
 import { untilTick } from '../base/runtime/tick.js'
-import type { LoadStatus } from './questions.js'
+import type { LoadStatus } from './requests.js'
 
 const SAMPLE_MS = 1_000
 /** Seconds over which the longest delay and the mean rate of writes are taken. */

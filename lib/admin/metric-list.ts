@@ -1,5 +1,5 @@
-import type { MemberStatus } from './questions.js'
 import type { ClusterReport, MemberReport } from './report.js'
+import type { MemberStatus } from './requests.js'
 
 /** One value of a metric, with its labels besides `member`. */
 type Value = readonly [value: number, labels?: Readonly<Record<string, string>>]

@@ -1,7 +1,7 @@
 import type { Clock } from '../base/runtime/runtime.js'
 import type { Member, MemberId } from '../channel/membership/member.js'
 import type { AdminCluster, AdminParts } from './admin-host.js'
-import type { MissingServer } from './questions.js'
+import type { MissingServer } from './requests.js'
 
 const LOSSES_MAX = 256
 const FORGET_AFTER_MS = 3_600_000
@@ -22,7 +22,7 @@ interface Loss {
  */
 export class MissingServers {
   readonly #clock: Clock
-  readonly #parts: AdminParts
+  readonly #deps: AdminParts
   /** The other servers, in the order of their arrival. */
   readonly #present: Map<MemberId, Member>
   /** For each server that does not answer: who was present when that began. Its successor can come before it is dropped. */
@@ -31,9 +31,9 @@ export class MissingServers {
   readonly #expected = { owner: 0, client: 0 }
   #losses: Loss[] = []
 
-  constructor(host: AdminCluster, clock: Clock, parts: AdminParts) {
+  constructor(host: AdminCluster, clock: Clock, deps: AdminParts) {
     this.#clock = clock
-    this.#parts = parts
+    this.#deps = deps
     const isOther = ({ name, isGuest }: Member): boolean => isGuest !== true && name !== host.name
     this.#present = new Map(host.channel.hosts.filter(isOther).map(member => [member.id, member]))
     host.on('memberAdded', member => {
@@ -67,7 +67,7 @@ export class MissingServers {
   }
 
   #update(): void {
-    const sinceMs = this.#clock.monotonic() - (this.#parts.forgetAfterMs ?? FORGET_AFTER_MS)
+    const sinceMs = this.#clock.monotonic() - (this.#deps.forgetAfterMs ?? FORGET_AFTER_MS)
     for (const role of ['owner', 'client'] as const) {
       const [vacancies, servers] = [this.#vacancies(role), this.#servers(role)]
       const lacking = Math.max(0, this.#expected[role] - servers.length)
@@ -88,7 +88,7 @@ export class MissingServers {
   }
 
   #roleOf({ id }: Member): Role | undefined {
-    const weight = this.#parts.weightOf === undefined ? 1 : this.#parts.weightOf(id)
+    const weight = this.#deps.weightOf === undefined ? 1 : this.#deps.weightOf(id)
     return weight === undefined ? undefined : weight > 0 ? 'owner' : 'client'
   }
 }

@@ -2,7 +2,7 @@ import type { Channel } from '../channel/channel.js'
 import { compareMembers, type Member, startedAtMs } from '../channel/membership/member.js'
 import { type ForeignReport, foreignReportOf, withoutForeign } from './foreign-servers.js'
 import { holdingOf, totalSessions } from './holdings.js'
-import type { MemberAnswer, MemberStatus } from './questions.js'
+import type { MemberAnswer, MemberStatus } from './requests.js'
 import { storageProblemsOf } from './storage-problems.js'
 
 const CLOCK_OFF_MS = 1_000
@@ -53,13 +53,13 @@ export interface MemberReport {
 /** Puts the answers together, and says what is wrong. */
 export function reportOf(
   channel: Pick<Channel, 'local' | 'members' | 'absent' | 'clusterTime'>,
-  answers: readonly MemberAnswer<'status'>[],
+  responses: readonly MemberAnswer<'status'>[],
   behind: readonly MemberAnswer<'behind'>[],
 ): ClusterReport {
-  const statuses = answers.flatMap(({ answer }) => answer ?? [])
+  const statuses = responses.flatMap(({ answer }) => answer ?? [])
   const ready = statuses.filter(({ state }) => state !== 'joining').map(holdingOf)
   const writesPerSecond = statuses.reduce((sum, status) => sum + status.writesPerSecond, 0)
-  const members = answers.map(({ member, answer, problem, isSilent = false }) => ({
+  const members = responses.map(({ member, answer, problem, isSilent = false }) => ({
     ...placeOf(member),
     status: answer,
     problem,
@@ -81,7 +81,7 @@ export function reportOf(
       ...missing.map(({ name }) => `${name} ${problem}`),
       ...(members.length + missing.length === 0 ? [NO_SERVER] : []),
       ...[...unreached].map(name => `${name} ${notReached}`),
-      ...answers.filter(({ isSilent }) => isSilent).map(({ member, problem }) => `${member.name} ${problem}`),
+      ...responses.filter(({ isSilent }) => isSilent).map(({ member, problem }) => `${member.name} ${problem}`),
       ...members.flatMap(member => problemsOf(member, writesPerSecond)),
       ...(lacksOwners(statuses) ? [NO_OWNER] : incompleteOf(statuses)),
       ...withoutRedis(statuses),

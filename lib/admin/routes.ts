@@ -2,7 +2,7 @@ import { checkOrigin, RefusedRequest, type RequestContent, readJson } from './ad
 import type { AdminService } from './admin-service.js'
 import { type MetricsOptions, metricsText } from './metrics.js'
 import { type PageFile, pageFile } from './page-files.js'
-import type { SessionQuery } from './questions.js'
+import type { SessionQuery } from './requests.js'
 
 /**
  * What a request may do. `read`: see members, metrics, events and sessions without their values. `attributes`: also see what

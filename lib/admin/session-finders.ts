@@ -4,7 +4,7 @@ import { decodeText } from '../channel/wire/text.js'
 import type { SessionIndex } from '../sessions/contract/session-index.js'
 import { PUBLIC_ID } from '../sessions/session/session.js'
 import type { AdminCluster, AdminGrid, AdminStore } from './admin-host.js'
-import { LIMIT_MAX } from './question-rules.js'
+import { LIMIT_MAX } from './request-rules.js'
 
 const SEARCH_MS = 2_000
 /** How long a search may block the event loop in one turn. */

@@ -7,8 +7,8 @@ import type { Clock } from '../base/runtime/runtime.js'
 import { TimeLimit } from '../base/runtime/time-limit.js'
 import type { Session } from '../sessions/session/session.js'
 import type { AdminCluster, AdminGrid, AdminStore } from './admin-host.js'
-import { limitOf } from './question-rules.js'
-import type { FoundSession, SessionPage, SessionQuery } from './questions.js'
+import { limitOf } from './request-rules.js'
+import type { FoundSession, SessionPage, SessionQuery } from './requests.js'
 import { byUse, idOf, type LocalFinder, localFinder, type Matches } from './session-finders.js'
 
 /** A data grid must respond in this time, so that the member can still answer the one that has asked. */
@@ -16,7 +16,7 @@ const GRID_MS = 2_600
 const NAMES_MAX = 64
 const TEXT_MAX = 1_000
 /** Members refuse messages above 1 MiB, unless their option `receiver.maxFrameBytes` says otherwise. */
-const ANSWER_BYTES_MAX = 500_000
+const RESPONSE_BYTES_MAX = 500_000
 /** What is shown of an id leaves at least three quarters of it unknown. */
 const SHOWN_MAX = 8
 /** Listed sessions that an administrator can still end, if their `ref` is a hash. */
@@ -70,8 +70,8 @@ export class SessionSearch {
     const limit = limitOf(query)
     const { hits, more, problems } = await this.#matches(query, limit)
     const sessions: FoundSession[] = []
-    const holders: (readonly string[])[] = []
-    let room = ANSWER_BYTES_MAX
+    const owners: (readonly string[])[] = []
+    let room = RESPONSE_BYTES_MAX
     for (const hit of hits.toSorted(byUse).slice(0, limit)) {
       const described = describe(
         hit,
@@ -83,9 +83,9 @@ export class SessionSearch {
       room -= Buffer.byteLength(JSON.stringify([described, names]))
       if (room < 0) break
       sessions.push(described)
-      holders.push(names)
+      owners.push(names)
     }
-    return { sessions, holders, more: more || hits.length > sessions.length, problems }
+    return { sessions, holders: owners, more: more || hits.length > sessions.length, problems }
   }
 
   /** The session with this `ref`, if it is here. */

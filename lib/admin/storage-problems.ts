@@ -1,4 +1,4 @@
-import type { MemberStatus } from './questions.js'
+import type { MemberStatus } from './requests.js'
 
 /** A reason why a member cannot store sessions. */
 export interface StorageProblem {

@@ -27,11 +27,11 @@ export type Given<Options> = {
 }
 
 /** A whole number from `least` to `most`, both included. */
-export function wholeNumber(fallback: number, least: number, most: number): OptionRule<number> {
+export function wholeNumber(fallback: number, least: number, limit: number): OptionRule<number> {
   return {
-    expected: `a whole number from ${least} to ${most}`,
+    expected: `a whole number from ${least} to ${limit}`,
     fallback,
-    accepts: value => Number.isInteger(value) && (value as number) >= least && (value as number) <= most,
+    accepts: value => Number.isInteger(value) && (value as number) >= least && (value as number) <= limit,
   }
 }
 

@@ -89,14 +89,14 @@ export class Channel extends Emitter<ChannelEvents> {
   #state: 'new' | 'starting' | 'running' | 'stopping' | 'stopped' = 'new'
 
   /** `isSimulated`: no other process can reach this member. */
-  constructor(parts: { readonly runtime: Runtime; readonly isSimulated?: boolean }, options: ChannelOptions) {
+  constructor(deps: { readonly runtime: Runtime; readonly isSimulated?: boolean }, options: ChannelOptions) {
     super()
-    const { runtime } = parts
+    const { runtime } = deps
     const { clock, random } = runtime
     const { membership, group, receiver } = options
     this.#runtime = runtime
     this.#options = options
-    this.#isSimulated = parts.isSimulated === true
+    this.#isSimulated = deps.isSimulated === true
     const { security } = options
     this.#refusals = new Refusals(() => this.local.name)
     const network = security === undefined ? runtime.network : this.#secured(security)
@@ -135,12 +135,12 @@ export class Channel extends Emitter<ChannelEvents> {
           advertised: (advertisements, from) => this.#hub.advertised(advertisements, from),
           refill: (member, topic, keys, lost) => this.#hub.refill(member, topic, keys, lost),
           silent: (member, isSilent) =>
-            this.#tell(() => this.emit(isSilent ? 'memberSilent' : 'memberAnswers', member)),
+            this.#emitSafely(() => this.emit(isSilent ? 'memberSilent' : 'memberAnswers', member)),
           waited: () => this.#hub.waited(),
-          clockDivergence: (member, aheadMs) => this.#tell(() => this.emit('clockDivergence', member, aheadMs)),
+          clockDivergence: (member, aheadMs) => this.#emitSafely(() => this.emit('clockDivergence', member, aheadMs)),
           alone: report => {
             warnAlone(report)
-            this.#tell(() => this.emit('alone', report))
+            this.#emitSafely(() => this.emit('alone', report))
           },
         },
         transport: (receiverHandlers, senderHandlers) => transportOf(world, options, receiverHandlers, senderHandlers),
@@ -162,12 +162,12 @@ export class Channel extends Emitter<ChannelEvents> {
       receive: (message, from) => this.#hub.receive(message, from),
       memberAdded: member => {
         this.#hub.memberAdded(member)
-        this.#tell(() => this.emit('memberAdded', member))
+        this.#emitSafely(() => this.emit('memberAdded', member))
       },
       memberDisappeared: (member, reason) => {
         this.#fragments.forget(member.id)
         this.#hub.memberDisappeared(member, reason)
-        this.#tell(() => this.emit('memberDisappeared', member, reason))
+        this.#emitSafely(() => this.emit('memberDisappeared', member, reason))
       },
       memberSuspected: (_suspicion, verdict) => verdict('silent'),
     })
@@ -260,8 +260,8 @@ export class Channel extends Emitter<ChannelEvents> {
    * @throws {InvalidOptionError} when the name is taken, empty, or longer than 128 bytes
    * @throws {InvalidStateError} when 1,024 topics are open
    */
-  topic(name: string, listener: ApplicationListener, withGuests: boolean = true): Topic {
-    return this.#hub.open(name, listener as TopicListener, withGuests)
+  topic(name: string, listener: ApplicationListener, withClients: boolean = true): Topic {
+    return this.#hub.open(name, listener as TopicListener, withClients)
   }
 
   /**
@@ -353,14 +353,16 @@ export class Channel extends Emitter<ChannelEvents> {
   #listenerFailed(error: unknown, topic: string): void {
     if (!isApplicationTopic(topic)) return this.#report(error)
     const text = (): string => `A listener of ${topic} has failed: ${inspect(error)}`
-    this.#tell(() => this.emit('listenerError', error, topic) || this.#warnings.emit('TRIBELINE_LISTENER_FAILED', text))
+    this.#emitSafely(
+      () => this.emit('listenerError', error, topic) || this.#warnings.emit('TRIBELINE_LISTENER_FAILED', text),
+    )
   }
 
   #dropped(message: DroppedMessage): void {
     const { topic, member, reason } = message
     const text = (): string =>
       `A message of ${topic} to ${member.name || 'a member'} was dropped (${reason}). The event dropped reports each`
-    this.#tell(() => this.emit('dropped', message) || this.#warnings.emit('TRIBELINE_MESSAGE_DROPPED', text))
+    this.#emitSafely(() => this.emit('dropped', message) || this.#warnings.emit('TRIBELINE_MESSAGE_DROPPED', text))
   }
 
   async #join(): Promise<void> {
@@ -394,7 +396,7 @@ export class Channel extends Emitter<ChannelEvents> {
   }
 
   #stopInterceptors(): void {
-    for (const interceptor of this.#options.interceptors) this.#tell(() => interceptor.stop?.())
+    for (const interceptor of this.#options.interceptors) this.#emitSafely(() => interceptor.stop?.())
   }
 
   #hasEnded(): boolean {
@@ -406,7 +408,7 @@ export class Channel extends Emitter<ChannelEvents> {
     this.#hub.stop()
   }
 
-  #tell(emit: () => void): void {
+  #emitSafely(emit: () => void): void {
     try {
       emit()
     } catch (error) {

@@ -6,7 +6,7 @@ import type { TransportPort } from './transport-port.js'
 import type { Welcome } from './wire/messages.js'
 
 /** What reads the clocks of others. */
-export interface ClockReaderParts {
+export interface ClockReaderDeps {
   readonly clock: Clock
   readonly transport: Pick<TransportPort, 'echo'>
   /** Whether the answer of a member still counts. */
@@ -26,35 +26,35 @@ const CLOCKS_AT_ONCE = 8
 export class ClockReader {
   /** Members turned away for their clocks. */
   divergences = 0
-  readonly #parts: ClockReaderParts
+  readonly #deps: ClockReaderDeps
   /** Place in the list of members whose clock is read next. */
   #nextClock = 0
   readonly #clusterClock: ClusterClock
   /** How far the uptime was ahead of the monotonic clock at the last look. */
   #uptimeAheadMs: number
 
-  constructor(parts: ClockReaderParts) {
-    this.#parts = parts
-    const nowMs = parts.clock.monotonic()
-    this.#clusterClock = new ClusterClock(parts.clock.wall(), nowMs)
-    this.#uptimeAheadMs = (parts.clock.uptime?.() ?? nowMs) - nowMs
+  constructor(deps: ClockReaderDeps) {
+    this.#deps = deps
+    const nowMs = deps.clock.monotonic()
+    this.#clusterClock = new ClusterClock(deps.clock.wall(), nowMs)
+    this.#uptimeAheadMs = (deps.clock.uptime?.() ?? nowMs) - nowMs
   }
 
   /** Take it anew for each use, because it notices first whether the machine was suspended. */
   get clusterClock(): ClusterClock {
-    this.#look(this.#parts.clock.monotonic())
+    this.#poll(this.#deps.clock.monotonic())
     return this.#clusterClock
   }
 
   time(): number {
-    const nowMs = this.#parts.clock.monotonic()
-    this.#look(nowMs)
+    const nowMs = this.#deps.clock.monotonic()
+    this.#poll(nowMs)
     return this.#clusterClock.time(nowMs)
   }
 
   /** Alone, or among newcomers only: the time is settled after a while without waiting for anybody. */
   start(after: After, settleAfterMs: number): void {
-    after(settleAfterMs, () => this.clusterClock.settle(this.#parts.clock.monotonic()))
+    after(settleAfterMs, () => this.clusterClock.settle(this.#deps.clock.monotonic()))
   }
 
   /** Whether a clock is too far from the group's to let its owner in; counted and told. */
@@ -62,7 +62,7 @@ export class ClockReader {
     this.clusterClock.told(clusterTime, settled, nowMs)
     if (!this.clusterClock.diverges(clusterTime, settled, nowMs)) return false
     this.divergences++
-    this.#parts.diverged(member, this.clusterClock.aheadMs(clusterTime, nowMs))
+    this.#deps.diverged(member, this.clusterClock.aheadMs(clusterTime, nowMs))
     return true
   }
 
@@ -84,8 +84,8 @@ export class ClockReader {
     for (const member of inTurn.slice(0, CLOCKS_AT_ONCE)) this.#read(member, true, 1)
   }
 
-  #look(nowMs: number): void {
-    const { clock } = this.#parts
+  #poll(nowMs: number): void {
+    const { clock } = this.#deps
     if (!this.#clusterClock.look(recentWallOf(clock), nowMs) || clock.uptime === undefined) return
     const aheadMs = clock.uptime() - nowMs
     this.#clusterClock.slept(aheadMs - this.#uptimeAheadMs)
@@ -93,13 +93,13 @@ export class ClockReader {
   }
 
   #read(member: Member, settled: boolean, rounds: number): void {
-    const { clock, transport } = this.#parts
+    const { clock, transport } = this.#deps
     const sentMs = clock.monotonic()
     transport.echo(member, CLOCK_ECHO_TIMEOUT_MS, peerTimeMs => {
-      if (!this.#parts.isLive(member.id)) return
+      if (!this.#deps.isLive(member.id)) return
       const receivedMs = clock.monotonic()
       if (peerTimeMs !== undefined) {
-        this.#parts.seen(member.id, receivedMs)
+        this.#deps.seen(member.id, receivedMs)
         this.clusterClock.sample(member.id, settled, { sentMs, receivedMs, peerTimeMs })
         if (rounds > 1) return this.#read(member, settled, rounds - 1)
       }

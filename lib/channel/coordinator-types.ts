@@ -23,7 +23,7 @@ export interface CoordinatorEvents {
 }
 
 /** What the coordinator is made of. */
-export interface CoordinatorParts {
+export interface CoordinatorDeps {
   readonly clock: Clock
   readonly random: Random
   readonly service: MembershipService

@@ -4,7 +4,7 @@ import type { Clock, Timer } from '../base/runtime/runtime.js'
 import { LastTick, untilTick } from '../base/runtime/tick.js'
 import { sleep } from '../base/runtime/time-limit.js'
 import { ClockReader } from './clock-reader.js'
-import type { CoordinatorParts } from './coordinator-types.js'
+import type { CoordinatorDeps } from './coordinator-types.js'
 import { alarmIn, withoutMarks } from './heartbeat-marks.js'
 import { Heartbeats } from './heartbeats.js'
 import type { ChainEnds, ChannelMessage, InterceptorContext } from './interceptor.js'
@@ -16,7 +16,7 @@ import { MemberTable } from './membership/member-table.js'
 import { type HeardVia, type MemberEffect, memberTableDefaults } from './membership/member-table-types.js'
 import { Ring } from './membership/ring.js'
 import { RingWatch } from './membership/ring-watch.js'
-import { TRANSPORT_TICK_MS } from './transport/answer-watch.js'
+import { TRANSPORT_TICK_MS } from './transport/response-watch.js'
 import type { ReceiverHandlers, SenderHandlers } from './transport/types.js'
 import type { TransportPort } from './transport-port.js'
 import type { Frame, Heartbeat } from './wire/messages.js'
@@ -31,7 +31,7 @@ function unheard(): void {}
 
 /** The bottom of the chain: joins membership and transport, owns the timers. Tribes' ChannelCoordinator. */
 export class ChannelCoordinator {
-  readonly #parts: CoordinatorParts
+  readonly #deps: CoordinatorDeps
   readonly #clock: Clock
   readonly #transport: TransportPort
   readonly #clocks: ClockReader
@@ -53,39 +53,39 @@ export class ChannelCoordinator {
   #heardLast: Member | undefined
 
   /** @param provisional the local member before its port is known */
-  constructor(parts: CoordinatorParts, provisional: Member) {
-    this.#parts = parts
-    this.#clock = parts.clock
-    this.#lastTick = new LastTick(parts.clock)
+  constructor(deps: CoordinatorDeps, provisional: Member) {
+    this.#deps = deps
+    this.#clock = deps.clock
+    this.#lastTick = new LastTick(deps.clock)
     this.#local = provisional
-    this.#ring = new Ring(provisional.id, parts.options.ringAbove)
-    this.#transport = parts.transport(this.#receiverHandlers(), this.#senderHandlers())
+    this.#ring = new Ring(provisional.id, deps.options.ringAbove)
+    this.#transport = deps.transport(this.#receiverHandlers(), this.#senderHandlers())
     this.#clocks = new ClockReader({
       clock: this.#clock,
       transport: this.#transport,
       isLive: id => this.#state === 'running' && this.#table?.get(id) !== undefined,
       seen: (id, nowMs) => this.#table?.seen(id, nowMs),
-      diverged: (member, aheadMs) => parts.events.clockDivergence(member, aheadMs),
+      diverged: (member, aheadMs) => deps.events.clockDivergence(member, aheadMs),
     })
     this.#search = new Search({
       clock: this.#clock,
-      random: parts.random,
-      discovery: parts.discovery,
-      group: parts.group,
+      random: deps.random,
+      discovery: deps.discovery,
+      group: deps.group,
       local: () => this.#local,
       members: () => this.members,
       running: () => this.#state === 'running',
       ask: (endpoint, settled) => this.#transport.ask(endpoint, settled),
       hint: (member, source) => this.#table?.hint(member, this.#clock.monotonic(), source),
       after: (delayMs, run) => this.#after(delayMs, run),
-      alone: report => parts.events.alone(report),
+      alone: report => deps.events.alone(report),
     })
     this.#introductions = new Introductions({
       clock: this.#clock,
       clocks: this.#clocks,
       transport: this.#transport,
       search: this.#search,
-      group: parts.group,
+      group: deps.group,
       local: () => this.#local,
       table: () => this.#table,
       running: () => this.#state === 'running',
@@ -95,27 +95,27 @@ export class ChannelCoordinator {
     })
     this.#heartbeats = new Heartbeats({
       clock: this.#clock,
-      service: parts.service,
+      service: deps.service,
       transport: this.#transport,
       after: (delayMs, run) => this.#after(delayMs, run),
       ring: this.#ring,
-      frequencyMs: parts.options.frequency,
-      dropTimeMs: parts.options.dropTime,
+      frequencyMs: deps.options.frequency,
+      dropTimeMs: deps.options.dropTime,
       local: () => this.#local,
       members: () => this.members,
       datagramsMissing: (id, nowMs) => this.#table?.datagramsMissing(id, nowMs) === true,
       content: leaving => ({
-        group: parts.group,
+        group: deps.group,
         member: this.#local,
         incarnation: this.#introductions.incarnation,
         view: this.viewHash(),
         leaving,
         clusterTime: this.clusterTime(),
-        advertisements: leaving ? [] : parts.events.advertisements(),
+        advertisements: leaving ? [] : deps.events.advertisements(),
       }),
-      needsAll: () => parts.events.needsAll(),
+      needsAll: () => deps.events.needsAll(),
       health: this.#health,
-      sent: count => this.#clocks.readAgain(this.members, count, parts.options.frequency),
+      sent: count => this.#clocks.readAgain(this.members, count, deps.options.frequency),
     })
   }
 
@@ -181,7 +181,7 @@ export class ChannelCoordinator {
       absent: this.absent.length,
       incarnation: this.#introductions.incarnation,
       clockSettled: this.clockSettled,
-      membership: this.#parts.service.counts,
+      membership: this.#deps.service.counts,
       transport: this.#transport.stats(),
     }
   }
@@ -190,7 +190,7 @@ export class ChannelCoordinator {
   interceptorContext(): InterceptorContext {
     return {
       clock: this.#clock,
-      random: this.#parts.random,
+      random: this.#deps.random,
       local: this.#local,
       echo: (member, timeoutMs, settled) =>
         this.#transport.echo(member, timeoutMs, result => settled(result !== undefined)),
@@ -206,7 +206,7 @@ export class ChannelCoordinator {
   }
 
   async start(chain: ChainEnds): Promise<void> {
-    const { options, random, service } = this.#parts
+    const { options, random, service } = this.#deps
     const nowMs = this.#clock.monotonic()
     this.#chain = chain
     this.#table = new MemberTable(
@@ -315,7 +315,7 @@ export class ChannelCoordinator {
     this.#state = 'stopped'
     for (const timer of this.#timers) timer.cancel()
     this.#timers.clear()
-    this.#parts.service.stop()
+    this.#deps.service.stop()
     this.#transport.stop(this.members, abrupt)
   }
 
@@ -344,10 +344,10 @@ export class ChannelCoordinator {
     this.#clocks.time()
     this.#ringWatch?.tick(this.silent, nowMs)
     this.#table?.tick(nowMs, this.slowdown)
-    if (this.#parts.events.needsAll()) this.#heartbeats.includeAll()
+    if (this.#deps.events.needsAll()) this.#heartbeats.includeAll()
     this.#heartbeats.sweep(nowMs)
     this.#transport.tick()
-    if (this.silent.size > 0) this.#parts.events.waited()
+    if (this.silent.size > 0) this.#deps.events.waited()
   }
 
   /** The time; notices first whether we were asleep. */
@@ -376,7 +376,7 @@ export class ChannelCoordinator {
     if (!member) return
     this.#introductions.compare(member, heartbeat.view, nowMs)
     const rest = withoutMarks(heartbeat)
-    if (rest.length > 0) this.#parts.events.advertised(rest, member)
+    if (rest.length > 0) this.#deps.events.advertised(rest, member)
   }
 
   #control(frame: Frame, from: Member): void {
@@ -385,7 +385,7 @@ export class ChannelCoordinator {
     if (frame.kind === 'echoReply' && this.isOnRing) this.#table.seen(from.id, this.#awake())
     if (frame.kind !== 'heartbeat') return
     const { heartbeat } = frame
-    if (heartbeat.group === this.#parts.group && heartbeat.member.id === from.id) this.#heard(heartbeat, 'connection')
+    if (heartbeat.group === this.#deps.group && heartbeat.member.id === from.id) this.#heard(heartbeat, 'connection')
   }
 
   #ping(member: Member): void {
@@ -454,9 +454,9 @@ export class ChannelCoordinator {
       ended: member => this.#ended(member),
       control: (frame, from) => this.#control(frame, from),
       refill: (member, topic, keys, lost) => {
-        if (this.#state === 'running') this.#parts.events.refill(member, topic, keys, lost)
+        if (this.#state === 'running') this.#deps.events.refill(member, topic, keys, lost)
       },
-      silent: (member, isSilent) => this.#parts.events.silent(member, isSilent),
+      silent: (member, isSilent) => this.#deps.events.silent(member, isSilent),
       health: this.#health,
       hello: purpose => this.#introductions.hello(purpose),
     }

@@ -14,7 +14,7 @@ import type { TransportPort } from './transport-port.js'
 import type { Heartbeat } from './wire/messages.js'
 
 /** What heartbeats are made of and where they go. */
-export interface HeartbeatParts {
+export interface HeartbeatDeps {
   readonly clock: Clock
   readonly service: MembershipService
   readonly transport: Pick<TransportPort, 'control'>
@@ -53,7 +53,7 @@ const debug = debugging('tribeline:membership')
  * not reach. The member on either end may notice that, and then asks the other one for heartbeats over the connection.
  */
 export class Heartbeats {
-  readonly #parts: HeartbeatParts
+  readonly #deps: HeartbeatDeps
   readonly #audience: Audience
   /** Members that asked for heartbeats over the connection, and until when. At most one entry a live member. */
   readonly #datagramsUnheardBy = new Map<MemberId, number>()
@@ -62,9 +62,9 @@ export class Heartbeats {
   #lastMs = Number.NEGATIVE_INFINITY
   #kicked = false
 
-  constructor(parts: HeartbeatParts) {
-    this.#parts = parts
-    this.#audience = new Audience(parts.ring, parts.dropTimeMs)
+  constructor(deps: HeartbeatDeps) {
+    this.#deps = deps
+    this.#audience = new Audience(deps.ring, deps.dropTimeMs)
   }
 
   get count(): number {
@@ -78,48 +78,48 @@ export class Heartbeats {
   }
 
   send(leaving: boolean): void {
-    const { clock, service, ring, members } = this.#parts
+    const { clock, service, ring, members } = this.#deps
     const nowMs = clock.monotonic()
     this.#lastMs = nowMs
     const plain = this.#next(leaving)
     // An advertisement for all may be in this heartbeat alone.
-    if (this.#parts.needsAll()) this.#audience.includeAll(nowMs)
+    if (this.#deps.needsAll()) this.#audience.includeAll(nowMs)
     const { direct, others, isMulticast, isRing } = this.#audience.next(members(), nowMs)
     const heartbeat = isRing ? withMark(plain, ON_RING) : plain
     if (isMulticast || leaving) service.broadcast(heartbeat)
     for (const member of direct) this.#write(member, heartbeat)
     for (const member of others) {
-      if (service.broadcasts && this.#parts.datagramsMissing(member.id, nowMs)) {
+      if (service.broadcasts && this.#deps.datagramsMissing(member.id, nowMs)) {
         if (!ring.isOn) this.#warn(member)
         this.#write(member, withMark(heartbeat, NO_DATAGRAMS))
       } else if (!service.broadcasts || this.#datagramsUnheardBy.has(member.id)) this.#write(member, heartbeat)
     }
-    this.#parts.sent(this.#count)
+    this.#deps.sent(this.#count)
   }
 
   /** Tells all members that these are silent. */
   alarm(ids: readonly MemberId[]): void {
     const heartbeat = withMark(withMark(this.#next(false), ON_RING), alarmMark(ids))
-    for (const member of this.#parts.members()) this.#write(member, heartbeat)
+    for (const member of this.#deps.members()) this.#write(member, heartbeat)
   }
 
   /** See `Audience.includeAll`. */
   includeAll(): void {
-    if (this.#audience.includeAll(this.#parts.clock.monotonic())) this.kick()
+    if (this.#audience.includeAll(this.#deps.clock.monotonic())) this.kick()
   }
 
   /** See `Audience.include`. */
   include(id: MemberId): void {
-    this.#audience.include(id, this.#parts.clock.monotonic())
+    this.#audience.include(id, this.#deps.clock.monotonic())
   }
 
   /** Sends the next one to all now, or as soon as the last is 20 ms old. */
   kick(): void {
-    this.#audience.includeAll(this.#parts.clock.monotonic())
+    this.#audience.includeAll(this.#deps.clock.monotonic())
     if (this.#kicked) return
     this.#kicked = true
-    const waitMs = Math.max(0, this.#lastMs + KICK_GAP_MS - this.#parts.clock.monotonic())
-    this.#parts.after(waitMs, () => {
+    const waitMs = Math.max(0, this.#lastMs + KICK_GAP_MS - this.#deps.clock.monotonic())
+    this.#deps.after(waitMs, () => {
       this.#kicked = false
       this.send(false)
     })
@@ -130,7 +130,7 @@ export class Heartbeats {
     const { id } = heartbeat.member
     if (!hasMark(heartbeat, ON_RING)) this.#audience.include(id, nowMs)
     if (via === 'connection' && hasMark(heartbeat, NO_DATAGRAMS))
-      this.#datagramsUnheardBy.set(id, nowMs + this.#parts.dropTimeMs)
+      this.#datagramsUnheardBy.set(id, nowMs + this.#deps.dropTimeMs)
   }
 
   forget(id: MemberId): void {
@@ -143,15 +143,15 @@ export class Heartbeats {
   }
 
   #next(leaving: boolean): Heartbeat {
-    return { ...this.#parts.content(leaving), count: ++this.#count }
+    return { ...this.#deps.content(leaving), count: ++this.#count }
   }
 
   #write(member: Member, heartbeat: Heartbeat): void {
-    this.#parts.transport.control(member, { kind: 'heartbeat', heartbeat })
+    this.#deps.transport.control(member, { kind: 'heartbeat', heartbeat })
   }
 
   #schedule(): void {
-    const { after, clock, local } = this.#parts
+    const { after, clock, local } = this.#deps
     // Members of one host share a clock, and send at the same moment. Each host has a moment of its own.
     const waitMs = untilTick(clock.wall() + (hashText(local().host, 0) >>> 0), this.#gapMs())
     after(waitMs, () => {
@@ -161,8 +161,8 @@ export class Heartbeats {
   }
 
   #gapMs(): number {
-    const { frequencyMs, dropTimeMs, health } = this.#parts
-    const wantedMs = ((this.#parts.members().length + 1) * 1_000) / HEARD_PER_SECOND
+    const { frequencyMs, dropTimeMs, health } = this.#deps
+    const wantedMs = ((this.#deps.members().length + 1) * 1_000) / HEARD_PER_SECOND
     return Math.max(frequencyMs, Math.min(wantedMs, dropTimeMs * (health.slowdown > 1 ? BUSY_GAP_SHARE : GAP_SHARE)))
   }
 

@@ -13,7 +13,7 @@ import type { TransportPort } from './transport-port.js'
 import type { ConnectionPurpose, Hello, Refusal, Welcome } from './wire/messages.js'
 
 /** What handshakes are made with. */
-export interface IntroductionParts {
+export interface IntroductionDeps {
   readonly clock: Clock
   readonly clocks: ClockReader
   readonly transport: Pick<TransportPort, 'dial' | 'ask'>
@@ -49,21 +49,21 @@ export class Introductions {
   /** Grows when others held this member for dead, so that they believe it is back (SWIM). */
   incarnation = 0
 
-  readonly #parts: IntroductionParts
+  readonly #deps: IntroductionDeps
   #askedMs = Number.NEGATIVE_INFINITY
   #askGapMs = ASK_GAP_MIN_MS
   #listedAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(parts: IntroductionParts) {
-    this.#parts = parts
+  constructor(deps: IntroductionDeps) {
+    this.#deps = deps
   }
 
   dial(endpoint: Endpoint): void {
-    const { clock, transport } = this.#parts
+    const { clock, transport } = this.#deps
     const sentMs = clock.monotonic()
     transport.dial(endpoint, result => {
-      const table = this.#parts.table()
-      if (this.#parts.running() && table) this.#dialled(table, endpoint, sentMs, result)
+      const table = this.#deps.table()
+      if (this.#deps.running() && table) this.#dialled(table, endpoint, sentMs, result)
     })
   }
 
@@ -77,53 +77,53 @@ export class Introductions {
    * that joined by the same member at the same moment learn of each other here.
    */
   compare(member: Member, view: string, nowMs: number): void {
-    const isDialling = (this.#parts.table()?.dialling ?? 0) > 0
-    const { slowdown } = this.#parts.health
+    const isDialling = (this.#deps.table()?.dialling ?? 0) > 0
+    const { slowdown } = this.#deps.health
     // Each question costs a handshake. While a large group forms, the next welcome brings a list anyway.
     if (isDialling && (slowdown > 1 || nowMs - this.#listedAtMs < 2 * LIST_GAP_MS)) return
     const gapMs = isDialling || slowdown > 1 ? slowdown * Math.max(ASK_GAP_BUSY_MS, this.#askGapMs) : this.#askGapMs
     // The own hash comes last. While a group forms, it would be computed anew for most heartbeats.
-    if (nowMs - this.#askedMs < gapMs || view === this.#parts.viewHash()) return
+    if (nowMs - this.#askedMs < gapMs || view === this.#deps.viewHash()) return
     this.#askedMs = nowMs
     this.#askGapMs = Math.min(ASK_GAP_MAX_MS, this.#askGapMs * 2)
-    this.#parts.transport.ask(member, result => {
-      if (!this.#parts.running() || result.kind !== 'welcome') return
-      for (const hint of result.welcome.known) this.#parts.table()?.hint(hint.member, this.#parts.clock.monotonic())
+    this.#deps.transport.ask(member, result => {
+      if (!this.#deps.running() || result.kind !== 'welcome') return
+      for (const hint of result.welcome.known) this.#deps.table()?.hint(hint.member, this.#deps.clock.monotonic())
     })
   }
 
   hello(purpose: ConnectionPurpose): Hello {
-    const nowMs = this.#parts.clock.monotonic()
-    const hello = helloOf(this.#context(this.#parts.table() as MemberTable), purpose, nowMs)
+    const nowMs = this.#deps.clock.monotonic()
+    const hello = helloOf(this.#context(this.#deps.table() as MemberTable), purpose, nowMs)
     return purpose === 'control' && nowMs - this.#listedAtMs < LIST_GAP_MS ? { ...hello, hasMembers: true } : hello
   }
 
   greeted(hello: Hello): Welcome | Refusal {
-    const nowMs = this.#parts.clock.monotonic()
-    const table = this.#parts.table()
+    const nowMs = this.#deps.clock.monotonic()
+    const table = this.#deps.table()
     if (!table) return { kind: 'refused', reason: 'stopping', detail: 'not started yet' }
     // A machine that was suspended learns here what the time is.
-    this.#parts.clocks.clusterClock.told(hello.clusterTime, hello.clockSettled, nowMs)
+    this.#deps.clocks.clusterClock.told(hello.clusterTime, hello.clockSettled, nowMs)
     // In a busy process a hello can wait for many seconds. If the caller's clock is really behind, the caller sees that in our welcome.
-    const mayBeOld = this.#parts.health.slowdown > 1 && hello.clusterTime < this.#parts.clocks.time()
-    const answer = judgeHello(this.#context(table), mayBeOld ? { ...hello, clockSettled: false } : hello, nowMs)
-    if (answer.kind === 'refused') {
-      tally(this.counts.hellosRefused, answer.reason)
-      if (answer.reason === 'group' || answer.reason === 'protocol') this.#parts.search.stranger(hello)
-      if (answer.reason === 'clock') {
-        this.#parts.clocks.diverges(hello.member, hello.clusterTime, hello.clockSettled, nowMs)
+    const mayBeOld = this.#deps.health.slowdown > 1 && hello.clusterTime < this.#deps.clocks.time()
+    const response = judgeHello(this.#context(table), mayBeOld ? { ...hello, clockSettled: false } : hello, nowMs)
+    if (response.kind === 'refused') {
+      tally(this.counts.hellosRefused, response.reason)
+      if (response.reason === 'group' || response.reason === 'protocol') this.#deps.search.stranger(hello)
+      if (response.reason === 'clock') {
+        this.#deps.clocks.diverges(hello.member, hello.clusterTime, hello.clockSettled, nowMs)
       }
     } else {
       table.seen(hello.member.id, nowMs)
       if (hello.purpose !== 'probe') table.hint(hello.member, nowMs, 'greeted')
     }
-    return answer
+    return response
   }
 
   #dialled(table: MemberTable, endpoint: Endpoint, sentMs: number, result: DialResult): void {
-    const { clocks } = this.#parts
-    const nowMs = this.#parts.awake()
-    this.#parts.search.dialled(endpoint, result)
+    const { clocks } = this.#deps
+    const nowMs = this.#deps.awake()
+    this.#deps.search.dialled(endpoint, result)
     if (result.kind === 'failed') {
       this.counts.dialsFailed++
       debug('%s:%d cannot be reached: %s', endpoint.host, endpoint.port, result.end)
@@ -137,7 +137,7 @@ export class Introductions {
       return
     }
     const { member, incarnation, clusterTime, clockSettled, known, protocol } = result.welcome
-    const { id: localId } = this.#parts.local()
+    const { id: localId } = this.#deps.local()
     if (member.id === localId || clocks.diverges(member, clusterTime, clockSettled, nowMs)) {
       table.dialled(endpoint, { kind: 'refused', self: member.id === localId }, nowMs)
       return
@@ -153,12 +153,12 @@ export class Introductions {
 
   #context(table: MemberTable): HandshakeContext {
     return {
-      group: this.#parts.group,
-      local: this.#parts.local(),
+      group: this.#deps.group,
+      local: this.#deps.local(),
       incarnation: this.incarnation,
-      stopping: !this.#parts.running(),
+      stopping: !this.#deps.running(),
       table,
-      clock: this.#parts.clocks.clusterClock,
+      clock: this.#deps.clocks.clusterClock,
       membersMax: memberTableDefaults.membersMax,
     }
   }

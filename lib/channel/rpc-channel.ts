@@ -153,7 +153,7 @@ export class RpcChannel {
     if (!Array.isArray(message) || message.length !== 3) return 'rejected'
     const [kind, id, value] = message as [unknown, unknown, unknown]
     if (typeof id !== 'number') return 'rejected'
-    if (kind === 'request') return this.#answer(id, value, from)
+    if (kind === 'request') return this.#respond(id, value, from)
     if (kind !== 'reply' && kind !== 'error') return 'rejected'
     const pending = this.#pending.get(id)
     if (!pending?.asked.has(from.id)) return 'applied'
@@ -163,7 +163,7 @@ export class RpcChannel {
     return 'applied'
   }
 
-  #answer(id: number, request: unknown, from: Member): DeliveryOutcome {
+  #respond(id: number, request: unknown, from: Member): DeliveryOutcome {
     const handler = this.#handler
     if (!handler || this.#answering >= OUTSTANDING_MAX) return 'rejected'
     this.#answering++

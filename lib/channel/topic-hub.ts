@@ -42,7 +42,7 @@ const NOTHING_WANTED: SendReceipt = Object.freeze({
 })
 
 /** What the hub needs of its channel. */
-export interface TopicHubParts {
+export interface TopicHubDeps {
   readonly clock: Clock
   local(): Member
   members(): readonly Member[]
@@ -76,45 +76,45 @@ class OpenTopic implements Topic {
   /** Whether it had bytes for the last heartbeat. */
   isAdvertising = false
   readonly #hub: TopicHub
-  readonly #parts: TopicHubParts
+  readonly #deps: TopicHubDeps
 
-  constructor(name: string, listener: TopicListener, hub: TopicHub, parts: TopicHubParts, withGuests: boolean) {
-    this.withGuests = withGuests
+  constructor(name: string, listener: TopicListener, hub: TopicHub, deps: TopicHubDeps, withClients: boolean) {
+    this.withGuests = withClients
     this.name = name
     this.traffic = isApplicationTraffic(name) ? 'application' : 'library'
     this.isChecked = isApplicationTopic(name)
     this.listener = listener
-    this.payloadBytesMax = parts.payloadBytesMax
+    this.payloadBytesMax = deps.payloadBytesMax
     this.#hub = hub
-    this.#parts = parts
+    this.#deps = deps
   }
 
   get local(): Member {
-    return this.#parts.local()
+    return this.#deps.local()
   }
 
   get members(): readonly Member[] {
-    return this.withGuests ? this.#parts.members() : this.#hub.hosts
+    return this.withGuests ? this.#deps.members() : this.#hub.hosts
   }
 
   get isOnRing(): boolean {
-    return this.#parts.heartbeats().isOnRing
+    return this.#deps.heartbeats().isOnRing
   }
 
   get slowdown(): number {
-    return this.#parts.heartbeats().slowdown
+    return this.#deps.heartbeats().slowdown
   }
 
   lastHeartbeat(id: MemberId): number | undefined {
-    return this.#parts.heartbeats().lastHeartbeat(id)
+    return this.#deps.heartbeats().lastHeartbeat(id)
   }
 
   clusterTime(): number {
-    return this.#parts.clusterTime()
+    return this.#deps.clusterTime()
   }
 
   pollDiscovery(): readonly string[] {
-    return this.#parts.pollDiscovery()
+    return this.#deps.pollDiscovery()
   }
 
   send(payload: Uint8Array, options?: TopicSendOptions, settled?: (receipt: SendReceipt) => void): void {
@@ -139,7 +139,7 @@ export class TopicHub {
     receiptsUnknown: 0,
   }
 
-  readonly #parts: TopicHubParts
+  readonly #deps: TopicHubDeps
   readonly #topics = new Map<string, OpenTopic>()
   /** What a message came on last, as most of one connection come on one topic. */
   #lastName = ''
@@ -153,17 +153,17 @@ export class TopicHub {
   readonly #trackers: Deadlines<SendTracker>
   readonly #outstanding = { library: 0, application: 0 }
 
-  constructor(parts: TopicHubParts) {
-    this.#parts = parts
-    this.#trackers = new Deadlines(parts.clock)
+  constructor(deps: TopicHubDeps) {
+    this.#deps = deps
+    this.#trackers = new Deadlines(deps.clock)
   }
 
   /** The members that are no guests. The same list as long as nobody comes or goes, because the transport recognizes it. */
   get hosts(): readonly Member[] {
-    const members = this.#parts.members()
+    const members = this.#deps.members()
     if (members === this.#lastMembers) return this.#hosts
     this.#lastMembers = members
-    this.#hosts = members.some(isGuest) ? members.filter(member => !isGuest(member)) : members
+    this.#hosts = members.some(isClient) ? members.filter(member => !isClient(member)) : members
     return this.#hosts
   }
 
@@ -175,14 +175,14 @@ export class TopicHub {
   /**
    * @throws {InvalidOptionError} for a name that is empty, too long or taken
    */
-  open(name: string, listener: TopicListener, withGuests: boolean = true): Topic {
+  open(name: string, listener: TopicListener, withClients: boolean = true): Topic {
     const bytes = Buffer.byteLength(name)
     if (bytes < 1 || bytes > NAME_BYTES_MAX) throw new InvalidOptionError('topic', `1 to ${NAME_BYTES_MAX} bytes`, name)
     if (typeof listener?.receive !== 'function')
       throw new InvalidOptionError('listener', 'an object with receive', listener)
     if (this.#topics.has(name)) throw new InvalidOptionError('topic', 'a name not in use on this channel', name)
     if (this.#topics.size >= TOPICS_MAX) throw new InvalidStateError(`at most ${TOPICS_MAX} topics`, 'full')
-    const topic = new OpenTopic(name, listener, this, this.#parts, withGuests)
+    const topic = new OpenTopic(name, listener, this, this.#deps, withClients)
     this.#topics.set(name, topic)
     this.#hasNews ||= listener.advertise !== undefined
     this.#forgetLast()
@@ -205,10 +205,10 @@ export class TopicHub {
     options: TopicSendOptions = {},
     settled?: (receipt: SendReceipt) => void,
   ): void {
-    const payloadBytesMax = topic.traffic === 'library' ? this.#parts.payloadBytesMax : this.#parts.messageBytesMax
+    const payloadBytesMax = topic.traffic === 'library' ? this.#deps.payloadBytesMax : this.#deps.messageBytesMax
     if (topic.isChecked) checkSend(payload, options)
-    if (!this.#parts.running()) throw new InvalidStateError('a running channel', 'not started or stopped')
-    if (options.rest !== undefined && (this.#parts.whole || options.rest.length === 0)) {
+    if (!this.#deps.running()) throw new InvalidStateError('a running channel', 'not started or stopped')
+    if (options.rest !== undefined && (this.#deps.whole || options.rest.length === 0)) {
       const whole = options.rest.length === 0 ? payload : Buffer.concat([payload, ...options.rest])
       return this.send(topic, whole, { ...options, rest: undefined }, settled)
     }
@@ -220,7 +220,7 @@ export class TopicHub {
     const { name } = topic
     const to = receivers(topic, options)
     if (ack === 'none') {
-      if (to.length > 0) this.#parts.send({ topic: name, payload, rest, to, ack, key, bulk })
+      if (to.length > 0) this.#deps.send({ topic: name, payload, rest, to, ack, key, bulk })
       settled?.(NOTHING_WANTED)
       return
     }
@@ -229,11 +229,11 @@ export class TopicHub {
       const wanted = copies === 'all' ? 1 : copies
       const receipt: SendReceipt = { ...NOTHING_WANTED, outcome: wanted === 0 ? 'met' : 'short', wanted }
       this.#count(receipt)
-      if (settled) this.#tell(topic, settled, receipt)
+      if (settled) this.#emit(topic, settled, receipt)
       return
     }
     if (this.#outstanding[topic.traffic] >= TRACKERS_MAX) {
-      this.#parts.send({ topic: name, payload, rest, to, ack: 'none', key, bulk })
+      this.#deps.send({ topic: name, payload, rest, to, ack: 'none', key, bulk })
       const faulty = to.map(member => ({ member, reason: 'queue-full' as const }))
       settled?.({ ...NOTHING_WANTED, outcome: 'short', wanted: copies === 'all' ? to.length : copies, faulty })
       return
@@ -241,8 +241,8 @@ export class TopicHub {
     const tracker = this.#tracker(topic, to, ack, copies, settled)
     if (!tracker.done) this.#trackers.add(tracker, timeoutMs)
     // Sent even when the receipt is short already: what can arrive, should.
-    this.#parts.send({ topic: name, payload, rest, to, ack, key, bulk, settled: wordTo(tracker) })
-    const silent = this.#parts.silent()
+    this.#deps.send({ topic: name, payload, rest, to, ack, key, bulk, settled: wordTo(tracker) })
+    const silent = this.#deps.silent()
     if (silent.size > 0 && !tracker.done) giveUp(tracker, silent)
   }
 
@@ -256,21 +256,21 @@ export class TopicHub {
     const { ack = 'none', copies = 'all', key, bulk, rest } = options
     const { name, local } = topic
     const bytes = payloadBytes({ payload, rest })
-    const isLarge = bytes > this.#parts.payloadBytesMax
+    const isLarge = bytes > this.#deps.payloadBytesMax
     const present = receivers(topic, options)
-    const missing = options.to === undefined ? [] : missingOf(options.to, [local, ...present], this.#parts.absent)
+    const missing = options.to === undefined ? [] : missingOf(options.to, [local, ...present], this.#deps.absent)
     const hasRoom = ack === 'none' || this.#outstanding.application < TRACKERS_MAX
     const tracker = ack === 'none' ? undefined : this.#tracker(topic, [...present, ...missing], ack, copies, settled)
     const faulty: FaultyMember[] = []
-    const told = (member: Member, outcome: MemberOutcome): void => {
+    const onOutcome = (member: Member, outcome: MemberOutcome): void => {
       // A command such as `tribeline status` is a member for a moment, and has none of the application's topics.
-      if (outcome === 'rejected' && options.to === undefined && isGuest(member) && !isGuest(local))
+      if (outcome === 'rejected' && options.to === undefined && isClient(member) && !isClient(local))
         return tracker?.excuse(member)
       tracker?.outcome(member, outcome)
       if (outcome !== 'queue-full' && outcome !== 'disappeared' && !(outcome === 'rejected' && isLarge)) return
       faulty.push({ member, reason: outcome })
       this.counts.dropped++
-      this.#parts.dropped({ topic: name, member, reason: outcome })
+      this.#deps.dropped({ topic: name, member, reason: outcome })
     }
     if (tracker?.done === false)
       this.#trackers.add(tracker, options.timeoutMs ?? TIMEOUT_MS + (isLarge ? Math.ceil(bytes / BYTES_PER_MS) : 0))
@@ -283,18 +283,18 @@ export class TopicHub {
       ack: ack === 'none' ? 'received' : ack,
       key,
       bulk,
-      settled: told,
+      settled: onOutcome,
     }
     if (!hasRoom) for (const member of present) tracker?.outcome(member, 'queue-full')
-    if (present.length > 0) this.#parts.send(message)
-    for (const member of missing) told(member, 'disappeared')
-    if (tracker !== undefined) giveUp(tracker, this.#parts.silent())
+    if (present.length > 0) this.#deps.send(message)
+    for (const member of missing) onOutcome(member, 'disappeared')
+    if (tracker !== undefined) giveUp(tracker, this.#deps.silent())
     else settled?.(faulty.length === 0 ? NOTHING_WANTED : { ...NOTHING_WANTED, outcome: 'short', faulty: [...faulty] })
   }
 
   /** To be called now and then while members are silent: receipts that wait for nobody else are settled. */
   waited(): void {
-    const silent = this.#parts.silent()
+    const silent = this.#deps.silent()
     for (const tracker of this.#trackers) giveUp(tracker, silent)
   }
 
@@ -312,7 +312,7 @@ export class TopicHub {
       this.#outstanding[topic.traffic]--
       if (tracker) this.#trackers.remove(tracker)
       this.#count(receipt)
-      if (settled) this.#tell(topic, settled, receipt)
+      if (settled) this.#emit(topic, settled, receipt)
     })
     return tracker
   }
@@ -360,7 +360,7 @@ export class TopicHub {
   }
 
   #topicsWith(member: Member): OpenTopic[] {
-    return [...this.#topics.values()].filter(({ withGuests }) => withGuests || !isGuest(member))
+    return [...this.#topics.values()].filter(({ withGuests }) => withGuests || !isClient(member))
   }
 
   advertisements(): Advertisement[] {
@@ -409,7 +409,7 @@ export class TopicHub {
     else this.counts.receiptsUnknown++
   }
 
-  #tell(topic: OpenTopic, settled: (receipt: SendReceipt) => void, receipt: SendReceipt): void {
+  #emit(topic: OpenTopic, settled: (receipt: SendReceipt) => void, receipt: SendReceipt): void {
     try {
       settled(receipt)
     } catch (error) {
@@ -429,7 +429,7 @@ export class TopicHub {
 
   #listenerFailed(error: unknown, { name }: OpenTopic): void {
     this.counts.listenerErrors++
-    this.#parts.failed(error, name)
+    this.#deps.failed(error, name)
   }
 }
 
@@ -450,6 +450,6 @@ function wordTo(tracker: SendTracker): (member: Member, outcome: MemberOutcome) 
   return (member, outcome) => tracker.outcome(member, outcome)
 }
 
-function isGuest(member: Member): boolean {
+function isClient(member: Member): boolean {
   return member.isGuest === true
 }

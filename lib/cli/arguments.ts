@@ -53,10 +53,10 @@ export function readArguments(
  *
  * @throws {UsageError} if the value is anything else
  */
-export function wholeNumberOf(name: string, text: string, least: number, most: number): number {
+export function wholeNumberOf(name: string, text: string, least: number, limit: number): number {
   const number = /^\d{1,15}$/.test(text) ? Number(text) : Number.NaN
-  if (number >= least && number <= most) return number
-  throw new UsageError(`--${name} must be a whole number from ${least} to ${most}; got ${JSON.stringify(text)}`)
+  if (number >= least && number <= limit) return number
+  throw new UsageError(`--${name} must be a whole number from ${least} to ${limit}; got ${JSON.stringify(text)}`)
 }
 
 /** Adds the items of a list such as `a:1, b:2`. Without quotes the shell has split it after the comma. Undefined: it is empty. */

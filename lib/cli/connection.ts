@@ -25,7 +25,7 @@ const FIND_MS = 10_000
 /** Members that are found tell of the others. Nobody new for this long means that all are there. */
 const QUIET_MS = 500
 const HINT_MS = 4_000
-const LOOK_MS = 50
+const POLL_MS = 50
 
 /**
  * Connects to the members of the group, without sessions of its own, and runs something. Ends the connection behind it, also
@@ -75,8 +75,8 @@ function ofThisHost({ receiver, membership }: ClusterOptions): Pick<ClusterOptio
 
 async function membersFound(channel: Channel, clock: Clock): Promise<boolean> {
   // It counts its looks, so that a pause of this process does not use up the time.
-  for (let known = 0, changedMs = 0, nowMs = LOOK_MS; ; nowMs += LOOK_MS) {
-    await sleep(clock, LOOK_MS)
+  for (let known = 0, changedMs = 0, nowMs = POLL_MS; ; nowMs += POLL_MS) {
+    await sleep(clock, POLL_MS)
     const { length } = channel.hosts
     if (length !== known) changedMs = nowMs
     known = length

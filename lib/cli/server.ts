@@ -147,11 +147,11 @@ async function runServer(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
   const cluster = await Promise.race([joined, stopped])
   hint.cancel()
   if (cluster === undefined) return ExitCode.done
-  tellOfMembers(cluster, terminal)
+  printMembers(cluster, terminal)
   const asked = new Promise<void>(resolve => AdminService.of(cluster).onDrain(async () => resolve()))
   let answering: Server | undefined
   try {
-    if (health !== undefined) answering = await answerHealth(cluster, health)
+    if (health !== undefined) answering = await serveHealth(cluster, health)
   } catch (error) {
     await cluster.leave()
     throw error
@@ -172,7 +172,7 @@ async function runServer(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
     signal: call.stopNow,
   })
   const { disk } = cluster.stats()
-  return tellOfEnd(report, disk !== undefined && disk.problem === undefined, terminal)
+  return printEnd(report, disk !== undefined && disk.problem === undefined, terminal)
 }
 
 /** The package for the disk is only loaded if it is needed. */
@@ -186,7 +186,7 @@ async function storageOf({ disk, memory }: Values<typeof DISK_FLAGS>): Promise<P
   return { storage: diskStorage({ path: disk, memoryMaxBytes: megabytes * 1_000_000 }) }
 }
 
-function tellOfMembers(cluster: Cluster, terminal: Terminal): void {
+function printMembers(cluster: Cluster, terminal: Terminal): void {
   const print = ({ name, isGuest }: Member, text: string): void => {
     if (isGuest !== true) terminal.print(`${name} ${text}`)
   }
@@ -200,7 +200,7 @@ function tellOfMembers(cluster: Cluster, terminal: Terminal): void {
   })
 }
 
-function tellOfEnd({ handOverMs, undelivered }: DrainReport, isOnDisk: boolean, terminal: Terminal): ExitCode {
+function printEnd({ handOverMs, undelivered }: DrainReport, isOnDisk: boolean, terminal: Terminal): ExitCode {
   if (undelivered === 0) {
     terminal.print(`Stopped: nothing is lost (${(handOverMs / 1_000).toFixed(1)} s)`)
     return ExitCode.done
@@ -225,7 +225,7 @@ function healthEndpoint(text: string): Endpoint {
   throw new UsageError(`--health-port must be a port from 1 to 65535, or ADDRESS:PORT; got ${JSON.stringify(text)}`)
 }
 
-async function answerHealth(cluster: Cluster, endpoint: Endpoint): Promise<Server> {
+async function serveHealth(cluster: Cluster, endpoint: Endpoint): Promise<Server> {
   const ready = readyHandler(cluster)
   const answering = createServer((req, res) => {
     if (req.url === '/ready') return ready(req, res)

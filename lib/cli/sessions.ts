@@ -1,5 +1,5 @@
 import type { MergedSession } from '../admin/index.js'
-import { LIMIT_MAX, limitOf } from '../admin/question-rules.js'
+import { LIMIT_MAX, limitOf } from '../admin/request-rules.js'
 import { wholeNumberOf } from './arguments.js'
 import { type Call, type Command, ExitCode, type Values } from './command.js'
 import { CONNECTION_FLAGS, connected } from './connection.js'

@@ -9,7 +9,7 @@ import {
 import { InvalidOptionError } from '../base/errors.js'
 import { checkNames, isBlock, type RulesOf, resolve, wholeNumber } from '../base/options.js'
 import type { OutboxOptions } from '../replication/outbox.js'
-import type { SessionStorage } from '../replication/record-keeper.js'
+import type { SessionStorage } from '../replication/record-persistence.js'
 import type { SessionHome } from '../sessions/contract/session-backend.js'
 import {
   type DeltaManagerOptions,

@@ -3,9 +3,9 @@ import type { DeliveryOutcome } from '../channel/topic.js'
 import type { LocalCopy } from './copy/local-copy.js'
 import type { Merger } from './copy/merger.js'
 import type { Peers } from './copy/peers.js'
-import type { Expiry } from './endings/expiry.js'
-import type { OriginRetirement } from './endings/origin-retirement.js'
-import type { Touches } from './endings/touches.js'
+import type { Expiry } from './invalidation/expiry.js'
+import type { OriginRetirement } from './invalidation/origin-retirement.js'
+import type { Touches } from './invalidation/touches.js'
 import type { Known, ReplicationMessage } from './messages/messages.js'
 import type { DigestExchange } from './repair/digest-exchange.js'
 import type { Joining } from './repair/joining.js'
@@ -14,7 +14,7 @@ import type { TransferClient } from './repair/transfer-client.js'
 import type { TransferDonor } from './repair/transfer-donor.js'
 
 /** The parts of a replica that messages go to. */
-export interface MessageHandlerParts {
+export interface MessageHandlerDeps {
   readonly copy: LocalCopy
   readonly peers: Peers
   readonly merger: Merger
@@ -30,15 +30,15 @@ export interface MessageHandlerParts {
 
 /** Hands each message of another member to the part that handles its kind. Deltas go directly to the `Merger`. */
 export class MessageHandler {
-  readonly #parts: MessageHandlerParts
+  readonly #deps: MessageHandlerDeps
 
-  constructor(parts: MessageHandlerParts) {
-    this.#parts = parts
+  constructor(deps: MessageHandlerDeps) {
+    this.#deps = deps
   }
 
   handle(message: Exclude<ReplicationMessage, { kind: 'delta' }>, from: MemberId): DeliveryOutcome {
-    const { copy, peers, merger, digestExchange, transferClient, transferDonor } = this.#parts
-    const { touches, expiry, fence, joining } = this.#parts
+    const { copy, peers, merger, digestExchange, transferClient, transferDonor } = this.#deps
+    const { touches, expiry, fence, joining } = this.#deps
     const { kind } = message
     if (kind === 'record') {
       digestExchange.arrived(message.record.key)
@@ -74,7 +74,7 @@ export class MessageHandler {
 
   /** Adds what another member knows about other members and their origins. */
   inherit(known: Known): void {
-    const { copy, peers, originRetirement } = this.#parts
+    const { copy, peers, originRetirement } = this.#deps
     originRetirement.inherit(known)
     const { rules, forgetMemberAfterMs } = copy.options
     if (rules.inheritAbsent) peers.inherit(known.members, copy.now(), forgetMemberAfterMs)

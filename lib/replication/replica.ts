@@ -7,10 +7,10 @@ import { LocalCopy, type ReplicaEnvironment } from './copy/local-copy.js'
 import { Merger } from './copy/merger.js'
 import { Peers } from './copy/peers.js'
 import { RepeatedRemovals } from './copy/repeated-removals.js'
-import { Expiry } from './endings/expiry.js'
-import { OriginRetirement } from './endings/origin-retirement.js'
-import { TombstoneCollector } from './endings/tombstone-collector.js'
-import { Touches } from './endings/touches.js'
+import { Expiry } from './invalidation/expiry.js'
+import { OriginRetirement } from './invalidation/origin-retirement.js'
+import { TombstoneCollector } from './invalidation/tombstone-collector.js'
+import { Touches } from './invalidation/touches.js'
 import { MessageHandler } from './message-handler.js'
 import type { ReplicationMessage } from './messages/messages.js'
 import type { Delta, RecordSnapshot } from './model/delta.js'
@@ -35,8 +35,8 @@ import { CatchUp } from './repair/catch-up.js'
 import { DigestExchange } from './repair/digest-exchange.js'
 import { HandOver } from './repair/hand-over.js'
 import { Joining } from './repair/joining.js'
-import { KeptCopy } from './repair/kept-copy.js'
 import { Participants } from './repair/participants.js'
+import { PersistedCopy } from './repair/persisted-copy.js'
 import { StallFence } from './repair/stall-fence.js'
 import { TransferClient } from './repair/transfer-client.js'
 import { TransferDonor } from './repair/transfer-donor.js'
@@ -64,7 +64,7 @@ export class Replica implements RecordStore {
   /** Use it before this member leaves. */
   readonly handOver: HandOver
   /** For what is kept longer than the process lives. Use it before the first message. */
-  readonly kept: KeptCopy
+  readonly kept: PersistedCopy
   readonly #copy: LocalCopy
   readonly #peers: Peers
   readonly #repeatedRemovals: RepeatedRemovals
@@ -128,7 +128,7 @@ export class Replica implements RecordStore {
     this.#catchUp = new CatchUp(copy, peers)
     this.#fence = new StallFence(copy, peers, () => this.#caughtUp())
     this.#joining = new Joining(copy, peers, this.#transferClient, () => this.#becomeReady())
-    const parts = {
+    const deps = {
       copy,
       peers,
       merger: this.#merger,
@@ -143,8 +143,8 @@ export class Replica implements RecordStore {
       joining: this.#joining,
       originRetirement: this.#originRetirement,
     }
-    this.#messageHandler = new MessageHandler(parts)
-    this.kept = new KeptCopy(parts, this.#messageHandler, waits =>
+    this.#messageHandler = new MessageHandler(deps)
+    this.kept = new PersistedCopy(deps, this.#messageHandler, waits =>
       this.#becomeReady(() => waits() || this.#awaitedPeers.delaysStart || this.#valueRepair.isPending),
     )
     this.handOver = new HandOver(copy, peers, this.#digestExchange, this.#touches)

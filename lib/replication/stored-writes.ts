@@ -3,8 +3,8 @@ import { sleep, TimeLimit } from '../base/runtime/time-limit.js'
 import type { MemberId } from '../channel/membership/member.js'
 import type { RpcChannel, RpcHandler } from '../channel/rpc-channel.js'
 import type { SendReceipt } from '../channel/topic.js'
-import type { RecordKeeper } from './record-keeper.js'
-import type { KeptCopy } from './repair/kept-copy.js'
+import type { RecordPersistence } from './record-persistence.js'
+import type { PersistedCopy } from './repair/persisted-copy.js'
 
 /** A member that could not confirm a write is asked again after this. */
 const AGAIN_MS = 20
@@ -13,30 +13,30 @@ const AGAIN_MS = 20
 export type StoredReceipt = (applied: SendReceipt, copies: number | 'all', timeoutMs: number) => Promise<SendReceipt>
 
 /** What {@link StoredWrites} needs from outside. */
-export interface StoredWritesParts {
+export interface StoredWritesDeps {
   readonly clock: Clock
-  readonly keeper: RecordKeeper
-  readonly copy: KeptCopy
+  readonly persistence: RecordPersistence
+  readonly copy: PersistedCopy
   openRpc(handler: RpcHandler): RpcChannel
 }
 
 /** Finds out how many other members keep this member's writes, and tells them what this one keeps. */
 export class StoredWrites {
-  readonly #parts: StoredWritesParts
+  readonly #deps: StoredWritesDeps
   readonly #rpc: RpcChannel
 
-  constructor(parts: StoredWritesParts) {
-    this.#parts = parts
-    this.#rpc = parts.openRpc(async request => {
+  constructor(deps: StoredWritesDeps) {
+    this.#deps = deps
+    this.#rpc = deps.openRpc(async request => {
       const [origin, seq] = request as [unknown, unknown]
       if (typeof origin !== 'string' || typeof seq !== 'number') throw new Error('Not a question about a write')
-      if (!parts.copy.hasAllUpTo({ origin, seq })) throw new Error('Some writes are not here')
-      if (!(await parts.keeper.stored())) throw new Error('Writes are not kept at present')
+      if (!deps.copy.hasAllUpTo({ origin, seq })) throw new Error('Some writes are not here')
+      if (!(await deps.persistence.stored())) throw new Error('Writes are not kept at present')
     })
   }
 
   readonly receipt: StoredReceipt = async (applied, copies, timeoutMs) => {
-    const { clock, keeper, copy } = this.#parts
+    const { clock, persistence, copy } = this.#deps
     const limit = new TimeLimit(clock, timeoutMs)
     const { origin, seq } = copy.written
     const ask = async (to: readonly MemberId[], mode: 'first' | 'all'): Promise<number> => {
@@ -52,7 +52,9 @@ export class StoredWrites {
     const { own, others } = copy.awaited.present
     const wanted = own.length > 0 ? Math.min(applied.wanted, others.length) : applied.wanted
     const isStoredHere =
-      own.length > 0 ? until(async () => (await keeper.stored()) || (await ask(own, 'first')) > 0) : keeper.stored()
+      own.length > 0
+        ? until(async () => (await persistence.stored()) || (await ask(own, 'first')) > 0)
+        : persistence.stored()
     let stored = 0
     if (applied.outcome === 'met' && wanted > 0) {
       await until(async () => {

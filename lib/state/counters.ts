@@ -50,7 +50,7 @@ export class CountUnavailableError extends TribelineError {
 }
 
 /** What {@link Counters} needs from its cluster. */
-export interface CountersParts {
+export interface CountersDeps {
   readonly name: string
   readonly env: MapEnvironment
   readonly channel: Pick<Channel, 'local' | 'hosts' | 'rpc'>
@@ -64,7 +64,7 @@ export interface CountersParts {
  * `<end>/<window> <member> <key>`, and the count is their sum. So no hit counts twice, whatever is repeated or merged.
  */
 export class Counters {
-  readonly #parts: CountersParts
+  readonly #deps: CountersDeps
   readonly #entries: MapEntries
   readonly #freshWaits: FreshWaits
   readonly #rpc: RpcChannel
@@ -76,14 +76,14 @@ export class Counters {
   #isClosed = false
 
   /** For `Cluster.counters`. */
-  constructor(parts: CountersParts) {
-    this.#parts = parts
-    this.#entries = new MapEntries(parts.env, parts.replication, parts.maxSize, {
+  constructor(deps: CountersDeps) {
+    this.#deps = deps
+    this.#entries = new MapEntries(deps.env, deps.replication, deps.maxSize, {
       changed: name => this.#changed(name),
       ready() {},
     })
-    this.#freshWaits = new FreshWaits(this.#entries.scope, parts.env.clock, resolveReplicaOptions(parts.replication))
-    this.#rpc = parts.channel.rpc(`~counters:${parts.name}`, request => {
+    this.#freshWaits = new FreshWaits(this.#entries.scope, deps.env.clock, resolveReplicaOptions(deps.replication))
+    this.#rpc = deps.channel.rpc(`~counters:${deps.name}`, request => {
       const [key, by, windowMs] = request as [string, number, number]
       check(key, by, { windowMs })
       return this.#addAsOwner(key, by, windowMs)
@@ -112,7 +112,7 @@ export class Counters {
     check(key, by, options)
     if (this.#isClosed) throw new InvalidStateError('a running cluster', 'stopped')
     if (options.exact === true) return this.#addExactly(key, by, options.windowMs)
-    return this.#countOf(this.#add(key, by, options.windowMs, this.#parts.flushMs))
+    return this.#countOf(this.#add(key, by, options.windowMs, this.#deps.flushMs))
   }
 
   /** The count as far as this member knows it. */
@@ -160,14 +160,14 @@ export class Counters {
     const key = wellFormed(given)
     const endMs = (Math.floor(this.#entries.now() / windowMs) + 1) * windowMs
     const window = `${endMs}/${windowMs} `
-    const own = `${window}${this.#parts.channel.local.id} ${key}`
+    const own = `${window}${this.#deps.channel.local.id} ${key}`
     const pending = (this.#pending.get(own) ?? 0) + by
     let count = pending
     for (const [name, hits] of this.#counts.get(key) ?? []) if (name.startsWith(window)) count += hits
     if (by === 0) return [count, endMs]
     this.#pending.set(own, pending)
     if (flushMs === 0) this.#send()
-    else this.#timer ??= this.#parts.env.clock.setTimer(flushMs, () => this.#sendIfRunning())
+    else this.#timer ??= this.#deps.env.clock.setTimer(flushMs, () => this.#sendIfRunning())
     return [count, endMs]
   }
 
@@ -178,7 +178,7 @@ export class Counters {
       () => this.#entries.scope.fresh,
       () => this.#freshWaits.wait(),
       isFresh => {
-        if (!isFresh) throw new CountUnavailableError(this.#parts.channel.local.name)
+        if (!isFresh) throw new CountUnavailableError(this.#deps.channel.local.name)
         return this.#add(key, by, windowMs, 0)
       },
     )
@@ -186,7 +186,7 @@ export class Counters {
 
   async #addExactly(key: string, by: number, windowMs: number): Promise<Count> {
     await this.ready
-    const { local, hosts } = this.#parts.channel
+    const { local, hosts } = this.#deps.channel
     const rank = ({ id }: Member): number => hashText(id + key, 0)
     const counting = hosts.filter(({ id }) => this.#entries.scope.replica.isHeldBy(id))
     const owner = counting.reduce((best, one) => (rank(one) > rank(best) ? one : best), local)
@@ -199,7 +199,7 @@ export class Counters {
   }
 
   #countOf([count, endMs]: readonly [number, number]): Count {
-    return { count, resetAt: new Date(Math.round(this.#parts.env.clock.wall() + endMs - this.#entries.now())) }
+    return { count, resetAt: new Date(Math.round(this.#deps.env.clock.wall() + endMs - this.#entries.now())) }
   }
 
   #sendIfRunning(): void {

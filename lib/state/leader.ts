@@ -7,7 +7,7 @@ import type { Member, MemberId } from '../channel/membership/member.js'
 import type { DeliveryOutcome, SendReceipt, Topic, TopicListener } from '../channel/topic.js'
 
 const ASK_EVERY_MS = 1_000
-const ANSWER_MS = 2_000
+const RESPONSE_MS = 2_000
 /** How long a vote binds the member that gave it. */
 const VOTE_MS = 5_000
 /** Counted from the request for votes. It is shorter than a vote, because clocks run at different rates. */
@@ -35,7 +35,7 @@ export interface LeaderEvents {
 }
 
 /** What a {@link Leader} needs from its cluster. */
-export interface LeaderParts {
+export interface LeaderDeps {
   readonly clock: Clock
   readonly quorum: number
   openTopic(listener: TopicListener): Topic
@@ -49,7 +49,7 @@ export interface LeaderParts {
  * their acknowledgements are their votes. A member that hears an older one stays silent.
  */
 export class Leader extends Emitter<LeaderEvents> {
-  readonly #parts: LeaderParts
+  readonly #deps: LeaderDeps
   readonly #topic: Topic
   readonly #ballot: Ballot
   /** Answers count only while the campaign lasts in which they were requested. */
@@ -65,14 +65,14 @@ export class Leader extends Emitter<LeaderEvents> {
   readonly #warnings = new Warnings()
 
   /** For `Cluster.leader`. */
-  constructor(parts: LeaderParts) {
+  constructor(deps: LeaderDeps) {
     super()
-    this.#parts = parts
-    this.#topic = parts.openTopic({
+    this.#deps = deps
+    this.#topic = deps.openTopic({
       receive: (payload, from) => this.#receive(Buffer.from(payload), from),
       memberDisappeared: ({ id }) => this.#ballot.gone(id) && this.#askIn(0),
     })
-    this.#ballot = new Ballot(parts.quorum > 0, parts.clock.monotonic())
+    this.#ballot = new Ballot(deps.quorum > 0, deps.clock.monotonic())
     this.#askIn(0)
   }
 
@@ -104,30 +104,30 @@ export class Leader extends Emitter<LeaderEvents> {
     this.resign()
     this.#askTimer?.cancel()
     this.#topic.close()
-    this.#parts.closed()
+    this.#deps.closed()
   }
 
   get #isLeaseValid(): boolean {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     const nowMs = clock.monotonic()
     return nowMs < this.#leaseEndMs && clock.wall() - nowMs < this.#leaseOffsetMs + JUMP_MS
   }
 
   /** Orders this member's messages, also within one tick of its clock. */
   #nextStamp(): number {
-    return (this.#stampMs = Math.max(this.#parts.clock.monotonic(), this.#stampMs + 0.001))
+    return (this.#stampMs = Math.max(this.#deps.clock.monotonic(), this.#stampMs + 0.001))
   }
 
   #askIn(delayMs: number): void {
     this.#askTimer?.cancel()
-    this.#askTimer = this.#parts.clock.setTimer(delayMs, () => {
+    this.#askTimer = this.#deps.clock.setTimer(delayMs, () => {
       this.#askIn(ASK_EVERY_MS)
       this.#ask()
     })
   }
 
   #ask(): void {
-    const { clock, quorum, mayLead } = this.#parts
+    const { clock, quorum, mayLead } = this.#deps
     const { local, members } = this.#topic
     const wallMs = clock.wall()
     const askedAtMs = clock.monotonic()
@@ -148,7 +148,7 @@ export class Leader extends Emitter<LeaderEvents> {
   }
 
   #renew(askedAtMs: number, wallMs: number): void {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     // If the old lease has run out, another member may have led since. So that term ends first.
     if (this.isLeader && askedAtMs + LEASE_MS <= this.#leaseEndMs) return
     this.#leaseEndMs = askedAtMs + LEASE_MS
@@ -169,7 +169,7 @@ export class Leader extends Emitter<LeaderEvents> {
   }
 
   #receive(message: Buffer, { id, name }: Member): DeliveryOutcome {
-    const { clock, quorum, mayLead } = this.#parts
+    const { clock, quorum, mayLead } = this.#deps
     if (message.length < MESSAGE_BYTES) return 'rejected'
     const sentAtMs = message.readDoubleBE(3)
     if (message[0] === RESIGN && this.#ballot.resigned(id, sentAtMs)) this.#askIn(1)
@@ -188,9 +188,9 @@ export class Leader extends Emitter<LeaderEvents> {
 
   #send(kind: number, atMs: number, to?: MemberId, answered?: (receipt: SendReceipt) => void): void {
     const message = Buffer.alloc(MESSAGE_BYTES, kind)
-    message.writeDoubleBE(atMs, message.writeUInt16BE(this.#parts.quorum, 1))
+    message.writeDoubleBE(atMs, message.writeUInt16BE(this.#deps.quorum, 1))
     try {
-      this.#topic.send(message, to === undefined ? {} : { to: [to], ack: 'applied', timeoutMs: ANSWER_MS }, answered)
+      this.#topic.send(message, to === undefined ? {} : { to: [to], ack: 'applied', timeoutMs: RESPONSE_MS }, answered)
     } catch (error) {
       // The channel was destroyed, and the lease runs out.
       if (!(error instanceof InvalidStateError)) throw error

@@ -48,8 +48,8 @@ export class SimRandom implements Random {
   }
 
   /** A whole number from `least` to `most`, both included. */
-  between(least: number, most: number): number {
-    return least + Math.floor(this.fraction() * (most - least + 1))
+  between(least: number, limit: number): number {
+    return least + Math.floor(this.fraction() * (limit - least + 1))
   }
 
   /** One of the list, which must not be empty. */

@@ -379,9 +379,9 @@ export class SimStream implements Stream {
     this.#queue = []
     this.#queuedBytes = 0
     this.#inbox = []
-    const tell = (): void => this.#handlers?.closed(end)
-    if (later) this.#context.sim.schedule(0, 'closed', this.process.host.name, () => this.process.enter(tell))
-    else tell()
+    const emit = (): void => this.#handlers?.closed(end)
+    if (later) this.#context.sim.schedule(0, 'closed', this.process.host.name, () => this.process.enter(emit))
+    else emit()
     this.#forget()
   }
 

@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http'
 import test, { type ExecutionContext } from 'ava'
-import { setCookieMaxAge } from '../../lib/web/http/cookies/cookie-life.js'
+import { setCookieMaxAge } from '../../lib/web/http/cookies/cookie-lifetime.js'
 import { upgradeSession } from '../../lib/web/http/index.js'
 import { twoManagers } from '../helpers/session-managers.js'
 import { WebBrowser } from '../helpers/web-browser.js'

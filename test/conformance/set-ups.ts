@@ -9,7 +9,7 @@ import { pollUntil, sleep } from '../../lib/base/runtime/time-limit.js'
 import { type Cluster, createCluster } from '../../lib/cluster/cluster.js'
 import type { ClusterOptions } from '../../lib/cluster/cluster-options.js'
 import type { SessionsOptions } from '../../lib/cluster/sessions-options.js'
-import type { SessionStorage } from '../../lib/replication/record-keeper.js'
+import type { SessionStorage } from '../../lib/replication/record-persistence.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { SimFile } from '../simulation/disk/sim-file.js'
 
@@ -123,7 +123,7 @@ async function simulated(
       const open = async (): Promise<SimFile> =>
         new SimFile(content, runtime.clock, sim.sim.random.fork(`disk of ${name}`))
       const storage: SessionStorage = {
-        open: clock => new Disk({ clock, options: DISK, open, setAside: async () => 'away', tell: () => {} }),
+        open: clock => new Disk({ clock, options: DISK, open, setAside: async () => 'away', warn: () => {} }),
       }
       const membership = { service: 'static', members: names.map(one => `${sim.host(one).address}:4000`) } as const
       return createCluster({

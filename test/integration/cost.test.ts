@@ -1,7 +1,7 @@
 import test from 'ava'
 import { tappedNetwork } from '../../bench/harness/tapped-network.js'
-import { TRANSPORT_TICK_MS } from '../../lib/channel/transport/answer-watch.js'
 import type { ReceiverStats } from '../../lib/channel/transport/channel-receiver.js'
+import { TRANSPORT_TICK_MS } from '../../lib/channel/transport/response-watch.js'
 import { type Cluster, createCluster, type Session } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/index.js'
 

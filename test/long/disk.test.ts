@@ -1,7 +1,7 @@
 import test from 'ava'
 import { AdminService, metricsText } from '../../lib/admin/index.js'
 import { Disk, type DiskOptions } from '../../lib/backends/embedded/disk/disk.js'
-import { type KeptFile, KeptFileError } from '../../lib/backends/embedded/disk/kept-file.js'
+import { KeptFileError, type PersistedFile } from '../../lib/backends/embedded/disk/persisted-file.js'
 import { type Cluster, createCluster, type SessionsOptions } from '../../lib/index.js'
 import { OWN_CODEC } from '../../lib/sessions/session/session-codec.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
@@ -39,7 +39,7 @@ class DiskMember {
     this.cluster = new SimCluster<Cluster>({
       seed: 1,
       launch: ({ name, runtime: { clock, ...runtime } }) => {
-        const open = async (): Promise<KeptFile> => {
+        const open = async (): Promise<PersistedFile> => {
           if (this.error !== undefined && this.failing.test('open')) throw this.error
           if ((this.holder ?? name) !== name) throw new KeptFileError('in use', 'locked')
           this.holder = name
@@ -65,7 +65,7 @@ class DiskMember {
           return 'sessions.damaged'
         }
         const tell = (text: string): void => void this.told.push(text)
-        const disk = { clock, options: { ...OPTIONS, ...options }, waitingMax, open, setAside, tell }
+        const disk = { clock, options: { ...OPTIONS, ...options }, waitingMax, open, setAside, warn: tell }
         const sessions = name.startsWith('a') ? { storage: { open: () => new Disk(disk) } } : {}
         return createCluster({
           name: name.slice(0, 1),

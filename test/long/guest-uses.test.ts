@@ -118,7 +118,7 @@ test('holders forget the writes of a member that held no partition after its pro
 })
 
 test('a watched session stays, whatever else is loaded, and when its partition moves away', async t => {
-  const { group, holders, guest, session } = await visit(1_800, { guestsMax: 2 })
+  const { group, holders, guest, session } = await visit(1_800, { nearCacheMax: 2 })
   guest.store.watch(session.key!)
   for (const { sessions } of holders) {
     const others = [1, 2, 3, 4].map(() => sessions.create().id)

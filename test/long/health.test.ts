@@ -1,7 +1,7 @@
 import test from 'ava'
 import { AdminService, metricsText } from '../../lib/admin/index.js'
-import type { MemberStatus } from '../../lib/admin/questions.js'
 import { reportOf } from '../../lib/admin/report.js'
+import type { MemberStatus } from '../../lib/admin/requests.js'
 import { type Cluster, createCluster, type SessionsOptions } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/index.js'
 

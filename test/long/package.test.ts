@@ -211,11 +211,11 @@ function check(files: Readonly<Record<string, string>>): string[] {
 const INTERNAL: readonly string[] = [
   // Taken by constructors that only our own parts call.
   'ResolvedClusterOptions',
-  'DeltaManagerParts',
-  'UsersParts',
-  'CountersParts',
-  'LeaderParts',
-  'DeployerParts',
+  'DeltaManagerDeps',
+  'UsersDeps',
+  'CountersDeps',
+  'LeaderDeps',
+  'DeployerDeps',
   'BalanceHost',
   'BackendContext',
   'SessionBackend',

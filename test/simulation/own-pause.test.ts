@@ -138,8 +138,8 @@ test('a load asks the owners again after our own pause', async t => {
   const rpc = { request: async () => ({ replies: [{ value: { kind: kinds.shift() } }] }) }
   const partitions = {
     topic: { clusterTime: () => 0 },
-    hasHolders: true,
-    holders: () => [{ id: 'b' }],
+    hasOwners: true,
+    owners: () => [{ id: 'b' }],
     copies: new Map(),
   }
   const load = (clock: Clock): Promise<unknown> =>
@@ -156,7 +156,7 @@ test('a load asks the owners again after our own pause', async t => {
 test('a write that must be on disks is asked for again after our own pause', async t => {
   const replies = [{ error: 'Some writes are not here' }, {}]
   const parts = {
-    keeper: { stored: async () => true },
+    persistence: { stored: async () => true },
     copy: { written: { origin: 'a', seq: 1 }, awaited: { present: { own: [], others: ['b'] } } },
     openRpc: () => ({ request: async () => ({ replies: [replies.shift()] }) }),
   }

@@ -6,8 +6,8 @@ import { ago, bytes, element, part, rounded, span, time, visible } from './text.
 /**
  * @typedef {import('../report.js').ClusterReport & { permissions: readonly string[] }} Report
  * @typedef {import('../report.js').MemberReport} MemberReport
- * @typedef {import('../merged-answers.js').MergedSession} MergedSession
- * @typedef {import('../merged-answers.js').ClusterEvent} ClusterEvent
+ * @typedef {import('../merged-responses.js').MergedSession} MergedSession
+ * @typedef {import('../merged-responses.js').ClusterEvent} ClusterEvent
  */
 
 const REFRESH_MS = 2_000

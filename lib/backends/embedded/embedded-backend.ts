@@ -6,7 +6,7 @@ import type { ReplicaOptionsInput } from '../../replication/model/options.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { Dot } from '../../replication/model/stamp.js'
 import type { Outbox } from '../../replication/outbox.js'
-import type { MemberStorage } from '../../replication/record-keeper.js'
+import type { MemberStorage } from '../../replication/record-persistence.js'
 import type { RecordMemory } from '../../replication/records/record-table.js'
 import type { HandOverReport } from '../../replication/repair/hand-over.js'
 import type { Freshness } from '../../replication/repair/stall-fence.js'
@@ -20,11 +20,11 @@ import { idIn, PUBLIC_ID } from '../../sessions/session/session.js'
 import { CompositeFreshness } from './composite-freshness.js'
 import { EmbeddedTopology } from './embedded-topology.js'
 import { MemberIndex } from './member-index.js'
-import { KeptPartitions } from './placement/kept-partitions.js'
 import { encodeNote, optionsOf } from './placement/notes.js'
 import { isOpeningOf, partitionOfOrigin } from './placement/opening-id.js'
 import type { PartitionCopy } from './placement/partition-copy.js'
 import { PartitionedStore } from './placement/partitioned-store.js'
+import { PersistedPartitions } from './placement/persisted-partitions.js'
 import type { Place, PlacementOptions } from './placement/placement.js'
 import { NOTHING, PAUSES, sumOf, withClosed } from './placement/placement-stats.js'
 import { SplitCheck } from './split-check.js'
@@ -243,7 +243,7 @@ export class EmbeddedBackend implements SessionBackend {
       place,
       options,
       replication,
-      guestsMax: cachedMax,
+      nearCacheMax: cachedMax,
       storage: this.#deps.storage,
       textOf: writes => idIn(writes) ?? '',
       keyOf: this.#deps.keyOf,
@@ -297,7 +297,7 @@ export class EmbeddedBackend implements SessionBackend {
     await this.#until(() => difference() !== undefined || (isCopied && isInSync()))
     const error = difference()
     if (error !== undefined) throw error
-    new KeptPartitions(this.#deps.storage).reportBeyond(this.#partitioned?.partitions.options.partitions ?? 0)
+    new PersistedPartitions(this.#deps.storage).reportBeyond(this.#partitioned?.partitions.options.partitions ?? 0)
   }
 
   /** Asks the others whether they have partitions, and waits until one that does has said which. */

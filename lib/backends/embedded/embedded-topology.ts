@@ -52,7 +52,7 @@ export class EmbeddedTopology implements Topology {
     if (store === undefined) return [local, ...hosts].map(({ name }) => name)
     const { partitions } = store
     const partition = store.partitionOf(id)
-    const others = partitions.holders(partition).map(({ name }) => name)
+    const others = partitions.owners(partition).map(({ name }) => name)
     if (!partitions.copies.has(partition)) return others
     return others.toSpliced(partitions.led.has(partition) ? 0 : 1, 0, local.name)
   }

@@ -12,7 +12,7 @@ import type {
   SparedSession,
 } from '../../sessions/contract/session-index.js'
 import { NO_RESPONSE, principalsPage } from '../../sessions/contract/session-index.js'
-import { whyOf } from '../../sessions/session/session-ending.js'
+import { whyOf } from '../../sessions/session/session-invalidation.js'
 import { SUBJECT } from '../../sessions/users/user-records.js'
 import type { GridStore } from './grid-store.js'
 import type { GridLayout } from './layout.js'

@@ -9,7 +9,7 @@ import { sameBytes } from '../../sessions/session/session-delta.js'
 import { readNumber } from '../../sessions/session/session-numbers.js'
 import type { GridReceipt } from './grid-receipt.js'
 import { nameOf } from './layout.js'
-import type { GridAnswer } from './link/grid-link.js'
+import type { GridResponse } from './link/grid-link.js'
 import { isWriteTo, writerOf } from './write-name.js'
 
 /** A write on its way to the grid. */
@@ -165,17 +165,17 @@ export class GridRecord {
    * Takes over an answer of the scripts `READ` or `WRITE`. `isWritten`: it confirms the writes that were being sent. Returns the
    * names of the attributes that others have changed.
    */
-  confirm(answer: GridAnswer, sent: Sent, isWritten: boolean, nowMs: number): string[] {
-    const [kind, version, ttl, writers] = answer
+  confirm(response: GridResponse, sent: Sent, isWritten: boolean, nowMs: number): string[] {
+    const [kind, version, ttl, writers] = response
     if (this.version !== sent.version && Number(version) < Number(this.version)) return this.#overtaken(isWritten)
     const isNext = Number(version) === Number(this.known) + 1 && (this.known !== '' || this.version === '')
-    const isAlone = isWritten && isNext && answer.length === FIELDS_AT
+    const isAlone = isWritten && isNext && response.length === FIELDS_AT
     if (isAlone && this.waiting.length === 0 && this.id === this.storedId) {
       // The usual case: nobody else wrote, and the grid has what is shown.
       this.#confirmed = this.#shown
       this.sending = []
       this.#noteVersion(String(version), sent)
-      this.#noteLife(Number(ttl), nowMs)
+      this.#noteTtl(Number(ttl), nowMs)
       return NO_NAMES
     }
     let confirmed = this.#confirmed
@@ -185,13 +185,13 @@ export class GridRecord {
     }
     const id = confirmed.get(PUBLIC_ID) ?? encodeText(this.storedId)
     if (isWritten) this.storedId = decodeText(id)
-    const fields = fieldsOf(answer)
+    const fields = fieldsOf(response)
     if (String(kind) === 'all') confirmed = changed(new Map([[PUBLIC_ID, id]]), fields)
     else if (fields.size > 0) confirmed = changed(confirmed, fields)
     this.#noteVersion(String(version), sent)
     this.#noteWriters(String(writers))
     const names = this.#show(confirmed)
-    this.#noteLife(Number(ttl), nowMs)
+    this.#noteTtl(Number(ttl), nowMs)
     return names
   }
 
@@ -235,7 +235,7 @@ export class GridRecord {
     }
   }
 
-  #noteLife(ttlMs: number, nowMs: number): void {
+  #noteTtl(ttlMs: number, nowMs: number): void {
     const { intervalMs } = this
     this.expiresAtMs = ttlMs < 0 ? Number.POSITIVE_INFINITY : nowMs + ttlMs
     if (intervalMs === undefined) {
@@ -259,17 +259,17 @@ function changed(attributes: Attributes, writes: AttributeWrites): Attributes {
 }
 
 /** The fields of an answer as attributes. Their bytes are copied, because the client's Buffers are parts of larger ones. */
-function fieldsOf(answer: GridAnswer): AttributeWrites {
+function fieldsOf(response: GridResponse): AttributeWrites {
   const fields = new Map<string, Uint8Array | undefined>()
   let length = 0
-  for (let at = FIELDS_AT + 1; at < answer.length; at += 2) length += (answer[at] as Buffer | null)?.length ?? 0
+  for (let at = FIELDS_AT + 1; at < response.length; at += 2) length += (response[at] as Buffer | null)?.length ?? 0
   const memory = Buffer.allocUnsafeSlow(length)
   let end = 0
-  for (let at = FIELDS_AT; at < answer.length; at += 2) {
-    const bytes = (answer[at + 1] ?? undefined) as Buffer | undefined
+  for (let at = FIELDS_AT; at < response.length; at += 2) {
+    const bytes = (response[at + 1] ?? undefined) as Buffer | undefined
     const start = end
     if (bytes !== undefined) end += bytes.copy(memory, start)
-    fields.set(nameOf(answer[at] as Buffer), bytes === undefined ? undefined : memory.subarray(start, end))
+    fields.set(nameOf(response[at] as Buffer), bytes === undefined ? undefined : memory.subarray(start, end))
   }
   return fields
 }

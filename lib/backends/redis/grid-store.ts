@@ -18,7 +18,7 @@ import type { SessionSummary } from '../../sessions/contract/session-index.js'
 import { checkSize } from '../../sessions/contract/size-limits.js'
 import { LOGIN, PRINCIPAL } from '../../sessions/session/principal.js'
 import { CREATED, PUBLIC_ID } from '../../sessions/session/session.js'
-import { WHY } from '../../sessions/session/session-ending.js'
+import { WHY } from '../../sessions/session/session-invalidation.js'
 import { readNumber } from '../../sessions/session/session-numbers.js'
 import { SIGN_ON } from '../../sessions/users/user-records.js'
 import type { GridClient } from './clients/redis-client.js'
@@ -26,7 +26,7 @@ import { GridReceipt } from './grid-receipt.js'
 import type { GridRecord, Sent } from './grid-record.js'
 import { GridWriter } from './grid-writer.js'
 import type { GridLayout } from './layout.js'
-import { type GridAnswer, GridLink } from './link/grid-link.js'
+import { GridLink, type GridResponse } from './link/grid-link.js'
 import { READ } from './scripts.js'
 import { keyOf, SessionCache } from './session-cache.js'
 import { loginStamp, UserLists } from './user-lists.js'
@@ -355,7 +355,7 @@ export class GridStore implements RecordStore {
   }
 
   async #ask(id: string, isUse: boolean): Promise<LoadOutcome> {
-    if (this.#writer.isEnding(id)) return 'gone'
+    if (this.#writer.isInvalidating(id)) return 'gone'
     const { layout, clusterMs } = this.#deps
     const known = this.#cache.find(id)
     const { epoch } = this.link
@@ -363,26 +363,26 @@ export class GridStore implements RecordStore {
     const stored = known?.storedId ?? id
     try {
       const time = isUse ? String(Math.floor(clusterMs())) : ''
-      const answer = await this.link.run(layout.call(READ, stored, [known?.known ?? '', time]))
+      const response = await this.link.run(layout.call(READ, stored, [known?.known ?? '', time]))
       // The copy has ended or was evicted meanwhile. Only the grid knows which, and its answer has only the changes.
       if (known !== undefined && this.#cache.get(known.key) !== known) return await this.#ask(id, isUse)
-      if (known !== undefined && sent !== undefined) return this.#renewed(known, answer, sent)
-      return await this.#found(id, answer, epoch, isUse)
+      if (known !== undefined && sent !== undefined) return this.#renewed(known, response, sent)
+      return await this.#found(id, response, epoch, isUse)
     } catch {
       return this.#cache.find(id)?.survivesOutage(this.#deps.clock.monotonic()) === true ? 'old' : 'busy'
     }
   }
 
-  #found(id: string, answer: GridAnswer, epoch: number, isUse: boolean): LoadOutcome | Promise<LoadOutcome> {
-    const [kind] = answer
+  #found(id: string, response: GridResponse, epoch: number, isUse: boolean): LoadOutcome | Promise<LoadOutcome> {
+    const [kind] = response
     if (String(kind) === 'none') return this.#takeOver(id)
-    if (String(kind) === 'ended' || this.#writer.isEnding(id)) return 'gone'
+    if (String(kind) === 'ended' || this.#writer.isInvalidating(id)) return 'gone'
     if (this.#cache.find(id) !== undefined) return 'here'
     const nowMs = this.#deps.clock.monotonic()
     const record = this.#cache.begin(id, isUse ? nowMs : Number.NEGATIVE_INFINITY)
     // Another member may have changed the session while the answer was on its way.
     const isMissed = this.#missed.delete(id)
-    record.confirm(answer, record.sent(isMissed ? 0 : epoch), false, nowMs)
+    record.confirm(response, record.sent(isMissed ? 0 : epoch), false, nowMs)
     // Of a session that never expires, the grid knows only when it began.
     const ageMs = this.#deps.clock.wall() - (readNumber(record.attributes.get(CREATED)) ?? 0)
     if (!Number.isFinite(record.usedAtMs)) record.usedAtMs = nowMs - Math.max(0, ageMs)
@@ -407,8 +407,8 @@ export class GridStore implements RecordStore {
   }
 
   /** An answer about a session of which this member has a copy. */
-  #renewed(record: GridRecord, answer: GridAnswer, sent: Sent): LoadOutcome {
-    const [kind, why, to] = answer
+  #renewed(record: GridRecord, response: GridResponse, sent: Sent): LoadOutcome {
+    const [kind, why, to] = response
     const nowMs = this.#deps.clock.monotonic()
     this.#cache.use(record.key)
     if (String(kind) === 'none' && sent.version === '') return 'here'
@@ -416,7 +416,7 @@ export class GridStore implements RecordStore {
       return this.#gone(record, nowMs >= record.expiresAtMs - EXPIRY_MS ? 'expired' : undefined)
     const before = [record.id, record.storedId]
     if (String(kind) !== 'ended') {
-      this.#cache.changed(record, record.confirm(answer, sent, false, nowMs), 'remote', before)
+      this.#cache.changed(record, record.confirm(response, sent, false, nowMs), 'remote', before)
       this.#relist(record)
       return 'here'
     }

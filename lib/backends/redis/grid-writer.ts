@@ -24,7 +24,7 @@ const RESUMED_BYTES = 262_144
 const OVERHEAD = 200
 
 /** A logout on its way to the grid. */
-interface Ending {
+interface Invalidation {
   /** The id that the grid has, and those that the session got later. */
   readonly ids: Set<string>
   readonly why: string
@@ -33,7 +33,7 @@ interface Ending {
 }
 
 /** What a GridWriter needs. */
-export interface GridWriterParts {
+export interface GridWriterDeps {
   readonly clock: Clock
   readonly link: GridLink
   readonly layout: GridLayout
@@ -56,12 +56,12 @@ export interface GridWriterParts {
  * notices a write that it already has.
  */
 export class GridWriter {
-  readonly #parts: GridWriterParts
+  readonly #deps: GridWriterDeps
   readonly #running = new Set<GridRecord>()
   /** Sessions whose writes must be repeated. */
   readonly #held = new Set<GridRecord>()
   /** By each id that the session has or had. */
-  readonly #endings = new Map<string, Ending>()
+  readonly #invalidations = new Map<string, Invalidation>()
   #queuedBytes = 0
   /** Batches that are written and wait for replicas. */
   #copying = 0
@@ -71,13 +71,13 @@ export class GridWriter {
   #wasRefused = false
   #isClosed = false
 
-  constructor(parts: GridWriterParts) {
-    this.#parts = parts
+  constructor(deps: GridWriterDeps) {
+    this.#deps = deps
   }
 
   /** How many sessions have changes that the grid does not have. */
   get pending(): number {
-    return this.#running.size + this.#held.size + this.#endings.size + this.#copying
+    return this.#running.size + this.#held.size + this.#invalidations.size + this.#copying
   }
 
   /** Whether changes from an outage have not reached the grid yet. */
@@ -92,17 +92,17 @@ export class GridWriter {
 
   /** Whether there is room for a write in the queue. */
   hasRoom(bytes: number): boolean {
-    return this.#queuedBytes + bytes + OVERHEAD <= this.#parts.queueBytes
+    return this.#queuedBytes + bytes + OVERHEAD <= this.#deps.queueBytes
   }
 
   /** Whether the session was ended here, and the grid does not know it yet. */
-  isEnding(id: string): boolean {
-    return this.#endings.has(id)
+  isInvalidating(id: string): boolean {
+    return this.#invalidations.has(id)
   }
 
   /** Call when the session has a new write. It is sent at the end of this turn, together with others of the same turn. */
   send(record: GridRecord, bytes: number): void {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     this.#queuedBytes += bytes + OVERHEAD
     if (this.#running.has(record) || this.#held.has(record)) return
     this.#running.add(record)
@@ -115,9 +115,9 @@ export class GridWriter {
   end(record: GridRecord, why: string, receipt: GridReceipt): void {
     this.drop(record)
     const ids = new Set([record.storedId, record.id])
-    const ending = { ids, why, receipt, isSending: false }
-    for (const id of ids) this.#endings.set(id, ending)
-    void this.#end(ending)
+    const invalidation = { ids, why, receipt, isSending: false }
+    for (const id of ids) this.#invalidations.set(id, invalidation)
+    void this.#end(invalidation)
   }
 
   /** Call when there is a connection again. */
@@ -130,17 +130,17 @@ export class GridWriter {
   close(): void {
     this.#isClosed = true
     for (const record of this.unsent) this.drop(record, true)
-    for (const { receipt } of this.#endings.values()) receipt.lost()
+    for (const { receipt } of this.#invalidations.values()) receipt.lost()
     this.#retry?.cancel()
   }
 
   async #resume(): Promise<void> {
     this.#isResuming = true
-    await Promise.all([...new Set(this.#endings.values())].map(ending => this.#end(ending)))
+    await Promise.all([...new Set(this.#invalidations.values())].map(invalidation => this.#end(invalidation)))
     // Each one once: a server that is still starting refuses all of them.
     const held = [...this.#held]
     this.#wasRefused = false
-    while (held.length > 0 && !this.#wasRefused && this.#parts.link.isOpen) {
+    while (held.length > 0 && !this.#wasRefused && this.#deps.link.isOpen) {
       const some = held.splice(0, portionOf(held)).filter(record => this.#held.has(record))
       for (const record of some) {
         this.#held.delete(record)
@@ -153,9 +153,14 @@ export class GridWriter {
   }
 
   #retryLater(): void {
-    if (this.#isClosed || this.#isResuming || this.#retry !== undefined || this.#held.size + this.#endings.size === 0)
+    if (
+      this.#isClosed ||
+      this.#isResuming ||
+      this.#retry !== undefined ||
+      this.#held.size + this.#invalidations.size === 0
+    )
       return
-    this.#retry = this.#parts.clock.setTimer(RETRY_MS, () => this.resume())
+    this.#retry = this.#deps.clock.setTimer(RETRY_MS, () => this.resume())
   }
 
   async #pump(record: GridRecord): Promise<void> {
@@ -170,12 +175,12 @@ export class GridWriter {
       return this.#retryLater()
     }
     this.#running.delete(record)
-    this.#parts.cache.release(record.key)
+    this.#deps.cache.release(record.key)
   }
 
   /** Sends writes. Returns false if they must be repeated. */
   async #write(record: GridRecord, batch: readonly GridWrite[]): Promise<boolean> {
-    const { clock, link, cache } = this.#parts
+    const { clock, link, cache } = this.#deps
     const [first] = batch
     const writes: AttributeWrites =
       batch.length === 1 && first !== undefined ? first.writes : new Map(batch.flatMap(one => [...one.writes]))
@@ -186,10 +191,10 @@ export class GridWriter {
     try {
       await this.#list(record, writes)
       const call = this.#call(record, writes, batch)
-      const [answer, copies] = wanted > 1 ? await link.runCopied(call, { wanted, timeoutMs }) : [await link.run(call)]
+      const [response, copies] = wanted > 1 ? await link.runCopied(call, { wanted, timeoutMs }) : [await link.run(call)]
       if (record.isTakenOver && sent.version === '') await this.#deleteFormer(storedId).catch(ignoreRefusal)
       if (record.sending !== batch) return true
-      const [kind, why, to] = answer
+      const [kind, why, to] = response
       if (String(kind) === 'ended' && String(why) === 'moved') {
         // Another member gave it a new id, or this one did and did not get the answer.
         this.#moved(record, String(to))
@@ -202,16 +207,16 @@ export class GridWriter {
         return true
       }
       const before = [record.id, record.storedId]
-      cache.changed(record, record.confirm(answer, sent, true, clock.monotonic()), 'remote', before)
+      cache.changed(record, record.confirm(response, sent, true, clock.monotonic()), 'remote', before)
       this.#forget(batch)
       if (storedPrincipal !== undefined && storedId !== record.storedId)
-        this.#parts.users.remove(decodeText(storedPrincipal), storedId)
+        this.#deps.users.remove(decodeText(storedPrincipal), storedId)
       if (copies === undefined) for (const { receipt } of batch) receipt.stored(1)
       else void this.#count(batch, copies)
     } catch (error) {
       if (record.sending !== batch) return true
       this.#wasRefused ||= error instanceof GridRefusedError
-      if (isRepeated(error, [...batch, ...(record.version === '' ? record.waiting : [])], this.#parts.failsFast)) {
+      if (isRepeated(error, [...batch, ...(record.version === '' ? record.waiting : [])], this.#deps.failsFast)) {
         for (const { receipt } of batch) receipt.unconfirmed()
         return false
       }
@@ -231,11 +236,11 @@ export class GridWriter {
 
   /** Otherwise the session would be taken over again after its logout. */
   async #deleteFormer(id: string): Promise<void> {
-    for (const key of this.#parts.formerKeys(id)) await this.#parts.link.send(['DEL', key])
+    for (const key of this.#deps.formerKeys(id)) await this.#deps.link.send(['DEL', key])
   }
 
   #refused(record: GridRecord, batch: readonly GridWrite[]): void {
-    const { cache } = this.#parts
+    const { cache } = this.#deps
     if (record.version === '') {
       this.drop(record, true)
       // The other library still has a session that could not be taken over.
@@ -250,17 +255,17 @@ export class GridWriter {
   #moved(record: GridRecord, id: string): void {
     const before = [record.id, record.storedId]
     record.rename(id)
-    this.#parts.cache.changed(record, [PUBLIC_ID], 'remote', before)
+    this.#deps.cache.changed(record, [PUBLIC_ID], 'remote', before)
   }
 
   /** The list of the principal's sessions comes first. An entry without a session does no harm, but one must not be missing. */
   async #list(record: GridRecord, writes: AttributeWrites): Promise<void> {
     if (writes.has(PRINCIPAL) || writes.has(PUBLIC_ID) || writes.has(ENDS_AT)) record.listedUntilMs = 0
-    await this.#parts.users.list(record)
+    await this.#deps.users.list(record)
   }
 
   #call(record: GridRecord, writes: AttributeWrites, batch: readonly GridWrite[]): ScriptCall {
-    const { layout, writer, clusterMs } = this.#parts
+    const { layout, writer, clusterMs } = this.#deps
     const id = writes.get(PUBLIC_ID)
     const newId = id === undefined ? undefined : decodeText(id)
     const isRename = newId !== undefined && newId !== record.storedId
@@ -294,35 +299,36 @@ export class GridWriter {
     return layout.call(WRITE, record.storedId, args, isRename ? newId : undefined)
   }
 
-  async #end(ending: Ending): Promise<void> {
-    if (ending.isSending) return
-    ending.isSending = true
-    const { receipt } = ending
+  async #end(invalidation: Invalidation): Promise<void> {
+    if (invalidation.isSending) return
+    invalidation.isSending = true
+    const { receipt } = invalidation
     try {
-      receipt.stored(await this.#endId(ending, [...ending.ids][0] ?? ''))
+      receipt.stored(await this.#endId(invalidation, [...invalidation.ids][0] ?? ''))
     } catch (error) {
-      if (isRepeated(error, [ending], false)) {
-        ending.isSending = false
+      if (isRepeated(error, [invalidation], false)) {
+        invalidation.isSending = false
         receipt.unconfirmed()
         return this.#retryLater()
       }
       receipt.lost()
     }
-    for (const one of ending.ids) if (this.#endings.get(one) === ending) this.#endings.delete(one)
+    for (const one of invalidation.ids)
+      if (this.#invalidations.get(one) === invalidation) this.#invalidations.delete(one)
   }
 
   /** Follows the session to its new ids. Resolves to the number of servers that have its end. */
-  async #endId(ending: Ending, id: string): Promise<number> {
-    const { link, layout, users } = this.#parts
-    const { receipt, why } = ending
+  async #endId(invalidation: Invalidation, id: string): Promise<number> {
+    const { link, layout, users } = this.#deps
+    const { receipt, why } = invalidation
     const call = layout.call(END, id, [why])
     await this.#deleteFormer(id)
     const [[kind, detail, to], copies] =
       receipt.wanted > 1 ? await link.runCopied(call, receipt) : [await link.run(call), 1]
     if (String(kind) === 'ended' && String(detail) === 'moved') {
-      ending.ids.add(String(to))
-      this.#endings.set(String(to), ending)
-      return await this.#endId(ending, String(to))
+      invalidation.ids.add(String(to))
+      this.#invalidations.set(String(to), invalidation)
+      return await this.#endId(invalidation, String(to))
     }
     if (String(kind) === 'done' && detail) users.remove(String(detail), id)
     return await copies

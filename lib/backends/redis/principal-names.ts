@@ -42,9 +42,9 @@ export class PrincipalNames {
   }
 
   /** The first names behind `after`. */
-  page(after: string, most: number): Promise<Buffer[]> {
+  page(after: string, limit: number): Promise<Buffer[]> {
     const from = after === '' ? '-' : `(${after}`
-    return this.#link.send(['ZRANGEBYLEX', this.#layout.principals, from, '+', 'LIMIT', '0', String(most)]) as Promise<
+    return this.#link.send(['ZRANGEBYLEX', this.#layout.principals, from, '+', 'LIMIT', '0', String(limit)]) as Promise<
       Buffer[]
     >
   }

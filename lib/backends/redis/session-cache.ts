@@ -4,7 +4,7 @@ import type { Clock } from '../../base/runtime/runtime.js'
 import { encodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange } from '../../replication/model/record-store.js'
-import { WHY } from '../../sessions/session/session-ending.js'
+import { WHY } from '../../sessions/session/session-invalidation.js'
 import { GridRecord } from './grid-record.js'
 
 /** How many sessions are kept because somebody waits for their end. Above it, the first ones are given up. */
@@ -17,10 +17,10 @@ export class SessionCache {
   readonly #records = new Map<RecordKey, GridRecord>()
   readonly #ids = new Map<string, GridRecord>()
   readonly #used: LRUCache<RecordKey, true>
-  readonly #tell: (change: RecordChange) => void
+  readonly #emit: (change: RecordChange) => void
 
-  constructor(clock: Clock, sessionsMax: number, tell: (change: RecordChange) => void) {
-    this.#tell = tell
+  constructor(clock: Clock, sessionsMax: number, emit: (change: RecordChange) => void) {
+    this.#emit = emit
     // A request must find the session that it has loaded, also if more arrive in the same turn than there is room for.
     this.#used = new LRUCache({ ...upTo(sessionsMax), disposeAfter: (_, key) => clock.soon(() => this.release(key)) })
     this.watched = new LRUCache({ ...upTo(WATCHED_MAX), disposeAfter: (_, key) => this.release(key) })
@@ -64,7 +64,7 @@ export class SessionCache {
     this.#records.set(key, record)
     this.#ids.set(id, record)
     this.#used.set(key, true)
-    this.#tell({ kind: 'created', key, cause, names: [...record.attributes.keys()] })
+    this.#emit({ kind: 'created', key, cause, names: [...record.attributes.keys()] })
   }
 
   /** Tells of changed attributes. `before`: the ids that the session had until now. */
@@ -73,7 +73,7 @@ export class SessionCache {
     for (const old of before) if (old !== id && old !== storedId && this.#ids.get(old) === record) this.#ids.delete(old)
     this.#ids.set(storedId, record)
     this.#ids.set(id, record)
-    if (names.length > 0) this.#tell({ kind: 'changed', key, cause, names })
+    if (names.length > 0) this.#emit({ kind: 'changed', key, cause, names })
   }
 
   /** Removes a session that has ended. */
@@ -100,7 +100,7 @@ export class SessionCache {
     for (const id of [record.id, record.storedId]) if (this.#ids.get(id) === record) this.#ids.delete(id)
     this.#used.delete(key)
     this.watched.delete(key)
-    this.#tell({ kind: 'removed', key, names: [], ...how })
+    this.#emit({ kind: 'removed', key, names: [], ...how })
   }
 }
 

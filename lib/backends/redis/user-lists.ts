@@ -15,7 +15,7 @@ import { distinct } from '../../sessions/users/session-summaries.js'
 import { SIGN_ON } from '../../sessions/users/user-records.js'
 import type { GridRecord } from './grid-record.js'
 import { fieldOf, type GridLayout } from './layout.js'
-import { ANSWER_MS } from './link/connection.js'
+import { RESPONSE_MS } from './link/connection.js'
 import type { GridLink } from './link/grid-link.js'
 import { PrincipalNames } from './principal-names.js'
 import { FIELDS, LIST } from './scripts.js'
@@ -28,7 +28,7 @@ const NEEDED = 1.2
 const WRITTEN = 1.4
 
 /** What the lists need. */
-export interface UserListsParts {
+export interface UserListsDeps {
   readonly clock: Clock
   readonly link: GridLink
   readonly layout: GridLayout
@@ -42,12 +42,12 @@ export interface UserListsParts {
  * belong to somebody else now. So each of them is looked at.
  */
 export class UserLists {
-  readonly #parts: UserListsParts
+  readonly #deps: UserListsDeps
   readonly #names: ReadonlyMap<GridLayout, PrincipalNames>
 
-  constructor(parts: UserListsParts) {
-    this.#parts = parts
-    this.#names = new Map(parts.layout.all.map(layout => [layout, new PrincipalNames(parts.clock, parts.link, layout)]))
+  constructor(deps: UserListsDeps) {
+    this.#deps = deps
+    this.#names = new Map(deps.layout.all.map(layout => [layout, new PrincipalNames(deps.clock, deps.link, layout)]))
   }
 
   /**
@@ -57,22 +57,22 @@ export class UserLists {
   list(record: GridRecord): Promise<void> | undefined {
     const principal = record.attributes.get(PRINCIPAL)
     if (principal === undefined) return undefined
-    const neededMs = this.#parts.clusterMs() + NEEDED * (record.intervalMs ?? Number.POSITIVE_INFINITY)
+    const neededMs = this.#deps.clusterMs() + NEEDED * (record.intervalMs ?? Number.POSITIVE_INFINITY)
     return record.listedUntilMs >= neededMs ? undefined : this.#add(decodeText(principal), record)
   }
 
   /** Call it when an id is not valid any more. If this fails, the entry expires. */
   remove(principal: string, id: string): void {
-    for (const layout of this.#parts.layout.all) this.#write(layout, principal, id, 0).catch(() => {})
+    for (const layout of this.#deps.layout.all) this.#write(layout, principal, id, 0).catch(() => {})
   }
 
   /** All sessions of a principal, the latest login first. */
   async sessions(principal: string): Promise<SessionSummary[]> {
     const ids = new Set<string>()
-    for (const layout of this.#parts.layout.all) {
+    for (const layout of this.#deps.layout.all) {
       let cursor = '0'
       do {
-        const reply = await this.#parts.link.send([
+        const reply = await this.#deps.link.send([
           'ZSCAN',
           layout.principal(principal),
           cursor,
@@ -89,9 +89,9 @@ export class UserLists {
   }
 
   /** The first principals behind `after`, with the number of their sessions. */
-  async principals(after: string, most: number): Promise<PrincipalCount[]> {
-    const pages = await Promise.all([...this.#names.values()].map(names => names.page(after, most)))
-    const names = [...new Set(pages.flat().sort(Buffer.compare).map(String))].slice(0, most)
+  async principals(after: string, limit: number): Promise<PrincipalCount[]> {
+    const pages = await Promise.all([...this.#names.values()].map(names => names.page(after, limit)))
+    const names = [...new Set(pages.flat().sort(Buffer.compare).map(String))].slice(0, limit)
     return await mapLimited(names, async (name): Promise<PrincipalCount> => [name, (await this.sessions(name)).length])
   }
 
@@ -100,14 +100,14 @@ export class UserLists {
   }
 
   async #add(principal: string, record: GridRecord): Promise<void> {
-    const untilMs = this.#parts.clusterMs() + WRITTEN * (record.intervalMs ?? Number.POSITIVE_INFINITY)
+    const untilMs = this.#deps.clusterMs() + WRITTEN * (record.intervalMs ?? Number.POSITIVE_INFINITY)
     const endsAtMs = readNumber(record.attributes.get(ENDS_AT)) ?? Number.POSITIVE_INFINITY
-    await this.#write(this.#parts.layout, principal, record.id, Math.min(untilMs, endsAtMs + ANSWER_MS))
+    await this.#write(this.#deps.layout, principal, record.id, Math.min(untilMs, endsAtMs + RESPONSE_MS))
     record.listedUntilMs = untilMs
   }
 
   async #write(layout: GridLayout, principal: string, id: string, untilMs: number): Promise<void> {
-    const { link, clusterMs } = this.#parts
+    const { link, clusterMs } = this.#deps
     const until = untilMs === Number.POSITIVE_INFINITY ? 'inf' : String(Math.ceil(untilMs))
     const [ttlMs] = await link.run({
       script: LIST,
@@ -118,7 +118,7 @@ export class UserLists {
   }
 
   async #session(principal: string, id: string, follows = true): Promise<SessionSummary | undefined> {
-    const { link, layout, keyOf } = this.#parts
+    const { link, layout, keyOf } = this.#deps
     const [ttl, ...values] = await link.run(layout.call(FIELDS, id, SUMMARY))
     const [owner, login, created, signOn, interval, newId] = values as (Buffer | null)[]
     // The session may have got a new id since the list was read.

@@ -15,7 +15,7 @@ import type { BackendContext, SessionBackend, SessionState } from '../../session
 import type { SessionIndex, SparedSession } from '../../sessions/contract/session-index.js'
 import type { Topology } from '../../sessions/contract/topology.js'
 import { PUBLIC_ID } from '../../sessions/session/session.js'
-import { endingOf } from '../../sessions/session/session-ending.js'
+import { invalidationWrites } from '../../sessions/session/session-invalidation.js'
 import { printable } from './bytes.js'
 import type { TomcatSettings } from './settings.js'
 import { TomcatMember } from './tomcat-member.js'
@@ -133,10 +133,9 @@ export class TomcatBackend implements SessionBackend {
       this.#replicated.handOver(timeoutMs, signal),
       pollUntil(this.#context.clock, () => broadcast.pending === 0 || signal?.aborted === true, timeoutMs),
     ])
-    const holders = broadcast.receivers.filter(({ node }) => node?.isReady !== false)
-    const behind = holders.filter(peer => peer.queuedBytes > 0)
-    const undelivered =
-      holders.length === 0 ? table.byKey.size : behind.length === holders.length ? broadcast.pending : 0
+    const owners = broadcast.receivers.filter(({ node }) => node?.isReady !== false)
+    const behind = owners.filter(peer => peer.queuedBytes > 0)
+    const undelivered = owners.length === 0 ? table.byKey.size : behind.length === owners.length ? broadcast.pending : 0
     return {
       undelivered: report.undelivered + undelivered,
       behind: [...new Set([...report.behind, ...behind.map(nameOf)])],
@@ -170,7 +169,7 @@ function tomcatIndex(local: SessionIndex, store: RecordStore, hearsAll: () => bo
       const [sessions = []] = (await local.byPrincipal([principal])).items
       for (const { key, signOn } of sessions) {
         if (key === except?.key || (signOn !== undefined && signOn === except?.signOn) || !store.has(key)) continue
-        receipts.push(new Promise(settled => store.invalidate(key, { ...send, settled }, endingOf('forced'))))
+        receipts.push(new Promise(settled => store.invalidate(key, { ...send, settled }, invalidationWrites('forced'))))
       }
     }
     const all = await Promise.all(receipts)

@@ -7,7 +7,7 @@ import type { RecordStore } from '../../replication/model/record-store.js'
 import type { Dot } from '../../replication/model/stamp.js'
 import type { BackendContext } from '../../sessions/contract/session-backend.js'
 import type { ForeignStatus } from '../../sessions/contract/topology.js'
-import { endingOf } from '../../sessions/session/session-ending.js'
+import { invalidationWrites } from '../../sessions/session/session-invalidation.js'
 import { printable, UnreadableError } from './bytes.js'
 import { Problems } from './problems.js'
 import { Attributes } from './sessions/attributes.js'
@@ -25,7 +25,7 @@ import type { Peer } from './tribes/peer.js'
 import { TribesChannel } from './tribes/tribes-channel.js'
 
 const TICK_MS = 500
-const LOOKS_PER_TICK = 5_000
+const CHECKS_PER_TICK = 5_000
 
 /** Members are running, but none has given its sessions. To start without them would log their users out. */
 export class TomcatJoinError extends TribelineError {
@@ -87,33 +87,33 @@ export class TomcatMember {
     const { peers } = this.#channel
     const broadcast = new Broadcast(clock, peers, context)
     this.#order = new BacklogOrder(clock, pauseMs => this.#resumed(pauseMs))
-    const parts = { clock, peers, table, attributes, broadcast, context, maxBytes, order: this.#order }
+    const deps = { clock, peers, table, attributes, broadcast, context, maxBytes, order: this.#order }
     let seq = 0
     this.#settings = settings
     this.#problems = problems
     this.table = table
     this.broadcast = broadcast
     this.store = new TomcatStore({
-      ...parts,
+      ...deps,
       route: name,
       isReady: () => this.#fetch === undefined,
       nextStamp: () => replicated.hybridClock.stamp(channel.clusterTime(), origin, ++seq),
     })
     this.#changes = new RemoteChanges({
-      ...parts,
+      ...deps,
       maxIdleSeconds: Math.min(sessions.maxInactiveInterval, 2 ** 31 - 1),
-      signedOff: key => replicated.store.invalidate(key, undefined, endingOf('logout')),
+      signedOff: key => replicated.store.invalidate(key, undefined, invalidationWrites('logout')),
       failed: why => this.#missed(`A change of a session cannot be applied, so that session gets status 503: ${why}`),
     })
     this.#donor = new StateDonor({
-      ...parts,
+      ...deps,
       channel: this.#channel,
       state: () => (this.#fetch !== undefined ? 'joining' : this.#mayHaveMissed ? 'doubtful' : 'complete'),
       isContextMissing: () => this.#tomcats.length > 0 && !this.#isContextKnown,
       holds: peer => this.#holders.has(peer),
     })
     this.#expiry = startExpiry(clock, table, this.store, () => this.hearsAll)
-    this.#fetch = new StateFetch({ ...parts, timeoutMs: settings.stateTransferTimeoutMs })
+    this.#fetch = new StateFetch({ ...deps, timeoutMs: settings.stateTransferTimeoutMs })
     this.ready = this.#join(host, this.#fetch, async () => {
       await replicated.scope.ready
       const areHeard = (): boolean => channel.hosts.every(one => peers.all.some(({ node }) => node?.name === one.name))
@@ -211,7 +211,7 @@ export class TomcatMember {
   #receive(message: SessionMessage | undefined, from: Peer, body: Buffer): void {
     if (message === undefined) return
     const { kind, context } = message
-    if (kind === 'getAll') void this.#donor.answer(context, from, body)
+    if (kind === 'getAll') void this.#donor.respond(context, from, body)
     if (context !== this.#settings.context) return void (this.#otherContext = printable(context))
     if (kind !== 'noContext' && from.node === undefined) this.#isContextKnown = true
     // A Node member that gives its sessions has checked the name of the context.
@@ -282,19 +282,19 @@ function startExpiry(clock: Clock, table: SessionTable, store: RecordStore, hear
   function tick(): void {
     // After a pause of the process, the uses of other members still wait in the sockets.
     const wasPaused = clock.monotonic() - tickedAtMs > 4 * TICK_MS
-    if (!wasPaused) look(hearsAll())
+    if (!wasPaused) poll(hearsAll())
     tickedAtMs = clock.monotonic()
     timer = clock.setTimer(TICK_MS, tick)
   }
 
-  function look(mayOwn: boolean): void {
-    for (let left = LOOKS_PER_TICK; left > 0; left--) {
+  function poll(mayOwn: boolean): void {
+    for (let left = CHECKS_PER_TICK; left > 0; left--) {
       const { value: held } = rest.next()
       if (held === undefined) return void (rest = table.byKey.values())
       if (!table.hasExpired(held)) continue
       if (held.ownedAtMs === undefined) table.remove(held, 'expired', 'local')
       // A silent member may be serving the session.
-      else if (mayOwn) store.invalidate(held.key, {}, endingOf('expired'))
+      else if (mayOwn) store.invalidate(held.key, {}, invalidationWrites('expired'))
     }
   }
 

@@ -92,8 +92,8 @@ export class SmallMap<V> implements ReadonlySmallMap<V> {
     return this.entries()
   }
 
-  forEach(tell: (value: V, name: string, map: ReadonlyMap<string, V>) => void): void {
-    for (let place = 0; place < this.size; place++) tell(this.valueAt(place), this.nameAt(place), this)
+  forEach(visit: (value: V, name: string, map: ReadonlyMap<string, V>) => void): void {
+    for (let place = 0; place < this.size; place++) visit(this.valueAt(place), this.nameAt(place), this)
   }
 
   #find(name: string): number {

@@ -173,17 +173,17 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
 
   /** An end that says nothing in clear text may be encrypted by now, and is dialled so the next time. */
   #connectPlain(endpoint: Endpoint, timeoutMs: number, handlers: StreamHandlers): Stream {
-    let hasAnswered = false
+    let hasResponded = false
     return this.#network.connect(endpoint, timeoutMs, {
       opened: () => handlers.opened?.(),
       data: bytes => {
-        hasAnswered = true
+        hasResponded = true
         handlers.data(bytes)
       },
       borrows: handlers.borrows === true,
       drain: () => handlers.drain?.(),
       closed: end => {
-        if (!hasAnswered) this.#plainEnds.delete(nameOf(endpoint))
+        if (!hasResponded) this.#plainEnds.delete(nameOf(endpoint))
         handlers.closed(end)
       },
     })

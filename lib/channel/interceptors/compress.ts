@@ -6,7 +6,7 @@ import type { Member, MemberId } from '../membership/member.js'
 import { PACKED } from '../transport/traffic.js'
 
 /** Asks a member whether it unpacks messages up to a size. A member without this interceptor has no such topic. */
-const QUESTION = '~compress'
+const REQUEST_TOPIC = '~compress'
 const TOPIC_BYTES_MAX = 128
 
 /** Options of {@link compress}. */
@@ -39,7 +39,7 @@ export function compress(options: CompressOptions = {}): Interceptor {
   function ask(member: Member, next: (message: ChannelMessage) => void): void {
     unpacks.set(member.id, false)
     next({
-      topic: QUESTION,
+      topic: REQUEST_TOPIC,
       payload: Buffer.from(String(maxBytes)),
       to: [member],
       ack: 'applied',
@@ -66,7 +66,7 @@ export function compress(options: CompressOptions = {}): Interceptor {
     },
     receive(message, from, next) {
       const { topic, payload } = message
-      if (topic === QUESTION)
+      if (topic === REQUEST_TOPIC)
         return Number(Buffer.from(payload.subarray(0, 16)).toString()) <= maxBytes ? 'applied' : 'rejected'
       if (!topic.startsWith(PACKED)) return next(message, from)
       const plain = unpacked(payload, maxBytes)

@@ -103,8 +103,8 @@ export class MemberTable {
 
   /** Whether the process of a member that is gone has certainly ended. Otherwise it may only be cut off. */
   hasEnded(id: MemberId): boolean {
-    const life = this.#remembered.get(id)
-    return life !== undefined && (life.standing !== 'absent' || life.isRefused)
+    const incarnation = this.#remembered.get(id)
+    return incarnation !== undefined && (incarnation.standing !== 'absent' || incarnation.isRefused)
   }
 
   /** Whether no datagram of a live member came for `dropTime`: multicast is broken between us, or not in use. */
@@ -169,8 +169,8 @@ export class MemberTable {
   /** Somebody says this life exists, or the life itself dialled us: at most a reason to dial. */
   hint(member: Member, nowMs: number, source?: HintSource): void {
     if (member.id === this.#local.id || this.#isLocal(member) || this.#entries.has(member.id)) return
-    const life = this.#remembered.get(member.id)
-    if (life && life.standing !== 'absent') {
+    const incarnation = this.#remembered.get(member.id)
+    if (incarnation && incarnation.standing !== 'absent') {
       this.counts.ghostHeartbeats++
       return
     }

@@ -10,7 +10,7 @@ const ALARM_SHARE = 0.7
 const REPORTED_SHARE = 0.8
 
 /** What a {@link RingWatch} needs. */
-export interface RingWatchParts {
+export interface RingWatchDeps {
   readonly ring: Ring
   readonly table: MemberTable
   readonly dropTimeMs: number
@@ -28,7 +28,7 @@ export interface RingWatchParts {
 export class RingWatch {
   /** Alarms that this member has sent. */
   alarms = 0
-  readonly #parts: RingWatchParts
+  readonly #deps: RingWatchDeps
   /** The members that an alarm has named within `dropTime`, and when. */
   readonly #namedAtMs = new Map<MemberId, number>()
   #pinged: readonly Member[] = []
@@ -36,18 +36,18 @@ export class RingWatch {
   #lostAllAtMs = -Infinity
   #checkedAllAtMs = -Infinity
 
-  constructor(parts: RingWatchParts) {
-    this.#parts = parts
+  constructor(deps: RingWatchDeps) {
+    this.#deps = deps
   }
 
   /** Call before `MemberTable.tick`. `owing`: members that have not responded to a message, and for how many milliseconds. */
   tick(owing: ReadonlyMap<MemberId, number>, nowMs: number): void {
-    const { ring, table, dropTimeMs, ping } = this.#parts
+    const { ring, table, dropTimeMs, ping } = this.#deps
     for (const [id, atMs] of this.#namedAtMs) if (nowMs - atMs >= dropTimeMs) this.#namedAtMs.delete(id)
     table.watchOnly(ring.isOn ? ring.predecessors : undefined)
     if (!ring.isOn) return
     for (const [id, silentMs] of owing) this.#check(id, nowMs, silentMs)
-    const patienceMs = dropTimeMs * this.#parts.health.slowdown
+    const patienceMs = dropTimeMs * this.#deps.health.slowdown
     const isSilent = ({ id }: Member, share: number): boolean => table.silentMs(id, nowMs) >= share * patienceMs
     const failing = this.#pinged.filter(member => isSilent(member, ALARM_SHARE)).map(({ id }) => id)
     const late = ring.predecessors.filter(member => isSilent(member, PING_SHARE))
@@ -56,14 +56,14 @@ export class RingWatch {
     const hasLostAll = failing.length === ring.neighbours && nowMs - this.#lostAllAtMs >= dropTimeMs
     if (hasLostAll || failing.some(id => !this.#namedAtMs.has(id))) {
       this.alarms++
-      this.#parts.alarm(failing)
+      this.#deps.alarm(failing)
       this.alarmed(failing, nowMs)
     } else this.#checkAll(nowMs)
   }
 
   /** A member reports that these are silent. */
   alarmed(ids: readonly MemberId[], nowMs: number): void {
-    const { ring, table } = this.#parts
+    const { ring, table } = this.#deps
     for (const id of ids) {
       if (table.get(id) === undefined) continue
       this.#namedAtMs.set(id, nowMs)
@@ -75,14 +75,14 @@ export class RingWatch {
   }
 
   #checkAll(nowMs: number): void {
-    const { table, dropTimeMs } = this.#parts
+    const { table, dropTimeMs } = this.#deps
     if (this.#lostAllAtMs <= this.#checkedAllAtMs || nowMs - this.#checkedAllAtMs < dropTimeMs) return
     this.#checkedAllAtMs = nowMs
     for (const { id } of table.members) this.#check(id, nowMs)
   }
 
   #check(id: MemberId, nowMs: number, silentMs = Infinity): void {
-    const { table, dropTimeMs, ping } = this.#parts
+    const { table, dropTimeMs, ping } = this.#deps
     const member = table.expect(id, nowMs - Math.min(silentMs, REPORTED_SHARE * dropTimeMs))
     if (member !== undefined) ping(member)
   }

@@ -20,13 +20,13 @@ import { ReplayWindow } from './replay-window.js'
  */
 const MAGIC: Buffer = Buffer.of(0x7f, 0x54, 0x4c, 0x02)
 const KEY_ID_AT = 4
-const LIFE_AT = 12
+const INCARNATION_AT = 12
 const NUMBER_AT = 28
 const HEAD_BYTES = 34
 const TAG_BYTES = 16
 const CIPHER = 'aes-256-gcm'
 /** Lives whose keys and numbers are remembered. */
-const LIVES_MAX = 1_024
+const INCARNATIONS_MAX = 1_024
 
 /** Whether bytes are a sealed datagram, of whatever secret. */
 export function isSealed(bytes: Uint8Array): boolean {
@@ -40,9 +40,9 @@ export class DatagramSealer {
   #number = 0
 
   constructor(keys: GroupKeys, random: Random) {
-    const life = random.bytes(NUMBER_AT - LIFE_AT)
-    this.#head = Buffer.concat([MAGIC, Buffer.from(keys.id, 'hex'), life, Buffer.alloc(HEAD_BYTES - NUMBER_AT)])
-    this.#key = lifeKey(keys.datagram(), life)
+    const incarnation = random.bytes(NUMBER_AT - INCARNATION_AT)
+    this.#head = Buffer.concat([MAGIC, Buffer.from(keys.id, 'hex'), incarnation, Buffer.alloc(HEAD_BYTES - NUMBER_AT)])
+    this.#key = incarnationKey(keys.datagram(), incarnation)
   }
 
   /** The datagram as it is sent. */
@@ -57,7 +57,7 @@ export class DatagramSealer {
 /** Why a datagram was not accepted. */
 export type DatagramRefusal = 'clear text' | 'another secret' | 'changed' | 'replayed'
 
-interface Life {
+interface Incarnation {
   readonly key: Buffer
   readonly window: ReplayWindow
 }
@@ -65,7 +65,7 @@ interface Life {
 /** Decrypts datagrams of members that share one of the secrets. */
 export class DatagramOpener {
   readonly #keys: ReadonlyMap<string, Buffer>
-  readonly #lives = new LRUCache<string, Life>(upTo(LIVES_MAX))
+  readonly #incarnations = new LRUCache<string, Incarnation>(upTo(INCARNATIONS_MAX))
 
   constructor(keys: readonly GroupKeys[]) {
     this.#keys = new Map(keys.map(one => [one.id, one.datagram()]))
@@ -75,22 +75,22 @@ export class DatagramOpener {
   open(sealed: Uint8Array): Uint8Array | DatagramRefusal {
     const bytes = Buffer.from(sealed.buffer, sealed.byteOffset, sealed.byteLength)
     if (!isSealed(bytes)) return 'clear text'
-    const groupKey = this.#keys.get(bytes.toString('hex', KEY_ID_AT, LIFE_AT))
+    const groupKey = this.#keys.get(bytes.toString('hex', KEY_ID_AT, INCARNATION_AT))
     if (groupKey === undefined) return 'another secret'
-    const lifeId = bytes.toString('latin1', KEY_ID_AT, NUMBER_AT)
-    const known = this.#lives.get(lifeId)
-    const key = known?.key ?? lifeKey(groupKey, bytes.subarray(LIFE_AT, NUMBER_AT))
+    const incarnationId = bytes.toString('latin1', KEY_ID_AT, NUMBER_AT)
+    const known = this.#incarnations.get(incarnationId)
+    const key = known?.key ?? incarnationKey(groupKey, bytes.subarray(INCARNATION_AT, NUMBER_AT))
     const datagram = decrypt(bytes, key)
     if (datagram === undefined) return 'changed'
-    const life = known ?? { key, window: new ReplayWindow() }
+    const incarnation = known ?? { key, window: new ReplayWindow() }
     // Only after the tag was checked, so that nobody without the secret can fill this memory.
-    if (known === undefined) this.#lives.set(lifeId, life)
-    return life.window.take(bytes.readUIntBE(NUMBER_AT, HEAD_BYTES - NUMBER_AT)) ? datagram : 'replayed'
+    if (known === undefined) this.#incarnations.set(incarnationId, incarnation)
+    return incarnation.window.take(bytes.readUIntBE(NUMBER_AT, HEAD_BYTES - NUMBER_AT)) ? datagram : 'replayed'
   }
 }
 
-function lifeKey(groupKey: Buffer, life: Uint8Array): Buffer {
-  return Buffer.from(hkdfSync('sha256', groupKey, life, 'datagrams of one life', groupKey.length))
+function incarnationKey(groupKey: Buffer, incarnation: Uint8Array): Buffer {
+  return Buffer.from(hkdfSync('sha256', groupKey, incarnation, 'datagrams of one life', groupKey.length))
 }
 
 function nonceOf(head: Buffer): Buffer {

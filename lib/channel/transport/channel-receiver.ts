@@ -206,21 +206,21 @@ class AcceptedConnection {
   }
 
   #hello(hello: Hello): void {
-    const answer = this.#handlers.hello(hello)
-    if (answer.kind === 'refused') return this.#refuse(answer)
+    const response = this.#handlers.hello(hello)
+    if (response.kind === 'refused') return this.#refuse(response)
     this.#state = 'welcomed'
     this.#timer?.cancel()
     this.purpose = hello.purpose
     if (hello.purpose === 'bulk') this.#connection.carryBulk()
     this.member = hello.member
-    this.#connection.write(encodeFrame(answer))
+    this.#connection.write(encodeFrame(response))
     this.#owner.introduced(hello.member, hello.purpose)
   }
 
-  #refuse(answer: Refusal): void {
+  #refuse(response: Refusal): void {
     this.#stats.refused += 1
     this.#state = 'refused'
-    this.#connection.write(encodeFrame(answer))
+    this.#connection.write(encodeFrame(response))
     this.#connection.end()
     this.#timer?.cancel()
     this.#timer = this.#clock.setTimer(LINGER_MS, () => this.#drop())

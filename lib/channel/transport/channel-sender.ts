@@ -8,12 +8,12 @@ import { encodeFrame } from '../wire/codec.js'
 import { frames } from '../wire/frame-space.js'
 import { APART_BYTES, encodeHead, encodeMessage, NO_BYTES } from '../wire/hot-frames.js'
 import type { ConnectionPurpose, Frame } from '../wire/messages.js'
-import { TRANSPORT_TICK_MS } from './answer-watch.js'
 import type { LaneItem } from './lane.js'
 import type { QueueOptions } from './lane-set.js'
 import { MemberQueue } from './member-queue.js'
 import type { ReceiverOptions, SenderOptions } from './options.js'
 import { type DialContext, OutgoingConnection } from './outgoing-connection.js'
+import { TRANSPORT_TICK_MS } from './response-watch.js'
 import { ackNumber, type OutcomeListener, type OutgoingMessage, type SenderHandlers } from './types.js'
 
 /** Counters since the start; `members`, `queuedBytes`, `dirtyKeys` and `unacknowledged` are the present numbers. */
@@ -34,7 +34,7 @@ export interface SenderStats {
 
 /** A member that owes an answer for so long is known not to answer, and after some more its owner is told. */
 const SILENT_MS = 1_000
-const TOLD_MS = 2_000
+const REPORTED_MS = 2_000
 const debug = debugging('tribeline:transport')
 const UNCLAIMED_LIMIT = 64
 const UNCLAIMED_MS = 10_000
@@ -60,7 +60,7 @@ export class ChannelSender {
   readonly #members = new Map<MemberId, MemberQueue>()
   /** Members that have owed an answer for a second or more, and for how many milliseconds. */
   readonly silent: Map<MemberId, number> = new Map()
-  readonly #toldSilent = new Set<MemberId>()
+  readonly #reportedSilent = new Set<MemberId>()
   /** The members a message went to last, and their queues. */
   #lastTo: readonly Member[] | undefined
   #lastQueues: readonly (MemberQueue | undefined)[] = []
@@ -123,7 +123,7 @@ export class ChannelSender {
     if (queue === undefined) return
     this.#members.delete(id)
     this.silent.delete(id)
-    this.#toldSilent.delete(id)
+    this.#reportedSilent.delete(id)
     this.#lastTo = undefined
     queue.close(reason === 'left')
     this.#wake()
@@ -136,7 +136,7 @@ export class ChannelSender {
    *
    * @throws {ProtocolError} when the topic's name is over its limit
    */
-  send(members: readonly Member[], message: OutgoingMessage, told: OutcomeListener, isApplication = false): void {
+  send(members: readonly Member[], message: OutgoingMessage, onOutcome: OutcomeListener, isApplication = false): void {
     const ack = ackNumber(message.ack)
     const { topic, payload, rest, fragment } = message
     const isApart = payload.length >= APART_BYTES
@@ -147,12 +147,21 @@ export class ChannelSender {
       body === undefined ? encodeMessage(topic, ack, payload) : encodeHead(topic, ack, begin.length + bodyBytes, begin)
     const bytes = frame.length + bodyBytes
     const alone = members.length === 1
-    const item: LaneItem = { frame, body, bytes, topic, ack, told: ack === 0 ? undefined : told, alone, fragment }
+    const item: LaneItem = {
+      frame,
+      body,
+      bytes,
+      topic,
+      ack,
+      onOutcome: ack === 0 ? undefined : onOutcome,
+      alone,
+      fragment,
+    }
     const queues = members === this.#lastTo ? this.#lastQueues : this.#queuesOf(members)
     frames.inHand++
     try {
       for (let place = 0; place < members.length; place++) {
-        this.#put(item, queues[place], members[place] as Member, message, isApplication, told)
+        this.#put(item, queues[place], members[place] as Member, message, isApplication, onOutcome)
       }
     } finally {
       frames.inHand--
@@ -172,14 +181,14 @@ export class ChannelSender {
     member: Member,
     message: OutgoingMessage,
     isApplication: boolean,
-    told: OutcomeListener,
+    onOutcome: OutcomeListener,
   ): void {
-    if (queue === undefined || queue.closed) return told(member, 'disappeared', true)
+    if (queue === undefined || queue.closed) return onOutcome(member, 'disappeared', true)
     this.#stats.messages += 1
     this.#stats.messageBytes += item.bytes
     if (queue.put(item, message.key, message.bulk === true, isApplication)) return
     this.#stats.queueFull += 1
-    told(member, 'queue-full', true)
+    onOutcome(member, 'queue-full', true)
   }
 
   /** To be called every `TRANSPORT_TICK_MS`: finds out who does not answer, and dials anew where that may help. */
@@ -199,11 +208,12 @@ export class ChannelSender {
 
   /** Whether each member that answers has acknowledged all messages of the application. */
   isDelivered(): boolean {
-    return [...this.#members].every(([id, queue]) => !queue.isApplicationBusy || this.#toldSilent.has(id))
+    return [...this.#members].every(([id, queue]) => !queue.isApplicationBusy || this.#reportedSilent.has(id))
   }
 
   #hasRoom(): boolean {
-    for (const [id, queue] of this.#members) if (queue.applicationBytes > 0 && !this.#toldSilent.has(id)) return false
+    for (const [id, queue] of this.#members)
+      if (queue.applicationBytes > 0 && !this.#reportedSilent.has(id)) return false
     return true
   }
 
@@ -297,12 +307,12 @@ export class ChannelSender {
     if (closed) return
     if (silentMs >= SILENT_MS) this.silent.set(id, silentMs)
     else this.silent.delete(id)
-    const isTold = this.#toldSilent.has(id)
-    if (silentMs >= TOLD_MS && !isTold) this.#toldSilent.add(id)
-    else if (silentMs === 0 && isTold) this.#toldSilent.delete(id)
+    const isReported = this.#reportedSilent.has(id)
+    if (silentMs >= REPORTED_MS && !isReported) this.#reportedSilent.add(id)
+    else if (silentMs === 0 && isReported) this.#reportedSilent.delete(id)
     else return
-    debug(isTold ? '%s answers again' : '%s does not answer; messages do not wait for it', member.name)
-    this.#handlers.silent(member, !isTold)
+    debug(isReported ? '%s answers again' : '%s does not answer; messages do not wait for it', member.name)
+    this.#handlers.silent(member, !isReported)
   }
 
   #keep(id: MemberId, connection: OutgoingConnection): void {

@@ -108,7 +108,7 @@ export class Connection {
     if (this.#pending.bytes === 0) return
     this.#full = !writeAll(this.#stream, this.#pending.take())
     this.#release()
-    if (!this.#full) this.#tellDrained()
+    if (!this.#full) this.#emitDrained()
   }
 
   end(): void {
@@ -131,14 +131,14 @@ export class Connection {
   #drain(): void {
     this.#full = false
     this.flush()
-    if (!this.#full) this.#tellDrained()
+    if (!this.#full) this.#emitDrained()
   }
 
   #release(): void {
     if (this.#stream?.bufferedBytes === 0) this.#pending.release()
   }
 
-  #tellDrained(): void {
+  #emitDrained(): void {
     if (!this.#wasCongested || this.#closed) return
     this.#wasCongested = false
     this.#handlers.drained?.()

@@ -6,8 +6,8 @@ import { encodeFrame } from '../wire/codec.js'
 import { type FrameChunk, frames, letGo } from '../wire/frame-space.js'
 import type { Frame, Hello } from '../wire/messages.js'
 import { memoryOf } from '../wire/view.js'
-import { AnswerWatch } from './answer-watch.js'
 import { type DialContext, OutgoingConnection, streamEndOf } from './outgoing-connection.js'
+import { ResponseWatch } from './response-watch.js'
 import { SpareConnection } from './spare-connection.js'
 import type { OutcomeListener, OutgoingMessage } from './types.js'
 
@@ -19,7 +19,7 @@ export interface LaneItem {
   readonly bytes: number
   readonly topic: string
   readonly ack: 0 | 1 | 2
-  readonly told: OutcomeListener | undefined
+  readonly onOutcome: OutcomeListener | undefined
   readonly alone: boolean
   readonly fragment?: OutgoingMessage['fragment']
 }
@@ -60,7 +60,7 @@ interface Waiting {
 interface Unacknowledged {
   readonly number: number
   readonly ack: LaneItem['ack']
-  readonly told: LaneItem['told']
+  readonly onOutcome: LaneItem['onOutcome']
   heard: 'nothing' | 'received' | 'all'
   after: Unacknowledged | undefined
 }
@@ -92,7 +92,7 @@ export class Lane {
   /** Messages were lost, and `refill` needs a new connection. */
   #owing = false
   #closed = false
-  readonly #watch = new AnswerWatch()
+  readonly #watch = new ResponseWatch()
   /** The connection may be dead, so nothing is written until that is known. */
   #isHeld = false
   readonly #spare: SpareConnection
@@ -199,7 +199,7 @@ export class Lane {
     this.#head = 0
     for (const one of waiting) release(one)
     this.#abandon()
-    for (const { item } of waiting) item.told?.(this.#member, 'disappeared', true)
+    for (const { item } of waiting) item.onOutcome?.(this.#member, 'disappeared', true)
   }
 
   #use(connection: OutgoingConnection): void {
@@ -251,9 +251,9 @@ export class Lane {
       this.#lastTopic = item.topic
       if (this.#topics.size < TOPIC_LIMIT) this.#topics.add(item.topic)
     }
-    const { ack, told } = item
+    const { ack, onOutcome } = item
     if (ack === 0) return
-    const entry: Unacknowledged = { number: this.#sent, ack, told, heard: 'nothing', after: undefined }
+    const entry: Unacknowledged = { number: this.#sent, ack, onOutcome, heard: 'nothing', after: undefined }
     if (this.#last === undefined) this.#first = entry
     else this.#last.after = entry
     this.#last = entry
@@ -303,10 +303,10 @@ export class Lane {
       const { after } = entry
       // An old entry must not keep a young one in memory.
       entry.after = undefined
-      if (entry.heard !== 'all') entry.told?.(this.#member, outcomeOf(entry, applied, excepted), true)
+      if (entry.heard !== 'all') entry.onOutcome?.(this.#member, outcomeOf(entry, applied, excepted), true)
       entry = after
     }
-    for (const entry of ahead) entry.told?.(this.#member, outcomeOf(entry, applied, excepted), entry.ack === 1)
+    for (const entry of ahead) entry.onOutcome?.(this.#member, outcomeOf(entry, applied, excepted), entry.ack === 1)
     this.#pump()
   }
 
@@ -367,7 +367,7 @@ export class Lane {
     this.#topics = new Set()
     this.#lastTopic = ''
     for (let entry = abandoned; entry !== undefined; entry = entry.after) {
-      if (entry.heard !== 'all') entry.told?.(this.#member, 'disappeared', true)
+      if (entry.heard !== 'all') entry.onOutcome?.(this.#member, 'disappeared', true)
     }
   }
 }

@@ -70,7 +70,7 @@ export class MemberQueue {
 
   /** For how many ticks the member has owed an answer. Bulk and the application's listeners may rightly take long. */
   get silentTicks(): number {
-    return this.#library.data.reduce((most, lane) => Math.max(most, lane.silentTicks), this.#control.silentTicks)
+    return this.#library.data.reduce((limit, lane) => Math.max(limit, lane.silentTicks), this.#control.silentTicks)
   }
 
   tick(): void {
@@ -95,7 +95,15 @@ export class MemberQueue {
   /** `false`: too much is waiting, or the member is gone. */
   putControl(frame: Uint8Array): boolean {
     if (this.#closed || this.#control.queued >= CONTROL_QUEUE_LIMIT) return false
-    this.#control.put({ frame, body: undefined, bytes: frame.length, topic: '', ack: 0, told: undefined, alone: true })
+    this.#control.put({
+      frame,
+      body: undefined,
+      bytes: frame.length,
+      topic: '',
+      ack: 0,
+      onOutcome: undefined,
+      alone: true,
+    })
     return true
   }
 

@@ -23,9 +23,9 @@ const NAME = /^[A-Za-z0-9_-]{1,64}$/
 const VIEW_BYTES = 8
 
 /** Reads a text that must not be empty. */
-export function readText(text: string, mostBytes: number, what: string): string {
+export function readText(text: string, limitBytes: number, what: string): string {
   if (text === '') throw new ProtocolError(`${what} is empty`)
-  return atMost(text, mostBytes)
+  return atMost(text, limitBytes)
 }
 
 /** The name that a number stands for. */

@@ -88,10 +88,10 @@ export function given<T>(field: T | null): T {
 }
 
 /** @throws {ProtocolError} if a list has more than `most` entries, or a text or value more bytes */
-export function atMost<T extends { readonly length: number }>(field: T, most: number = ENTRIES_MAX): T {
+export function atMost<T extends { readonly length: number }>(field: T, limit: number = ENTRIES_MAX): T {
   const length = typeof field === 'string' ? Buffer.byteLength(field) : field.length
-  if (length <= most) return field
-  throw new ProtocolError(Array.isArray(field) ? 'A list is too long' : `${length} bytes where ${most} are allowed`)
+  if (length <= limit) return field
+  throw new ProtocolError(Array.isArray(field) ? 'A list is too long' : `${length} bytes where ${limit} are allowed`)
 }
 
 /** @throws {ProtocolError} if the bytes are no id */

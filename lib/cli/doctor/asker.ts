@@ -4,7 +4,7 @@ import { endpointKey } from '../../channel/membership/dial-book.js'
 import type { Member } from '../../channel/membership/member.js'
 import { OutgoingConnection } from '../../channel/transport/outgoing-connection.js'
 import { PROTOCOL_VERSIONS } from '../../channel/wire/codec.js'
-import type { Answer } from './evidence.js'
+import type { ProbeResponse } from './evidence.js'
 
 /** Asks who is at an address. The member there answers, and does not take the doctor for a member. */
 export class Asker {
@@ -13,7 +13,7 @@ export class Asker {
   readonly #options: ChannelOptions
   readonly #local: Member
   readonly #refusals: ReadonlyMap<string, string>
-  readonly #answers = new Map<string, Promise<Answer>>()
+  readonly #responses = new Map<string, Promise<ProbeResponse>>()
 
   /** `refusals`: why connections could not be encrypted, by address. */
   constructor(
@@ -31,14 +31,14 @@ export class Asker {
   }
 
   /** Asks each address once. */
-  ask(endpoint: Endpoint): Promise<Answer> {
+  ask(endpoint: Endpoint): Promise<ProbeResponse> {
     const key = endpointKey(endpoint)
-    const answer = this.#answers.get(key) ?? this.#ask(endpoint)
-    this.#answers.set(key, answer)
-    return answer
+    const response = this.#responses.get(key) ?? this.#ask(endpoint)
+    this.#responses.set(key, response)
+    return response
   }
 
-  #ask(endpoint: Endpoint): Promise<Answer> {
+  #ask(endpoint: Endpoint): Promise<ProbeResponse> {
     const { clock } = this.#runtime
     const { sender, receiver, group } = this.#options
     const sentMs = clock.wall()

@@ -7,7 +7,7 @@ import { endpointKey } from '../../channel/membership/dial-book.js'
 import type { Member } from '../../channel/membership/member.js'
 import { PROTOCOL_VERSIONS } from '../../channel/wire/codec.js'
 import type { Welcome } from '../../channel/wire/messages.js'
-import type { Answer, Evidence } from './evidence.js'
+import type { Evidence, ProbeResponse } from './evidence.js'
 
 /** Names the kind of problem for scripts. */
 export type Cause =
@@ -55,7 +55,7 @@ export function diagnose(evidence: Evidence): Diagnosis {
   const { port, answers, multicast } = evidence
   const self = welcomeOf(port.takenBy)
   const isHere = (endpoint: Endpoint): boolean => isOwn(evidence, endpoint)
-  const welcomes = answers.flatMap(answer => welcomeOf(answer) ?? [])
+  const welcomes = answers.flatMap(response => welcomeOf(response) ?? [])
   const others = [
     ...new Map(welcomes.flatMap(({ member }) => (member.id === self?.member.id ? [] : [[member.id, member]]))).values(),
   ]
@@ -64,7 +64,7 @@ export function diagnose(evidence: Evidence): Diagnosis {
     ...aboutMulticast(evidence, others),
     ...aboutPort(evidence, others),
     ...aboutNames(evidence),
-    ...answers.filter(({ endpoint }) => !isHere(endpoint)).flatMap(answer => aboutAnswer(answer, evidence)),
+    ...answers.filter(({ endpoint }) => !isHere(endpoint)).flatMap(response => aboutResponse(response, evidence)),
   ]
   if (findings.length === 0 && others.length === 0) {
     for (const { cause, text } of multicast?.strangers ?? []) {
@@ -81,8 +81,8 @@ function aboutAddress({ port, ownAddresses, names, multicast, answers }: Evidenc
     const change = 'Set receiver.address to an address of this host, or leave it out'
     return [{ cause: 'address', problem: `A server cannot listen on ${addressText(announced)}: ${error}`, change }]
   }
-  const known = answers.flatMap(answer => {
-    const welcome = welcomeOf(answer)
+  const known = answers.flatMap(response => {
+    const welcome = welcomeOf(response)
     return welcome === undefined ? [] : [welcome.member, ...welcome.known.map(({ member }) => member)]
   })
   const endpoints = [...names.flatMap(one => one.endpoints), ...(multicast?.members ?? []), ...known]
@@ -122,7 +122,7 @@ function aboutPort(evidence: Evidence, others: readonly Member[]): Finding[] {
   if (takenBy.result.kind === 'refused' || takenBy.refusal === ANOTHER_SECRET) {
     // Mostly this is the server that the doctor was asked about.
     const otherwise = 'If that server belongs to another application, set receiver.port to a free port'
-    return aboutAnswer(takenBy, evidence).map(finding => ({ ...finding, change: `${finding.change}. ${otherwise}` }))
+    return aboutResponse(takenBy, evidence).map(finding => ({ ...finding, change: `${finding.change}. ${otherwise}` }))
   }
   const program = takenBy.refusal === undefined ? 'another program' : `a program that ${takenBy.refusal}`
   const effect = `others do not find the server at ${addressText(announced)}`
@@ -147,8 +147,8 @@ function aboutNames(evidence: Evidence): Finding[] {
   })
 }
 
-function aboutAnswer(answer: Answer, { options }: Evidence): Finding[] {
-  const { endpoint, result, refusal, clockAheadMs } = answer
+function aboutResponse(response: ProbeResponse, { options }: Evidence): Finding[] {
+  const { endpoint, result, refusal, clockAheadMs } = response
   const where = addressText(endpoint)
   if (result.kind === 'welcome') {
     if (Math.abs(clockAheadMs) <= clusterClockDefaults.skewMaxMs) return []
@@ -245,8 +245,8 @@ function isOwn({ port: { announced }, ownAddresses }: Evidence, endpoint: Endpoi
   return endpoint.port === announced.port && (ownAddresses.includes(endpoint.host) || isLoopback(endpoint.host))
 }
 
-function welcomeOf(answer: Answer | undefined): Welcome | undefined {
-  return answer?.result.kind === 'welcome' ? answer.result.welcome : undefined
+function welcomeOf(response: ProbeResponse | undefined): Welcome | undefined {
+  return response?.result.kind === 'welcome' ? response.result.welcome : undefined
 }
 
 function namesOf(members: readonly Member[]): string {

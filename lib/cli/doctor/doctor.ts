@@ -8,7 +8,7 @@ import { foreignLines } from '../foreign-lines.js'
 import { aborted } from '../stopping.js'
 import { jsonOf, printable } from '../terminal.js'
 import { aboutTomcats, type Diagnosis, diagnose } from './diagnosis.js'
-import type { Answer, Evidence } from './evidence.js'
+import type { Evidence, ProbeResponse } from './evidence.js'
 import { examine } from './examination.js'
 
 const FLAGS = {
@@ -87,10 +87,10 @@ function triedIn({ port, names, multicast, answers }: Evidence): string[] {
     const heard = [...multicast.members.map(({ name }) => name), ...multicast.strangers.map(({ text }) => text)]
     lines.push(`multicast ${multicast.where}: ${multicast.error ?? (heard.join('; ') || 'nobody')}`)
   }
-  return [...lines, ...answers.map(answer => `connecting to ${addressText(answer.endpoint)}: ${textOf(answer)}`)]
+  return [...lines, ...answers.map(response => `connecting to ${addressText(response.endpoint)}: ${textOf(response)}`)]
 }
 
-function textOf({ result, refusal, clockAheadMs }: Answer): string {
+function textOf({ result, refusal, clockAheadMs }: ProbeResponse): string {
   if (result.kind === 'welcome') return `${result.welcome.member.name}, clock ${Math.round(clockAheadMs)} ms ahead`
   if (result.kind === 'refused') return `refused: ${result.reason} (${result.detail})`
   return `failed: ${refusal ?? result.end}`

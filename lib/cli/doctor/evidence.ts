@@ -4,7 +4,7 @@ import type { DialResult } from '../../channel/membership/dial-book.js'
 import type { Member } from '../../channel/membership/member.js'
 
 /** What a member, or another program, answered at one address. */
-export interface Answer {
+export interface ProbeResponse {
   readonly endpoint: Endpoint
   readonly result: DialResult
   /** Why the connection could not be encrypted: a clause about the other end. */
@@ -18,7 +18,7 @@ export interface PortCheck {
   /** Where other members are told to find it. */
   readonly announced: Endpoint
   /** Unset: the port is free. */
-  readonly takenBy?: Answer
+  readonly takenBy?: ProbeResponse
   /** Why nobody can listen there, if the port is not the reason. */
   readonly error?: string
 }
@@ -60,5 +60,5 @@ export interface Evidence {
   readonly names: readonly NameCheck[]
   /** Unset: the members do not use it. */
   readonly multicast: MulticastCheck | undefined
-  readonly answers: readonly Answer[]
+  readonly answers: readonly ProbeResponse[]
 }

@@ -11,7 +11,7 @@ import { MulticastService } from '../../channel/membership/multicast-service.js'
 import { announcedEndpoint, ownAddress } from '../../channel/membership/own-address.js'
 import { SecureNetwork } from '../../channel/security/secure-network.js'
 import { Asker } from './asker.js'
-import type { Answer, Evidence, MulticastCheck, NameCheck, PortCheck, Stranger } from './evidence.js'
+import type { Evidence, MulticastCheck, NameCheck, PortCheck, ProbeResponse, Stranger } from './evidence.js'
 
 /** Several heartbeats of each member arrive in this time. */
 const LISTEN_MS = 2_500
@@ -34,7 +34,7 @@ export async function examine(runtime: Runtime, options: ChannelOptions): Promis
   const asker = new Asker(runtime, network, options, local, refusals)
 
   const { members, dns = [], service } = options.membership
-  const askOwner = async (endpoint: Endpoint): Promise<Answer> =>
+  const askOwner = async (endpoint: Endpoint): Promise<ProbeResponse> =>
     (await isPortOfTomcat(runtime, options.membership, endpoint.port))
       ? { endpoint, result: { kind: 'failed', end: 'protocol' }, refusal: 'is a Tomcat', clockAheadMs: 0 }
       : await asker.ask(endpoint)
@@ -49,8 +49,15 @@ export async function examine(runtime: Runtime, options: ChannelOptions): Promis
   const first = [...names.flatMap(({ endpoints }) => endpoints), ...(multicast?.members ?? [])]
   // Nobody elsewhere reaches a member that is announced on loopback, whatever they answer.
   const isUseful = ({ host: there }: Endpoint): boolean => !isLoopback(announced.host) || isLoopback(there)
-  const answers = await askAll(asker, first, isUseful)
-  return { options, ownAddresses: network.addresses().map(({ address }) => address), port, names, multicast, answers }
+  const responses = await askAll(asker, first, isUseful)
+  return {
+    options,
+    ownAddresses: network.addresses().map(({ address }) => address),
+    port,
+    names,
+    multicast,
+    answers: responses,
+  }
 }
 
 /** Asks these addresses, and then the members that are known there. */
@@ -58,18 +65,18 @@ async function askAll(
   asker: Asker,
   endpoints: readonly Endpoint[],
   isUseful: (endpoint: Endpoint) => boolean,
-): Promise<Answer[]> {
-  const answers = new Map<string, Answer>()
+): Promise<ProbeResponse[]> {
+  const responses = new Map<string, ProbeResponse>()
   for (let next = endpoints; next.length > 0; ) {
     const fresh = new Map(next.filter(isUseful).map(one => [endpointKey(one), one]))
-    const asked = [...fresh].filter(([key]) => !answers.has(key)).slice(0, ASKED_MAX - answers.size)
+    const asked = [...fresh].filter(([key]) => !responses.has(key)).slice(0, ASKED_MAX - responses.size)
     const told = await Promise.all(asked.map(([, one]) => asker.ask(one)))
-    for (const answer of told) answers.set(endpointKey(answer.endpoint), answer)
+    for (const response of told) responses.set(endpointKey(response.endpoint), response)
     next = told.flatMap(({ result }) =>
       result.kind === 'welcome' ? result.welcome.known.flatMap(({ member, absent }) => (absent ? [] : member)) : [],
     )
   }
-  return [...answers.values()]
+  return [...responses.values()]
 }
 
 async function checkPort(

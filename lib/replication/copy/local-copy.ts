@@ -7,7 +7,7 @@ import type { Context } from '../model/delta.js'
 import { HybridClock, type HybridTime } from '../model/hybrid-clock.js'
 import type { ReplicaOptions } from '../model/options.js'
 import { creationDot, type RecordKey } from '../model/record-key.js'
-import type { AttributeWrites, Glance, RecordChange, RemovalReason } from '../model/record-store.js'
+import type { AttributeWrites, RecordChange, RecordView, RemovalReason } from '../model/record-store.js'
 import { type MissingDots, SEEN_RANGES_MAX, SeenSet } from '../model/seen-set.js'
 import type { AccessStamp, Dot } from '../model/stamp.js'
 import { ReplicaCounters } from '../model/stats.js'
@@ -203,8 +203,8 @@ export class LocalCopy implements LimitedCopy {
   }
 
   /** Finds recent deltas of this copy; see `RecentDeltas.find`. */
-  recentDeltas(missing: readonly MissingDots[], most: number): KeptDeltas {
-    return this.limits.recentDeltas.find(missing, most, this.#firstDelta)
+  recentDeltas(missing: readonly MissingDots[], limit: number): KeptDeltas {
+    return this.limits.recentDeltas.find(missing, limit, this.#firstDelta)
   }
 
   get remembered(): number {
@@ -269,7 +269,7 @@ export class LocalCopy implements LimitedCopy {
   }
 
   /** Like `visible`, but does not unpack the record. Use the result at once. */
-  glance(key: RecordKey): Glance | undefined {
+  glance(key: RecordKey): RecordView | undefined {
     return this.expired.has(key) ? undefined : this.records.glance(key)
   }
 
@@ -298,13 +298,13 @@ export class LocalCopy implements LimitedCopy {
   /** Adds a new record in packed form, and marks the deltas it contains as seen. */
   insertPacked(record: PackedRecord, summary: RecordSummary): void {
     const { key, hash, names, origin } = summary
-    const glance = this.records.setPacked(key, record, hash, this.now() - record.ageMs)
+    const view = this.records.setPacked(key, record, hash, this.now() - record.ageMs)
     this.#count(origin, 1)
     this.inserted(key)
     this.markDots(key, summary, summary.context)
     this.buckets.add(bucketOf(key), hash)
     this.altered(key)
-    this.emit({ kind: 'created', key, cause: 'remote', names, record: glance })
+    this.emit({ kind: 'created', key, cause: 'remote', names, record: view })
   }
 
   /**

@@ -84,7 +84,7 @@ export class RecentDeltas {
   }
 
   /** Finds the requested deltas and decodes at most `most` of them. `from`: the value of `added` before the first one. */
-  find(missing: readonly MissingDots[], most: number, from = 0): KeptDeltas {
+  find(missing: readonly MissingDots[], limit: number, from = 0): KeptDeltas {
     const wanted = new Map<MemberId, readonly Range[]>()
     let wantedCount = 0
     let complete = true
@@ -104,7 +104,7 @@ export class RecentDeltas {
       for (let at = ENTRY * first; at < ENTRY * held; at += ENTRY) {
         const ranges = wanted.get(entries[at] as MemberId)
         if (ranges === undefined || !contains(ranges, entries[at + 1] as number)) continue
-        if (count++ >= most) continue
+        if (count++ >= limit) continue
         const start = at === 0 ? 0 : (entries[at - 1] as number)
         const message = decodeMessage(bytes.subarray(start, entries[at + 2] as number))
         if (message.kind === 'delta') deltas.push(message.delta)

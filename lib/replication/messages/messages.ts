@@ -30,7 +30,7 @@ export interface KnownMember {
 }
 
 /** An origin whose process has ended, and how long ago. */
-export interface EndedLife {
+export interface EndedIncarnation {
   readonly origin: MemberId
   readonly ageMs: number
 }
@@ -102,7 +102,7 @@ export type ReplicationMessage =
       /** Buckets with tombstones or expired records, in ascending order. */
       readonly buried: readonly number[]
       /** Origins that the sender has not closed although their processes have ended. */
-      readonly ended?: readonly EndedLife[]
+      readonly ended?: readonly EndedIncarnation[]
       /** Open origins that have written nothing. */
       readonly open?: readonly MemberId[]
     }

@@ -17,7 +17,7 @@ export interface RecordChange {
   /** Names of the changed attributes. With `created`, only those that have a value. */
   readonly names: readonly string[]
   /** With some `created` changes: the record, so that the listener need not look it up. Valid only during the call. */
-  readonly record?: Glance
+  readonly record?: RecordView
   /** Only with `removed`. */
   readonly reason?: RemovalReason
   /** Only with `removed`: the last values. */
@@ -94,7 +94,7 @@ export interface WriteOptions {
 }
 
 /** A quick look at a record. Valid only until the record changes. */
-export interface Glance extends Due {
+export interface RecordView extends Due {
   /** Time of the last known use, by the monotonic clock of this process. */
   readonly usedAtMs: number
   /** The value of an attribute. Valid only until the record changes. */
@@ -106,7 +106,7 @@ export interface Glance extends Due {
 }
 
 /** How long a record may be idle, in milliseconds. Undefined: it never expires. */
-export function maxInactiveMs(record: Glance): number | undefined {
+export function maxInactiveMs(record: RecordView): number | undefined {
   const seconds = record.number(MAX_INACTIVE)
   return Number.isFinite(seconds) && seconds > 0 ? seconds * 1_000 : undefined
 }

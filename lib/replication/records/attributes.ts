@@ -182,8 +182,8 @@ export class AttributeSnapshot implements ReadonlyMap<string, Uint8Array> {
   }
 
   /** Unlike the iterators, it makes no objects. */
-  forEach(tell: (value: Uint8Array, name: string, map: ReadonlyMap<string, Uint8Array>) => void): void {
-    for (const { name, value } of this.#cells) if (value !== undefined) tell(value, name, this)
+  forEach(visit: (value: Uint8Array, name: string, map: ReadonlyMap<string, Uint8Array>) => void): void {
+    for (const { name, value } of this.#cells) if (value !== undefined) visit(value, name, this)
   }
 }
 

@@ -1,4 +1,4 @@
-import { CountedTexts } from '../../base/collections/counted-texts.js'
+import { CountedStrings } from '../../base/collections/counted-strings.js'
 import { HashIndex } from '../../base/collections/hash-index.js'
 import { NumberColumn } from '../../base/collections/number-column.js'
 import { keyText, type RecordKey, seqFrom, seqOf } from '../model/record-key.js'
@@ -13,7 +13,7 @@ import { BUCKETS, hashOfKey } from './bucket-index.js'
 export class KeyTable {
   readonly #rows = new HashIndex<RecordKey>(BUCKETS, (row, key) => this.#holds(row, key))
   /** The ids of the members that created the records. */
-  readonly #origins = new CountedTexts()
+  readonly #origins = new CountedStrings()
   readonly #originOf = new NumberColumn(rows => new Int32Array(rows))
   /** For a free row: -2 minus the next free row. */
   readonly #seqOf = new NumberColumn(rows => new Float64Array(rows))

@@ -3,7 +3,7 @@ import type { Hash64 } from '../../base/collections/hash64.js'
 import { APART_BYTES } from '../../channel/wire/hot-frames.js'
 import { decodeNumber } from '../../channel/wire/text.js'
 import type { RecordKey } from '../model/record-key.js'
-import type { Glance } from '../model/record-store.js'
+import type { RecordView } from '../model/record-store.js'
 import { bucketOf } from './bucket-index.js'
 import { PackedRecord } from './packed-record.js'
 import { ReplicaRecord } from './record.js'
@@ -145,10 +145,10 @@ export class RecordTable {
   }
 
   /** A quick look at a record. A packed record stays packed. Valid only until the record changes. */
-  glance(key: RecordKey): Glance | undefined {
+  glance(key: RecordKey): RecordView | undefined {
     if (this.#last?.key === key) return this.#last
     const entry = this.#entries.get(key)
-    return typeof entry === 'number' ? this.#look(key, entry) : entry
+    return typeof entry === 'number' ? this.#viewOf(key, entry) : entry
   }
 
   /**
@@ -195,14 +195,14 @@ export class RecordTable {
   }
 
   /** Adds a new record in packed form, as it arrived. `hash` is the one of its summary. */
-  setPacked(key: RecordKey, record: PackedRecord, hash: Hash64, usedAtMs: number): Glance {
+  setPacked(key: RecordKey, record: PackedRecord, hash: Hash64, usedAtMs: number): RecordView {
     const slot = this.#arena.allocate(HEADER_BYTES + record.length)
     const memory = this.#arena.memory(slot)
     const start = this.#arena.start(slot)
     writeHeader(memory, start, hash, { usedAtMs, announcedAtMs: usedAtMs, dueSlot: 0, usedHereAtMs: -Infinity })
     copyBytes(memory, start + HEADER_BYTES, record.source, record.start, record.end)
     this.#entries.set(key, slot)
-    return new ArrivedGlance(record, memory, start)
+    return new ArrivedView(record, memory, start)
   }
 
   delete(key: RecordKey): void {
@@ -256,7 +256,7 @@ export class RecordTable {
   /** Whether `rest` has taken a record out of memory, and nobody has used it since. */
   rests(key: RecordKey): boolean {
     const entry = this.#entries.get(key)
-    return typeof entry === 'number' && this.#isResting(entry)
+    return typeof entry === 'number' && this.#isSlotPassivated(entry)
   }
 
   /** How many rows there are, including the free ones; see `row`. */
@@ -271,7 +271,7 @@ export class RecordTable {
   usedAtMs(row: number, isInMemory: boolean): number | undefined {
     const entry = this.#entries.at(row)
     if (typeof entry !== 'number') return entry?.usedAtMs
-    if (isInMemory && this.#isResting(entry)) return undefined
+    if (isInMemory && this.#isSlotPassivated(entry)) return undefined
     return this.#arena.memory(entry).readDoubleLE(this.#arena.start(entry) + 8)
   }
 
@@ -279,12 +279,12 @@ export class RecordTable {
     for (const key of [...this.keys()]) this.delete(key)
   }
 
-  #isResting(slot: number): boolean {
+  #isSlotPassivated(slot: number): boolean {
     return this.#arena.length(slot) === HEADER_BYTES
   }
 
   #packed(key: RecordKey, slot: number): PackedRecord {
-    if (this.#isResting(slot)) return this.read(key)
+    if (this.#isSlotPassivated(slot)) return this.read(key)
     const start = this.#arena.start(slot)
     return new PackedRecord(
       this.#arena.memory(slot),
@@ -316,11 +316,11 @@ export class RecordTable {
     return slot
   }
 
-  #look(key: RecordKey, slot: number): Glance {
+  #viewOf(key: RecordKey, slot: number): RecordView {
     const start = this.#arena.start(slot)
     const memory = this.#arena.memory(slot)
-    if (this.#isResting(slot)) return new RestingGlance(memory, start, () => this.read(key))
-    return new PackedGlance(memory, start, start + this.#arena.length(slot))
+    if (this.#isSlotPassivated(slot)) return new PassivatedView(memory, start, () => this.read(key))
+    return new PackedView(memory, start, start + this.#arena.length(slot))
   }
 
   #unpack(key: RecordKey, slot: number): ReplicaRecord {
@@ -362,7 +362,7 @@ function unpacked(key: RecordKey, block: Buffer, packed: PackedRecord): ReplicaR
   return record
 }
 
-class PackedGlance implements Glance {
+class PackedView implements RecordView {
   readonly #memory: Buffer
   readonly #start: number
   readonly #end: number
@@ -400,7 +400,7 @@ class PackedGlance implements Glance {
 }
 
 /** A quick look at a record that is not in memory. Only its values must be read. */
-class RestingGlance extends PackedGlance {
+class PassivatedView extends PackedView {
   readonly #read: () => PackedRecord
 
   constructor(memory: Buffer, start: number, read: () => PackedRecord) {
@@ -415,7 +415,7 @@ class RestingGlance extends PackedGlance {
 }
 
 /** A quick look at a packed record that has just arrived. The places of its values are known already. */
-class ArrivedGlance extends PackedGlance {
+class ArrivedView extends PackedView {
   readonly #record: PackedRecord
 
   constructor(record: PackedRecord, memory: Buffer, start: number) {

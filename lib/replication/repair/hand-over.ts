@@ -1,7 +1,7 @@
 import type { MemberId } from '../../channel/membership/member.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import { HEARD_WITHIN_MS, type Peers } from '../copy/peers.js'
-import type { Touches } from '../endings/touches.js'
+import type { Touches } from '../invalidation/touches.js'
 import { type Digest, SeenSet } from '../model/seen-set.js'
 import type { DigestExchange } from './digest-exchange.js'
 import { digestRequest } from './digest-request.js'

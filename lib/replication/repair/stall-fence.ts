@@ -33,7 +33,7 @@ export interface Freshness {
 }
 
 /** A digest that was requested after the stall. */
-interface Answer {
+interface FenceResponse {
   readonly digest: Digest
   /** Whether the member that sent it is up to date: it did not stand still itself, and its state transfer is over. */
   readonly whole: boolean
@@ -58,7 +58,7 @@ export class StallFence {
   readonly #copy: LocalCopy
   readonly #peers: Peers
   readonly #opened: () => void
-  readonly #answers = new Map<MemberId, Answer>()
+  readonly #responses = new Map<MemberId, FenceResponse>()
   readonly #lastTick: LastTick
   #upSinceMs: number | undefined
   #askedAtMs = 0
@@ -145,9 +145,9 @@ export class StallFence {
   answered(from: MemberId, { digest, ready, round = 0, fenced = false }: DigestMessage): void {
     if (this.#upSinceMs === undefined || round < this.#firstRound) return
     // Keep the first answer. Later ones name newer deltas, and the wait might never end.
-    if (this.#isJoining && this.#answers.has(from)) return
+    if (this.#isJoining && this.#responses.has(from)) return
     // No deltas can be pulled from a joining member, so its answer alone is enough.
-    this.#answers.set(from, { digest: ready ? digest : [], whole: ready && !fenced })
+    this.#responses.set(from, { digest: ready ? digest : [], whole: ready && !fenced })
   }
 
   /** Call when a member has become present, because it was not asked yet. */
@@ -156,7 +156,7 @@ export class StallFence {
   }
 
   memberDisappeared(id: MemberId): void {
-    this.#answers.delete(id)
+    this.#responses.delete(id)
     this.judge()
   }
 
@@ -167,7 +167,7 @@ export class StallFence {
     let all = true
     for (const peer of this.#peers.all()) {
       if (!isAwaited(peer, now)) continue
-      const answer = this.#answers.get(peer.id)
+      const answer = this.#responses.get(peer.id)
       if (answer === undefined || !this.#copy.seen.covers(answer.digest)) {
         // After a state transfer all answers count, so one that is missing decides.
         if (this.#isJoining) return
@@ -184,13 +184,13 @@ export class StallFence {
     if (!this.#isJoining || waitedMs >= JOIN_TIMEOUTS_MAX * timeoutMs || now - this.#changedAtMs >= timeoutMs)
       return true
     // A copy from an old disk may lack much, logouts included.
-    return [...this.#answers.values()].every(({ digest }) => seen.covers(digest))
+    return [...this.#responses.values()].every(({ digest }) => seen.covers(digest))
   }
 
   #raise(now: number): void {
     this.#upSinceMs = now
     this.#firstRound = this.#round + 1
-    this.#answers.clear()
+    this.#responses.clear()
     this.#ask(now)
     this.judge()
   }
@@ -199,7 +199,7 @@ export class StallFence {
     this.#askedAtMs = now
     this.#round++
     const seenNow = this.#copy.now()
-    const isOpen = (peer: Peer): boolean => isAwaited(peer, seenNow) && !this.#answers.has(peer.id)
+    const isOpen = (peer: Peer): boolean => isAwaited(peer, seenNow) && !this.#responses.has(peer.id)
     const to = [...this.#peers.all()].filter(isOpen).map(({ id }) => id)
     if (to.length > 0) this.#copy.env.send(to, digestRequest(this.#copy, this.#peers, this.#round))
   }
@@ -210,7 +210,7 @@ export class StallFence {
 
   #fetch(now: number): void {
     this.#fetchedAtMs = now
-    const behind = [...this.#answers].filter(([, { digest }]) => !this.#copy.seen.covers(digest))
+    const behind = [...this.#responses].filter(([, { digest }]) => !this.#copy.seen.covers(digest))
     const to = behind.map(([id]) => id)
     if (to.length > 0) this.#copy.env.send(to, digestRequest(this.#copy, this.#peers, this.#round))
   }
@@ -221,7 +221,7 @@ export class StallFence {
     if (this.#missedChanges) this.#epoch++
     this.#missedChanges = false
     this.#upSinceMs = undefined
-    this.#answers.clear()
+    this.#responses.clear()
     this.#opened()
   }
 }

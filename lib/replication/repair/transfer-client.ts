@@ -2,7 +2,7 @@ import { sameHash } from '../../base/collections/hash64.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Merger } from '../copy/merger.js'
-import { isAhead } from '../endings/origin-retirement.js'
+import { isAhead } from '../invalidation/origin-retirement.js'
 import type { BucketPart, KeyHash, ReplicationMessage } from '../messages/messages.js'
 import { creationDot, type RecordKey } from '../model/record-key.js'
 import { type Digest, SeenSet } from '../model/seen-set.js'
@@ -264,8 +264,8 @@ export class TransferClient {
   #request(lane: Lane, run: Running): void {
     const buckets: number[] = []
     const have: KeyHash[] = []
-    const most = Math.min(REQUEST_BUCKETS_MAX, Math.max(REQUEST_BUCKETS_MIN, 2 * lane.answered))
-    for (const bucket of lane.todo.slice(0, most)) {
+    const limit = Math.min(REQUEST_BUCKETS_MAX, Math.max(REQUEST_BUCKETS_MIN, 2 * lane.answered))
+    for (const bucket of lane.todo.slice(0, limit)) {
       const isFirst = buckets.length === 0
       const keys = this.#copy.keys(bucket).filter(key => !isFirst || isBehind(lane.after, key))
       if (!isFirst && have.length + keys.length > REQUEST_HASHES_MAX) break

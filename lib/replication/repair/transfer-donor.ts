@@ -14,7 +14,7 @@ type Request = Extract<ReplicationMessage, { kind: 'reconcileRequest' }>
 /** Largest number of pieces in one answer. They are made in one go, and live deltas wait for that on both members. */
 const CHUNKS_MAX = 4
 /** After this time no further piece is begun. Packing records that are held as objects takes several times as long. */
-const ANSWER_MS = 0.5
+const RESPONSE_MS = 0.5
 /** A transfer without requests for this long has ended. A receiver repeats its request earlier. */
 const TRANSFER_IDLE_MS = 5_000
 /** Bytes that a key, and a part, take in addition to the records. */
@@ -118,7 +118,7 @@ export class TransferDonor {
     let work = 0
     let bytes = 0
     let chunks = 0
-    const until = copy.now() + ANSWER_MS
+    const until = copy.now() + RESPONSE_MS
     const flush = (last: boolean): void => {
       copy.env.send(
         [from],

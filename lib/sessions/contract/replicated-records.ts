@@ -8,7 +8,7 @@ import type { ReplicaOptionsInput } from '../../replication/model/options.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange } from '../../replication/model/record-store.js'
 import type { Outbox } from '../../replication/outbox.js'
-import type { MemberStorage } from '../../replication/record-keeper.js'
+import type { MemberStorage } from '../../replication/record-persistence.js'
 import { ReplicaScope } from '../../replication/replica-scope.js'
 import type { StoredReceipt } from '../../replication/stored-writes.js'
 import { StoredWrites } from '../../replication/stored-writes.js'
@@ -49,13 +49,21 @@ export class ReplicatedRecords {
   readonly #listeners = new Set<(change: RecordChange) => void>()
 
   constructor({ clock, random, channel, replication, outbox, storage, isLeaving, signOnOf }: ReplicatedRecordsDeps) {
-    const keeper = storage?.scope(PERSISTED_AS)
+    const persistence = storage?.scope(PERSISTED_AS)
     const openTopic = (listener: TopicListener): Topic => channel.topic(SESSIONS_TOPIC, listener, false)
-    const environment = { clock, random, openTopic, hybridClock: this.hybridClock, outbox, keeper, isLeaving }
+    const environment = {
+      clock,
+      random,
+      openTopic,
+      hybridClock: this.hybridClock,
+      outbox,
+      keeper: persistence,
+      isLeaving,
+    }
     this.scope = new ReplicaScope(environment, replication, { onChange: this.emit })
     const { replica } = this.scope
     const openRpc = (handler: RpcHandler): RpcChannel => channel.rpc(STORED_TOPIC, handler)
-    this.stored = keeper && new StoredWrites({ clock, keeper, copy: replica.kept, openRpc }).receipt
+    this.stored = persistence && new StoredWrites({ clock, persistence, copy: replica.kept, openRpc }).receipt
     this.store = new CompositeStore(replica, signOnOf)
   }
 

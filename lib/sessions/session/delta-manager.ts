@@ -21,8 +21,8 @@ import { CREATED, ENDS_AT, Session, type SessionBacking, sessionBehind } from '.
 import { OWN_CODEC, type SessionCodec } from './session-codec.js'
 import { noCounts, type SessionCounters } from './session-counters.js'
 import { ID_LENGTH_MAX, idIndexOf, SessionDirectory } from './session-directory.js'
-import { endingOf, type InvalidateOptions } from './session-ending.js'
 import { clusterTimeOf, type SessionEnvironment } from './session-environment.js'
+import { type InvalidateOptions, invalidationWrites } from './session-invalidation.js'
 import type {
   CreateSessionOptions,
   SessionEvents,
@@ -52,7 +52,7 @@ export interface ManagerBackend
 }
 
 /** What a DeltaManager needs from its cluster. */
-export interface DeltaManagerParts extends SessionEnvironment {
+export interface DeltaManagerDeps extends SessionEnvironment {
   /** Tells whether the store is up to date. Default: it always is. */
   readonly freshness?: Freshness
   /** Limits how long requests wait for that. Default: there is no limit. */
@@ -76,7 +76,7 @@ export interface DeltaManagerParts extends SessionEnvironment {
 
 /** The session manager of a cluster (Tomcat: DeltaManager). {@link SessionManager} describes its methods. */
 export class DeltaManager implements SessionManager {
-  readonly #parts: DeltaManagerParts
+  readonly #deps: DeltaManagerDeps
   readonly #options: Required<DeltaManagerOptions>
   readonly #codec: SessionCodec
   readonly #backing: SessionBacking
@@ -95,36 +95,36 @@ export class DeltaManager implements SessionManager {
   readonly foreignCookie?: ForeignCookie | undefined
 
   /** @throws {InvalidOptionError} for an unknown name or a value that is not allowed */
-  constructor(parts: DeltaManagerParts, options: DeltaManagerOptions = {}) {
+  constructor(deps: DeltaManagerDeps, options: DeltaManagerOptions = {}) {
     const resolved = resolveDeltaManagerOptions(options)
-    this.#parts = parts
+    this.#deps = deps
     this.#options = resolved
-    this.#codec = parts.codec ?? OWN_CODEC
-    this.#clusterMs = clusterTimeOf(parts)
+    this.#codec = deps.codec ?? OWN_CODEC
+    this.#clusterMs = clusterTimeOf(deps)
     this.#scope = resolved.application === '' ? AttributeScope.whole : new AttributeScope(resolved)
     this.#rule = LocalRule.of(resolved.exclude, resolved.maxAttributeBytes)
-    const { store } = parts
+    const { store } = deps
     this.#directory = new SessionDirectory({
       store,
       codec: this.#codec,
       scope: this.#scope,
       local: this.#local,
       count: this.#count,
-      nowMs: () => parts.clock.monotonic(),
-      index: parts.ids ?? idIndexOf(store, parts.random.uint32()),
-      replaced: parts.replaced,
-      tellsRemote: resolved.notifyListenersOnReplication,
+      nowMs: () => deps.clock.monotonic(),
+      index: deps.ids ?? idIndexOf(store, deps.random.uint32()),
+      replaced: deps.replaced,
+      emitsRemote: resolved.notifyListenersOnReplication,
     })
     const { index } = this.#directory
-    this.#backend = parts.backend ?? localBackend(index)
+    this.#backend = deps.backend ?? localBackend(index)
     this.#writer = new SessionWriter({
       store,
-      freshness: parts.freshness,
+      freshness: deps.freshness,
       codec: this.#codec,
       options: resolved,
-      copiesMax: parts.copiesMax,
-      stored: parts.stored,
-      room: parts.room,
+      copiesMax: deps.copiesMax,
+      stored: deps.stored,
+      room: deps.room,
       isEvicted: ({ id }) => !this.#backend.hasAllLocally && this.#backend.stateOf(id) !== 'absent',
       directory: this.#directory,
       count: this.#count,
@@ -143,10 +143,10 @@ export class DeltaManager implements SessionManager {
       changeId: (session, options = {}) =>
         this.#writer.changeId(session, this.#backing.newId(session.key, session.id), options),
       newId: (key, like = '') => this.#newId(isHexId(like), key),
-      signals: new SessionSignals(parts.onChange, key => this.#backend.watch(key)),
+      signals: new SessionSignals(deps.onChange, key => this.#backend.watch(key)),
     }
-    this.copiesMax = parts.copiesMax
-    this.foreignCookie = parts.foreignCookie
+    this.copiesMax = deps.copiesMax
+    this.foreignCookie = deps.foreignCookie
   }
 
   get load(): SessionManager['load'] {
@@ -189,30 +189,30 @@ export class DeltaManager implements SessionManager {
   }
 
   get ready(): boolean {
-    return this.#parts.store.ready
+    return this.#deps.store.ready
   }
 
   get fresh(): boolean {
-    return this.#parts.freshness?.fresh ?? true
+    return this.#deps.freshness?.fresh ?? true
   }
 
   whenFresh(): Promise<void> | undefined {
-    return this.#parts.freshness?.whenFresh()
+    return this.#deps.freshness?.whenFresh()
   }
 
   waitForFresh(): Promise<void> {
-    return this.#parts.freshWaits?.wait() ?? untilCaughtUp(this)
+    return this.#deps.freshWaits?.wait() ?? untilCaughtUp(this)
   }
 
   whenCaughtUp(token: string, timeoutMs: number = CATCH_UP_MS): Promise<boolean> | undefined {
-    const { store } = this.#parts
+    const { store } = this.#deps
     const dot = readWriteToken(token)
     if (dot === undefined || store.seen(dot.origin, dot.seq)) return undefined
     return new Promise(resolve => store.catchUp(dot, timeoutMs, resolve))
   }
 
   whereabouts(token: string): WriteWhereabouts {
-    const { store } = this.#parts
+    const { store } = this.#deps
     const dot = readWriteToken(token)
     if (dot === undefined || store.seen(dot.origin, dot.seq)) return 'here'
     return store.present(dot.origin) ? 'coming' : 'missing'
@@ -222,7 +222,7 @@ export class DeltaManager implements SessionManager {
     if (this.#unsubscribe !== undefined) return
     this.#isStopped = false
     this.#directory.fill()
-    this.#unsubscribe = this.#parts.onChange((change: RecordChange) => this.#directory.changed(change))
+    this.#unsubscribe = this.#deps.onChange((change: RecordChange) => this.#directory.changed(change))
   }
 
   /** Stops the events. With `expireSessionsOnShutdown`, ends all sessions first and waits for the acknowledgements. */
@@ -300,7 +300,7 @@ export class DeltaManager implements SessionManager {
   }
 
   isOld({ key }: Session): boolean {
-    return key !== undefined && this.#parts.store.isOld?.(key) === true
+    return key !== undefined && this.#deps.store.isOld?.(key) === true
   }
 
   isFormerId(id: string): boolean {
@@ -317,7 +317,7 @@ export class DeltaManager implements SessionManager {
   }
 
   wallMs(): number {
-    return this.#parts.clock.wall()
+    return this.#deps.clock.wall()
   }
 
   clusterMs(): number {
@@ -376,7 +376,7 @@ export class DeltaManager implements SessionManager {
 
   /** `key`: the record that gets the id, if it is stored. */
   #newId(isHex: boolean, key?: RecordKey): string {
-    const { random, room } = this.#parts
+    const { random, room } = this.#deps
     const randomId = (): string =>
       isHex || this.foreignCookie !== undefined
         ? hexId(random)
@@ -388,7 +388,7 @@ export class DeltaManager implements SessionManager {
 
   #view(id: string, options?: ViewOptions): Session | undefined {
     const key = this.#directory.index.key(id)
-    const base = key === undefined ? undefined : this.#parts.store.attributes(key)
+    const base = key === undefined ? undefined : this.#deps.store.attributes(key)
     return base === undefined ? undefined : this.#open(id, key, base, options)
   }
 
@@ -398,7 +398,7 @@ export class DeltaManager implements SessionManager {
     base: Iterable<readonly [string, Uint8Array]>,
     options: ViewOptions | undefined,
   ): Session {
-    const epoch = this.#parts.freshness?.epoch ?? 0
+    const epoch = this.#deps.freshness?.epoch ?? 0
     const scope = options?.scope ?? this.#scope
     if (scope === AttributeScope.whole && this.#rule === undefined) {
       return new Session(this.#backing, { id, key, base, epoch })
@@ -409,7 +409,7 @@ export class DeltaManager implements SessionManager {
 
   /** Ends a session that has reached its `maxLifetime`. */
   #end(key: RecordKey): void {
-    this.#parts.store.invalidate(key, {}, endingOf('expired'))
+    this.#deps.store.invalidate(key, {}, invalidationWrites('expired'))
     this.#count.committed++
   }
 }

@@ -12,12 +12,12 @@ export interface LargeAttributeEvent {
 /** Warns once for each attribute name whose value is larger than `bytes` (0: never). */
 export class LargeAttributes {
   readonly #limit: number
-  readonly #tell: (event: LargeAttributeEvent) => void
+  readonly #emit: (event: LargeAttributeEvent) => void
   readonly #warnings = new Warnings()
 
-  constructor(bytes: number, tell: (event: LargeAttributeEvent) => void) {
+  constructor(bytes: number, emit: (event: LargeAttributeEvent) => void) {
     this.#limit = bytes === 0 ? Infinity : bytes
-    this.#tell = tell
+    this.#emit = emit
   }
 
   /** Call it with the attributes that a commit is about to write. */
@@ -32,7 +32,7 @@ export class LargeAttributes {
         `The session attribute ${JSON.stringify(name.slice(0, 80))} has ${bytes.length} bytes, more than ` +
         `warnAttributeBytes (${this.#limit}). ` +
         'Every change sends the whole value to every member.'
-      if (this.#warnings.emit('TRIBELINE_LARGE_ATTRIBUTE', text, stored)) this.#tell({ name, bytes: bytes.length })
+      if (this.#warnings.emit('TRIBELINE_LARGE_ATTRIBUTE', text, stored)) this.#emit({ name, bytes: bytes.length })
     }
   }
 }

@@ -27,7 +27,7 @@ export function checkCopies(copies: number | 'all' | undefined, copiesMax: numbe
 }
 
 /** What receipts need to know about the place where the sessions lie. */
-export interface ReceiptParts {
+export interface ReceiptDeps {
   /** How many members hold a session besides the primary. Undefined: all do. */
   readonly copiesMax?: number | undefined
   /** Undefined: the members keep nothing on disk. */
@@ -41,27 +41,27 @@ export interface ReceiptParts {
 export class Receipts<Subject> {
   readonly options: ReceiptOptions
   readonly #fellShort: (receipt: SendReceipt, subject: Subject, isLost: boolean) => void
-  readonly #parts: ReceiptParts
+  readonly #deps: ReceiptDeps
   /** The receipt and promise of writes that no other member acknowledges. They all share it. */
   #alone: { readonly receipt: SendReceipt; readonly promise: Promise<SendReceipt> } | undefined
 
   constructor(
     options: ReceiptOptions,
     fellShort: (receipt: SendReceipt, subject: Subject, isLost: boolean) => void,
-    parts: ReceiptParts = {},
+    deps: ReceiptDeps = {},
   ) {
     this.options = options
     this.#fellShort = fellShort
-    this.#parts = parts
-    checkAck(options.ack, parts, 'sessions.')
+    this.#deps = deps
+    checkAck(options.ack, deps, 'sessions.')
   }
 
   /** Returns the options for a write, which also receive its receipt. Throws an InvalidOptionError. */
   of(subject: Subject, options: CommitOptions, over?: ReadonlyMap<string, Uint8Array>): PendingReceipt<Subject> {
     checkOverride('ack', options.ack)
     checkOverride('copies', options.copies)
-    checkAck(options.ack, this.#parts)
-    checkCopies(options.copies, this.#parts.copiesMax)
+    checkAck(options.ack, this.#deps)
+    checkCopies(options.copies, this.#deps.copiesMax)
     checkOverride('ackTimeoutMs', options.ackTimeoutMs)
     return new PendingReceipt(this, subject, options, over)
   }
@@ -72,7 +72,7 @@ export class Receipts<Subject> {
     ack: CommitOptions['ack'],
     { copies, timeoutMs }: PendingReceipt<Subject>,
   ): Promise<SendReceipt> | undefined {
-    return ack === 'stored' ? this.#parts.stored?.(receipt, copies, timeoutMs) : undefined
+    return ack === 'stored' ? this.#deps.stored?.(receipt, copies, timeoutMs) : undefined
   }
 
   /** Called by {@link PendingReceipt} when the receipt is complete. */
@@ -165,7 +165,7 @@ export class PendingReceipt<Subject> implements Required<Omit<WriteOptions, 'ove
 }
 
 /** Refuses to wait for a disk that is not there. Throws an InvalidOptionError. */
-function checkAck(ack: CommitOptions['ack'], { stored }: ReceiptParts, path = ''): void {
+function checkAck(ack: CommitOptions['ack'], { stored }: ReceiptDeps, path = ''): void {
   if (ack === 'stored' && stored === undefined) {
     throw new InvalidOptionError(`${path}ack`, "'none', 'received' or 'applied' without sessions.storage", ack)
   }

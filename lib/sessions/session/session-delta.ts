@@ -117,11 +117,11 @@ export class SessionDelta {
   }
 
   /** Passes all attributes to `tell`, for callers that return the whole object with {@link putAll}. */
-  takeAll(tell: (name: string, value: unknown) => void): void {
+  takeAll(visit: (name: string, value: unknown) => void): void {
     this.#isTaken = true
     const isPlain = this.#local === undefined && this.#rule === undefined
     if (!isPlain || this.#values !== undefined || this.#removed !== undefined) {
-      for (const name of this.names()) tell(name, this.get(name))
+      for (const name of this.names()) visit(name, this.get(name))
       return
     }
     const names: string[] = []
@@ -133,7 +133,7 @@ export class SessionDelta {
       if (isObject(value)) this.#markRead(stored)
       names.push(name)
       values.push(value)
-      tell(name, value)
+      visit(name, value)
     })
     this.#taken = { names, values }
   }

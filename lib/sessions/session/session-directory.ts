@@ -10,14 +10,14 @@ import { SafeEmitter } from './safe-emitter.js'
 import { PUBLIC_ID } from './session.js'
 import type { SessionCodec } from './session-codec.js'
 import type { SessionCounters } from './session-counters.js'
-import { whyOf } from './session-ending.js'
+import { whyOf } from './session-invalidation.js'
 import type { SessionCause, SessionEnd, SessionEvents } from './session-manager.js'
 
 /** Maximum length of a session id in bytes. Records with longer ids are ignored. */
 export const ID_LENGTH_MAX = 512
 
 /** What a SessionDirectory needs from its manager. */
-export interface DirectoryParts {
+export interface DirectoryDeps {
   readonly store: RecordStore
   readonly codec: SessionCodec
   /** Selects the attribute names in events. */
@@ -29,7 +29,7 @@ export interface DirectoryParts {
   /** Called with the digest of an id that this member has replaced by a new one. */
   readonly replaced: ((digest: string) => void) | undefined
   /** Whether listeners also get events that other members caused. */
-  readonly tellsRemote: boolean
+  readonly emitsRemote: boolean
 }
 
 /** Finds the record for a session id. It follows the changes of the store, and emits the events of sessions. */
@@ -38,30 +38,30 @@ export class SessionDirectory {
   readonly emitter: SafeEmitter<SessionEvents>
   /** Ids that were recently replaced by new ones, on any member. */
   readonly former: FormerIds
-  readonly #parts: DirectoryParts
+  readonly #deps: DirectoryDeps
 
-  constructor(parts: DirectoryParts) {
-    this.#parts = parts
-    this.index = parts.index
-    this.former = new FormerIds(parts.nowMs)
+  constructor(deps: DirectoryDeps) {
+    this.#deps = deps
+    this.index = deps.index
+    this.former = new FormerIds(deps.nowMs)
     this.emitter = new SafeEmitter((error, event) => this.#listenerFailed(error, event))
   }
 
   /** Reads all stored sessions, without events. */
   fill(): void {
-    for (const key of this.#parts.store.keys()) this.#claim(key)
+    for (const key of this.#deps.store.keys()) this.#claim(key)
   }
 
   /** Call it for every change of the store. */
   changed(change: RecordChange): void {
-    const { count, local, scope, store } = this.#parts
+    const { count, local, scope, store } = this.#deps
     const { key, cause } = change
-    const tell = cause === 'local' || this.#parts.tellsRemote
-    if (change.kind === 'removed') return this.#removed(change, tell)
+    const emits = cause === 'local' || this.#deps.emitsRemote
+    if (change.kind === 'removed') return this.#removed(change, emits)
     if (local.size > 0) local.drop(key, change.names)
     const claims = change.kind === 'created' || change.names.includes(PUBLIC_ID)
     // Most changes are of attributes, and most applications do not listen to them. This saves the rest of the work.
-    if (!claims && !(tell && this.emitter.hears('changed'))) return
+    if (!claims && !(emits && this.emitter.hears('changed'))) return
     const previousId = this.index.id(key)
     const loser = claims ? this.#claim(key, change.record?.value(PUBLIC_ID)) : undefined
     const id = this.index.id(key)
@@ -69,10 +69,10 @@ export class SessionDirectory {
     if (id === undefined) return
     if (previousId === undefined && loser !== key) {
       count.created++
-      if (tell && this.emitter.hears('created')) this.emitter.emit('created', { id, cause })
+      if (emits && this.emitter.hears('created')) this.emitter.emit('created', { id, cause })
     }
-    if (loser !== undefined) this.#end(id, 'replaced', cause, store.attributes(loser), tell)
-    if (previousId === undefined || !tell) return
+    if (loser !== undefined) this.#end(id, 'replaced', cause, store.attributes(loser), emits)
+    if (previousId === undefined || !emits) return
     if (!this.index.shows(key)) return
     if (previousId !== id) this.emitter.emit('idChanged', { id, previousId, cause })
     if (!this.emitter.hears('changed')) return
@@ -84,24 +84,24 @@ export class SessionDirectory {
     const { key, kind, record, cause } = change
     const note = (digest: string): void => {
       this.former.add(digest)
-      if (cause === 'local') this.#parts.replaced?.(digest)
+      if (cause === 'local') this.#deps.replaced?.(digest)
     }
     if (previousId !== undefined && previousId !== id) note(digestOf(previousId))
     if (kind !== 'created') return
-    const digest = record === undefined ? this.#parts.store.attribute(key, FORMER_ID) : record.value(FORMER_ID)
+    const digest = record === undefined ? this.#deps.store.attribute(key, FORMER_ID) : record.value(FORMER_ID)
     if (digest !== undefined && digest.length <= ID_LENGTH_MAX) note(decodeText(digest))
   }
 
-  #removed(change: RecordChange, tell: boolean): void {
+  #removed(change: RecordChange, emits: boolean): void {
     const { key, cause, reason = 'invalidated', before } = change
-    this.#parts.local.forget(key)
+    this.#deps.local.forget(key)
     const id = this.index.id(key)
     if (id === undefined) return
     const shown = this.index.shows(key)
     this.index.release(key)
     // The end of a hidden record was reported when the other record replaced it.
     if (shown && reason !== 'moved')
-      this.#end(id, whyOf(change) === 'expired' ? 'expired' : reason, cause, before, tell)
+      this.#end(id, whyOf(change) === 'expired' ? 'expired' : reason, cause, before, emits)
   }
 
   #end(
@@ -109,10 +109,10 @@ export class SessionDirectory {
     reason: SessionEnd,
     cause: SessionCause,
     before: ReadonlyMap<string, Uint8Array> | undefined,
-    tell: boolean,
+    emits: boolean,
   ): void {
-    this.#parts.count[reason]++
-    if (!tell || !this.emitter.hears('destroyed')) return
+    this.#deps.count[reason]++
+    if (!emits || !this.emitter.hears('destroyed')) return
     const decode = (): ReadonlyMap<string, unknown> => this.#decodeAll(before ?? new Map())
     let attributes: ReadonlyMap<string, unknown> | undefined
     this.emitter.emit('destroyed', {
@@ -127,7 +127,7 @@ export class SessionDirectory {
   }
 
   #decodeAll(attributes: ReadonlyMap<string, Uint8Array>): ReadonlyMap<string, unknown> {
-    const { codec, count, scope } = this.#parts
+    const { codec, count, scope } = this.#deps
     const values = new Map<string, unknown>()
     for (const [stored, bytes] of attributes) {
       const name = scope.name(stored)
@@ -142,13 +142,13 @@ export class SessionDirectory {
   }
 
   #claim(key: RecordKey, known?: Uint8Array): RecordKey | undefined {
-    const bytes = known ?? this.#parts.store.attribute(key, PUBLIC_ID)
+    const bytes = known ?? this.#deps.store.attribute(key, PUBLIC_ID)
     if (bytes === undefined || bytes.length === 0 || bytes.length > ID_LENGTH_MAX) return undefined
     return this.index.claim(key, decodeText(bytes))
   }
 
   #listenerFailed(error: unknown, event: string): void {
-    this.#parts.count.listenerErrors++
+    this.#deps.count.listenerErrors++
     if (event !== 'listenerError') this.emitter.emit('listenerError', error, event)
   }
 }

@@ -5,7 +5,7 @@ import type { AttributeScope } from './attribute-scope.js'
 import type { CommitOptions, DeltaManagerOptions } from './delta-manager-options.js'
 import type { LargeAttributeEvent } from './large-attributes.js'
 import type { Session } from './session.js'
-import type { InvalidateOptions } from './session-ending.js'
+import type { InvalidateOptions } from './session-invalidation.js'
 
 /** How a session ended. `replaced`: separated members created two sessions with one id, and the other one was kept. */
 export type SessionEnd = 'invalidated' | 'expired' | 'replaced'

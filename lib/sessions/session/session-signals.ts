@@ -1,8 +1,8 @@
 import { SessionEndedError } from '../../base/errors.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange } from '../../replication/model/record-store.js'
-import { whyOf } from './session-ending.js'
 import type { SessionEnvironment } from './session-environment.js'
+import { whyOf } from './session-invalidation.js'
 
 /** The abort signals behind `Session.signal`. It listens to the store only while there is one. */
 export class SessionSignals {

@@ -21,13 +21,13 @@ import { PUBLIC_ID, type Session } from './session.js'
 import { OWN_CODEC, type SessionCodec } from './session-codec.js'
 import type { SessionCounters } from './session-counters.js'
 import type { SessionDirectory } from './session-directory.js'
-import { endingOf, type InvalidateOptions } from './session-ending.js'
+import { type InvalidateOptions, invalidationWrites } from './session-invalidation.js'
 import type { SessionRoom } from './session-room.js'
 import { isSuccessor } from './session-room.js'
 import { unavailable } from './temporary.js'
 
 /** What a SessionWriter needs from its manager. */
-export interface SessionWriterParts {
+export interface SessionWriterDeps {
   readonly store: RecordStore
   readonly freshness: Freshness | undefined
   readonly codec: SessionCodec
@@ -48,19 +48,19 @@ export interface SessionWriterParts {
 
 /** Writes the changes of sessions to the store: commits, new ids and invalidations. */
 export class SessionWriter {
-  readonly #parts: SessionWriterParts
+  readonly #deps: SessionWriterDeps
   readonly #large: LargeAttributes
   readonly #receipts: Receipts<Session>
 
-  constructor(parts: SessionWriterParts) {
-    const { options, count, directory } = parts
-    this.#parts = parts
-    const tell = (receipt: SendReceipt, session: Session, isLost: boolean): void => {
+  constructor(deps: SessionWriterDeps) {
+    const { options, count, directory } = deps
+    this.#deps = deps
+    const emit = (receipt: SendReceipt, session: Session, isLost: boolean): void => {
       count.shortfalls++
       if (isLost) session.wrote(undefined, 0)
       directory.emitter.emit('shortfall', { id: session.id, receipt })
     }
-    this.#receipts = new Receipts(options, tell, parts)
+    this.#receipts = new Receipts(options, emit, deps)
     this.#large = new LargeAttributes(options.warnAttributeBytes, event => {
       count.largeAttributes++
       directory.emitter.emit('largeAttribute', event)
@@ -85,8 +85,8 @@ export class SessionWriter {
   invalidate(session: Session, options: InvalidateOptions): Promise<SendReceipt> | undefined {
     const { key } = session
     if (key === undefined) return undefined
-    const last = endingOf(options.why ?? (session.principal === undefined ? undefined : 'logout'))
-    const { directory, store } = this.#parts
+    const last = invalidationWrites(options.why ?? (session.principal === undefined ? undefined : 'logout'))
+    const { directory, store } = this.#deps
     const send = this.#sending(session, options)
     // Other records with the same id are hidden behind this one. They must end too, or one of them would appear now.
     const rivals = directory.index.shows(key)
@@ -104,7 +104,7 @@ export class SessionWriter {
       return undefined
     }
     const send = this.#sending(session, options)
-    const receipt = this.#sent(session, this.#parts.store.write(key, writes, send), send)
+    const receipt = this.#sent(session, this.#deps.store.write(key, writes, send), send)
     session.renamed(id)
     return receipt
   }
@@ -116,21 +116,21 @@ export class SessionWriter {
 
   #commitNew(session: Session, options: CommitOptions): Promise<SendReceipt> | undefined {
     const { pendingDelta: delta } = session
-    const writes = delta.writes(options.detect ?? this.#parts.options.detect)
+    const writes = delta.writes(options.detect ?? this.#deps.options.detect)
     if (writes.size > 0) this.#large.look(writes, delta.scope)
     const isEmpty = delta.kept === undefined && !writes.has(PRINCIPAL) && ![...writes.keys()].some(isAttribute)
     if (options.storeEmpty !== true && isEmpty) return this.#unchanged()
     const all: DeltaWrites = new SmallMap([...writes, [PUBLIC_ID, Buffer.from(session.id)] as const])
     const send = this.#sending(session, options)
-    if (!isSuccessor(session)) this.#parts.room?.claim(session.id, all)
-    const issued = this.#parts.store.create(all, send)
+    if (!isSuccessor(session)) this.#deps.room?.claim(session.id, all)
+    const issued = this.#deps.store.create(all, send)
     this.#stored(session, issued.key, all)
     return this.#sent(session, issued, send)
   }
 
   #commit(session: Session, key: RecordKey, options: CommitOptions, loan: Loan): Promise<SendReceipt> | undefined {
     const { pendingDelta: delta } = session
-    const { codec, freshness, local, options: defaults, rule, store } = this.#parts
+    const { codec, freshness, local, options: defaults, rule, store } = this.#deps
     const merge = options.merge ?? defaults.merge
     const detect = options.detect ?? defaults.detect
     const hasPaused = freshness !== undefined && session.epoch !== freshness.epoch
@@ -158,7 +158,7 @@ export class SessionWriter {
 
   /** Applies the merge strategy: returns what to write, considering what other requests have written. */
   #merged(session: Session, key: RecordKey, pending: DeltaWrites, merge: MergeStrategy, overtakable: boolean): Merged {
-    const { codec, count, store } = this.#parts
+    const { codec, count, store } = this.#deps
     if (!store.has(key)) return { writes: pending }
     const current = (stored: string): Uint8Array | undefined => store.attribute(key, stored)
     let writes = pending
@@ -182,7 +182,7 @@ export class SessionWriter {
 
   /** The store has the changes. From now on the view compares with them. */
   #stored(session: Session, key: RecordKey, writes: DeltaWrites): void {
-    const { local, rule } = this.#parts
+    const { local, rule } = this.#deps
     const { pendingDelta: delta } = session
     session.stored(key)
     if (rule === undefined) return delta.rebase(writes)
@@ -193,19 +193,19 @@ export class SessionWriter {
 
   /** Reports changes that are not written, because the session has ended or the client has another one now. */
   #discarded(session: Session, stored: Iterable<string>): undefined {
-    const { count, directory } = this.#parts
+    const { count, directory } = this.#deps
     count.discarded++
     const names = session.pendingDelta.scope.names(stored)
     directory.emitter.emit('discarded', { id: session.id, names })
   }
 
   #unchanged(): undefined {
-    this.#parts.count.unchanged++
+    this.#deps.count.unchanged++
   }
 
   #sending(session: Session, options: CommitOptions, over?: ReadonlyMap<string, Uint8Array>): PendingReceipt<Session> {
     // After the member has left, a write would reach no other member and be lost. The caller must learn that.
-    this.#parts.checkStarted()
+    this.#deps.checkStarted()
     return this.#receipts.of(session, options, over)
   }
 
@@ -215,9 +215,9 @@ export class SessionWriter {
     issued: IssuedDelta | undefined,
     send: PendingReceipt<Session>,
   ): Promise<SendReceipt> | undefined {
-    if (issued === undefined) return this.#parts.isEvicted(session) ? unavailable() : undefined
+    if (issued === undefined) return this.#deps.isEvicted(session) ? unavailable() : undefined
     session.wrote(issued.dot, issued.bytes)
-    this.#parts.count.committed++
+    this.#deps.count.committed++
     return send.promise()
   }
 }

@@ -1,7 +1,7 @@
 import type { Clock, Random } from '../../base/runtime/runtime.js'
 import { creationDot, type RecordKey } from '../../replication/model/record-key.js'
 import type { ReplicatedStore } from '../../replication/model/record-store.js'
-import { endingOf, type SessionWhy, type ToldWhy } from '../session/session-ending.js'
+import { invalidationWrites, type SessionWhy, type ToldWhy } from '../session/session-invalidation.js'
 import type { SessionCause } from '../session/session-manager.js'
 import { surplusOf } from './login-policy.js'
 import { TaskList } from './task-list.js'
@@ -10,10 +10,10 @@ import type { UserLogin, UserRecords } from './user-records.js'
 /** The member that caused a change also ends the sessions that must end. The others check it after this delay. */
 export const CHECK_LEAST_MS = 200
 /** The longest such delay. */
-export const CHECK_MOST_MS = 1_000
+export const CHECK_MAX_MS = 1_000
 /** How long a sign-on may exist without a session. The writes of one login may arrive at different times. */
 export const ORPHAN_MS = 30_000
-const ORPHAN_MOST_MS = 40_000
+const ORPHAN_MAX_MS = 40_000
 
 const PRINCIPAL_TASK = 'p'
 const REVOKED_TASK = 'r'
@@ -119,11 +119,11 @@ export class LocalEnforcement implements Enforcement {
 
   #plan(task: string, cause: SessionCause): void {
     if (cause === 'local') this.#tasks.soon(task)
-    else this.#tasks.later(task, CHECK_LEAST_MS, CHECK_MOST_MS)
+    else this.#tasks.later(task, CHECK_LEAST_MS, CHECK_MAX_MS)
   }
 
   #wait(task: string): void {
-    this.#tasks.later(task, ORPHAN_MS, ORPHAN_MOST_MS)
+    this.#tasks.later(task, ORPHAN_MS, ORPHAN_MAX_MS)
   }
 
   #run(task: string): void {
@@ -164,7 +164,7 @@ export class LocalEnforcement implements Enforcement {
   }
 
   #end(key: RecordKey, why: ToldWhy): void {
-    this.#store.invalidate(key, undefined, endingOf(why))
+    this.#store.invalidate(key, undefined, invalidationWrites(why))
   }
 }
 

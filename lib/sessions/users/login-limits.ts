@@ -10,10 +10,10 @@ import type { Topology } from '../contract/topology.js'
 import { LOGIN } from '../session/principal.js'
 import type { ReceiptOptions } from '../session/receipts.js'
 import type { Session } from '../session/session.js'
-import { endingOf } from '../session/session-ending.js'
 import { clusterTimeOf, type SessionEnvironment } from '../session/session-environment.js'
+import { invalidationWrites } from '../session/session-invalidation.js'
 import type { SessionManager } from '../session/session-manager.js'
-import { CHECK_LEAST_MS, CHECK_MOST_MS } from './enforcement.js'
+import { CHECK_LEAST_MS, CHECK_MAX_MS } from './enforcement.js'
 import { decodeLogin, type LoginPolicy, surplusOf } from './login-policy.js'
 import { checkValid, type LoginWriteOptions, type LoginWriter, loginAttributes } from './login-writer.js'
 import { distinct, type GroupLogin, loginsOf } from './session-summaries.js'
@@ -22,7 +22,7 @@ import type { UserRecords } from './user-records.js'
 
 /** How many principals one request names, and how many logins are looked at for it. */
 const BATCH_MAX = 50
-const LOOKS_MAX = 5_000
+const CHECKS_MAX = 5_000
 /** Members notice this late that they are separated, and their clocks differ a little. */
 const MARGIN_MS = 30_000
 /** How many members that are gone are remembered. */
@@ -156,7 +156,7 @@ export class LoginLimits {
 
   #again(principals: Iterable<string>): void {
     for (const principal of principals) if (this.#due.size < DUE_MAX) this.#due.add(principal)
-    this.#tasks.later(TASK, CHECK_LEAST_MS, CHECK_MOST_MS)
+    this.#tasks.later(TASK, CHECK_LEAST_MS, CHECK_MAX_MS)
   }
 
   #viewChanged(id: MemberId, isHere: boolean): void {
@@ -170,12 +170,12 @@ export class LoginLimits {
     this.#sinceMs = Math.min(this.#sinceMs, sinceMs)
     const { atMs, sinceMs: before } = this.#changed
     this.#changed = { atMs: nowMs, sinceMs: nowMs - atMs > REPAIR_MS ? sinceMs : Math.min(before, sinceMs) }
-    this.#tasks.later(TASK, CHECK_LEAST_MS, CHECK_MOST_MS)
+    this.#tasks.later(TASK, CHECK_LEAST_MS, CHECK_MAX_MS)
   }
 
   /** Checks some principals with one request to each member, and plans the next ones. */
   async #check(): Promise<void> {
-    this.#look()
+    this.#poll()
     const principals = [...this.#due].slice(0, BATCH_MAX)
     for (const principal of principals) this.#due.delete(principal)
     if (principals.length > 0) {
@@ -195,14 +195,14 @@ export class LoginLimits {
   }
 
   /** Finds principals with recent logins here. */
-  #look(): void {
+  #poll(): void {
     const { records } = this.#deps
     if (this.#sinceMs < Number.POSITIVE_INFINITY) {
       const sinceMs = Math.min(this.#sinceMs, this.#scan?.sinceMs ?? this.#sinceMs)
       this.#scan = { principals: records.limited.texts(), sinceMs }
       this.#sinceMs = Number.POSITIVE_INFINITY
     }
-    for (let n = 0; n < LOOKS_MAX && this.#due.size < BATCH_MAX && this.#scan !== undefined; n++) {
+    for (let n = 0; n < CHECKS_MAX && this.#due.size < BATCH_MAX && this.#scan !== undefined; n++) {
       const { value: principal, done } = this.#scan.principals.next()
       if (done === true) this.#scan = undefined
       else if (this.#isRecent(principal, this.#scan.sinceMs)) this.#due.add(principal)
@@ -223,7 +223,7 @@ export class LoginLimits {
   /** If it is a sign-on, the owners of its sessions end them as soon as it has ended. */
   async #end({ signOn, sessions }: GroupLogin): Promise<boolean> {
     const { records, store, end } = this.#deps
-    if (signOn !== undefined) return store.invalidate(signOn, undefined, endingOf('limit')) !== undefined
+    if (signOn !== undefined) return store.invalidate(signOn, undefined, invalidationWrites('limit')) !== undefined
     const ends = sessions.map(async ({ id, key, stamp }) => {
       // The user may have logged in again in the same session.
       const isSame = (login = records.summarize(key)): boolean =>

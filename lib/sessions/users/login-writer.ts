@@ -27,7 +27,7 @@ export interface LoginWriteOptions extends Omit<CommitOptions, 'storeEmpty'> {
 }
 
 /** What a LoginWriter needs from its `Users`. */
-export interface LoginWriterParts extends SessionEnvironment {
+export interface LoginWriterDeps extends SessionEnvironment {
   readonly sessions: SessionManager
   readonly records: UserRecords
   readonly enforcement: Enforcement
@@ -50,12 +50,12 @@ export function checkValid(sessions: SessionManager, session: Session): void {
 
 /** Writes logins and sign-ons to the store. */
 export class LoginWriter {
-  readonly #parts: LoginWriterParts
+  readonly #deps: LoginWriterDeps
   readonly #lost: LostLogins
 
-  constructor(parts: LoginWriterParts) {
-    this.#parts = parts
-    this.#lost = new LostLogins(parts)
+  constructor(deps: LoginWriterDeps) {
+    this.#deps = deps
+    this.#lost = new LostLogins(deps)
   }
 
   /** Assigns the session to the principal and commits it. After an error the session is unchanged. */
@@ -65,7 +65,7 @@ export class LoginWriter {
     policy: LoginPolicy,
     { keepId, signOn, roles = [], ...send }: LoginWriteOptions,
   ): Promise<SendReceipt> | undefined {
-    const { clock, records, enforcement, sessions, store } = this.#parts
+    const { clock, records, enforcement, sessions, store } = this.#deps
     const note = encodeLogin({ atMs: clock.wall(), policy })
     const before = loginAttributes(session)
     const { id, key } = session
@@ -102,9 +102,9 @@ export class LoginWriter {
   rollBack(session: Session, before: AttributeWrites): void {
     const link = signOnOf(session)
     for (const [name, bytes] of before) if (name !== PUBLIC_ID) session.setReserved(name, bytes)
-    this.#parts.sessions.commit(session)
-    if (link !== undefined && link !== signOnOf(session)) this.#parts.store.invalidate(link)
-    this.#parts.enforcement.flush()
+    this.#deps.sessions.commit(session)
+    if (link !== undefined && link !== signOnOf(session)) this.#deps.store.invalidate(link)
+    this.#deps.enforcement.flush()
   }
 
   stop(): void {
@@ -112,7 +112,7 @@ export class LoginWriter {
   }
 
   #beginSignOn(principal: string, note: Uint8Array, session: Session): RecordKey {
-    const { random, store, signOnsExpire } = this.#parts
+    const { random, store, signOnsExpire } = this.#deps
     const id = Buffer.from(random.bytes(SIGN_ON_ID_BYTES)).toString('base64url')
     const endsAt = session.reserved(ENDS_AT)
     const interval = signOnsExpire ? session.reserved(MAX_INACTIVE) : undefined

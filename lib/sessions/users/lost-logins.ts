@@ -27,7 +27,7 @@ export interface LostLogin {
 }
 
 /** What LostLogins needs from its `LoginWriter`. */
-export interface LostLoginsParts {
+export interface LostLoginsDeps {
   readonly clock: Clock
   readonly store: RecordStore
   readonly sessions: SessionManager
@@ -38,16 +38,16 @@ export interface LostLoginsParts {
  * could not find its session under the old id.
  */
 export class LostLogins {
-  readonly #parts: LostLoginsParts
+  readonly #deps: LostLoginsDeps
   #isStopped = false
 
-  constructor(parts: LostLoginsParts) {
-    this.#parts = parts
+  constructor(deps: LostLoginsDeps) {
+    this.#deps = deps
   }
 
   /** Looks for the login until the holders answer, for a minute at most. */
   async rollBack(login: LostLogin): Promise<void> {
-    const { clock, sessions } = this.#parts
+    const { clock, sessions } = this.#deps
     const limit = new TimeLimit(clock, GIVE_UP_MS)
     for (let denials = 0; limit.leftMs > 0; await sleep(clock, AGAIN_MS)) {
       if (this.#isStopped) return
@@ -71,12 +71,12 @@ export class LostLogins {
     if (!sameBytes(session.reserved(LOGIN), note)) return
     if (before === undefined) return void (await session.invalidate())
     restore(session, before, formerId)
-    await this.#parts.sessions.commit(session)
+    await this.#deps.sessions.commit(session)
   }
 
   /** Only now, because the holders end a session whose sign-on has ended. */
   #endSignOn({ signOn }: LostLogin): void {
-    if (signOn !== undefined) this.#parts.store.invalidate(signOn)
+    if (signOn !== undefined) this.#deps.store.invalidate(signOn)
   }
 }
 

@@ -3,16 +3,16 @@ import type { ReplicatedStore } from '../../replication/model/record-store.js'
 import { MAX_INACTIVE, type RecordStore } from '../../replication/model/record-store.js'
 import { isPartitioned } from '../contract/partition-mark.js'
 import type { Topology } from '../contract/topology.js'
-import { endingOf, type SessionWhy, type ToldWhy } from '../session/session-ending.js'
+import { invalidationWrites, type SessionWhy, type ToldWhy } from '../session/session-invalidation.js'
 import type { SessionCause } from '../session/session-manager.js'
 import { isOverdue, readNumber } from '../session/session-numbers.js'
-import { CHECK_LEAST_MS, CHECK_MOST_MS, type Enforcement, type EnforcementDeps, isGone } from './enforcement.js'
+import { CHECK_LEAST_MS, CHECK_MAX_MS, type Enforcement, type EnforcementDeps, isGone } from './enforcement.js'
 import { TaskList } from './task-list.js'
 import type { UserRecords } from './user-records.js'
 
 /** After members were separated, a sign-on can arrive later than its sessions. */
 const ARRIVAL_LEAST_MS = 5_000
-const ARRIVAL_MOST_MS = 10_000
+const ARRIVAL_MAX_MS = 10_000
 
 /**
  * What a check ends. `primary`: sessions of which this member is the acting primary. `own`: the same and sign-ons, because this
@@ -51,7 +51,7 @@ export class OwnerEnforcement implements Enforcement {
   }
 
   linked(signOn: RecordKey): void {
-    if (!this.#store.has(signOn)) this.#later('signOn', signOn, ARRIVAL_LEAST_MS, ARRIVAL_MOST_MS)
+    if (!this.#store.has(signOn)) this.#later('signOn', signOn, ARRIVAL_LEAST_MS, ARRIVAL_MAX_MS)
   }
 
   unlinked(signOn: RecordKey, cause: SessionCause, why?: SessionWhy): void {
@@ -62,7 +62,7 @@ export class OwnerEnforcement implements Enforcement {
 
   signOn(signOn: RecordKey): void {
     if (secondsOf(this.#store, signOn) < Number.POSITIVE_INFINITY) return
-    this.#later('lasting', signOn, ARRIVAL_LEAST_MS, ARRIVAL_MOST_MS)
+    this.#later('lasting', signOn, ARRIVAL_LEAST_MS, ARRIVAL_MAX_MS)
   }
 
   /** Call it if the interval of a session has changed here, or its sign-on. A sign-on lives as long as its sessions. */
@@ -95,8 +95,8 @@ export class OwnerEnforcement implements Enforcement {
     this.#later(kind, name)
   }
 
-  #later(kind: Kind, name: string, leastMs: number = CHECK_LEAST_MS, mostMs: number = CHECK_MOST_MS): void {
-    this.#tasks.later(`${kind} all ${name}`, leastMs, mostMs)
+  #later(kind: Kind, name: string, leastMs: number = CHECK_LEAST_MS, limitMs: number = CHECK_MAX_MS): void {
+    this.#tasks.later(`${kind} all ${name}`, leastMs, limitMs)
   }
 
   #run(task: string): void {
@@ -158,7 +158,7 @@ export class OwnerEnforcement implements Enforcement {
   }
 
   #end(key: RecordKey, why: ToldWhy): void {
-    this.#store.invalidate(key, undefined, endingOf(why))
+    this.#store.invalidate(key, undefined, invalidationWrites(why))
   }
 }
 

@@ -26,9 +26,9 @@ export class TaskList {
   }
 
   /** Runs the task after a random delay in this range, in milliseconds. If it is already planned, its time stays. */
-  later(task: string, leastMs: number, mostMs: number): void {
+  later(task: string, leastMs: number, limitMs: number): void {
     if (this.#stopped || this.#later.has(task)) return
-    const delayMs = leastMs + ((mostMs - leastMs) * this.#random.uint32()) / 2 ** 32
+    const delayMs = leastMs + ((limitMs - leastMs) * this.#random.uint32()) / 2 ** 32
     this.#later.set(task, this.#clock.monotonic() + delayMs)
     this.#timer ??= this.#clock.setTimer(TICK_MS, () => this.#tick())
   }

@@ -17,8 +17,8 @@ import { checkPrincipal, checkRoles, ROLES, readRoles } from '../session/princip
 import { type ReceiptOptions, Receipts } from '../session/receipts.js'
 import { SafeEmitter } from '../session/safe-emitter.js'
 import { ENDS_AT, idIn, PUBLIC_ID, type Session, sessionBehind } from '../session/session.js'
-import { endingOf, type InvalidateOptions, type SessionWhy, whyOf } from '../session/session-ending.js'
 import { clusterTimeOf, type SessionEnvironment } from '../session/session-environment.js'
+import { type InvalidateOptions, invalidationWrites, type SessionWhy, whyOf } from '../session/session-invalidation.js'
 import type { SessionCause, SessionManager } from '../session/session-manager.js'
 import { readNumber } from '../session/session-numbers.js'
 import { temporary } from '../session/temporary.js'
@@ -68,7 +68,7 @@ export interface EndAllOptions extends Omit<CommitOptions, 'storeEmpty' | 'detec
 }
 
 /** What Users needs from its cluster. */
-export interface UsersParts extends SessionEnvironment {
+export interface UsersDeps extends SessionEnvironment {
   readonly sessions: SessionManager
   /** How {@link Users.endAll} is acknowledged: the options of the session manager. */
   readonly receipts: ReceiptOptions
@@ -89,7 +89,7 @@ export interface UsersParts extends SessionEnvironment {
  * member. {@link listSessions} and {@link listPrincipals} ask all members.
  */
 export class Users {
-  readonly #parts: UsersParts
+  readonly #deps: UsersDeps
   readonly #policy: LoginPolicy
   readonly #records: UserRecords
   readonly #index: SessionIndex
@@ -100,14 +100,14 @@ export class Users {
   #unsubscribe: (() => void) | undefined
 
   /** For `Cluster`. Throws an InvalidOptionError. */
-  constructor(parts: UsersParts, options?: UsersOptions) {
-    this.#parts = parts
+  constructor(deps: UsersDeps, options?: UsersOptions) {
+    this.#deps = deps
     this.#policy = resolveLoginPolicy(options, 'users.')
-    const { backend = localBackend(parts) } = parts
+    const { backend = localBackend(deps) } = deps
     this.#records = backend.records
     this.#index = backend.index
-    const deps: StrategyDeps = {
-      ...parts,
+    const strategyDeps: StrategyDeps = {
+      ...deps,
       records: backend.records,
       isLive: key => this.#view(key) !== undefined,
       isObserved: () => this.#emitter.hears('ended'),
@@ -115,9 +115,11 @@ export class Users {
         this.#found(id, session => (mayEnd(session) ? this.#end(session, { why: 'limit' }) : undefined)),
     }
     this.#strategy =
-      backend.topology.kind === 'replicated' ? localLogins(deps) : distributedLogins(deps, backend, this.#policy)
+      backend.topology.kind === 'replicated'
+        ? localLogins(strategyDeps)
+        : distributedLogins(strategyDeps, backend, this.#policy)
     this.#enforcement = this.#strategy.enforcement
-    this.#receipts = new Receipts(parts.receipts, () => {}, parts)
+    this.#receipts = new Receipts(deps.receipts, () => {}, deps)
     this.#emitter = new SafeEmitter((error, event) => {
       if (event !== 'listenerError') this.#emitter.emit('listenerError', error, event)
     })
@@ -185,7 +187,7 @@ export class Users {
     checkRoles(options.roles ?? [])
     const { maxSessions = this.#policy.maxSessions, whenFull = this.#policy.whenFull, ...rest } = options
     const policy = resolveLoginPolicy({ maxSessions, whenFull }, '')
-    checkValid(this.#parts.sessions, session)
+    checkValid(this.#deps.sessions, session)
     return this.#strategy.login(session, principal, policy, rest)
   }
 
@@ -230,7 +232,7 @@ export class Users {
     this.#enforcement.flush()
     // An external backend ends only sessions. A sign-on that is left would log the user in again.
     for (const signOn of this.#records.signOns.keys(principal)) {
-      if (signOn !== except?.signOn) this.#parts.store.invalidate(signOn, undefined, endingOf('forced'))
+      if (signOn !== except?.signOn) this.#deps.store.invalidate(signOn, undefined, invalidationWrites('forced'))
     }
     return send.promise()
   }
@@ -268,7 +270,7 @@ export class Users {
     if (!session.isValid) throw new SessionInvalidError(session.id)
     session.principal = principal
     session.setReserved(SIGN_ON, encodeText(key))
-    session.endBy(this.#parts.store.attribute(key, ENDS_AT))
+    session.endBy(this.#deps.store.attribute(key, ENDS_AT))
     session.changeId()
     return principal
   }
@@ -296,7 +298,7 @@ export class Users {
     const { linked } = this.#records
     const signOn = linked.size === 0 ? undefined : linked.text(session)
     // A sign-on expires only if a member with `manager: 'backup'` has begun it.
-    const expires = signOn !== undefined && this.#parts.store.attribute(signOn, MAX_INACTIVE) !== undefined
+    const expires = signOn !== undefined && this.#deps.store.attribute(signOn, MAX_INACTIVE) !== undefined
     return expires ? signOn : undefined
   }
 
@@ -309,7 +311,7 @@ export class Users {
   start(): void {
     if (this.#unsubscribe !== undefined) return
     this.#records.fill()
-    this.#unsubscribe = this.#parts.onChange(change => this.#changed(change))
+    this.#unsubscribe = this.#deps.onChange(change => this.#changed(change))
   }
 
   /** Stops following changes and forgets all users. `Cluster.leave` calls it. */
@@ -326,18 +328,18 @@ export class Users {
 
   /** Returns the record of a sign-on, if the sign-on has not ended. */
   #standing(signOnId: string): RecordKey | undefined {
-    const { store } = this.#parts
+    const { store } = this.#deps
     const [key] = this.#records.signOnIds.keys(signOnId)
     if (key === undefined) return undefined
     const endsAt = readNumber(store.attribute(key, ENDS_AT))
-    if (endsAt !== undefined && endsAt <= clusterTimeOf(this.#parts)()) return undefined
+    if (endsAt !== undefined && endsAt <= clusterTimeOf(this.#deps)()) return undefined
     // All sessions of the sign-on may have expired without being removed yet. Then the sign-on has ended as well.
     return this.#strategy.isInUse(key) ? key : undefined
   }
 
   /** Calls `use` with a session, which is loaded first if other members hold it. */
   #found(id: string, use: (session: Session) => Promise<SendReceipt> | undefined): Promise<SendReceipt> | undefined {
-    const { sessions } = this.#parts
+    const { sessions } = this.#deps
     const find = (): Promise<SendReceipt> | undefined => {
       const session = sessions.find(id)
       return session === undefined ? undefined : use(session)
@@ -362,8 +364,8 @@ export class Users {
   }
 
   #view(key: RecordKey): Session | undefined {
-    const id = this.#parts.store.attribute(key, PUBLIC_ID)
-    const session = id === undefined ? undefined : this.#parts.sessions.find(decodeText(id))
+    const id = this.#deps.store.attribute(key, PUBLIC_ID)
+    const session = id === undefined ? undefined : this.#deps.sessions.find(decodeText(id))
     return session?.key === key ? session : undefined
   }
 
@@ -404,7 +406,7 @@ export class Users {
 }
 
 /** The backend of users without a cluster. */
-function localBackend({ clock, random, store, sessions }: UsersParts): UsersBackend {
+function localBackend({ clock, random, store, sessions }: UsersDeps): UsersBackend {
   const records = new UserRecords(store, random.uint32())
   const ownership = (): Ownership => ({ isPrimary: true, isInSync: true })
   const index = new LocalIndex({

@@ -64,7 +64,7 @@ export interface DeployerEvents {
 }
 
 /** What {@link startDeployer} has prepared. */
-export interface DeployerParts {
+export interface DeployerDeps {
   readonly folder: DeployFolder
   readonly watched: WatchedFolder | undefined
   readonly keys: readonly KeyObject[]
@@ -73,7 +73,7 @@ export interface DeployerParts {
 
 /** Brings signed files to all members that run one (Tomcat: FarmWarDeployer). It never unpacks or runs them. */
 export class Deployer extends Emitter<DeployerEvents> {
-  readonly #parts: DeployerParts
+  readonly #deps: DeployerDeps
   readonly #exchange: Exchange
   readonly #clock = createNodeRuntime().clock
   readonly #closing = new AbortController()
@@ -86,10 +86,10 @@ export class Deployer extends Emitter<DeployerEvents> {
   #running: Promise<void> | undefined
 
   /** For {@link startDeployer}. */
-  constructor({ channel, signal }: DeployOptions['cluster'], parts: DeployerParts) {
+  constructor({ channel, signal }: DeployOptions['cluster'], deps: DeployerDeps) {
     super()
-    this.#parts = parts
-    this.#exchange = new Exchange(channel, parts.folder)
+    this.#deps = deps
+    this.#exchange = new Exchange(channel, deps.folder)
     this.#exchange.announce()
     this.#schedule(0)
     signal.addEventListener('abort', () => this.close(), { signal: this.#closing.signal })
@@ -98,7 +98,7 @@ export class Deployer extends Emitter<DeployerEvents> {
 
   /** The files that are in place. Those from before the start get no event. */
   get files(): DeployedFile[] {
-    return [...this.#parts.folder.done.values()].filter(({ sha256 }) => sha256 !== '').map(one => this.#fileOf(one))
+    return [...this.#deps.folder.done.values()].filter(({ sha256 }) => sha256 !== '').map(one => this.#fileOf(one))
   }
 
   /** Gives up a transfer that is running. The files stay. */
@@ -112,14 +112,14 @@ export class Deployer extends Emitter<DeployerEvents> {
   #schedule(delayMs: number): void {
     if (this.#closing.signal.aborted) return
     this.#timer = this.#clock.setTimer(delayMs, () => {
-      this.#running = this.#look().then(() => this.#schedule(this.#parts.intervalMs))
+      this.#running = this.#poll().then(() => this.#schedule(this.#deps.intervalMs))
     })
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     this.#round++
     // Other members come first: a new member must learn of a higher version before it takes an old file from `watchDir`.
-    for (const source of [this.#exchange, this.#parts.watched]) {
+    for (const source of [this.#exchange, this.#deps.watched]) {
       await this.#attempt({ name: '', state: String(source === this.#exchange) }, async () => {
         for (const offer of (await source?.offers()) ?? []) await this.#attempt(offer, () => this.#take(offer))
       })
@@ -127,7 +127,7 @@ export class Deployer extends Emitter<DeployerEvents> {
   }
 
   async #take(offer: Offer): Promise<void> {
-    const { folder, keys } = this.#parts
+    const { folder, keys } = this.#deps
     const manifest = await offer.manifest()
     // A member that is behind catches up by itself.
     if (folder.done.get(manifest.name)?.signature === manifest.signature || (offer.from && folder.isOlder(manifest))) {
@@ -173,7 +173,7 @@ export class Deployer extends Emitter<DeployerEvents> {
   }
 
   #fileOf({ name, version }: Manifest): DeployedFile {
-    return { name, version, path: this.#parts.folder.pathOf(name) }
+    return { name, version, path: this.#deps.folder.pathOf(name) }
   }
 }
 

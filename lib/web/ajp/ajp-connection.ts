@@ -258,8 +258,8 @@ export class AjpConnection implements StreamHandlers {
   #askForBody(): void {
     if (this.#bodyIsDue || this.#bodyLeft === 0 || this.#isDeaf) return
     this.#bodyIsDue = true
-    const most = bodyBytesMax(this.#context.packetSize)
-    this.#batch.add(getBodyPacket(Math.min(most, this.#bodyLeft ?? most)))
+    const limit = bodyBytesMax(this.#context.packetSize)
+    this.#batch.add(getBodyPacket(Math.min(limit, this.#bodyLeft ?? limit)))
   }
 
   /** Returns false if the next piece must wait for `drain`. */

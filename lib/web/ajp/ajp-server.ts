@@ -8,7 +8,7 @@ import type { Endpoint, Listener, Runtime, Stream, StreamHandlers, Timer } from 
 import { AjpConnection, type AjpContext, type AjpCounters, noCounts } from './ajp-connection.js'
 
 /** How many times within `idleTimeoutMs` the connections are checked. */
-const LOOKS = 4
+const POLLS = 4
 /** After `close`, a web server whose CPing was answered may still send its request for this long. */
 const PROMISE_MS = 1_000
 
@@ -64,7 +64,7 @@ export class AjpServer {
   readonly #connections = new Set<AjpConnection>()
   readonly #figures = { accepted: 0, refusedConnections: 0 }
   #listener: Listener | undefined
-  #look: Timer | undefined
+  #pollTimer: Timer | undefined
   #isClosing = false
   #empty = (): void => {}
   readonly #emptied = new Promise<void>(resolve => {
@@ -139,19 +139,19 @@ export class AjpServer {
     this.#figures.accepted++
     const connection = new AjpConnection(stream, this.#context)
     this.#connections.add(connection)
-    if (this.#look === undefined) this.#lookLater()
+    if (this.#pollTimer === undefined) this.#pollLater()
     return connection
   }
 
-  #lookLater(): void {
+  #pollLater(): void {
     const { clock } = this.#context
     const { idleTimeoutMs } = this.#limits
     if (idleTimeoutMs === 0) return
-    this.#look = clock.setTimer(idleTimeoutMs / LOOKS, () => {
-      this.#look = undefined
+    this.#pollTimer = clock.setTimer(idleTimeoutMs / POLLS, () => {
+      this.#pollTimer = undefined
       const sinceMs = clock.monotonic() - idleTimeoutMs
       for (const connection of this.#connections) connection.expire(sinceMs)
-      if (this.#connections.size > 0) this.#lookLater()
+      if (this.#connections.size > 0) this.#pollLater()
     })
   }
 
@@ -170,8 +170,8 @@ export class AjpServer {
   #forget(connection: AjpConnection): void {
     this.#connections.delete(connection)
     if (this.#connections.size === 0) {
-      this.#look?.cancel()
-      this.#look = undefined
+      this.#pollTimer?.cancel()
+      this.#pollTimer = undefined
     }
     if (this.#isClosing && this.#connections.size === 0) this.#empty()
   }

@@ -1,5 +1,5 @@
 import { Disk, type DiskOptions } from '../../../lib/backends/embedded/disk/disk.js'
-import { KeptFileError } from '../../../lib/backends/embedded/disk/kept-file.js'
+import { KeptFileError } from '../../../lib/backends/embedded/disk/persisted-file.js'
 import { type Cluster, createCluster } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
@@ -81,7 +81,7 @@ export async function runDisk(seed: number, kind: DiskKind): Promise<string[]> {
           return new SimFile(disks.get(name)!, runtime.clock, files)
         },
         setAside: async () => 'away',
-        tell: (text: string) => void told.push(`${name}: ${text}`),
+        warn: (text: string) => void told.push(`${name}: ${text}`),
       }
       return createCluster({
         name,

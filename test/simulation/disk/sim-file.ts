@@ -1,4 +1,4 @@
-import type { KeptChange, KeptFile } from '../../../lib/backends/embedded/disk/kept-file.js'
+import type { FileChange, PersistedFile } from '../../../lib/backends/embedded/disk/persisted-file.js'
 import type { Clock } from '../../../lib/base/runtime/runtime.js'
 import type { SimRandom } from '../../../lib/testing/sim-random.js'
 
@@ -8,7 +8,7 @@ const ENTRIES = 7
 const SLOW_READ_MS_MAX = 2_000
 
 /** A file on a simulated disk. `content` outlives the process: writes that were under way at its end are there or not. */
-export class SimFile implements KeptFile {
+export class SimFile implements PersistedFile {
   readonly #content: Map<string, Buffer>
   readonly #clock: Clock
   readonly #random: SimRandom
@@ -38,7 +38,7 @@ export class SimFile implements KeptFile {
     }
   }
 
-  async write(changes: readonly KeptChange[]): Promise<void> {
+  async write(changes: readonly FileChange[]): Promise<void> {
     // When the member writes records, it has started.
     if (changes.some(([key]) => key.includes('/'))) this.#readMsMax = WRITE_MS_MAX
     const isEarly = this.#random.chance(0.5)
@@ -66,7 +66,7 @@ export class SimFile implements KeptFile {
 
   async close(): Promise<void> {}
 
-  #apply(changes: readonly KeptChange[]): void {
+  #apply(changes: readonly FileChange[]): void {
     for (const [key, value] of changes) {
       if (value === undefined) this.#content.delete(key)
       else this.#content.set(key, Buffer.from(value))

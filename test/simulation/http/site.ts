@@ -145,8 +145,8 @@ export class Site {
     const content = this.#disks.get(name) ?? new Map<string, Buffer>()
     this.#disks.set(name, content)
     const open = async (): Promise<SimFile> => new SimFile(content, clock, this.random)
-    const tell = (text: string): void => this.log(`${name}: ${text}`)
-    const disk = { clock, options: DISK_OPTIONS, open, setAside: async () => 'away', tell }
+    const warn = (text: string): void => this.log(`${name}: ${text}`)
+    const disk = { clock, options: DISK_OPTIONS, open, setAside: async () => 'away', warn }
     return { ...layout, storage: { open: () => new Disk(disk) } }
   }
 }

@@ -28,7 +28,7 @@ export async function startGroup(
       const weight = name.startsWith('web') ? 0 : 1
       const open = async (): Promise<SimFile> =>
         new SimFile(disks.get(name[0]) ?? new Map(), clock, new SimRandom(name))
-      const disk = { clock, options: DISK_OPTIONS, open, setAside: async () => 'aside', tell: () => {} }
+      const disk = { clock, options: DISK_OPTIONS, open, setAside: async () => 'aside', warn: () => {} }
       const sessions = {
         ...(setUp.startsWith('backup') && ({ manager: 'backup', partitions: 8, weight } as const)),
         ...(setUp.endsWith('disks') && weight > 0 && { storage: { open: () => new Disk(disk) } }),

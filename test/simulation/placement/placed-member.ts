@@ -25,7 +25,7 @@ export interface PlacedOptions {
   readonly rules?: Partial<PlacementRules>
   readonly replication?: ReplicaOptionsInput
   /** How many records of other members each one keeps. Default: 1,000. */
-  readonly guestsMax?: number
+  readonly nearCacheMax?: number
   /** The share of a member. */
   weight?(name: string): number
   /** Whether the process of a member that is gone counts as ended. Default: as the channel says. */
@@ -61,7 +61,7 @@ export class PlacedMember {
       options: { ...options, backupChoice: 'spread' },
       rules: options.rules ?? {},
       replication: options.replication ?? {},
-      guestsMax: options.guestsMax ?? 1_000,
+      nearCacheMax: options.nearCacheMax ?? 1_000,
       textOf: writes => decodeText(writes.get(PUBLIC_ID) ?? new Uint8Array()),
       keyOf: id => this.sessions.keyOf(id),
       changed: change => {

@@ -1,10 +1,10 @@
 import type { Buffer } from 'node:buffer'
 import { SessionUnavailableError } from '../../../base/errors.js'
 import type { Clock } from '../../../base/runtime/runtime.js'
-import type { RecordKeeper } from '../../../replication/record-keeper.js'
-import { isRecordEntry, type KeptCopy } from '../../../replication/repair/kept-copy.js'
+import type { RecordPersistence } from '../../../replication/record-persistence.js'
+import { isRecordEntry, type PersistedCopy } from '../../../replication/repair/persisted-copy.js'
 import type { Housekeeping } from './housekeeping.js'
-import { type KeptChange, type KeptFile, KeptFileError } from './kept-file.js'
+import { type FileChange, KeptFileError, type PersistedFile } from './persisted-file.js'
 import { decodeHeader, encodeHeader, HEADERS, type ScopeHeader } from './scope-header.js'
 
 /** Bytes, and records, that are written in one go. Requests wait while they are collected. */
@@ -19,9 +19,9 @@ export interface ScopeDisk {
   readonly waitingMax: number
   readonly housekeeping: Housekeeping
   /** Undefined while the file cannot be read. */
-  readonly file: KeptFile | undefined
+  readonly file: PersistedFile | undefined
   /** Names of the scopes that the file had when it was opened. */
-  readonly kept: ReadonlySet<string>
+  readonly persisted: ReadonlySet<string>
   /** See {@link ScopeHeader}. */
   hadPeers: boolean
   /** Whether this process has found a file damaged. */
@@ -32,15 +32,15 @@ export interface ScopeDisk {
   /** Forgets a scope. Its records are deleted only if they were read, because nobody else may have them. */
   drop(name: string, wasRead: boolean): void
   /** The file could not be read. */
-  failed(error: unknown, file: KeptFile): Promise<void>
+  failed(error: unknown, file: PersistedFile): Promise<void>
   /** Something that an operator should know. */
-  readonly tell: (text: string) => void
+  readonly warn: (text: string) => void
 }
 
 /** Keeps the copy of one scope in the file of its member. */
-export class DiskScope implements RecordKeeper {
+export class DiskScope implements RecordPersistence {
   /** The copy, once what was kept of it is back. */
-  copy: KeptCopy | undefined
+  copy: PersistedCopy | undefined
   readonly #disk: ScopeDisk
   readonly #name: string
   /** All keys of this scope begin with it. */
@@ -68,7 +68,7 @@ export class DiskScope implements RecordKeeper {
     this.#records = `${name}/`
   }
 
-  async open(copy: KeptCopy): Promise<void> {
+  async open(copy: PersistedCopy): Promise<void> {
     copy.readWith(key => this.#read(copy, key))
     await this.#disk.opened()
     const { file } = this.#disk
@@ -122,7 +122,7 @@ export class DiskScope implements RecordKeeper {
    * Writes the records that have changed. Returns the header, which must be written after them: it claims to have everything
    * that the copy had before. Then call `written`.
    */
-  async write(file: KeptFile): Promise<ScopeHeader | undefined> {
+  async write(file: PersistedFile): Promise<ScopeHeader | undefined> {
     const { copy } = this
     if (copy === undefined) return undefined
     if (!this.#isRead) await this.#merge(copy, file).catch(error => Promise.reject(asFileError(error)))
@@ -158,7 +158,7 @@ export class DiskScope implements RecordKeeper {
   }
 
   /** The change that writes a header, or deletes it. */
-  headerChange(header: ScopeHeader | undefined): KeptChange {
+  headerChange(header: ScopeHeader | undefined): FileChange {
     return [HEADERS + this.#name, header && encodeHeader(header)]
   }
 
@@ -170,8 +170,8 @@ export class DiskScope implements RecordKeeper {
   }
 
   /** Fills the copy before it has heard of other members. */
-  async #restore(copy: KeptCopy, file: KeptFile): Promise<void> {
-    const { options, tell, housekeeping } = this.#disk
+  async #restore(copy: PersistedCopy, file: PersistedFile): Promise<void> {
+    const { options, warn, housekeeping } = this.#disk
     const header = await this.#readHeader(copy, file)
     if (header === undefined) return
     const names = copy.restore(header.copy)
@@ -184,12 +184,12 @@ export class DiskScope implements RecordKeeper {
     if (this.#isDropped) return
     this.#isWhole = true
     copy.restored(names, options.awaitMembersMs, missing => {
-      tell(`This member starts without ${missing.join(', ')}. Sessions that ended there can show until they are back`)
+      warn(`This member starts without ${missing.join(', ')}. Sessions that ended there can show until they are back`)
     })
   }
 
   /** Adds the file to a copy that has run without it. */
-  async #merge(copy: KeptCopy, file: KeptFile): Promise<void> {
+  async #merge(copy: PersistedCopy, file: PersistedFile): Promise<void> {
     this.#isWhole = false
     const header = await this.#readHeader(copy, file)
     if (header !== undefined) {
@@ -205,23 +205,23 @@ export class DiskScope implements RecordKeeper {
   }
 
   /** Undefined if the file has nothing of this scope that can be used. */
-  async #readHeader(copy: KeptCopy, file: KeptFile): Promise<ScopeHeader | undefined> {
+  async #readHeader(copy: PersistedCopy, file: PersistedFile): Promise<ScopeHeader | undefined> {
     const disk = this.#disk
     this.#header = undefined
-    const bytes = disk.kept.has(this.#name) ? await file.get(HEADERS + this.#name) : undefined
+    const bytes = disk.persisted.has(this.#name) ? await file.get(HEADERS + this.#name) : undefined
     if (bytes === undefined) return undefined
     const header = decodeHeader(bytes)
     disk.hadPeers ||= header.hadPeers
     if (header.hadPeers && copy.clusterTime() - header.atMs > disk.options.startupClearAfterMs) {
-      disk.tell('It was last written too long ago (startupClearAfterMs), so this member starts without it')
+      disk.warn('It was last written too long ago (startupClearAfterMs), so this member starts without it')
     } else this.#header = header
     return this.#header
   }
 
   /** Puts all entries into the copy. Rejects if a record is missing, because the header would make a logout of that. */
   async #readEntries(
-    copy: KeptCopy,
-    file: KeptFile,
+    copy: PersistedCopy,
+    file: PersistedFile,
     header: ScopeHeader,
     read: (keys: string[]) => void,
   ): Promise<void> {
@@ -232,7 +232,7 @@ export class DiskScope implements RecordKeeper {
         if (isRecordEntry(entry)) missing--
         if (header.records === undefined && copy.restoreTorn(entry)) {
           this.#altered.add(this.#keyOf(key))
-          this.#disk.tell(
+          this.#disk.warn(
             'An earlier release has damaged values of 8 KiB and more. Sessions lack them, unless another member has them',
           )
         } else copy.restoreEntry(entry)
@@ -243,7 +243,7 @@ export class DiskScope implements RecordKeeper {
   }
 
   /** A write that removes records also lowers their count in the header, so that the count is true after a crash. */
-  #apply(changes: readonly KeptChange[], file: KeptFile): Promise<void> {
+  #apply(changes: readonly FileChange[], file: PersistedFile): Promise<void> {
     const removed = changes.filter(([, entry]) => entry === undefined || !isRecordEntry(entry)).length
     // The copy of a dropped scope was emptied, and its records have not ended.
     if (this.#isDropped) return Promise.resolve()
@@ -254,14 +254,14 @@ export class DiskScope implements RecordKeeper {
   }
 
   /** Reads a record that rests in the file. */
-  #read(copy: KeptCopy, key: string): Buffer {
-    const { file, tell, clock } = this.#disk
+  #read(copy: PersistedCopy, key: string): Buffer {
+    const { file, warn, clock } = this.#disk
     if (file === undefined) throw new SessionUnavailableError()
     try {
       const entry = file.read(this.#records + key)
       if (entry !== undefined) return entry
     } catch (error) {
-      tell(`A session cannot be read (${error instanceof Error ? error.message : error})`)
+      warn(`A session cannot be read (${error instanceof Error ? error.message : error})`)
       // The next read may work.
       if (asFileError(error).problem !== 'damaged') throw new SessionUnavailableError()
     }
@@ -278,8 +278,8 @@ export class DiskScope implements RecordKeeper {
   }
 
   /** What must be written for these keys, in pieces. Each piece has the records as they are when it is asked for. */
-  *#changesOf(keys: Iterable<string>, copy: KeptCopy): Iterable<KeptChange[]> {
-    let changes: KeptChange[] = []
+  *#changesOf(keys: Iterable<string>, copy: PersistedCopy): Iterable<FileChange[]> {
+    let changes: FileChange[] = []
     let bytes = 0
     for (const key of keys) {
       const entry = entryOf(copy, key)
@@ -294,7 +294,7 @@ export class DiskScope implements RecordKeeper {
     if (changes.length > 0) yield changes
   }
 
-  async #deleteEnded(file: KeptFile, copy: KeptCopy): Promise<void> {
+  async #deleteEnded(file: PersistedFile, copy: PersistedCopy): Promise<void> {
     for await (const some of file.entries(this.#records)) {
       const ended = some.filter(([key]) => !copy.has(this.#keyOf(key)) && copy.entry(this.#keyOf(key)) === undefined)
       if (ended.length > 0)
@@ -311,7 +311,7 @@ export class DiskScope implements RecordKeeper {
 }
 
 /** `lost`: the record rests, and cannot be read. Its entry stays as it is. */
-function entryOf(copy: KeptCopy, key: string): Uint8Array | undefined | 'lost' {
+function entryOf(copy: PersistedCopy, key: string): Uint8Array | undefined | 'lost' {
   try {
     return copy.entry(key)
   } catch (error) {

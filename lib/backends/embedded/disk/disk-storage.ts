@@ -1,7 +1,7 @@
 import { InvalidOptionError } from '../../../base/errors.js'
 import { custom, type RulesOf, resolve, wholeNumber } from '../../../base/options.js'
 import { warn } from '../../../base/warnings.js'
-import type { SessionStorage } from '../../../replication/record-keeper.js'
+import type { SessionStorage } from '../../../replication/record-persistence.js'
 import { Disk } from './disk.js'
 import { LevelFile } from './level-file.js'
 import { setAside } from './level-folder.js'
@@ -86,7 +86,7 @@ export function diskStorage(options: DiskStorageOptions): SessionStorage {
         options: limits,
         open: () => LevelFile.open(path),
         setAside: () => setAside(path),
-        tell: text => warn('TRIBELINE_DISK', `${path}: ${text}.`),
+        warn: text => warn('TRIBELINE_DISK', `${path}: ${text}.`),
       }),
   }
 }

@@ -1,11 +1,11 @@
 import { Buffer } from 'node:buffer'
 import type { Clock, Timer } from '../../../base/runtime/runtime.js'
 import { sleep } from '../../../base/runtime/time-limit.js'
-import type { MemberStorage, RecordKeeper } from '../../../replication/record-keeper.js'
-import { isRecordEntry } from '../../../replication/repair/kept-copy.js'
+import type { MemberStorage, RecordPersistence } from '../../../replication/record-persistence.js'
+import { isRecordEntry } from '../../../replication/repair/persisted-copy.js'
 import { DiskScope, type ScopeDisk } from './disk-scope.js'
 import { Housekeeping, type HousekeepingLimits } from './housekeeping.js'
-import { type FileProblem, type KeptFile, KeptFileError } from './kept-file.js'
+import { type FileProblem, KeptFileError, type PersistedFile } from './persisted-file.js'
 import { HEADERS, type ScopeHeader } from './scope-header.js'
 import { SizeLimit } from './size-limit.js'
 
@@ -21,7 +21,7 @@ const START_WAIT_MS = 300
 const PREDECESSOR_MS = 5_000
 /** How often it checks that nobody has deleted the file. */
 const VERIFY_MS = 1_000
-const LOOK_MS = 100
+const POLL_MS = 100
 const HOUSEKEEPING_MS = 50
 /** The size is checked this often. After a compaction the pause is some times as long as that took. */
 const SIZE_MS = 1_000
@@ -29,7 +29,7 @@ const SIZE_PAUSE_FACTOR = 4
 /** The file is never older than this, and than this part of the age at which it counts as old. */
 const WRITE_EVERY_MS = 60_000
 const WRITES_PER_AGE = 20
-const TOLD_MAX = 100
+const WARNED_MAX = 100
 const WAITING_MAX = 1_000_000
 
 /** The options of the storage, without the place. */
@@ -41,17 +41,17 @@ export interface DiskOptions extends HousekeepingLimits {
 }
 
 /** What a {@link Disk} works with. */
-export interface DiskParts {
+export interface DiskDeps {
   readonly clock: Clock
   readonly options: DiskOptions
   /** See {@link ScopeDisk}. Default 1,000,000. Tests set a low one, so that they reach it. */
   readonly waitingMax?: number
   /** Rejects with a KeptFileError. */
-  open(): Promise<KeptFile>
+  open(): Promise<PersistedFile>
   /** Puts a damaged file out of the way. Returns its new name. */
   setAside(): Promise<string>
   /** Something that an operator should know. */
-  tell(text: string): void
+  warn(text: string): void
 }
 
 /**
@@ -59,19 +59,19 @@ export interface DiskParts {
  * without it, and it is tried again from time to time. What it has is then merged into the copies.
  */
 export class Disk implements MemberStorage, ScopeDisk {
-  readonly kept: Set<string> = new Set()
+  readonly persisted: Set<string> = new Set()
   readonly clock: Clock
   readonly options: DiskOptions
   readonly waitingMax: number
   readonly housekeeping: Housekeeping
   hadPeers = false
   wasDamaged = false
-  readonly #parts: DiskParts
+  readonly #deps: DiskDeps
   readonly #scopes = new Map<string, DiskScope>()
   /** Scopes whose records must be deleted. */
   readonly #dropped = new Set<string>()
   #opened: Promise<void> | undefined
-  #file: KeptFile | undefined
+  #file: PersistedFile | undefined
   #openings = 0
   #verifyAtMs = 0
   /** Why the file cannot be written, since when, and when it is tried again. It may still be readable. */
@@ -84,17 +84,17 @@ export class Disk implements MemberStorage, ScopeDisk {
   /** The problem that was told last. Undefined once the file can be written again. */
   #problem: { readonly kind: FileProblem; readonly why: string } | undefined
   /** What `tell` has told. */
-  readonly #told = new Set<string>()
+  readonly #warned = new Set<string>()
 
-  constructor(parts: DiskParts) {
-    this.#parts = parts
-    this.clock = parts.clock
-    this.options = parts.options
-    this.waitingMax = parts.waitingMax ?? WAITING_MAX
-    this.housekeeping = new Housekeeping(parts.options, { scopes: () => this.#scopes.values() })
+  constructor(deps: DiskDeps) {
+    this.#deps = deps
+    this.clock = deps.clock
+    this.options = deps.options
+    this.waitingMax = deps.waitingMax ?? WAITING_MAX
+    this.housekeeping = new Housekeeping(deps.options, { scopes: () => this.#scopes.values() })
   }
 
-  get file(): KeptFile | undefined {
+  get file(): PersistedFile | undefined {
     return this.#file
   }
 
@@ -107,13 +107,13 @@ export class Disk implements MemberStorage, ScopeDisk {
   }
 
   /** Tells the same only once, because each scope may meet the same problem. */
-  readonly tell = (text: string): void => {
-    if (this.#told.has(text) || this.#told.size === TOLD_MAX) return
-    this.#told.add(text)
-    this.#parts.tell(text)
+  readonly warn = (text: string): void => {
+    if (this.#warned.has(text) || this.#warned.size === WARNED_MAX) return
+    this.#warned.add(text)
+    this.#deps.warn(text)
   }
 
-  scope(name: string): RecordKeeper {
+  scope(name: string): RecordPersistence {
     const scope = new DiskScope(this, name)
     this.#scopes.set(name, scope)
     return scope
@@ -133,7 +133,7 @@ export class Disk implements MemberStorage, ScopeDisk {
   drop(name: string, wasRead: boolean): void {
     this.#scopes.delete(name)
     if (!wasRead) return
-    this.kept.delete(name)
+    this.persisted.delete(name)
     // In a reload it goes to the next process, which has no other disk.
     if (!this.#isReloading()) this.#dropped.add(name)
   }
@@ -143,7 +143,7 @@ export class Disk implements MemberStorage, ScopeDisk {
       for (const name of names) {
         for await (const some of this.#file?.entries(`${name}/`) ?? []) {
           if (!some.some(([, entry]) => isRecordEntry(entry))) continue
-          return this.tell(
+          return this.warn(
             'It has sessions that this member does not use, because sessions.manager or sessions.partitions has changed. ' +
               'To get them back, start with the earlier values',
           )
@@ -163,15 +163,15 @@ export class Disk implements MemberStorage, ScopeDisk {
       isStored ||= await this.stored()
     })
     if (this.#trouble?.problem === 'in use')
-      this.tell('This member stops, and leaves the writing to the process that uses it')
-    else if (!isStored) this.tell('This member stops, and could not write its last changes')
+      this.warn('This member stops, and leaves the writing to the process that uses it')
+    else if (!isStored) this.warn('This member stops, and could not write its last changes')
     this.#scopes.clear()
     this.#writing = Promise.resolve(false)
     await this.#leaveFile()
   }
 
   /** `file`: the one that has failed. If it is closed by now, that was the reason. */
-  async failed(error: unknown, file: KeptFile | undefined): Promise<void> {
+  async failed(error: unknown, file: PersistedFile | undefined): Promise<void> {
     if (file !== this.#file) return
     const problem = error instanceof KeptFileError ? error.problem : 'unusable'
     const why = error instanceof Error ? error.message : String(error)
@@ -190,10 +190,10 @@ export class Disk implements MemberStorage, ScopeDisk {
   }
 
   async #open(): Promise<void> {
-    const { clock, options, housekeeping, tell } = this
+    const { clock, options, housekeeping, warn } = this
     await this.#whileInUse(START_WAIT_MS, () => this.#acquire())
     if (this.#trouble?.problem === 'damaged') await this.#acquire()
-    this.#repeat(Math.min(options.syncMs, LOOK_MS), async () => ((await this.#write()) ? options.syncMs : LOOK_MS))
+    this.#repeat(Math.min(options.syncMs, POLL_MS), async () => ((await this.#write()) ? options.syncMs : POLL_MS))
     if (housekeeping.isNeeded) {
       this.#repeat(HOUSEKEEPING_MS, () => {
         if (this.#file !== undefined) housekeeping.tick(clock.monotonic())
@@ -206,7 +206,7 @@ export class Disk implements MemberStorage, ScopeDisk {
       maxBytes: options.maxBytes,
       scopes: this.#scopes,
       stored: () => this.stored(),
-      tell,
+      warn,
     })
     this.#repeat(SIZE_MS, async () => {
       const [file, sinceMs] = [this.#file, clock.monotonic()]
@@ -229,7 +229,7 @@ export class Disk implements MemberStorage, ScopeDisk {
     const untilMs = this.clock.monotonic() + forMs
     await attempt()
     while (this.#trouble?.problem === 'in use' && this.clock.monotonic() < untilMs) {
-      await sleep(this.clock, LOOK_MS)
+      await sleep(this.clock, POLL_MS)
       await attempt()
     }
   }
@@ -245,7 +245,7 @@ export class Disk implements MemberStorage, ScopeDisk {
         throw error
       })
       if (hasRoom === false) throw new KeptFileError('unusable', 'It cannot be written')
-      file ??= await this.#parts.open()
+      file ??= await this.#deps.open()
       await this.#adopt(file)
       if (known !== this.#file) return
       this.#file = file
@@ -256,7 +256,7 @@ export class Disk implements MemberStorage, ScopeDisk {
     }
   }
 
-  async #adopt(file: KeptFile): Promise<void> {
+  async #adopt(file: PersistedFile): Promise<void> {
     const [format = 0, openings = 0] = String((await file.get(FILE_KEY)) ?? '')
       .split(' ')
       .map(Number)
@@ -265,7 +265,7 @@ export class Disk implements MemberStorage, ScopeDisk {
     }
     const isRolledBack = file !== this.#file && file.isRolledBack === true
     if (isRolledBack)
-      this.tell('Its last writes are incomplete or damaged. This member uses what was written before them')
+      this.warn('Its last writes are incomplete or damaged. This member uses what was written before them')
     if (openings !== this.#openings || isRolledBack) {
       for (const scope of this.#scopes.values()) scope.begin()
       this.#dropped.clear()
@@ -274,7 +274,7 @@ export class Disk implements MemberStorage, ScopeDisk {
     for await (const some of file.entries(HEADERS)) names.push(...some.map(([key]) => key.slice(HEADERS.length)))
     await file.write([[FILE_KEY, Buffer.from(`${FORMAT} ${openings + 1}`)]])
     this.#openings = openings + 1
-    for (const name of names) if (!this.#dropped.has(name)) this.kept.add(name)
+    for (const name of names) if (!this.#dropped.has(name)) this.persisted.add(name)
   }
 
   /** Writes what has changed. Only one write runs at a time. */
@@ -328,14 +328,14 @@ export class Disk implements MemberStorage, ScopeDisk {
   #warn(problem: FileProblem, why: string): void {
     if (this.#problem?.kind === problem) return
     this.#problem = { kind: problem, why }
-    this.#parts.tell(`${why}. Until that changes, this member keeps its sessions in memory alone`)
+    this.#deps.warn(`${why}. Until that changes, this member keeps its sessions in memory alone`)
   }
 
   async #setAside(why: string): Promise<void> {
     await this.#leaveFile()
     try {
-      const aside = await this.#parts.setAside()
-      this.#parts.tell(`It is damaged (${why}). It is now ${aside}. This member starts a new one`)
+      const aside = await this.#deps.setAside()
+      this.#deps.warn(`It is damaged (${why}). It is now ${aside}. This member starts a new one`)
     } catch {
       this.#warn('damaged', `It is damaged (${why}), and cannot be moved away`)
     }
@@ -344,7 +344,7 @@ export class Disk implements MemberStorage, ScopeDisk {
   async #leaveFile(): Promise<void> {
     const file = this.#file
     this.#file = undefined
-    this.kept.clear()
+    this.persisted.clear()
     await file?.close().catch(() => {})
   }
 }

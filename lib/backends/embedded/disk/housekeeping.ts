@@ -1,5 +1,5 @@
 import { SessionUnavailableError } from '../../../base/errors.js'
-import type { KeptCopy } from '../../../replication/repair/kept-copy.js'
+import type { PersistedCopy } from '../../../replication/repair/persisted-copy.js'
 import { PUBLIC_ID } from '../../../sessions/session/session.js'
 
 /** Limits for unused sessions. JEUS's names for them: passivation-to, memory.max, passivationratio, removal-to. */
@@ -13,22 +13,22 @@ export interface HousekeepingLimits {
 /** How often the size of the memory is read. */
 const MEASURE_MS = 1_000
 /** Rows looked at in one call, which takes some milliseconds. */
-const LOOKS_MAX = 50_000
+const CHECKS_MAX = 50_000
 /** Records taken out of memory in one call, which takes about as long. */
-const RESTS_MAX = 500
+const PASSIVATIONS_MAX = 500
 /** From so many rows, spread evenly, the idle time is estimated above which a part of all records lies. */
 const SAMPLED_ROWS = 20_000
 
 /** One copy, and what the file has of it. */
-export interface KeptScope {
-  readonly copy: KeptCopy | undefined
+export interface PersistedScope {
+  readonly copy: PersistedCopy | undefined
   /** Whether the file has this record as it is in memory. */
   has(key: string): boolean
 }
 
 /** What housekeeping needs from the disk. */
-export interface HousekeepingParts {
-  scopes(): Iterable<KeptScope>
+export interface HousekeepingDeps {
+  scopes(): Iterable<PersistedScope>
 }
 
 /**
@@ -37,20 +37,20 @@ export interface HousekeepingParts {
  */
 export class Housekeeping {
   readonly #limits: HousekeepingLimits
-  readonly #parts: HousekeepingParts
+  readonly #deps: HousekeepingDeps
   /** Whether there is a limit. Without one, `tick` need not be called. */
   readonly isNeeded: boolean
   /** The scopes that the round has not seen yet. */
-  #round: KeptScope[] = []
+  #round: PersistedScope[] = []
   #row = 0
   #measuredAtMs = Number.NEGATIVE_INFINITY
   /** Sessions rest if they were idle for longer than this. */
   #restAfterMs = Number.POSITIVE_INFINITY
 
-  constructor(limits: HousekeepingLimits, parts: HousekeepingParts) {
+  constructor(limits: HousekeepingLimits, deps: HousekeepingDeps) {
     const { passivateAfterMs, memoryMaxBytes, removeAfterMs } = limits
     this.#limits = limits
-    this.#parts = parts
+    this.#deps = deps
     this.isNeeded = passivateAfterMs + memoryMaxBytes + removeAfterMs > 0
   }
 
@@ -60,19 +60,19 @@ export class Housekeeping {
       this.#measuredAtMs = now
       this.#measure()
     }
-    this.#look()
+    this.#poll()
   }
 
   /** Call with records that have just come from the file, while others are still to come. */
-  restored(copy: KeptCopy, keys: readonly string[]): void {
+  restored(copy: PersistedCopy, keys: readonly string[]): void {
     if (this.#isCrowded([copy, ...this.#copies()])) for (const key of keys) copy.rest(key)
   }
 
-  #copies(): KeptCopy[] {
-    return [...this.#parts.scopes()].flatMap(({ copy }) => copy ?? [])
+  #copies(): PersistedCopy[] {
+    return [...this.#deps.scopes()].flatMap(({ copy }) => copy ?? [])
   }
 
-  #isCrowded(copies: readonly KeptCopy[]): boolean {
+  #isCrowded(copies: readonly PersistedCopy[]): boolean {
     let bytes = 0
     for (const { valueBytes } of new Set(copies.map(({ memory }) => memory))) bytes += valueBytes
     return bytes > orNever(this.#limits.memoryMaxBytes)
@@ -100,12 +100,12 @@ export class Housekeeping {
     return times[Math.floor(times.length * part)] ?? 0
   }
 
-  #look(): void {
+  #poll(): void {
     const ends = orNever(this.#limits.removeAfterMs)
     if (Math.min(this.#restAfterMs, ends) === Number.POSITIVE_INFINITY) return
-    if (this.#round.length === 0) this.#round = [...this.#parts.scopes()]
+    if (this.#round.length === 0) this.#round = [...this.#deps.scopes()]
     let rested = 0
-    for (let looks = 0; looks < LOOKS_MAX && rested < RESTS_MAX; looks++) {
+    for (let checks = 0; checks < CHECKS_MAX && rested < PASSIVATIONS_MAX; checks++) {
       const [scope] = this.#round
       if (scope === undefined) return
       const { copy } = scope
@@ -125,7 +125,7 @@ export class Housekeeping {
 }
 
 /** Whether a record is known to be a session. Limits end no others, such as sign-ons and revocations. */
-export function isSession(copy: KeptCopy, key: string): boolean {
+export function isSession(copy: PersistedCopy, key: string): boolean {
   try {
     return copy.glance(key)?.value(PUBLIC_ID) !== undefined
   } catch (error) {

@@ -1,4 +1,4 @@
 /** Everything that applications import from `tribeline/disk`. */
 
-export type { SessionStorage } from '../../../replication/record-keeper.js'
+export type { SessionStorage } from '../../../replication/record-persistence.js'
 export { type DiskStorageOptions, diskStorage } from './disk-storage.js'

@@ -1,8 +1,8 @@
 import { readdir, readFile, rm, truncate } from 'node:fs/promises'
 import path from 'node:path'
 import { ClassicLevel } from 'classic-level'
-import { KeptFileError } from './kept-file.js'
 import { isTableIntact, type Manifest, readLog, readManifest } from './level-format.js'
+import { KeptFileError } from './persisted-file.js'
 
 /** The name of a write-ahead log. */
 export const LOG_NAME: RegExp = /^\d{6,}\.log$/

@@ -3,9 +3,9 @@ import { readdir, realpath, rm, stat, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { crc32 } from 'node:zlib'
 import { ClassicLevel } from 'classic-level'
-import { type FileProblem, type KeptChange, type KeptFile, KeptFileError } from './kept-file.js'
 import { checkDatabase, DATA_NAME, missingFile } from './level-check.js'
 import { databaseFolder, makeFolder } from './level-folder.js'
+import { type FileChange, type FileProblem, KeptFileError, type PersistedFile } from './persisted-file.js'
 
 /** Each value begins with the CRC-32 of its key and itself, because LevelDB does not check what it reads. */
 const CHECKSUM_BYTES = 4
@@ -16,7 +16,7 @@ const READ_BYTES = 1_048_576
 const PROBE_NAME = '000000.dbtmp'
 const SPARE_BYTES = 65_536
 /** A change without an effect. */
-const NOTHING: KeptChange = ['~', undefined]
+const NOTHING: FileChange = ['~', undefined]
 
 /** The folders that are open in this process. A second attempt to lock one would release the lock of the first. */
 const opened = new Set<string>()
@@ -24,7 +24,7 @@ const opened = new Set<string>()
 const PROBLEMS: Readonly<Record<string, FileProblem>> = { LEVEL_LOCKED: 'in use', LEVEL_CORRUPTION: 'damaged' }
 
 /** A folder with a database of LevelDB. */
-export class LevelFile implements KeptFile {
+export class LevelFile implements PersistedFile {
   readonly isRolledBack: boolean
   readonly #level: ClassicLevel<string, Buffer>
   readonly #root: string
@@ -86,7 +86,7 @@ export class LevelFile implements KeptFile {
     }
   }
 
-  async write(changes: readonly KeptChange[]): Promise<void> {
+  async write(changes: readonly FileChange[]): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure
     const batch = this.#level.batch()
     for (const [key, value] of changes) {

@@ -10,7 +10,7 @@ const TIME_BYTES = 8
 export interface ScopeHeader {
   /** The group's time when it was made. */
   readonly atMs: number
-  /** See `KeptCopy.header`. */
+  /** See `PersistedCopy.header`. */
   readonly copy: Uint8Array
   /** The file has at least so many records, or it is damaged. Undefined in the headers of earlier releases. */
   readonly records: number | undefined

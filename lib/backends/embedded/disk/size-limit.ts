@@ -1,8 +1,8 @@
 import type { Clock } from '../../../base/runtime/runtime.js'
 import { sleep } from '../../../base/runtime/time-limit.js'
-import type { KeptCopy } from '../../../replication/repair/kept-copy.js'
+import type { PersistedCopy } from '../../../replication/repair/persisted-copy.js'
 import { isSession } from './housekeeping.js'
-import type { KeptFile } from './kept-file.js'
+import type { PersistedFile } from './persisted-file.js'
 
 /** Sessions end until this part of the limit is left, so that the next one does not begin another compaction. */
 const TARGET = 0.95
@@ -19,9 +19,9 @@ const PAUSE_MS = 20
 export interface SizeLimitDeps {
   readonly clock: Clock
   readonly maxBytes: number
-  readonly scopes: ReadonlyMap<string, { readonly copy: KeptCopy | undefined }>
+  readonly scopes: ReadonlyMap<string, { readonly copy: PersistedCopy | undefined }>
   stored(): Promise<boolean>
-  tell(text: string): void
+  warn(text: string): void
 }
 
 interface Candidate {
@@ -42,8 +42,8 @@ export class SizeLimit {
   }
 
   /** Runs one round. */
-  async enforce(file: KeptFile): Promise<void> {
-    const { maxBytes, stored, tell } = this.#deps
+  async enforce(file: PersistedFile): Promise<void> {
+    const { maxBytes, stored, warn } = this.#deps
     const rounds = this.#rounds
     this.#rounds = 0
     if ((await file.bytes()) <= maxBytes || !(await stored())) return
@@ -52,14 +52,14 @@ export class SizeLimit {
     // Writes during the compaction have left new garbage.
     const bytes = Math.min(await file.bytes(), liveBytes)
     if (bytes <= maxBytes) return
-    tell('It has more than maxBytes, so the sessions end that were not used for longest')
+    warn('It has more than maxBytes, so the sessions end that were not used for longest')
     // The oldest sessions may compress worse than the others. So the first round takes them for uncompressed.
     const compression = Math.min(2 ** rounds, liveBytes / bytes)
     await this.#end(oldest, (bytes - TARGET * maxBytes) * compression)
     if (oldest.length > 0) this.#rounds = rounds + 1
   }
 
-  async #scan(file: KeptFile): Promise<{ oldest: Candidate[]; liveBytes: number }> {
+  async #scan(file: PersistedFile): Promise<{ oldest: Candidate[]; liveBytes: number }> {
     let oldest: Candidate[] = []
     let liveBytes = 0
     for (const scope of [...this.#deps.scopes.keys()]) {

@@ -5,7 +5,7 @@ import type { RecordChange } from '../../../replication/model/record-store.js'
 import type { Session } from '../../../sessions/session/session.js'
 
 /** How many sessions one search looks at, which takes some tens of milliseconds. The next search goes on from there. */
-const LOOKS_MAX = 10_000
+const CHECKS_MAX = 10_000
 /** Members know the time of the last access only this exactly. */
 const PRECISION_MS = 1_000
 
@@ -47,7 +47,7 @@ export class AnonymousSessions {
 
   oldest(): Session | undefined {
     const nowMs = Math.floor(this.#deps.clock.monotonic())
-    for (let looks = 0; looks < LOOKS_MAX && this.#queue.size > 0; looks++) {
+    for (let checks = 0; checks < CHECKS_MAX && this.#queue.size > 0; checks++) {
       this.#rest ??= this.#queue.keys()
       if (this.#first === undefined || !this.#queue.has(this.#first)) this.#first = this.#rest.next().value
       const key = this.#first as RecordKey

@@ -8,8 +8,8 @@ import { RECORD_BYTES_MAX } from '../../../replication/records/limits.js'
 import type { SessionBackend } from '../../../sessions/contract/session-backend.js'
 import { scopesIn } from '../../../sessions/session/attribute-scope.js'
 import { idIn, type Session } from '../../../sessions/session/session.js'
-import { endingOf } from '../../../sessions/session/session-ending.js'
 import type { SessionEnvironment } from '../../../sessions/session/session-environment.js'
+import { invalidationWrites } from '../../../sessions/session/session-invalidation.js'
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
 import type { SessionRoom } from '../../../sessions/session/session-room.js'
 import { AnonymousSessions } from './anonymous-sessions.js'
@@ -131,7 +131,7 @@ export class SessionLimit implements SessionRoom {
       if (session?.key === undefined) break
       owners = topology.owners(session.id)
       missing = limit === 'sessions' ? 0 : missing - bytesOf(store.attributes(session.key) ?? new Map())
-      store.invalidate(session.key, {}, endingOf('expired'))
+      store.invalidate(session.key, {}, invalidationWrites('expired'))
     }
     return owners
   }

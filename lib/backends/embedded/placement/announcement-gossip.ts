@@ -10,7 +10,7 @@ import type { PlacementRules } from './rules.js'
 const ASKED_MS = 8_000
 
 /** What the gossip needs from outside. */
-export interface AnnouncementGossipParts {
+export interface AnnouncementGossipDeps {
   readonly clock: Clock
   readonly random: Random
   readonly rules: PlacementRules
@@ -22,19 +22,19 @@ export interface AnnouncementGossipParts {
 
 /** Spreads announcements, also those of members that the receiver cannot reach. */
 export class AnnouncementGossip {
-  readonly #parts: AnnouncementGossipParts
+  readonly #deps: AnnouncementGossipDeps
   /** On the ring: the hashes in the heartbeats that came since the last comparison. */
   readonly #hashes = new Map<Member, Buffer>()
   /** Members that have not acknowledged a question yet, and until when they get no other. Each one has a long response. */
   readonly #asked = new Map<MemberId, number>()
 
-  constructor(parts: AnnouncementGossipParts) {
-    this.#parts = parts
+  constructor(deps: AnnouncementGossipDeps) {
+    this.#deps = deps
   }
 
   /** Sends announcements. Default: to all. A member that refuses them has no partitions. */
-  tell(all: readonly Announcement[], to?: readonly MemberId[]): void {
-    const { introductions, send } = this.#parts
+  announce(all: readonly Announcement[], to?: readonly MemberId[]): void {
+    const { introductions, send } = this.#deps
     const noteRefusals = ({ faulty }: SendReceipt): void => {
       for (const { member, reason } of faulty) if (reason === 'rejected') introductions.refused(member.id)
     }
@@ -48,21 +48,21 @@ export class AnnouncementGossip {
    * `isStarting` cannot know yet whether the group is large, so it adds only those with a disk.
    */
   greet(to: MemberId, isStarting: boolean): void {
-    const { isOnRing = false, local } = this.#parts.topic
+    const { isOnRing = false, local } = this.#deps.topic
     const matters = ({ id, open, disk }: Announcement): boolean =>
       id === local.id || open.size > 0 || (!isOnRing && (!isStarting || disk !== undefined))
-    this.tell(this.#newerThan(new Map()).filter(matters), [to])
+    this.announce(this.#newerThan(new Map()).filter(matters), [to])
   }
 
   /** Sends a member the announcements that it lacks if it knows these versions. */
   respond(versions: ReadonlyMap<MemberId, number>, to: MemberId): void {
     const all = this.#newerThan(versions)
-    if (all.length > 0) this.#parts.send({ kind: 'announcements', all }, [to])
+    if (all.length > 0) this.#deps.send({ kind: 'announcements', all }, [to])
   }
 
   /** On the ring, heartbeats carry a hash of the versions. Their list is long, and is sent only if the hashes differ. */
   advertise(): Buffer | undefined {
-    const { topic, announcements, clock } = this.#parts
+    const { topic, announcements, clock } = this.#deps
     if (topic.isOnRing !== true) return undefined
     const bytes = Buffer.alloc(4)
     bytes.writeUInt32BE(announcements.hash(clock.monotonic()))
@@ -78,12 +78,12 @@ export class AnnouncementGossip {
    * too: they may not have noticed that this one had lost them.
    */
   compare(): void {
-    const { topic, announcements, introductions, random, clock } = this.#parts
+    const { topic, announcements, introductions, random, clock } = this.#deps
     const { missing } = introductions
     const nowMs = clock.monotonic()
     for (const [id, untilMs] of this.#asked) if (untilMs <= nowMs) this.#asked.delete(id)
     for (const id of missing.filter(one => !this.#asked.has(one))) {
-      this.tell([announcements.get(topic.local.id) as Announcement], [id])
+      this.announce([announcements.get(topic.local.id) as Announcement], [id])
       this.#ask(
         id,
         announcements.versions().filter(([one]) => !missing.includes(one)),
@@ -97,14 +97,14 @@ export class AnnouncementGossip {
   }
 
   #ask(id: MemberId, versions: ReturnType<Announcements['versions']>): void {
-    this.#asked.set(id, this.#parts.clock.monotonic() + ASKED_MS)
-    this.#parts.send({ kind: 'versions', versions }, [id], ({ outcome }) => {
+    this.#asked.set(id, this.#deps.clock.monotonic() + ASKED_MS)
+    this.#deps.send({ kind: 'versions', versions }, [id], ({ outcome }) => {
       if (outcome !== 'unknown') this.#asked.delete(id)
     })
   }
 
   #newerThan(versions: ReadonlyMap<MemberId, number>): Announcement[] {
-    const { announcements, clock, rules, topic } = this.#parts
+    const { announcements, clock, rules, topic } = this.#deps
     const all = announcements.newerThan(versions, clock.monotonic())
     return rules.forward ? all : all.filter(({ id }) => id === topic.local.id)
   }

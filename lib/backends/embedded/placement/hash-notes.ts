@@ -16,7 +16,7 @@ interface Advertised {
 }
 
 /** What the notes need from outside. */
-export interface HashNotesParts {
+export interface HashNotesDeps {
   readonly copies: ReadonlyMap<number, PartitionCopy>
   /** The other members that have a partition open. */
   openAt(partition: number): Iterable<MemberId>
@@ -28,14 +28,14 @@ export interface HashNotesParts {
  * members share. In an idle group, most of all messages would be these.
  */
 export class HashNotes {
-  readonly #parts: HashNotesParts
+  readonly #deps: HashNotesDeps
   readonly #advertised = new Map<number, Advertised>()
   #nextMs = 0
   #allAtMs = 0
   #changedAtMs = 0
 
-  constructor(parts: HashNotesParts) {
-    this.#parts = parts
+  constructor(deps: HashNotesDeps) {
+    this.#deps = deps
   }
 
   /** Call if other members have opened or closed copies. */
@@ -50,16 +50,16 @@ export class HashNotes {
     const sendsAll = nowMs >= this.#allAtMs || nowMs - this.#changedAtMs < CHANGED_FOR_MS
     if (sendsAll) this.#allAtMs = nowMs + SELDOM_MS
     const notes = new Map<MemberId, [number, number, Uint8Array][]>()
-    for (const [partition, { openedAtMs, topic }] of this.#parts.copies) {
+    for (const [partition, { openedAtMs, topic }] of this.#deps.copies) {
       const bytes = topic.advertise()
       if (bytes === undefined || (!this.#isNew(partition, bytes, nowMs) && !sendsAll)) continue
-      for (const id of this.#parts.openAt(partition)) {
+      for (const id of this.#deps.openAt(partition)) {
         const hashes = notes.get(id)
         if (hashes === undefined) notes.set(id, [[partition, openedAtMs, bytes]])
         else hashes.push([partition, openedAtMs, bytes])
       }
     }
-    for (const [id, hashes] of notes) this.#parts.send({ kind: 'hashes', hashes }, [id])
+    for (const [id, hashes] of notes) this.#deps.send({ kind: 'hashes', hashes }, [id])
   }
 
   /** Whether the hashes of a copy have changed lately. */

@@ -49,7 +49,7 @@ function areDots(value: unknown): value is Dot[] {
  * cannot tell yet. `lacks`: the same, because this whole copy lacks some of the writes that the client has seen.
  * `elsewhere`: it does not hold the partition, or not all of it.
  */
-export type LoadAnswer =
+export type LoadResponse =
   | { readonly kind: 'record'; readonly bytes: Uint8Array }
   | Offer
   | { readonly kind: 'lacks'; readonly missing: readonly Dot[] }
@@ -93,7 +93,7 @@ export class Loader {
     const atMs = this.#partitions.topic.clusterTime()
     const request: LoadRequest = { kind: 'load', partition, id, seen, atMs, ...(isPeek && { isPeek }) }
     return new Promise(done => {
-      const own = (asked: LoadRequest): LoadAnswer => this.answer(asked)
+      const own = (asked: LoadRequest): LoadResponse => this.respond(asked)
       new Load({
         clock: this.#clock,
         partitions: this.#partitions,
@@ -107,21 +107,21 @@ export class Loader {
   }
 
   /** The answer for another member. It first waits for a write that the client has seen and that is on its way. */
-  answerSoon(request: LoadRequest): LoadAnswer | Promise<LoadAnswer> {
-    const answer = this.answer(request)
+  respondSoon(request: LoadRequest): LoadResponse | Promise<LoadResponse> {
+    const response = this.respond(request)
     const copy = this.#partitions.copies.get(request.partition)
     const missing = copy === undefined || copy.topic.isSilent ? [] : request.seen.filter(dot => !copy.covers([dot]))
-    const isWaiting = answer.kind === 'later' || answer.kind === 'lacks'
-    if (copy === undefined || !isWaiting || missing.length === 0) return this.#fitted(answer)
+    const isWaiting = response.kind === 'later' || response.kind === 'lacks'
+    if (copy === undefined || !isWaiting || missing.length === 0) return this.#fitted(response)
     const waits = missing.map(dot => new Promise(done => copy.replica.catchUp(dot, CATCH_UP_MS, done)))
-    return Promise.all(waits).then(() => this.#fitted(this.answer(request)))
+    return Promise.all(waits).then(() => this.#fitted(this.respond(request)))
   }
 
-  #fitted(answer: LoadAnswer): LoadAnswer {
-    return answer.kind === 'record' ? (this.large.offer(answer.bytes) ?? answer) : answer
+  #fitted(response: LoadResponse): LoadResponse {
+    return response.kind === 'record' ? (this.large.offer(response.bytes) ?? response) : response
   }
 
-  answer({ partition, id, key = this.#keyOf(id), seen, atMs, isPeek }: LoadRequest): LoadAnswer {
+  respond({ partition, id, key = this.#keyOf(id), seen, atMs, isPeek }: LoadRequest): LoadResponse {
     const copy = this.#partitions.copies.get(partition)
     if (copy === undefined) return { kind: 'elsewhere' }
     const { rules } = this.#partitions
@@ -156,68 +156,68 @@ function readRecord(bytes: unknown): RecordSnapshot | undefined {
 }
 
 /** What one load needs. */
-interface LoadParts {
+interface LoadDeps {
   readonly clock: Clock
   readonly partitions: Partitions
   readonly rpc: Pick<RpcChannel, 'request'>
   readonly large: LargeRecords
   readonly request: LoadRequest
   /** This member's own answer, if it holds the partition. */
-  own(request: LoadRequest): LoadAnswer
+  own(request: LoadRequest): LoadResponse
   done(loaded: Loaded): void
 }
 
 class Load {
-  readonly #parts: LoadParts
+  readonly #deps: LoadDeps
   readonly #limit: TimeLimit
   /** Writes that no holder has, when all were last asked. */
   #lost: readonly Dot[] = []
   #isOver = false
 
-  constructor(parts: LoadParts) {
-    this.#parts = parts
-    this.#limit = new TimeLimit(parts.clock, WITHIN_MS)
+  constructor(deps: LoadDeps) {
+    this.#deps = deps
+    this.#limit = new TimeLimit(deps.clock, WITHIN_MS)
   }
 
   begin(): void {
     if (this.#isOver) return
-    const { clock, partitions, request, own } = this.#parts
-    if (!partitions.hasHolders) return this.#finish({ kind: 'busy' })
+    const { clock, partitions, request, own } = this.#deps
+    if (!partitions.hasOwners) return this.#finish({ kind: 'busy' })
     if (this.#limit.leftMs === 0) return this.#giveUp()
     const { partition } = request
-    const holders = partitions.holders(partition)
+    const owners = partitions.owners(partition)
     // Holders that do not have the record.
     const without = new Set<MemberId>()
     // Those of them whose copies of the partition are complete.
     const sure = new Set<MemberId>()
     /** For each whole copy, the writes that it lacks. */
     const missing = new Map<MemberId, readonly Dot[]>()
-    const isHolder = partitions.copies.has(partition)
-    const heard = (id: MemberId, answer: LoadAnswer | undefined): void => {
-      this.#heard(answer, id, without, sure)
-      if (answer?.kind === 'lacks' && areDots(answer.missing)) missing.set(id, answer.missing)
+    const isOwner = partitions.copies.has(partition)
+    const heard = (id: MemberId, response: LoadResponse | undefined): void => {
+      this.#heard(response, id, without, sure)
+      if (response?.kind === 'lacks' && areDots(response.missing)) missing.set(id, response.missing)
       // A member that is still copying the partition does not have the record either.
-      const haveAllAnswered = missing.size + without.size === holders.length + (isHolder ? 1 : 0)
-      if (haveAllAnswered && missing.size >= partitions.copiesMax) {
+      const haveAllResponded = missing.size + without.size === owners.length + (isOwner ? 1 : 0)
+      if (haveAllResponded && missing.size >= partitions.copiesMax) {
         this.#lost = inAll([...missing.values()])
         if (this.#areWritesLost() && !this.#lost.some(dot => this.#mayBeSent(dot))) this.#giveUp()
       }
-      const isKnown = without.size === holders.length + (isHolder ? 1 : 0) && sure.size >= partitions.copiesMax
+      const isKnown = without.size === owners.length + (isOwner ? 1 : 0) && sure.size >= partitions.copiesMax
       if (isKnown && !partitions.isInDoubt(partition)) this.#finish({ kind: 'none' })
     }
-    if (isHolder) heard(partitions.local.id, own(request))
+    if (isOwner) heard(partitions.local.id, own(request))
     let next = 0
     const ask = (): void => {
-      const holder = holders[next++]
+      const owner = owners[next++]
       if (this.#isOver) return
-      if (holder === undefined) {
-        if (next === holders.length + 1) clock.setTimer(AGAIN_MS, () => this.begin())
+      if (owner === undefined) {
+        if (next === owners.length + 1) clock.setTimer(AGAIN_MS, () => this.begin())
         return
       }
       const place = next
-      this.#ask(holder.id).then(
-        answer => {
-          heard(holder.id, answer)
+      this.#ask(owner.id).then(
+        response => {
+          heard(owner.id, response)
           if (next === place) ask()
         },
         // This member has left the group.
@@ -230,42 +230,42 @@ class Load {
     ask()
   }
 
-  async #ask(owner: MemberId): Promise<LoadAnswer | undefined> {
-    const { rpc, large, request } = this.#parts
+  async #ask(owner: MemberId): Promise<LoadResponse | undefined> {
+    const { rpc, large, request } = this.#deps
     const leftMs = (): number => this.#limit.leftMs
     const { replies } = await rpc.request(request, { to: [owner], timeoutMs: Math.max(1, leftMs()) })
-    const answer = replies[0]?.value as LoadAnswer | undefined
-    if (answer?.kind !== 'large' || this.#isOver) return answer
-    const bytes = await large.fetch(answer, owner, leftMs)
+    const response = replies[0]?.value as LoadResponse | undefined
+    if (response?.kind !== 'large' || this.#isOver) return response
+    const bytes = await large.fetch(response, owner, leftMs)
     return bytes === undefined ? undefined : { kind: 'record', bytes }
   }
 
-  #heard(answer: LoadAnswer | undefined, id: MemberId, without: Set<MemberId>, sure: Set<MemberId>): void {
-    if (answer?.kind === 'record') {
-      const record = readRecord(answer.bytes)
+  #heard(response: LoadResponse | undefined, id: MemberId, without: Set<MemberId>, sure: Set<MemberId>): void {
+    if (response?.kind === 'record') {
+      const record = readRecord(response.bytes)
       if (record === undefined || this.#isOver) return
-      if (this.#parts.partitions.hasReturned(id)) void this.#crossCheck(record, id)
+      if (this.#deps.partitions.hasReturned(id)) void this.#crossCheck(record, id)
       else this.#finish({ kind: 'record', record, from: id })
-    } else if (answer?.kind === 'gone') this.#finish({ kind: 'gone' })
-    else if (answer?.kind === 'none' || answer?.kind === 'elsewhere') {
+    } else if (response?.kind === 'gone') this.#finish({ kind: 'gone' })
+    else if (response?.kind === 'none' || response?.kind === 'elsewhere') {
       without.add(id)
-      if (answer.kind === 'none') sure.add(id)
-      if (answer.kind === 'none' && !this.#parts.partitions.rules.all) this.#finish({ kind: 'none' })
+      if (response.kind === 'none') sure.add(id)
+      if (response.kind === 'none' && !this.#deps.partitions.rules.all) this.#finish({ kind: 'none' })
     }
   }
 
   /** Asks the other owners whether a record has ended: then they have seen its creation, and do not have it. */
   async #crossCheck(record: RecordSnapshot, from: MemberId): Promise<void> {
-    const { partitions, rpc, own, done } = this.#parts
+    const { partitions, rpc, own, done } = this.#deps
     this.#isOver = true
     this.#limit.cancel()
-    const request = { ...this.#parts.request, key: record.key, seen: [creationDot(record.key)] }
-    const to = partitions.holders(request.partition).flatMap(({ id }) => (id === from ? [] : [id]))
+    const request = { ...this.#deps.request, key: record.key, seen: [creationDot(record.key)] }
+    const to = partitions.owners(request.partition).flatMap(({ id }) => (id === from ? [] : [id]))
     // It rejects if this member has left the group.
     const result = await rpc.request(request, { to, timeoutMs: CROSS_CHECK_MS }).catch(() => undefined)
-    const answers = [own(request), ...(result?.replies ?? []).map(({ value }) => value as LoadAnswer | undefined)]
-    if (answers.some(answer => answer?.kind === 'gone')) done({ kind: 'gone' })
-    else done(answers.length > to.length ? { kind: 'record', record, from } : { kind: 'busy' })
+    const responses = [own(request), ...(result?.replies ?? []).map(({ value }) => value as LoadResponse | undefined)]
+    if (responses.some(response => response?.kind === 'gone')) done({ kind: 'gone' })
+    else done(responses.length > to.length ? { kind: 'record', record, from } : { kind: 'busy' })
   }
 
   #giveUp(): void {
@@ -273,13 +273,13 @@ class Load {
   }
 
   #areWritesLost(): boolean {
-    const { partitions, request } = this.#parts
+    const { partitions, request } = this.#deps
     return this.#lost.length > 0 && !partitions.isInDoubt(request.partition, request.seen)
   }
 
   /** Whether the process that made a write is still there, so that the write is worth waiting for. */
   #mayBeSent({ origin }: Dot): boolean {
-    const { local, members } = this.#parts.partitions.topic
+    const { local, members } = this.#deps.partitions.topic
     return [local, ...members].some(({ id }) => isOpeningOf(id, origin))
   }
 
@@ -287,7 +287,7 @@ class Load {
     if (this.#isOver) return
     this.#isOver = true
     this.#limit.cancel()
-    this.#parts.done(loaded)
+    this.#deps.done(loaded)
   }
 }
 

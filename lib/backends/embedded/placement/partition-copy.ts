@@ -4,7 +4,7 @@ import type { Topic, TopicListener } from '../../../channel/topic.js'
 import type { ReplicaOptionsInput } from '../../../replication/model/options.js'
 import type { RecordChange } from '../../../replication/model/record-store.js'
 import type { Dot } from '../../../replication/model/stamp.js'
-import type { RecordKeeper } from '../../../replication/record-keeper.js'
+import type { RecordPersistence } from '../../../replication/record-persistence.js'
 import type { Freshness } from '../../../replication/repair/stall-fence.js'
 import type { Replica } from '../../../replication/replica.js'
 import { ReplicaScope, type ScopeStats } from '../../../replication/replica-scope.js'
@@ -13,11 +13,11 @@ import { type Fellow, PartitionTopic } from './partition-topic.js'
 import { SyncTargets } from './sync-targets.js'
 
 /** What a copy needs from outside. */
-export interface CopyParts extends SharedEnvironment {
+export interface CopyDeps extends SharedEnvironment {
   /** The topic that all partitions share. */
   readonly topic: Topic
   readonly replication: ReplicaOptionsInput
-  readonly keeper: RecordKeeper | undefined
+  readonly keeper: RecordPersistence | undefined
   /** Whether the keeper has the copy of an earlier process. */
   readonly isRestored: boolean
   /** Calls a function in every tick until the result is cancelled. */
@@ -38,21 +38,21 @@ export class PartitionCopy {
   readonly #completed: () => void
   #isComplete = false
   readonly #scope: ReplicaScope
-  readonly #keeper: RecordKeeper | undefined
+  readonly #persistence: RecordPersistence | undefined
 
-  constructor(parts: CopyParts, partition: number, openedAtMs: number) {
-    const { replication, everyTick } = parts
+  constructor(deps: CopyDeps, partition: number, openedAtMs: number) {
+    const { replication, everyTick } = deps
     this.openedAtMs = openedAtMs
-    this.isRestored = parts.isRestored
-    this.#keeper = parts.keeper
-    this.topic = new PartitionTopic(parts.topic, partition, openedAtMs)
+    this.isRestored = deps.isRestored
+    this.#persistence = deps.keeper
+    this.topic = new PartitionTopic(deps.topic, partition, openedAtMs)
     const openTopic = (listener: TopicListener): Topic => this.topic.opened(listener)
-    this.#scope = new ReplicaScope({ ...parts, openTopic, everyTick }, replication, {
-      onChange: change => parts.changed(change),
+    this.#scope = new ReplicaScope({ ...deps, openTopic, everyTick }, replication, {
+      onChange: change => deps.changed(change),
       onReady: () => this.tick(),
     })
-    this.#targets = new SyncTargets(parts.clock, this.replica)
-    this.#completed = () => parts.completed()
+    this.#targets = new SyncTargets(deps.clock, this.replica)
+    this.#completed = () => deps.completed()
   }
 
   /** Call several times a second. */
@@ -130,7 +130,7 @@ export class PartitionCopy {
   /** Also forgets all records. */
   close(): void {
     this.stop()
-    this.#keeper?.drop()
+    this.#persistence?.drop()
     this.replica.clear()
   }
 }

@@ -24,11 +24,11 @@ const HEAD_BYTES = 15
 /** The kind of a message between replicas. Notes begin with other bytes. */
 export const TO_REPLICA = 1
 /** A write by a member that does not hold the partition. */
-export const FROM_GUEST = 2
+export const FROM_CLIENT = 2
 
 /** Whether a message is a note, and not for the replica of a partition. */
 export function isNote(payload: Uint8Array): boolean {
-  return payload[0] !== TO_REPLICA && payload[0] !== FROM_GUEST
+  return payload[0] !== TO_REPLICA && payload[0] !== FROM_CLIENT
 }
 
 /** Where a message for a replica comes from and goes to. */
@@ -124,7 +124,7 @@ export class PartitionTopic implements Topic {
   }
 
   /** A write by a member that does not hold the partition. */
-  receiveGuest(body: Uint8Array, from: Member): DeliveryOutcome {
+  receiveFromClient(body: Uint8Array, from: Member): DeliveryOutcome {
     if (this.#listener === undefined) return 'rejected'
     return this.isSilent ? 'deferred' : this.#listener.receive(body, from)
   }

@@ -19,19 +19,19 @@ import type {
 } from '../../../replication/model/record-store.js'
 import { type Dot, dotText, type Stamp } from '../../../replication/model/stamp.js'
 import type { Outbox } from '../../../replication/outbox.js'
-import type { MemberStorage } from '../../../replication/record-keeper.js'
+import type { MemberStorage } from '../../../replication/record-persistence.js'
 import type { Replica } from '../../../replication/replica.js'
 import type { LoadOutcome } from '../../../sessions/contract/absent-ids.js'
 import type { Ownership } from '../../../sessions/contract/topology.js'
+import { ClientAccesses, isAccessReport } from './client-accesses.js'
 import type { StartKnowledge } from './doubts.js'
-import { GuestCopies } from './guest-copies.js'
-import { GuestUses, isUseReport } from './guest-uses.js'
-import { KeptPartitions } from './kept-partitions.js'
 import { isSliceRequest } from './large-records.js'
 import { isLoadRequest, Loader } from './loader.js'
+import { NearCache } from './near-cache.js'
 import { idWithin, partitionOf, partitionOfKey } from './opening-id.js'
 import type { PartitionCopy } from './partition-copy.js'
 import { Partitions } from './partitions.js'
+import { PersistedPartitions } from './persisted-partitions.js'
 import type { Place, PlacementOptions } from './placement.js'
 import {
   type LoadCounts,
@@ -42,7 +42,7 @@ import {
   withClosed,
 } from './placement-stats.js'
 import { isPromiseRequest, Promises } from './promises.js'
-import type { Ending } from './recent-endings.js'
+import type { Invalidation } from './recent-invalidations.js'
 import { ALL_PLACEMENT_RULES, type PlacementRules } from './rules.js'
 
 /** How many lost writes are remembered, so that requests whose clients know of them do not wait again. */
@@ -50,7 +50,7 @@ const LOST_MAX = 10_000
 const REASONS_MAX = 10_000
 
 /** What the store needs from outside. */
-export interface PartitionedStoreParts {
+export interface PartitionedStoreDeps {
   readonly clock: Clock
   readonly random: Random
   /** The clock that stamps writes, if their stamps are compared with those of other scopes. Default: one of its own. */
@@ -73,7 +73,7 @@ export interface PartitionedStoreParts {
   /** Keeps the partitions for longer than the process lives. */
   readonly storage?: MemberStorage | undefined
   /** How many records of other members are kept here. */
-  readonly guestsMax: number
+  readonly nearCacheMax: number
   /** The text that decides in which partition a new record lies, such as the id of a session. */
   textOf(writes: AttributeWrites): string
   /** The record with such a text, if it is here. */
@@ -87,9 +87,9 @@ export interface PartitionedStoreParts {
  */
 export class PartitionedStore implements RecordStore {
   readonly partitions: Partitions
-  readonly #parts: PartitionedStoreParts
-  readonly #guests: GuestCopies
-  readonly #uses: GuestUses
+  readonly #deps: PartitionedStoreDeps
+  readonly #nearCache: NearCache
+  readonly #uses: ClientAccesses
   readonly #loader: Loader
   readonly #promises: Promises
   readonly #rpc: RpcChannel
@@ -100,24 +100,24 @@ export class PartitionedStore implements RecordStore {
   readonly #reasons = new LRUCache<string, RemovalReason>(upTo(REASONS_MAX))
   #closedStats = NOTHING
 
-  constructor(parts: PartitionedStoreParts) {
-    const { clock, random, hybridClock = new HybridClock(), place, options, replication } = parts
-    this.#parts = parts
-    this.#rpc = parts.openRpc(request => this.#answer(request))
+  constructor(deps: PartitionedStoreDeps) {
+    const { clock, random, hybridClock = new HybridClock(), place, options, replication } = deps
+    this.#deps = deps
+    this.#rpc = deps.openRpc(request => this.#respond(request))
     this.partitions = new Partitions({
       clock,
       random,
       hybridClock,
-      outbox: parts.outbox,
+      outbox: deps.outbox,
       place,
       options,
-      rules: { ...ALL_PLACEMENT_RULES, ...parts.rules },
+      rules: { ...ALL_PLACEMENT_RULES, ...deps.rules },
       replication,
-      kept: new KeptPartitions(parts.storage),
-      start: parts.start,
-      openTopic: listener => parts.openTopic(listener),
-      mayOpen: () => parts.mayOpen?.() ?? true,
-      hasEnded: id => parts.hasEnded(id),
+      persisted: new PersistedPartitions(deps.storage),
+      start: deps.start,
+      openTopic: listener => deps.openTopic(listener),
+      mayOpen: () => deps.mayOpen?.() ?? true,
+      hasEnded: id => deps.hasEnded(id),
       changed: change => this.#copyChanged(change),
       completed: partition => this.#evictCached(partition),
       closes: (partition, copy) => {
@@ -126,32 +126,32 @@ export class PartitionedStore implements RecordStore {
       },
       surplus: partition => this.#promises.ask(partition),
       ticked: () => {
-        this.#guests.tick()
+        this.#nearCache.tick()
         this.#uses.tick()
       },
     })
-    this.#promises = new Promises(this.partitions, this.#rpc, parts.outbox)
-    this.#guests = new GuestCopies({
+    this.#promises = new Promises(this.partitions, this.#rpc, deps.outbox)
+    this.#nearCache = new NearCache({
       clock,
       random,
       hybridClock,
       partitions: this.partitions,
       replication,
-      recordsMax: parts.guestsMax,
+      recordsMax: deps.nearCacheMax,
       isWatched: key => this.#uses.watched.has(key),
-      changed: change => this.#guestChanged(change),
+      changed: change => this.#nearCacheChanged(change),
     })
-    this.#uses = new GuestUses({
+    this.#uses = new ClientAccesses({
       partitions: this.partitions,
       rpc: this.#rpc,
-      ended: (key, ending) => this.#ended(key, ending),
-      released: key => this.#guests.release(key),
+      ended: (key, invalidation) => this.#ended(key, invalidation),
+      released: key => this.#nearCache.release(key),
     })
     this.#loader = new Loader(
       clock,
       this.partitions,
       this.#rpc,
-      text => parts.keyOf(text),
+      text => deps.keyOf(text),
       text => this.#hasExpired(text),
     )
   }
@@ -166,11 +166,11 @@ export class PartitionedStore implements RecordStore {
 
   /** How many records of partitions that others hold are kept here. */
   get cached(): number {
-    return this.#guests.size
+    return this.#nearCache.size
   }
 
   get size(): number {
-    let size = this.#guests.size
+    let size = this.#nearCache.size
     for (const { replica } of this.partitions.copies.values()) size += replica.size
     return size
   }
@@ -185,13 +185,13 @@ export class PartitionedStore implements RecordStore {
     const copy = this.partitions.copies.get(partition)
     const isHere = copy?.serves === true && !copy.isBehind && copy.covers(seen)
     if (!isHere) return this.#load(partition, text, seen, isPeek)
-    const key = this.#parts.keyOf(text)
+    const key = this.#deps.keyOf(text)
     if (key !== undefined && copy.replica.has(key)) return undefined
     // A member with all partitions believes its own copy, as it does without any.
-    const isBelieved = this.#parts.place.holdsAll === true && this.#parts.start?.isInDoubt() !== true
+    const isBelieved = this.#deps.place.holdsAll === true && this.#deps.start?.isInDoubt() !== true
     if ((seen.length === 0 || this.#hasExpired(text)) && !isBelieved) return this.#load(partition, text, seen, isPeek)
     // It has ended, because this copy has everything that the client has seen.
-    if (key !== undefined) this.#guests.forget(partition, key)
+    if (key !== undefined) this.#nearCache.forget(partition, key)
     return undefined
   }
 
@@ -240,11 +240,11 @@ export class PartitionedStore implements RecordStore {
   shows(key: RecordKey): boolean {
     const partition = partitionOfKey(key)
     const copy = this.partitions.copies.get(partition)
-    return (copy?.isComplete === true && copy.replica.has(key)) || this.#guests.replica(partition).has(key)
+    return (copy?.isComplete === true && copy.replica.has(key)) || this.#nearCache.replica(partition).has(key)
   }
 
   isOld(key: RecordKey): boolean {
-    return this.#guests.isOld(key)
+    return this.#nearCache.isOld(key)
   }
 
   touch(key: RecordKey): void {
@@ -263,13 +263,13 @@ export class PartitionedStore implements RecordStore {
 
   *keys(): IterableIterator<RecordKey> {
     for (const { replica } of this.partitions.copies.values()) yield* replica.keys()
-    for (const key of this.#guests.keys()) if (!this.#isInCopy(key)) yield key
+    for (const key of this.#nearCache.keys()) if (!this.#isInCopy(key)) yield key
   }
 
   create(writes: AttributeWrites, send?: WriteOptions): IssuedDelta {
-    const partition = this.partitionOf(this.#parts.textOf(writes))
+    const partition = this.partitionOf(this.#deps.textOf(writes))
     const copy = this.partitions.copies.get(partition)
-    const replica = copy?.serves === true ? copy.replica : this.#guests.replica(partition)
+    const replica = copy?.serves === true ? copy.replica : this.#nearCache.replica(partition)
     return replica.create(writes, send)
   }
 
@@ -288,10 +288,10 @@ export class PartitionedStore implements RecordStore {
       led: this.partitions.led.size,
       complete: copies.filter(({ isComplete }) => isComplete).length,
       records: copies.reduce((sum, { replica }) => sum + replica.size, 0),
-      guestRecords: this.#guests.size,
+      guestRecords: this.#nearCache.size,
       watched: this.#uses.watched.size,
       loads: { ...this.#loads },
-      guestWritesFailed: this.#guests.failedWrites,
+      guestWritesFailed: this.#nearCache.failedWrites,
       replication: sumOf([this.#closedStats, ...copies.map(copy => copy.stats())], SHARED_BY_COPIES),
     }
   }
@@ -303,23 +303,23 @@ export class PartitionedStore implements RecordStore {
 
   /** Call after a pause of the process. */
   paused(): void {
-    this.#guests.paused()
+    this.#nearCache.paused()
   }
 
   /** Whether all writes of this member have reached another one, or were given up. Call it until they have. */
   flush(): boolean {
     const flushed = Array.from(this.partitions.copies.values(), ({ replica }) => replica.handOver.flush())
-    return this.#guests.pendingWrites === 0 && !flushed.includes(false)
+    return this.#nearCache.pendingWrites === 0 && !flushed.includes(false)
   }
 
   /** Writes to records of other members that no owner has acknowledged: those that are pending, and all that were lost. */
   get unacknowledged(): { readonly pending: number; readonly lost: number } {
-    return { pending: this.#guests.pendingWrites, lost: this.#guests.lostWrites }
+    return { pending: this.#nearCache.pendingWrites, lost: this.#nearCache.lostWrites }
   }
 
   close(): void {
     this.partitions.close()
-    this.#guests.close()
+    this.#nearCache.close()
     this.#rpc.close()
   }
 
@@ -332,13 +332,13 @@ export class PartitionedStore implements RecordStore {
       if (outcome === 'busy') return outcome
       for (const name of lost) this.#lost.set(name, true)
       if (outcome === 'gone' || outcome === 'none') return outcome
-      const found = this.#parts.keyOf(text)
+      const found = this.#deps.keyOf(text)
       return found !== undefined && this.has(found) ? 'old' : 'gone'
     }
-    const key = this.#parts.keyOf(text)
+    const key = this.#deps.keyOf(text)
     if (loaded.kind === 'busy' && key === undefined && this.#reasons.get(text) === 'invalidated') return 'gone'
     if (loaded.kind === 'record') this.#keep(partition, loaded.record, loaded.from)
-    else if (loaded.kind !== 'busy' && key !== undefined) this.#guests.forget(partition, key)
+    else if (loaded.kind !== 'busy' && key !== undefined) this.#nearCache.forget(partition, key)
     const outcome: keyof LoadCounts = loaded.kind === 'record' ? 'here' : loaded.kind
     this.#loads[outcome]++
     return outcome
@@ -348,14 +348,14 @@ export class PartitionedStore implements RecordStore {
   #keep(partition: number, record: RecordSnapshot, from: MemberId): void {
     const copy = this.partitions.copies.get(partition)
     if (copy?.replica.has(record.key) === true) copy.replica.receive({ kind: 'record', record }, from)
-    if (copy?.serves !== true || !copy.replica.has(record.key)) this.#guests.keep(partition, record, from)
+    if (copy?.serves !== true || !copy.replica.has(record.key)) this.#nearCache.keep(partition, record, from)
   }
 
   /** Answers a question of another member. If it throws, that member gets the error. */
-  #answer(request: unknown): unknown {
-    if (isLoadRequest(request)) return this.#loader.answerSoon(request)
+  #respond(request: unknown): unknown {
+    if (isLoadRequest(request)) return this.#loader.respondSoon(request)
     if (isSliceRequest(request)) return this.#loader.large.slice(request)
-    if (isUseReport(request)) return this.#uses.answer(request)
+    if (isAccessReport(request)) return this.#uses.respond(request)
     if (isPromiseRequest(request)) return this.#promises.gives(request)
     throw new ProtocolError('An unknown question about a partition')
   }
@@ -365,8 +365,8 @@ export class PartitionedStore implements RecordStore {
     const partition = partitionOfKey(key)
     const copy = this.partitions.copies.get(partition)
     if (copy?.serves === true && copy.replica.has(key)) return copy.replica
-    const guest = this.#guests.replica(partition)
-    return guest.has(key) ? guest : copy?.replica
+    const cached = this.#nearCache.replica(partition)
+    return cached.has(key) ? cached : copy?.replica
   }
 
   /** Where a record is written. A copy that does not serve must not count as one that has the write. */
@@ -375,10 +375,10 @@ export class PartitionedStore implements RecordStore {
     const copy = this.partitions.copies.get(partition)
     const isWhole = copy?.replica.has(key) === true || !this.partitions.rules.guest
     if (copy?.serves === true && isWhole) return copy.replica
-    const guest = this.#guests.replica(partition)
-    const record = guest.has(key) ? undefined : copy?.replica.snapshot(key)
-    if (record !== undefined) this.#guests.keep(partition, record, this.partitions.local.id)
-    return guest
+    const cached = this.#nearCache.replica(partition)
+    const record = cached.has(key) ? undefined : copy?.replica.snapshot(key)
+    if (record !== undefined) this.#nearCache.keep(partition, record, this.partitions.local.id)
+    return cached
   }
 
   #hasExpired(text: string): boolean {
@@ -392,23 +392,30 @@ export class PartitionedStore implements RecordStore {
   /** A complete copy replaces the cached records. One that is so new that the copy lacks it stays, or it would look ended. */
   #evictCached(partition: number): void {
     const copy = this.partitions.copies.get(partition)
-    this.#guests.drop(partition, key => copy?.covers([creationDot(key)]) === false && !copy.replica.has(key))
+    this.#nearCache.drop(partition, key => copy?.covers([creationDot(key)]) === false && !copy.replica.has(key))
   }
 
   /** Watched records stay here when their partition is closed. */
   #keepWatched(partition: number, { replica }: PartitionCopy): void {
     for (const key of this.#uses.watched) {
       const record = partitionOfKey(key) === partition ? replica.snapshot(key) : undefined
-      if (record !== undefined) this.#guests.keep(partition, record, this.partitions.local.id)
+      if (record !== undefined) this.#nearCache.keep(partition, record, this.partitions.local.id)
     }
   }
 
   /** A holder says that a record has ended. */
-  #ended(key: RecordKey, ending: Ending): void {
-    if (this.#guests.end(key, ending)) return
+  #ended(key: RecordKey, invalidation: Invalidation): void {
+    if (this.#nearCache.end(key, invalidation)) return
     // Its copy here was lost after a failed write.
     if (this.#uses.watched.has(key)) {
-      this.#tell({ kind: 'removed', key, cause: 'remote', names: [], reason: ending.reason, before: ending.last })
+      this.#emit({
+        kind: 'removed',
+        key,
+        cause: 'remote',
+        names: [],
+        reason: invalidation.reason,
+        before: invalidation.last,
+      })
     }
   }
 
@@ -417,23 +424,23 @@ export class PartitionedStore implements RecordStore {
     if (change.reason === 'moved' && this.has(change.key)) return
     if (change.kind === 'removed' && change.reason !== 'moved') {
       this.#uses.note(change)
-      if (change.before !== undefined) this.#reasons.set(this.#parts.textOf(change.before), change.reason)
+      if (change.before !== undefined) this.#reasons.set(this.#deps.textOf(change.before), change.reason)
     }
-    this.#tell(change)
+    this.#emit(change)
   }
 
-  #guestChanged(change: RecordChange): void {
+  #nearCacheChanged(change: RecordChange): void {
     const isInCopy = this.#isInCopy(change.key)
     if (isInCopy && (change.kind !== 'changed' || change.cause === 'remote')) return
-    this.#tell(change)
+    this.#emit(change)
   }
 
-  #tell(change: RecordChange): void {
+  #emit(change: RecordChange): void {
     if (change.kind === 'removed') {
       // A watched record that is only not here has not ended. This member goes on asking.
       if (change.reason === 'moved' && this.#uses.watched.has(change.key)) return
       this.#uses.over(change.key)
     }
-    this.#parts.changed(change)
+    this.#deps.changed(change)
   }
 }

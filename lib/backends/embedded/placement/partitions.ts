@@ -15,13 +15,13 @@ import { AnnouncementGossip } from './announcement-gossip.js'
 import { type Announcement, Announcements, type OpenPartition } from './announcements.js'
 import { Doubts, type StartKnowledge } from './doubts.js'
 import { HashNotes } from './hash-notes.js'
-import { HolderPlan } from './holder-plan.js'
 import { Introductions } from './introductions.js'
-import type { KeptPartitions } from './kept-partitions.js'
 import { decodeNote, encodeNote, type Note } from './notes.js'
 import { isOpeningOf, OpeningTimes } from './opening-id.js'
+import { OwnerPlan } from './owner-plan.js'
 import { PartitionCopy } from './partition-copy.js'
-import { bodyOf, type Fellow, FROM_GUEST, isNote, readHead } from './partition-topic.js'
+import { bodyOf, type Fellow, FROM_CLIENT, isNote, readHead } from './partition-topic.js'
+import type { PersistedPartitions } from './persisted-partitions.js'
 import type { Place, PlacementOptions } from './placement.js'
 import type { PlacementRules } from './rules.js'
 
@@ -40,7 +40,7 @@ const BACK_MS = 30_000
 const RETURNED_MS = 10_000
 
 /** What the partitions need from outside. */
-export interface PartitionsParts {
+export interface PartitionsDeps {
   readonly clock: Clock
   readonly random: Random
   readonly hybridClock: HybridClock
@@ -50,7 +50,7 @@ export interface PartitionsParts {
   readonly options: PlacementOptions
   readonly rules: PlacementRules
   readonly replication: ReplicaOptionsInput
-  readonly kept: KeptPartitions
+  readonly persisted: PersistedPartitions
   readonly start: StartKnowledge | undefined
   /** Whether this member has looked for others long enough, so that it opens only what it should hold. */
   mayOpen(): boolean
@@ -78,7 +78,7 @@ export class Partitions implements TopicListener {
   readonly introductions: Introductions
   readonly openingTimes: OpeningTimes = new OpeningTimes()
   isClosed = false
-  readonly #parts: PartitionsParts
+  readonly #deps: PartitionsDeps
   /** All copies share the limits and the timer. */
   readonly #limits: SharedLimits
   readonly #ticks = new Set<() => void>()
@@ -99,7 +99,7 @@ export class Partitions implements TopicListener {
   #isServing = false
   #weight: number
   #isUsing: boolean
-  readonly #plan: HolderPlan
+  readonly #plan: OwnerPlan
   readonly #hashNotes: HashNotes
   #hasNews = true
   /** Since when a copy is complete that is not announced as such. */
@@ -107,41 +107,41 @@ export class Partitions implements TopicListener {
   #compareAtMs = 0
   #timer: Timer | undefined
 
-  constructor(parts: PartitionsParts) {
-    const options = resolveReplicaOptions(parts.replication)
-    this.#parts = parts
-    this.#weight = parts.place.weight
-    this.#isUsing = parts.place.holdsAll !== true
+  constructor(deps: PartitionsDeps) {
+    const options = resolveReplicaOptions(deps.replication)
+    this.#deps = deps
+    this.#weight = deps.place.weight
+    this.#isUsing = deps.place.holdsAll !== true
     this.#limits = new SharedLimits(options)
     this.#tickMs = options.tickMs
     this.#restMaxMs = options.stallFenceMs / 2
-    this.topic = parts.openTopic(this)
-    this.#all = Array.from({ length: parts.options.partitions }, (_, partition) => partition)
+    this.topic = deps.openTopic(this)
+    this.#all = Array.from({ length: deps.options.partitions }, (_, partition) => partition)
     this.#announcements = new Announcements(this.local.id)
     for (const { id } of this.topic.members) this.#announcements.meet(id)
-    this.introductions = new Introductions(this.topic, this.#announcements, parts.options)
+    this.introductions = new Introductions(this.topic, this.#announcements, deps.options)
     this.#gossip = new AnnouncementGossip({
-      ...parts,
+      ...deps,
       topic: this.topic,
       announcements: this.#announcements,
       introductions: this.introductions,
       send: (note, to, settled) => this.#send(note, to, settled),
     })
     this.#doubts = new Doubts({
-      clock: parts.clock,
+      clock: deps.clock,
       announcements: this.#announcements,
       introductions: this.introductions,
-      start: parts.start,
+      start: deps.start,
       changed: () => this.#changed(),
     })
-    this.#plan = new HolderPlan(parts.options, this.local.id, () => this.introductions.present)
+    this.#plan = new OwnerPlan(deps.options, this.local.id, () => this.introductions.present)
     this.#hashNotes = new HashNotes({
       copies: this.copies,
       openAt: partition =>
         this.topic.members.map(({ id }) => id).filter(id => this.opened(id, partition) !== undefined),
       send: (note, to) => this.#send(note, to),
     })
-    this.#viewSinceMs = parts.clock.monotonic()
+    this.#viewSinceMs = deps.clock.monotonic()
     this.#announce()
     this.#schedule()
   }
@@ -152,7 +152,7 @@ export class Partitions implements TopicListener {
   }
 
   get nowMs(): number {
-    return this.#parts.clock.monotonic()
+    return this.#deps.clock.monotonic()
   }
 
   get local(): Member {
@@ -160,11 +160,11 @@ export class Partitions implements TopicListener {
   }
 
   get options(): PlacementOptions {
-    return this.#parts.options
+    return this.#deps.options
   }
 
   get rules(): PlacementRules {
-    return this.#parts.rules
+    return this.#deps.rules
   }
 
   /** Whether an awaited member or disk may have records of a partition that no present owner has. `seen`: the client's writes. */
@@ -194,7 +194,7 @@ export class Partitions implements TopicListener {
   }
 
   /** Whether a member may hold sessions, also one that has just gone and may return. */
-  get hasHolders(): boolean {
+  get hasOwners(): boolean {
     return this.copiesMax > 0 || this.#ownersAway() > 0
   }
 
@@ -216,7 +216,7 @@ export class Partitions implements TopicListener {
 
   /** Who should hold a partition, the primary first. */
   wanted(partition: number): readonly MemberId[] {
-    return this.#plan.holders(partition)
+    return this.#plan.owners(partition)
   }
 
   /** The partitions of which this member should be the primary. */
@@ -251,14 +251,14 @@ export class Partitions implements TopicListener {
   }
 
   /** Other members that have the partition open: first those with a whole copy, the primary before the backups. */
-  holders(partition: number): Member[] {
+  owners(partition: number): Member[] {
     const order = this.wanted(partition)
     const rank = ({ id }: Member): number => {
       const isComplete = this.opened(id, partition)?.isComplete === true
       return (isComplete ? 0 : order.length + 1) + (order.includes(id) ? order.indexOf(id) : order.length)
     }
-    const holders = this.topic.members.filter(({ id }) => this.opened(id, partition) !== undefined)
-    return holders.sort((a, b) => rank(a) - rank(b))
+    const owners = this.topic.members.filter(({ id }) => this.opened(id, partition) !== undefined)
+    return owners.sort((a, b) => rank(a) - rank(b))
   }
 
   opened(id: MemberId, partition: number): OpenPartition | undefined {
@@ -298,11 +298,11 @@ export class Partitions implements TopicListener {
   closeCopy(partition: number): void {
     const copy = this.copies.get(partition)
     if (copy === undefined) return
-    this.#parts.closes(partition, copy)
+    this.#deps.closes(partition, copy)
     this.copies.delete(partition)
     const keys = [...copy.replica.keys()]
     copy.close()
-    for (const key of keys) this.#parts.changed({ kind: 'removed', key, cause: 'remote', names: [], reason: 'moved' })
+    for (const key of keys) this.#deps.changed({ kind: 'removed', key, cause: 'remote', names: [], reason: 'moved' })
     this.#changed()
   }
 
@@ -319,7 +319,7 @@ export class Partitions implements TopicListener {
     const copy = head === undefined ? undefined : this.copies.get(head.partition)
     if (head === undefined || copy === undefined) return 'rejected'
     const body = bodyOf(payload)
-    if (payload[0] === FROM_GUEST) return copy.topic.receiveGuest(body, from)
+    if (payload[0] === FROM_CLIENT) return copy.topic.receiveFromClient(body, from)
     return copy.topic.receive(body, from, head, isDelta(body) || isPart(body))
   }
 
@@ -350,7 +350,7 @@ export class Partitions implements TopicListener {
     this.#viewSinceMs = this.nowMs
     this.#plan.changed()
     this.introductions.disappeared(member.id)
-    const hasEnded = reason !== 'dead' || this.#parts.hasEnded(member.id)
+    const hasEnded = reason !== 'dead' || this.#deps.hasEnded(member.id)
     if (hasEnded) this.#announcements.end(member.id, this.nowMs)
     else this.#announcements.lose(member.id, this.nowMs)
     this.#returnedAtMs.delete(member.id)
@@ -393,7 +393,7 @@ export class Partitions implements TopicListener {
   }
 
   #schedule(restMs = 0): void {
-    this.#timer = this.#parts.clock.setTimer(restMs + untilTick(this.nowMs + restMs, this.#tickMs), () => {
+    this.#timer = this.#deps.clock.setTimer(restMs + untilTick(this.nowMs + restMs, this.#tickMs), () => {
       if (this.isClosed) return
       const startMs = this.nowMs
       for (const tick of this.#ticks) tick()
@@ -412,12 +412,12 @@ export class Partitions implements TopicListener {
   #tick(): void {
     const now = this.nowMs
     for (const copy of this.copies.values()) copy.tick()
-    if (now >= this.#compareAtMs) this.#look()
+    if (now >= this.#compareAtMs) this.#poll()
     const steadyMs = now - this.#viewSinceMs
-    if (steadyMs >= OPEN_AFTER_MS && this.introductions.isComplete && this.#parts.mayOpen()) this.#open()
+    if (steadyMs >= OPEN_AFTER_MS && this.introductions.isComplete && this.#deps.mayOpen()) this.#open()
     if (steadyMs >= (this.#isLeaving ? OPEN_AFTER_MS : SETTLE_MS) && !this.#hasDiskOfSuccessor()) {
       for (const partition of this.copies.keys()) {
-        if (!this.wanted(partition).includes(this.local.id)) this.#parts.surplus(partition)
+        if (!this.wanted(partition).includes(this.local.id)) this.#deps.surplus(partition)
       }
     }
     this.#doubts.update()
@@ -430,7 +430,7 @@ export class Partitions implements TopicListener {
       const isForming = !this.#hasOpened && (isOnRing || slowdown > 1) && steadyMs < slowdown * COMPARE_MS
       if (!isForming) this.#gossip.compare()
     }
-    this.#parts.ticked()
+    this.#deps.ticked()
   }
 
   /** Each announcement goes to all members. So in a large group, copies that become complete one after the other share one. */
@@ -441,38 +441,46 @@ export class Partitions implements TopicListener {
 
   /** In a reload, the new process gets the disk only when this one stops. Until then the copies here keep it up to date. */
   #hasDiskOfSuccessor(): boolean {
-    if (!this.#parts.kept.hasDisk || this.#isStopping) return false
+    if (!this.#deps.persisted.hasDisk || this.#isStopping) return false
     return this.topic.members.some(({ id, name }) => name === this.local.name && id > this.local.id)
   }
 
-  #look(): void {
-    const isUsing = this.#parts.place.holdsAll !== true || [...this.copies.values()].some(copy => !copy.isEmpty)
+  #poll(): void {
+    const isUsing = this.#deps.place.holdsAll !== true || [...this.copies.values()].some(copy => !copy.isEmpty)
     this.#hasNews ||= isUsing !== this.#isUsing
     this.#isUsing = isUsing
   }
 
   #open(): void {
-    const isFirstStart = !this.#hasOpened && this.#parts.start?.isInDoubt() !== true
+    const isFirstStart = !this.#hasOpened && this.#deps.start?.isInDoubt() !== true
     if (!this.#hasOpened) {
       this.#hasOpened = true
-      this.#hasNews ||= this.#parts.kept.hasDisk
-      this.#doubts.started(this.#all.filter(partition => !this.#parts.kept.returns(partition)))
+      this.#hasNews ||= this.#deps.persisted.hasDisk
+      this.#doubts.started(this.#all.filter(partition => !this.#deps.persisted.returns(partition)))
     }
-    const { clock, random, hybridClock, outbox, kept, replication, changed } = this.#parts
-    for (const partition of kept.hasDisk ? this.#all : this.held) {
+    const { clock, random, hybridClock, outbox, persisted, replication, changed } = this.#deps
+    for (const partition of persisted.hasDisk ? this.#all : this.held) {
       if (this.copies.has(partition)) continue
-      const isRestored = kept.returns(partition)
+      const isRestored = persisted.returns(partition)
       if (!isRestored && !this.wanted(partition).includes(this.local.id)) continue
       const openedAtMs = this.rules.ownId ? this.openingTimes.next(partition, this.topic.clusterTime()) : 1
       const completed = (): void => {
-        this.#parts.completed(partition)
+        this.#deps.completed(partition)
         if (this.topic.isOnRing === true) this.#completedAtMs ??= this.nowMs
         else this.#changed()
       }
-      const keeper = kept.keeper(partition)
-      const shared = { clock, random, hybridClock, outbox, keeper, limits: this.#limits, topic: this.topic }
-      const parts = { ...shared, isRestored, replication, changed, completed, everyTick: this.#everyTick }
-      const copy = new PartitionCopy(parts, partition, openedAtMs)
+      const persistence = persisted.persistence(partition)
+      const shared = {
+        clock,
+        random,
+        hybridClock,
+        outbox,
+        keeper: persistence,
+        limits: this.#limits,
+        topic: this.topic,
+      }
+      const deps = { ...shared, isRestored, replication, changed, completed, everyTick: this.#everyTick }
+      const copy = new PartitionCopy(deps, partition, openedAtMs)
       this.copies.set(partition, copy)
       // The member has already waited for others, so the partitions of a new group need not wait again.
       if (isFirstStart && !this.#announcements.mayExist(partition)) copy.replica.startEmpty()
@@ -497,7 +505,7 @@ export class Partitions implements TopicListener {
       })
       // A present member that has the partition open no more has closed it: its process holds nothing of it.
       copy.meet(fellows, ({ member: { id } }) =>
-        this.topic.members.some(member => member.id === id) || this.#parts.hasEnded(id) ? 'left' : 'dead',
+        this.topic.members.some(member => member.id === id) || this.#deps.hasEnded(id) ? 'left' : 'dead',
       )
     }
   }
@@ -519,23 +527,23 @@ export class Partitions implements TopicListener {
     )
     // If the process closes all partitions and opens them again, its new announcements must count.
     this.#version = Math.max(this.#version + 1, Math.floor(this.nowMs))
-    const { kept, start } = this.#parts
+    const { persisted, start } = this.#deps
     const own: Announcement = {
       id: this.local.id,
-      place: { ...this.#parts.place, weight: this.#weight },
+      place: { ...this.#deps.place, weight: this.#weight },
       options: this.options,
       version: this.#version,
       isLeaving: this.#isLeaving,
       isServing: this.#isServing,
       isUsing: this.#isUsing,
       open,
-      disk: kept.hasDisk ? { isOpen: this.#hasOpened, formerName: start?.formerName() } : undefined,
+      disk: persisted.hasDisk ? { isOpen: this.#hasOpened, formerName: start?.formerName() } : undefined,
       orphans: this.#doubts.orphans,
       awayMs: 0,
     }
     this.#announcements.learn(own, this.nowMs)
     this.#plan.changed()
-    this.#gossip.tell([own])
+    this.#gossip.announce([own])
   }
 
   #send(note: Note, to?: readonly MemberId[], settled?: (receipt: SendReceipt) => void): void {

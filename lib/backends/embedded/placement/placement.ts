@@ -48,7 +48,7 @@ export function placement(members: readonly Place[], options: PlacementOptions):
   const { partitions, backupCopies, backupChoice } = options
   const able = candidatesOf(members, options)
   if (able.length === 0) return Array.from({ length: partitions }, () => [])
-  const everywhere = able.filter(({ holdsAll }) => holdsAll === true)
+  const fullReplicas = able.filter(({ holdsAll }) => holdsAll === true)
   const partners = backupChoice === 'paired' ? partnersOf(able, backupCopies) : undefined
   return Array.from({ length: partitions }, (_, partition) => {
     for (const member of able) member.score = scoreOf(member, partition)
@@ -59,7 +59,7 @@ export function placement(members: readonly Place[], options: PlacementOptions):
       if (candidates.length === 0) break
       backups.push(choose(candidates, 'backup'))
     }
-    return [...new Set([primary, ...backups, ...everywhere])].map(({ name }) => name)
+    return [...new Set([primary, ...backups, ...fullReplicas])].map(({ name }) => name)
   })
 }
 

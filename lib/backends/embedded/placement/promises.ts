@@ -76,9 +76,9 @@ export class Promises {
   }
 
   /** A member that has come meanwhile may take the partition. Then this copy must stay until it has done so. */
-  #isStillPlanned(partition: number, holders: readonly MemberId[]): boolean {
+  #isStillPlanned(partition: number, owners: readonly MemberId[]): boolean {
     const { introductions } = this.#partitions
-    return introductions.isComplete && this.#partitions.wanted(partition).join() === holders.join()
+    return introductions.isComplete && this.#partitions.wanted(partition).join() === owners.join()
   }
 
   /** Whether this member keeps the partition, and has everything in the digest. */

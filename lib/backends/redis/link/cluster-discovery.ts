@@ -4,7 +4,7 @@ import type { Timer } from '../../../base/runtime/runtime.js'
 import type { ClusterClient, Endpoint } from '../clients/redis-client.js'
 import { type Connection, PING } from './connection.js'
 import { ConnectionSet } from './connection-set.js'
-import type { Discovery, DiscoveryParts } from './discovery.js'
+import type { Discovery, DiscoveryDeps } from './discovery.js'
 
 const SLOTS = 16_384
 const POLL_MS = 500
@@ -20,7 +20,7 @@ type SlotRange = [first: number, last: number, primary: SlotServer, ...replicas:
 export class ClusterDiscovery implements Discovery {
   primaries: readonly Endpoint[] = []
   readonly #client: ClusterClient
-  readonly #parts: DiscoveryParts
+  readonly #deps: DiscoveryDeps
   /** To the seeds and the replicas, while a primary is missing. */
   readonly #others: ConnectionSet
   #slots: (Endpoint | undefined)[] = []
@@ -31,11 +31,11 @@ export class ClusterDiscovery implements Discovery {
   #turn = 0
   #timer: Timer | undefined
 
-  constructor(client: ClusterClient, parts: DiscoveryParts) {
+  constructor(client: ClusterClient, deps: DiscoveryDeps) {
     this.#client = client
-    this.#parts = parts
+    this.#deps = deps
     this.#others = new ConnectionSet({
-      clock: parts.clock,
+      clock: deps.clock,
       probe: PING,
       up: connection => void this.#ask(connection),
       down: (_, { message }) => {
@@ -64,7 +64,7 @@ export class ClusterDiscovery implements Discovery {
 
   /** The servers are asked in turn, because one that is cut off from the others has an old view. */
   async refresh(): Promise<void> {
-    const open = [...this.#parts.connections.all, ...this.#others.all].filter(({ isOpen }) => isOpen)
+    const open = [...this.#deps.connections.all, ...this.#others.all].filter(({ isOpen }) => isOpen)
     const connection = open[this.#turn++ % open.length]
     if (connection !== undefined) await this.#ask(connection)
   }
@@ -75,7 +75,7 @@ export class ClusterDiscovery implements Discovery {
   }
 
   #poll(): void {
-    const { clock, connections } = this.#parts
+    const { clock, connections } = this.#deps
     this.#timer = clock.setTimer(POLL_MS, () => this.#poll())
     const isWell = this.#isWhole && connections.all.every(({ isOpen }) => isOpen)
     this.#others.set(isWell ? [] : [...this.#client.seeds, ...this.#replicas])
@@ -83,7 +83,7 @@ export class ClusterDiscovery implements Discovery {
   }
 
   async #ask(connection: Connection): Promise<void> {
-    this.#refreshAtMs = this.#parts.clock.monotonic() + REFRESH_MS
+    this.#refreshAtMs = this.#deps.clock.monotonic() + REFRESH_MS
     try {
       const ranges = (await connection.send(['CLUSTER', 'SLOTS'])) as SlotRange[]
       this.#failure = undefined
@@ -106,7 +106,7 @@ export class ClusterDiscovery implements Discovery {
     this.#slots = slots
     this.#isWhole = !slots.includes(undefined)
     this.primaries = [...primaries.values()]
-    this.#parts.changed()
+    this.#deps.changed()
   }
 
   /** Without a host, a server means the one under which it was reached. */

@@ -1,15 +1,15 @@
 import type { Endpoint } from '../clients/redis-client.js'
-import type { ConnectionParts } from './connection.js'
+import type { ConnectionDeps } from './connection.js'
 import { Connection } from './connection.js'
 
 /** At most one connection for each server. */
 export class ConnectionSet {
-  readonly #parts: ConnectionParts
+  readonly #deps: ConnectionDeps
   readonly #connections = new Map<string, Connection>()
   #isClosed = false
 
-  constructor(parts: ConnectionParts) {
-    this.#parts = parts
+  constructor(deps: ConnectionDeps) {
+    this.#deps = deps
   }
 
   get all(): Connection[] {
@@ -20,7 +20,7 @@ export class ConnectionSet {
   to(endpoint: Endpoint): Connection {
     let connection = this.#connections.get(endpoint.name)
     if (connection === undefined) {
-      connection = new Connection(endpoint, this.#parts)
+      connection = new Connection(endpoint, this.#deps)
       this.#connections.set(endpoint.name, connection)
       if (this.#isClosed) connection.close()
     }

@@ -4,7 +4,7 @@ import type { ClientSocket, CommandPart, Endpoint } from '../clients/redis-clien
 import { GridAwayError, GridRefusedError, gridErrorOf, ignoreRefusal, needsReconnect } from './grid-errors.js'
 
 /** A command without an answer for so long has failed. */
-export const ANSWER_MS = 1_000
+export const RESPONSE_MS = 1_000
 /** Shows that a server answers. */
 export const PING: readonly string[] = ['PING']
 const PROBE_MS = 1_000
@@ -17,7 +17,7 @@ const ATTEMPT_MS = 2_000
 const ATTEMPTS_MAX = 4
 
 /** What a connection needs besides its endpoint. */
-export interface ConnectionParts {
+export interface ConnectionDeps {
   readonly clock: Clock
   /** The command that shows whether the server is usable. It is sent first, and then every second. */
   readonly probe: readonly string[]
@@ -34,7 +34,7 @@ export class Connection {
   readonly endpoint: Endpoint
   /** Resolves when the first attempt has succeeded or failed, or is late. */
   readonly tried: Promise<void>
-  readonly #parts: ConnectionParts
+  readonly #deps: ConnectionDeps
   /** One for each socket that is open or opening, the oldest first. */
   #attempts: AbortController[] = []
   #socket: ClientSocket | undefined
@@ -46,16 +46,16 @@ export class Connection {
   #timer: Timer | undefined
   #failures = 0
   #pending = 0
-  #answers = 0
+  #responses = 0
   #isClosed = false
 
-  constructor(endpoint: Endpoint, parts: ConnectionParts) {
+  constructor(endpoint: Endpoint, deps: ConnectionDeps) {
     this.endpoint = endpoint
-    this.#parts = parts
+    this.#deps = deps
     this.tried = new Promise(resolve => {
       this.#endFirstAttempt = resolve
     })
-    new TimeLimit(this.#parts.clock, ANSWER_MS, () => this.#noteTried())
+    new TimeLimit(this.#deps.clock, RESPONSE_MS, () => this.#noteTried())
     void this.#attempt()
   }
 
@@ -79,30 +79,30 @@ export class Connection {
   }
 
   /** Rejects with a GridAwayError or a GridRefusedError. */
-  send(command: readonly CommandPart[], timeoutMs: number = ANSWER_MS): Promise<unknown> {
+  send(command: readonly CommandPart[], timeoutMs: number = RESPONSE_MS): Promise<unknown> {
     if (this.#endFirstAttempt !== undefined) return this.tried.then(() => this.send(command, timeoutMs))
     const socket = this.#socket
     if (socket === undefined || !this.isOpen) return Promise.reject(this.#error)
     return new Promise((resolve, reject) => {
-      const answers = this.#answers
+      const responses = this.#responses
       let isOver = false
       const end = (): void => {
         if (!isOver) this.#pending--
         isOver = true
         timer.cancel()
       }
-      const timer = new TimeLimit(this.#parts.clock, timeoutMs, () => {
+      const timer = new TimeLimit(this.#deps.clock, timeoutMs, () => {
         end()
         const error = new GridAwayError('it does not answer')
-        if (answers === this.#answers && socket === this.#socket) this.#silent(error)
+        if (responses === this.#responses && socket === this.#socket) this.#silent(error)
         reject(error)
       })
       this.#pending++
       socket.send(command).then(
-        answer => {
+        response => {
           end()
           this.#answered(socket)
-          resolve(answer)
+          resolve(response)
         },
         cause => {
           end()
@@ -137,8 +137,8 @@ export class Connection {
     }
     try {
       const socket = await this.endpoint.open(attempt.signal, lost)
-      await this.#parts.prepare?.(socket)
-      await socket.send(this.#parts.probe).catch(cause => ignoreRefusal(gridErrorOf(cause)))
+      await this.#deps.prepare?.(socket)
+      await socket.send(this.#deps.probe).catch(cause => ignoreRefusal(gridErrorOf(cause)))
       if (attempt.signal.aborted) return
       this.#keep(other => other === attempt)
       this.#socket = socket
@@ -150,12 +150,12 @@ export class Connection {
 
   #answered(socket: ClientSocket): void {
     if (socket !== this.#socket) return
-    this.#answers++
+    this.#responses++
     if (this.isOpen) return
     this.#error = undefined
     this.#noteTried()
     this.#probeLater()
-    this.#parts.up?.(this)
+    this.#deps.up?.(this)
   }
 
   #probeLater(): void {
@@ -167,7 +167,7 @@ export class Connection {
       const note = (result: unknown): void => {
         this.#refusal = result instanceof GridRefusedError ? result.message : undefined
       }
-      this.send(this.#parts.probe).then(note, note)
+      this.send(this.#deps.probe).then(note, note)
     })
   }
 
@@ -190,7 +190,7 @@ export class Connection {
     this.#error = error
     this.#refusal = undefined
     this.#noteTried()
-    this.#parts.down?.(this, error)
+    this.#deps.down?.(this, error)
   }
 
   /** Closes the other sockets. */
@@ -207,6 +207,6 @@ export class Connection {
 
   #after(delayMs: number, run: () => void): void {
     this.#timer?.cancel()
-    if (!this.#isClosed) this.#timer = this.#parts.clock.setTimer(delayMs, run)
+    if (!this.#isClosed) this.#timer = this.#deps.clock.setTimer(delayMs, run)
   }
 }

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../base/runtime/runtime.js'
-import { ANSWER_MS, type Connection } from './connection.js'
+import { type Connection, RESPONSE_MS } from './connection.js'
 import { GridRefusedError } from './grid-errors.js'
 
 /** The longest time for which one `WAIT` holds up later writes. */
@@ -47,7 +47,7 @@ export class CopiedWrites {
         const { socket } = this.#connection
         const counted = (): Promise<number> =>
           new Promise(resolve => this.#waiters.push({ wanted, timeoutMs, endMs, socket, copies: 1, resolve }))
-        return write().then(answer => answered([answer, counted()]), failed)
+        return write().then(response => answered([response, counted()]), failed)
       })
     })
   }
@@ -72,7 +72,7 @@ export class CopiedWrites {
     }
     try {
       const copies =
-        1 + Number(await this.#connection.send(['WAIT', String(replicas), String(waitMs)], waitMs + ANSWER_MS))
+        1 + Number(await this.#connection.send(['WAIT', String(replicas), String(waitMs)], waitMs + RESPONSE_MS))
       for (const waiter of this.#waiters) waiter.copies = Math.max(waiter.copies, copies)
       this.#settle(waiter => waiter.copies >= waiter.wanted)
       const isLate = (waiter: Waiter): boolean => waiter.endMs <= startMs + waitMs

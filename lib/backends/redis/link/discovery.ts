@@ -18,7 +18,7 @@ export interface Discovery {
 }
 
 /** What a discovery needs. */
-export interface DiscoveryParts {
+export interface DiscoveryDeps {
   readonly clock: Clock
   /** The connections to the primaries. */
   readonly connections: ConnectionSet

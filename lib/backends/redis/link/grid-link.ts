@@ -4,13 +4,13 @@ import { Warnings } from '../../../base/warnings.js'
 import type { CommandPart, Endpoint, GridClient } from '../clients/redis-client.js'
 import type { ScriptCall } from '../scripts.js'
 import { ClusterDiscovery } from './cluster-discovery.js'
-import { ANSWER_MS, type Connection, PING } from './connection.js'
+import { type Connection, PING, RESPONSE_MS } from './connection.js'
 import { ConnectionSet } from './connection-set.js'
 import { CopiedWrites, type CopiesWanted } from './copied-writes.js'
-import type { Discovery, DiscoveryParts } from './discovery.js'
+import type { Discovery, DiscoveryDeps } from './discovery.js'
 import { GridAwayError, GridRefusedError, withHint } from './grid-errors.js'
 import { SentinelDiscovery } from './sentinel-discovery.js'
-import { Tracking, type TrackingParts } from './tracking.js'
+import { Tracking, type TrackingDeps } from './tracking.js'
 
 /** How long a member waits for its first connection before it serves requests. */
 const CONNECT_MS = 2_000
@@ -21,10 +21,10 @@ const REDIRECTS_MAX = 5
 const ERROR_MS = 5_000
 
 /** The answer to a script: texts as bytes, numbers, and null for what is missing. */
-export type GridAnswer = readonly (Buffer | number | null)[]
+export type GridResponse = readonly (Buffer | number | null)[]
 
 /** What a link needs. */
-export interface GridLinkParts extends Omit<TrackingParts, 'probe'> {
+export interface GridLinkDeps extends Omit<TrackingDeps, 'probe'> {
   readonly client: GridClient
   /** A key of this application that never exists. */
   readonly probeKey: string
@@ -41,7 +41,7 @@ export interface GridLinkParts extends Omit<TrackingParts, 'probe'> {
 export class GridLink {
   /** Resolves when the link is fully usable, or after a limited time. */
   readonly ready: Promise<void>
-  readonly #parts: GridLinkParts
+  readonly #deps: GridLinkDeps
   readonly #discovery: Discovery
   readonly #tracking: Tracking | undefined
   readonly #connections: ConnectionSet
@@ -53,12 +53,12 @@ export class GridLink {
   #error: { readonly message: string; readonly untilMs: number } | undefined
   #isClosed = false
 
-  constructor(parts: GridLinkParts) {
-    const { clock, client } = parts
-    this.#parts = parts
+  constructor(deps: GridLinkDeps) {
+    const { clock, client } = deps
+    this.#deps = deps
     // A write that changes nothing. It shows whether a primary has become a replica. In a Redis Cluster, redirects show that.
-    const probe = client.kind === 'cluster' ? PING : ['PERSIST', parts.probeKey]
-    const tracking = parts.isTracked && client.kind !== 'cluster' ? new Tracking({ ...parts, probe }) : undefined
+    const probe = client.kind === 'cluster' ? PING : ['PERSIST', deps.probeKey]
+    const tracking = deps.isTracked && client.kind !== 'cluster' ? new Tracking({ ...deps, probe }) : undefined
     this.#tracking = tracking
     this.#connections = new ConnectionSet({
       clock,
@@ -85,9 +85,9 @@ export class GridLink {
 
   /** Why some or all sessions cannot be read or written. */
   get problem(): string | undefined {
-    const recent = this.#parts.clock.monotonic() < (this.#error?.untilMs ?? 0) ? this.#error?.message : undefined
+    const recent = this.#deps.clock.monotonic() < (this.#error?.untilMs ?? 0) ? this.#error?.message : undefined
     // The right to `PING` is not needed.
-    const probed = this.#parts.client.kind === 'cluster' ? undefined : this.#connections.all[0]?.refusal
+    const probed = this.#deps.client.kind === 'cluster' ? undefined : this.#connections.all[0]?.refusal
     const problem = this.#outage ?? recent ?? probed ?? this.#waiting.all.find(({ isOpen }) => !isOpen)?.problem
     return problem && withHint(problem)
   }
@@ -112,16 +112,16 @@ export class GridLink {
     return this.#route(this.#connections, endpoint, to => to.send(command))
   }
 
-  run(call: ScriptCall): Promise<GridAnswer> {
+  run(call: ScriptCall): Promise<GridResponse> {
     return this.#route(this.#connections, this.#discovery.primaryOf(call.keys[0] ?? ''), (to, isAsking) =>
       run(to, call, isAsking),
     )
   }
 
   /** Runs a script that writes; see {@link CopiedWrites.run}. The server does not track the keys that it reads. */
-  runCopied(call: ScriptCall, want: CopiesWanted): Promise<[answer: GridAnswer, copies: Promise<number>]> {
+  runCopied(call: ScriptCall, want: CopiesWanted): Promise<[answer: GridResponse, copies: Promise<number>]> {
     return this.#route(this.#waiting, this.#discovery.primaryOf(call.keys[0] ?? ''), (to, isAsking) => {
-      const copied = this.#copied.get(to) ?? new CopiedWrites(this.#parts.clock, to, error => this.#failed(error))
+      const copied = this.#copied.get(to) ?? new CopiedWrites(this.#deps.clock, to, error => this.#failed(error))
       this.#copied.set(to, copied)
       return copied.run(() => run(to, call, isAsking), want)
     })
@@ -176,9 +176,9 @@ export class GridLink {
     this.#warnings.reset()
     this.#error = undefined
     // It may be another server, which does not have the last changes.
-    this.#parts.invalid(undefined)
+    this.#deps.invalid(undefined)
     this.#tracking?.start(connection)
-    this.#parts.back()
+    this.#deps.back()
   }
 
   #down(): void {
@@ -190,7 +190,7 @@ export class GridLink {
   #failed(error: Error): void {
     const { message } = error
     if (!(error instanceof GridRefusedError) && !/^(CLUSTERDOWN|MOVED) /.test(message)) return
-    this.#error = { message, untilMs: this.#parts.clock.monotonic() + ERROR_MS }
+    this.#error = { message, untilMs: this.#deps.clock.monotonic() + ERROR_MS }
     this.#warnOnce(message.replace(/ .*/s, ''), `Redis has not done what the sessions need: ${withHint(message)}`)
   }
 
@@ -203,24 +203,24 @@ export class GridLink {
   }
 }
 
-function discoveryOf(client: GridClient, parts: DiscoveryParts): Discovery {
-  if (client.kind === 'cluster') return new ClusterDiscovery(client, parts)
-  if (client.kind === 'sentinel') return new SentinelDiscovery(client, parts)
+function discoveryOf(client: GridClient, deps: DiscoveryDeps): Discovery {
+  if (client.kind === 'cluster') return new ClusterDiscovery(client, deps)
+  if (client.kind === 'sentinel') return new SentinelDiscovery(client, deps)
   return { primaries: [client.endpoint], problem: undefined, primaryOf: () => client.endpoint }
 }
 
 function send(to: Connection, command: readonly CommandPart[], isAsking: boolean): Promise<unknown> {
   const timeoutMs =
-    ANSWER_MS + Math.floor(command.reduce((bytes, part) => bytes + part.length, 0) / LARGE_BYTES) * ANSWER_MS
+    RESPONSE_MS + Math.floor(command.reduce((bytes, part) => bytes + part.length, 0) / LARGE_BYTES) * RESPONSE_MS
   if (!isAsking) return to.send(command, timeoutMs)
-  return Promise.all([to.send(['ASKING']), to.send(command, timeoutMs)]).then(([, answer]) => answer)
+  return Promise.all([to.send(['ASKING']), to.send(command, timeoutMs)]).then(([, response]) => response)
 }
 
 /** Redis forgets its scripts when it restarts. */
-function run(to: Connection, { script, keys, args }: ScriptCall, isAsking: boolean): Promise<GridAnswer> {
+function run(to: Connection, { script, keys, args }: ScriptCall, isAsking: boolean): Promise<GridResponse> {
   const command = ['EVALSHA', script.sha, String(keys.length), ...keys, ...args]
   return send(to, command, isAsking).catch((error: Error) => {
     if (!error.message.startsWith('NOSCRIPT')) throw error
     return send(to, ['EVAL', script.text, ...command.slice(2)], isAsking)
-  }) as Promise<GridAnswer>
+  }) as Promise<GridResponse>
 }

@@ -2,7 +2,7 @@ import type { Timer } from '../../../base/runtime/runtime.js'
 import type { Endpoint, SentinelClient } from '../clients/redis-client.js'
 import { type Connection, PING } from './connection.js'
 import { ConnectionSet } from './connection-set.js'
-import type { Discovery, DiscoveryParts } from './discovery.js'
+import type { Discovery, DiscoveryDeps } from './discovery.js'
 import { ignoreRefusal } from './grid-errors.js'
 
 /** After a planned failover the old primary takes writes for some seconds, and then drops them. Only the Sentinels know. */
@@ -19,7 +19,7 @@ interface Opinion {
 /** Asks all Sentinels for the primary, and follows the one that knows of the latest failover. */
 export class SentinelDiscovery implements Discovery {
   readonly #client: SentinelClient
-  readonly #parts: DiscoveryParts
+  readonly #deps: DiscoveryDeps
   readonly #sentinels: ConnectionSet
   readonly #opinions = new WeakMap<Connection, Opinion>()
   #current: Opinion | undefined
@@ -27,10 +27,10 @@ export class SentinelDiscovery implements Discovery {
   #learnAtMs = Number.NEGATIVE_INFINITY
   #timer: Timer | undefined
 
-  constructor(client: SentinelClient, parts: DiscoveryParts) {
+  constructor(client: SentinelClient, deps: DiscoveryDeps) {
     this.#client = client
-    this.#parts = parts
-    this.#sentinels = new ConnectionSet({ clock: parts.clock, probe: PING })
+    this.#deps = deps
+    this.#sentinels = new ConnectionSet({ clock: deps.clock, probe: PING })
     this.#sentinels.set(client.seeds)
     this.#poll()
   }
@@ -55,7 +55,7 @@ export class SentinelDiscovery implements Discovery {
   }
 
   #poll(): void {
-    this.#timer = this.#parts.clock.setTimer(POLL_MS, () => this.#poll())
+    this.#timer = this.#deps.clock.setTimer(POLL_MS, () => this.#poll())
     for (const sentinel of this.#sentinels.all) {
       this.#ask(sentinel).catch((error: Error) => {
         this.#opinions.delete(sentinel)
@@ -83,16 +83,16 @@ export class SentinelDiscovery implements Discovery {
     const all = this.#sentinels.all.flatMap(sentinel => this.#opinions.get(sentinel) ?? [])
     const epoch = Math.max(...all.map(opinion => opinion.epoch))
     // A Sentinel that was cut off must not lead back to an old primary. But Sentinels that were set up anew begin at 0.
-    if (current !== undefined && epoch < current.epoch && this.#parts.connections.to(current.primary).isOpen) return
+    if (current !== undefined && epoch < current.epoch && this.#deps.connections.to(current.primary).isOpen) return
     const latest = all.filter(opinion => opinion.epoch === epoch)
     this.#current = latest.find(({ primary }) => primary.name === current?.primary.name) ?? latest[0] ?? current
-    if (this.#current?.primary.name !== current?.primary.name) this.#parts.changed()
+    if (this.#current?.primary.name !== current?.primary.name) this.#deps.changed()
   }
 
   /** The Sentinels that the application has named may all be gone one day. */
   async #learn(from: Connection): Promise<void> {
     const { name, seeds, sentinel } = this.#client
-    const nowMs = this.#parts.clock.monotonic()
+    const nowMs = this.#deps.clock.monotonic()
     if (sentinel === undefined || nowMs < this.#learnAtMs) return
     this.#learnAtMs = nowMs + LEARN_MS
     const others = ((await from.send(['SENTINEL', 'SENTINELS', name]).catch(ignoreRefusal)) ?? []) as unknown[]

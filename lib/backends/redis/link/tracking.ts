@@ -9,7 +9,7 @@ const RETRY_FIRST_MS = 500
 const RETRY_MAX_MS = 30_000
 
 /** What tracking needs. */
-export interface TrackingParts {
+export interface TrackingDeps {
   readonly clock: Clock
   /** Fails on a replica. */
   readonly probe: readonly string[]
@@ -25,20 +25,20 @@ export class Tracking {
   epoch = 0
   /** Whether the server has ever refused tracking. */
   wasRefused = false
-  readonly #parts: TrackingParts
+  readonly #deps: TrackingDeps
   #feed: Connection | undefined
   #retry: Timer | undefined
   #retryMs = RETRY_FIRST_MS
   #epochs = 0
 
-  constructor(parts: TrackingParts) {
-    this.#parts = parts
+  constructor(deps: TrackingDeps) {
+    this.#deps = deps
   }
 
   /** Call it whenever the connection for commands is up. The feed is opened anew, because the address may lead to another server. */
   start(commands: Connection): void {
     this.stop()
-    const { clock, probe, invalid } = this.#parts
+    const { clock, probe, invalid } = this.#deps
     const ids = new WeakMap<object, string>()
     this.#feed = new Connection(commands.endpoint, {
       clock,
@@ -68,7 +68,7 @@ export class Tracking {
     try {
       await commands.send(['CLIENT', 'TRACKING', 'ON', 'REDIRECT', id, 'NOLOOP'])
       if (!isLatest()) return
-      this.#parts.invalid(undefined)
+      this.#deps.invalid(undefined)
       this.epoch = epoch
       this.#retryMs = RETRY_FIRST_MS
     } catch (error) {
@@ -77,7 +77,7 @@ export class Tracking {
   }
 
   #failed(commands: Connection, error: Error): void {
-    const { clock, invalid } = this.#parts
+    const { clock, invalid } = this.#deps
     // If only the feed is lost, this is no outage. Then no copy may be shown in a later one, because it may have changed.
     const check = (): void => {
       if (this.epoch === 0)
@@ -96,7 +96,7 @@ export class Tracking {
 
   #startLater(commands: Connection, error: Error): void {
     this.stop()
-    this.#retry = this.#parts.clock.setTimer(this.#retryMs, () => this.start(commands))
+    this.#retry = this.#deps.clock.setTimer(this.#retryMs, () => this.start(commands))
     this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MAX_MS)
     if (this.wasRefused || !(error instanceof GridRefusedError)) return
     this.wasRefused = true
@@ -110,6 +110,6 @@ export class Tracking {
   #end(): void {
     if (this.epoch === 0) return
     this.epoch = 0
-    this.#parts.untracked()
+    this.#deps.untracked()
   }
 }

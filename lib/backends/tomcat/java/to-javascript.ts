@@ -39,7 +39,7 @@ class Conversion {
   #bytesLeft = BYTES_MAX
   readonly #open = new Set<JavaNode>()
 
-  value(node: JavaContent, tell?: OnJavaValue): unknown {
+  value(node: JavaContent, emit?: OnJavaValue): unknown {
     this.#spend(BYTES_PER_VALUE)
     if (node === null) return null
     if (Buffer.isBuffer(node)) return Buffer.from(this.#counted(node))
@@ -50,22 +50,22 @@ class Conversion {
     if (bytes !== undefined) return this.value(bytes)
     const told = (value: JavaValue): JavaValue => {
       this.#counted(value.javaClass)
-      tell?.(value, node)
+      emit?.(value, node)
       return value
     }
     if (this.#open.has(node) || this.#open.size >= DEPTH_MAX) return told(withoutContent(node))
     this.#open.add(node)
     const value =
       dateOf(node) ??
-      itemsOf(node)?.map(item => this.value(item, tell)) ??
-      this.#map(node, tell) ??
+      itemsOf(node)?.map(item => this.value(item, emit)) ??
+      this.#map(node, emit) ??
       told(this.#other(node))
     this.#open.delete(node)
     return value
   }
 
-  #map(node: JavaNode, tell: OnJavaValue | undefined): object | undefined {
-    const entries = entriesOf(node)?.map(([key, value]) => [this.value(key, tell), this.value(value, tell)] as const)
+  #map(node: JavaNode, emit: OnJavaValue | undefined): object | undefined {
+    const entries = entriesOf(node)?.map(([key, value]) => [this.value(key, emit), this.value(value, emit)] as const)
     if (entries === undefined) return undefined
     if (entries.every(([key]) => typeof key === 'string' && key !== '__proto__')) return Object.fromEntries(entries)
     const map = new Map(entries)

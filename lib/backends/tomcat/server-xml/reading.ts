@@ -61,11 +61,11 @@ export class Reading {
     return rest === null ? value : refuse(`still has ${rest[0]} of a template`)
   }
 
-  number(element: Element | undefined, name: string, most = 65_535): number | undefined {
+  number(element: Element | undefined, name: string, limit = 65_535): number | undefined {
     const text = this.text(element, name)?.trim()
     if (element === undefined || text === undefined) return undefined
-    if (/^\d+$/.test(text) && Number(text) <= most) return Number(text)
-    return this.error(element, `${name} must be a number up to ${most}; got "${printable(text)}"`, name)
+    if (/^\d+$/.test(text) && Number(text) <= limit) return Number(text)
+    return this.error(element, `${name} must be a number up to ${limit}; got "${printable(text)}"`, name)
   }
 
   /** A text in Latin-1, or a list such as `{1,2,-3}`. */

@@ -113,10 +113,10 @@ export class Broadcast {
     const settle = (): void => {
       const outcome: SendReceipt['outcome'] =
         wanted > 0 && open.size > 0 ? 'unknown' : applied >= wanted ? 'met' : 'short'
-      const tell = settled
+      const emit = settled
       settled = undefined
       timer?.cancel()
-      tell?.({ outcome, wanted, received: applied, applied, faulty: [] })
+      emit?.({ outcome, wanted, received: applied, applied, faulty: [] })
     }
     const timer = awaited.size > 0 ? new TimeLimit(this.#clock, timeoutMs, settle) : undefined
     if (awaited.size === 0) settle()

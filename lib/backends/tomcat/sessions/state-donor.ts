@@ -39,13 +39,13 @@ export class StateDonor {
   }
 
   /** `body`: the request as it came. */
-  async answer(context: string, asker: Peer, body: Buffer): Promise<void> {
+  async respond(context: string, asker: Peer, body: Buffer): Promise<void> {
     if (this.#requests >= REQUESTS_MAX) return
     this.#requests++
-    await this.#answer(context, asker, body).finally(() => this.#requests--)
+    await this.#respond(context, asker, body).finally(() => this.#requests--)
   }
 
-  async #answer(context: string, asker: Peer, body: Buffer): Promise<unknown> {
+  async #respond(context: string, asker: Peer, body: Buffer): Promise<unknown> {
     const { channel, state, holds } = this.#deps
     const has = context === this.#deps.context && state() !== 'joining'
     const isBetter = (peer: Peer): boolean => {

@@ -35,7 +35,7 @@ export class StateFetch {
   readonly #deps: StateFetchDeps
   readonly #failures = new WeakMap<Peer, string>()
   #donor: Peer | undefined
-  #answers: SessionMessage[] = []
+  #responses: SessionMessage[] = []
   #keptBytes = 0
   #isFull = false
 
@@ -73,11 +73,11 @@ export class StateFetch {
   }
 
   receive(message: SessionMessage, from: Peer): void {
-    const isAnswer = !isChange(message)
-    if (isAnswer && from !== this.#donor) return
+    const isResponse = !isChange(message)
+    if (isResponse && from !== this.#donor) return
     this.#keptBytes += sizeOf(message)
     if (this.#keptBytes > this.#deps.maxBytes) this.#isFull = true
-    else if (isAnswer) this.#answers.push(message)
+    else if (isResponse) this.#responses.push(message)
     else this.#changes.push({ message: detached(message), atMs: this.#deps.clock.monotonic() })
   }
 
@@ -89,7 +89,7 @@ export class StateFetch {
   /** Resolves with false if the member does not have the sessions. */
   async #fetch(donor: Peer): Promise<boolean> {
     const { clock, peers, context, timeoutMs } = this.#deps
-    this.#answers = []
+    this.#responses = []
     peers.lastLoss = undefined
     peers.ping(donor)
     let isAsked = false
@@ -98,12 +98,12 @@ export class StateFetch {
         ? 'too much has arrived at once. Raise --max-old-space-size'
         : this.#failures.get(donor)
       if (failure !== undefined) throw new UnreadableError(failure)
-      const answer = this.#answers.shift()
-      if (answer?.kind === 'complete' && donor.node === undefined) await this.#checkWhole()
+      const response = this.#responses.shift()
+      if (response?.kind === 'complete' && donor.node === undefined) await this.#checkWhole()
       // A Tomcat that is asking for the sessions itself drops our request.
-      if (answer !== undefined && answer.kind !== 'state') return answer.kind === 'complete'
-      if (answer !== undefined) {
-        await this.#take(answer)
+      if (response !== undefined && response.kind !== 'state') return response.kind === 'complete'
+      if (response !== undefined) {
+        await this.#take(response)
         waitedMs = 0
         continue
       }

@@ -6,7 +6,7 @@ import { DialBook, type DialResult, endpointKey, type HintSource, jitter } from 
 import type { Member } from '../member.js'
 import { memberTableDefaults } from '../member-table-types.js'
 import type { Discovery } from './discovery.js'
-import { Solitude, type SolitudeParts } from './solitude.js'
+import { Solitude, type SolitudeDeps } from './solitude.js'
 
 const ENTRIES_MAX = 1_024
 /** An address is asked again after this time and up to as long again, multiplied by the number of its failures. */
@@ -20,7 +20,7 @@ const RETRIES_AT_ONCE_MAX = 4
 const CLOSES_MAX = 3
 
 /** What a search needs of its member. */
-export interface SearchParts extends SolitudeParts {
+export interface SearchDeps extends SolitudeDeps {
   readonly clock: Clock
   readonly random: Random
   /** Unset: nobody is asked. */
@@ -29,7 +29,7 @@ export interface SearchParts extends SolitudeParts {
   /** Whether the member has not ended. */
   running(): boolean
   /** Asks at an address who is there. The answer makes no member. */
-  ask(endpoint: Endpoint, settled: (answer: DialResult) => void): void
+  ask(endpoint: Endpoint, settled: (response: DialResult) => void): void
   /** A member exists, or so somebody says: worth a dial at the address it announces. */
   hint(member: Member, source?: HintSource): void
 }
@@ -52,22 +52,22 @@ const debug = debugging('tribeline:membership')
  * group may each have found one of their own.
  */
 export class Search {
-  readonly #parts: SearchParts
+  readonly #deps: SearchDeps
   readonly #solitude: Solitude
   readonly #book: DialBook
   readonly #unanswered: UnansweredDials
   #gapMs = GAP_MIN_MS
 
-  constructor(parts: SearchParts) {
-    this.#parts = parts
-    this.#solitude = new Solitude(parts)
-    this.#unanswered = new UnansweredDials(parts.random)
+  constructor(deps: SearchDeps) {
+    this.#deps = deps
+    this.#solitude = new Solitude(deps)
+    this.#unanswered = new UnansweredDials(deps.random)
     const { dialsMax: atOnceMax, membersMax: entriesMax, backOffMinMs, backOffMaxMs } = memberTableDefaults
-    this.#book = new DialBook(parts.random, { atOnceMax, entriesMax, backOffMinMs, backOffMaxMs })
+    this.#book = new DialBook(deps.random, { atOnceMax, entriesMax, backOffMinMs, backOffMaxMs })
   }
 
   start(): void {
-    const { after, discovery } = this.#parts
+    const { after, discovery } = this.#deps
     if (discovery === undefined) return
     discovery.find({
       found: (endpoints, asked) => {
@@ -89,17 +89,17 @@ export class Search {
 
   /** A member has stopped responding, but its process may still run. */
   lost(member: Member): void {
-    this.#unanswered.finished(member, { kind: 'failed', end: 'timeout' }, this.#parts.clock.monotonic())
+    this.#unanswered.finished(member, { kind: 'failed', end: 'timeout' }, this.#deps.clock.monotonic())
   }
 
   /** See `Topic.pollDiscovery`. `dialling`: addresses that the member table is trying. */
   poll(dialling: readonly Endpoint[]): string[] {
-    const { clock, discovery, members, ask, running } = this.#parts
+    const { clock, discovery, members, ask, running } = this.#deps
     if (!running()) return []
     this.#unanswered.retry(clock.monotonic(), (endpoint, done) =>
-      ask(endpoint, answer => {
+      ask(endpoint, response => {
         done()
-        if (running()) this.#learn(endpoint, answer)
+        if (running()) this.#learn(endpoint, response)
       }),
     )
     const addresses = new Set([...dialling, ...this.#book.pending, ...this.#unanswered.endpoints].map(addressText))
@@ -107,17 +107,17 @@ export class Search {
     return [...Array.from(discovery?.unanswered ?? [], name => `the DNS for ${name}`), ...addresses]
   }
 
-  dialled(endpoint: Endpoint, answer: DialResult): void {
-    this.#unanswered.finished(endpoint, answer, this.#parts.clock.monotonic())
-    if (isSelf(answer)) {
+  dialled(endpoint: Endpoint, response: DialResult): void {
+    this.#unanswered.finished(endpoint, response, this.#deps.clock.monotonic())
+    if (isSelf(response)) {
       this.#solitude.noticed(addressText(endpoint), 'is announced by another member and leads back to this one')
-    } else this.#solitude.answered(endpoint, answer)
+    } else this.#solitude.answered(endpoint, response)
   }
 
   /** Somebody of another group, or with another version, is there. */
   stranger({ group, member }: Pick<Hello, 'group' | 'member'>): void {
     const where = `${member.name} at ${addressText(member)}`
-    const what = group === this.#parts.group ? 'another version of the protocol' : `the group ${JSON.stringify(group)}`
+    const what = group === this.#deps.group ? 'another version of the protocol' : `the group ${JSON.stringify(group)}`
     this.#solitude.heard(`${what}, ${where}`)
   }
 
@@ -126,7 +126,7 @@ export class Search {
   }
 
   #nextGapMs(): number {
-    const { members, random } = this.#parts
+    const { members, random } = this.#deps
     const gapMs = Math.min(this.#gapMs, members().length > 0 ? GAP_IN_COMPANY_MS : GAP_ALONE_MS)
     this.#gapMs = gapMs * 2
     return gapMs + jitter(random, gapMs)
@@ -134,9 +134,9 @@ export class Search {
 
   /** Members may be at these addresses. */
   found(endpoints: readonly Endpoint[], source?: HintSource): void {
-    if (!this.#parts.running()) return
-    const nowMs = this.#parts.clock.monotonic()
-    const known = new Set([this.#parts.local(), ...this.#parts.members()].map(endpointKey))
+    if (!this.#deps.running()) return
+    const nowMs = this.#deps.clock.monotonic()
+    const known = new Set([this.#deps.local(), ...this.#deps.members()].map(endpointKey))
     for (const endpoint of endpoints) {
       if (!known.has(endpointKey(endpoint))) this.#book.want(endpoint, undefined, nowMs, source)
     }
@@ -146,42 +146,42 @@ export class Search {
   #ask(nowMs: number): void {
     for (let endpoint = this.#book.take(nowMs); endpoint; endpoint = this.#book.take(nowMs)) {
       const asked = endpoint
-      this.#parts.ask(asked, answer => this.#answered(asked, answer))
+      this.#deps.ask(asked, response => this.#answered(asked, response))
     }
   }
 
-  #answered(endpoint: Endpoint, answer: DialResult): void {
-    if (!this.#parts.running()) return
-    const nowMs = this.#parts.clock.monotonic()
-    this.#book.finished(endpoint, answer.kind === 'welcome' || isSelf(answer), nowMs)
-    this.#learn(endpoint, answer)
+  #answered(endpoint: Endpoint, response: DialResult): void {
+    if (!this.#deps.running()) return
+    const nowMs = this.#deps.clock.monotonic()
+    this.#book.finished(endpoint, response.kind === 'welcome' || isSelf(response), nowMs)
+    this.#learn(endpoint, response)
     this.#ask(nowMs)
   }
 
-  #learn(endpoint: Endpoint, answer: DialResult): void {
-    this.#unanswered.finished(endpoint, answer, this.#parts.clock.monotonic())
-    this.#solitude.answered(endpoint, answer)
-    if (answer.kind === 'welcome') this.#met(endpoint, answer.welcome)
-    else if (!isSelf(answer)) debug('%s was asked for members: %s', addressText(endpoint), reasonOf(answer))
+  #learn(endpoint: Endpoint, response: DialResult): void {
+    this.#unanswered.finished(endpoint, response, this.#deps.clock.monotonic())
+    this.#solitude.answered(endpoint, response)
+    if (response.kind === 'welcome') this.#met(endpoint, response.welcome)
+    else if (!isSelf(response)) debug('%s was asked for members: %s', addressText(endpoint), reasonOf(response))
   }
 
   #met(endpoint: Endpoint, { member, known }: Welcome): void {
-    const local = this.#parts.local()
+    const local = this.#deps.local()
     if (endpointKey(member) === endpointKey(local)) {
       this.#solitude.noticed(addressText(endpoint), `is ${member.name}, which announces the address of this member`)
     }
     // It answered at the address it announces, so earlier failures there are over.
-    this.#parts.hint(member, endpointKey(member) === endpointKey(endpoint) ? 'greeted' : 'told')
-    for (const other of known) this.#parts.hint(other.member)
+    this.#deps.hint(member, endpointKey(member) === endpointKey(endpoint) ? 'greeted' : 'told')
+    for (const other of known) this.#deps.hint(other.member)
   }
 }
 
-function isSelf(answer: DialResult): boolean {
-  return answer.kind === 'refused' && answer.reason === 'self'
+function isSelf(response: DialResult): boolean {
+  return response.kind === 'refused' && response.reason === 'self'
 }
 
-function reasonOf(answer: Exclude<DialResult, { kind: 'welcome' }>): string {
-  return answer.kind === 'failed' ? answer.end : `${answer.reason} (${answer.detail})`
+function reasonOf(response: Exclude<DialResult, { kind: 'welcome' }>): string {
+  return response.kind === 'failed' ? response.end : `${response.reason} (${response.detail})`
 }
 
 interface Entry {

@@ -19,7 +19,7 @@ export interface AloneReport {
 }
 
 /** What a solitude needs to know of its member. */
-export interface SolitudeParts {
+export interface SolitudeDeps {
   readonly group: string
   local(): Member
   /** Runs something later, unless the member has ended by then. */
@@ -52,23 +52,24 @@ const ENDS: { readonly [end in StreamEnd | 'protocol']: string } = {
  * wrong answer from an address that was asked, or another group or version on the network.
  */
 export class Solitude {
-  readonly #parts: SolitudeParts
+  readonly #deps: SolitudeDeps
   readonly #asked = new Map<string, string>()
   readonly #heard = new Set<string>()
   #state: 'waiting' | 'noticed' | 'over' = 'waiting'
 
-  constructor(parts: SolitudeParts) {
-    this.#parts = parts
+  constructor(deps: SolitudeDeps) {
+    this.#deps = deps
   }
 
-  answered(endpoint: Endpoint, answer: DialResult): void {
+  answered(endpoint: Endpoint, response: DialResult): void {
     const address = addressText(endpoint)
-    if (answer.kind === 'failed') this.noticed(address, ENDS[answer.end])
-    else if (answer.kind === 'refused' && answer.reason === 'group') this.noticed(address, 'belongs to another group')
-    else if (answer.kind === 'refused' && answer.reason === 'protocol')
-      this.noticed(address, `has another version of the protocol (${answer.detail})`)
-    else if (answer.kind === 'refused' && (answer.reason === 'clock' || answer.reason === 'limit'))
-      this.noticed(address, `refuses this member: ${answer.detail}`)
+    if (response.kind === 'failed') this.noticed(address, ENDS[response.end])
+    else if (response.kind === 'refused' && response.reason === 'group')
+      this.noticed(address, 'belongs to another group')
+    else if (response.kind === 'refused' && response.reason === 'protocol')
+      this.noticed(address, `has another version of the protocol (${response.detail})`)
+    else if (response.kind === 'refused' && (response.reason === 'clock' || response.reason === 'limit'))
+      this.noticed(address, `refuses this member: ${response.detail}`)
     // Whoever starts, stops or is this member itself is no reason to expect another.
     else this.#asked.delete(address)
   }
@@ -102,7 +103,7 @@ export class Solitude {
   #wait(): void {
     if (this.#state !== 'waiting') return
     this.#state = 'noticed'
-    this.#parts.after(PATIENCE_MS, () => this.#report())
+    this.#deps.after(PATIENCE_MS, () => this.#report())
   }
 
   #report(): void {
@@ -110,13 +111,13 @@ export class Solitude {
     this.#state = 'waiting'
     if (this.#asked.size === 0 && this.#heard.size === 0) return
     const report: AloneReport = {
-      local: this.#parts.local(),
-      group: this.#parts.group,
-      asked: [...this.#asked].map(([address, answer]) => ({ address, answer })),
+      local: this.#deps.local(),
+      group: this.#deps.group,
+      asked: [...this.#asked].map(([address, response]) => ({ address, answer: response })),
       heard: [...this.#heard],
     }
     this.end()
-    this.#parts.alone(report)
+    this.#deps.alone(report)
   }
 }
 
@@ -131,12 +132,12 @@ export function warnAlone(report: AloneReport): void {
 }
 
 function textOf({ local, group, asked, heard }: AloneReport): string {
-  const answers = asked.map(({ address, answer }) => `${address} ${answer}`)
+  const responses = asked.map(({ address, answer }) => `${address} ${answer}`)
   return [
     `The member ${local.name} has found no other of its group, ${JSON.stringify(group)}, and goes on looking`,
     `It is announced at ${addressText(local)}${isLoopback(local.host) ? ', which only this host reaches' : ''}`,
-    answers.length > 0
-      ? `Of the addresses it asked, ${named(answers)}`
+    responses.length > 0
+      ? `Of the addresses it asked, ${named(responses)}`
       : 'It has no addresses to ask (membership.members)',
     heard.length > 0 ? `It hears ${named(heard)}` : 'It hears no other group or version',
   ].join('. ')

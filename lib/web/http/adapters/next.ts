@@ -10,7 +10,7 @@ import {
 import { FetchExchange, responseOf } from '../requests/fetch-exchange.js'
 import { UNAVAILABLE } from '../requests/refusal.js'
 import type { RequestSession } from '../requests/request-session.js'
-import { endUse } from '../requests/running-uses.js'
+import { endUse } from '../requests/running-accesses.js'
 import type { SessionGate } from '../requests/session-gate.js'
 import type { SessionHost } from '../requests/session-host.js'
 import {

@@ -6,7 +6,7 @@ import { InvalidOptionError } from '../../../base/errors.js'
 import { checkNames, custom, flag, type OptionRule, oneOf, pick } from '../../../base/options.js'
 import { withTrimmed } from '../../../channel/security/secrets.js'
 import { cookiesIn, isRepeated, plainCookie } from './cookie-header.js'
-import { lifeSeconds } from './cookie-life.js'
+import { lifetimeSeconds } from './cookie-lifetime.js'
 import { isSecureName, type SessionCookieOptions } from './cookie-options.js'
 import { type CookieRouting, type CookieValue, readCookieValue, writeCookieValue } from './cookie-value.js'
 import { type IdSigner, idSigner } from './id-signer.js'
@@ -248,7 +248,7 @@ export function setCookie(
       // Browsers refuse a cookie with such a name if it is not secure.
       secure: secure === 'auto' ? connectionSecure || isSecureName(name) : secure,
       ...(domain === undefined ? {} : { domain }),
-      ...(maxAgeMs === null ? {} : { maxAge: maxAgeMs === 0 ? 0 : lifeSeconds(maxAgeMs) }),
+      ...(maxAgeMs === null ? {} : { maxAge: maxAgeMs === 0 ? 0 : lifetimeSeconds(maxAgeMs) }),
     })
   } catch (error) {
     throw new InvalidOptionError('cookie', 'what a cookie allows', error instanceof Error ? error.message : name)

@@ -4,7 +4,7 @@ import { InvalidOptionError } from '../../../base/errors.js'
 import { encodeValue } from '../../../channel/wire/value-codec.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { CreateSessionOptions } from '../../../sessions/session/session-manager.js'
-import { lifeSeconds } from '../cookies/cookie-life.js'
+import { lifetimeSeconds } from '../cookies/cookie-lifetime.js'
 import { writeCookieValue } from '../cookies/cookie-value.js'
 import { type IdSigner, idSigner } from '../cookies/id-signer.js'
 import type { SentCookies } from '../cookies/session-cookie.js'
@@ -57,7 +57,7 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
     try {
       const usual = this.#newCookie(cookie, { isSecure: true })
       attributeText(usual)
-      if (usual.originalMaxAge) this.#usualSeconds = lifeSeconds(usual.originalMaxAge)
+      if (usual.originalMaxAge) this.#usualSeconds = lifetimeSeconds(usual.originalMaxAge)
       if (cookie?.secure !== 'auto' && cookie?.sameSite !== 'auto') this.#seenEnd = seenEnd(usual)
     } catch (error) {
       throw new InvalidOptionError('cookie', 'what a cookie allows', (error as Error).message)
@@ -116,8 +116,8 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
     const aheadMs = sessions.wallMs() - (sessions.clusterMs?.() ?? sessions.wallMs())
     session.setReserved(COOKIE, encodeValue(onSharedClock({ data, lifetimeMs }, aheadMs)))
     const { ttl } = this.options
-    if (lifetimeMs !== null) session.maxInactiveInterval = lifeSeconds(lifetimeMs)
-    else if (ttl !== undefined) session.maxInactiveInterval = lifeSeconds(ttl * 1_000)
+    if (lifetimeMs !== null) session.maxInactiveInterval = lifetimeSeconds(lifetimeMs)
+    else if (ttl !== undefined) session.maxInactiveInterval = lifetimeSeconds(ttl * 1_000)
     return true
   }
 
@@ -187,7 +187,7 @@ function forSignOn({ secure, partitioned, sameSite }: CookieOptions): object {
 /** Browsers must send the `seenCookie` wherever they send the session cookie. */
 function seenEnd(cookie: Cookie): string {
   const { originalMaxAge } = cookie
-  const life = originalMaxAge && !isExpired(cookie) ? `; Max-Age=${lifeSeconds(originalMaxAge)}` : ''
+  const lifetime = originalMaxAge && !isExpired(cookie) ? `; Max-Age=${lifetimeSeconds(originalMaxAge)}` : ''
   cookie.expires = null
-  return attributeText(cookie) + life
+  return attributeText(cookie) + lifetime
 }

@@ -1,7 +1,7 @@
 import { type Session, sessionBehind } from '../../../sessions/session/session.js'
 import { describesResult, type OwnResponse } from './refusal.js'
 import { hasChanges } from './request-writes.js'
-import { endUse, startUse } from './running-uses.js'
+import { endUse, startUse } from './running-accesses.js'
 import { SessionExchange } from './session-exchange.js'
 import type { SessionGate } from './session-gate.js'
 

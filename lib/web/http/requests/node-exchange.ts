@@ -3,7 +3,7 @@ import { Http2Connections } from '../service/http2-connections.js'
 import { breakResponse, corkOutput, endLate, isResponseOver, showAsSent } from './held-response.js'
 import { isSecureRequest, urlOf } from './node-request.js'
 import { replaceResponse, setHead } from './refusal.js'
-import { endUse } from './running-uses.js'
+import { endUse } from './running-accesses.js'
 import { SessionExchange } from './session-exchange.js'
 import type { SessionGate } from './session-gate.js'
 

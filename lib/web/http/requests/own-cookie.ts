@@ -1,5 +1,5 @@
 import type { Session } from '../../../sessions/session/session.js'
-import { cookieMaxAge, setCookieMaxAge } from '../cookies/cookie-life.js'
+import { cookieMaxAge, setCookieMaxAge } from '../cookies/cookie-lifetime.js'
 import type { SessionCookieOptions } from '../cookies/cookie-options.js'
 import type { ClientConnection } from '../cookies/session-cookie.js'
 
@@ -27,7 +27,7 @@ export interface OwnCookie {
 }
 
 /** What {@link ownCookie} needs. */
-export interface OwnCookieParts {
+export interface OwnCookieDeps {
   readonly session: Session
   readonly options: SessionCookieOptions
   readonly client: ClientConnection
@@ -36,9 +36,9 @@ export interface OwnCookieParts {
 }
 
 /** Makes the `cookie` property of one session. */
-export function ownCookie({ session, options, client, now }: OwnCookieParts): OwnCookie {
+export function ownCookie({ session, options, client, now }: OwnCookieDeps): OwnCookie {
   const { path = '/', httpOnly = true, sameSite = 'lax', secure = 'auto', domain, partitioned = false } = options
-  const life = {
+  const lifetime = {
     get maxAge(): number | null {
       return cookieMaxAge(session, options)
     },
@@ -47,14 +47,14 @@ export function ownCookie({ session, options, client, now }: OwnCookieParts): Ow
       setCookieMaxAge(session, maxAgeMs === undefined || maxAgeMs === false ? null : maxAgeMs)
     },
     get expires(): Date | null {
-      return life.maxAge === null ? null : new Date(now() + life.maxAge)
+      return lifetime.maxAge === null ? null : new Date(now() + lifetime.maxAge)
     },
     set expires(date: Date | null | undefined | false) {
-      life.maxAge = date instanceof Date ? date.getTime() - now() : date
+      lifetime.maxAge = date instanceof Date ? date.getTime() - now() : date
     },
   }
-  const fixed: { readonly [Name in Exclude<keyof OwnCookie, keyof typeof life>]: () => OwnCookie[Name] } = {
-    originalMaxAge: () => life.maxAge,
+  const fixed: { readonly [Name in Exclude<keyof OwnCookie, keyof typeof lifetime>]: () => OwnCookie[Name] } = {
+    originalMaxAge: () => lifetime.maxAge,
     path: () => path,
     httpOnly: () => httpOnly,
     sameSite: () => sameSite,
@@ -66,7 +66,7 @@ export function ownCookie({ session, options, client, now }: OwnCookieParts): Ow
     const set = (value: unknown): void => {
       if (value !== get()) throw new TypeError(`cookie.${name} is the same for all sessions: set the option cookie`)
     }
-    Object.defineProperty(life, name, { get, set, enumerable: true })
+    Object.defineProperty(lifetime, name, { get, set, enumerable: true })
   }
-  return Object.preventExtensions(life) as OwnCookie
+  return Object.preventExtensions(lifetime) as OwnCookie
 }

@@ -5,7 +5,7 @@ import type { SessionHost } from './session-host.js'
 import type { SessionHttpStats } from './session-http-stats.js'
 
 /** What {@link ReadYourWrites} needs. */
-export interface ReadYourWritesParts {
+export interface ReadYourWritesDeps {
   readonly cluster: SessionHost
   readonly cookie: SeenCookie
   /** Milliseconds that a request waits for a missing write, 0 to 60,000; 0: it does not wait. Default 250. */
@@ -50,7 +50,7 @@ export class ReadYourWrites {
   readonly #catchUpMs: number
   readonly #stats: SessionHttpStats
 
-  constructor({ cluster, cookie, catchUpMs = CATCH_UP_MS, stats }: ReadYourWritesParts) {
+  constructor({ cluster, cookie, catchUpMs = CATCH_UP_MS, stats }: ReadYourWritesDeps) {
     this.cookie = cookie
     this.#cluster = cluster
     this.#sessions = cluster.sessions

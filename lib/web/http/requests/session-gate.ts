@@ -8,7 +8,7 @@ import { checkCopies } from '../../../sessions/session/receipts.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { CreateSessionOptions, SessionManager, ViewOptions } from '../../../sessions/session/session-manager.js'
 import { BetterRoute } from '../cookies/better-route.js'
-import { cookieMaxAge, hasOwnMaxAge, lifeSeconds } from '../cookies/cookie-life.js'
+import { cookieMaxAge, hasOwnMaxAge, lifetimeSeconds } from '../cookies/cookie-lifetime.js'
 import { checkPrefix, type SessionCookieOptions } from '../cookies/cookie-options.js'
 import type { IdSigner } from '../cookies/id-signer.js'
 import { RouteBinding } from '../cookies/route-binding.js'
@@ -129,7 +129,7 @@ export class SessionGate<R> {
     this.send = saveUninitialized === true ? { ...send, storeEmpty: true } : send
     this.#path = cookie?.path ?? '/'
     this.#start = {
-      ...(cookie?.maxAge === undefined ? {} : { maxInactiveInterval: lifeSeconds(cookie.maxAge) }),
+      ...(cookie?.maxAge === undefined ? {} : { maxInactiveInterval: lifetimeSeconds(cookie.maxAge) }),
       ...(maxLifetime === undefined ? {} : { maxLifetime }),
       ...(routing === 'tomcat' && { hexId: true }),
     }

@@ -4,7 +4,7 @@ import type { Clock } from '../../../base/runtime/runtime.js'
 import { Http2Connections } from './http2-connections.js'
 
 /** How often to look for connections that have become idle: a request with keep-alive leaves one behind. */
-const LOOK_MS = 50
+const POLL_MS = 50
 
 /** The methods that are used of a server of `node:http`, `node:https` or `node:http2`. */
 export interface EndableServer {
@@ -43,7 +43,7 @@ export class ServerEnd {
     const server = this.#server
     return new Promise(resolve => {
       const deadline = this.#clock.monotonic() + timeoutMs
-      let timer = this.#clock.setTimer(LOOK_MS, () => look())
+      let timer = this.#clock.setTimer(POLL_MS, () => poll())
       const finish = (cut: number): void => {
         timer.cancel()
         signal.removeEventListener('abort', cutAll)
@@ -60,11 +60,11 @@ export class ServerEnd {
           finish(count)
         })
       }
-      const look = (): void => {
+      const poll = (): void => {
         if (this.#clock.monotonic() >= deadline) return cutAll()
         server.closeIdleConnections?.()
         this.#http2?.close()
-        timer = this.#clock.setTimer(LOOK_MS, look)
+        timer = this.#clock.setTimer(POLL_MS, poll)
       }
       signal.addEventListener('abort', cutAll, { once: true })
       // If the server is not running, it calls back with an error. Then there is nothing to wait for.

@@ -2,7 +2,7 @@ import type { Context } from 'koa'
 import { processWide } from '../../../base/library-copies.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { pausedTooOften, untilFresh } from '../requests/after-wait.js'
-import { keepAliveDuring } from '../requests/running-uses.js'
+import { keepAliveDuring } from '../requests/running-accesses.js'
 import { settle } from './callbacks.js'
 import { guarded } from './response-guard.js'
 import { type StoredCookie, storedCookieOf } from './stored-cookie.js'
@@ -97,7 +97,7 @@ export class KoaSessionStore {
       }
       const { view, receipt } = this.#stored.save(key, data, cookie, saving)
       if (view !== undefined) this.#remember(ctx, key, view)
-      this.#tell(ctx, key, view?.writeToken)
+      this.#emit(ctx, key, view?.writeToken)
       return receipt
     })
   }
@@ -113,7 +113,7 @@ export class KoaSessionStore {
     if (isNew && !isReadOnly) return
     await this.#write(ctx, { sid: key }, () => {
       const receipt = this.#stored.end(key, isReadOnly)
-      this.#tell(ctx, key, this.#stored.endOf(key))
+      this.#emit(ctx, key, this.#stored.endOf(key))
       return receipt
     })
   }
@@ -134,7 +134,7 @@ export class KoaSessionStore {
   }
 
   /** Remembers the write for `routeCookie`, which names it in the response. */
-  #tell(ctx: object | undefined, key: string, token: string | undefined): void {
+  #emit(ctx: object | undefined, key: string, token: string | undefined): void {
     if (ctx !== undefined && token !== undefined) visitOf(ctx).written.set(key, token)
   }
 

@@ -16,7 +16,7 @@ import type { CreateSessionOptions, SessionManager, ViewOptions } from '../../..
 import { MAX_INTERVAL_SECONDS } from '../../../sessions/session/session-numbers.js'
 import { markSuccessor } from '../../../sessions/session/session-room.js'
 import { isNamed, REQUEST_TEST, type RequestTest } from '../requests/request-test.js'
-import { responsesUsing } from '../requests/running-uses.js'
+import { responsesUsing } from '../requests/running-accesses.js'
 import { SessionAccess } from '../requests/session-access.js'
 import type { SessionHost } from '../requests/session-host.js'
 import { refuseTomcat } from '../requests/tomcat-routing.js'

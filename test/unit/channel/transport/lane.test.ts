@@ -158,7 +158,11 @@ function setUp(options: { queueBytes?: number; dirtyKeyLimit?: number } = {}, he
       log.push(`${text} ${outcome} ${final}`)
       heard?.(text)
     }
-    return queue.put({ frame, body: undefined, bytes: frame.length, topic: 't', ack, told, alone }, key, false)
+    return queue.put(
+      { frame, body: undefined, bytes: frame.length, topic: 't', ack, onOutcome: told, alone },
+      key,
+      false,
+    )
   }
   return { stage, queue, log, put }
 }
@@ -238,7 +242,11 @@ test('pieces behind a frame that waits are held, too', t => {
   const [frame, piece] = [frames.room(10).view(10), frames.room(10).view(10)]
   const chunk = frames.chunkOf(piece.buffer)
   const before = chunk?.holders ?? 0
-  queue.put({ frame, body: [piece], bytes: 20, topic: 't', ack: 0, told: undefined, alone: true }, undefined, false)
+  queue.put(
+    { frame, body: [piece], bytes: 20, topic: 't', ack: 0, onOutcome: undefined, alone: true },
+    undefined,
+    false,
+  )
   t.is((chunk?.holders ?? 0) - before, 2)
   queue.close(false)
   t.is(chunk?.holders, before)

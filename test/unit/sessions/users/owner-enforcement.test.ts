@@ -3,7 +3,7 @@ import { firstIdAt } from '../../../../lib/channel/membership/member.js'
 import type { Ownership } from '../../../../lib/sessions/contract/topology.js'
 import { DeltaManager } from '../../../../lib/sessions/session/delta-manager.js'
 import { resolveDeltaManagerOptions } from '../../../../lib/sessions/session/delta-manager-options.js'
-import { endingOf } from '../../../../lib/sessions/session/session-ending.js'
+import { invalidationWrites } from '../../../../lib/sessions/session/session-invalidation.js'
 import { LocalIndex } from '../../../../lib/sessions/users/local-index.js'
 import type { UsersBackend } from '../../../../lib/sessions/users/login-strategy.js'
 import { signOnOf } from '../../../../lib/sessions/users/login-writer.js'
@@ -124,7 +124,7 @@ test('the reason why a sign-on ended is forgotten, also on a member that had non
   const late = a.sessions.create({ deferred: true })
   a.users.join(late, a.users.signOnOf(first)!)
   store?.invalidate(first.key!)
-  store?.invalidate(signOnOf(first)!, undefined, endingOf('limit'))
+  store?.invalidate(signOnOf(first)!, undefined, invalidationWrites('limit'))
   clock.advance(60_000)
   const reasons: string[] = []
   b.users.on('ended', ({ why }) => reasons.push(why))

@@ -4,9 +4,9 @@ import { chmod, mkdir, mkdtemp, readdir, readFile, rename, rm, stat, writeFile }
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import type { KeptFileError } from '../../../../../lib/backends/embedded/disk/kept-file.js'
 import { LevelFile } from '../../../../../lib/backends/embedded/disk/level-file.js'
 import { databaseFolder, setAside } from '../../../../../lib/backends/embedded/disk/level-folder.js'
+import type { KeptFileError } from '../../../../../lib/backends/embedded/disk/persisted-file.js'
 
 async function folder(t: ExecutionContext): Promise<string> {
   const made = await mkdtemp(path.join(tmpdir(), 'tribeline-'))

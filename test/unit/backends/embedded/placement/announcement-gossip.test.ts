@@ -1,7 +1,7 @@
 import test from 'ava'
 import {
   AnnouncementGossip,
-  type AnnouncementGossipParts,
+  type AnnouncementGossipDeps,
 } from '../../../../../lib/backends/embedded/placement/announcement-gossip.js'
 import { type Announcement, Announcements } from '../../../../../lib/backends/embedded/placement/announcements.js'
 import type { Note } from '../../../../../lib/backends/embedded/placement/notes.js'
@@ -30,7 +30,7 @@ for (const [when, isOnRing, isStarting, expected] of [
       introductions: { knows: () => true },
       announcements,
       send: (note: Note) => told.push(...(note.kind === 'announcements' ? note.all.map(({ id }) => id) : [])),
-    } as unknown as AnnouncementGossipParts)
+    } as unknown as AnnouncementGossipDeps)
     gossip.greet('new', isStarting)
     t.deepEqual(told, [...expected])
   })

@@ -1,7 +1,7 @@
 import test from 'ava'
 import {
   PartitionedStore,
-  type PartitionedStoreParts,
+  type PartitionedStoreDeps,
 } from '../../../../../lib/backends/embedded/placement/partitioned-store.js'
 import type { Topic } from '../../../../../lib/channel/topic.js'
 import { decodeText, encodeText } from '../../../../../lib/channel/wire/text.js'
@@ -11,7 +11,7 @@ import { VirtualClock } from '../../../../helpers/virtual-clock.js'
 
 /** The store of a member without others, and its clock. It has opened all its partitions. */
 function loneStore(
-  parts: Partial<PartitionedStoreParts> = {},
+  parts: Partial<PartitionedStoreDeps> = {},
   afterMs = 5_000,
 ): { store: PartitionedStore; clock: VirtualClock } {
   const clock = new VirtualClock()
@@ -34,7 +34,7 @@ function loneStore(
     place: { name: 'a', weight: 1, replicationGroup: '', location: '' },
     options: { partitions: 128, backupCopies: 1, backupChoice: 'spread' },
     replication: {},
-    guestsMax: 100,
+    nearCacheMax: 100,
     textOf: writes => decodeText(writes.get('id') ?? new Uint8Array()),
     keyOf: () => undefined,
     changed: () => {},

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { cookieMaxAge, setCookieMaxAge } from '../../../../../lib/web/http/cookies/cookie-life.js'
+import { cookieMaxAge, setCookieMaxAge } from '../../../../../lib/web/http/cookies/cookie-lifetime.js'
 import { oneManager } from '../../../../helpers/session-managers.js'
 
 const YEAR_MS = 365 * 24 * 3_600_000

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { GuestCopies } from '../../../../../lib/backends/embedded/placement/guest-copies.js'
+import { NearCache } from '../../../../../lib/backends/embedded/placement/near-cache.js'
 import { OpeningTimes, openingId, partitionOfKey } from '../../../../../lib/backends/embedded/placement/opening-id.js'
 import { HybridClock } from '../../../../../lib/replication/model/hybrid-clock.js'
 import { loneReplica } from '../../../../helpers/lone-replica.js'
@@ -9,10 +9,10 @@ const PARTITION = 5
 const HOLDER = openingId('0'.repeat(32), PARTITION, 1_800_000_000_000)
 
 /** The loaded records of a member whose group has no other member. */
-function loneGuests(recordsMax: number): GuestCopies {
+function loneGuests(recordsMax: number): NearCache {
   const clock = new VirtualClock()
   const local = { id: '1'.repeat(32), name: 'guest', host: 'h', port: 1 }
-  return new GuestCopies({
+  return new NearCache({
     clock,
     hybridClock: new HybridClock(),
     random: { uint32: () => 7, bytes: length => new Uint8Array(length) },
@@ -20,8 +20,8 @@ function loneGuests(recordsMax: number): GuestCopies {
       topic: { name: 't', local, members: [], clusterTime: () => clock.wall(), send: () => {}, close: () => {} },
       options: { partitions: 16, backupCopies: 1, backupChoice: 'spread' },
       isClosed: false,
-      holders: () => [],
-      hasHolders: true,
+      owners: () => [],
+      hasOwners: true,
       opened: () => undefined,
       openingTimes: new OpeningTimes(),
     },

@@ -1,12 +1,12 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { CountedTexts } from '../../../../lib/base/collections/counted-texts.js'
+import { CountedStrings } from '../../../../lib/base/collections/counted-strings.js'
 
 test('a text keeps its number while it is in use, and the numbers stay small', t => {
   const step = fc.tuple(fc.constantFrom('a', 'b', 'c', 'd'), fc.boolean())
   fc.assert(
     fc.property(fc.array(step, { maxLength: 100 }), steps => {
-      const texts = new CountedTexts()
+      const texts = new CountedStrings()
       const model = new Map<string, { readonly number: number; uses: number }>()
       for (const [text, takes] of steps) {
         const known = model.get(text)

@@ -2,33 +2,34 @@ import type { RecordKey } from '../../../replication/model/record-key.js'
 import type { RecordChange, RemovalReason } from '../../../replication/model/record-store.js'
 
 /** How a record has ended, for a member that uses it without a copy of its partition. */
-export interface Ending {
+export interface Invalidation {
   readonly reason: RemovalReason
   /** Short reserved attributes that the record had at the end. One of them can tell why a session has ended. */
   readonly last: ReadonlyMap<string, Uint8Array>
 }
 
 /** How many endings are remembered. */
-const ENDINGS_MAX = 10_000
+const INVALIDATIONS_MAX = 10_000
 /** The names of reserved attributes begin with this. */
 const RESERVED = '\u0000'
 const VALUE_BYTES_MAX = 64
 const NOTHING: ReadonlyMap<string, Uint8Array> = new Map()
-const FORGOTTEN: Ending = { reason: 'invalidated', last: NOTHING }
-const EXPIRED: Ending = { reason: 'expired', last: NOTHING }
+const FORGOTTEN: Invalidation = { reason: 'invalidated', last: NOTHING }
+const EXPIRED: Invalidation = { reason: 'expired', last: NOTHING }
 
 /** Remembers how records have ended, because members that work with them ask a little later. */
-export class RecentEndings {
-  readonly #endings = new Map<RecordKey, Ending>()
+export class RecentInvalidations {
+  readonly #invalidations = new Map<RecordKey, Invalidation>()
 
   note({ key, reason = 'invalidated', before = NOTHING }: RecordChange): void {
-    this.#endings.set(key, reason === 'expired' ? EXPIRED : { reason, last: shortReserved(before) })
-    if (this.#endings.size > ENDINGS_MAX) this.#endings.delete(this.#endings.keys().next().value as RecordKey)
+    this.#invalidations.set(key, reason === 'expired' ? EXPIRED : { reason, last: shortReserved(before) })
+    if (this.#invalidations.size > INVALIDATIONS_MAX)
+      this.#invalidations.delete(this.#invalidations.keys().next().value as RecordKey)
   }
 
   /** How a record has ended that is known to have ended. */
-  of(key: RecordKey): Ending {
-    return this.#endings.get(key) ?? FORGOTTEN
+  of(key: RecordKey): Invalidation {
+    return this.#invalidations.get(key) ?? FORGOTTEN
   }
 }
 

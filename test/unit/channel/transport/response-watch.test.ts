@@ -1,5 +1,5 @@
 import test from 'ava'
-import { AnswerWatch } from '../../../../lib/channel/transport/answer-watch.js'
+import { ResponseWatch } from '../../../../lib/channel/transport/response-watch.js'
 
 for (const [isAwaited, slowdown, expected] of [
   [false, 1, 10],
@@ -9,7 +9,7 @@ for (const [isAwaited, slowdown, expected] of [
 ] as const) {
   const what = isAwaited ? 'an acknowledgement is due' : 'no acknowledgement is due'
   test(`if ${what} and the slowdown is ${slowdown}, a silent member is asked in tick ${expected}`, t => {
-    const watch = new AnswerWatch()
+    const watch = new ResponseWatch()
     watch.isOwed = true
     let ticks = 1
     while (!watch.tick(isAwaited, slowdown) && ticks < 100) ticks++

@@ -1,7 +1,7 @@
-import type { MemberStorage, RecordKeeper } from '../../../replication/record-keeper.js'
+import type { MemberStorage, RecordPersistence } from '../../../replication/record-persistence.js'
 
 /** The partitions that this member keeps for longer than its process lives. */
-export class KeptPartitions {
+export class PersistedPartitions {
   readonly #storage: MemberStorage | undefined
 
   constructor(storage: MemberStorage | undefined) {
@@ -17,16 +17,18 @@ export class KeptPartitions {
    * opens it even if others should hold it. They get it from here.
    */
   returns(partition: number): boolean {
-    return this.#storage?.kept.has(nameOf(partition)) === true
+    return this.#storage?.persisted.has(nameOf(partition)) === true
   }
 
   /** Warns of sessions in partitions that do not exist if there are only `count` of them. */
   reportBeyond(count: number): void {
-    const names = [...(this.#storage?.kept ?? [])].filter(name => /^p\d+$/.test(name) && Number(name.slice(1)) >= count)
+    const names = [...(this.#storage?.persisted ?? [])].filter(
+      name => /^p\d+$/.test(name) && Number(name.slice(1)) >= count,
+    )
     void this.#storage?.reportUnused?.(names)
   }
 
-  keeper(partition: number): RecordKeeper | undefined {
+  persistence(partition: number): RecordPersistence | undefined {
     return this.#storage?.scope(nameOf(partition))
   }
 }

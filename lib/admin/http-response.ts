@@ -33,15 +33,15 @@ export interface HttpCall {
 }
 
 /** The response to a {@link HttpCall}. */
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number
   readonly headers: Record<string, string>
   readonly body: Uint8Array | undefined
 }
 
 /** Never rejects: an error becomes a status. */
-export async function httpAnswer(service: AdminService, call: HttpCall): Promise<HttpAnswer> {
-  const { status = 200, headers, type, bytes } = await answerTo(service, call).catch(refusal)
+export async function httpResponse(service: AdminService, call: HttpCall): Promise<HttpResponse> {
+  const { status = 200, headers, type, bytes } = await responseTo(service, call).catch(refusal)
   return {
     status,
     headers: { ...HEADERS, ...headers, 'content-type': type, 'content-length': String(bytes.length) },
@@ -49,12 +49,12 @@ export async function httpAnswer(service: AdminService, call: HttpCall): Promise
   }
 }
 
-interface Answer extends PageFile {
+interface RouteResponse extends PageFile {
   readonly status?: number
   readonly headers?: Readonly<Record<string, string>>
 }
 
-async function answerTo(service: AdminService, call: HttpCall): Promise<Answer> {
+async function responseTo(service: AdminService, call: HttpCall): Promise<RouteResponse> {
   const { mountPath } = call
   const [pathname, search] = cut(call.url)
   const permissions = await call.authorize()
@@ -76,8 +76,8 @@ async function answerTo(service: AdminService, call: HttpCall): Promise<Answer> 
     if (allow.length === 0) throw new RefusedRequest(404, 'There is nothing here')
     return { ...json({ error: `Use ${allow.join()}` }), status: 405, headers: { allow: allow.join() } }
   }
-  const answer = await route.run({ service, req: call.content, query: new URLSearchParams(search), permissions })
-  return 'bytes' in answer ? (answer as PageFile) : json(answer)
+  const response = await route.run({ service, req: call.content, query: new URLSearchParams(search), permissions })
+  return 'bytes' in response ? (response as PageFile) : json(response)
 }
 
 /** Path and query of a URL. */
@@ -86,7 +86,7 @@ function cut(url = '/'): [path: string, search: string] {
   return at < 0 ? [url, ''] : [url.slice(0, at), url.slice(at)]
 }
 
-function refusal(error: unknown): Answer {
+function refusal(error: unknown): RouteResponse {
   const status = statusOf(error)
   if (status === 500) debug('a request failed: %o', error)
   // An unexpected error may tell of things that are no business of the client.

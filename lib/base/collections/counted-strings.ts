@@ -1,5 +1,5 @@
 /** Gives texts small numbers. The number of a text is free again once the text was released as often as it was taken. */
-export class CountedTexts {
+export class CountedStrings {
   readonly #numbers = new Map<string, number>()
   readonly #texts: string[] = []
   readonly #counts: number[] = []

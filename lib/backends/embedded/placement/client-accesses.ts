@@ -4,19 +4,19 @@ import { creationDot, type RecordKey } from '../../../replication/model/record-k
 import type { RecordChange } from '../../../replication/model/record-store.js'
 import { partitionOfKey } from './opening-id.js'
 import type { Partitions } from './partitions.js'
-import { type Ending, RecentEndings } from './recent-endings.js'
+import { type Invalidation, RecentInvalidations } from './recent-invalidations.js'
 
 /** How often a member reports its uses. */
 const REPORT_MS = 1_000
 /** If a holder does not answer for this long, the next one is asked. */
-const ANSWER_MS = 300
+const RESPONSE_MS = 300
 /** Keys in one report, so that it fits into one frame. */
 const KEYS_MAX = 1_000
 /** How many records are watched, and how many uses wait for a holder that answers. */
 const WATCHED_MAX = 10_000
 
 /** A member tells a holder which records it uses or watches without a copy of their partitions. */
-export interface UseReport {
+export interface AccessReport {
   readonly kind: 'uses'
   /** When these were last used, in the group's time. */
   readonly used: ReadonlyMap<RecordKey, number>
@@ -25,15 +25,15 @@ export interface UseReport {
 }
 
 /** The holder's answer to a report. Records that it does not name go on. */
-export interface UseAnswer {
-  readonly ended: readonly (readonly [RecordKey, Ending])[]
+export interface AccessResponse {
+  readonly ended: readonly (readonly [RecordKey, Invalidation])[]
   /** The holder cannot tell: its copy is not whole, or about to close. */
   readonly unknown: readonly RecordKey[]
 }
 
 /** Whether a value that came from the network is a report. */
-export function isUseReport(value: unknown): value is UseReport {
-  const { kind, used, watched } = (value ?? {}) as Partial<UseReport>
+export function isAccessReport(value: unknown): value is AccessReport {
+  const { kind, used, watched } = (value ?? {}) as Partial<AccessReport>
   return kind === 'uses' && areTimes(used) && areTexts(watched)
 }
 
@@ -41,14 +41,14 @@ function areTimes(value: unknown): value is Map<string, number> {
   return value instanceof Map && [...value].every(([key, atMs]) => typeof key === 'string' && typeof atMs === 'number')
 }
 
-function isUseAnswer(value: unknown): value is UseAnswer {
-  const { ended, unknown } = (value ?? {}) as Partial<UseAnswer>
+function isAccessResponse(value: unknown): value is AccessResponse {
+  const { ended, unknown } = (value ?? {}) as Partial<AccessResponse>
   if (!areTexts(unknown) || !Array.isArray(ended)) return false
-  return ended.every(each => Array.isArray(each) && typeof each[0] === 'string' && isEnding(each[1]))
+  return ended.every(each => Array.isArray(each) && typeof each[0] === 'string' && isInvalidation(each[1]))
 }
 
-function isEnding(value: unknown): value is Ending {
-  const { reason, last } = (value ?? {}) as Partial<Ending>
+function isInvalidation(value: unknown): value is Invalidation {
+  const { reason, last } = (value ?? {}) as Partial<Invalidation>
   return (reason === 'invalidated' || reason === 'expired') && last instanceof Map
 }
 
@@ -57,11 +57,11 @@ function areTexts(value: unknown): value is string[] {
 }
 
 /** What the reports need from outside. */
-export interface GuestUsesParts {
+export interface ClientAccessesDeps {
   readonly partitions: Partitions
   readonly rpc: Pick<RpcChannel, 'request'>
   /** A record that this member has reported has ended. */
-  ended(key: RecordKey, ending: Ending): void
+  ended(key: RecordKey, invalidation: Invalidation): void
   /** A record is not watched any more, although it has not ended, because there are too many. */
   released(key: RecordKey): void
 }
@@ -70,16 +70,16 @@ export interface GuestUsesParts {
  * Tells holders which of their records this member uses, so that these do not expire. The answers tell which of them have
  * ended. A member reports at most once a second, and only if there is something to tell.
  */
-export class GuestUses {
-  readonly #parts: GuestUsesParts
-  readonly #endings = new RecentEndings()
+export class ClientAccesses {
+  readonly #deps: ClientAccessesDeps
+  readonly #invalidations = new RecentInvalidations()
   readonly #watched = new Set<RecordKey>()
   /** When these were last used, in the group's time. */
   #used = new Map<RecordKey, number>()
   #reportAtMs = 0
 
-  constructor(parts: GuestUsesParts) {
-    this.#parts = parts
+  constructor(deps: ClientAccessesDeps) {
+    this.#deps = deps
   }
 
   /** The records that this member asks about until they have ended. */
@@ -93,11 +93,11 @@ export class GuestUses {
     if (this.#watched.size <= WATCHED_MAX) return
     const oldest = this.#watched.keys().next().value as RecordKey
     this.#watched.delete(oldest)
-    this.#parts.released(oldest)
+    this.#deps.released(oldest)
   }
 
   /** Notes a use of a record that lies in no copy of this member. */
-  use(key: RecordKey, atMs: number = this.#parts.partitions.topic.clusterTime()): void {
+  use(key: RecordKey, atMs: number = this.#deps.partitions.topic.clusterTime()): void {
     if (this.#used.size < WATCHED_MAX) this.#used.set(key, Math.max(atMs, this.#used.get(key) ?? 0))
   }
 
@@ -109,48 +109,48 @@ export class GuestUses {
 
   /** Remembers how a record of a copy has ended, for members that ask. */
   note(change: RecordChange): void {
-    this.#endings.note(change)
+    this.#invalidations.note(change)
   }
 
   /** Call several times a second. */
   tick(): void {
-    const { partitions } = this.#parts
+    const { partitions } = this.#deps
     if ((this.#used.size === 0 && this.#watched.size === 0) || partitions.nowMs < this.#reportAtMs) return
     this.#reportAtMs = partitions.nowMs + REPORT_MS
     const used = this.#used
     this.#used = new Map()
     const report = { kind: 'uses', used, watched: [...this.#watched].filter(key => !used.has(key)) } as const
     // Some of them may lie in copies of this member by now. If not, another holder may know better how they ended.
-    const { ended, unknown } = this.answer(report)
+    const { ended, unknown } = this.respond(report)
     this.#report([...ended.map(([key]) => key), ...unknown], used, 0)
   }
 
   /** A holder's answer. */
-  answer({ used, watched }: UseReport): UseAnswer {
-    const { copies } = this.#parts.partitions
-    const ended: [RecordKey, Ending][] = []
+  respond({ used, watched }: AccessReport): AccessResponse {
+    const { copies } = this.#deps.partitions
+    const ended: [RecordKey, Invalidation][] = []
     const unknown: RecordKey[] = []
-    const look = (key: RecordKey, atMs?: number): void => {
+    const peek = (key: RecordKey, atMs?: number): void => {
       const copy = copies.get(partitionOfKey(key))
       if (copy?.serves !== true) unknown.push(key)
       else if (copy.replica.has(key)) {
-        if (atMs !== undefined) copy.replica.touch(key, this.#parts.partitions.ageMs(atMs))
-      } else if (copy.covers([creationDot(key)])) ended.push([key, this.#endings.of(key)])
+        if (atMs !== undefined) copy.replica.touch(key, this.#deps.partitions.ageMs(atMs))
+      } else if (copy.covers([creationDot(key)])) ended.push([key, this.#invalidations.of(key)])
     }
-    for (const [key, atMs] of used) look(key, atMs)
-    for (const key of watched) look(key)
+    for (const [key, atMs] of used) peek(key, atMs)
+    for (const key of watched) peek(key)
     return { ended, unknown }
   }
 
   /** Asks the holders with this place in the order of their partitions: the primaries first, this member last. */
   #report(keys: readonly RecordKey[], used: ReadonlyMap<RecordKey, number>, place: number): void {
-    const { partitions } = this.#parts
-    const holders = new Map<number, readonly Member[]>()
+    const { partitions } = this.#deps
+    const owners = new Map<number, readonly Member[]>()
     const reports = new Map<MemberId, RecordKey[]>()
     for (const key of keys) {
       const partition = partitionOfKey(key)
-      const known = holders.get(partition) ?? [...partitions.holders(partition), partitions.local]
-      holders.set(partition, known)
+      const known = owners.get(partition) ?? [...partitions.owners(partition), partitions.local]
+      owners.set(partition, known)
       const id = known[place]?.id
       const report = id === undefined ? undefined : reports.get(id)
       if (report !== undefined) report.push(key)
@@ -164,24 +164,24 @@ export class GuestUses {
   }
 
   #ask(id: MemberId, keys: readonly RecordKey[], used: ReadonlyMap<RecordKey, number>, place: number): void {
-    const report: UseReport = {
+    const report: AccessReport = {
       kind: 'uses',
       used: new Map(keys.flatMap(key => (used.has(key) ? [[key, used.get(key)!]] : []))),
       watched: keys.filter(key => !used.has(key)),
     }
-    const { partitions, rpc, ended } = this.#parts
-    const heard = (answer: unknown): void => {
-      if (!isUseAnswer(answer)) return this.#report(keys, used, place + 1)
+    const { partitions, rpc, ended } = this.#deps
+    const heard = (response: unknown): void => {
+      if (!isAccessResponse(response)) return this.#report(keys, used, place + 1)
       const asked = new Set(keys)
-      for (const [key, ending] of answer.ended) if (asked.has(key)) ended(key, ending)
+      for (const [key, invalidation] of response.ended) if (asked.has(key)) ended(key, invalidation)
       this.#report(
-        answer.unknown.filter(key => asked.has(key)),
+        response.unknown.filter(key => asked.has(key)),
         used,
         place + 1,
       )
     }
-    if (id === partitions.local.id) return heard(this.answer(report))
-    rpc.request(report, { to: [id], timeoutMs: ANSWER_MS }).then(
+    if (id === partitions.local.id) return heard(this.respond(report))
+    rpc.request(report, { to: [id], timeoutMs: RESPONSE_MS }).then(
       ({ replies }) => heard(replies[0]?.value),
       // This member has left the group.
       () => {},

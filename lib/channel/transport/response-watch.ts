@@ -5,7 +5,7 @@ export const TRANSPORT_TICK_MS = 200
 const ASK_EVERY_TICKS = 10
 
 /** Whether a member answers on one lane. Silence is counted in ticks, because a process that stood still did not listen either. */
-export class AnswerWatch {
+export class ResponseWatch {
   /** Something was written that the member has not confirmed. A plain field, because every message sets it. */
   isOwed = false
   silentTicks = 0

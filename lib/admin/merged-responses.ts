@@ -1,4 +1,4 @@
-import type { FoundSession, MemberAnswer, MemberEvent } from './questions.js'
+import type { FoundSession, MemberAnswer, MemberEvent } from './requests.js'
 
 /** Members notice the same event within this time. */
 const SAME_EVENT_MS = 10_000
@@ -22,8 +22,8 @@ export function mergedSessions(pages: readonly MemberAnswer<'sessions'>[]): Merg
     for (const [at, session] of answer?.sessions.entries() ?? []) {
       const known = merged.get(session.ref)
       // A holder that has not heard of the last use may not list the session itself.
-      const holders = new Set([...(known?.members ?? []), member.name, ...(answer?.holders?.[at] ?? [])])
-      const members = answer?.isInGrid ? [] : [...holders]
+      const owners = new Set([...(known?.members ?? []), member.name, ...(answer?.holders?.[at] ?? [])])
+      const members = answer?.isInGrid ? [] : [...owners]
       // The member that saw the last use has the newest state.
       const newest = known === undefined || session.idleMs < known.idleMs ? session : known
       merged.set(session.ref, { ...newest, members })
@@ -33,8 +33,8 @@ export function mergedSessions(pages: readonly MemberAnswer<'sessions'>[]): Merg
 }
 
 /** Each event once, the newest first. */
-export function mergedEvents(answers: readonly MemberAnswer<'events'>[]): ClusterEvent[] {
-  const seen = answers
+export function mergedEvents(responses: readonly MemberAnswer<'events'>[]): ClusterEvent[] {
+  const seen = responses
     .flatMap(({ member, answer = [] }) => answer.map(event => ({ ...event, members: [member.name] })))
     .sort((a, b) => a.atMs - b.atMs)
   const merged: ClusterEvent[] = []

@@ -1,7 +1,7 @@
 import { InvalidOptionError } from '../base/errors.js'
 import { custom, flag, type OptionRule, pick, text, wholeNumber } from '../base/options.js'
 import { PRINCIPAL_BYTES_MAX } from '../sessions/session/principal.js'
-import type { AdminQuestions, QuestionName, SessionQuery } from './questions.js'
+import type { AdminQuestions, QuestionName, SessionQuery } from './requests.js'
 
 const PRINCIPAL = text('', /^.{1,256}$/s, `1 to ${PRINCIPAL_BYTES_MAX} bytes`)
 const REF = text('', /^[^\s#]{1,96}#\d{1,16}$/, 'the ref of a listed session')
@@ -40,7 +40,7 @@ const REQUIRED: { readonly [Name in QuestionName]?: string } = {
 }
 
 /** Whether this version knows a question with this name. */
-export function isQuestion(name: unknown): name is QuestionName {
+export function isRequestName(name: unknown): name is QuestionName {
   return typeof name === 'string' && Object.hasOwn(RULES, name)
 }
 
@@ -49,7 +49,7 @@ export function isQuestion(name: unknown): name is QuestionName {
  *
  * @throws {InvalidOptionError} if a value is not allowed, or a required one is missing
  */
-export function checkedQuestion<Name extends QuestionName>(name: Name, fields: unknown): AdminQuestions[Name]['ask'] {
+export function checkedRequest<Name extends QuestionName>(name: Name, fields: unknown): AdminQuestions[Name]['ask'] {
   const given = typeof fields === 'object' && fields !== null ? fields : {}
   const checked = pick(RULES[name] as Record<string, OptionRule<unknown>>, given as Record<string, unknown>)
   const required = REQUIRED[name]

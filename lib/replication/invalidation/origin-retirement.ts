@@ -7,15 +7,15 @@ import {
 } from '../../channel/membership/member.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Peers } from '../copy/peers.js'
-import type { EndedLife, Known } from '../messages/messages.js'
+import type { EndedIncarnation, Known } from '../messages/messages.js'
 import { type Digest, sameEntry } from '../model/seen-set.js'
 
 /** The end of an id can tell in which partition it writes. So a new origin has the same end. */
 const MARK_DIGITS = 4
 
 /** How many times origins are checked within `retireOriginAfterMs`, and the longest time between two checks. */
-const LOOKS = 16
-const LOOK_MAX_MS = 60_000
+const POLLS = 16
+const POLL_MAX_MS = 60_000
 
 /**
  * Keeps the seen-set small. Each start of a process is a new origin, so the origins of ended processes are closed: from
@@ -43,7 +43,7 @@ export class OriginRetirement {
   }
 
   /** The origins of ended processes. A new member needs the list, because it was not there when they ended. */
-  ended(): EndedLife[] {
+  ended(): EndedIncarnation[] {
     const now = this.#copy.now()
     return [...this.#ended].map(([origin, sinceMs]) => ({ origin, ageMs: Math.max(0, Math.floor(now - sinceMs)) }))
   }
@@ -71,7 +71,7 @@ export class OriginRetirement {
     const { options, ready, incomplete } = this.#copy
     const now = this.#copy.now()
     if (now < this.#nextMs) return
-    this.#nextMs = now + Math.min(options.retireOriginAfterMs / LOOKS, LOOK_MAX_MS)
+    this.#nextMs = now + Math.min(options.retireOriginAfterMs / POLLS, POLL_MAX_MS)
     this.#notice(now)
     if (ready && !incomplete) this.#close(now)
   }
@@ -134,7 +134,7 @@ export class OriginRetirement {
     }
     const tooMany = seen.size - due.length - options.originsMax
     const early = tooMany > 0 ? this.#early(new Set(due), tooMany) : []
-    const closing = [...due, ...early].filter(origin => this.#isSameEverywhere(origin))
+    const closing = [...due, ...early].filter(origin => this.#isSameOnAll(origin))
     if (closing.length === 0 || !this.#mayClose()) return
     seen.close(closing)
     counters.originsClosed += closing.length
@@ -164,7 +164,7 @@ export class OriginRetirement {
       .slice(0, count)
   }
 
-  #isSameEverywhere(origin: MemberId): boolean {
+  #isSameOnAll(origin: MemberId): boolean {
     const entry = this.#copy.seen.entry(origin)
     return this.#peers.present().every(peer => sameEntry(entry, peer.seen?.entry(origin)))
   }

@@ -1,8 +1,8 @@
 import test from 'ava'
 import { mergedHistory } from '../../../lib/admin/history.js'
 import { holdingOf, totalSessions } from '../../../lib/admin/holdings.js'
-import { mergedEvents, mergedSessions } from '../../../lib/admin/merged-answers.js'
-import type { FoundSession, MemberEvent } from '../../../lib/admin/questions.js'
+import { mergedEvents, mergedSessions } from '../../../lib/admin/merged-responses.js'
+import type { FoundSession, MemberEvent } from '../../../lib/admin/requests.js'
 
 const member = (name: string) => ({ id: name, name, host: '127.0.0.1', port: 4_000 })
 

@@ -8,7 +8,7 @@ export const WHY = '\u0000why'
 /** Reasons that a caller of `invalidate` can give; see {@link SessionWhy}. */
 export type ToldWhy = 'logout' | 'limit' | 'forced' | 'signOff' | 'expired'
 
-const TOLD: readonly ToldWhy[] = ['logout', 'limit', 'forced', 'signOff', 'expired']
+const REASONS: readonly ToldWhy[] = ['logout', 'limit', 'forced', 'signOff', 'expired']
 
 /**
  * Why a session ended.
@@ -24,7 +24,7 @@ const TOLD: readonly ToldWhy[] = ['logout', 'limit', 'forced', 'signOff', 'expir
 export type SessionWhy = ToldWhy | 'unknown'
 
 const BYTES: ReadonlyMap<ToldWhy, AttributeWrites> = new Map(
-  TOLD.map(why => [why, new Map([[WHY, encodeText(why)]])] as const),
+  REASONS.map(why => [why, new Map([[WHY, encodeText(why)]])] as const),
 )
 
 /** Options for ending a session. */
@@ -34,7 +34,7 @@ export interface InvalidateOptions extends CommitOptions {
 }
 
 /** The attributes that carry the reason in the last write. */
-export function endingOf(why: ToldWhy | undefined): AttributeWrites | undefined {
+export function invalidationWrites(why: ToldWhy | undefined): AttributeWrites | undefined {
   return why === undefined ? undefined : BYTES.get(why)
 }
 
@@ -43,5 +43,5 @@ export function whyOf({ reason, before }: RecordChange): SessionWhy {
   if (reason === 'expired') return 'expired'
   const bytes = before?.get(WHY)
   const text = bytes === undefined || bytes.length > 16 ? undefined : decodeText(bytes)
-  return TOLD.find(why => why === text) ?? 'unknown'
+  return REASONS.find(why => why === text) ?? 'unknown'
 }

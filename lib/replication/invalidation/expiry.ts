@@ -5,7 +5,7 @@ import type { LocalCopy } from '../copy/local-copy.js'
 import type { Peers } from '../copy/peers.js'
 import type { CheckEntry, TouchEntry } from '../messages/messages.js'
 import type { RecordKey } from '../model/record-key.js'
-import { type Glance, maxInactiveMs } from '../model/record-store.js'
+import { maxInactiveMs, type RecordView } from '../model/record-store.js'
 import { type AccessStamp, compareAccess } from '../model/stamp.js'
 import type { ReplicaRecord } from '../records/record.js'
 import type { Touches } from './touches.js'
@@ -17,13 +17,13 @@ const ROUND_MAX = 500
 /** If a question and its expiries took longer than this, the next question names half as many records. */
 const ROUND_MS = 200
 /** Records looked at in one tick. */
-const LOOKS_MAX = 2_000
+const CHECKS_MAX = 2_000
 /** The longest pause between two questions, however long the last one took. */
 const PAUSE_MAX_MS = 2_000
 /** The wait before an unanswered question is repeated doubles, up to this many times `checkTimeoutMs`. */
 const REPEAT_MAX = 8
 /** An answer is valid for this many times `checkTimeoutMs` after the question: the member may use the record later. */
-const ANSWER_TIMEOUTS = 4
+const RESPONSE_TIMEOUTS = 4
 /** Records of a question that a stall interrupted are looked at again after this. */
 const RETRY_MS = 1_000
 /** If the members before this one are busy with other expiries, this member waits for them at most this long. */
@@ -104,7 +104,7 @@ export class Expiry {
   }
 
   /** Notes when a record is due. Call when the record is new or its allowed idle time changed. */
-  file(key: RecordKey, record: Glance | undefined = this.#copy.glance(key)): void {
+  file(key: RecordKey, record: RecordView | undefined = this.#copy.glance(key)): void {
     if (record === undefined) return
     const idleLimitMs = maxInactiveMs(record)
     if (idleLimitMs === undefined) record.dueSlot = 0
@@ -202,10 +202,10 @@ export class Expiry {
       if (record?.usedAtMs === usedAtMs && maxInactiveMs(record) === undefined) expiredUpTo.set(key, record.access)
     }
     this.#proposed.clear()
-    for (let looks = 0; looks < LOOKS_MAX && expiredUpTo.size < this.#roundMax; ) {
-      const rows = this.#wheel.take(now, Math.min(LOOKS_MAX - looks, this.#roundMax - expiredUpTo.size))
+    for (let checks = 0; checks < CHECKS_MAX && expiredUpTo.size < this.#roundMax; ) {
+      const rows = this.#wheel.take(now, Math.min(CHECKS_MAX - checks, this.#roundMax - expiredUpTo.size))
       if (rows.length === 0) break
-      looks += rows.length
+      checks += rows.length
       for (const row of rows) {
         const key = this.#copy.records.keyAt(row)!
         const access = this.#orLater(key, () => this.#lastUseIfDue(key, now, waits))
@@ -217,10 +217,10 @@ export class Expiry {
 
   /** The last use of a record if this member should expire it now. Otherwise files the record again. */
   #lastUseIfDue(key: RecordKey, now: number, waits: Map<MemberId, Wait>): AccessStamp | undefined {
-    const glance = this.#copy.glance(key)
-    const idleLimitMs = glance === undefined ? undefined : maxInactiveMs(glance)
-    if (glance === undefined || idleLimitMs === undefined) return undefined
-    const dueMs = this.#dueMs(glance, idleLimitMs)
+    const view = this.#copy.glance(key)
+    const idleLimitMs = view === undefined ? undefined : maxInactiveMs(view)
+    if (view === undefined || idleLimitMs === undefined) return undefined
+    const dueMs = this.#dueMs(view, idleLimitMs)
     const access = now < dueMs ? undefined : this.#copy.records.peek(key)?.access
     if (access === undefined) {
       this.#fileAt(key, dueMs)
@@ -236,7 +236,7 @@ export class Expiry {
     return undefined
   }
 
-  #dueMs({ usedAtMs }: Glance, idleLimitMs: number): number {
+  #dueMs({ usedAtMs }: RecordView, idleLimitMs: number): number {
     return usedAtMs + idleLimitMs + this.#touches.slackMs(idleLimitMs)
   }
 
@@ -284,7 +284,7 @@ export class Expiry {
 
   /** How long after a question its answers are valid. Longer on a slow host, because no record could expire otherwise. */
   #validMs({ startedAtMs }: Round, now: number): number {
-    return Math.max(ANSWER_TIMEOUTS * this.#copy.options.checkTimeoutMs, (now - startedAtMs) / 2)
+    return Math.max(RESPONSE_TIMEOUTS * this.#copy.options.checkTimeoutMs, (now - startedAtMs) / 2)
   }
 
   #finish(round: Round): void {

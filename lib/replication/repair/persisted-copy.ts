@@ -7,8 +7,8 @@ import type { DeltaWriter } from '../copy/delta-writer.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Merger } from '../copy/merger.js'
 import type { Peers } from '../copy/peers.js'
-import type { Expiry } from '../endings/expiry.js'
-import { isAhead } from '../endings/origin-retirement.js'
+import type { Expiry } from '../invalidation/expiry.js'
+import { isAhead } from '../invalidation/origin-retirement.js'
 import {
   decodeFields,
   encodeFields,
@@ -19,7 +19,7 @@ import {
 } from '../messages/entry-codec.js'
 import type { Known } from '../messages/messages.js'
 import type { RecordKey } from '../model/record-key.js'
-import type { Glance } from '../model/record-store.js'
+import type { RecordView } from '../model/record-store.js'
 import { SeenSet } from '../model/seen-set.js'
 import { type Dot, NEVER } from '../model/stamp.js'
 import { PackedRecord } from '../records/packed-record.js'
@@ -42,8 +42,8 @@ export function isRecordEntry(entry: Uint8Array): boolean {
   return entry[RECORD_HEADER_BYTES - 1] !== 0xff || !TOMBSTONE.equals(entry.subarray(0, RECORD_HEADER_BYTES))
 }
 
-/** The parts of a replica that a {@link KeptCopy} uses. */
-export interface KeptCopyParts {
+/** The parts of a replica that a {@link PersistedCopy} uses. */
+export interface PersistedCopyDeps {
   readonly copy: LocalCopy
   readonly merger: Merger
   readonly peers: Peers
@@ -61,9 +61,9 @@ export interface KeptCopyParts {
  * - Write the records first, and then a header that was made before them. The header claims what it has seen.
  * - If a record is missing, the header says that it was removed. So bring back everything or nothing.
  */
-export class KeptCopy {
+export class PersistedCopy {
   readonly awaited: AwaitedDisks
-  readonly #parts: KeptCopyParts
+  readonly #deps: PersistedCopyDeps
   readonly #members: { inherit(known: Known): void }
   readonly #returned: (waits: () => boolean) => void
   #header: Known | undefined
@@ -75,47 +75,47 @@ export class KeptCopy {
    *   is here that the others have
    */
   constructor(
-    parts: KeptCopyParts,
+    deps: PersistedCopyDeps,
     members: { inherit(known: Known): void },
     returned: (waits: () => boolean) => void,
   ) {
-    this.awaited = new AwaitedDisks(parts.copy, parts.peers)
-    this.#parts = parts
+    this.awaited = new AwaitedDisks(deps.copy, deps.peers)
+    this.#deps = deps
     this.#members = members
     this.#returned = returned
   }
 
   /** Calls a function with the key of each record that changes, is used or ends. */
   watch(altered: (key: RecordKey) => void): void {
-    this.#parts.copy.altered = altered
+    this.#deps.copy.altered = altered
   }
 
   /** All keys that have an entry. */
   *keys(): IterableIterator<RecordKey> {
-    const { records, tombstones } = this.#parts.copy
+    const { records, tombstones } = this.#deps.copy
     yield* records.keys()
     for (const [key, { early }] of tombstones.entries()) if (early) yield key
   }
 
   /** Milliseconds since the epoch, on the clock of the group. */
   clusterTime(): number {
-    return this.#parts.copy.env.clusterTime()
+    return this.#deps.copy.env.clusterTime()
   }
 
   /** The last write of this member. */
   get written(): Dot {
-    const { origin, issued } = this.#parts.copy
+    const { origin, issued } = this.#deps.copy
     return { origin, seq: issued }
   }
 
   /** Whether all writes of a member up to this one are here. */
   hasAllUpTo({ origin, seq }: Dot): boolean {
-    return this.#parts.copy.seen.base(origin) >= seq
+    return this.#deps.copy.seen.base(origin) >= seq
   }
 
   /** The header for all records as they are now. */
   header(): Uint8Array {
-    const { copy, digestExchange } = this.#parts
+    const { copy, digestExchange } = this.#deps
     const { id, name = id } = copy.env
     const { members, ...rest } = digestExchange.known()
     // In the next process, this one is an earlier life of the same member.
@@ -126,45 +126,45 @@ export class KeptCopy {
 
   /** Changes if the header would name other members. */
   get membersHash(): number {
-    return this.#parts.peers.hash + this.awaited.clients.length
+    return this.#deps.peers.hash + this.awaited.clients.length
   }
 
   /** Memory that records take, in bytes. */
   get memoryBytes(): number {
-    return this.#parts.copy.records.memoryBytes
+    return this.#deps.copy.records.memoryBytes
   }
 
   /** Copies that share their memory return the same object, which counts them all. */
   get memory(): { readonly valueBytes: number } {
-    return this.#parts.copy.limits.records
+    return this.#deps.copy.limits.records
   }
 
   /** How many records there are, including the expired ones. */
   get size(): number {
-    return this.#parts.copy.records.size
+    return this.#deps.copy.records.size
   }
 
   /** False while the copy is catching up with other members. */
   get isCurrent(): boolean {
-    return this.#parts.copy.ready && !this.#parts.fence.up
+    return this.#deps.copy.ready && !this.#deps.fence.up
   }
 
   has(key: RecordKey): boolean {
-    return this.#parts.copy.records.has(key)
+    return this.#deps.copy.records.has(key)
   }
 
   /** Whether the values of a record are not in memory. */
   rests(key: RecordKey): boolean {
-    return this.#parts.copy.records.rests(key)
+    return this.#deps.copy.records.rests(key)
   }
 
   /** How many rows the table of records has. Each record lies in one, and some are free. */
   get rows(): number {
-    return this.#parts.copy.records.rows
+    return this.#deps.copy.records.rows
   }
 
   keyAt(row: number): RecordKey | undefined {
-    return this.#parts.copy.records.keyAt(row)
+    return this.#deps.copy.records.keyAt(row)
   }
 
   /**
@@ -172,7 +172,7 @@ export class KeptCopy {
    * `isInMemory` asks for the others only.
    */
   idleMs(row: number, isInMemory: boolean): number | undefined {
-    const { copy } = this.#parts
+    const { copy } = this.#deps
     const usedAtMs = copy.records.usedAtMs(row, isInMemory)
     return usedAtMs === undefined ? undefined : copy.now() - usedAtMs
   }
@@ -180,12 +180,12 @@ export class KeptCopy {
   /** How long a record was not used, in milliseconds. Undefined if it has ended. */
   idleMsOf(key: RecordKey): number | undefined {
     const record = this.glance(key)
-    return record && this.#parts.copy.now() - record.usedAtMs
+    return record && this.#deps.copy.now() - record.usedAtMs
   }
 
   /** A quick look at a record that has not expired. */
-  glance(key: RecordKey): Glance | undefined {
-    return this.#parts.copy.glance(key)
+  glance(key: RecordKey): RecordView | undefined {
+    return this.#deps.copy.glance(key)
   }
 
   /**
@@ -193,17 +193,17 @@ export class KeptCopy {
    * freed.
    */
   rest(key: RecordKey): number {
-    return this.#parts.copy.records.rest(key)
+    return this.#deps.copy.records.rest(key)
   }
 
   /** Sets how the entries of records that rest are read. `read` throws if that is not possible at present. */
   readWith(read: (key: RecordKey) => Buffer): void {
-    this.#parts.copy.records.read = key => new PackedRecord(read(key), 0, undefined, RECORD_HEADER_BYTES)
+    this.#deps.copy.records.read = key => new PackedRecord(read(key), 0, undefined, RECORD_HEADER_BYTES)
   }
 
   /** The entry of a record that rests is lost. Asks another member for the record. */
   recover(key: RecordKey): void {
-    const { copy, peers, digestExchange } = this.#parts
+    const { copy, peers, digestExchange } = this.#deps
     if (!this.rests(key)) return
     copy.blank(key)
     copy.altered(key)
@@ -213,17 +213,17 @@ export class KeptCopy {
 
   /** Ends a record on all members. */
   end(key: RecordKey): void {
-    if (!this.#parts.copy.expired.has(key)) this.#parts.deltaWriter.invalidate(key)
+    if (!this.#deps.copy.expired.has(key)) this.#deps.deltaWriter.invalidate(key)
   }
 
   /** See {@link Expiry.propose}. */
   expireUnlimited(key: RecordKey, isMeant: () => boolean): void {
-    this.#parts.expiry.propose(key, isMeant)
+    this.#deps.expiry.propose(key, isMeant)
   }
 
   /** What must be kept under this key. Undefined: nothing. */
   entry(key: RecordKey): Uint8Array | undefined {
-    const { copy } = this.#parts
+    const { copy } = this.#deps
     const tombstone = copy.tombstones.get(key)
     // Any other removal follows from the header: its record was seen, and is absent.
     if (tombstone?.early === true) {
@@ -244,7 +244,7 @@ export class KeptCopy {
 
   /** Begins to bring back a copy. Returns the names of the members that were there then. @throws {ProtocolError} */
   restore(header: Uint8Array): string[] {
-    const { copy } = this.#parts
+    const { copy } = this.#deps
     const fields = decodeFields(header)
     const known = readKnown(fields)
     if (isAhead(copy, known.digest)) throw new ProtocolError('The clock was set back since then')
@@ -257,7 +257,7 @@ export class KeptCopy {
 
   /** Brings back what was kept under one key. @throws {ProtocolError} */
   restoreEntry(entry: Buffer): void {
-    const { merger } = this.#parts
+    const { merger } = this.#deps
     if (entry.length <= RECORD_HEADER_BYTES) throw new ProtocolError('An entry is too short')
     if (!isRecordEntry(entry)) {
       const { tombstone } = decodeFields(entry.subarray(RECORD_HEADER_BYTES))
@@ -283,7 +283,7 @@ export class KeptCopy {
    * the kept copy has removed. @throws {ProtocolError}
    */
   merge(header: Uint8Array): (found: ReadonlySet<RecordKey>) => void {
-    const { copy, merger } = this.#parts
+    const { copy, merger } = this.#deps
     const known = readKnown(decodeFields(header))
     if (isAhead(copy, known.digest)) throw new ProtocolError('The clock was set back since then')
     this.#members.inherit(known)
@@ -307,7 +307,7 @@ export class KeptCopy {
   /** Takes back what `restore` and `restoreEntry` did. */
   giveUp(): void {
     this.#end()
-    this.#parts.copy.empty()
+    this.#deps.copy.empty()
   }
 
   #ageMs(entry: Buffer): number {
@@ -315,13 +315,13 @@ export class KeptCopy {
   }
 
   #take(record: PackedRecord): void {
-    const { copy, merger } = this.#parts
+    const { copy, merger } = this.#deps
     if (!merger.mergePacked(record)) throw new ProtocolError('The clock was set back since then')
     copy.records.pack()
   }
 
   #claim({ digest }: Known): void {
-    const { copy, valueRepair } = this.#parts
+    const { copy, valueRepair } = this.#deps
     if (!copy.seen.claim(digest)) copy.incomplete = true
     if (this.#hasLostValues) valueRepair.begin()
     this.#hasLostValues = false
@@ -329,7 +329,7 @@ export class KeptCopy {
 
   #end(): void {
     this.#header = undefined
-    this.#parts.copy.donorSeen = undefined
+    this.#deps.copy.donorSeen = undefined
   }
 }
 

@@ -3,12 +3,12 @@ import type { Announcement } from './announcements.js'
 import { type PlacementOptions, placement } from './placement.js'
 
 /** Who should hold each partition. It is only reckoned again if members or their places have changed. */
-export class HolderPlan {
+export class OwnerPlan {
   readonly #options: PlacementOptions
   readonly #self: MemberId
   /** The announcements of this member and all present ones. */
   readonly #present: () => readonly Announcement[]
-  #holders: readonly (readonly MemberId[])[] = []
+  #owners: readonly (readonly MemberId[])[] = []
   #led: ReadonlySet<number> = new Set()
   #held: readonly number[] = []
   /** What the plan was made from. */
@@ -27,9 +27,9 @@ export class HolderPlan {
   }
 
   /** The holders of a partition, the primary first. */
-  holders(partition: number): readonly MemberId[] {
+  owners(partition: number): readonly MemberId[] {
     this.#make()
-    return this.#holders[partition] ?? []
+    return this.#owners[partition] ?? []
   }
 
   /** The partitions of which this member should be the primary. */
@@ -55,8 +55,8 @@ export class HolderPlan {
     const sorted = able.toSorted((a, b) => (a.id < b.id ? -1 : 1))
     const ids = new Map(sorted.map(({ id, place }) => [place.name, id]))
     const places = sorted.filter(({ id, place }) => ids.get(place.name) === id).map(({ place }) => place)
-    this.#holders = placement(places, this.#options).map(names => names.map(name => ids.get(name) as MemberId))
-    this.#held = this.#holders.flatMap((ids, partition) => (ids.includes(this.#self) ? [partition] : []))
-    this.#led = new Set(this.#held.filter(partition => this.#holders[partition]?.[0] === this.#self))
+    this.#owners = placement(places, this.#options).map(names => names.map(name => ids.get(name) as MemberId))
+    this.#held = this.#owners.flatMap((ids, partition) => (ids.includes(this.#self) ? [partition] : []))
+    this.#led = new Set(this.#held.filter(partition => this.#owners[partition]?.[0] === this.#self))
   }
 }

@@ -1,10 +1,10 @@
 import type { Buffer } from 'node:buffer'
 
 /** A key with its value. Undefined: there is none any more. */
-export type KeptChange = readonly [key: string, value: Uint8Array | undefined]
+export type FileChange = readonly [key: string, value: Uint8Array | undefined]
 
 /** A file of keys and values. Its methods reject if the file is damaged, or cannot be read or written. */
-export interface KeptFile {
+export interface PersistedFile {
   /** Whether its last writes were missing or damaged when it was opened. It is then as it was before them. */
   readonly isRolledBack?: boolean
   get(key: string): Promise<Buffer | undefined>
@@ -13,7 +13,7 @@ export interface KeptFile {
   /** All keys that begin with this text, some at a time. */
   entries(prefix: string): AsyncIterable<readonly (readonly [key: string, value: Buffer])[]>
   /** Resolves when all these changes would survive a power failure. Either all of them do, or none. */
-  write(changes: readonly KeptChange[]): Promise<void>
+  write(changes: readonly FileChange[]): Promise<void>
   /** Deletes all keys that begin with this text. */
   clear(prefix: string): Promise<void>
   /** About how many bytes it has on the disk. */
@@ -33,7 +33,7 @@ export interface KeptFile {
 /** Why a file cannot be opened or read. */
 export type FileProblem = 'damaged' | 'in use' | 'newer' | 'unusable'
 
-/** An error of a {@link KeptFile} that says what kind of problem it is. */
+/** An error of a {@link PersistedFile} that says what kind of problem it is. */
 export class KeptFileError extends Error {
   readonly problem: FileProblem
 

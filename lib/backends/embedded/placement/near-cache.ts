@@ -16,9 +16,9 @@ import type { RecordKey } from '../../../replication/model/record-key.js'
 import type { RecordChange } from '../../../replication/model/record-store.js'
 import { Replica } from '../../../replication/replica.js'
 import { openingId, partitionOfKey } from './opening-id.js'
-import { FROM_GUEST, headOf } from './partition-topic.js'
+import { FROM_CLIENT, headOf } from './partition-topic.js'
 import type { Partitions } from './partitions.js'
-import type { Ending } from './recent-endings.js'
+import type { Invalidation } from './recent-invalidations.js'
 
 /**
  * A write that too few holders have acknowledged is sent again after this, and then after twice as long each time, because
@@ -35,13 +35,13 @@ const SPREAD_MS = 3_000
 const DAY_MS = 86_400_000
 
 /** What the copies need from outside. */
-export interface GuestCopiesParts {
+export interface NearCacheDeps {
   readonly clock: Clock
   readonly random: Random
   readonly hybridClock: HybridClock
   readonly partitions: Pick<
     Partitions,
-    'topic' | 'options' | 'isClosed' | 'holders' | 'hasHolders' | 'opened' | 'openingTimes'
+    'topic' | 'options' | 'isClosed' | 'owners' | 'hasOwners' | 'opened' | 'openingTimes'
   >
   readonly replication: ReplicaOptionsInput
   /** How many records are kept, besides those that are watched. */
@@ -54,8 +54,8 @@ export interface GuestCopiesParts {
  * Keeps single records of partitions that this member does not hold, because its requests use them. Each partition has a small
  * replica of its own, which numbers and stamps this member's writes. The writes go to all holders of the partition.
  */
-export class GuestCopies {
-  readonly #parts: GuestCopiesParts
+export class NearCache {
+  readonly #deps: NearCacheDeps
   /** Without recent deltas, because nobody asks for them here. */
   readonly #limits = new SharedLimits({ ringBytes: 0 })
   /** Writes that too few holders acknowledged in time. */
@@ -71,12 +71,12 @@ export class GuestCopies {
   /** Records that were here before a pause of the process. Others may have changed them since. */
   readonly #old = new Set<RecordKey>()
 
-  constructor(parts: GuestCopiesParts) {
-    this.#parts = parts
+  constructor(deps: NearCacheDeps) {
+    this.#deps = deps
     this.#used = new LRUCache({
-      ...upTo(parts.recordsMax),
+      ...upTo(deps.recordsMax),
       dispose: (partition, key) => {
-        if (!parts.isWatched(key)) this.#replicas.get(partition)?.forget(key)
+        if (!deps.isWatched(key)) this.#replicas.get(partition)?.forget(key)
       },
     })
   }
@@ -123,7 +123,7 @@ export class GuestCopies {
   }
 
   /** Removes a record that has ended at its holders. Returns false if it was not here. */
-  end(key: RecordKey, { reason, last }: Ending): boolean {
+  end(key: RecordKey, { reason, last }: Invalidation): boolean {
     const partition = partitionOfKey(key)
     const replica = this.#replicas.get(partition)
     if (replica?.has(key) !== true) return false
@@ -163,7 +163,7 @@ export class GuestCopies {
   }
 
   #create(partition: number): Replica {
-    const { clock, random, hybridClock, partitions, replication, changed } = this.#parts
+    const { clock, random, hybridClock, partitions, replication, changed } = this.#deps
     const { topic } = partitions
     const openedAtMs = partitions.openingTimes.next(partition, topic.clusterTime())
     const replica: Replica = new Replica(
@@ -172,7 +172,7 @@ export class GuestCopies {
         name: topic.local.name,
         send: (_to, message, options, settled) => {
           if (message.kind !== 'delta') return
-          const head = headOf(FROM_GUEST, { partition, fromMs: openedAtMs, toMs: 0 })
+          const head = headOf(FROM_CLIENT, { partition, fromMs: openedAtMs, toMs: 0 })
           const giveUp = (): void => {
             if (this.#replicas.get(partition) === replica) this.drop(partition)
           }
@@ -205,7 +205,7 @@ export class GuestCopies {
 
   /** Divides a write that does not fit into one frame. */
   #frames(head: Uint8Array, bytes: Uint8Array): Uint8Array[] {
-    const fits = head.length + bytes.length <= (this.#parts.partitions.topic.payloadBytesMax ?? PART_BYTES)
+    const fits = head.length + bytes.length <= (this.#deps.partitions.topic.payloadBytesMax ?? PART_BYTES)
     const parts = fits ? undefined : fragments(bytes, this.#divided++)
     return (parts ?? [bytes]).map(part => Buffer.concat([head, part]))
   }
@@ -218,7 +218,7 @@ export class GuestCopies {
     settled: ((receipt: SendReceipt, isLost?: boolean) => void) | undefined,
     giveUp: () => void,
   ): void {
-    const { clock, partitions } = this.#parts
+    const { clock, partitions } = this.#deps
     const longerMs = Math.max(0, LOST_MS - timeoutMs)
     const limit = new TimeLimit(clock, timeoutMs + longerMs)
     // Messages with one key share a connection, so the parts arrive in order.
@@ -227,7 +227,7 @@ export class GuestCopies {
     const applied = new Set<MemberId>()
     const wanted = ack === 'none' ? 1 : 1 + (copies === 'all' ? partitions.options.backupCopies : copies)
     // Without an owner to send it to, even a write that wants no acknowledgement must not look like a success.
-    const isAwaited = ack !== 'none' || partitions.isClosed || partitions.holders(partition).length === 0
+    const isAwaited = ack !== 'none' || partitions.isClosed || partitions.owners(partition).length === 0
     if (!isAwaited) settled?.({ outcome: 'met', wanted: 0, received: 0, applied: 0, faulty: [] })
     let isOver = false
     const finish = (failure: 'short' | 'unknown' = 'unknown'): void => {
@@ -245,12 +245,12 @@ export class GuestCopies {
       if (isAwaited) settled?.({ outcome, wanted, received: size, applied: size, faulty: [] }, size === 0)
     }
     /** Whether all whole copies have the write. A member that is still copying the partition gets it from there. */
-    const isEverywhere = (): boolean => {
-      const whole = partitions.holders(partition).filter(({ id }) => partitions.opened(id, partition)?.isComplete)
+    const isOnAllOwners = (): boolean => {
+      const whole = partitions.owners(partition).filter(({ id }) => partitions.opened(id, partition)?.isComplete)
       return applied.size > 0 && whole.every(({ id }) => applied.has(id))
     }
     const send = (isLast = false): void => {
-      if (applied.size >= wanted || partitions.isClosed || !partitions.hasHolders) return finish()
+      if (applied.size >= wanted || partitions.isClosed || !partitions.hasOwners) return finish()
       const leftMs = isLast ? TIMEOUT_MS : limit.leftMs - (applied.size === 0 ? 0 : longerMs)
       if (leftMs <= 0) {
         finish()
@@ -259,16 +259,16 @@ export class GuestCopies {
       }
       const waitMs = Math.min(againMs, leftMs)
       againMs *= 2
-      const to = partitions.holders(partition).filter(({ id }) => !applied.has(id))
+      const to = partitions.owners(partition).filter(({ id }) => !applied.has(id))
       let open = to.length
-      if (isEverywhere()) return finish('short')
+      if (isOnAllOwners()) return finish('short')
       if (open === 0 && !isLast) clock.setTimer(Math.min(AGAIN_MS, leftMs), send)
       for (const { id } of to) {
         for (const part of frames.slice(0, -1)) partitions.topic.send(part, { to: [id], key, ack: 'none' })
         partitions.topic.send(frames.at(-1)!, { to: [id], key, ack: 'applied', timeoutMs: waitMs }, receipt => {
           if (receipt.applied > 0) applied.add(id)
           if (applied.size >= wanted) finish()
-          else if (--open === 0 && isEverywhere()) finish('short')
+          else if (--open === 0 && isOnAllOwners()) finish('short')
           else if (open === 0 && !isLast) clock.setTimer(SOON_MS, send)
         })
       }

@@ -8,6 +8,7 @@ import { History } from './history.js'
 import { holdingOf } from './holdings.js'
 import { LoadWatch } from './load-watch.js'
 import { MissingServers } from './missing-servers.js'
+import { placeOf } from './report.js'
 import type {
   AdminQuestions,
   MemberHistory,
@@ -18,8 +19,7 @@ import type {
   ReceiptStatus,
   RepairStatus,
   WritesOfOrigin,
-} from './questions.js'
-import { placeOf } from './report.js'
+} from './requests.js'
 import { SessionSearch } from './session-search.js'
 import { storageProblemsOf } from './storage-problems.js'
 import { VERSION } from './version.js'
@@ -27,14 +27,14 @@ import { VERSION } from './version.js'
 const EVENTS = 50
 const LACKS_SESSIONS = 'Some sessions may be on servers that are away'
 
-type Answers = {
+type Responder = {
   readonly [Name in QuestionName]: (
     ask: AdminQuestions[Name]['ask'],
   ) => AdminQuestions[Name]['answer'] | Promise<AdminQuestions[Name]['answer']>
 }
 
 /** Answers all questions about this member, and acts on it. */
-export class MemberAnswers implements Answers {
+export class MemberResponder implements Responder {
   /** Begins the planned stop that an administrator asked for. Default: `Cluster.drain`. */
   stop: (options: { readonly graceMs?: number }) => Promise<unknown>
   /** Whether the sessions lie in a data grid. This member only has copies. */
@@ -45,18 +45,18 @@ export class MemberAnswers implements Answers {
   readonly #history: History
   readonly #search: SessionSearch
   readonly #missing: MissingServers
-  readonly #parts: AdminParts
+  readonly #deps: AdminParts
 
-  constructor(host: AdminCluster, clock: Clock, parts: AdminParts) {
-    const { store = host.replication.replica, grid } = parts
-    this.#parts = parts
-    this.#missing = new MissingServers(host, clock, parts)
+  constructor(host: AdminCluster, clock: Clock, deps: AdminParts) {
+    const { store = host.replication.replica, grid } = deps
+    this.#deps = deps
+    this.#missing = new MissingServers(host, clock, deps)
     this.#host = host
     this.isInGrid = grid !== undefined
     this.#log = new EventLog(host)
-    parts.onForcedLogout?.(principal => this.#log.noteLogout(principal))
+    deps.onForcedLogout?.(principal => this.#log.noteLogout(principal))
     this.#load = new LoadWatch(clock, () => host.sessions.stats().committed)
-    this.#search = new SessionSearch(host, store, clock, grid, parts.isForeign)
+    this.#search = new SessionSearch(host, store, clock, grid, deps.isForeign)
     this.#history = new History(
       clock,
       () => host.channel.clusterTime(),
@@ -64,7 +64,7 @@ export class MemberAnswers implements Answers {
         const { placement, replication, redis, foreign, disk } = host.stats()
         // At the start, Redis is not connected yet.
         if (host.state === 'ready')
-          this.#log.noteStorage(storageProblemsOf({ name: host.name, redis, foreign, disk, isFull: parts.isFull?.() }))
+          this.#log.noteStorage(storageProblemsOf({ name: host.name, redis, foreign, disk, isFull: deps.isFull?.() }))
         this.#log.noteRepairs(repairsOf(replication))
         return {
           ...holdingOf({ sessions: host.sessions.size, placement, isInGrid: this.isInGrid }),
@@ -100,10 +100,10 @@ export class MemberAnswers implements Answers {
       silentServers: channel.hosts.filter(({ name }) => this.#log.silent.has(name)).map(placeOf),
       servers: this.#servers(),
       missing: this.#missing.list(),
-      waitsFor: this.#parts.waitsFor?.(),
-      weight: this.#parts.weightOf?.(channel.local.id),
+      waitsFor: this.#deps.waitsFor?.(),
+      weight: this.#deps.weightOf?.(channel.local.id),
       disk,
-      isFull: host.state === 'joining' ? undefined : this.#parts.isFull?.(),
+      isFull: host.state === 'joining' ? undefined : this.#deps.isFull?.(),
       sessions: sessions.sessions,
       isInGrid: this.isInGrid,
       writes: sessions.committed,
@@ -189,7 +189,7 @@ export class MemberAnswers implements Answers {
   #unreached(): string[] {
     if (this.isInGrid) return []
     const missing = this.#missing.list().filter(({ replacedBy }) => replacedBy === undefined)
-    const lacksSessions = this.#parts.lacksSessions?.() === true
+    const lacksSessions = this.#deps.lacksSessions?.() === true
     return [...missing.map(({ name }) => `${name} is missing`), ...(lacksSessions ? [LACKS_SESSIONS] : [])]
   }
 
