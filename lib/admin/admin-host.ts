@@ -23,11 +23,11 @@ export interface AdminCluster {
   readonly state: ClusterState
   readonly channel: AdminChannel
   readonly sessions: SessionManager & {
-    /** Brings a session here that other members hold. Unset: every member holds every session. */
+    /** Brings a session here that other members own. Unset: every member owns every session. */
     load?: ((id: string) => Promise<unknown> | undefined) | undefined
   }
   readonly users: Pick<Users, 'end' | 'endAll' | 'sessions'>
-  /** The records that every member holds. */
+  /** The fully replicated records. */
   readonly replication: {
     readonly replica: AdminStore & {
       /** Under which name this member's writes are counted. */
@@ -42,7 +42,7 @@ export interface AdminCluster {
   }
   stats(): {
     readonly replication: ReplicaStats
-    /** Unset: every member holds every session. */
+    /** Unset: the sessions are fully replicated. */
     readonly placement?: PlacementStatus | undefined
     /** Unset: the sessions are not in Redis. */
     readonly redis?: ExternalStatus | undefined
@@ -51,7 +51,7 @@ export interface AdminCluster {
     /** Unset: the sessions are not on disk. */
     readonly disk?: MemberStatus['disk']
   }
-  /** Names of the members that hold a session. */
+  /** Names of a session's owners. */
   holders?(id: string): readonly string[]
   drain(options?: { readonly graceMs?: number }): Promise<unknown>
   /** Changes the share of sessions that this member takes. Unset: members have no weight. */
@@ -75,7 +75,7 @@ export interface AdminHost extends AdminCluster {
 export interface AdminStore {
   keys(): Iterable<string>
   attribute(key: string, name: string): Uint8Array | undefined
-  /** Milliseconds since the last use. Unset: a search opens each session to learn it. */
+  /** Milliseconds since the last access. Unset: a search opens each session to learn it. */
   idleMs?(key: string): number | undefined
 }
 
@@ -95,7 +95,7 @@ export interface AdminGrid {
 export interface AdminParts {
   /** Default: that of the host. */
   readonly clock?: Clock
-  /** Where this member has its sessions. Default: the records that every member holds. */
+  /** Where this member has its sessions. Default: the fully replicated records. */
   readonly store?: AdminStore
   /** For `createCluster`: finds the sessions if they are stored outside of the members. */
   readonly external?: Pick<SessionIndex, 'scan' | 'byPrincipal'> | undefined

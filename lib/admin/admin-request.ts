@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http'
 
 const BODY_BYTES_MAX = 4_096
 
-/** A request that is answered with a status other than 200, and a sentence that says why. */
+/** A request that gets a status other than 200, and a sentence that says why. */
 export class RefusedRequest extends Error {
   readonly status: number
   constructor(status: number, message: string) {

@@ -22,7 +22,7 @@ const TIMEOUT_MS = 3_000
 
 /** Sessions of the whole cluster. */
 export interface SessionList {
-  /** The session used last is the first. */
+  /** The session accessed last is the first. */
   readonly sessions: readonly MergedSession[]
   /** Whether there may be more sessions than the listed ones. */
   readonly more: boolean
@@ -50,7 +50,7 @@ brand({ AdminActionError })
 const services = processWide('adminServices', () => new WeakMap<AdminChannel, AdminService>())
 
 /**
- * Answers questions about the whole cluster, and acts on it. Every member that runs `createCluster` takes part. A process
+ * Reports on the whole cluster, and acts on it. Every member that runs `createCluster` takes part. A process
  * that has only a channel can ask, too.
  */
 export class AdminService {
@@ -102,7 +102,7 @@ export class AdminService {
   }
 
   /**
-   * Asks members, and resolves when each has answered or 3 s have passed. Default: all members, this one included.
+   * Asks members, and resolves when each has responded or 3 s have passed. Default: all members, this one included.
    *
    * @throws {InvalidOptionError} for a value that is not allowed. Then no member was asked
    */
@@ -115,7 +115,7 @@ export class AdminService {
     return await Promise.all(members.map(member => this.#ask(name, checked, member)))
   }
 
-  /** How the cluster is, member by member. Calls at the same time share one answer. */
+  /** The state of the cluster, member by member. Calls at the same time share one result. */
   report(): Promise<ClusterReport> {
     this.#report ??= this.#makeReport().finally(() => {
       this.#report = undefined
@@ -123,7 +123,7 @@ export class AdminService {
     return this.#report
   }
 
-  /** How this member is. Nobody else is asked. */
+  /** The state of this member. Nobody else is asked. */
   async ownReport(): Promise<ClusterReport> {
     const responses = this.#own === undefined ? [] : await this.ask('status', {}, [this.#channel.local])
     return reportOf(this.#channel, responses, [])
@@ -133,7 +133,7 @@ export class AdminService {
   async sessions(query: SessionQuery = {}): Promise<SessionList> {
     const checked = checkedRequest('sessions', query)
     const idPrefix = checked.idPrefix?.trim().replace(/(…|\.{3})$/, '') ?? ''
-    // Also with Redis all members are asked, because only they know the exact time of a use.
+    // Also with Redis all members are asked, because only they know the exact time of an access.
     const pages = await this.ask('sessions', { ...checked, idPrefix })
     const sessions = mergedSessions(pages)
     const limit = limitOf(checked)
@@ -167,7 +167,7 @@ export class AdminService {
   /**
    * Ends a session on all members. `ref` is that of a listed session. Returns false if no member has such a session.
    *
-   * @throws {AdminActionError} if the member that has it did not answer
+   * @throws {AdminActionError} if the member that has it did not respond
    */
   async endSession(ref: string): Promise<boolean> {
     const owner = (await this.ask('sessions', { ref })).find(({ answer }) => (answer?.sessions.length ?? 0) > 0)
@@ -181,7 +181,7 @@ export class AdminService {
    */
   async endUser(principal: string): Promise<EndUserResult> {
     const { sessions } = await this.sessions({ principal, limit: LIMIT_MAX })
-    // Only a member that holds the sessions of another product can end them.
+    // Only a member that owns the sessions of another product can end them.
     const owners = sessions.find(({ ref }) => isHashedRef(ref))?.members ?? []
     const able = this.#members().filter(({ name }) => owners.length === 0 || owners.includes(name))
     const confirmed = await this.#act('endUser', { principal }, able)
@@ -193,7 +193,7 @@ export class AdminService {
    *
    * @throws {DrainRefusedError} with `ifSafe`, if sessions would be lost
    * @throws {InvalidOptionError} if there is no such member
-   * @throws {AdminActionError} if it did not answer
+   * @throws {AdminActionError} if it did not respond
    */
   async drain(member: string, options: { readonly graceMs?: number; readonly ifSafe?: boolean } = {}): Promise<void> {
     const target = this.#named(member)
@@ -211,7 +211,7 @@ export class AdminService {
    * Sets the weight of the member with this name or id.
    *
    * @throws {InvalidOptionError} if there is no such member
-   * @throws {AdminActionError} if it did not answer, or has no weight
+   * @throws {AdminActionError} if it did not respond, or has no weight
    */
   async setWeight(member: string, weight: number): Promise<void> {
     await this.#act('setWeight', { weight }, [this.#named(member)])
@@ -248,7 +248,7 @@ export class AdminService {
     throw new InvalidOptionError('member', expected, name)
   }
 
-  /** Has the first member that can do it act. */
+  /** Sends the request to one member after the other, until one carries it out. */
   async #act<Name extends QuestionName>(
     name: Name,
     request: AdminQuestions[Name]['ask'],
@@ -265,12 +265,12 @@ export class AdminService {
 
   async #ask<Name extends QuestionName>(
     name: Name,
-    question: AdminQuestions[Name]['ask'],
+    fields: AdminQuestions[Name]['ask'],
     member: Member,
   ): Promise<MemberAnswer<Name>> {
-    if (member.id === this.#channel.local.id) return { member, ...(await this.#respondLocally(name, question)) }
+    if (member.id === this.#channel.local.id) return { member, ...(await this.#respondLocally(name, fields)) }
     const limit = new TimeLimit(this.#clock, TIMEOUT_MS - 100)
-    const request = { ask: name, ...question }
+    const request = { ask: name, ...fields }
     const { replies } = await this.#rpc.request(request, { to: [member.id], timeoutMs: TIMEOUT_MS })
     const isLate = limit.leftMs === 0
     limit.cancel()
@@ -281,12 +281,11 @@ export class AdminService {
     return { member, problem: 'has no sessions, or runs an older version' }
   }
 
-  /** Answers another member. */
   async #respond(request: unknown): Promise<Reply<QuestionName>> {
-    const { ask, ...question } = (request ?? {}) as { ask?: unknown }
+    const { ask, ...fields } = (request ?? {}) as { ask?: unknown }
     if (!isRequestName(ask))
       return { problem: `runs an older version, which does not know "${String(ask).slice(0, 32)}"` }
-    return await this.#respondLocally(ask, question)
+    return await this.#respondLocally(ask, fields)
   }
 
   async #respondLocally<Name extends QuestionName>(name: Name, request: unknown): Promise<Reply<Name>> {

@@ -31,7 +31,7 @@ interface Entry extends Omit<MemberEvent, 'text'> {
 
 /** Remembers what happened last on this member, in plain words. */
 export class EventLog {
-  /** The members that are connected but do not answer. */
+  /** The members that are connected but do not respond. */
   readonly silent: Set<string> = new Set()
   readonly #nowMs: () => number
   readonly #events: Entry[] = []
@@ -43,7 +43,7 @@ export class EventLog {
     const { name, rebalancer } = host
     this.#host = host
     this.#nowMs = () => host.channel.clusterTime()
-    // Commands come and go as guests. That says nothing about the servers.
+    // Commands come and go as client members. That says nothing about the servers.
     host.on('memberAdded', ({ id, name, isGuest }) => {
       // Ids begin with the time of the start.
       const wasThere = host.state === 'joining' && id < host.channel.local.id
@@ -130,7 +130,6 @@ export class EventLog {
     for (const { over } of before) if (!now.some(problem => problem.over === over)) this.#add('info', over)
   }
 
-  /** Things of the same kind within ten seconds are one event. */
   #count(kind: string, level: MemberEvent['level'], more: number, text: (count: number) => string): void {
     const atMs = this.#nowMs()
     const known = this.#events.findLast(event => event.kind === kind)

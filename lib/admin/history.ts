@@ -65,7 +65,7 @@ export class History {
   #note(): void {
     const now = this.#read()
     const atMs = Math.round(this.#clusterMs() / EVERY_MS) * EVERY_MS
-    // After a standstill, the moments without a note get the present figures, and no writes.
+    // After a pause of the process, the moments without a note get the present figures, and no writes.
     const missed = Math.min(LENGTH, Math.round((atMs - (this.#atMs || atMs)) / EVERY_MS) - 1)
     for (let n = 0; n < missed; n++) this.#notes.push({ ...now, writes: 0 })
     this.#notes.push({ ...now, writes: now.writes - this.#before })

@@ -1,13 +1,13 @@
 import type { MemberStatus } from './requests.js'
 
-/** The sessions that a member holds. */
+/** The sessions that a member owns. */
 export interface Holding {
   readonly sessions: number
   /** Which share of all sessions these are, 0 to 1. */
   readonly share: number
 }
 
-/** What a member holds, without the sessions that it only keeps for its requests. */
+/** What a member owns, without its near cache. */
 export function holdingOf({
   sessions,
   placement,
@@ -21,7 +21,7 @@ export function holdingOf({
 
 /**
  * The number of sessions in the cluster: each of them is counted as often as it has copies. If nobody knows which share the
- * members hold, there are at least as many sessions as one member has.
+ * members own, there are at least as many sessions as one member has.
  */
 export function totalSessions(holdings: readonly Holding[]): number {
   const copies = holdings.reduce((sum, { sessions }) => sum + sessions, 0)

@@ -19,7 +19,7 @@ const HEADERS: Readonly<Record<string, string>> = {
 }
 
 /** A request to the page or its routes, in any framework. */
-export interface HttpCall {
+interface HttpCall {
   readonly method: string | undefined
   /** Path and query. The path begins with `mountPath`. */
   readonly url: string | undefined
@@ -32,8 +32,7 @@ export interface HttpCall {
   authorize(): readonly AdminPermission[] | Promise<readonly AdminPermission[]>
 }
 
-/** The response to a {@link HttpCall}. */
-export interface HttpResponse {
+interface HttpResponse {
   readonly status: number
   readonly headers: Record<string, string>
   readonly body: Uint8Array | undefined
@@ -80,7 +79,6 @@ async function responseTo(service: AdminService, call: HttpCall): Promise<RouteR
   return 'bytes' in response ? (response as PageFile) : json(response)
 }
 
-/** Path and query of a URL. */
 function cut(url = '/'): [path: string, search: string] {
   const at = url.indexOf('?')
   return at < 0 ? [url, ''] : [url.slice(0, at), url.slice(at)]
@@ -89,7 +87,7 @@ function cut(url = '/'): [path: string, search: string] {
 function refusal(error: unknown): RouteResponse {
   const status = statusOf(error)
   if (status === 500) debug('a request failed: %o', error)
-  // An unexpected error may tell of things that are no business of the client.
+  // An unexpected error may reveal internals.
   const message = status === 500 ? 'The request failed. DEBUG=tribeline:admin tells why' : (error as Error).message
   return { ...json({ error: message }), status }
 }

@@ -19,8 +19,7 @@ interface Sample {
   readonly delayMs: number
 }
 
-/** What the watch says. */
-export interface Load {
+interface Load {
   readonly load: LoadStatus
   readonly writesPerSecond: number
 }
@@ -53,13 +52,13 @@ export class LoadWatch {
     return { load: { ...this.#figures, delayMs }, writesPerSecond: this.#rate() }
   }
 
-  /** Ends the measuring. Whoever waits is answered. */
+  /** Ends the measuring. Pending calls of `read` resolve. */
   stop(): void {
     this.#timer?.cancel()
     this.#timer = undefined
     this.#delay?.disable()
     this.#delay = undefined
-    this.#answer()
+    this.#resolveWaiting()
     this.#samples = []
   }
 
@@ -94,14 +93,14 @@ export class LoadWatch {
     }
     this.#loop = loop
     this.#cpu = cpu
-    // The histogram has the time between two looks, and not how late a look was.
+    // The histogram has the time between two samples, and not how late a sample was.
     this.#samples.push({ atMs, writes: this.#writes(), delayMs: Math.max(0, longestMs - RESOLUTION_MS) })
     this.#samples = this.#samples.slice(-DELAY_SAMPLES - 1)
-    this.#answer()
+    this.#resolveWaiting()
     this.#schedule()
   }
 
-  #answer(): void {
+  #resolveWaiting(): void {
     const waiting = this.#waiting
     this.#waiting = []
     for (const resolve of waiting) resolve()

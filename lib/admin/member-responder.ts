@@ -33,11 +33,11 @@ type Responder = {
   ) => AdminQuestions[Name]['answer'] | Promise<AdminQuestions[Name]['answer']>
 }
 
-/** Answers all questions about this member, and acts on it. */
+/** Responds to all requests about this member, and acts on it. */
 export class MemberResponder implements Responder {
   /** Begins the planned stop that an administrator asked for. Default: `Cluster.drain`. */
   stop: (options: { readonly graceMs?: number }) => Promise<unknown>
-  /** Whether the sessions lie in a data grid. This member only has copies. */
+  /** Whether the sessions are stored in a data grid. This member only has copies. */
   readonly isInGrid: boolean
   readonly #host: AdminCluster
   readonly #log: EventLog
@@ -164,14 +164,14 @@ export class MemberResponder implements Responder {
   }
 
   drain(options: AdminQuestions['drain']['ask']): true {
-    // The answer must leave before the member does. The application hears of an error as of any other of its promises.
+    // The response must leave before the member does. The application hears of an error as of any other of its promises.
     void this.stop(options)
     return true
   }
 
   setWeight({ weight }: AdminQuestions['setWeight']['ask']): true {
     const { rebalancer, setWeight } = this.#host
-    // A member that moves clients holds all sessions, or none.
+    // A member that moves clients owns all sessions, or none.
     if (rebalancer !== undefined) rebalancer.setWeight(weight)
     else if (setWeight !== undefined) setWeight.call(this.#host, weight)
     else throw new InvalidStateError('a member with a weight', 'one without')

@@ -1,11 +1,10 @@
 import type { FoundSession, MemberAnswer, MemberEvent } from './requests.js'
 
-/** Members notice the same event within this time. */
 const SAME_EVENT_MS = 10_000
 
 /** A session as the cluster has it. */
 export interface MergedSession extends FoundSession {
-  /** Names of the members that hold it. Empty if it lies in Redis or Valkey. */
+  /** Names of its owners. Empty if it is stored in Redis or Valkey. */
   readonly members: readonly string[]
 }
 
@@ -15,16 +14,16 @@ export interface ClusterEvent extends MemberEvent {
   readonly members: readonly string[]
 }
 
-/** Each session once, those used last first. */
+/** Each session once, those accessed last first. */
 export function mergedSessions(pages: readonly MemberAnswer<'sessions'>[]): MergedSession[] {
   const merged = new Map<string, MergedSession>()
   for (const { member, answer } of pages) {
     for (const [at, session] of answer?.sessions.entries() ?? []) {
       const known = merged.get(session.ref)
-      // A holder that has not heard of the last use may not list the session itself.
+      // An owner that has not heard of the last access may not list the session itself.
       const owners = new Set([...(known?.members ?? []), member.name, ...(answer?.holders?.[at] ?? [])])
       const members = answer?.isInGrid ? [] : [...owners]
-      // The member that saw the last use has the newest state.
+      // The member that saw the last access has the newest state.
       const newest = known === undefined || session.idleMs < known.idleMs ? session : known
       merged.set(session.ref, { ...newest, members })
     }

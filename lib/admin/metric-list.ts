@@ -5,7 +5,7 @@ import type { MemberStatus } from './requests.js'
 type Value = readonly [value: number, labels?: Readonly<Record<string, string>>]
 
 /** A metric of each member. Names and labels are those of the table in admin.md. */
-export interface MemberMetric {
+interface MemberMetric {
   readonly name: string
   readonly help: string
   readonly labels?: readonly string[]
@@ -13,7 +13,7 @@ export interface MemberMetric {
 }
 
 /** A metric of the cluster as a whole, only with the scope `cluster`. */
-export interface ClusterMetric {
+interface ClusterMetric {
   readonly name: string
   readonly help: string
   readonly read: (report: ClusterReport) => number
@@ -146,7 +146,7 @@ export const MEMBER_METRICS: readonly MemberMetric[] = [
   one('memory_heap_bytes', 'Memory of JavaScript objects', ({ load }) => load.heapBytes),
 ]
 
-/** Metrics that need the answers of all members. */
+/** Metrics that need the responses of all members. */
 export const CLUSTER_METRICS: readonly ClusterMetric[] = [
   { name: 'cluster_members', help: 'Members that should be there', read: ({ members }) => members.length },
   {

@@ -25,7 +25,7 @@ export class MissingServers {
   readonly #deps: AdminParts
   /** The other servers, in the order of their arrival. */
   readonly #present: Map<MemberId, Member>
-  /** For each server that does not answer: who was present when that began. Its successor can come before it is dropped. */
+  /** For each server that does not respond: who was present when that began. Its successor can come before it is dropped. */
   readonly #beforeSilence = new Map<MemberId, ReadonlySet<MemberId>>()
   /** How many other servers there should be. Valid only while one of that role is missing. */
   readonly #expected = { owner: 0, client: 0 }

@@ -16,7 +16,7 @@ export const OVERLAP_MS = 60_000
 export const NO_SERVER = 'No server is running'
 const NO_OWNER = 'No session server is running: all members have sessions.weight 0, so new sessions get status 503'
 
-/** How the cluster is. */
+/** The state of the cluster. */
 export interface ClusterReport {
   /** Milliseconds since the epoch, on the group's clock. */
   readonly atMs: number
@@ -24,7 +24,7 @@ export interface ClusterReport {
   readonly askedBy: string
   /** What somebody should look at, as plain sentences. Empty: the cluster is well. */
   readonly problems: readonly string[]
-  /** Number of sessions: an estimate if each member holds only some. If they lie in Redis, there may be more. */
+  /** Number of sessions: an estimate if they are partitioned. If they are stored in Redis, there may be more. */
   readonly sessions: number
   /** Session changes per second, of all members together. */
   readonly writesPerSecond: number
@@ -40,17 +40,17 @@ export interface MemberReport {
   readonly name: string
   readonly host: string
   readonly port: number
-  /** Undefined if it did not answer. */
+  /** Undefined if it did not respond. */
   readonly status: MemberStatus | undefined
   /** Why there is no status: the end of a sentence that begins with the member's name. */
   readonly problem: string | undefined
-  /** Whether it should have answered. A process without sessions, or with an older version, need not. */
+  /** Whether it should have responded. A process without sessions, or with an older version, need not. */
   readonly isSilent: boolean
   /** Number of writes that the others had made when they were asked, and that this member did not have a moment later. */
   readonly behind: number | undefined
 }
 
-/** Puts the answers together, and says what is wrong. */
+/** Merges the responses, and says what is wrong. */
 export function reportOf(
   channel: Pick<Channel, 'local' | 'members' | 'absent' | 'clusterTime'>,
   responses: readonly MemberAnswer<'status'>[],
@@ -100,7 +100,7 @@ export function reportOf(
   }
 }
 
-/** The servers that a member misses. What the asking process has seen counts only if no member can tell. */
+/** The servers that a member misses. What the asking process has seen counts only if no member reports missing servers. */
 function missingOf(statuses: readonly MemberStatus[], absent: readonly Member[]): Member[] {
   // A member is ready only when all copies are back.
   const isJoining = (id: string): boolean => statuses.some(status => status.id === id && status.state === 'joining')
@@ -127,7 +127,7 @@ function withoutStatus(member: Member, problem: string): MemberReport {
   return { ...placeOf(member), status: undefined, problem, isSilent: true, behind: undefined }
 }
 
-/** A server that has not answered may be an owner. */
+/** A server that has not responded may be an owner. */
 function lacksOwners(statuses: readonly MemberStatus[]): boolean {
   return (
     statuses.length > 0 &&
@@ -167,7 +167,7 @@ function problemsOf({ name, status, behind = 0 }: MemberReport, writesPerSecond:
   if (status === undefined) return []
   const { clock, fresh, load, rebalancing, silent, state } = status
   const problems: string[] = []
-  // At rest every write must be everywhere. Under load, some are always under way.
+  // Without load every member must have every write. Under load, some are always under way.
   if (behind > writesPerSecond && state === 'ready') problems.push(`${name} lacks ${behind} writes of the others`)
   if (!fresh && state !== 'joining') problems.push(`${name} stood still and is catching up`)
   problems.push(...storageProblemsOf(status).map(({ text }) => text))

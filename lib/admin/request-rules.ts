@@ -39,13 +39,13 @@ const REQUIRED: { readonly [Name in QuestionName]?: string } = {
   setRebalancing: 'isOn',
 }
 
-/** Whether this version knows a question with this name. */
+/** Whether this version knows a request with this name. */
 export function isRequestName(name: unknown): name is QuestionName {
   return typeof name === 'string' && Object.hasOwn(RULES, name)
 }
 
 /**
- * Returns the known fields of a question. Ignores others, which a newer member may send.
+ * Returns the known fields of a request. Ignores others, which a newer member may send.
  *
  * @throws {InvalidOptionError} if a value is not allowed, or a required one is missing
  */

@@ -4,21 +4,21 @@ import type { RebalanceStats } from '../web/balance/rebalancer.js'
 import type { ClusterState } from '../web/http/service/readiness.js'
 
 /**
- * The questions that members ask each other, and the answers. Each question has a name, so a member of an older release can
- * say that it does not know it. New fields may be added to an answer; a field never changes its meaning.
+ * The requests that members send each other (`ask`), and the responses (`answer`). Each request has a name, so a member of an older
+ * release can say that it does not know it. New fields may be added to a response; a field never changes its meaning.
  */
 export interface AdminQuestions {
-  /** How the member is. */
+  /** The state of the member. */
   status: { readonly ask: object; readonly answer: MemberStatus }
   /** How many of these writes the member does not have. */
   behind: { readonly ask: { readonly written: readonly WritesOfOrigin[] }; readonly answer: number }
-  /** Sessions that the member holds. */
+  /** Sessions that the member owns. */
   sessions: { readonly ask: SessionQuery; readonly answer: SessionPage }
   /** What happened last, as this member saw it. The newest event is the first. */
   events: { readonly ask: { readonly limit?: number }; readonly answer: readonly MemberEvent[] }
   /** Figures of the last hour. */
   history: { readonly ask: object; readonly answer: MemberHistory }
-  /** Ends one session on all members. True if the member held it. */
+  /** Ends one session on all members. True if the member owned it. */
   endSession: { readonly ask: { readonly ref: string }; readonly answer: boolean }
   /** Ends all sessions of a principal on all members. True if all other members confirmed it. */
   endUser: { readonly ask: { readonly principal: string }; readonly answer: boolean }
@@ -30,17 +30,17 @@ export interface AdminQuestions {
   setRebalancing: { readonly ask: { readonly isOn: boolean }; readonly answer: true }
 }
 
-/** The name of a question. */
+/** The name of a request. */
 export type QuestionName = keyof AdminQuestions
 
-/** What one member said. */
+/** The response of one member. */
 export interface MemberAnswer<Name extends QuestionName> {
   readonly member: Member
-  /** Undefined if there is none. */
+  /** The response. Undefined if there is none. */
   readonly answer?: AdminQuestions[Name]['answer']
-  /** Why there is no answer: the end of a sentence that begins with the member's name. */
+  /** Why there is no response: the end of a sentence that begins with the member's name. */
   readonly problem?: string
-  /** Whether the member should have answered. It need not if it has no sessions, or does not know the question. */
+  /** Whether the member should have responded. It need not if it has no sessions, or does not know the request. */
   readonly isSilent?: boolean
 }
 
@@ -61,7 +61,7 @@ export interface MemberStatus {
   readonly uptimeSeconds: number
   /** Equal on members that see the same members. */
   readonly viewHash: string
-  /** Names of the members that do not answer this one, although they are connected. */
+  /** Names of the members that do not respond to this one, although they are connected. */
   readonly silent: readonly string[]
   /** The same members, with their addresses. Older versions do not report it. */
   readonly silentServers?: readonly Member[]
@@ -73,21 +73,21 @@ export interface MemberStatus {
   readonly waitsFor?: string | undefined
   /** Its share of the sessions, compared with other members. 0: it takes none. */
   readonly weight?: number | undefined
-  /** Undefined if it keeps no sessions on disk. `problem`: why it cannot write there. */
+  /** Undefined if it persists no sessions on disk. `problem`: why it cannot write there. */
   readonly disk?: { readonly problem: string | undefined } | undefined
   /** Whether it has no room for new sessions. Undefined with Redis, and while it starts. */
   readonly isFull?: boolean | undefined
   /** Sessions on this member. */
   readonly sessions: number
-  /** Whether the sessions lie in Redis or Valkey. Those on this member are copies of the ones that it uses. */
+  /** Whether the sessions are stored in Redis or Valkey. Those on this member are copies of the ones that it accesses. */
   readonly isInGrid?: boolean
   /** Session changes that this member sent. */
   readonly writes: number
   /** Mean of the last seconds. */
   readonly writesPerSecond: number
-  /** Writes of this member that the others should have. Undefined if it does not hold all sessions. */
+  /** Writes of this member that the others should have. Undefined if it does not own all sessions. */
   readonly written: WritesOfOrigin | undefined
-  /** Undefined if every member holds every session. */
+  /** Undefined if the sessions are fully replicated. */
   readonly placement: PlacementStatus | undefined
   /** How the member reaches Redis. Undefined if the sessions are not there. */
   readonly redis?: ExternalStatus | undefined
@@ -108,7 +108,7 @@ export interface MissingServer extends Member {
   readonly replacedBy?: string | undefined
 }
 
-/** Where the sessions lie, as far as a member knows, if each member holds only some. */
+/** Where partitioned sessions are stored, as far as a member knows. */
 export interface PlacementStatus {
   /** Into how many partitions the sessions are divided. */
   readonly partitions: number
@@ -116,7 +116,7 @@ export interface PlacementStatus {
   readonly held: number
   /** Partitions that have fewer copies than they should. */
   readonly incomplete: number
-  /** Sessions of other members that are kept here because requests used them. */
+  /** Entries of the near cache: sessions of other members that requests have accessed here. */
   readonly cached: number
 }
 
@@ -132,7 +132,7 @@ export interface ClockStatus {
 export interface LoadStatus {
   /** Share of the time in which the event loop was busy, 0 to 1. */
   readonly eventLoop: number
-  /** The longest time in the last ten seconds for which the event loop stood still, in milliseconds. */
+  /** The longest time in the last ten seconds for which the event loop was blocked, in milliseconds. */
   readonly delayMs: number
   /** Processor cores in use. */
   readonly cpu: number
@@ -150,7 +150,7 @@ export interface ReceiptStatus {
   readonly met: number
   /** Certainly acknowledged by too few. */
   readonly short: number
-  /** Not answered in time. */
+  /** Not acknowledged in time. */
   readonly unknown: number
   /** Session changes that too few members acknowledged in time. */
   readonly shortfalls: number
@@ -168,7 +168,7 @@ export interface RepairStatus {
   readonly comparisons: number
   /** Comparisons that found a difference that should not exist. */
   readonly divergences: number
-  /** How often the process stood still for longer than a second. */
+  /** How often the process was paused for longer than a second. */
   readonly stalls: number
 }
 
@@ -188,7 +188,7 @@ export interface NetworkStatus {
   readonly refused: number
 }
 
-/** Which sessions to find. With none of `ref`, `principal` and `idPrefix`, those used last. */
+/** Which sessions to find. With none of `ref`, `principal` and `idPrefix`, those accessed last. */
 export interface SessionQuery {
   /** The `ref` of a session that was listed before. */
   readonly ref?: string
@@ -211,24 +211,24 @@ export interface SessionPage {
   readonly problems?: readonly string[]
   /** Names of the servers that the member sees. The asking process may not reach them all. */
   readonly servers?: readonly string[]
-  /** For each session, the names of the members that hold it. */
+  /** For each session, the names of its owners. */
   readonly holders?: readonly (readonly string[])[]
-  /** Whether they lie in Redis or Valkey, and not on the member. */
+  /** Whether they are stored in Redis or Valkey, and not on the member. */
   readonly isInGrid?: boolean
 }
 
 /** A session, without its id: whoever knows the id can use the session. */
 export interface FoundSession {
-  /** Names the session in questions and actions. It is no secret, and still works if the id changes. */
+  /** Names the session in requests and actions. It is no secret, and still works if the id changes. */
   readonly ref: string
   /** The first characters of the id. */
   readonly id: string
   readonly principal: string | undefined
   /** Milliseconds since the epoch. */
   readonly createdAt: number
-  /** Milliseconds since the last use. */
+  /** Milliseconds since the last access. */
   readonly idleMs: number
-  /** Seconds without use after which it expires. -1: never. */
+  /** Seconds without access after which it expires. -1: never. */
   readonly maxInactiveInterval: number
   /** Names of the attributes, 64 at most. */
   readonly names: readonly string[]

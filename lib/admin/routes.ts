@@ -10,16 +10,15 @@ import type { SessionQuery } from './requests.js'
  */
 export type AdminPermission = 'read' | 'attributes' | 'act'
 
-/** What a route gets. */
-export interface RouteCall {
+interface RouteCall {
   readonly service: AdminService
   readonly req: RequestContent
   readonly query: URLSearchParams
   readonly permissions: readonly AdminPermission[]
 }
 
-/** A route: who may use it, and its answer: a file, or a value that is sent as JSON. */
-export interface Route {
+/** A route: who may use it, and its response: a file, or a value that is sent as JSON. */
+interface Route {
   readonly permission: AdminPermission
   readonly run: (call: RouteCall) => Promise<PageFile | object>
 }

@@ -12,7 +12,7 @@ const TURN_MS = 0.5
 /** Records between two readings of the clock. */
 const STEP_KEYS = 32
 
-type Use = { readonly id: string; readonly idleMs: number }
+type Access = { readonly id: string; readonly idleMs: number }
 type Host = Pick<AdminCluster, 'sessions' | 'users'>
 
 /** The ids that a search has found. */
@@ -23,11 +23,11 @@ export interface Matches {
   readonly isCutShort?: boolean
 }
 
-/** Finds the sessions on this member that were used last. */
+/** Finds the sessions on this member that were accessed last. */
 export type LocalFinder = (principal: string | undefined, idPrefix: string, limit: number) => Promise<Matches>
 
 /**
- * Finds the sessions of a backend that stores them outside of the members. The backend has no order of use, so a search returns
+ * Finds the sessions of a backend that stores them outside of the members. The backend has no order of access, so a search returns
  * as many as can be listed, for the caller to choose from. It rejects if the backend does not respond.
  */
 export function indexFinder(
@@ -51,10 +51,10 @@ export function indexFinder(
 
 /** Searches in short steps, between which requests are served. */
 export function localFinder({ sessions, users }: Host, store: AdminStore, clock: Clock): LocalFinder {
-  async function usedLast(idPrefix: string, limit: number, isLate: () => boolean): Promise<Matches> {
+  async function accessedLast(idPrefix: string, limit: number, isLate: () => boolean): Promise<Matches> {
     if (isLate()) return { ids: [], more: true, isCutShort: true }
     const startMs = clock.monotonic()
-    let best: Use[] = []
+    let best: Access[] = []
     let [count, turnMs, worstMs] = [0, startMs, Number.POSITIVE_INFINITY]
     for (const key of store.keys()) {
       if (++count % STEP_KEYS === 0 && clock.monotonic() - turnMs >= TURN_MS) {
@@ -79,13 +79,13 @@ export function localFinder({ sessions, users }: Host, store: AdminStore, clock:
     if (sessions.find(idPrefix) !== undefined) return { ids: [idPrefix], more: false }
     const isLate = deadline(clock)
     // One search after the other, so that many at a time delay requests no longer than one does.
-    const matches = last.then(() => usedLast(idPrefix, limit, isLate))
+    const matches = last.then(() => accessedLast(idPrefix, limit, isLate))
     last = matches.catch(() => {})
     return await matches
   }
 }
 
-/** Puts the session that was used last first. */
+/** Puts the session that was accessed last first. */
 export function byUse(a: { readonly idleMs: number }, b: { readonly idleMs: number }): number {
   return a.idleMs - b.idleMs
 }
@@ -101,7 +101,7 @@ function deadline(clock: Clock): () => boolean {
   return () => clock.monotonic() > endMs
 }
 
-function matching(sessions: readonly Use[], idPrefix: string, limit: number): Matches {
+function matching(sessions: readonly Access[], idPrefix: string, limit: number): Matches {
   const ids = sessions
     .toSorted(byUse)
     .map(({ id }) => id)

@@ -11,7 +11,7 @@ import { limitOf } from './request-rules.js'
 import type { FoundSession, SessionPage, SessionQuery } from './requests.js'
 import { byUse, idOf, type LocalFinder, localFinder, type Matches } from './session-finders.js'
 
-/** A data grid must respond in this time, so that the member can still answer the one that has asked. */
+/** A data grid must respond in this time, so that the member can still respond to its caller. */
 const GRID_MS = 2_600
 const NAMES_MAX = 64
 const TEXT_MAX = 1_000
@@ -103,7 +103,7 @@ export class SessionSearch {
     const local = await this.#local(principal, idPrefix, limit)
     const grid = this.#grid
     if (grid === undefined) return await this.#open(local)
-    // The sessions that this member has used last are in its cache.
+    // The sessions that this member has accessed last are in its cache.
     const search = async (): Promise<Found> => {
       const stored = await grid.search(principal, idPrefix, limit)
       return await this.#open({ ...stored, ids: [...new Set([...local.ids, ...stored.ids])] }, grid)

@@ -1,2 +1,2 @@
-/** The version in package.json, which members tell each other. */
+/** The version in package.json, which members report to each other. */
 export const VERSION = '0.2.0'

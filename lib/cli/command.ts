@@ -3,7 +3,6 @@ import type { Terminal } from './terminal.js'
 
 /** What the process ends with. Scripts rely on these numbers. */
 export const ExitCode = {
-  /** Done. */
   done: 0,
   /** It did not work, or `doctor` found a problem. */
   failed: 1,
@@ -18,8 +17,7 @@ export const ExitCode = {
 /** One of the numbers in {@link ExitCode}. */
 export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode]
 
-/** An option on the command line. */
-export interface Flag {
+interface Flag {
   /** What stands for the value in the help, such as `FILE`. `PORT`, `COUNT` and `NUMBER` are numbers. Unset: the option has no value. */
   readonly value?: string
   /** Whether the option can be repeated, and takes a list with commas or spaces. */

@@ -20,9 +20,8 @@ export interface Connection {
   readonly admin: AdminService
 }
 
-/** How long to look for the first member. */
 const FIND_MS = 10_000
-/** Members that are found tell of the others. Nobody new for this long means that all are there. */
+/** Members that are found name the others. Nobody new for this long means that all are there. */
 const QUIET_MS = 500
 const HINT_MS = 4_000
 const POLL_MS = 50
@@ -74,7 +73,7 @@ function ofThisHost({ receiver, membership }: ClusterOptions): Pick<ClusterOptio
 }
 
 async function membersFound(channel: Channel, clock: Clock): Promise<boolean> {
-  // It counts its looks, so that a pause of this process does not use up the time.
+  // It counts its polls, so that a pause of this process does not use up the time.
   for (let known = 0, changedMs = 0, nowMs = POLL_MS; ; nowMs += POLL_MS) {
     await sleep(clock, POLL_MS)
     const { length } = channel.hosts

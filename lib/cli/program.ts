@@ -20,11 +20,11 @@ export async function run(args: readonly string[], surroundings: Surroundings): 
   const [name, ...rest] = args
   const command = COMMANDS.find(one => one.name === name)
   if (command === undefined) {
-    const isQuestion = name === '--help' || name === '-h' || name === 'help'
-    const write = (text: string): void => (isQuestion ? terminal.print(text) : terminal.warn(text))
-    if (name !== undefined && !isQuestion) write(`There is no command ${JSON.stringify(name)}.\n`)
+    const isHelp = name === '--help' || name === '-h' || name === 'help'
+    const write = (text: string): void => (isHelp ? terminal.print(text) : terminal.warn(text))
+    if (name !== undefined && !isHelp) write(`There is no command ${JSON.stringify(name)}.\n`)
     write(programHelp(COMMANDS, terminal))
-    return isQuestion ? ExitCode.done : ExitCode.usage
+    return isHelp ? ExitCode.done : ExitCode.usage
   }
   // Also behind a mistake, because that is when people ask for help.
   if (rest.includes('--help') || rest.includes('-h')) {

@@ -18,7 +18,7 @@ import { PROGRAM } from './help.js'
 import { aborted } from './stopping.js'
 import type { Terminal } from './terminal.js'
 
-/** Which sessions this server holds. All members of the group need the same of the first three. */
+/** Which sessions this server owns. All members of the group need the same of the first three. */
 const PLACEMENT_FLAGS = {
   'backup-copies': {
     value: 'COUNT',
@@ -109,7 +109,7 @@ const HOST_LENGTH_MAX = 55
 const HINT_MS = 15_000
 const GONE = { left: 'left', dead: 'does not answer and was taken out', superseded: 'was restarted' } as const
 
-/** Runs a member that only holds sessions. */
+/** Runs a member that only stores sessions. */
 export const server: Command = {
   name: 'server',
   summary: 'Runs a server that only holds sessions, beside the web servers of the group',
@@ -143,15 +143,15 @@ async function runServer(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
   const hint = call.runtime.clock.setTimer(HINT_MS, () =>
     terminal.warn(`Still joining. To see what is wrong: ${PROGRAM} status, with the same options`),
   )
-  // Until it has joined, it holds nothing that others lack.
+  // Until it has joined, it has nothing that others lack.
   const cluster = await Promise.race([joined, stopped])
   hint.cancel()
   if (cluster === undefined) return ExitCode.done
   printMembers(cluster, terminal)
   const asked = new Promise<void>(resolve => AdminService.of(cluster).onDrain(async () => resolve()))
-  let answering: Server | undefined
+  let healthServer: Server | undefined
   try {
-    if (health !== undefined) answering = await serveHealth(cluster, health)
+    if (health !== undefined) healthServer = await serveHealth(cluster, health)
   } catch (error) {
     await cluster.leave()
     throw error
@@ -164,7 +164,7 @@ async function runServer(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
   await Promise.race([stopped, asked])
   terminal.print('Stopping: the others get what only this server has')
   const report = await cluster.drain({
-    ...(answering === undefined ? {} : { server: answering }),
+    ...(healthServer === undefined ? {} : { server: healthServer }),
     // No visitor is sent here, so no load balancer has to notice.
     graceMs: 0,
     requestTimeoutMs: 0,
@@ -227,15 +227,15 @@ function healthEndpoint(text: string): Endpoint {
 
 async function serveHealth(cluster: Cluster, endpoint: Endpoint): Promise<Server> {
   const ready = readyHandler(cluster)
-  const answering = createServer((req, res) => {
+  const healthServer = createServer((req, res) => {
     if (req.url === '/ready') return ready(req, res)
     res.writeHead(404).end()
   })
-  answering.listen(endpoint.port, endpoint.host)
+  healthServer.listen(endpoint.port, endpoint.host)
   try {
-    await once(answering, 'listening')
+    await once(healthServer, 'listening')
   } catch (cause) {
     throw new ListenError(`Cannot listen on ${addressText(endpoint)} for --health-port`, cause)
   }
-  return answering
+  return healthServer
 }

@@ -52,7 +52,6 @@ export class StandardTerminal implements Terminal {
     return this.#hasColours ? styleText(style, text) : text
   }
 
-  /** Ends the process as soon as everything is written. */
   end(code: number): void {
     process.stdout.write('', () => process.stderr.write('', () => process.exit(code)))
   }

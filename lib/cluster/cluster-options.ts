@@ -105,7 +105,7 @@ export interface ClusterOptions extends SecurityOptions {
   /** Limits and intervals of replication, for the sessions and for each map. The defaults suit most groups. */
   readonly replication?: ReplicaOptionsInput
   /**
-   * Lifetime of sessions, how writes are acknowledged, and which members hold them. Default: 1,800 s without use, by one
+   * Lifetime of sessions, how writes are acknowledged, and which members own them. Default: 1,800 s without access, by one
    * other member, and all members.
    */
   readonly sessions?: SessionsOptions

@@ -40,11 +40,11 @@ import { StartWatch } from './start-watch.js'
 export interface ClusterEvents {
   /** A member joined. Messages to it can be sent from now on. */
   memberAdded: [member: Member]
-  /** A member is gone. `left`: it said goodbye. `dead`: it does not answer. `superseded`: its process was restarted. */
+  /** A member is gone. `left`: it said goodbye. `dead`: it does not respond. `superseded`: its process was restarted. */
   memberDisappeared: [member: Member, reason: 'dead' | 'left' | 'superseded']
-  /** A member has not answered for 2 s: it hangs, or packets are lost in one direction. Writes do not wait for it. */
+  /** A member has not responded for 2 s: it hangs, or packets are lost in one direction. Writes do not wait for it. */
   memberSilent: [member: Member]
-  /** A member that was silent answers again. */
+  /** A member that was silent responds again. */
   memberAnswers: [member: Member]
   /** A member was refused because its clock is `aheadMs` ahead of the group's clock, or behind, by more than 10 s. */
   clockDivergence: [member: Member, aheadMs: number]
@@ -66,7 +66,7 @@ export interface ClusterStats {
   readonly channel: Readonly<Record<string, unknown>>
   /** See `SessionManager.stats`. */
   readonly sessions: SessionStats
-  /** Where the sessions are stored. Undefined if every member holds all of them. */
+  /** Where the sessions are stored. Undefined if they are fully replicated. */
   readonly placement: PlacementStats | undefined
   /** How this member reaches Redis. Missing if the sessions are not there. */
   readonly redis?: ExternalStatus
@@ -89,7 +89,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   readonly #start: StartWatch
   readonly #layer: SessionLayer
   readonly #backend: SessionBackend
-  /** Names the member to which a session's clients should go. Only if not every member holds every session. */
+  /** Names the member to which a session's clients should go. Only if the sessions are partitioned. */
   readonly routeOf: ((id: string) => string | undefined) | undefined
   /** Moves clients to members that have too few. Undefined without the option `rebalance`. */
   readonly rebalancer: Rebalancer | undefined
@@ -158,7 +158,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
 
   /**
    * Keys that follow from the option `secret`, in its order, to sign cookies with. The session middleware of this library uses
-   * them without being told; others take them as their `secret`. Empty if the cluster has no secret.
+   * them by default; others take them as their `secret`. Empty if the cluster has no secret.
    */
   get cookieSecrets(): string[] {
     return this.#options.channel.security?.keys.map(one => one.cookie()) ?? []
@@ -175,19 +175,19 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   }
 
   /**
-   * Replication of the sessions, for tools and tests that read its stamps and digests. With `manager: 'backup'`: of what
-   * every member still has, such as sign-ons.
+   * Replication of the sessions, for tools and tests that read its stamps and digests. With `manager: 'backup'`: of the
+   * records that are still fully replicated, such as sign-ons.
    */
   get replication(): ReplicaScope {
     return this.#layer.replicated.scope
   }
 
-  /** Resolves when this member has all sessions that it should hold. `createCluster` waits for it. */
+  /** Resolves when this member has all sessions that it should own. `createCluster` waits for it. */
   get ready(): Promise<void> {
     return this.#backend.ready
   }
 
-  /** Names of the members that would hold a session with this id, the primary first. Empty if sessions are in Redis. */
+  /** Names of the owners of a session with this id, the primary first. Empty if sessions are in Redis. */
   holders(id: string): string[] {
     return this.#backend.topology.owners(id)
   }
@@ -196,7 +196,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
    * Changes this member's share of the sessions; see the option `sessions.weight`. Sessions move while requests go on.
    *
    * @throws {InvalidOptionError} if it is not a whole number from 0 to 1,000
-   * @throws {InvalidStateError} if every member holds every session
+   * @throws {InvalidStateError} if the sessions are fully replicated
    */
   setWeight(weight: number): void {
     if (this.#backend.topology.kind !== 'partitioned')
@@ -205,7 +205,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     this.#backend.topology.setWeight(weight)
   }
 
-  /** For the middleware: tells the others that this member answers requests of clients. */
+  /** For the middleware: announces that this member serves requests of clients. */
   serve(): void {
     this.#backend.topology.serve()
   }
@@ -260,7 +260,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   /**
    * Takes this member out of service without failed requests, for a planned stop:
    *
-   * 1. The state becomes `draining`, and `readyHandler` answers 503. Sessions begin to move to the members that stay.
+   * 1. The state becomes `draining`, and `readyHandler` responds with 503. Sessions begin to move to the members that stay.
    *    Requests are served for another `graceMs`.
    * 2. `signal` aborts, and the given servers close. Running requests get time to finish.
    * 3. The member waits until the other members have all its sessions and map entries. Then it leaves.

@@ -4,8 +4,7 @@ import type { RpcChannel, RpcHandler } from '../channel/rpc-channel.js'
 /** A member that has not responded after this counts as one that stays. */
 const RESPONSE_MS = 1_000
 
-/** What {@link Departures} needs of the channel. */
-export interface DeparturesChannel {
+interface DeparturesChannel {
   readonly members: readonly Member[]
   rpc(name: string, handler: RpcHandler): RpcChannel
 }
@@ -30,7 +29,7 @@ export class Departures {
 
   readonly isLeaving = (id: MemberId): boolean => this.#others.has(id)
 
-  /** Tells the others that this member leaves. Resolves when they have responded, or the time is up. Never rejects. */
+  /** Announces that this member leaves. Resolves when they have responded, or the time is up. Never rejects. */
   async announce(timeoutMs: number, signal: AbortSignal): Promise<void> {
     this.#isAnnounced = true
     const request = this.#rpc.request('leaving', { timeoutMs: Math.min(timeoutMs, RESPONSE_MS), signal })

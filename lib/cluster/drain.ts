@@ -18,9 +18,7 @@ export interface DrainOptions {
    * or `readyHandler`. `connectionsCut` counts the others.
    */
   readonly server?: EndableServer | readonly EndableServer[]
-  /**
-   * How long to serve requests after `/ready` says 503, which load balancers notice late. 0 to 600,000; default 5,000.
-   */
+  /** How long to serve requests after `/ready` says 503, which load balancers notice late. 0 to 600,000; default 5,000. */
   readonly graceMs?: number
   /** How long running requests may take after that. Then their connections are cut. 0 to 600,000; default 10,000. */
   readonly requestTimeoutMs?: number
@@ -59,12 +57,11 @@ export interface ResolvedDrainOptions {
   readonly signal: AbortSignal | undefined
 }
 
-/** The parts of a cluster that `drain` needs. */
-export interface DrainDeps {
+interface DrainDeps {
   readonly clock: Clock
   /** Aborts when the member leaves, for any reason. */
   readonly left: AbortSignal
-  /** Tells the others that this member leaves, and starts to move its data. Resolves when it knows which of them stay. */
+  /** Announces that this member leaves, and starts to move its data. Resolves when it knows which of them stay. */
   beginHandOver(timeoutMs: number, signal: AbortSignal): Promise<void>
   /** Ends the connections that would never end by themselves. */
   endConnections(): void

@@ -3,8 +3,7 @@ import type { Clock } from '../base/runtime/runtime.js'
 import { Warnings } from '../base/warnings.js'
 import type { Member } from '../channel/membership/member.js'
 
-/** What {@link DuplicateNames} asks its cluster. */
-export interface DuplicateNamesDeps {
+interface DuplicateNamesDeps {
   readonly clock: Clock
   local(): Member
   members(): readonly Member[]

@@ -36,10 +36,10 @@ export interface SessionsOptions
     SessionPlacementOptions,
     SessionLimitOptions,
     BackupTimeOptions {
-  /** `redisHome` of `tribeline/redis`, or `tomcatHome` of `tribeline/tomcat`. Default: the members keep them. */
+  /** The backend: `redisHome` of `tribeline/redis`, or `tomcatHome` of `tribeline/tomcat`. Default: the members store them. */
   readonly home?: SessionHome
   /**
-   * Also keeps the sessions on this member's disk, so that they outlive the end of all members: `diskStorage` of
+   * Also persists the sessions on this member's disk, so that they outlive the end of all members: `diskStorage` of
    * `tribeline/disk`. Default: memory only.
    */
   readonly storage?: SessionStorage
@@ -52,7 +52,7 @@ export interface ResolvedSessionsOptions {
   readonly limit: Required<SessionLimitOptions>
   /** Undefined: each change is sent at once. */
   readonly collecting: OutboxOptions | undefined
-  /** Undefined: the members keep the sessions. */
+  /** Undefined: the members store the sessions. */
   readonly home: SessionHome | undefined
   /** Undefined: the sessions end with the last member. */
   readonly storage: SessionStorage | undefined
@@ -107,7 +107,7 @@ export function resolveSessionsOptions(given: SessionsOptions | undefined, hostN
   }
 }
 
-/** Options that say where and how many sessions the members keep, or when they send them, have no meaning if others keep them. */
+/** Refuses the options for partitions, limits and collected changes, because they have no meaning with another backend. */
 function homeOf(given: SessionsOptions): SessionHome | undefined {
   const { home, copies, expireSessionsOnShutdown } = given
   if (home === undefined) return undefined

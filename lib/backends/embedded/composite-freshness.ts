@@ -1,20 +1,19 @@
 import type { Freshness } from '../../replication/repair/stall-fence.js'
 
-/** What {@link CompositeFreshness} asks. */
-export interface CompositeFreshnessDeps {
-  /** The scope that every member has. */
+interface CompositeFreshnessDeps {
+  /** The fully replicated scope. */
   readonly replicated: Freshness
-  /** While there are none, only that scope counts. */
+  /** Without partitions, only that scope counts. */
   hasPartitions(): boolean
-  /** How often the process stood still. */
+  /** How often the process was paused. */
   stalls(): number
   /** The copies of partitions that are open now. */
   copies(): Iterable<Freshness>
-  /** Called after a pause. The records that other members hold may be old now. */
+  /** Called after a pause. The records that other members own may be old now. */
   paused(): void
 }
 
-/** Tells whether all copies are up to date after a pause of the process. Without a pause it asks none of them. */
+/** Whether all copies are up to date after a pause of the process. Without a pause it checks none of them. */
 export class CompositeFreshness implements Freshness {
   readonly #deps: CompositeFreshnessDeps
   #stalls = 0
@@ -30,7 +29,7 @@ export class CompositeFreshness implements Freshness {
     return hasPartitions() ? this.#late() === undefined : replicated.fresh
   }
 
-  /** After each pause others may have changed records that are not here, so nobody can say that nothing was changed. */
+  /** Changes with each pause, because other members may have changed records that are not here. */
   get epoch(): number {
     const { replicated, hasPartitions } = this.#deps
     if (!hasPartitions()) return replicated.epoch

@@ -36,8 +36,7 @@ const POLL_MS = 50
 /** How often a session is loaded if this process is paused during each load. */
 const LOADS_MAX = 4
 
-/** What an {@link EmbeddedBackend} needs. */
-export interface EmbeddedBackendDeps extends BackendContext {
+interface EmbeddedBackendDeps extends BackendContext {
   readonly place: Place
   /** Undefined with `manager: 'delta'`. The member then takes the options from those that use partitions. */
   readonly options: PlacementOptions | undefined
@@ -303,11 +302,11 @@ export class EmbeddedBackend implements SessionBackend {
   /** Asks the others whether they have partitions, and waits until one that does has said which. */
   async #introduced(): Promise<void> {
     const request = encodeNote({ kind: 'versions', versions: [] })
-    const isAnswered = (): Promise<boolean> =>
+    const isAcknowledged = (): Promise<boolean> =>
       new Promise(resolve => {
         this.#lookout?.send(request, { ack: 'applied' }, ({ applied }) => resolve(applied > 0))
       })
-    while (this.#lookout !== undefined && !this.#isClosed && (await isAnswered()))
+    while (this.#lookout !== undefined && !this.#isClosed && (await isAcknowledged()))
       await sleep(this.#deps.clock, POLL_MS)
   }
 

@@ -9,8 +9,7 @@ import type { PlacementOptions } from './placement/placement.js'
 
 const SOLE_OWNER: Ownership = { isPrimary: true, isInSync: true }
 
-/** What an {@link EmbeddedTopology} needs. */
-export interface EmbeddedTopologyDeps extends Pick<BackendContext, 'channel' | 'replicated' | 'keyOf'> {
+interface EmbeddedTopologyDeps extends Pick<BackendContext, 'channel' | 'replicated' | 'keyOf'> {
   /** Undefined with `manager: 'delta'`. */
   readonly options: PlacementOptions | undefined
 }

@@ -24,15 +24,14 @@ const TOPIC = '~users'
 const TIMEOUT_MS = 1_000
 const SCAN_TIMEOUT_MS = 3_000
 
-/** What a {@link MemberIndex} needs. */
-export interface MemberIndexDeps {
+interface MemberIndexDeps {
   readonly channel: Pick<Channel, 'hosts' | 'rpc'>
   readonly local: SessionIndex
   /** Whether other members may own sessions that this one does not. */
   isPartitioned(): boolean
   /** Whether the present members together have all sessions. */
   isCovered(): boolean
-  /** Whether a member that is out of sight may still show fully replicated sessions. */
+  /** Whether a member that is unreachable may still show fully replicated sessions. */
   hasLostReplica(): boolean
   /** Changes when a partition gets other owners. A scan could miss such a partition. */
   layout(): number
@@ -126,7 +125,7 @@ export class MemberIndex implements SessionIndex {
   }
 }
 
-/** What members ask each other about the sessions that they own. The names of the fields are part of the protocol. */
+/** Requests between members about the sessions that they own. The names of the fields are part of the protocol. */
 type IndexRequest =
   | { readonly kind: 'sessions'; readonly principals: readonly string[] }
   | { readonly kind: 'principals'; readonly after: string; readonly most: number }
@@ -145,19 +144,16 @@ async function respond(index: SessionIndex, request: unknown): Promise<unknown> 
   throw new ProtocolError('An unknown request about sessions')
 }
 
-/** Whether a value from the network is a response to `sessions`. */
 function isSessionsResponse(value: unknown): value is SessionSummary[][] {
   return Array.isArray(value) && value.every(all => Array.isArray(all) && all.every(isSessionSummary))
 }
 
-/** The same for `principals`. */
 function isPrincipalsResponse(value: unknown): value is PrincipalCount[] {
   const isCount = (one: unknown): boolean =>
     Array.isArray(one) && typeof one[0] === 'string' && Number.isSafeInteger(one[1])
   return Array.isArray(value) && value.every(isCount)
 }
 
-/** The same for `scan`. */
 function isScanResponse(value: unknown): value is Page<string> {
   const { items, cursor, isComplete } = (value ?? {}) as Record<string, unknown>
   return areStrings(items) && isCursor(cursor) && typeof isComplete === 'boolean'

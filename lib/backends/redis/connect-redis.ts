@@ -20,10 +20,10 @@ export interface TakeOver {
   readonly maxLifetime: number
 }
 
-/** How another library keeps sessions in Redis, as texts. */
+/** How another library keeps sessions in Redis, as strings. */
 export interface FormerLayout {
   key(id: string): string
-  /** The session as ours. Undefined if the text is none. */
+  /** The session as ours. Undefined if the string is none. */
   read(id: string, text: Buffer, how: TakeOver): AttributeWrites | undefined
 }
 

@@ -18,8 +18,7 @@ import { nextId } from './layout.js'
 import { writerIn } from './write-name.js'
 
 /** The options of `redisHome`, checked. */
-export interface GridSettings
-  extends Pick<GridStoreDeps, 'client' | 'layout' | 'tracking' | 'cachedSessions' | 'queueBytes'> {
+interface GridSettings extends Pick<GridStoreDeps, 'client' | 'layout' | 'tracking' | 'cachedSessions' | 'queueBytes'> {
   readonly reads: FormerLayout | undefined
 }
 

@@ -17,7 +17,7 @@ import { SUBJECT } from '../../sessions/users/user-records.js'
 import type { GridStore } from './grid-store.js'
 import type { GridLayout } from './layout.js'
 
-/** How many keys a server looks at in one step. It responds to nobody else meanwhile, for less than a millisecond. */
+/** How many keys a server checks in one step. It responds to nobody else meanwhile, for less than a millisecond. */
 const STEP_KEYS = '1000'
 
 /** How far a scan is: all primaries at its start, how many pairs of a prefix and a primary are done, and the cursor of the next. */
@@ -77,7 +77,7 @@ export class GridIndex implements SessionIndex {
     const subject = change.cause === 'local' ? change.before?.get(SUBJECT) : undefined
     if (subject === undefined) return
     const why = whyOf(change) === 'forced' ? 'forced' : 'signOff'
-    // If the grid does not respond, the sessions end when a member uses them.
+    // If the grid does not respond, the sessions end when a member accesses them.
     this.#end(decodeText(subject), why, ({ signOn }) => signOn === change.key).catch(() => {})
   }
 

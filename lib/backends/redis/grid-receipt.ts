@@ -3,15 +3,15 @@ import { TimeLimit } from '../../base/runtime/time-limit.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import type { WriteOptions } from '../../replication/model/record-store.js'
 
-/** The server itself ends the wait for replicas. Its answer needs a moment. */
+/** The server itself ends the wait for replicas. Its response needs a moment. */
 const REPLICAS_MS = 1_000
 
-/** Tells the writer once what became of its write. The grid counts as the first copy, its replicas as further ones. */
+/** Reports the outcome of a write to its writer, once. The grid counts as the first copy, its replicas as further ones. */
 export class GridReceipt {
   /** How many copies the writer waits for. */
   readonly wanted: number
   readonly timeoutMs: number
-  /** Whether the writer was told that its write is kept. Then it must not be given up. */
+  /** Whether the writer was promised that its write will be stored. Then it must not be given up. */
   isPromised = false
   readonly #settled: WriteOptions['settled']
   readonly #timer: Timer | undefined

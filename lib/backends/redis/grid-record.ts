@@ -33,7 +33,7 @@ type Attributes = ReadonlyMap<string, Uint8Array>
 
 const NO_ATTRIBUTES: Attributes = new Map()
 const NO_NAMES: string[] = []
-/** Where an answer of the scripts begins to name fields. */
+/** The index at which the fields begin in a script's response. */
 const FIELDS_AT = 4
 /** The grid remembers only so many writers of a session. */
 const WRITERS_MAX = 12
@@ -56,9 +56,9 @@ export class GridRecord {
   waiting: GridWrite[] = []
   sending: GridWrite[] = []
   usedAtMs: number
-  /** When the grid ends the session if nobody uses it. */
+  /** When the grid ends the session if nobody accesses it. */
   expiresAtMs: number = Number.POSITIVE_INFINITY
-  /** A use after this must be told to the grid. */
+  /** An access after this must be reported to the grid. */
   renewAtMs: number = Number.POSITIVE_INFINITY
   /** Until when the list of its principal has it. */
   listedUntilMs = 0
@@ -104,7 +104,7 @@ export class GridRecord {
     return this.waiting.length + this.sending.length > 0
   }
 
-  /** How long it may be unused. Undefined: for ever. */
+  /** How long it may be idle. Undefined: for ever. */
   get intervalMs(): number | undefined {
     const seconds = readNumber(this.#shown.get(MAX_INACTIVE))
     return seconds === undefined || seconds <= 0 ? undefined : seconds * 1_000
@@ -114,7 +114,7 @@ export class GridRecord {
     return this.#stamps.get(name)
   }
 
-  /** Whether nobody else has changed the session, as far as the server of this epoch has told. */
+  /** Whether nobody else has changed the session, as far as the server of this epoch has reported. */
   isCurrent(epoch: number): boolean {
     return epoch !== 0 && this.#epoch === epoch
   }
@@ -128,7 +128,7 @@ export class GridRecord {
     return this.version === '' || (this.#epoch !== 0 && nowMs < endMs)
   }
 
-  /** Call before a command whose answer may make the copy current. */
+  /** Call before a command whose response may make the copy current. */
   sent(epoch: number): Sent {
     return { epoch, marks: this.#marks, version: this.version }
   }
@@ -147,7 +147,6 @@ export class GridRecord {
     return seq === undefined ? this.#writers.size >= WRITERS_MAX : seq >= dot.seq
   }
 
-  /** Adds a write of this member. */
   write(write: GridWrite, stamp: Stamp): void {
     this.waiting.push(write)
     this.#shown = changed(this.#shown, write.writes)
@@ -162,7 +161,7 @@ export class GridRecord {
   }
 
   /**
-   * Takes over an answer of the scripts `READ` or `WRITE`. `isWritten`: it confirms the writes that were being sent. Returns the
+   * Takes over a response of the scripts `READ` or `WRITE`. `isWritten`: it confirms the writes that were being sent. Returns the
    * names of the attributes that others have changed.
    */
   confirm(response: GridResponse, sent: Sent, isWritten: boolean, nowMs: number): string[] {
@@ -201,7 +200,7 @@ export class GridRecord {
     this.#show(changed(this.#confirmed, new Map([[PUBLIC_ID, encodeText(id)]])))
   }
 
-  /** A later answer came first, over another connection. It has all that this one has, except for a new id. */
+  /** A later response came first, over another connection. It has all that this one has, except for a new id. */
   #overtaken(isWritten: boolean): string[] {
     if (!isWritten) return NO_NAMES
     const id = this.sending.findLast(({ writes }) => writes.has(PUBLIC_ID))?.writes.get(PUBLIC_ID)
@@ -242,9 +241,9 @@ export class GridRecord {
       this.renewAtMs = Number.POSITIVE_INFINITY
       return
     }
-    // The grid waits a tenth longer than the interval. If less than the interval is left, somebody must have used it since.
+    // The grid waits a tenth longer than the interval. If less than the interval is left, somebody must have accessed it since.
     this.renewAtMs = nowMs + (ttlMs > intervalMs ? ttlMs - intervalMs : intervalMs / 10)
-    // The last renewal is the last use that the grid knows of.
+    // The last renewal is the last access that the grid knows of.
     this.usedAtMs = Math.max(this.usedAtMs, nowMs - Math.max(0, intervalMs * 1.1 - ttlMs))
   }
 }
@@ -258,7 +257,7 @@ function changed(attributes: Attributes, writes: AttributeWrites): Attributes {
   return all
 }
 
-/** The fields of an answer as attributes. Their bytes are copied, because the client's Buffers are parts of larger ones. */
+/** The fields of a response as attributes. Their bytes are copied, because the client's Buffers are parts of larger ones. */
 function fieldsOf(response: GridResponse): AttributeWrites {
   const fields = new Map<string, Uint8Array | undefined>()
   let length = 0

@@ -48,7 +48,7 @@ export interface GridStoreDeps {
   readonly clock: Clock
   readonly client: GridClient
   readonly layout: GridLayout
-  /** Whether the server tells which copies are old. Otherwise it is asked each time. */
+  /** Whether the server reports which copies are old. Otherwise it is asked each time. */
   readonly tracking: boolean
   /** Sessions of another library that are taken over. */
   readonly former:
@@ -59,7 +59,7 @@ export interface GridStoreDeps {
   /** Number of sessions in the cache, and bytes of writes that can wait for the grid. */
   readonly cachedSessions: number
   readonly queueBytes: number
-  /** Whether writes fail while the grid does not answer. Otherwise they wait. */
+  /** Whether writes fail while the grid does not respond. Otherwise they wait. */
   readonly failsFast: boolean
   /** Milliseconds on the group's common clock. */
   clusterMs(): number
@@ -77,7 +77,7 @@ export class GridStore implements RecordStore {
   readonly #cache: SessionCache
   readonly #writer: GridWriter
   readonly #reads = new Map<string, Promise<LoadOutcome>>()
-  /** Questions that are no uses. */
+  /** Reads that do not count as an access. */
   readonly #peeks = new Map<string, Promise<LoadOutcome>>()
   /** Sessions that others have changed while this member was reading them for the first time. */
   readonly #missed = new Set<string>()
@@ -121,12 +121,10 @@ export class GridStore implements RecordStore {
     return this.#cache.size
   }
 
-  /** How many sessions have changes that the grid does not have. */
   get pending(): number {
     return this.#writer.pending
   }
 
-  /** See `GridWriter.hasBacklog`. */
   get hasBacklog(): boolean {
     return this.#writer.hasBacklog
   }
@@ -157,13 +155,13 @@ export class GridStore implements RecordStore {
     return this.#cache.get(key)?.id
   }
 
-  /** Brings a session here; see `SessionBackend.load`. A current copy needs no question to the grid. */
+  /** Brings a session here; see `SessionBackend.load`. A current copy needs no request to the grid. */
   load(id: string, seen: readonly Dot[]): Promise<LoadOutcome> | undefined {
     const record = this.#cache.find(id)
     if (record?.isCurrent(this.link.epoch) && record.id === id && this.#deps.clock.monotonic() < record.expiresAtMs) {
-      let isWhole = true
-      for (const dot of seen) isWhole &&= record.covers(dot)
-      if (isWhole) {
+      let hasAllWrites = true
+      for (const dot of seen) hasAllWrites &&= record.covers(dot)
+      if (hasAllWrites) {
         this.#cache.use(record.key)
         return undefined
       }
@@ -171,7 +169,7 @@ export class GridStore implements RecordStore {
     return this.#load(id, seen)
   }
 
-  /** Brings a session here without using it. */
+  /** Brings a session here without counting an access. */
   peek(id: string): Promise<LoadOutcome> {
     return this.#read(id, false)
   }
@@ -325,8 +323,8 @@ export class GridStore implements RecordStore {
       const outcome = await this.#read(id)
       if (outcome !== 'here' && outcome !== 'none') return outcome
       const record = this.#cache.find(id)
-      const isWhole = !seen.some(dot => isWriteTo(dot, id) && record?.covers(dot) !== true && this.#isComing(dot))
-      if (isWhole) return outcome
+      const hasAllWrites = !seen.some(dot => isWriteTo(dot, id) && record?.covers(dot) !== true && this.#isComing(dot))
+      if (hasAllWrites) return outcome
       limit ??= new TimeLimit(clock, CATCH_UP_MS)
       // Its client knows that the session exists.
       if (limit.leftMs === 0) return record === undefined ? 'busy' : 'old'
@@ -339,13 +337,13 @@ export class GridStore implements RecordStore {
     return this.#deps.clusterMs() - dot.seq < COMING_MS && this.#deps.isPresent(writerOf(dot))
   }
 
-  /** Asks the grid for what others have changed. `isUse`: the session lives on. Questions at the same time get one answer. */
-  #read(id: string, isUse = true): Promise<LoadOutcome> {
-    const reads = isUse ? this.#reads : this.#peeks
+  /** Asks the grid for what others have changed. `isAccess`: the session lives on. Concurrent calls share one request. */
+  #read(id: string, isAccess = true): Promise<LoadOutcome> {
+    const reads = isAccess ? this.#reads : this.#peeks
     let read = reads.get(id)
     if (read === undefined) {
       this.#missed.delete(id)
-      read = this.#ask(id, isUse).finally(() => {
+      read = this.#ask(id, isAccess).finally(() => {
         reads.delete(id)
         this.#missed.delete(id)
       })
@@ -354,7 +352,7 @@ export class GridStore implements RecordStore {
     return read
   }
 
-  async #ask(id: string, isUse: boolean): Promise<LoadOutcome> {
+  async #ask(id: string, isAccess: boolean): Promise<LoadOutcome> {
     if (this.#writer.isInvalidating(id)) return 'gone'
     const { layout, clusterMs } = this.#deps
     const known = this.#cache.find(id)
@@ -362,25 +360,25 @@ export class GridStore implements RecordStore {
     const sent = known?.sent(epoch)
     const stored = known?.storedId ?? id
     try {
-      const time = isUse ? String(Math.floor(clusterMs())) : ''
+      const time = isAccess ? String(Math.floor(clusterMs())) : ''
       const response = await this.link.run(layout.call(READ, stored, [known?.known ?? '', time]))
-      // The copy has ended or was evicted meanwhile. Only the grid knows which, and its answer has only the changes.
-      if (known !== undefined && this.#cache.get(known.key) !== known) return await this.#ask(id, isUse)
+      // The copy has ended or was evicted meanwhile. Only the grid knows which, and its response has only the changes.
+      if (known !== undefined && this.#cache.get(known.key) !== known) return await this.#ask(id, isAccess)
       if (known !== undefined && sent !== undefined) return this.#renewed(known, response, sent)
-      return await this.#found(id, response, epoch, isUse)
+      return await this.#found(id, response, epoch, isAccess)
     } catch {
       return this.#cache.find(id)?.survivesOutage(this.#deps.clock.monotonic()) === true ? 'old' : 'busy'
     }
   }
 
-  #found(id: string, response: GridResponse, epoch: number, isUse: boolean): LoadOutcome | Promise<LoadOutcome> {
+  #found(id: string, response: GridResponse, epoch: number, isAccess: boolean): LoadOutcome | Promise<LoadOutcome> {
     const [kind] = response
     if (String(kind) === 'none') return this.#takeOver(id)
     if (String(kind) === 'ended' || this.#writer.isInvalidating(id)) return 'gone'
     if (this.#cache.find(id) !== undefined) return 'here'
     const nowMs = this.#deps.clock.monotonic()
-    const record = this.#cache.begin(id, isUse ? nowMs : Number.NEGATIVE_INFINITY)
-    // Another member may have changed the session while the answer was on its way.
+    const record = this.#cache.begin(id, isAccess ? nowMs : Number.NEGATIVE_INFINITY)
+    // Another member may have changed the session while the response was on its way.
     const isMissed = this.#missed.delete(id)
     record.confirm(response, record.sent(isMissed ? 0 : epoch), false, nowMs)
     // Of a session that never expires, the grid knows only when it began.
@@ -406,7 +404,7 @@ export class GridStore implements RecordStore {
     return 'here'
   }
 
-  /** An answer about a session of which this member has a copy. */
+  /** A response about a session of which this member has a copy. */
   #renewed(record: GridRecord, response: GridResponse, sent: Sent): LoadOutcome {
     const [kind, why, to] = response
     const nowMs = this.#deps.clock.monotonic()

@@ -32,8 +32,7 @@ interface Invalidation {
   isSending: boolean
 }
 
-/** What a GridWriter needs. */
-export interface GridWriterDeps {
+interface GridWriterDeps {
   readonly clock: Clock
   readonly link: GridLink
   readonly layout: GridLayout
@@ -52,7 +51,7 @@ export interface GridWriterDeps {
 
 /**
  * Sends writes to the grid. A session sends one write at a time, and what is written meanwhile goes together with the next one. So
- * the writes of this member arrive in their order. If the grid does not answer, they are repeated until it does; the script
+ * the writes of this member arrive in their order. If the grid does not respond, they are repeated until it does; the script
  * notices a write that it already has.
  */
 export class GridWriter {
@@ -90,7 +89,6 @@ export class GridWriter {
     return [...this.#running, ...this.#held]
   }
 
-  /** Whether there is room for a write in the queue. */
   hasRoom(bytes: number): boolean {
     return this.#queuedBytes + bytes + OVERHEAD <= this.#deps.queueBytes
   }
@@ -196,7 +194,7 @@ export class GridWriter {
       if (record.sending !== batch) return true
       const [kind, why, to] = response
       if (String(kind) === 'ended' && String(why) === 'moved') {
-        // Another member gave it a new id, or this one did and did not get the answer.
+        // Another member gave it a new id, or this one did and did not get the response.
         this.#moved(record, String(to))
         return true
       }

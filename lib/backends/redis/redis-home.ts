@@ -20,18 +20,18 @@ export interface RedisHomeOptions {
   readonly client: AnyRedisClient
   /** Put before the name of each key, so that several applications can share a server. Default: `tl:`. */
   readonly prefix?: string
-  /** A second prefix under which sessions are looked for. They move to `prefix` when they are used. Default: none. */
+  /** A second prefix under which sessions are looked up. They move to `prefix` when they are accessed. Default: none. */
   readonly fallbackPrefix?: string
   /** How many sessions this member keeps in memory, 1 to 10,000,000. Default: 10,000. */
   readonly cachedSessions?: number
   /** The layout of another library whose sessions are taken over: {@link connectRedisLayout}. Default: none are. */
   readonly reads?: FormerLayout
   /**
-   * Whether Redis tells the members which of their copies are old. If false, every request asks, which costs a round trip, but
+   * Whether Redis reports to the members which of their copies are old. If false, every request asks, which costs a round trip, but
    * also sees changes that servers in other languages made a moment before. Default: true. Always false with a Redis Cluster.
    */
   readonly tracking?: boolean
-  /** How many bytes of changes can wait while Redis does not answer. Above that, writes fail. Default: 16,777,216. */
+  /** How many bytes of changes can wait while Redis does not respond. Above that, writes fail. Default: 16,777,216. */
   readonly queueBytes?: number
 }
 
@@ -46,7 +46,7 @@ const RULES: RulesOf<Omit<Required<RedisHomeOptions>, 'client' | 'reads'>> = {
 }
 
 /**
- * Keeps the sessions in Redis or Valkey. The members have copies of those that they use.
+ * Stores the sessions in Redis or Valkey. The members have copies of those that they access.
  *
  * ```ts
  * const client = createClient({ url: 'redis://cache:6379' })

@@ -1,8 +1,7 @@
 import { createHash } from 'node:crypto'
 import type { CommandPart } from './clients/redis-client.js'
 
-/** A Lua script for the grid. */
-export interface GridScript {
+interface GridScript {
   readonly text: string
   readonly sha: string
 }
@@ -24,8 +23,8 @@ function script(text: string): GridScript {
 }
 
 /**
- * Parts of several scripts. Each script reads the session after its last write. Otherwise the server would not tell this
- * member of later changes.
+ * Lua that several scripts share. Each script reads the session after its last write. Otherwise the server would not
+ * report later changes to this member.
  *
  * A session is a hash with a field for each attribute, and five of these scripts:
  *
@@ -97,7 +96,7 @@ local function changes(known, own)
 end
 `
 
-/** `isUse`: a condition in Lua. Only a use moves a session from the fallback prefix, which another application may share. */
+/** `isUse`: a condition in Lua. Only an access moves a session from the fallback prefix, which another application may share. */
 function sessionScript(isUse: string, body: string): SessionScript {
   const fallback = `
 local key, newKey, fallback = KEYS[1], KEYS[3] and KEYS[2], KEYS[#KEYS]
@@ -110,7 +109,7 @@ end`
   }
 }
 
-/** Arguments: the version that the caller has or `''`, and the time in milliseconds if this is a use of the session. */
+/** Arguments: the version that the caller has or `''`, and the time in milliseconds if this is an access to the session. */
 export const READ: SessionScript = sessionScript(
   "ARGV[2] ~= ''",
   `
@@ -129,7 +128,7 @@ return changes(ARGV[1], {})
  * The origin of a field is `VERSION:TIME`: which version its writer had seen, and when it wrote. A write can arrive late after an
  * outage. It does not replace a value that its writer had not seen and that was written later.
  *
- * A write that comes a second time, because the answer to the first was lost, changes nothing. It still sets a field, because
+ * A write that comes a second time, because the response to the first was lost, changes nothing. It still sets a field, because
  * `WAIT` only counts what was written over its own connection.
  */
 export const WRITE: SessionScript = sessionScript(

@@ -10,7 +10,7 @@ import { GridRecord } from './grid-record.js'
 /** How many sessions are kept because somebody waits for their end. Above it, the first ones are given up. */
 const WATCHED_MAX = 10_000
 
-/** The sessions of which this member has a copy: those used last, those with writes on their way, and watched ones. */
+/** The sessions of which this member has a copy: those accessed last, those with writes on their way, and watched ones. */
 export class SessionCache {
   /** Sessions whose end this member must notice. */
   readonly watched: LRUCache<RecordKey, true>
@@ -47,7 +47,7 @@ export class SessionCache {
     return this.#ids.get(id)
   }
 
-  /** Marks a session as used last. */
+  /** Marks a session as most recently used. */
   use(key: RecordKey): void {
     this.#used.set(key, true)
   }
@@ -67,7 +67,7 @@ export class SessionCache {
     this.#emit({ kind: 'created', key, cause, names: [...record.attributes.keys()] })
   }
 
-  /** Tells of changed attributes. `before`: the ids that the session had until now. */
+  /** Emits a change of attributes. `before`: the ids that the session had until now. */
   changed(record: GridRecord, names: readonly string[], cause: 'local' | 'remote', before: readonly string[]): void {
     const { key, id, storedId } = record
     for (const old of before) if (old !== id && old !== storedId && this.#ids.get(old) === record) this.#ids.delete(old)
@@ -76,7 +76,6 @@ export class SessionCache {
     if (names.length > 0) this.#emit({ kind: 'changed', key, cause, names })
   }
 
-  /** Removes a session that has ended. */
   end(record: GridRecord, cause: 'local' | 'remote', why: string | undefined): void {
     const before = new Map(record.attributes)
     if (why !== undefined) before.set(WHY, encodeText(why))
@@ -104,7 +103,7 @@ export class SessionCache {
   }
 }
 
-/** The key under which a session is known on each member, unless it got its id meanwhile. It ends like those of placed records. */
+/** The key under which a session is known on each member, unless it got its id meanwhile. It ends like those of partitioned records. */
 export function keyOf(id: string, number = 0): RecordKey {
   return `${id} ffff#${number}`
 }

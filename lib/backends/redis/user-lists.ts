@@ -22,13 +22,12 @@ import { FIELDS, LIST } from './scripts.js'
 
 const SUMMARY = [PRINCIPAL, LOGIN, CREATED, SIGN_ON, MAX_INACTIVE].map(fieldOf).concat('~to')
 
-/** For how many intervals of its session an entry must still be valid after a use. The session lives for 1.1. */
+/** For how many intervals of its session an entry must still be valid after an access. The session lives for 1.1. */
 const NEEDED = 1.2
-/** For how many it is written, so that not every use must write it. */
+/** For how many it is written, so that not every access must write it. */
 const WRITTEN = 1.4
 
-/** What the lists need. */
-export interface UserListsDeps {
+interface UserListsDeps {
   readonly clock: Clock
   readonly link: GridLink
   readonly layout: GridLayout
@@ -38,8 +37,8 @@ export interface UserListsDeps {
 }
 
 /**
- * The lists of the sessions of each principal. They are found without looking at all keys. A list may name sessions that have ended or
- * belong to somebody else now. So each of them is looked at.
+ * The list of sessions of each principal, which saves a scan of all keys. A list may name sessions that have ended or belong to
+ * somebody else now, so each entry is checked.
  */
 export class UserLists {
   readonly #deps: UserListsDeps

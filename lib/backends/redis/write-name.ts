@@ -5,8 +5,8 @@ import type { Dot } from '../../replication/model/stamp.js'
 const TIME_DIGITS = 12
 const WRITER_DIGITS = 16
 const ID_DIGITS = 12
-/** The last digits of the ids under which placed records are written. So `CompositeStore` knows that the write is one of those. */
-const PLACED = 'ffff'
+/** The last digits of the ids under which partitioned records are written. So `CompositeStore` knows that the write is one of those. */
+const PARTITIONED = 'ffff'
 
 /** The part of a member's id that names it as the writer of a session. */
 export function writerIn(member: MemberId): string {
@@ -18,7 +18,7 @@ export function writerIn(member: MemberId): string {
  * that it had before.
  */
 export function originOf(writer: string, id: string): MemberId {
-  return writer + digestOf(id) + PLACED
+  return writer + digestOf(id) + PARTITIONED
 }
 
 /** The member that made a write. */

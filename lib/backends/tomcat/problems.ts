@@ -3,10 +3,9 @@ import type { Clock } from '../../base/runtime/runtime.js'
 import { type WarningCode, Warnings } from '../../base/warnings.js'
 
 const debug = createDebug('tribeline:tomcat')
-/** A problem is shown for this long. */
 const SHOWN_MS = 600_000
 
-/** Tells the operator what has gone wrong with the Tomcats: by process warnings, and in the status. */
+/** Reports to the operator what has gone wrong with the Tomcats: by process warnings, and in the status. */
 export class Problems {
   /** Messages and heartbeats that were dropped. */
   dropped = 0

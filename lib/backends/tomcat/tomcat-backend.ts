@@ -24,7 +24,7 @@ import type { Peer } from './tribes/peer.js'
 const AWAITED_MAX = 10_000
 const NOTHING_ENDED: SendReceipt = { outcome: 'met', wanted: 0, received: 0, applied: 0, faulty: [] }
 
-/** Keeps the sessions together with Tomcats. Records without a session id, such as sign-ons, stay among the Node members. */
+/** Stores the sessions together with Tomcats. Records without a session id, such as sign-ons, stay among the Node members. */
 export class TomcatBackend implements SessionBackend {
   readonly store: CompositeStore
   readonly index: SessionIndex

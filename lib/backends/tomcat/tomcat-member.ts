@@ -49,7 +49,7 @@ export class TomcatMember {
   readonly #expiry: Timer
   readonly #order: BacklogOrder
   /** The members that have shown that they have the context, with the latest write of those that are Node. */
-  readonly #holders = new WeakMap<Peer, Dot | undefined>()
+  readonly #owners = new WeakMap<Peer, Dot | undefined>()
   /** Also those that have only asked for its sessions. */
   readonly #withContext = new WeakSet<Peer>()
   /** Undefined after the start. */
@@ -110,7 +110,7 @@ export class TomcatMember {
       channel: this.#channel,
       state: () => (this.#fetch !== undefined ? 'joining' : this.#mayHaveMissed ? 'doubtful' : 'complete'),
       isContextMissing: () => this.#tomcats.length > 0 && !this.#isContextKnown,
-      holds: peer => this.#holders.has(peer),
+      holds: peer => this.#owners.has(peer),
     })
     this.#expiry = startExpiry(clock, table, this.store, () => this.hearsAll)
     this.#fetch = new StateFetch({ ...deps, timeoutMs: settings.stateTransferTimeoutMs })
@@ -129,7 +129,7 @@ export class TomcatMember {
   /** Whether a write of another Node member is still on its way. */
   lacks({ origin, seq }: Dot): boolean {
     return this.#channel.peers.all.some(peer => {
-      const latest = this.#holders.get(peer)
+      const latest = this.#owners.get(peer)
       return latest?.origin === origin && latest.seq < seq
     })
   }
@@ -218,15 +218,15 @@ export class TomcatMember {
     if (kind === 'complete' && message.label !== CONTEXT_MISSING) this.#isContextKnown = true
     if (kind === 'noContext') this.#withContext.delete(from)
     else this.#withContext.add(from)
-    if (kind === 'getAll' || kind === 'noContext') this.#holders.delete(from)
+    if (kind === 'getAll' || kind === 'noContext') this.#owners.delete(from)
     else this.#noteWrite(from, readLabel(message.label)?.dot)
     if (this.#fetch !== undefined) this.#fetch.receive(message, from)
     else if (isChange(message)) this.#changes.receive(message)
   }
 
   #noteWrite(from: Peer, dot: Dot | undefined): void {
-    const known = this.#holders.get(from)
-    this.#holders.set(from, dot === undefined || (dot.origin === known?.origin && dot.seq < known.seq) ? known : dot)
+    const known = this.#owners.get(from)
+    this.#owners.set(from, dot === undefined || (dot.origin === known?.origin && dot.seq < known.seq) ? known : dot)
   }
 
   #refused(service: string, from: Peer): void {
@@ -273,14 +273,14 @@ export class TomcatMember {
   }
 }
 
-/** Ends idle sessions. Only the owner tells the others: for them, an end by mistake would be final. */
+/** Ends idle sessions. Only the owner notifies the others: for them, an end by mistake would be final. */
 function startExpiry(clock: Clock, table: SessionTable, store: RecordStore, hearsAll: () => boolean): Timer {
   let rest = table.byKey.values()
   let tickedAtMs = clock.monotonic()
   let timer = clock.setTimer(TICK_MS, tick)
 
   function tick(): void {
-    // After a pause of the process, the uses of other members still wait in the sockets.
+    // After a pause of the process, the accesses of other members still wait in the sockets.
     const wasPaused = clock.monotonic() - tickedAtMs > 4 * TICK_MS
     if (!wasPaused) poll(hearsAll())
     tickedAtMs = clock.monotonic()

@@ -78,7 +78,10 @@ export interface TomcatHomeOptions {
   readonly types?: Readonly<Record<string, JavaNumberType>>
   /** Finds the user of a session that has no principal, as with Spring Security. */
   readonly principalOf?: PrincipalOf | undefined
-  /** Set it when the last Tomcat is gone: new sessions are replicated as without `home`, and old ones go on. Default false. */
+  /**
+   * Set it when the last Tomcat is gone: new sessions are replicated as without this backend (`home`), and old ones go on. Default
+   * false.
+   */
   readonly leaving?: boolean
   /** How many milliseconds a request waits for a session that this member does not know. Default 250. */
   readonly catchUpMs?: number

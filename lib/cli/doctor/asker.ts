@@ -6,7 +6,7 @@ import { OutgoingConnection } from '../../channel/transport/outgoing-connection.
 import { PROTOCOL_VERSIONS } from '../../channel/wire/codec.js'
 import type { ProbeResponse } from './evidence.js'
 
-/** Asks who is at an address. The member there answers, and does not take the doctor for a member. */
+/** Asks who is at an address. The member there responds, and does not take the doctor for a member. */
 export class Asker {
   readonly #runtime: Runtime
   readonly #network: Network
@@ -57,14 +57,14 @@ export class Asker {
           member: this.#local,
           incarnation: 0,
           clusterTime: clock.wall(),
-          // So the member answers also if the clocks differ.
+          // So the member responds also if the clocks differ.
           clockSettled: false,
         }),
       }
       const connection = new OutgoingConnection(context, endpoint, 'probe', sender.timeout, result => {
         const nowMs = clock.wall()
         const clockAheadMs = result.kind === 'welcome' ? result.welcome.clusterTime - (sentMs + nowMs) / 2 : 0
-        // The reason for a failed encryption is told together with the end of the connection.
+        // The reason for a failed encryption is reported together with the end of the connection.
         clock.soon(() => {
           connection.discard()
           resolve({ endpoint, result, clockAheadMs, refusal: this.#refusals.get(endpointKey(endpoint)) })

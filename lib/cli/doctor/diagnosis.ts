@@ -10,7 +10,7 @@ import type { Welcome } from '../../channel/wire/messages.js'
 import type { Evidence, ProbeResponse } from './evidence.js'
 
 /** Names the kind of problem for scripts. */
-export type Cause =
+type Cause =
   | 'address'
   | 'loopback'
   | 'multicast'
@@ -30,7 +30,7 @@ export type Cause =
   | 'tomcat'
 
 /** One problem, and what to do about it. */
-export interface Finding {
+interface Finding {
   readonly cause: Cause
   readonly problem: string
   readonly change: string
@@ -211,7 +211,7 @@ function aboutFailure(
   return { cause: 'secret', problem: `The server at ${where} ${why}`, change: change + orElse }
 }
 
-/** Each one answers the doctor. So the question is whether they know each other. */
+/** Each one responds to the doctor. So the question is whether they know each other. */
 function aboutCompany(
   { port, names, multicast }: Evidence,
   self: Welcome | undefined,

@@ -74,7 +74,6 @@ function linesOf({ findings, others }: Diagnosis, group: string): string[] {
   return [`All is well: a server of the group ${JSON.stringify(group)} with these options finds ${names}.`]
 }
 
-/** What was tried, and what came of it. */
 function triedIn({ port, names, multicast, answers }: Evidence): string[] {
   const { announced, takenBy, error } = port
   const lines = [

@@ -3,7 +3,7 @@ import type { ChannelOptions } from '../../channel/channel-options.js'
 import type { DialResult } from '../../channel/membership/dial-book.js'
 import type { Member } from '../../channel/membership/member.js'
 
-/** What a member, or another program, answered at one address. */
+/** What a member, or another program, responded at one address. */
 export interface ProbeResponse {
   readonly endpoint: Endpoint
   readonly result: DialResult

@@ -47,7 +47,7 @@ export async function examine(runtime: Runtime, options: ChannelOptions): Promis
     service === 'multicast' ? checkMulticast(runtime, network, options, local, strangers) : undefined,
   ])
   const first = [...names.flatMap(({ endpoints }) => endpoints), ...(multicast?.members ?? [])]
-  // Nobody elsewhere reaches a member that is announced on loopback, whatever they answer.
+  // Nobody elsewhere reaches a member that is announced on loopback, whatever they respond.
   const isUseful = ({ host: there }: Endpoint): boolean => !isLoopback(announced.host) || isLoopback(there)
   const responses = await askAll(asker, first, isUseful)
   return {
@@ -70,9 +70,9 @@ async function askAll(
   for (let next = endpoints; next.length > 0; ) {
     const fresh = new Map(next.filter(isUseful).map(one => [endpointKey(one), one]))
     const asked = [...fresh].filter(([key]) => !responses.has(key)).slice(0, ASKED_MAX - responses.size)
-    const told = await Promise.all(asked.map(([, one]) => asker.ask(one)))
-    for (const response of told) responses.set(endpointKey(response.endpoint), response)
-    next = told.flatMap(({ result }) =>
+    const round = await Promise.all(asked.map(([, one]) => asker.ask(one)))
+    for (const response of round) responses.set(endpointKey(response.endpoint), response)
+    next = round.flatMap(({ result }) =>
       result.kind === 'welcome' ? result.welcome.known.flatMap(({ member, absent }) => (absent ? [] : member)) : [],
     )
   }

@@ -69,7 +69,7 @@ export class AjpConnection implements StreamHandlers {
   /** The rest of a large piece of the response. The next piece comes after it is sent. */
   #rest: Uint8Array | undefined
   /** Whether the response has ended before its rest was sent. A stream ends even if it is paused. */
-  #isAnswered = false
+  #hasResponseEnded = false
   #exchange: AjpExchange | undefined
   /** A request that waits until the web server has said whether it has a body. */
   #held: ForwardRequest | undefined
@@ -77,7 +77,7 @@ export class AjpConnection implements StreamHandlers {
   #bodyLeft: number | undefined = 0
   /** Whether the next packet belongs to a body, possibly to that of a request that is over. */
   #bodyIsDue = false
-  /** Whether a CPing was answered and the request that follows it has not come yet. */
+  /** Whether a CPing got its CPong, and the request that follows it has not come yet. */
   #isPromised = false
   #isClosing = false
   /** Whether everything that still arrives is ignored. */
@@ -92,8 +92,8 @@ export class AjpConnection implements StreamHandlers {
   }
 
   /**
-   * Closes when the running request is answered. `keepsPromise`: or the one that a CPong invited. Call it again later,
-   * because a web server may notice the end of an idle connection only at its next request.
+   * Closes after the response to the running request. With `keepsPromise`, it also waits for the request that follows a CPong. Call it
+   * again later, because a web server may notice the end of an idle connection only at its next request.
    */
   close(keepsPromise: boolean): void {
     if (this.#isClosing && this.#isDeaf && this.#stream.bufferedBytes === 0) return this.#stream.destroy()
@@ -108,9 +108,7 @@ export class AjpConnection implements StreamHandlers {
     this.#stream.destroy()
   }
 
-  /**
-   * Closes if the server has been waiting for the web server since then. The time of the application does not count.
-   */
+  /** Closes if it has been waiting for the web server since `sinceMs`. The application's time does not count. */
   expire(sinceMs: number): void {
     const { bufferedBytes } = this.#stream
     const takenBytes = this.#batch.sentBytes - bufferedBytes
@@ -142,7 +140,7 @@ export class AjpConnection implements StreamHandlers {
     this.#activeMs = this.#context.clock.monotonic()
     this.#batch.drained()
     const hasRoom = this.#rest === undefined || this.#sendBody(this.#rest)
-    if (this.#isAnswered && this.#rest === undefined) this.#end()
+    if (this.#hasResponseEnded && this.#rest === undefined) this.#end()
     else if (hasRoom) this.#exchange?.resume()
   }
 
@@ -171,7 +169,7 @@ export class AjpConnection implements StreamHandlers {
   }
 
   #pong(): void {
-    // Without an answer, the web server sends the request to another server, so nothing is lost.
+    // Without a CPong, the web server sends the request to another server, so nothing is lost.
     if (this.#isClosing) return this.#finish()
     this.#isPromised = true
     if (this.#stream.write(CPONG)) return
@@ -289,8 +287,8 @@ export class AjpConnection implements StreamHandlers {
   }
 
   #end(): void {
-    this.#isAnswered = this.#rest !== undefined
-    if (this.#isAnswered) return
+    this.#hasResponseEnded = this.#rest !== undefined
+    if (this.#hasResponseEnded) return
     this.#exchange = undefined
     this.#activeMs = this.#context.clock.monotonic()
     this.#batch.add(endPacket(!this.#isClosing))
@@ -313,7 +311,7 @@ export class AjpConnection implements StreamHandlers {
     this.#rest = undefined
   }
 
-  /** Answers without the application, and closes, because it is unclear where the next request begins. */
+  /** Responds without the application, and closes, because it is unclear where the next request begins. */
   #refuse(status: number): void {
     const { packetSize } = this.#context
     const headers = ['Content-Length', '0']

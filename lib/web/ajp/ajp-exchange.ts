@@ -11,7 +11,7 @@ import type { AjpSocket } from './ajp-socket.js'
 import { type HttpHead, responseHeaders } from './http-head.js'
 
 /** Called by an exchange. After `end` or `failed` it calls nothing more. */
-export interface ExchangeHandlers {
+interface ExchangeHandlers {
   /** Called first, once. `headers`: names and values in turn, without those of the connection. */
   headers(status: number, message: string, headers: readonly string[]): void
   /** A piece of the response. Returns false if the next one must wait for `resume`. */

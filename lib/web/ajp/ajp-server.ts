@@ -9,7 +9,7 @@ import { AjpConnection, type AjpContext, type AjpCounters, noCounts } from './aj
 
 /** How many times within `idleTimeoutMs` the connections are checked. */
 const POLLS = 4
-/** After `close`, a web server whose CPing was answered may still send its request for this long. */
+/** After `close`, a web server that got a CPong may still send its request for this long. */
 const PROMISE_MS = 1_000
 
 /** Options of {@link createAjpServer}. */
@@ -90,8 +90,8 @@ export class AjpServer {
   }
 
   /**
-   * Stops without losing a request: accepts no connection and answers no CPing, so that the web server turns to another
-   * server (mod_jk: `ping_mode=A`). Resolves when all requests are answered and their connections closed, however long
+   * Stops without losing a request: accepts no connection and responds to no CPing, so that the web server turns to another
+   * server (mod_jk: `ping_mode=A`). Resolves when all requests have their response and their connections closed, however long
    * that takes. `cluster.drain({ server })` accepts this server too.
    */
   close(callback?: () => void): Promise<void> {
@@ -109,7 +109,7 @@ export class AjpServer {
     callback(null, this.#connections.size)
   }
 
-  /** Adds a listener to the `http.Server` that answers the requests, before those of the application. */
+  /** Adds a listener to the `http.Server` that handles the requests, before those of the application. */
   prependListener(event: 'request', listener: RequestListener): this {
     this.#context.server.prependListener(event, listener)
     return this
@@ -228,7 +228,7 @@ function wholeName(pattern: RegExp | undefined): RegExp | undefined {
   return pattern && new RegExp(`^(?:${pattern.source})$`, pattern.flags.replace(/[gmy]/g, ''))
 }
 
-/** Compares digests, so that neither the length nor the time tells anything about the secret. */
+/** Compares digests, so that neither the length nor the time reveals anything about the secret. */
 function secretCheck(secret: string): (given: string | undefined) => boolean {
   if (secret === '') return () => true
   const digest = (value: string): Buffer => createHash('sha256').update(value).digest()

@@ -10,7 +10,7 @@ export const REQUEST_CODE = { forwardRequest: 2, shutdown: 7, ping: 8, cping: 10
 /** First byte of a packet to the web server. */
 export const RESPONSE_CODE = { bodyChunk: 3, headers: 4, end: 5, getBodyChunk: 6, cpong: 9 } as const
 
-/** Stands in place of the length if a text is missing. */
+/** Stands in place of the length if a string is missing. */
 export const NO_STRING = 0xffff
 /** Upper byte of a header's code, which stands in place of the length of its name. */
 export const HEADER_CODE = 0xa0

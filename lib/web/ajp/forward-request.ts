@@ -3,7 +3,7 @@ import { ProtocolError } from '../../base/errors.js'
 import type { AjpInfo } from './ajp-info.js'
 import { ATTRIBUTE, HEADER_CODE, METHODS, NO_STRING, REQUEST_CODE, REQUEST_HEADERS, STORED_METHOD } from './codes.js'
 
-/** A request as the web server forwards it. Texts are Latin-1, except for the attributes, which are UTF-8. */
+/** A request as the web server forwards it. Strings are Latin-1, except for the attributes, which are UTF-8. */
 export interface ForwardRequest
   extends Omit<AjpInfo, 'remotePort' | 'localAddress' | 'activation' | 'tls' | 'attributes'> {
   readonly method: string

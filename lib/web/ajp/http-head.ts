@@ -20,7 +20,7 @@ export interface HttpHead {
 }
 
 /** Status of a refused request. */
-export type Refusal = 400 | 501
+type Refusal = 400 | 501
 
 /**
  * Whether only the web server knows if the request has a body, because no header gives a length or an encoding. A

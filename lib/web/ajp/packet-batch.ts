@@ -15,7 +15,6 @@ export class PacketBatch {
   #bytes = 0
   #isDue = false
   #isFull = false
-  /** How many bytes were given to the stream. */
   sentBytes = 0
 
   constructor(stream: Stream, clock: Pick<Clock, 'soon'>) {
@@ -47,13 +46,11 @@ export class PacketBatch {
     this.#isFull = !this.#stream.write(packets.length === 1 ? (only as Buffer) : Buffer.concat(packets))
   }
 
-  /** Forgets the packets that were not sent. */
   drop(): void {
     this.#packets = []
     this.#bytes = 0
   }
 
-  /** The stream has room again. */
   drained(): void {
     this.#isFull = false
   }

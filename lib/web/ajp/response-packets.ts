@@ -7,7 +7,7 @@ const HEADER_CODES: ReadonlyMap<string, number> = new Map(
   RESPONSE_HEADERS.map((name, index) => [name, (HEADER_CODE << 8) | (index + 1)]),
 )
 
-/** The answer to CPing. */
+/** The response to CPing. */
 export const CPONG: Buffer = packet(Buffer.of(RESPONSE_CODE.cpong))
 
 /** How many bytes of a request's body fit into one packet. */
@@ -71,6 +71,6 @@ function number(value: number): Buffer {
 
 function text(value: string): Buffer {
   const length = Buffer.byteLength(value, 'latin1')
-  // Longer texts do not fit into any packet, which the packet's size shows.
+  // Longer strings do not fit into any packet, which the packet's size shows.
   return Buffer.concat([number(Math.min(length, 0xffff)), Buffer.from(value, 'latin1'), Buffer.of(0)])
 }

@@ -1,9 +1,9 @@
 import type { Clock, Endpoint, Listener, Network } from '../../base/runtime/runtime.js'
 
-/** HAProxy hangs up as soon as it has the answer. Others get this long. */
+/** HAProxy hangs up as soon as it has the response. Other clients get this long. */
 const HANG_UP_MS = 1_000
 
-/** Answers HAProxy's `agent-check`: each connection gets one line, such as `75%`. */
+/** Responds to HAProxy's `agent-check`: each connection gets one line, such as `75%`. */
 export async function serveAgent(
   { clock, network }: { readonly clock: Clock; readonly network: Network },
   endpoint: Endpoint,

@@ -10,7 +10,6 @@ const STAYS_MS = 600_000
 const UNDER_WAY_MS = 10_000
 /** More clients than this are not counted. */
 const CLIENTS_MAX = 100_000
-/** So many clients are remembered that have left. */
 const LEFT_MAX = 10_000
 
 interface Client {
@@ -26,8 +25,8 @@ interface Left {
   readonly isMoved: boolean
 }
 
-/** What other servers must hear, or the owner of the {@link Clients}. */
-export interface ClientNews {
+/** Callbacks by which {@link Clients} reports that a client has changed its server. */
+interface ClientNews {
   /** The client with this session was sent to `server`, and counts there from now on. */
   sent(id: string, server: string): void
   /** The client came here from `server`, and does not count there any more. */
@@ -40,18 +39,17 @@ export interface ClientNews {
 export class Clients {
   readonly #own: string
   readonly #news: ClientNews
-  /** The client used last is the last. */
+  /** Ordered by last request, oldest first. */
   readonly #here = new Map<string, Client>()
   readonly #left = new LRUCache<string, Left>(upTo(LEFT_MAX))
   #wanted: { readonly to: string; clients: number }[] = []
 
-  /** `own`: name of this server. */
   constructor(own: string, news: ClientNews) {
     this.#own = own
     this.#news = news
   }
 
-  /** How many clients used this server in the last minute. */
+  /** How many clients used this server in the last minute. Forgets the others. */
   count(nowMs: number): number {
     for (const [id, { usedMs }] of this.#here) {
       if (usedMs > nowMs - MINUTE_MS) break
@@ -84,7 +82,7 @@ export class Clients {
     }
     if (route !== undefined && route !== this.#own) {
       client.staysUntilMs = Math.max(client.staysUntilMs, nowMs + MINUTE_MS)
-      // Of parallel requests, the first one tells.
+      // Of parallel requests, only the first one reports it.
       if (known === undefined) this.#news.arrived(id, route)
     }
     this.#note(id, client, nowMs)
@@ -117,7 +115,6 @@ export class Clients {
     if (this.#here.delete(id)) this.#left.set(id, { to: server, atMs: nowMs, isMoved: false })
   }
 
-  /** The session has a new id. */
   rename(id: string, newId: string): void {
     const client = this.#here.get(id)
     if (client === undefined) return

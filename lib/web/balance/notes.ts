@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer'
 import { tribeline as proto } from '../../channel/wire/generated/schema.js'
 import { atMost, decode, encode } from '../../channel/wire/protobuf.js'
 
-/** What a member says of itself with every heartbeat. */
+/** What a member reports about itself with every heartbeat. */
 export interface Status {
   readonly clients: number
   /** In percent of a member with weight 1. */
@@ -15,15 +15,15 @@ export interface Status {
   readonly decidedAtMs: number
 }
 
-/** What one member tells another of clients, by the ids of their sessions. */
-export interface ClientNote {
+/** Session ids of clients that have moved between two members. */
+interface ClientNote {
   /** The sender sent them to the receiver. */
   readonly sent: readonly string[]
   /** They came from the receiver to the sender, without having been sent. */
   readonly arrived: readonly string[]
 }
 
-/** Of each kind, a note can have so many clients. */
+/** How many clients each list of a note can have. */
 export const NOTED_MAX = 1_000
 /** Well below the tolerance of a plan. */
 const NEWS_SHARE = 0.02

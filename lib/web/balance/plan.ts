@@ -1,4 +1,4 @@
-/** What a server says of itself. */
+/** The load that a server reports. */
 export interface ServerLoad {
   readonly name: string
   /** Number of clients that use it now. */
@@ -20,7 +20,7 @@ export interface Move {
 const TOLERANCE = 0.05
 
 /**
- * Reckons which clients should move so that each server has its share. Every server calls this with the same loads and
+ * Computes which clients should move so that each server has its share. Every server calls this with the same loads and
  * carries out its own part, so none has to lead. No server both gives and takes. Empty if each server is within 5 % of its
  * share, or one client.
  *

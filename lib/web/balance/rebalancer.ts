@@ -20,17 +20,15 @@ import { planMoves, type ServerLoad } from './plan.js'
 import { Returns, SpareWeight } from './spare-weight.js'
 
 const TOPIC = '~balance'
-/** How often members look whether clients should move. */
+/** How often members check whether clients should move. */
 const ROUND_MS = 5_000
-/** Notes about clients are collected for this long. */
 const NOTES_MS = 100
 
 const BACK =
   'Clients that were sent to other members came back: the load balancer does not follow the route cookie, ' +
   'or clients reach this member without it'
 
-/** The part of a cluster that the rebalancer uses. */
-export interface BalanceHost {
+interface BalanceHost {
   readonly name: string
   readonly state: string
   readonly channel: { topic(name: string, listener: TopicListener): Topic }
@@ -82,7 +80,7 @@ export class Rebalancer extends Emitter<RebalanceEvents> {
   #roundTimer: Timer | undefined
   #agent: Listener | undefined
   /** The last status that went to all members of a large group. */
-  #toldAll: Status | undefined
+  #sentToAll: Status | undefined
   #weight: number
   readonly #warnings = new Warnings()
   #isClosed = false
@@ -211,8 +209,8 @@ export class Rebalancer extends Emitter<RebalanceEvents> {
   #hasNews(): boolean {
     if (this.#topic.isOnRing !== true) return false
     const status = this.#status()
-    if (this.#toldAll !== undefined && !isNews(status, this.#toldAll)) return false
-    this.#toldAll = status
+    if (this.#sentToAll !== undefined && !isNews(status, this.#sentToAll)) return false
+    this.#sentToAll = status
     return true
   }
 
@@ -232,7 +230,7 @@ export class Rebalancer extends Emitter<RebalanceEvents> {
     this.#clients.want(planMoves(loads).filter(({ from }) => from === name))
   }
 
-  /** Stops if clients come back. If their server has left, or the load balancer does not know it yet, they must. */
+  /** Stops moving clients if they come back. Returns do not count if their server has left or the load balancer does not know it yet. */
   #judge(): void {
     const returns = this.#returnedFrom.filter(server =>
       [...this.#others.values()].some(({ name, isReached, weight }) => name === server && isReached && weight > 0),
@@ -257,7 +255,7 @@ export class Rebalancer extends Emitter<RebalanceEvents> {
   #decide({ isOn, decidedAtMs }: Pick<Status, 'isOn' | 'decidedAtMs'>): void {
     this.#decision = { isOn, decidedAtMs }
     this.#clients.want([])
-    // Whoever switches it on again may have mended the load balancer.
+    // Whoever switches it on again may have fixed the load balancer.
     this.#stopped = undefined
     this.#returns = new Returns()
     this.emit('switched', isOn, decidedAtMs)

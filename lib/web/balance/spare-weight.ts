@@ -27,7 +27,6 @@ export class SpareWeight {
     this.#limitMs = limitMs
   }
 
-  /** From 0.1 to 1. */
   get part(): number {
     return this.#part
   }

@@ -31,15 +31,13 @@ export interface ScopeDisk {
   stored(): Promise<boolean>
   /** Forgets a scope. Its records are deleted only if they were read, because nobody else may have them. */
   drop(name: string, wasRead: boolean): void
-  /** The file could not be read. */
   failed(error: unknown, file: PersistedFile): Promise<void>
-  /** Something that an operator should know. */
   readonly warn: (text: string) => void
 }
 
-/** Keeps the copy of one scope in the file of its member. */
+/** Persists the copy of one scope in the file of its member. */
 export class DiskScope implements RecordPersistence {
-  /** The copy, once what was kept of it is back. */
+  /** The copy, once it is restored from the file. */
   copy: PersistedCopy | undefined
   readonly #disk: ScopeDisk
   readonly #name: string
@@ -50,7 +48,7 @@ export class DiskScope implements RecordPersistence {
   /** Altered records that the write under way has not written yet. Undefined: it writes all records. */
   #unwritten: Set<string> | undefined = new Set()
   /** Whether the file has all other records, and no ended ones. If not, the next write is for all records. */
-  #isWhole = false
+  #isInSync = false
   /** Whether the copy has everything that the file has. Until then nothing is written. */
   #isRead = false
   #isDropped = false
@@ -100,21 +98,21 @@ export class DiskScope implements RecordPersistence {
   /** The file is a new one, or another process has written it. */
   begin(): void {
     this.#isRead = false
-    this.#isWhole = false
+    this.#isInSync = false
     this.#isWritten = false
     this.#altered.clear()
   }
 
   /** Whether the file has this record as it is in memory. */
   has(key: string): boolean {
-    if (!this.#isWhole) return false
+    if (!this.#isInSync) return false
     return !this.#altered.has(key) && this.#unwritten?.has(key) === false
   }
 
   /** `olderThanMs`: writes also if nothing has changed for so long, so that the file does not look old. */
   isDue(nowMs: number, olderThanMs: number): boolean {
     if (this.copy === undefined) return false
-    const isBehind = this.#altered.size > 0 || !this.#isRead || !this.#isWhole || !this.#isWritten
+    const isBehind = this.#altered.size > 0 || !this.#isRead || !this.#isInSync || !this.#isWritten
     return isBehind || this.copy.membersHash !== this.#membersHash || nowMs - this.#writtenAtMs >= olderThanMs
   }
 
@@ -134,10 +132,10 @@ export class DiskScope implements RecordPersistence {
     const header = { atMs: copy.clusterTime(), copy: copy.header(), hadPeers: this.#disk.hadPeers }
     let records = copy.size
     this.#membersHash = copy.membersHash
-    const isForAll = !this.#isWhole
+    const isForAll = !this.#isInSync
     this.#unwritten = isForAll ? undefined : altered
     // Changes are noted from now on, also those of records that are written in the meantime.
-    this.#isWhole = true
+    this.#isInSync = true
     try {
       if (isForAll) await this.#deleteEnded(file, copy)
       for (const changes of this.#changesOf(isForAll ? copy.keys() : [...altered], copy)) {
@@ -147,9 +145,9 @@ export class DiskScope implements RecordPersistence {
       if (this.#isDropped) return undefined
       // Records that have ended since the header was made may not be in the file.
       for (const key of this.#altered) if (!copy.has(key)) records--
-      return { ...header, records: this.#isWhole ? Math.max(0, records) : 0 }
+      return { ...header, records: this.#isInSync ? Math.max(0, records) : 0 }
     } catch (error) {
-      if (isForAll) this.#isWhole = false
+      if (isForAll) this.#isInSync = false
       for (const key of altered) this.#note(key)
       throw error
     } finally {
@@ -157,12 +155,10 @@ export class DiskScope implements RecordPersistence {
     }
   }
 
-  /** The change that writes a header, or deletes it. */
   headerChange(header: ScopeHeader | undefined): FileChange {
     return [HEADERS + this.#name, header && encodeHeader(header)]
   }
 
-  /** The header is in the file. */
   written(header: ScopeHeader, nowMs: number): void {
     this.#header = header
     this.#writtenAtMs = nowMs
@@ -182,7 +178,7 @@ export class DiskScope implements RecordPersistence {
       )
     })
     if (this.#isDropped) return
-    this.#isWhole = true
+    this.#isInSync = true
     copy.restored(names, options.awaitMembersMs, missing => {
       warn(`This member starts without ${missing.join(', ')}. Sessions that ended there can show until they are back`)
     })
@@ -190,7 +186,7 @@ export class DiskScope implements RecordPersistence {
 
   /** Adds the file to a copy that has run without it. */
   async #merge(copy: PersistedCopy, file: PersistedFile): Promise<void> {
-    this.#isWhole = false
+    this.#isInSync = false
     const header = await this.#readHeader(copy, file)
     if (header !== undefined) {
       const finish = copy.merge(header.copy)
@@ -253,7 +249,7 @@ export class DiskScope implements RecordPersistence {
     return file.write([...changes, this.headerChange(this.#header)])
   }
 
-  /** Reads a record that rests in the file. */
+  /** Reads a passivated record from the file. */
   #read(copy: PersistedCopy, key: string): Buffer {
     const { file, warn, clock } = this.#disk
     if (file === undefined) throw new SessionUnavailableError()
@@ -270,10 +266,10 @@ export class DiskScope implements RecordPersistence {
   }
 
   #note(key: string): void {
-    if (!this.#isWhole) return
+    if (!this.#isInSync) return
     this.#altered.add(key)
     if (this.#altered.size <= this.#disk.waitingMax) return
-    this.#isWhole = false
+    this.#isInSync = false
     this.#altered.clear()
   }
 
@@ -310,7 +306,7 @@ export class DiskScope implements RecordPersistence {
   }
 }
 
-/** `lost`: the record rests, and cannot be read. Its entry stays as it is. */
+/** `lost`: the record is passivated and cannot be read. Its entry stays as it is. */
 function entryOf(copy: PersistedCopy, key: string): Uint8Array | undefined | 'lost' {
   try {
     return copy.entry(key)

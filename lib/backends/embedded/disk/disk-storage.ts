@@ -27,20 +27,20 @@ export interface DiskStorageOptions {
    */
   readonly startupClearAfterMs?: number
   /**
-   * Sessions that nobody used for so many milliseconds leave the memory. They rest on disk, and come back when somebody asks for
-   * them (JEUS: passivation-to). Default: 0, they stay in memory.
+   * Sessions that were not accessed for so many milliseconds are passivated: they leave the memory and stay on disk until
+   * their next access (JEUS: passivation-to). Default: 0, they stay in memory.
    */
   readonly passivateAfterMs?: number
-  /** If the sessions in memory have more bytes than this, those that were not used for longest rest on disk. Default: 0, no limit. */
+  /** If the sessions in memory have more bytes than this, the least recently used are passivated. Default: 0, no limit. */
   readonly memoryMaxBytes?: number
   /** Which part of the sessions leaves the memory above `memoryMaxBytes`, 0.01 to 1. Default: 0.2. */
   readonly passivationRatio?: number
   /**
-   * Sessions without an idle limit end after so many milliseconds without use, at least 3,600,000 (JEUS: removal-to). Default: 0,
-   * they never end. A use on any member counts.
+   * Sessions without an idle limit end after so many milliseconds without access, at least 3,600,000 (JEUS: removal-to). Default: 0,
+   * they never end. An access on any member counts.
    */
   readonly removeAfterMs?: number
-  /** If the compacted database has more bytes than this, the sessions end that were not used for longest. Default: 0, no limit. */
+  /** If the compacted database has more bytes than this, the least recently used sessions end. Default: 0, no limit. */
   readonly maxBytes?: number
 }
 
@@ -67,7 +67,7 @@ const RULES: RulesOf<Required<DiskStorageOptions>> = {
 }
 
 /**
- * Keeps the sessions also on this member's disk, so that they outlive the end of all members.
+ * Persists the sessions also on this member's disk, so that they outlive the end of all members.
  *
  * ```ts
  * const cluster = await createCluster({ sessions: { storage: diskStorage({ path: '/var/lib/shop/sessions' }) } })

@@ -26,13 +26,13 @@ const HOUSEKEEPING_MS = 50
 /** The size is checked this often. After a compaction the pause is some times as long as that took. */
 const SIZE_MS = 1_000
 const SIZE_PAUSE_FACTOR = 4
-/** The file is never older than this, and than this part of the age at which it counts as old. */
+/** The file is written at least this often, and at least `WRITES_PER_AGE` times within `startupClearAfterMs`. */
 const WRITE_EVERY_MS = 60_000
 const WRITES_PER_AGE = 20
 const WARNED_MAX = 100
 const WAITING_MAX = 1_000_000
 
-/** The options of the storage, without the place. */
+/** The options of the storage, without the path. */
 export interface DiskOptions extends HousekeepingLimits {
   readonly syncMs: number
   readonly maxBytes: number
@@ -40,8 +40,7 @@ export interface DiskOptions extends HousekeepingLimits {
   readonly startupClearAfterMs: number
 }
 
-/** What a {@link Disk} works with. */
-export interface DiskDeps {
+interface DiskDeps {
   readonly clock: Clock
   readonly options: DiskOptions
   /** See {@link ScopeDisk}. Default 1,000,000. Tests set a low one, so that they reach it. */
@@ -50,12 +49,11 @@ export interface DiskDeps {
   open(): Promise<PersistedFile>
   /** Puts a damaged file out of the way. Returns its new name. */
   setAside(): Promise<string>
-  /** Something that an operator should know. */
   warn(text: string): void
 }
 
 /**
- * Keeps what a member holds in one file. Writes what has changed every `syncMs`. If the file cannot be used, the member works
+ * Persists a member's records in one file. Writes what has changed every `syncMs`. If the file cannot be used, the member works
  * without it, and it is tried again from time to time. What it has is then merged into the copies.
  */
 export class Disk implements MemberStorage, ScopeDisk {
@@ -76,14 +74,12 @@ export class Disk implements MemberStorage, ScopeDisk {
   #verifyAtMs = 0
   /** Why the file cannot be written, since when, and when it is tried again. It may still be readable. */
   #trouble: { readonly problem: FileProblem; readonly sinceMs: number; readonly retryAtMs: number } | undefined
-  /** Resolves when a damaged file is out of the way. */
   #settingAside: Promise<void> | undefined
   readonly #timers = new Set<Timer>()
   #writing: Promise<boolean> | undefined
   #isClosed = false
-  /** The problem that was told last. Undefined once the file can be written again. */
+  /** The problem that was reported last. Undefined once the file can be written again. */
   #problem: { readonly kind: FileProblem; readonly why: string } | undefined
-  /** What `tell` has told. */
   readonly #warned = new Set<string>()
 
   constructor(deps: DiskDeps) {
@@ -106,7 +102,7 @@ export class Disk implements MemberStorage, ScopeDisk {
     return [...this.#scopes.values()].some(({ copy }) => copy === undefined)
   }
 
-  /** Tells the same only once, because each scope may meet the same problem. */
+  /** Reports each message only once, because each scope may meet the same problem. */
   readonly warn = (text: string): void => {
     if (this.#warned.has(text) || this.#warned.size === WARNED_MAX) return
     this.#warned.add(text)
@@ -277,7 +273,6 @@ export class Disk implements MemberStorage, ScopeDisk {
     for (const name of names) if (!this.#dropped.has(name)) this.persisted.add(name)
   }
 
-  /** Writes what has changed. Only one write runs at a time. */
   #write(): Promise<boolean> {
     this.#writing ??= this.#writeNow().finally(() => {
       this.#writing = undefined

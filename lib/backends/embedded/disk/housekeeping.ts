@@ -10,30 +10,27 @@ export interface HousekeepingLimits {
   readonly removeAfterMs: number
 }
 
-/** How often the size of the memory is read. */
 const MEASURE_MS = 1_000
-/** Rows looked at in one call, which takes some milliseconds. */
+/** Rows checked in one call, which takes some milliseconds. */
 const CHECKS_MAX = 50_000
 /** Records taken out of memory in one call, which takes about as long. */
 const PASSIVATIONS_MAX = 500
-/** From so many rows, spread evenly, the idle time is estimated above which a part of all records lies. */
+/** How many rows, spread evenly, `#idleAbove` samples. */
 const SAMPLED_ROWS = 20_000
 
 /** One copy, and what the file has of it. */
-export interface PersistedScope {
+interface PersistedScope {
   readonly copy: PersistedCopy | undefined
-  /** Whether the file has this record as it is in memory. */
   has(key: string): boolean
 }
 
-/** What housekeeping needs from the disk. */
-export interface HousekeepingDeps {
+interface HousekeepingDeps {
   scopes(): Iterable<PersistedScope>
 }
 
 /**
- * Goes round the sessions. Those that nobody uses leave the memory, and rest in the file until somebody asks for them. Those
- * that would stay for ever end.
+ * Scans the sessions in rounds. Passivates idle ones, which stay in the file until they are accessed, and ends those without an idle
+ * limit after `removeAfterMs`.
  */
 export class Housekeeping {
   readonly #limits: HousekeepingLimits
@@ -44,8 +41,8 @@ export class Housekeeping {
   #round: PersistedScope[] = []
   #row = 0
   #measuredAtMs = Number.NEGATIVE_INFINITY
-  /** Sessions rest if they were idle for longer than this. */
-  #restAfterMs = Number.POSITIVE_INFINITY
+  /** Sessions are passivated if they were idle for longer than this. */
+  #passivateAfterMs = Number.POSITIVE_INFINITY
 
   constructor(limits: HousekeepingLimits, deps: HousekeepingDeps) {
     const { passivateAfterMs, memoryMaxBytes, removeAfterMs } = limits
@@ -81,7 +78,7 @@ export class Housekeeping {
   #measure(): void {
     const { passivateAfterMs, passivationRatio } = this.#limits
     const crowdedMs = this.#isCrowded(this.#copies()) ? this.#idleAbove(passivationRatio) : Infinity
-    this.#restAfterMs = Math.min(orNever(passivateAfterMs), crowdedMs)
+    this.#passivateAfterMs = Math.min(orNever(passivateAfterMs), crowdedMs)
   }
 
   /** The idle time above which about this part of the sessions in memory is. */
@@ -102,10 +99,10 @@ export class Housekeeping {
 
   #poll(): void {
     const ends = orNever(this.#limits.removeAfterMs)
-    if (Math.min(this.#restAfterMs, ends) === Number.POSITIVE_INFINITY) return
+    if (Math.min(this.#passivateAfterMs, ends) === Number.POSITIVE_INFINITY) return
     if (this.#round.length === 0) this.#round = [...this.#deps.scopes()]
-    let rested = 0
-    for (let checks = 0; checks < CHECKS_MAX && rested < PASSIVATIONS_MAX; checks++) {
+    let passivated = 0
+    for (let checks = 0; checks < CHECKS_MAX && passivated < PASSIVATIONS_MAX; checks++) {
       const [scope] = this.#round
       if (scope === undefined) return
       const { copy } = scope
@@ -116,10 +113,10 @@ export class Housekeeping {
       }
       const row = this.#row++
       const idleMs = copy.idleMs(row, ends === Number.POSITIVE_INFINITY)
-      if (idleMs === undefined || idleMs < Math.min(this.#restAfterMs, ends)) continue
+      if (idleMs === undefined || idleMs < Math.min(this.#passivateAfterMs, ends)) continue
       const key = copy.keyAt(row) ?? ''
       if (idleMs >= ends) copy.expireUnlimited(key, () => isSession(copy, key))
-      if (idleMs >= this.#restAfterMs && scope.has(key) && copy.rest(key) > 0) rested++
+      if (idleMs >= this.#passivateAfterMs && scope.has(key) && copy.rest(key) > 0) passivated++
     }
   }
 }

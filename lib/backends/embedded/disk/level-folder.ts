@@ -1,6 +1,6 @@
 /**
- * Decides where below `path` the database is. LevelDB deletes every file beside it with a name like its own, such as `20240131.log`.
- * So it is in `path` itself only while nothing else is there. Earlier releases look for it there.
+ * The subfolder for the database. LevelDB deletes every file beside it with a name like its own, such as `20240131.log`. So the
+ * database is in `path` itself only while nothing else is there. Earlier releases look for it there.
  */
 import { chmod, mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import path from 'node:path'
@@ -74,7 +74,7 @@ async function ownFiles(root: string, names: readonly string[]): Promise<string[
 async function databaseFiles(root: string, names: readonly string[]): Promise<string[]> {
   const manifest = await manifestIn(root, names)
   const first = manifest?.log ? fileName(manifest.log, 'log') : undefined
-  // A log may be empty or damaged. Its name then tells, unless it could be a date.
+  // A log may be empty or damaged. Its name then decides, unless it could be a date.
   const isExpected = (name: string): boolean =>
     first !== undefined && (name === first || (name > first && /^0\d{5}\./.test(name)))
   const own = names.filter(name => OWN_NAME.test(name))

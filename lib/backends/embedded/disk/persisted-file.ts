@@ -1,6 +1,6 @@
 import type { Buffer } from 'node:buffer'
 
-/** A key with its value. Undefined: there is none any more. */
+/** A key with its value. Undefined: delete the key. */
 export type FileChange = readonly [key: string, value: Uint8Array | undefined]
 
 /** A file of keys and values. Its methods reject if the file is damaged, or cannot be read or written. */
@@ -8,13 +8,13 @@ export interface PersistedFile {
   /** Whether its last writes were missing or damaged when it was opened. It is then as it was before them. */
   readonly isRolledBack?: boolean
   get(key: string): Promise<Buffer | undefined>
-  /** The same at once. Throws a KeptFileError. */
+  /** As `get`, but synchronous. Throws a KeptFileError. */
   read(key: string): Buffer | undefined
-  /** All keys that begin with this text, some at a time. */
+  /** All keys that begin with this prefix, some at a time. */
   entries(prefix: string): AsyncIterable<readonly (readonly [key: string, value: Buffer])[]>
   /** Resolves when all these changes would survive a power failure. Either all of them do, or none. */
   write(changes: readonly FileChange[]): Promise<void>
-  /** Deletes all keys that begin with this text. */
+  /** Deletes all keys that begin with this prefix. */
   clear(prefix: string): Promise<void>
   /** About how many bytes it has on the disk. */
   bytes(): Promise<number>

@@ -6,7 +6,7 @@ import type { PersistedFile } from './persisted-file.js'
 
 /** Sessions end until this part of the limit is left, so that the next one does not begin another compaction. */
 const TARGET = 0.95
-/** A session may have been used on another member so long ago without a word here. */
+/** An access on another member may be unknown here for this long. */
 const UNUSED_MS = 120_000
 /** What the database adds to an entry at most: checksums, lengths, index and filter. */
 const ENTRY_BYTES = 32
@@ -15,8 +15,7 @@ const ROUND_MAX = 100_000
 const BURST_MAX = 500
 const PAUSE_MS = 20
 
-/** What a {@link SizeLimit} needs. */
-export interface SizeLimitDeps {
+interface SizeLimitDeps {
   readonly clock: Clock
   readonly maxBytes: number
   readonly scopes: ReadonlyMap<string, { readonly copy: PersistedCopy | undefined }>
@@ -41,7 +40,6 @@ export class SizeLimit {
     this.#deps = deps
   }
 
-  /** Runs one round. */
   async enforce(file: PersistedFile): Promise<void> {
     const { maxBytes, stored, warn } = this.#deps
     const rounds = this.#rounds
@@ -86,7 +84,7 @@ export class SizeLimit {
       if (freed >= excessBytes) return
       if (index % BURST_MAX === BURST_MAX - 1) await sleep(this.#deps.clock, PAUSE_MS)
       const copy = this.#deps.scopes.get(scope)?.copy
-      // A copy that is catching up does not know the last uses.
+      // A copy that is catching up does not know the last accesses.
       if (copy?.isCurrent !== true) return
       const idleMs = copy.idleMsOf(key)
       if (idleMs !== undefined && idleMs < UNUSED_MS) continue

@@ -4,13 +4,12 @@ import type { RecordKey } from '../../../replication/model/record-key.js'
 import type { RecordChange } from '../../../replication/model/record-store.js'
 import type { Session } from '../../../sessions/session/session.js'
 
-/** How many sessions one search looks at, which takes some tens of milliseconds. The next search goes on from there. */
+/** How many sessions one search checks, which takes some tens of milliseconds. The next search goes on from there. */
 const CHECKS_MAX = 10_000
 /** Members know the time of the last access only this exactly. */
 const PRECISION_MS = 1_000
 
-/** What {@link AnonymousSessions} needs. */
-export interface AnonymousSessionsDeps {
+interface AnonymousSessionsDeps {
   readonly clock: Clock
   /** A read-only view of a session that this member owns. `later`: its copy is not in sync yet. */
   view(key: RecordKey): Session | 'later' | undefined
@@ -18,7 +17,7 @@ export interface AnonymousSessionsDeps {
 }
 
 /**
- * Finds the anonymous session that was not used for longest, approximately. Sessions wait in a queue. One that was used since it
+ * Finds the anonymous session that was accessed least recently, approximately. Sessions wait in a queue. One that was accessed since it
  * entered goes to the end again ("second chance"). One that is not anonymous leaves the queue until it changes.
  */
 export class AnonymousSessions {
@@ -26,7 +25,7 @@ export class AnonymousSessions {
   /** When each session entered the queue. */
   readonly #queue = new Map<RecordKey, number>()
   /** One iterator serves many searches, because a new one would have to skip all deleted entries. */
-  #rest: Iterator<RecordKey, undefined> | undefined
+  #keys: Iterator<RecordKey, undefined> | undefined
   #first: RecordKey | undefined
   readonly #warnings = new Warnings()
 
@@ -41,15 +40,15 @@ export class AnonymousSessions {
 
   /** Call it when no search will follow soon. An iterator keeps the old tables of a Map in memory. */
   rest(): void {
-    this.#rest = undefined
+    this.#keys = undefined
     this.#first = undefined
   }
 
   oldest(): Session | undefined {
     const nowMs = Math.floor(this.#deps.clock.monotonic())
     for (let checks = 0; checks < CHECKS_MAX && this.#queue.size > 0; checks++) {
-      this.#rest ??= this.#queue.keys()
-      if (this.#first === undefined || !this.#queue.has(this.#first)) this.#first = this.#rest.next().value
+      this.#keys ??= this.#queue.keys()
+      if (this.#first === undefined || !this.#queue.has(this.#first)) this.#first = this.#keys.next().value
       const key = this.#first as RecordKey
       const session = this.#deps.view(key)
       if (session === 'later') return undefined

@@ -20,8 +20,7 @@ import { RoomNotices } from './room-notices.js'
 /** A member at its limit repeats its notice this often. */
 const REPEAT_MS = 1_000
 
-/** What a {@link SessionLimit} needs. */
-export interface SessionLimitDeps extends Pick<SessionEnvironment, 'clock' | 'onChange'> {
+interface SessionLimitDeps extends Pick<SessionEnvironment, 'clock' | 'onChange'> {
   readonly channel: Pick<Channel, 'topic' | 'local'>
   readonly backend: Pick<SessionBackend, 'store' | 'topology' | 'freshness' | 'memory'>
   readonly limits: Limits

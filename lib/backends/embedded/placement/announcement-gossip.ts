@@ -25,7 +25,7 @@ export class AnnouncementGossip {
   readonly #deps: AnnouncementGossipDeps
   /** On the ring: the hashes in the heartbeats that came since the last comparison. */
   readonly #hashes = new Map<Member, Buffer>()
-  /** Members that have not acknowledged a question yet, and until when they get no other. Each one has a long response. */
+  /** Members that have not acknowledged a request yet, and until when they get no other. Each one has a long response. */
   readonly #asked = new Map<MemberId, number>()
 
   constructor(deps: AnnouncementGossipDeps) {
@@ -44,7 +44,8 @@ export class AnnouncementGossip {
   }
 
   /**
-   * Tells a new member of the others. In a large group only of those with copies, so that a common start stays cheap. A member that
+   * Sends a new member the announcements of the others. In a large group only those with copies, so that a common start
+   * stays cheap. A member that
    * `isStarting` cannot know yet whether the group is large, so it adds only those with a disk.
    */
   greet(to: MemberId, isStarting: boolean): void {

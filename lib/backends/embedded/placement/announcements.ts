@@ -11,7 +11,6 @@ export interface OpenPartition {
   readonly isRestored: boolean
 }
 
-/** The disk of a member. */
 interface AnnouncedDisk {
   /** Whether the member has opened the partitions that are on it. */
   readonly isOpen: boolean
@@ -28,9 +27,9 @@ export interface Announcement {
   readonly version: number
   /** It is about to stop, and takes no partitions any more. */
   readonly isLeaving: boolean
-  /** It answers requests of clients. */
+  /** It serves requests of clients. */
   readonly isServing: boolean
-  /** It places records, or still has some that were placed. While no member does, the partitions can be closed. */
+  /** It creates partitioned records, or still has some. While no member does, the partitions can be closed. */
   readonly isUsing: boolean
   readonly open: ReadonlyMap<number, OpenPartition>
   readonly disk: AnnouncedDisk | undefined
@@ -46,14 +45,14 @@ interface Known {
   readonly hash: number
   /** When this member learned that the process has ended. */
   overAtMs?: number
-  /** When it was last heard of or seen. Counts only while it is out of sight. */
+  /** When it was last heard of or seen. Counts only while it is unreachable. */
   lostAtMs: number
 }
 
 /** How many processes that are not in view are remembered. */
 const KNOWN_MAX = 1_024
 
-/** Keeps the newest announcement of each member, also of members that are out of sight or have ended. */
+/** Keeps the newest announcement of each member, also of members that are unreachable or have ended. */
 export class Announcements {
   readonly #known = new Map<MemberId, Known>()
   readonly #present: Set<MemberId>
@@ -97,7 +96,7 @@ export class Announcements {
     return all.filter(other => other.place.name === name && other.id < id).map(other => other.id)
   }
 
-  /** The process does not answer. It may have ended, or it may be cut off and come back. */
+  /** The process does not respond. It may have ended, or it may be cut off and come back. */
   lose(id: MemberId, nowMs: number): void {
     this.#present.delete(id)
     const known = this.#known.get(id)
@@ -128,7 +127,7 @@ export class Announcements {
   }
 
   /**
-   * Members that are out of sight. A member that does not answer counts for a minute. A member whose process has ended counts
+   * Members that are unreachable. A member that does not respond counts for a minute. A member whose process has ended counts
    * for `backMs`, because it may be restarting. If its next process is known, it does not count.
    */
   away(nowMs: number, backMs: number): Announcement[] {

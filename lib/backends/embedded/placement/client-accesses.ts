@@ -6,35 +6,34 @@ import { partitionOfKey } from './opening-id.js'
 import type { Partitions } from './partitions.js'
 import { type Invalidation, RecentInvalidations } from './recent-invalidations.js'
 
-/** How often a member reports its uses. */
 const REPORT_MS = 1_000
-/** If a holder does not answer for this long, the next one is asked. */
+/** If an owner does not respond for this long, the next one is asked. */
 const RESPONSE_MS = 300
 /** Keys in one report, so that it fits into one frame. */
 const KEYS_MAX = 1_000
-/** How many records are watched, and how many uses wait for a holder that answers. */
+/** How many records are watched, and how many accesses wait for an owner that responds. */
 const WATCHED_MAX = 10_000
 
-/** A member tells a holder which records it uses or watches without a copy of their partitions. */
-export interface AccessReport {
+/** Reports to an owner which records a member accesses or watches without a copy of their partitions. */
+interface AccessReport {
   readonly kind: 'uses'
-  /** When these were last used, in the group's time. */
+  /** When these were last accessed, in the group's time. */
   readonly used: ReadonlyMap<RecordKey, number>
-  /** Only watched. This does not count as a use. */
+  /** Only watched. This does not count as an access. */
   readonly watched: readonly RecordKey[]
 }
 
-/** The holder's answer to a report. Records that it does not name go on. */
-export interface AccessResponse {
+/** The owner's response to a report. Records that it does not name are still valid. */
+interface AccessResponse {
   readonly ended: readonly (readonly [RecordKey, Invalidation])[]
-  /** The holder cannot tell: its copy is not whole, or about to close. */
+  /** The owner does not know: its copy is not in sync, or about to close. */
   readonly unknown: readonly RecordKey[]
 }
 
 /** Whether a value that came from the network is a report. */
 export function isAccessReport(value: unknown): value is AccessReport {
   const { kind, used, watched } = (value ?? {}) as Partial<AccessReport>
-  return kind === 'uses' && areTimes(used) && areTexts(watched)
+  return kind === 'uses' && areTimes(used) && areStrings(watched)
 }
 
 function areTimes(value: unknown): value is Map<string, number> {
@@ -43,7 +42,7 @@ function areTimes(value: unknown): value is Map<string, number> {
 
 function isAccessResponse(value: unknown): value is AccessResponse {
   const { ended, unknown } = (value ?? {}) as Partial<AccessResponse>
-  if (!areTexts(unknown) || !Array.isArray(ended)) return false
+  if (!areStrings(unknown) || !Array.isArray(ended)) return false
   return ended.every(each => Array.isArray(each) && typeof each[0] === 'string' && isInvalidation(each[1]))
 }
 
@@ -52,12 +51,11 @@ function isInvalidation(value: unknown): value is Invalidation {
   return (reason === 'invalidated' || reason === 'expired') && last instanceof Map
 }
 
-function areTexts(value: unknown): value is string[] {
+function areStrings(value: unknown): value is string[] {
   return Array.isArray(value) && value.every(each => typeof each === 'string')
 }
 
-/** What the reports need from outside. */
-export interface ClientAccessesDeps {
+interface ClientAccessesDeps {
   readonly partitions: Partitions
   readonly rpc: Pick<RpcChannel, 'request'>
   /** A record that this member has reported has ended. */
@@ -67,14 +65,14 @@ export interface ClientAccessesDeps {
 }
 
 /**
- * Tells holders which of their records this member uses, so that these do not expire. The answers tell which of them have
- * ended. A member reports at most once a second, and only if there is something to tell.
+ * Reports to the owners which of their records this member accesses, so that these do not expire. The responses name the records that
+ * have ended. A member reports at most once a second, and only if there is something to report.
  */
 export class ClientAccesses {
   readonly #deps: ClientAccessesDeps
   readonly #invalidations = new RecentInvalidations()
   readonly #watched = new Set<RecordKey>()
-  /** When these were last used, in the group's time. */
+  /** When these were last accessed, in the group's time. */
   #used = new Map<RecordKey, number>()
   #reportAtMs = 0
 
@@ -96,7 +94,7 @@ export class ClientAccesses {
     this.#deps.released(oldest)
   }
 
-  /** Notes a use of a record that lies in no copy of this member. */
+  /** Notes an access to a record that is stored in no copy of this member. */
   use(key: RecordKey, atMs: number = this.#deps.partitions.topic.clusterTime()): void {
     if (this.#used.size < WATCHED_MAX) this.#used.set(key, Math.max(atMs, this.#used.get(key) ?? 0))
   }
@@ -120,12 +118,11 @@ export class ClientAccesses {
     const used = this.#used
     this.#used = new Map()
     const report = { kind: 'uses', used, watched: [...this.#watched].filter(key => !used.has(key)) } as const
-    // Some of them may lie in copies of this member by now. If not, another holder may know better how they ended.
+    // Some of them may be stored in copies of this member by now. If not, another owner may know better how they ended.
     const { ended, unknown } = this.respond(report)
     this.#report([...ended.map(([key]) => key), ...unknown], used, 0)
   }
 
-  /** A holder's answer. */
   respond({ used, watched }: AccessReport): AccessResponse {
     const { copies } = this.#deps.partitions
     const ended: [RecordKey, Invalidation][] = []
@@ -142,7 +139,7 @@ export class ClientAccesses {
     return { ended, unknown }
   }
 
-  /** Asks the holders with this place in the order of their partitions: the primaries first, this member last. */
+  /** Asks the owners with this rank in the order of their partitions: the primaries first, this member last. */
   #report(keys: readonly RecordKey[], used: ReadonlyMap<RecordKey, number>, place: number): void {
     const { partitions } = this.#deps
     const owners = new Map<number, readonly Member[]>()
@@ -155,7 +152,7 @@ export class ClientAccesses {
       const report = id === undefined ? undefined : reports.get(id)
       if (report !== undefined) report.push(key)
       else if (id !== undefined) reports.set(id, [key])
-      // No holder could answer. The use is reported again with the next ones.
+      // No owner could respond. The access is reported again with the next ones.
       else if (used.has(key)) this.use(key, used.get(key))
     }
     for (const [id, all] of reports) {

@@ -25,8 +25,7 @@ interface Orphan {
   readonly untilMs: number
 }
 
-/** What {@link Doubts} needs from outside. */
-export interface DoubtsDeps {
+interface DoubtsDeps {
   readonly clock: Clock
   readonly announcements: Announcements
   readonly introductions: Introductions
@@ -40,7 +39,7 @@ export class Doubts {
   readonly #deps: DoubtsDeps
   readonly #orphans = new Map<number, Orphan>()
   readonly #startUntilMs: number
-  /** Members that were out of sight at the same time. They may be a group of their own, which owns all partitions. */
+  /** Members that were unreachable at the same time. They may be a group of their own, which owns all partitions. */
   #splitOff: ReadonlySet<MemberId> = new Set()
   /** The doubt of the start lasts until the disks that have returned are read. */
   #awaitsReading = false
@@ -61,7 +60,7 @@ export class Doubts {
     if (!introductions.isComplete || this.#awaitsReading || start?.isInDoubt() === true) return true
     if (this.#orphans.has(partition) || introductions.present.some(({ orphans }) => orphans.has(partition))) return true
     const isUnknown = (origin: MemberId): boolean => !announcements.versions().some(([id]) => isOpeningOf(id, origin))
-    // Ids begin with a time. An unknown writer that is newer than a member out of sight may have joined that member.
+    // Ids begin with a time. An unknown writer that is newer than a member unreachable may have joined that member.
     const mayHaveOpened = (id: MemberId): boolean =>
       this.#splitOff.has(id) || seen.some(({ origin }) => isOpeningOf(id, origin) || (origin > id && isUnknown(origin)))
     return this.#outOfSight().some(

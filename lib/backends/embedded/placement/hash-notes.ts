@@ -9,14 +9,12 @@ const OFTEN_MS = 500
 const SELDOM_MS = 2_000
 const CHANGED_FOR_MS = 3_000
 
-/** What a copy advertised last, and since when. */
 interface Advertised {
   readonly bytes: Uint8Array
   readonly sinceMs: number
 }
 
-/** What the notes need from outside. */
-export interface HashNotesDeps {
+interface HashNotesDeps {
   readonly copies: ReadonlyMap<number, PartitionCopy>
   /** The other members that have a partition open. */
   openAt(partition: number): Iterable<MemberId>
@@ -24,7 +22,7 @@ export interface HashNotesDeps {
 }
 
 /**
- * Tells the other holders of each partition the hashes of this member's copy, in one message for all partitions that two
+ * Sends the other owners of each partition the hashes of this member's copy, in one message for all partitions that two
  * members share. In an idle group, most of all messages would be these.
  */
 export class HashNotes {

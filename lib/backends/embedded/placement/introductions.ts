@@ -22,7 +22,7 @@ export class Introductions {
     this.#options = options
   }
 
-  /** Whether each present member has said what it holds, since it is present. */
+  /** Whether each present member has announced its partitions since it joined. */
   get isComplete(): boolean {
     return this.#topic.members.every(({ id }) => this.knows(id))
   }
@@ -38,12 +38,12 @@ export class Introductions {
     return all.filter(one => one !== undefined)
   }
 
-  /** Whether all members place new records. */
+  /** Whether all members partition new records. */
   get doAllPlace(): boolean {
     return this.missing.length === 0 && this.present.every(({ place }) => place.holdsAll !== true)
   }
 
-  /** Whether a member places new records, or has some that were placed. */
+  /** Whether a member partitions new records, or still has partitioned ones. */
   get areUsing(): boolean {
     return this.present.some(({ isUsing }) => isUsing)
   }
@@ -53,7 +53,7 @@ export class Introductions {
     return this.#difference
   }
 
-  /** Whether a present member has said what it holds, or that it has no partitions. */
+  /** Whether a present member has announced its partitions, or that it has no partitions. */
   knows(id: MemberId): boolean {
     return this.#heard.has(id) || this.#without.has(id)
   }

@@ -17,7 +17,7 @@ export interface Offer {
 }
 
 /** A request for the bytes of an offer, from `offset` on. */
-export interface SliceRequest {
+interface SliceRequest {
   readonly kind: 'slice'
   readonly ticket: number
   readonly offset: number

@@ -11,17 +11,17 @@ import { LargeRecords, type Offer } from './large-records.js'
 import { isOpeningOf } from './opening-id.js'
 import type { Partitions } from './partitions.js'
 
-/** After this, the next holder is asked as well. */
+/** After this, the next owner is asked as well. */
 const HEDGE_MS = 300
-/** If no holder could answer, all holders are asked again after this time. */
+/** If no owner could respond, all owners are asked again after this time. */
 const AGAIN_MS = 100
 const WITHIN_MS = 2_500
 const CROSS_CHECK_MS = 1_000
-/** How long a holder waits for a write that the client has seen. */
+/** How long an owner waits for a write that the client has seen. */
 const CATCH_UP_MS = 250
 
-/** A question for a record. `seen`: the writes that the client knows of. `atMs`: when it was asked, in the group's time. */
-export interface LoadRequest {
+/** A request for a record. `seen`: the writes that the client knows of. `atMs`: when it was sent, in the group's time. */
+interface LoadRequest {
   readonly kind: 'load'
   readonly partition: number
   readonly id: string
@@ -33,7 +33,7 @@ export interface LoadRequest {
   readonly isPeek?: boolean
 }
 
-/** Whether a value that came from the network is such a question. */
+/** Whether a value that came from the network is such a request. */
 export function isLoadRequest(value: unknown): value is LoadRequest {
   const { kind, partition, id, key = '', seen, atMs } = (value ?? {}) as Partial<LoadRequest>
   const isAbout = typeof partition === 'number' && typeof id === 'string' && typeof atMs === 'number'
@@ -45,26 +45,26 @@ function areDots(value: unknown): value is Dot[] {
 }
 
 /**
- * A holder's answer. `gone`: the record has ended. `none`: it is not here, and this copy is complete. `later`: the holder
- * cannot tell yet. `lacks`: the same, because this whole copy lacks some of the writes that the client has seen.
- * `elsewhere`: it does not hold the partition, or not all of it.
+ * An owner's response. `gone`: the record has ended. `none`: it is not here, and this copy is complete. `later`: the owner
+ * does not know yet. `lacks`: the same, because this copy is in sync but lacks some of the writes that the client has seen.
+ * `elsewhere`: it does not own the partition, or not all of it.
  */
-export type LoadResponse =
+type LoadResponse =
   | { readonly kind: 'record'; readonly bytes: Uint8Array }
   | Offer
   | { readonly kind: 'lacks'; readonly missing: readonly Dot[] }
   | { readonly kind: 'gone' | 'none' | 'later' | 'elsewhere' }
 
 /**
- * The result of a load. `lost`: no holder has these writes, and no member that may have them is out of sight. So too few
- * members had them when they died. `busy`: no member that can know has answered in time.
+ * The result of a load. `lost`: no owner has these writes, and no member that may have them is unreachable. So too few
+ * members had them when they died. `busy`: no member that can know has responded in time.
  */
-export type Loaded =
+type Loaded =
   | { readonly kind: 'record'; readonly record: RecordSnapshot; readonly from: MemberId }
   | { readonly kind: 'lost'; readonly writes: readonly Dot[] }
   | { readonly kind: 'gone' | 'none' | 'busy' }
 
-/** Gets a record from the holders of its partition, and answers such questions of others. */
+/** Gets a record from the owners of its partition, and responds to such requests of others. */
 export class Loader {
   readonly large: LargeRecords
   readonly #clock: Clock
@@ -88,7 +88,7 @@ export class Loader {
     this.#keyOf = keyOf
   }
 
-  /** Asks the holders, the primary first, until one knows. */
+  /** Asks the owners, the primary first, until one knows. */
   load(partition: number, id: string, seen: readonly Dot[], isPeek: boolean): Promise<Loaded> {
     const atMs = this.#partitions.topic.clusterTime()
     const request: LoadRequest = { kind: 'load', partition, id, seen, atMs, ...(isPeek && { isPeek }) }
@@ -106,7 +106,7 @@ export class Loader {
     })
   }
 
-  /** The answer for another member. It first waits for a write that the client has seen and that is on its way. */
+  /** The response for another member. It first waits for a write that the client has seen and that is on its way. */
   respondSoon(request: LoadRequest): LoadResponse | Promise<LoadResponse> {
     const response = this.respond(request)
     const copy = this.#partitions.copies.get(request.partition)
@@ -137,13 +137,13 @@ export class Loader {
       if (isPeek !== true) copy.replica.touch(record.key, this.#partitions.ageMs(atMs))
       return { kind: 'record', bytes: encodeMessage({ kind: 'record', record }) }
     }
-    // All owners must agree on an expiry, because one that was cut off does not know of the last use.
+    // All owners must agree on an expiry, because one that was cut off does not know of the last access.
     if (rules.seen && seen.length > 0 && !this.#hasExpired(id)) return { kind: 'gone' }
     return { kind: isInDoubt() ? 'later' : 'none' }
   }
 }
 
-/** The record in an answer. Undefined if its bytes do not follow the protocol. */
+/** The record in a response. Undefined if its bytes do not follow the protocol. */
 function readRecord(bytes: unknown): RecordSnapshot | undefined {
   if (!(bytes instanceof Uint8Array)) return undefined
   try {
@@ -155,14 +155,13 @@ function readRecord(bytes: unknown): RecordSnapshot | undefined {
   }
 }
 
-/** What one load needs. */
 interface LoadDeps {
   readonly clock: Clock
   readonly partitions: Partitions
   readonly rpc: Pick<RpcChannel, 'request'>
   readonly large: LargeRecords
   readonly request: LoadRequest
-  /** This member's own answer, if it holds the partition. */
+  /** This member's own response, if it owns the partition. */
   own(request: LoadRequest): LoadResponse
   done(loaded: Loaded): void
 }
@@ -170,7 +169,7 @@ interface LoadDeps {
 class Load {
   readonly #deps: LoadDeps
   readonly #limit: TimeLimit
-  /** Writes that no holder has, when all were last asked. */
+  /** Writes that no owner has, when all were last asked. */
   #lost: readonly Dot[] = []
   #isOver = false
 
@@ -186,11 +185,11 @@ class Load {
     if (this.#limit.leftMs === 0) return this.#giveUp()
     const { partition } = request
     const owners = partitions.owners(partition)
-    // Holders that do not have the record.
+    // Owners that do not have the record.
     const without = new Set<MemberId>()
     // Those of them whose copies of the partition are complete.
     const sure = new Set<MemberId>()
-    /** For each whole copy, the writes that it lacks. */
+    /** For each copy in sync, the writes that it lacks. */
     const missing = new Map<MemberId, readonly Dot[]>()
     const isOwner = partitions.copies.has(partition)
     const heard = (id: MemberId, response: LoadResponse | undefined): void => {
@@ -291,7 +290,6 @@ class Load {
   }
 }
 
-/** The writes that are in all of these lists. */
 function inAll([first = [], ...others]: readonly (readonly Dot[])[]): Dot[] {
   return first.filter(dot => others.every(other => other.some(one => dotText(one) === dotText(dot))))
 }

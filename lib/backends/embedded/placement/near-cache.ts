@@ -21,21 +21,20 @@ import type { Partitions } from './partitions.js'
 import type { Invalidation } from './recent-invalidations.js'
 
 /**
- * A write that too few holders have acknowledged is sent again after this, and then after twice as long each time, because
- * holders that answer late have too much to do. It is the same delta, so it counts once.
+ * A write that too few owners have acknowledged is sent again after this, and then after twice as long each time, because
+ * owners that respond late have too much to do. It is the same delta, so it counts once.
  */
 const AGAIN_MS = 300
-/** The same if all holders have answered, but not enough of them could take it. */
+/** The same if all owners have responded, but not enough of them could take it. */
 const SOON_MS = 50
 const TIMEOUT_MS = 1_500
-/** A write that no holder has acknowledged is lost only after this, however short the wait for acknowledgements is. */
+/** A write that no owner has acknowledged is lost only after this, however short the wait for acknowledgements is. */
 const LOST_MS = 2_500
-/** If only some holders have a write, the others get it once more after this, so that it survives if the first ones die. */
+/** If only some owners have a write, the others get it once more after this, so that it survives if the first ones die. */
 const SPREAD_MS = 3_000
 const DAY_MS = 86_400_000
 
-/** What the copies need from outside. */
-export interface NearCacheDeps {
+interface NearCacheDeps {
   readonly clock: Clock
   readonly random: Random
   readonly hybridClock: HybridClock
@@ -51,16 +50,16 @@ export interface NearCacheDeps {
 }
 
 /**
- * Keeps single records of partitions that this member does not hold, because its requests use them. Each partition has a small
- * replica of its own, which numbers and stamps this member's writes. The writes go to all holders of the partition.
+ * Caches single records of partitions that this member does not own, because its requests use them. Each partition has a small
+ * replica of its own, which numbers and stamps this member's writes. The writes go to all owners of the partition.
  */
 export class NearCache {
   readonly #deps: NearCacheDeps
   /** Without recent deltas, because nobody asks for them here. */
   readonly #limits = new SharedLimits({ ringBytes: 0 })
-  /** Writes that too few holders acknowledged in time. */
+  /** Writes that too few owners acknowledged in time. */
   failedWrites = 0
-  /** Those of them that no holder acknowledged. */
+  /** Those of them that no owner acknowledged. */
   lostWrites = 0
   /** For each write that waits for acknowledgements, the function that ends the wait. */
   readonly #pending = new Set<() => void>()
@@ -96,7 +95,6 @@ export class NearCache {
     for (const finish of this.#pending) finish()
   }
 
-  /** The replica for the writes to a partition. */
   replica(partition: number): Replica {
     let replica = this.#replicas.get(partition)
     if (replica === undefined) {
@@ -106,7 +104,6 @@ export class NearCache {
     return replica
   }
 
-  /** Keeps a record that a holder has sent. */
   keep(partition: number, record: RecordSnapshot, from: MemberId): void {
     this.replica(partition).receive({ kind: 'record', record }, from)
     this.#used.set(record.key, partition)
@@ -122,7 +119,7 @@ export class NearCache {
     return this.#old.has(key)
   }
 
-  /** Removes a record that has ended at its holders. Returns false if it was not here. */
+  /** Removes a record that has ended at its owners. Returns false if it was not here. */
   end(key: RecordKey, { reason, last }: Invalidation): boolean {
     const partition = partitionOfKey(key)
     const replica = this.#replicas.get(partition)
@@ -210,7 +207,7 @@ export class NearCache {
     return (parts ?? [bytes]).map(part => Buffer.concat([head, part]))
   }
 
-  /** Sends a write until one holder more than asked for has it. One is always asked for. */
+  /** Sends a write until `copies` + 1 owners have it. Even with `ack: 'none'`, one owner must acknowledge it. */
   #write(
     partition: number,
     frames: readonly Uint8Array[],
@@ -244,10 +241,10 @@ export class NearCache {
       const outcome = size >= wanted ? 'met' : failure
       if (isAwaited) settled?.({ outcome, wanted, received: size, applied: size, faulty: [] }, size === 0)
     }
-    /** Whether all whole copies have the write. A member that is still copying the partition gets it from there. */
+    /** Whether all copies in sync have the write. A member that is still copying the partition gets it from there. */
     const isOnAllOwners = (): boolean => {
-      const whole = partitions.owners(partition).filter(({ id }) => partitions.opened(id, partition)?.isComplete)
-      return applied.size > 0 && whole.every(({ id }) => applied.has(id))
+      const inSync = partitions.owners(partition).filter(({ id }) => partitions.opened(id, partition)?.isComplete)
+      return applied.size > 0 && inSync.every(({ id }) => applied.has(id))
     }
     const send = (isLast = false): void => {
       if (applied.size >= wanted || partitions.isClosed || !partitions.hasOwners) return finish()

@@ -12,7 +12,7 @@ export type Note =
   | { readonly kind: 'announcements'; readonly all: readonly Announcement[] }
   /** Which announcements the sender knows: it wants newer ones. */
   | { readonly kind: 'versions'; readonly versions: readonly (readonly [MemberId, number])[] }
-  /** For each partition that both hold: the sender's opening, and what its replica advertises. */
+  /** For each partition that both own: the sender's opening, and what its replica advertises. */
   | { readonly kind: 'hashes'; readonly hashes: readonly (readonly [number, number, Uint8Array])[] }
 
 const TEXT_BYTES_MAX = 256

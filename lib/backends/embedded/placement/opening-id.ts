@@ -9,7 +9,7 @@ const TIME_DIGITS = 12
 const PROCESS_DIGITS = 16
 
 /**
- * The id under which a process holds a partition. Each time the process opens the partition, it gets a new id, because its
+ * The id under which a process owns a partition. Each time the process opens the partition, it gets a new id, because its
  * writes are numbered from 1 again. The last four digits are the partition, so that every key and token names it.
  */
 export function openingId(process: MemberId, partition: number, openedAtMs: number): MemberId {
@@ -19,7 +19,7 @@ export function openingId(process: MemberId, partition: number, openedAtMs: numb
 
 /**
  * The times of a process's openings. Two openings of one partition never have the same time, also if one is a member's copy
- * and the other numbers its writes as a guest. Otherwise a new record could get the key of another one.
+ * and the other numbers its writes in the near cache. Otherwise a new record could get the key of another one.
  */
 export class OpeningTimes {
   readonly #last = new Map<number, number>()
@@ -47,18 +47,18 @@ export function partitionOfKey(key: RecordKey): number {
   return partitionOfOrigin(creationDot(key).origin)
 }
 
-/** The partition of a session id, or of any other text that decides where a record lies. */
+/** The partition of a session id, or of any other string that decides where a record is stored. */
 export function partitionOf(text: string, partitions: number): number {
   return (hashText(text, 0) >>> 0) % partitions
 }
 
 const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
 const ENDS = LETTERS.length ** 3
-/** So many hex digits hold each of the ends. */
+/** How many hex digits it takes to number all endings. */
 const HEX_END = 5
 
 /**
- * An id like this one that lies in one of the wanted partitions, or the id itself if there is none. Only the last
+ * An id like this one that is in one of the wanted partitions, or the id itself if there is none. Only the last
  * letters of the id change, because one new random id costs more time than hundreds of such changes.
  */
 export function idWithin(id: string, wanted: ReadonlySet<number>, partitions: number): string {

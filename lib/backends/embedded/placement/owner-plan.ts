@@ -2,7 +2,7 @@ import type { MemberId } from '../../../channel/membership/member.js'
 import type { Announcement } from './announcements.js'
 import { type PlacementOptions, placement } from './placement.js'
 
-/** Who should hold each partition. It is only reckoned again if members or their places have changed. */
+/** Who should own each partition. It is only computed again if members or their places have changed. */
 export class OwnerPlan {
   readonly #options: PlacementOptions
   readonly #self: MemberId
@@ -11,7 +11,6 @@ export class OwnerPlan {
   #owners: readonly (readonly MemberId[])[] = []
   #led: ReadonlySet<number> = new Set()
   #held: readonly number[] = []
-  /** What the plan was made from. */
   #madeFrom = ''
   #mayDiffer = true
 
@@ -26,7 +25,7 @@ export class OwnerPlan {
     this.#mayDiffer = true
   }
 
-  /** The holders of a partition, the primary first. */
+  /** The owners of a partition, the primary first. */
   owners(partition: number): readonly MemberId[] {
     this.#make()
     return this.#owners[partition] ?? []
@@ -38,7 +37,7 @@ export class OwnerPlan {
     return this.#led
   }
 
-  /** The partitions that this member should hold, in ascending order. */
+  /** The partitions that this member should own, in ascending order. */
   get held(): readonly number[] {
     this.#make()
     return this.#held

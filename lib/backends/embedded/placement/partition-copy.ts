@@ -12,18 +12,17 @@ import type { SharedEnvironment } from '../../../replication/topic-environment.j
 import { type Fellow, PartitionTopic } from './partition-topic.js'
 import { SyncTargets } from './sync-targets.js'
 
-/** What a copy needs from outside. */
-export interface CopyDeps extends SharedEnvironment {
+interface CopyDeps extends SharedEnvironment {
   /** The topic that all partitions share. */
   readonly topic: Topic
   readonly replication: ReplicaOptionsInput
   readonly keeper: RecordPersistence | undefined
-  /** Whether the keeper has the copy of an earlier process. */
+  /** Whether the disk has the copy of an earlier process. */
   readonly isRestored: boolean
   /** Calls a function in every tick until the result is cancelled. */
   everyTick(tick: () => void): Timer
   changed(change: RecordChange): void
-  /** The copy has everything that the partition's other holders have. */
+  /** The copy has everything that the partition's other owners have. */
   completed(): void
 }
 
@@ -99,12 +98,12 @@ export class PartitionCopy {
     return this.replica.isEmpty
   }
 
-  /** Whether it may answer requests and take writes. */
+  /** Whether it may serve requests and take writes. */
   get serves(): boolean {
     return this.isComplete && !this.topic.isSilent
   }
 
-  /** Begins to ask whether the copy may be closed. Until it is, or `stay` is called, it neither answers nor acknowledges. */
+  /** Begins to ask whether the copy may be closed. Until it is, or `stay` is called, it neither responds nor acknowledges. */
   ask(isSilent: boolean): object {
     this.closing = {}
     this.topic.isSilent = isSilent

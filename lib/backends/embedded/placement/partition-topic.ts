@@ -23,7 +23,7 @@ export interface Fellow {
 const HEAD_BYTES = 15
 /** The kind of a message between replicas. Notes begin with other bytes. */
 export const TO_REPLICA = 1
-/** A write by a member that does not hold the partition. */
+/** A write by a member that does not own the partition. */
 export const FROM_CLIENT = 2
 
 /** Whether a message is a note, and not for the replica of a partition. */
@@ -32,7 +32,7 @@ export function isNote(payload: Uint8Array): boolean {
 }
 
 /** Where a message for a replica comes from and goes to. */
-export interface Head {
+interface Head {
   readonly partition: number
   readonly fromMs: number
   readonly toMs: number
@@ -101,7 +101,7 @@ export class PartitionTopic implements Topic {
     return this.#outer.clusterTime()
   }
 
-  /** Tells the replica which other members have the partition open now. `why`: the reason why a member has it no more. */
+  /** Notifies the replica which other members have the partition open now. `why`: the reason why a member has it no more. */
   meet(fellows: readonly Fellow[], why: (fellow: Fellow) => DisappearedReason): void {
     const before = this.#fellows
     if (sameFellows(before, fellows)) return
@@ -123,7 +123,7 @@ export class PartitionTopic implements Topic {
     return this.#listener.receive(body, this.#known(fellow))
   }
 
-  /** A write by a member that does not hold the partition. */
+  /** A write by a member that does not own the partition. */
   receiveFromClient(body: Uint8Array, from: Member): DeliveryOutcome {
     if (this.#listener === undefined) return 'rejected'
     return this.isSilent ? 'deferred' : this.#listener.receive(body, from)
@@ -214,7 +214,6 @@ class RepairThrottle {
     })
   }
 
-  /** Drops the messages that wait. */
   close(): void {
     this.#waiting.clear()
   }

@@ -55,7 +55,7 @@ export interface PartitionedStoreDeps {
   readonly random: Random
   /** The clock that stamps writes, if their stamps are compared with those of other scopes. Default: one of its own. */
   readonly hybridClock?: HybridClock
-  /** Collects the writes to partitions that this member holds. Default: they are sent at once. */
+  /** Collects the writes to partitions that this member owns. Default: they are sent at once. */
   readonly outbox?: Outbox | undefined
   openTopic(listener: TopicListener): Topic
   openRpc(handler: RpcHandler): RpcChannel
@@ -70,33 +70,33 @@ export interface PartitionedStoreDeps {
   /** For tests: which rules are on. */
   readonly rules?: Partial<PlacementRules>
   readonly replication: ReplicaOptionsInput
-  /** Keeps the partitions for longer than the process lives. */
+  /** Persists the partitions. */
   readonly storage?: MemberStorage | undefined
-  /** How many records of other members are kept here. */
+  /** Size of the near cache, in records. */
   readonly nearCacheMax: number
-  /** The text that decides in which partition a new record lies, such as the id of a session. */
+  /** The string that decides in which partition a new record is stored, such as the id of a session. */
   textOf(writes: AttributeWrites): string
-  /** The record with such a text, if it is here. */
-  keyOf(text: string): RecordKey | undefined
+  /** The record with such a string, if it is here. */
+  keyOf(id: string): RecordKey | undefined
   changed(change: RecordChange): void
 }
 
 /**
- * Records of which each member holds only a part: whole partitions, and single records that its requests use. For its
+ * Records of which each member has only a part: the partitions that it owns, and a near cache for its requests. For its
  * user it looks like any other store, but a record must be loaded before it is used.
  */
 export class PartitionedStore implements RecordStore {
   readonly partitions: Partitions
   readonly #deps: PartitionedStoreDeps
   readonly #nearCache: NearCache
-  readonly #uses: ClientAccesses
+  readonly #accesses: ClientAccesses
   readonly #loader: Loader
   readonly #promises: Promises
   readonly #rpc: RpcChannel
   readonly #loads: LoadCounts = { here: 0, gone: 0, none: 0, busy: 0 }
   /** Writes that some clients have seen, and that died with all members that had them. */
   readonly #lost = new LRUCache<string, true>(upTo(LOST_MAX))
-  /** Why the last records ended here, by their texts. A logout is final. But another owner may know of a use after an expiry. */
+  /** Why the last records ended here, by their ids. A logout is final. But another owner may know of an access after an expiry. */
   readonly #reasons = new LRUCache<string, RemovalReason>(upTo(REASONS_MAX))
   #closedStats = NOTHING
 
@@ -127,7 +127,7 @@ export class PartitionedStore implements RecordStore {
       surplus: partition => this.#promises.ask(partition),
       ticked: () => {
         this.#nearCache.tick()
-        this.#uses.tick()
+        this.#accesses.tick()
       },
     })
     this.#promises = new Promises(this.partitions, this.#rpc, deps.outbox)
@@ -138,10 +138,10 @@ export class PartitionedStore implements RecordStore {
       partitions: this.partitions,
       replication,
       recordsMax: deps.nearCacheMax,
-      isWatched: key => this.#uses.watched.has(key),
+      isWatched: key => this.#accesses.watched.has(key),
       changed: change => this.#nearCacheChanged(change),
     })
-    this.#uses = new ClientAccesses({
+    this.#accesses = new ClientAccesses({
       partitions: this.partitions,
       rpc: this.#rpc,
       ended: (key, invalidation) => this.#ended(key, invalidation),
@@ -151,12 +151,12 @@ export class PartitionedStore implements RecordStore {
       clock,
       this.partitions,
       this.#rpc,
-      text => deps.keyOf(text),
-      text => this.#hasExpired(text),
+      id => deps.keyOf(id),
+      id => this.#hasExpired(id),
     )
   }
 
-  /** Whether this member has all partitions that it should hold. */
+  /** Whether this member has all partitions that it should own. */
   get ready(): boolean {
     const { introductions, copies } = this.partitions
     return (
@@ -164,7 +164,7 @@ export class PartitionedStore implements RecordStore {
     )
   }
 
-  /** How many records of partitions that others hold are kept here. */
+  /** How many entries the near cache has. */
   get cached(): number {
     return this.#nearCache.size
   }
@@ -177,19 +177,19 @@ export class PartitionedStore implements RecordStore {
 
   /**
    * Brings a record here. `all`: writes that the client knows of. Undefined if there is nothing to wait for, because
-   * this member holds the partition and has these writes. `isPeek`: it does not count as an access.
+   * this member owns the partition and has these writes. `isPeek`: it does not count as an access.
    */
-  load(text: string, all: readonly Dot[], isPeek = false): Promise<LoadOutcome> | undefined {
+  load(id: string, all: readonly Dot[], isPeek = false): Promise<LoadOutcome> | undefined {
     const seen = this.#lost.size === 0 ? all : all.filter(dot => !this.#lost.has(dotText(dot)))
-    const partition = this.partitionOf(text)
+    const partition = this.partitionOf(id)
     const copy = this.partitions.copies.get(partition)
     const isHere = copy?.serves === true && !copy.isBehind && copy.covers(seen)
-    if (!isHere) return this.#load(partition, text, seen, isPeek)
-    const key = this.#deps.keyOf(text)
+    if (!isHere) return this.#load(partition, id, seen, isPeek)
+    const key = this.#deps.keyOf(id)
     if (key !== undefined && copy.replica.has(key)) return undefined
     // A member with all partitions believes its own copy, as it does without any.
     const isBelieved = this.#deps.place.holdsAll === true && this.#deps.start?.isInDoubt() !== true
-    if ((seen.length === 0 || this.#hasExpired(text)) && !isBelieved) return this.#load(partition, text, seen, isPeek)
+    if ((seen.length === 0 || this.#hasExpired(id)) && !isBelieved) return this.#load(partition, id, seen, isPeek)
     // It has ended, because this copy has everything that the client has seen.
     if (key !== undefined) this.#nearCache.forget(partition, key)
     return undefined
@@ -204,11 +204,11 @@ export class PartitionedStore implements RecordStore {
     return idWithin(id, wanted, this.partitions.options.partitions)
   }
 
-  partitionOf(text: string): number {
-    return partitionOf(text, this.partitions.options.partitions)
+  partitionOf(id: string): number {
+    return partitionOf(id, this.partitions.options.partitions)
   }
 
-  /** Undefined: this member does not hold the record, or has it only because a request uses it. */
+  /** Undefined if this member does not own the record. A near-cache entry does not count. */
   ownership(key: RecordKey): Ownership | undefined {
     const partition = partitionOfKey(key)
     const copy = this.partitions.copies.get(partition)
@@ -217,23 +217,23 @@ export class PartitionedStore implements RecordStore {
   }
 
   has(key: RecordKey): boolean {
-    return this.#home(key)?.has(key) === true
+    return this.#reader(key)?.has(key) === true
   }
 
   attribute(key: RecordKey, name: string): Uint8Array | undefined {
-    return this.#home(key)?.attribute(key, name)
+    return this.#reader(key)?.attribute(key, name)
   }
 
   attributes(key: RecordKey): ReadonlyMap<string, Uint8Array> | undefined {
-    return this.#home(key)?.attributes(key)
+    return this.#reader(key)?.attributes(key)
   }
 
   stamp(key: RecordKey, name: string): Stamp | undefined {
-    return this.#home(key)?.stamp(key, name)
+    return this.#reader(key)?.stamp(key, name)
   }
 
   idleMs(key: RecordKey): number | undefined {
-    return this.#home(key)?.idleMs(key)
+    return this.#reader(key)?.idleMs(key)
   }
 
   /** Whether a record may be shown: it was loaded, or is in a complete copy. An incomplete one may lack its end. */
@@ -248,17 +248,17 @@ export class PartitionedStore implements RecordStore {
   }
 
   touch(key: RecordKey): void {
-    const home = this.#home(key)
-    home?.touch(key)
-    if (home !== this.partitions.copies.get(partitionOfKey(key))?.replica) this.#uses.use(key)
+    const replica = this.#reader(key)
+    replica?.touch(key)
+    if (replica !== this.partitions.copies.get(partitionOfKey(key))?.replica) this.#accesses.use(key)
   }
 
   /**
-   * From now on, this member learns within about a second if the record ends, until then keeps it, and reports the end as a
-   * change. For a record in a copy of this member that is so anyway. Above 10,000 records, the first ones are given up.
+   * Keeps the record here until it ends, and then emits the end as a change within about a second. That is so anyway for a record in a
+   * copy of this member. Above 10,000 watched records, the first ones are given up.
    */
   watch(key: RecordKey): void {
-    this.#uses.watch(key)
+    this.#accesses.watch(key)
   }
 
   *keys(): IterableIterator<RecordKey> {
@@ -289,19 +289,18 @@ export class PartitionedStore implements RecordStore {
       complete: copies.filter(({ isComplete }) => isComplete).length,
       records: copies.reduce((sum, { replica }) => sum + replica.size, 0),
       guestRecords: this.#nearCache.size,
-      watched: this.#uses.watched.size,
+      watched: this.#accesses.watched.size,
       loads: { ...this.#loads },
       guestWritesFailed: this.#nearCache.failedWrites,
       replication: sumOf([this.#closedStats, ...copies.map(copy => copy.stats())], SHARED_BY_COPIES),
     }
   }
 
-  /** Call when a fully replicated record was invalidated. If no holder responds, a load of it then says "gone", not "busy". */
-  invalidated(text: string): void {
-    this.#reasons.set(text, 'invalidated')
+  /** Call when a fully replicated record was invalidated. If no owner responds, a load of it then says "gone", not "busy". */
+  invalidated(id: string): void {
+    this.#reasons.set(id, 'invalidated')
   }
 
-  /** Call after a pause of the process. */
   paused(): void {
     this.#nearCache.paused()
   }
@@ -323,20 +322,20 @@ export class PartitionedStore implements RecordStore {
     this.#rpc.close()
   }
 
-  async #load(partition: number, text: string, seen: readonly Dot[], isPeek: boolean): Promise<LoadOutcome> {
-    const loaded = await this.#loader.load(partition, text, seen, isPeek)
+  async #load(partition: number, id: string, seen: readonly Dot[], isPeek: boolean): Promise<LoadOutcome> {
+    const loaded = await this.#loader.load(partition, id, seen, isPeek)
     if (loaded.kind === 'lost') {
       const lost = loaded.writes.map(dotText)
       const rest = seen.filter(dot => !lost.includes(dotText(dot)))
-      const outcome = await this.load(text, rest, isPeek)
+      const outcome = await this.load(id, rest, isPeek)
       if (outcome === 'busy') return outcome
       for (const name of lost) this.#lost.set(name, true)
       if (outcome === 'gone' || outcome === 'none') return outcome
-      const found = this.#deps.keyOf(text)
+      const found = this.#deps.keyOf(id)
       return found !== undefined && this.has(found) ? 'old' : 'gone'
     }
-    const key = this.#deps.keyOf(text)
-    if (loaded.kind === 'busy' && key === undefined && this.#reasons.get(text) === 'invalidated') return 'gone'
+    const key = this.#deps.keyOf(id)
+    if (loaded.kind === 'busy' && key === undefined && this.#reasons.get(id) === 'invalidated') return 'gone'
     if (loaded.kind === 'record') this.#keep(partition, loaded.record, loaded.from)
     else if (loaded.kind !== 'busy' && key !== undefined) this.#nearCache.forget(partition, key)
     const outcome: keyof LoadCounts = loaded.kind === 'record' ? 'here' : loaded.kind
@@ -351,17 +350,17 @@ export class PartitionedStore implements RecordStore {
     if (copy?.serves !== true || !copy.replica.has(record.key)) this.#nearCache.keep(partition, record, from)
   }
 
-  /** Answers a question of another member. If it throws, that member gets the error. */
+  /** Responds to a request of another member. If it throws, that member gets the error. */
   #respond(request: unknown): unknown {
     if (isLoadRequest(request)) return this.#loader.respondSoon(request)
     if (isSliceRequest(request)) return this.#loader.large.slice(request)
-    if (isAccessReport(request)) return this.#uses.respond(request)
+    if (isAccessReport(request)) return this.#accesses.respond(request)
     if (isPromiseRequest(request)) return this.#promises.gives(request)
     throw new ProtocolError('An unknown question about a partition')
   }
 
-  /** Where a record is read: in the copy of its partition if that is whole, else among the loaded ones. */
-  #home(key: RecordKey): Replica | undefined {
+  /** Where a record is read: in the copy of its partition if that is in sync, else in the near cache. */
+  #reader(key: RecordKey): Replica | undefined {
     const partition = partitionOfKey(key)
     const copy = this.partitions.copies.get(partition)
     if (copy?.serves === true && copy.replica.has(key)) return copy.replica
@@ -373,16 +372,16 @@ export class PartitionedStore implements RecordStore {
   #writer(key: RecordKey): Replica | undefined {
     const partition = partitionOfKey(key)
     const copy = this.partitions.copies.get(partition)
-    const isWhole = copy?.replica.has(key) === true || !this.partitions.rules.guest
-    if (copy?.serves === true && isWhole) return copy.replica
+    const hasRecord = copy?.replica.has(key) === true || !this.partitions.rules.guest
+    if (copy?.serves === true && hasRecord) return copy.replica
     const cached = this.#nearCache.replica(partition)
     const record = cached.has(key) ? undefined : copy?.replica.snapshot(key)
     if (record !== undefined) this.#nearCache.keep(partition, record, this.partitions.local.id)
     return cached
   }
 
-  #hasExpired(text: string): boolean {
-    return this.#reasons.get(text) === 'expired'
+  #hasExpired(id: string): boolean {
+    return this.#reasons.get(id) === 'expired'
   }
 
   #isInCopy(key: RecordKey): boolean {
@@ -397,17 +396,17 @@ export class PartitionedStore implements RecordStore {
 
   /** Watched records stay here when their partition is closed. */
   #keepWatched(partition: number, { replica }: PartitionCopy): void {
-    for (const key of this.#uses.watched) {
+    for (const key of this.#accesses.watched) {
       const record = partitionOfKey(key) === partition ? replica.snapshot(key) : undefined
       if (record !== undefined) this.#nearCache.keep(partition, record, this.partitions.local.id)
     }
   }
 
-  /** A holder says that a record has ended. */
+  /** An owner says that a record has ended. */
   #ended(key: RecordKey, invalidation: Invalidation): void {
     if (this.#nearCache.end(key, invalidation)) return
     // Its copy here was lost after a failed write.
-    if (this.#uses.watched.has(key)) {
+    if (this.#accesses.watched.has(key)) {
       this.#emit({
         kind: 'removed',
         key,
@@ -420,10 +419,10 @@ export class PartitionedStore implements RecordStore {
   }
 
   #copyChanged(change: RecordChange): void {
-    // It goes on among the loaded records.
+    // It is still in the near cache.
     if (change.reason === 'moved' && this.has(change.key)) return
     if (change.kind === 'removed' && change.reason !== 'moved') {
-      this.#uses.note(change)
+      this.#accesses.note(change)
       if (change.before !== undefined) this.#reasons.set(this.#deps.textOf(change.before), change.reason)
     }
     this.#emit(change)
@@ -438,8 +437,8 @@ export class PartitionedStore implements RecordStore {
   #emit(change: RecordChange): void {
     if (change.kind === 'removed') {
       // A watched record that is only not here has not ended. This member goes on asking.
-      if (change.reason === 'moved' && this.#uses.watched.has(change.key)) return
-      this.#uses.over(change.key)
+      if (change.reason === 'moved' && this.#accesses.watched.has(change.key)) return
+      this.#accesses.over(change.key)
     }
     this.#deps.changed(change)
   }

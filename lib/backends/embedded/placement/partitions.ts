@@ -36,11 +36,10 @@ const COMPARE_MS = 1_000
 const COLLECT_MS = 2_000
 /** A process that ended less than this ago may be restarting. */
 const BACK_MS = 30_000
-/** The copies of a member that was out of sight may lack logouts for this long after its return. */
+/** The copies of a member that was unreachable may lack logouts for this long after its return. */
 const RETURNED_MS = 10_000
 
-/** What the partitions need from outside. */
-export interface PartitionsDeps {
+interface PartitionsDeps {
   readonly clock: Clock
   readonly random: Random
   readonly hybridClock: HybridClock
@@ -52,24 +51,24 @@ export interface PartitionsDeps {
   readonly replication: ReplicaOptionsInput
   readonly persisted: PersistedPartitions
   readonly start: StartKnowledge | undefined
-  /** Whether this member has looked for others long enough, so that it opens only what it should hold. */
+  /** Whether this member has looked for others long enough, so that it opens only what it should own. */
   mayOpen(): boolean
   /** Whether the process of a member that is gone has certainly ended, so that its copies are gone, too. */
   hasEnded(id: MemberId): boolean
   changed(change: RecordChange): void
-  /** This member has a whole copy of a partition now. */
+  /** This member has a partition in sync now. */
   completed(partition: number): void
   /** This member is about to close its copy of a partition. */
   closes(partition: number, copy: PartitionCopy): void
   /** Called several times a second. */
   ticked(): void
-  /** Other members should hold this partition, so this one should close it. Called in every tick until it is closed. */
+  /** Other members should own this partition, so this one should close it. Called in every tick until it is closed. */
   surplus(partition: number): void
 }
 
 /**
  * Opens and closes copies of partitions on this member, so that each partition has a primary and its backups. Members
- * announce which partitions they hold, and this class remembers the announcements.
+ * announce which partitions they own, and this class remembers the announcements.
  */
 export class Partitions implements TopicListener {
   readonly borrows = true
@@ -84,12 +83,10 @@ export class Partitions implements TopicListener {
   readonly #ticks = new Set<() => void>()
   readonly #tickMs: number
   readonly #restMaxMs: number
-  /** The numbers of all partitions. */
   readonly #all: readonly number[]
   readonly #announcements: Announcements
   readonly #gossip: AnnouncementGossip
   readonly #doubts: Doubts
-  /** When present members came back into sight. */
   readonly #returnedAtMs = new Map<MemberId, number>()
   #hasOpened = false
   #viewSinceMs: number
@@ -172,7 +169,7 @@ export class Partitions implements TopicListener {
     return this.rules.doubt && this.#doubts.has(partition, seen)
   }
 
-  /** Whether a member was out of sight until lately, so that its copies may be behind. */
+  /** Whether a member was unreachable until lately, so that its copies may be behind. */
   hasReturned(id: MemberId): boolean {
     return this.nowMs - (this.#returnedAtMs.get(id) ?? -Infinity) < RETURNED_MS
   }
@@ -183,17 +180,15 @@ export class Partitions implements TopicListener {
     return announcement?.place.weight === 0 && announcement.open.size === 0
   }
 
-  /** The weight that a member has announced last. */
   weightOf(id: MemberId): number | undefined {
     return this.#announcements.get(id)?.place.weight
   }
 
-  /** Whether a member has announced that it leaves. */
   isLeaving(id: MemberId): boolean {
     return this.#announcements.get(id)?.isLeaving === true
   }
 
-  /** Whether a member may hold sessions, also one that has just gone and may return. */
+  /** Whether a member may own sessions, also one that has just gone and may return. */
   get hasOwners(): boolean {
     return this.copiesMax > 0 || this.#ownersAway() > 0
   }
@@ -205,7 +200,7 @@ export class Partitions implements TopicListener {
     return Math.min(1 + this.options.backupCopies, owners.length, Math.max(1, staying))
   }
 
-  /** How many partitions have fewer whole copies than they should, as far as this member knows. */
+  /** How many partitions have fewer copies in sync than they should, as far as this member knows. */
   get incomplete(): number {
     const wanted = Math.max(1, this.copiesMax)
     const copies = new Uint16Array(this.options.partitions)
@@ -214,7 +209,7 @@ export class Partitions implements TopicListener {
     return copies.filter(count => count < wanted).length
   }
 
-  /** Who should hold a partition, the primary first. */
+  /** Who should own a partition, the primary first. */
   wanted(partition: number): readonly MemberId[] {
     return this.#plan.owners(partition)
   }
@@ -224,33 +219,32 @@ export class Partitions implements TopicListener {
     return this.#plan.led
   }
 
-  /** The partitions that this member should hold, in ascending order. */
+  /** The partitions that this member should own, in ascending order. */
   get held(): readonly number[] {
     return this.#plan.held
   }
 
-  /** Changes this member's share of the partitions. */
   weigh(weight: number): void {
     this.#weight = weight
     this.#changed()
   }
 
-  /** Tells the others that this member answers requests of clients. */
+  /** Announces that this member serves requests of clients. */
   serve(): void {
     this.#hasNews ||= !this.#isServing
     this.#isServing = true
   }
 
-  /** The member to which clients of a partition should go: its primary, if that has all of it and answers clients. */
+  /** The member to which clients of a partition should go: its primary, if that is in sync and serves clients. */
   served(partition: number): Member | undefined {
     const [primary = ''] = this.wanted(partition)
     const isHere = primary === this.local.id
-    const isWhole = isHere ? this.copies.get(partition)?.serves : this.opened(primary, partition)?.isComplete
-    if (isWhole !== true || this.#announcements.get(primary)?.isServing !== true) return undefined
+    const isInSync = isHere ? this.copies.get(partition)?.serves : this.opened(primary, partition)?.isComplete
+    if (isInSync !== true || this.#announcements.get(primary)?.isServing !== true) return undefined
     return isHere ? this.local : this.topic.members.find(({ id }) => id === primary)
   }
 
-  /** Other members that have the partition open: first those with a whole copy, the primary before the backups. */
+  /** Other members that have the partition open: first those in sync, the primary before the backups. */
   owners(partition: number): Member[] {
     const order = this.wanted(partition)
     const rank = ({ id }: Member): number => {
@@ -265,11 +259,11 @@ export class Partitions implements TopicListener {
     return this.#announcements.get(id)?.open.get(partition)
   }
 
-  /** The member that acts for a partition: its primary, or another holder until the primary's copy is whole. */
+  /** The acting primary of a partition: its primary, or another owner until the primary's copy is in sync. */
   first(partition: number): MemberId | undefined {
-    const isWhole = (id: MemberId): boolean => this.opened(id, partition)?.isComplete === true
+    const isInSync = (id: MemberId): boolean => this.opened(id, partition)?.isComplete === true
     const others = (): MemberId[] => [this.local, ...this.topic.members].map(({ id }) => id).sort()
-    return this.wanted(partition).find(isWhole) ?? others().find(isWhole)
+    return this.wanted(partition).find(isInSync) ?? others().find(isInSync)
   }
 
   /** How many members have to promise to keep a partition before this one closes it. */
@@ -294,7 +288,7 @@ export class Partitions implements TopicListener {
     this.leave()
   }
 
-  /** Ends a copy whose partition others hold now. */
+  /** Ends a copy whose partition others own now. */
   closeCopy(partition: number): void {
     const copy = this.copies.get(partition)
     if (copy === undefined) return
@@ -363,7 +357,7 @@ export class Partitions implements TopicListener {
     return this.#announcements.away(this.nowMs, BACK_MS).filter(({ place }) => place.weight > 0).length
   }
 
-  /** A process has ended. It may have written to partitions that it did not hold. */
+  /** A process has ended. It may have written to partitions that it did not own. */
   #writerEnded(id: MemberId): void {
     for (const { replica } of this.copies.values()) replica.writersEnded(origin => isOpeningOf(id, origin))
   }
@@ -398,7 +392,7 @@ export class Partitions implements TopicListener {
       const startMs = this.nowMs
       for (const tick of this.#ticks) tick()
       this.#tick()
-      // On a busy machine the ticks of all copies would leave no time to read messages. The rest must not look like a stall.
+      // On a busy machine the ticks of all copies would leave no time to read messages. The pause must not look like a stall.
       const tookMs = this.nowMs - startMs
       this.#schedule(Math.floor(Math.max(0, Math.min(REST_PER_TICK * tookMs, this.#restMaxMs - tookMs))))
     })
@@ -469,13 +463,12 @@ export class Partitions implements TopicListener {
         if (this.topic.isOnRing === true) this.#completedAtMs ??= this.nowMs
         else this.#changed()
       }
-      const persistence = persisted.persistence(partition)
       const shared = {
         clock,
         random,
         hybridClock,
         outbox,
-        keeper: persistence,
+        keeper: persisted.persistence(partition),
         limits: this.#limits,
         topic: this.topic,
       }
@@ -487,12 +480,12 @@ export class Partitions implements TopicListener {
       this.#changed()
     }
     if (!this.#hasNews) return
-    // The other holders must know of an opening before its first message arrives.
+    // The other owners must know of an opening before its first message arrives.
     this.#announce()
     this.#introduce()
   }
 
-  /** Tells each copy who else has its partition open, if that may have changed. */
+  /** Notifies each copy of who else has its partition open, if that may have changed. */
   #introduce(mayDiffer: (partition: number) => boolean = () => true): void {
     for (const [partition, copy] of this.copies) {
       if (!mayDiffer(partition)) continue
@@ -510,7 +503,7 @@ export class Partitions implements TopicListener {
     }
   }
 
-  /** This member holds something else than before, or will. */
+  /** This member owns other partitions than before, or will. */
   #changed(): void {
     this.#hasNews = true
     this.#plan.changed()

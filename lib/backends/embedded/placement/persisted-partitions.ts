@@ -1,6 +1,6 @@
 import type { MemberStorage, RecordPersistence } from '../../../replication/record-persistence.js'
 
-/** The partitions that this member keeps for longer than its process lives. */
+/** The partitions that this member persists. */
 export class PersistedPartitions {
   readonly #storage: MemberStorage | undefined
 
@@ -13,8 +13,8 @@ export class PersistedPartitions {
   }
 
   /**
-   * Whether an earlier process has kept a partition, and this one has not dropped it. It may be on no other member, so this member
-   * opens it even if others should hold it. They get it from here.
+   * Whether an earlier process has persisted a partition, and this one has not dropped it. It may be on no other member, so this member
+   * opens it even if others should own it. They get it from here.
    */
   returns(partition: number): boolean {
     return this.#storage?.persisted.has(nameOf(partition)) === true

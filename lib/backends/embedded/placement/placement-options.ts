@@ -2,31 +2,31 @@ import { InvalidOptionError } from '../../../base/errors.js'
 import { accepted, oneOf, type RulesOf, resolve, text, wholeNumber } from '../../../base/options.js'
 import type { Place, PlacementOptions } from './placement.js'
 
-/** Options that say which members hold which sessions. Members must agree on the first four. */
+/** Options that say which members own which sessions. Members must agree on the first four. */
 export interface SessionPlacementOptions {
   /**
-   * `delta`: every member holds every session. `backup`: a primary and `backupCopies` other members hold it, and the others
+   * `delta`: every member owns every session. `backup`: a primary and `backupCopies` other members own it, and the others
    * load it when a request needs it. Default: `delta`.
    */
   readonly manager?: 'delta' | 'backup'
-  /** How many members besides the primary hold each session, 0 to 8. Default: 1. */
+  /** How many members besides the primary own each session, 0 to 8. Default: 1. */
   readonly backupCopies?: number
   /**
-   * `spread`: the backups of a member's sessions lie on many members. `paired`: all of them lie on the same ones. Default:
+   * `spread`: the backups of a member's sessions are stored on many members. `paired`: all of them are stored on the same ones. Default:
    * `spread`.
    */
   readonly backupChoice?: 'spread' | 'paired'
-  /** Into how many parts the sessions are divided, 1 to 1,024. Each part moves as a whole. Default: 128. */
+  /** Into how many partitions the sessions are divided, 1 to 1,024. Each one moves as a whole. Default: 128. */
   readonly partitions?: number
-  /** This member's share of the sessions, compared with other members, 0 to 1,000. 0: it holds none. Default: 1. */
+  /** This member's share of the sessions, compared with other members, 0 to 1,000. 0: it owns none. Default: 1. */
   readonly weight?: number
-  /** Backups lie in another group than their primary if there is one. Default: the `location`. */
+  /** Backups are stored in another group than their primary if there is one. Default: the `location`. */
   readonly replicationGroup?: string
-  /** If set, the backups of this member's sessions lie in this replication group if it has members. Default: not set. */
+  /** If set, the backups of this member's sessions are stored in this replication group if it has members. Default: not set. */
   readonly backupGroup?: string
   /** Members with the same location can fail together. Default: the name of this host. */
   readonly location?: string
-  /** How many sessions that other members hold are kept here after a request used them. Default: 10,000. */
+  /** Size of the near cache: how many sessions of other members stay here after a request accessed them. Default: 10,000. */
   readonly cachedSessions?: number
 }
 
@@ -74,9 +74,7 @@ export function differenceOf(own: PlacementOptions, others: PlacementOptions): I
   return new InvalidOptionError(`sessions.${name}`, `${others[name]}, as on the other members`, own[name])
 }
 
-/**
- * Checks the options. `copies`: how many members have to acknowledge a write. Throws an InvalidOptionError.
- */
+/** Checks the options. `copies`: how many members have to acknowledge a write. Throws an InvalidOptionError. */
 export function resolvePlacement(
   given: SessionPlacementOptions,
   copies: number | 'all',

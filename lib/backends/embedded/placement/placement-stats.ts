@@ -9,7 +9,7 @@ export interface LoadCounts {
   gone: number
   /** There is no such record. */
   none: number
-  /** No member that can know has answered in time. */
+  /** No member that can know has responded in time. */
   busy: number
 }
 
@@ -19,16 +19,16 @@ export interface PartitionedStats {
   readonly held: number
   /** Partitions of which this member should be the primary. */
   readonly led: number
-  /** Copies that have everything that the partition's other holders have. */
+  /** Copies that have everything that the partition's other owners have. */
   readonly complete: number
   /** Records in copies. */
   readonly records: number
-  /** Records of other members that are kept here, because requests used them. */
+  /** Entries of the near cache. */
   readonly guestRecords: number
   /** Records that this member asks about until they end. */
   readonly watched: number
   readonly loads: Readonly<LoadCounts>
-  /** Writes to partitions that are not here, which too few holders acknowledged in time. */
+  /** Writes to partitions that are not here, which too few owners acknowledged in time. */
   readonly guestWritesFailed: number
   /** The sums of all copies. Closed ones add only their counters. */
   readonly replication: ScopeStats

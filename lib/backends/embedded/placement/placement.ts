@@ -5,43 +5,43 @@ export interface Place {
   readonly name: string
   /** Its share of the partitions, compared with other members. 0: none. */
   readonly weight: number
-  /** Backups of a member lie in another group than its own, if there is one. */
+  /** Backups of a member are stored in another group than its own, if there is one. */
   readonly replicationGroup: string
-  /** If set, backups of this member lie in this group, if it has members. */
+  /** If set, backups of this member are stored in this group, if it has members. */
   readonly backupGroup?: string | undefined
   /** Members with the same location can fail together, such as processes on one host. */
   readonly location: string
-  /** It also holds all partitions that it would not get: it runs with `manager: 'delta'`. */
+  /** It also owns all partitions that it would not get: it runs with `manager: 'delta'`. */
   readonly holdsAll?: boolean | undefined
 }
 
-/** How partitions are placed. All members must use the same values. */
+/** How partitions are assigned. All members must use the same values. */
 export interface PlacementOptions {
   readonly partitions: number
   /** Number of copies of each partition besides the primary's. */
   readonly backupCopies: number
   /**
-   * `spread`: the backups of a member's partitions lie on many members. `paired`: all of them lie on the same ones, so
+   * `spread`: the backups of a member's partitions are stored on many members. `paired`: all of them are on the same ones, so
    * that it is easy to say where.
    */
   readonly backupChoice: 'spread' | 'paired'
 }
 
-/** A member holds at most this many times its fair share, if others have room. */
+/** A member owns at most this many times its fair share, if others have room. */
 const SHARE_MAX = 1.15
 
 type Role = 'primary' | 'backup'
 
-/** A member that can hold partitions. */
+/** A member that can own partitions. */
 interface Candidate extends Place {
   /** How many more partitions it has room for. */
   readonly room: Record<Role, number>
-  /** Its score for the partition that is being placed. */
+  /** Its score for the partition that is being assigned. */
   score: number
 }
 
 /**
- * Says who holds each partition: the names of its members, the primary first. The same members give the same answer on
+ * Computes who owns each partition: the names of its members, the primary first. The same members give the same result on
  * every member, and few partitions move when a member comes or goes (weighted rendezvous hashing with bounded loads).
  */
 export function placement(members: readonly Place[], options: PlacementOptions): readonly (readonly string[])[] {
@@ -100,7 +100,7 @@ function partnersOf(able: readonly Candidate[], backupCopies: number): ReadonlyM
   return partners
 }
 
-/** Who can hold the next backup: the right group counts most, then another location than those of the copies so far. */
+/** Who can own the next backup: the right group counts most, then another location than those of the copies so far. */
 function backupsFor(primary: Candidate, able: readonly Candidate[], taken: readonly Candidate[]): readonly Candidate[] {
   const others = able.filter(member => member !== primary && !taken.includes(member))
   const { backupGroup, replicationGroup } = primary

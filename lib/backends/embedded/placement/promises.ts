@@ -8,25 +8,25 @@ import type { Partitions } from './partitions.js'
 
 /** How long a member asks for promises. Meanwhile its copy is silent. */
 const ASK_MS = 1_000
-/** How many copies are closed at a time. If members are slow, the answers for all partitions would come too late. */
+/** How many copies are closed at a time. If members are slow, the responses for all partitions would come too late. */
 const ASKING_MAX = 16
 
-/** A question to a member that should hold a partition: will it keep it, and does it have all that was seen? */
-export interface PromiseRequest {
+/** A request to a member that should own a partition: will it keep it, and does it have all that was seen? */
+interface PromiseRequest {
   readonly kind: 'promise'
   readonly partition: number
   /** The digest as a message of the replica. */
   readonly digest: Uint8Array
 }
 
-/** Whether a value that came from the network is such a question. */
+/** Whether a value that came from the network is such a request. */
 export function isPromiseRequest(value: unknown): value is PromiseRequest {
   const { kind, partition, digest } = (value ?? {}) as Partial<PromiseRequest>
   return kind === 'promise' && typeof partition === 'number' && digest instanceof Uint8Array
 }
 
 /**
- * Before a member closes its copy of a partition, the members that should hold it promise to keep it. A member that has
+ * Before a member closes its copy of a partition, the members that should own it promise to keep it. A member that has
  * promised must ask itself before it closes, so the last one to close leaves as many copies as there should be.
  */
 export class Promises {
@@ -46,7 +46,7 @@ export class Promises {
     const copy = this.#partitions.copies.get(partition)
     const to: readonly MemberId[] = this.#partitions.wanted(partition)
     if (copy === undefined || copy.closing !== undefined || this.#asking >= ASKING_MAX) return
-    // Its digest does not yet tell what is on the disk.
+    // Its digest does not yet show what is on the disk.
     if (copy.isRestoring) return
     if (!copy.isComplete && !this.#partitions.rules.joiners) return this.#partitions.closeCopy(partition)
     if (to.length === 0 || !this.#partitions.introductions.isComplete) return

@@ -1,14 +1,13 @@
 import type { RecordKey } from '../../../replication/model/record-key.js'
 import type { RecordChange, RemovalReason } from '../../../replication/model/record-store.js'
 
-/** How a record has ended, for a member that uses it without a copy of its partition. */
+/** How a record has ended, for a member that accesses it without a copy of its partition. */
 export interface Invalidation {
   readonly reason: RemovalReason
-  /** Short reserved attributes that the record had at the end. One of them can tell why a session has ended. */
+  /** Short reserved attributes that the record had at the end. One of them can say why a session has ended. */
   readonly last: ReadonlyMap<string, Uint8Array>
 }
 
-/** How many endings are remembered. */
 const INVALIDATIONS_MAX = 10_000
 /** The names of reserved attributes begin with this. */
 const RESERVED = '\u0000'
@@ -33,7 +32,7 @@ export class RecentInvalidations {
   }
 }
 
-/** Copies the values, because they can lie in large blocks of memory. */
+/** Copies the values, because they can be stored in large blocks of memory. */
 function shortReserved(attributes: ReadonlyMap<string, Uint8Array>): ReadonlyMap<string, Uint8Array> {
   const short = new Map<string, Uint8Array>()
   for (const [name, value] of attributes) {

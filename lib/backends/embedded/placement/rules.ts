@@ -2,21 +2,21 @@
 export interface PlacementRules {
   /** Each opening of a partition writes under an id of its own. */
   readonly ownId: boolean
-  /** Who promises to keep a partition should hold it, and does not close it itself. */
+  /** A member promises to keep a partition only if it should own it, and is not closing it itself. */
   readonly promise: boolean
-  /** While a member asks for promises, it answers no request and acknowledges no write. */
+  /** While a member asks for promises, it serves no request and acknowledges no write. */
   readonly silent: boolean
   /** An incomplete copy is closed like a complete one, because its acknowledgements counted. */
   readonly joiners: boolean
-  /** Members that are out of sight, leave or have just ended raise the number of promises needed. */
+  /** Members that are unreachable, leave or have just ended raise the number of promises needed. */
   readonly known: boolean
-  /** A member writes to a record that its copy lacks as one without a copy would. */
+  /** A member writes to a record that its copy lacks through the near cache. */
   readonly guest: boolean
-  /** A holder that lacks a write that the client has seen does not answer. */
+  /** An owner that lacks a write that the client has seen does not respond. */
   readonly seen: boolean
-  /** "There is no such record" needs all known holders, and as many as there can be. */
+  /** "There is no such record" needs all known owners, and as many as there can be. */
   readonly all: boolean
-  /** "There is no such record" is not said while a member that may hold it is out of sight. */
+  /** "There is no such record" is not said while a member that may own it is unreachable. */
   readonly doubt: boolean
   /** Members pass on what others have announced. */
   readonly forward: boolean

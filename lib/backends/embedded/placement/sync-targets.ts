@@ -6,7 +6,7 @@ import type { Replica } from '../../../replication/replica.js'
 
 interface Target {
   readonly untilMs: number
-  /** Its digest from before it was out of sight. If nothing has changed since, no other one comes. */
+  /** Its digest from before it was unreachable. If nothing has changed since, no other one comes. */
   readonly outdated: Digest | undefined
   /** Its first digest. Later ones name newer writes, and the wait might never end. */
   digest?: Digest | undefined

@@ -17,7 +17,7 @@ export interface ServerAddress {
 /** One socket to one server. It never reconnects and never repeats a command, so `WAIT` counts the writes that were sent before. */
 export interface ClientSocket {
   readonly host: string
-  /** Texts in the reply are Buffers. */
+  /** Strings in the reply are Buffers. */
   send(command: readonly CommandPart[]): Promise<unknown>
   subscribe(channel: string, listener: (keys: readonly Buffer[] | null) => void): Promise<unknown>
 }
@@ -30,8 +30,7 @@ export interface Endpoint {
   open(signal: AbortSignal, lost: (error: unknown) => void): Promise<ClientSocket>
 }
 
-/** A client for one address. */
-export interface SingleClient {
+interface SingleClient {
   readonly kind: 'single'
   readonly endpoint: Endpoint
 }
@@ -60,7 +59,7 @@ export type GridClient = (SingleClient | SentinelClient | ClusterClient) & { rea
 /** `natMap` of `ioredis`, or `nodeAddressMap` of `redis`. */
 export type AddressMap = Readonly<Record<string, ServerAddress>> | ((name: string) => ServerAddress | null | undefined)
 
-/** An address as text. */
+/** An address as a string. */
 export function addressName({ host, port }: ServerAddress): string {
   return `${host}:${port}`
 }

@@ -8,7 +8,7 @@ import type { Discovery, DiscoveryDeps } from './discovery.js'
 
 const SLOTS = 16_384
 const POLL_MS = 500
-/** How often the slots are read while all primaries answer. */
+/** How often the slots are read while all primaries respond. */
 const REFRESH_MS = 5_000
 const REDIRECT = /^(MOVED|ASK) (\d+) (.*):(\d+)$/
 
@@ -25,7 +25,7 @@ export class ClusterDiscovery implements Discovery {
   readonly #others: ConnectionSet
   #slots: (Endpoint | undefined)[] = []
   #replicas: readonly Endpoint[] = []
-  #isWhole = false
+  #isComplete = false
   #failure: string | undefined
   #refreshAtMs = 0
   #turn = 0
@@ -46,7 +46,7 @@ export class ClusterDiscovery implements Discovery {
   }
 
   get problem(): string | undefined {
-    return this.#isWhole ? undefined : (this.#failure ?? 'some slots of the Redis Cluster have no known server')
+    return this.#isComplete ? undefined : (this.#failure ?? 'some slots of the Redis Cluster have no known server')
   }
 
   primaryOf(key: string): Endpoint | undefined {
@@ -77,7 +77,7 @@ export class ClusterDiscovery implements Discovery {
   #poll(): void {
     const { clock, connections } = this.#deps
     this.#timer = clock.setTimer(POLL_MS, () => this.#poll())
-    const isWell = this.#isWhole && connections.all.every(({ isOpen }) => isOpen)
+    const isWell = this.#isComplete && connections.all.every(({ isOpen }) => isOpen)
     this.#others.set(isWell ? [] : [...this.#client.seeds, ...this.#replicas])
     if (!isWell || clock.monotonic() >= this.#refreshAtMs) void this.refresh()
   }
@@ -104,7 +104,7 @@ export class ClusterDiscovery implements Discovery {
     }
     this.#replicas = ranges.flatMap(([, , , ...replicas]) => replicas.map(replica => this.#endpointOf(replica, from)))
     this.#slots = slots
-    this.#isWhole = !slots.includes(undefined)
+    this.#isComplete = !slots.includes(undefined)
     this.primaries = [...primaries.values()]
     this.#deps.changed()
   }

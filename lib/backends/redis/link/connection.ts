@@ -3,9 +3,9 @@ import { TimeLimit } from '../../../base/runtime/time-limit.js'
 import type { ClientSocket, CommandPart, Endpoint } from '../clients/redis-client.js'
 import { GridAwayError, GridRefusedError, gridErrorOf, ignoreRefusal, needsReconnect } from './grid-errors.js'
 
-/** A command without an answer for so long has failed. */
+/** A command without a response for so long has failed. */
 export const RESPONSE_MS = 1_000
-/** Shows that a server answers. */
+/** Shows that a server responds. */
 export const PING: readonly string[] = ['PING']
 const PROBE_MS = 1_000
 /** How much longer a socket may be silent before it is replaced. */
@@ -23,9 +23,9 @@ export interface ConnectionDeps {
   readonly probe: readonly string[]
   /** Runs on each new socket before the probe. */
   prepare?(socket: ClientSocket): Promise<unknown>
-  /** The server answers, for the first time or again. */
+  /** The server responds, for the first time or again. */
   up?(connection: Connection): void
-  /** The server does not answer any more, or an attempt to connect has failed. */
+  /** The server does not respond any more, or an attempt to connect has failed. */
   down?(connection: Connection, error: Error): void
 }
 
@@ -38,7 +38,7 @@ export class Connection {
   /** One for each socket that is open or opening, the oldest first. */
   #attempts: AbortController[] = []
   #socket: ClientSocket | undefined
-  /** What commands fail with. A refused login is a refusal, so that no writer is told that its change only waits. */
+  /** What commands fail with. A refused login is a refusal, so that no writer believes that its change only waits. */
   #error: Error | undefined = new GridAwayError('there is no connection yet')
   #refusal: string | undefined
   #endFirstAttempt: (() => void) | undefined
@@ -101,14 +101,14 @@ export class Connection {
       socket.send(command).then(
         response => {
           end()
-          this.#answered(socket)
+          this.#responded(socket)
           resolve(response)
         },
         cause => {
           end()
           const error = gridErrorOf(cause)
           if (needsReconnect(error) && socket === this.#socket) this.#reconnect(error)
-          else this.#answered(socket)
+          else this.#responded(socket)
           reject(error)
         },
       )
@@ -142,13 +142,13 @@ export class Connection {
       if (attempt.signal.aborted) return
       this.#keep(other => other === attempt)
       this.#socket = socket
-      this.#answered(socket)
+      this.#responded(socket)
     } catch (cause) {
       lost(cause)
     }
   }
 
-  #answered(socket: ClientSocket): void {
+  #responded(socket: ClientSocket): void {
     if (socket !== this.#socket) return
     this.#responses++
     if (this.isOpen) return

@@ -11,7 +11,6 @@ export interface CopiesWanted {
   readonly timeoutMs: number
 }
 
-/** A write that waits for replicas. */
 interface Waiter extends CopiesWanted {
   readonly endMs: number
   readonly socket: Connection['socket']
@@ -37,17 +36,20 @@ export class CopiedWrites {
     this.#connection = connection
   }
 
-  /** Calls `write` in the next round. Resolves to its answer, and later to the number of servers that have the write. */
-  run<T>(write: () => Promise<T>, { wanted, timeoutMs }: CopiesWanted): Promise<[answer: T, copies: Promise<number>]> {
+  /** Calls `write` in the next round. Resolves to its response, and later to the number of servers that have the write. */
+  run<T>(
+    write: () => Promise<T>,
+    { wanted, timeoutMs }: CopiesWanted,
+  ): Promise<[response: T, copies: Promise<number>]> {
     const endMs = this.#clock.monotonic() + timeoutMs
     if (!this.#isRunning) this.#clock.soon(() => void this.#rounds())
     this.#isRunning = true
-    return new Promise((answered, failed) => {
+    return new Promise((responded, failed) => {
       this.#queue.push(() => {
         const { socket } = this.#connection
         const counted = (): Promise<number> =>
           new Promise(resolve => this.#waiters.push({ wanted, timeoutMs, endMs, socket, copies: 1, resolve }))
-        return write().then(response => answered([response, counted()]), failed)
+        return write().then(response => responded([response, counted()]), failed)
       })
     })
   }

@@ -11,7 +11,7 @@ const HINTS: readonly (readonly [RegExp, string])[] = [
 ]
 const REPLY = /^-?[A-Z]{3,} /
 
-/** The grid has not answered. If there was a connection, it may still have executed the command. */
+/** The grid has not responded. If there was a connection, it may still have executed the command. */
 export class GridAwayError extends Error {}
 
 /** The grid has refused a command. It has changed nothing. */
@@ -44,7 +44,7 @@ export function withHint(problem: string): string {
   return hint === undefined ? problem : `${problem}. ${hint[1]}`
 }
 
-/** For `catch`: a refusal counts as an answer. */
+/** For `catch`: a refusal counts as a response. */
 export function ignoreRefusal(error: unknown): undefined {
   if (!(error instanceof GridRefusedError) || needsReconnect(error)) throw error
 }

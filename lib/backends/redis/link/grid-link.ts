@@ -20,11 +20,10 @@ const REDIRECTS_MAX = 5
 /** How long an error of the server counts as a problem. */
 const ERROR_MS = 5_000
 
-/** The answer to a script: texts as bytes, numbers, and null for what is missing. */
+/** The response to a script: strings as bytes, numbers, and null for what is missing. */
 export type GridResponse = readonly (Buffer | number | null)[]
 
-/** What a link needs. */
-export interface GridLinkDeps extends Omit<TrackingDeps, 'probe'> {
+interface GridLinkDeps extends Omit<TrackingDeps, 'probe'> {
   readonly client: GridClient
   /** A key of this application that never exists. */
   readonly probeKey: string
@@ -78,7 +77,7 @@ export class GridLink {
     return this.#tracking?.epoch ?? 0
   }
 
-  /** Whether any server answers. */
+  /** Whether any server responds. */
   get isOpen(): boolean {
     return this.#connections.all.some(({ isOpen }) => isOpen)
   }
@@ -119,7 +118,7 @@ export class GridLink {
   }
 
   /** Runs a script that writes; see {@link CopiedWrites.run}. The server does not track the keys that it reads. */
-  runCopied(call: ScriptCall, want: CopiesWanted): Promise<[answer: GridResponse, copies: Promise<number>]> {
+  runCopied(call: ScriptCall, want: CopiesWanted): Promise<[response: GridResponse, copies: Promise<number>]> {
     return this.#route(this.#waiting, this.#discovery.primaryOf(call.keys[0] ?? ''), (to, isAsking) => {
       const copied = this.#copied.get(to) ?? new CopiedWrites(this.#deps.clock, to, error => this.#failed(error))
       this.#copied.set(to, copied)

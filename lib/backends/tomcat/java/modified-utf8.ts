@@ -1,7 +1,7 @@
 import { Buffer, isAscii } from 'node:buffer'
 import { UnreadableError } from '../bytes.js'
 
-/** Encodes a text as Java does: each UTF-16 unit by itself, and NUL as two bytes. */
+/** Encodes a string as Java does: each UTF-16 unit by itself, and NUL as two bytes. */
 export function encodeUtf(text: string): Buffer {
   if (!/[\0\ud800-\udfff]/.test(text)) return Buffer.from(text)
   const bytes: number[] = []
@@ -14,7 +14,7 @@ export function encodeUtf(text: string): Buffer {
   return Buffer.from(bytes)
 }
 
-/** Whether Java writes each character of a text as one byte, behind a length of two bytes. */
+/** Whether Java writes each character of a string as one byte, behind a length of two bytes. */
 export function isPlainUtf(text: string): boolean {
   return text.length <= 0xffff && Buffer.byteLength(text) === text.length && !text.includes('\0')
 }
@@ -35,7 +35,7 @@ export function decodeUtf(bytes: Buffer): string {
   return units.toString('utf16le', 0, length)
 }
 
-/** A faster {@link decodeUtf} for names, of which each message has twenty. Undefined if the text is long or not ASCII. */
+/** A faster {@link decodeUtf} for names, of which each message has twenty. Undefined if the string is long or not ASCII. */
 export function shortAscii(bytes: Buffer, start: number, length: number): string | undefined {
   if (length > 100) return undefined
   for (let at = start; at < start + length; at++) if ((bytes[at] as number) >= 0x80) return undefined

@@ -9,7 +9,7 @@ const STREAM_HEAD = '\xac\xed\x00\x05'
 /** A stream with one string begins with this and its length. Such values are common, and need no copy. */
 const STRING_HEAD = `${STREAM_HEAD}\x74`
 
-/** A Java stream with one object. It is kept as Latin-1 text, which needs less memory than a Buffer and cannot change. */
+/** A Java stream with one object. It is kept as Latin-1 string, which needs less memory than a Buffer and cannot change. */
 export type StoredValue = string & { readonly isJavaStream: true }
 
 /** Gives an object a stream of its own. */

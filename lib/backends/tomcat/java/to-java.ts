@@ -8,8 +8,7 @@ const DEPTH_MAX = 100
 const VALUES_MAX = 250_000
 const BITS = { byte: 8, short: 16, int: 32, long: 64 }
 
-/** How an attribute is converted. */
-export interface ToJavaTerms {
+interface ToJavaTerms {
   readonly name: string
   /** The value that is replaced. */
   readonly old: JavaNode
@@ -17,7 +16,7 @@ export interface ToJavaTerms {
   others?(): readonly JavaNode[]
   /** By path: the name of the attribute and the keys below it, joined by dots. */
   readonly types: ReadonlyMap<string, JavaNumberType>
-  /** The same text for equal values. */
+  /** The same string for equal values. */
   fingerprint(value: unknown): string
 }
 
@@ -128,7 +127,7 @@ function fits(value: number | bigint, type: JavaNumberType): boolean {
   return BigInt.asIntN(BITS[type], BigInt(value)) === BigInt(value)
 }
 
-/** A text or number as JavaScript has it. Other objects equal nothing. */
+/** A string or number as JavaScript has it. Other objects equal nothing. */
 function keyOf(node: JavaNode | undefined): unknown {
   return textOf(node) ?? (node !== undefined && unbox(node) !== undefined ? toJavaScript(node) : node)
 }

@@ -48,18 +48,18 @@ class Conversion {
     if (boxed !== undefined) return primitive(boxed.type === 'boolean' ? 'Z' : '', boxed.value)
     const bytes = bytesOf(node)
     if (bytes !== undefined) return this.value(bytes)
-    const told = (value: JavaValue): JavaValue => {
+    const emitted = (value: JavaValue): JavaValue => {
       this.#counted(value.javaClass)
       emit?.(value, node)
       return value
     }
-    if (this.#open.has(node) || this.#open.size >= DEPTH_MAX) return told(withoutContent(node))
+    if (this.#open.has(node) || this.#open.size >= DEPTH_MAX) return emitted(withoutContent(node))
     this.#open.add(node)
     const value =
       dateOf(node) ??
       itemsOf(node)?.map(item => this.value(item, emit)) ??
       this.#map(node, emit) ??
-      told(this.#other(node))
+      emitted(this.#other(node))
     this.#open.delete(node)
     return value
   }

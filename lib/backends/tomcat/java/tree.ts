@@ -45,7 +45,7 @@ export interface JavaEnum {
 }
 
 /** An instance of `java.lang.Class`. */
-export interface JavaClassObject {
+interface JavaClassObject {
   readonly kind: 'classObject'
   readonly type: JavaClass
 }
@@ -100,7 +100,6 @@ export const DEPTH_MAX = 500
 /** The bytes of each primitive type. */
 export const WIDTHS: Readonly<Record<string, number>> = { B: 1, Z: 1, C: 2, S: 2, I: 4, F: 4, J: 8, D: 8 }
 
-/** Whether a class can add anything to an object. */
 function hasData({ fields, flags }: JavaClass): boolean {
   return fields.length > 0 || (flags & FLAG.writes) !== 0
 }
@@ -139,7 +138,7 @@ export function isInstance(node: unknown, name: string): node is JavaObject {
   return (node as JavaNode)?.kind === 'object' && (node as JavaObject).type.name === name
 }
 
-/** The text of a Java string. Undefined for anything else. */
+/** The content of a Java string. Undefined for anything else. */
 export function textOf(node: unknown): string | undefined {
   return (node as JavaNode)?.kind === 'string' ? (node as JavaString).text : undefined
 }

@@ -40,7 +40,6 @@ export class Reading {
     throw new ServerXmlError([...this.#errors])
   }
 
-  /** Throws a ServerXmlError if there were errors. */
   finish(): void {
     if (this.#errors.size > 0) throw new ServerXmlError([...this.#errors])
   }
@@ -68,7 +67,7 @@ export class Reading {
     return this.error(element, `${name} must be a number up to ${limit}; got "${printable(text)}"`, name)
   }
 
-  /** A text in Latin-1, or a list such as `{1,2,-3}`. */
+  /** A string in Latin-1, or a list such as `{1,2,-3}`. */
   bytes(element: Element | undefined, name: string): Buffer | undefined {
     const text = this.text(element, name)
     if (element === undefined || text === undefined) return undefined

@@ -44,8 +44,7 @@ const JAVA_PRINCIPAL = defineClass('org.apache.catalina.realm.GenericPrincipal$S
 // biome-ignore lint/suspicious/noExplicitAny: the attributes have the application's types.
 export type PrincipalOf = (attributes: Readonly<Record<string, any>>) => string | undefined
 
-/** What {@link Attributes} needs. */
-export interface AttributesDeps {
+interface AttributesDeps {
   readonly codec: SessionCodec
   readonly types: ReadonlyMap<string, JavaNumberType>
   readonly principalOf: PrincipalOf | undefined

@@ -20,11 +20,11 @@ interface Change {
   readonly encoded: readonly Buffer[]
   /** The member that a new one would ask for the sessions. */
   readonly donor: Peer | undefined
-  answered(peer: Peer, isApplied: boolean): void
+  responded(peer: Peer, isApplied: boolean): void
 }
 
 /**
- * Sends this member's changes to all members that hold the context. A member that joins must find each change either in
+ * Sends this member's changes to all members that have the context. A member that joins must find each change either in
  * the sessions that it fetches, or in the messages that it keeps meanwhile.
  */
 export class Broadcast {
@@ -59,7 +59,7 @@ export class Broadcast {
     const receivers = this.receivers.sort((a, b) => b.aliveMs - a.aliveMs)
     const donor = receivers.find(peer => !this.#peers.isSilent(peer))
     this.#welcome(receivers)
-    const change = { lane, messages, encoded, donor, answered: this.#track(receivers, options) }
+    const change = { lane, messages, encoded, donor, responded: this.#track(receivers, options) }
     if (donor !== undefined) this.#underway.add(change)
     for (const peer of receivers) this.#queue(change, peer)
     return encoded.reduce((sum, { length }) => sum + length, 0)
@@ -80,11 +80,11 @@ export class Broadcast {
 
   #queue(change: Change, peer: Peer): void {
     const { lane, messages, encoded, donor } = change
-    // A starting Tomcat drops what arrives before its request, or has an earlier time than the answer. So it comes second.
+    // A starting Tomcat drops what arrives before its request, or has an earlier time than the response. So it comes second.
     const mayBeStarting =
       peer !== donor && peer.node === undefined && this.#clock.monotonic() - peer.knownSinceMs < STARTING_MS
     for (const [at, message] of messages.entries()) {
-      const done = (isApplied: boolean): void => this.#answered(change, peer, isApplied)
+      const done = (isApplied: boolean): void => this.#responded(change, peer, isApplied)
       const whenDue = (): Buffer | undefined =>
         this.#awaitsDonor(change) ? undefined : encodeMessage({ ...message, atMs: this.#clock.wall() })
       peer
@@ -93,14 +93,14 @@ export class Broadcast {
     }
   }
 
-  #answered(change: Change, peer: Peer, isApplied: boolean): void {
+  #responded(change: Change, peer: Peer, isApplied: boolean): void {
     if (peer === change.donor) {
       const { receivers } = this
       this.#welcome(receivers)
       this.#underway.delete(change)
       for (const other of receivers) other.lane(change.lane).resume()
     }
-    change.answered(peer, isApplied)
+    change.responded(peer, isApplied)
   }
 
   #track(receivers: readonly Peer[], options: WriteOptions): (peer: Peer, isApplied: boolean) => void {

@@ -2,7 +2,7 @@ import type { Dot } from '../../../replication/model/stamp.js'
 import { readWriteToken, writeToken } from '../../../sessions/session/write-token.js'
 
 /** What a Node member adds to a message, in a field that Tomcat only logs. */
-export interface Label {
+interface Label {
   /** Names the write, so that another Node member can wait for it. */
   readonly dot: Dot
   /** Why the session has ended. */
@@ -17,7 +17,7 @@ export function writeLabel({ dot, why }: Label): string {
   return `tribeline ${writeToken(dot)} ${why ?? ''}`
 }
 
-/** Undefined for the text of a Tomcat. */
+/** Undefined for the label of a Tomcat. */
 export function readLabel(text: string): Label | undefined {
   const [, token = '', why] = /^tribeline (\S{1,64}) (\w{1,16})?/.exec(text) ?? []
   const dot = readWriteToken(token)

@@ -20,8 +20,7 @@ import { LOGIN_STAMP } from './tomcat-store.js'
 /** What a login in Node has added to a session. Java does not remove it when it changes the principal. */
 const FORGET_LOGIN = [LOGIN, LOGIN_STAMP, SIGN_ON].map(name => actionOf('attribute', undefined, javaName(name)))
 
-/** What {@link RemoteChanges} needs. */
-export interface RemoteChangesDeps {
+interface RemoteChangesDeps {
   readonly clock: Clock
   readonly table: SessionTable
   readonly attributes: Attributes

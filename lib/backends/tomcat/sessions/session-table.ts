@@ -24,14 +24,16 @@ export interface HeldSession {
   /** All its messages take this lane, also after a new id. */
   readonly lane: number
   usedAtMs: number
-  /** When this member last told the others of a use. Undefined: another member has spoken since, and so owns the session. */
+  /**
+   * When this member last reported an access to the others. Undefined: another member has sent a message about it since, and so owns
+   * the session.
+   */
   ownedAtMs: number | undefined
   /** Whether a change of it could not be read. */
   isUnreadable: boolean
 }
 
-/** What a {@link SessionTable} needs. */
-export interface SessionTableDeps {
+interface SessionTableDeps {
   readonly clock: Clock
   /** Begins the keys. Each member has its own keys. */
   readonly origin: string
@@ -91,7 +93,7 @@ export class SessionTable {
     return limitMs > 0 && this.idleMs(held) >= (held.ownedAtMs === undefined ? 2 * limitMs : limitMs)
   }
 
-  /** Notes a use that all members are told of. */
+  /** Notes an access that is reported to all members. */
   used(held: HeldSession, cause: Cause): void {
     held.usedAtMs = this.#deps.clock.monotonic()
     held.ownedAtMs = cause === 'local' ? held.usedAtMs : undefined

@@ -13,8 +13,7 @@ const BLOCK_BYTES = 2 ** 20
 /** Further requests at the same time are dropped. A Tomcat has one for each application that is starting. */
 const REQUESTS_MAX = 256
 
-/** What a {@link StateDonor} needs. */
-export interface StateDonorDeps {
+interface StateDonorDeps {
   readonly clock: Clock
   readonly channel: Pick<TribesChannel, 'peers' | 'forward'>
   readonly table: SessionTable
@@ -27,7 +26,7 @@ export interface StateDonorDeps {
   isContextMissing(): boolean
 }
 
-/** Answers the members that ask for all sessions. A Tomcat asks only the oldest member, and would wait a minute for a mute one. */
+/** Responds to the members that ask for all sessions. A Tomcat asks only the oldest member, and would wait a minute for a silent one. */
 export class StateDonor {
   readonly #deps: StateDonorDeps
   /** The latest transfer to each member. */

@@ -16,8 +16,7 @@ const SESSIONS_PER_TURN = 1_000
 /** The memory of a value in a Java stream while the stream is read. */
 const BYTES_PER_VALUE = 100
 
-/** What a {@link StateFetch} needs. */
-export interface StateFetchDeps {
+interface StateFetchDeps {
   readonly clock: Clock
   readonly peers: Peers
   readonly table: SessionTable

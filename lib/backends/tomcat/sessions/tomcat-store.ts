@@ -29,12 +29,11 @@ import { laneOf, type SessionTable } from './session-table.js'
 
 /** Reserved attribute: the stamp of a login in Node. Tomcat's messages have no stamps, and members must order logins alike. */
 export const LOGIN_STAMP = '\u0000loginStamp'
-/** The owner of a session tells the others of its uses after a tenth of the idle limit, or after this time. */
+/** The owner of a session reports its accesses to the others after a tenth of the idle limit, or after this time. */
 const ANNOUNCE_MS_MAX = 60_000
 const NOT_NEW = actionOf('isNew', store(box('boolean', 0)))
 
-/** What a {@link TomcatStore} needs. */
-export interface TomcatStoreDeps {
+interface TomcatStoreDeps {
   readonly clock: Clock
   /** The route of the sessions that begin here. */
   readonly route: string

@@ -86,12 +86,10 @@ export async function fastifySession(app: FastifyInstance, options: ClusterSessi
 
 forWholeApplication(fastifySession, 'tribeline')
 
-/** Whether the payload is sent piece by piece, so that the handler may still change the session. */
 function isStream(payload: unknown): boolean {
   return typeof payload === 'object' && payload !== null && !ArrayBuffer.isView(payload)
 }
 
-/** Replaces the response, because the request's changes were not stored. */
 function refuse(reply: FastifyReply, { status, headers }: OwnResponse, payload: unknown): void {
   for (const name of Object.keys(reply.getHeaders())) if (describesResult(name.toLowerCase())) reply.removeHeader(name)
   reply.code(status).headers(headers)

@@ -60,8 +60,7 @@ export interface NextSession {
   readSession(): Promise<RequestSession>
 }
 
-/** What `next/headers` exports. */
-export interface NextRequestApi {
+interface NextRequestApi {
   cookies(): Promise<CookieJar>
   headers(): Promise<Headers>
 }

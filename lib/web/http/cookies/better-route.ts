@@ -4,9 +4,9 @@ import { upTo } from '../../../base/collections/up-to.js'
 /** How many clients are remembered that did not go where their route led. */
 const STAYING_MAX = 10_000
 
-/** Who knows that a client should go to another member. */
-export interface RouteAdvice {
-  /** The member that holds a session, if not every member does. */
+/** The sources that can name a better member for a client. */
+interface RouteAdvice {
+  /** The member that owns a session, if not every member does. */
   readonly routeOf?: ((id: string) => string | undefined) | undefined
   /** Moves clients from members with too many to those with too few. */
   readonly rebalancer?: ClientMover | undefined
@@ -22,17 +22,13 @@ export interface ClientMover {
   sendsAway(id: string, route: string | undefined): boolean
 }
 
-/**
- * Finds the member to which a client should go. A client that comes back all the same stays, because its load balancer does
- * not follow the route.
- */
+/** Finds the member to which a client should go. If a client comes back anyway, it stays: its load balancer ignores the route. */
 export class BetterRoute {
   readonly #own: string
   readonly #advice: RouteAdvice
   /** Maps session ids to the member that their clients did not go to. */
   readonly #staying = new LRUCache<string, string>(upTo(STAYING_MAX))
 
-  /** `own`: name of this member. */
   constructor(own: string, advice: RouteAdvice) {
     this.#own = own
     this.#advice = advice
@@ -48,7 +44,6 @@ export class BetterRoute {
     return this.#staying.get(id) === best ? this.#own : best
   }
 
-  /** Whether clients may be sent away by redirects. */
   get redirects(): boolean {
     return this.#advice.rebalancer?.redirects === true
   }

@@ -25,7 +25,7 @@ export function hasOwnMaxAge(session: Session): boolean {
 }
 
 /**
- * Lets a session and its cookie end after so many milliseconds without use, from one second to a hundred years. Null:
+ * Lets a session and its cookie end after so many milliseconds without access, from one second to a hundred years. Null:
  * the cookie ends when the browser closes, and the session's life stays as it is. Stored with the next write.
  */
 export function setCookieMaxAge(session: Session, maxAgeMs: number | null): void {

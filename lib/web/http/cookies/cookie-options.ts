@@ -14,7 +14,7 @@ export interface SessionCookieOptions {
    */
   readonly secure?: boolean | 'auto'
   /**
-   * Milliseconds without use after which both the cookie and the session end, up to a hundred years. Default: the
+   * Milliseconds without access after which both the cookie and the session end, up to a hundred years. Default: the
    * cookie ends when the browser closes, and the session after `maxInactiveInterval`.
    */
   readonly maxAge?: number

@@ -6,13 +6,13 @@ const BLOCK_BYTES = 64
 const DIGEST_BYTES = 32
 
 /**
- * HMAC with SHA-256 (RFC 2104) for many short texts and one key. Node's `createHmac` makes an object outside of the heap for each
- * text. With that, a request that writes needs 7 % more CPU.
+ * HMAC with SHA-256 (RFC 2104) for many short strings and one key. Node's `createHmac` makes an object outside of the heap for each
+ * string. With that, a request that writes needs 7 % more CPU.
  */
 export class Mac {
-  /** What the first digest is made of: a block with the key, and the text behind it. */
+  /** Input of the first digest: a block with the key, then the message. */
   #inner: Buffer
-  /** What the second digest is made of: a block with the key, and the first digest behind it. */
+  /** Input of the second digest: a block with the key, then the first digest. */
   readonly #outer: Buffer
 
   constructor(secret: string) {
@@ -31,7 +31,7 @@ export class Mac {
   }
 }
 
-/** Node needs 0.4 µs less to give the digest as a text than as a Buffer. */
+/** Node needs 0.4 µs less to give the digest as a string than as a Buffer. */
 function digestOf(bytes: Buffer): Buffer {
   return Buffer.from(hash('sha256', bytes, 'binary'), 'binary')
 }

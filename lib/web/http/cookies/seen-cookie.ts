@@ -14,8 +14,7 @@ const MAC_BYTES = 16
 const MAC_LENGTH = 22
 const VALUE = /^(?:[\w-]{22}\.[0-9a-z]{1,11}~){1,4}[\w-]{22}$/
 
-/** The value of one of the cookies, and the cookie's number. */
-export interface SeatValue {
+interface SeatValue {
   readonly seat: number
   readonly value: string
 }

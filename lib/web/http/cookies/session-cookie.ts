@@ -198,7 +198,7 @@ export class SessionCookie {
   }
 }
 
-/** A copy of a text in its own memory. A slice would keep the whole `Cookie` header in memory. */
+/** A copy of a string in its own memory. A slice would keep the whole `Cookie` header in memory. */
 export function copied(text: string): string {
   return Buffer.from(text).toString()
 }

@@ -61,7 +61,7 @@ export class Cookie {
   }
 }
 
-/** The cookie of a session that was last used `idleMs` ago. The stored expiry is of no use, because reads do not write it. */
+/** The cookie of a session that was last accessed `idleMs` ago. The stored expiry is of no use, because reads do not write it. */
 export function restoredCookie(clock: Pick<SessionManager, 'wallMs'>, data: CookieData, idleMs: number): Cookie {
   const { expires, ...attributes } = data
   const cookie = new Cookie(clock, attributes)

@@ -20,7 +20,7 @@ export class ExpressExchange extends NodeExchange implements SessionOwner, Store
   declare protected readonly gate: ExpressGate
   #handle!: SessionHandle
   #store: RequestStore | undefined
-  /** For how long the session was not used before this request. */
+  /** For how long the session was idle before this request. */
   #idleMs = 0
   #isRegenerated = false
   #change: 'cookie' | 'data' | undefined

@@ -38,7 +38,7 @@ export interface ExpressSessionOptions
   readonly unset?: 'destroy' | 'keep' | undefined
   /** Put before each session id in the cluster, as by a `TribelineStore`. Not with `signOn`. Default: none. */
   readonly prefix?: string | undefined
-  /** Seconds without use after which a session whose cookie has no `maxAge` ends. Default: `maxInactiveInterval`. */
+  /** Seconds without access after which a session whose cookie has no `maxAge` ends. Default: `maxInactiveInterval`. */
   readonly ttl?: number | undefined
   /** Refused, because the cluster stores the sessions. */
   readonly store?: undefined

@@ -7,7 +7,7 @@ import { remember, viewOf } from '../stores/stored-view.js'
 import { restoredCookie } from './cookie.js'
 import { callBack, type SessionHandle } from './session-object.js'
 
-/** The request of a store. Its own session is written through it, so that the response waits and names the write. */
+/** The request that a store belongs to. Its own session is written through it, so that the response waits and names the write. */
 export interface StoreOwner {
   /** The session of the request, if it has this id and the response is not over. */
   running(sid: string): SessionHandle | undefined
@@ -90,7 +90,7 @@ export class RequestStore extends EventEmitter {
   }
 }
 
-/** Applications rely on it that a store does not call back before it has returned. */
+/** Applications expect that a store never calls back synchronously. */
 function later<T extends unknown[]>(callback: Callback<T> | undefined): Callback<T> | undefined {
   return callback && ((...args) => process.nextTick(callback, ...args))
 }

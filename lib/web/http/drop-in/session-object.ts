@@ -4,7 +4,7 @@ import type { Session } from '../../../sessions/session/session.js'
 import type { SessionCallback } from '../requests/request-session.js'
 import type { Cookie } from './cookie.js'
 
-/** Carries out what `req.session` needs its request for. */
+/** The operations of `req.session` that need the request. */
 export interface SessionOwner {
   readonly request: IncomingMessage
   idOf(session: Session): string
@@ -74,7 +74,6 @@ export function callBack(callback: SessionCallback | undefined, work: () => unkn
   }
 }
 
-/** Whether a name can be that of an attribute. */
 function isData(target: object, name: string | symbol): name is string {
   return typeof name === 'string' && name !== 'cookie' && name !== 'id' && name !== 'req' && !(name in target)
 }

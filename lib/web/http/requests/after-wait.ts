@@ -9,7 +9,7 @@ export function callAfter<T>(promise: Promise<T>, run: (value: T) => void): void
   void promise.then(value => process.nextTick(run, value))
 }
 
-/** The error of a request that has waited in vain for this member to catch up. */
+/** The error of a request that gave up waiting for this member to catch up. */
 export function pausedTooOften(): SessionUnavailableError {
   return new SessionUnavailableError('This process was paused again and again, so its sessions are not up to date')
 }

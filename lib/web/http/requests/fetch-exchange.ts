@@ -55,7 +55,7 @@ export class FetchExchange<R = Request> extends SessionExchange<R> {
     const reader = body.getReader()
     let isCancelled = false
     const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
-      // Only a pending read counts as a use, because a server can drop a body without cancelling it.
+      // Only a pending read counts as an access, because a server can drop a body without cancelling it.
       if (this.keepAlive()) startUse(this)
       const { done, value } = await reader.read().finally(() => endUse(this))
       if (isCancelled) return

@@ -41,7 +41,7 @@ export function breakResponse(res: ServerResponse): void {
 
 /** Whether a response is complete or its client has hung up. */
 export function isResponseOver(res: ServerResponse): boolean {
-  // An HTTP/2 response does not tell whether its stream is gone.
+  // An HTTP/2 response does not say whether its stream is gone.
   return res.destroyed || res.writableEnded || streamOf(res)?.destroyed === true
 }
 

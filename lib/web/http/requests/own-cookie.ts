@@ -9,13 +9,13 @@ import type { ClientConnection } from '../cookies/session-cookie.js'
  */
 export interface OwnCookie {
   /**
-   * Milliseconds without use after which the session and its cookie end. Null: the cookie ends when the browser closes,
+   * Milliseconds without access after which the session and its cookie end. Null: the cookie ends when the browser closes,
    * and the session after its `maxInactiveInterval`. Stored with the next write of the session.
    */
   maxAge: number | null
   /** The moment at which `maxAge` runs out, as a date. */
   expires: Date | null
-  /** Same as `maxAge`, because every use of the session starts the time again. */
+  /** Same as `maxAge`, because every access to the session starts the time again. */
   readonly originalMaxAge: number | null
   readonly path: string
   readonly httpOnly: boolean
@@ -26,8 +26,7 @@ export interface OwnCookie {
   readonly partitioned: boolean
 }
 
-/** What {@link ownCookie} needs. */
-export interface OwnCookieDeps {
+interface OwnCookieDeps {
   readonly session: Session
   readonly options: SessionCookieOptions
   readonly client: ClientConnection

@@ -4,8 +4,7 @@ import { SEATS, type SeenCookie } from '../cookies/seen-cookie.js'
 import type { SessionHost } from './session-host.js'
 import type { SessionHttpStats } from './session-http-stats.js'
 
-/** What {@link ReadYourWrites} needs. */
-export interface ReadYourWritesDeps {
+interface ReadYourWritesDeps {
   readonly cluster: SessionHost
   readonly cookie: SeenCookie
   /** Milliseconds that a request waits for a missing write, 0 to 60,000; 0: it does not wait. Default 250. */
@@ -14,7 +13,7 @@ export interface ReadYourWritesDeps {
 }
 
 /** A write that one of the client's cookies names. */
-export interface SeenWrite {
+interface SeenWrite {
   readonly token: string
   /** The number of the cookie that names it; see {@link SeenCookie}. */
   readonly seat: number
@@ -105,7 +104,7 @@ export class ReadYourWrites {
    * deleted.
    *
    * A missing write stays in its cookie as long as its writer is in the group, because it will arrive. Otherwise it may
-   * be lost; this request was told by `stale`, and the next one does not wait again.
+   * be lost; this request sees that in `stale`, and the next one does not wait again.
    */
   after({ lacking, refused }: Unseen, written: readonly string[]): readonly SeenChange[] {
     if (lacking.length === 0 && refused.length === 0 && written.length === 0) return NO_CHANGES

@@ -43,7 +43,7 @@ export interface RequestSessionMethods {
   save(): Promise<SendReceipt | undefined>
   /** As above, with a callback in place of the promise. */
   save(callback: SessionCallback): void
-  /** Marks the session as used, as {@link Session.touch}, then calls the callback. */
+  /** Marks the session as accessed, as {@link Session.touch}, then calls the callback. */
   touch(callback?: SessionCallback): void
   /**
    * Logs a user in: the session gets a new id, belongs to `principal`, and is stored. See {@link Users.login}. Call it

@@ -32,7 +32,7 @@ export class SessionAccess {
     return this.#sessions.load?.(id, tokens)
   }
 
-  /** Whether `find` cannot tell if the session exists, for example because a cache has evicted it since its load. */
+  /** Whether `find` cannot know whether the session exists, for example because a cache has evicted it since its load. */
   isUnknown(id: string): boolean {
     return this.#sessions.stateOf?.(id) === 'unavailable'
   }

@@ -51,13 +51,12 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
   #hasTakenCookies = false
   /** The cookies for the session and its sign-on that the response got. */
   #sessionCookies: readonly string[] = NONE
-  /** All cookies that the response got. */
   #ownCookies: readonly string[] = NONE
   /** Set if a commit has failed. */
   #refusal: OwnResponse | undefined
   /** Logins and logouts that are not decided yet. The response waits, because its cookies depend on them. */
   #pending: readonly Promise<void>[] = NOTHING_PENDING
-  /** Whether the request has waited in vain for this member to catch up. Its response does not wait for that again. */
+  /** Whether the request gave up waiting for this member to catch up. Its response does not wait for that again. */
   #hasGivenUp = false
   #isClosed = false
 

@@ -70,7 +70,7 @@ export class SessionGate<R> {
   /** Of several session cookies, the one whose session exists counts, or else one whose id was replaced. */
   readonly #chooseId = (ids: readonly string[]): string | undefined =>
     ids.find(id => this.sessions.find(id) !== undefined) ?? ids.find(id => this.access.isFormerId(id))
-  /** The attributes of the `seenCookie`, as text: for plain connections, for TLS. */
+  /** The attributes of the `seenCookie`, as strings: for plain connections, for TLS. */
   readonly #seenEnds: [string | undefined, string | undefined] = [undefined, undefined]
 
   /**
@@ -205,7 +205,6 @@ export class SessionGate<R> {
     })
   }
 
-  /** Counts a request that gets 503 before the application has seen it. */
   unavailable(): Admission {
     this.stats.unavailable = (this.stats.unavailable ?? 0) + 1
     return { kind: 'unavailable', ...UNAVAILABLE }
@@ -271,7 +270,6 @@ export class SessionGate<R> {
     return sent.route === member ? NONE : [this.cookie.companion(cookie, member, isSecure)]
   }
 
-  /** How the new session of a request begins. */
   protected startOf(_req: R): CreateSessionOptions {
     return this.#start
   }
@@ -353,7 +351,6 @@ export class SessionGate<R> {
     return first.trim().toLowerCase() === 'https'
   }
 
-  /** Passes an error to `onError`, or emits a process warning. */
   report(error: unknown, req: R): void {
     const { onError } = this.#options
     if (onError === undefined) warnNotStored(error)

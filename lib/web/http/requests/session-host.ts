@@ -9,13 +9,13 @@ export interface SessionHost {
   /** The other members. Default: all members name their last writes in the same cookie. */
   readonly members?: readonly { readonly name: string }[]
   /**
-   * Name of the member to which a session's clients should go, if not every member holds it. Undefined: they can stay at this
+   * Name of the member to which a session's clients should go, if not every member owns it. Undefined: they can stay at this
    * one.
    */
   routeOf?: ((id: string) => string | undefined) | undefined
   /** Moves clients from members with too many to those with too few. Undefined: they can stay. */
   rebalancer?: ClientMover | undefined
-  /** Called by each middleware: this member answers requests of clients. */
+  /** Called by each middleware: this member serves requests of clients. */
   serve?(): void
   /** Reads and writes the sessions. */
   readonly sessions: SessionManager

@@ -21,13 +21,13 @@ export class SessionHttpStats {
   /** Bytes of these writes. Each write counts once, however many members get it. */
   bytes = 0
   /**
-   * Times a request had to wait: for a write that its client made at another member, for a session that other members hold,
+   * Times a request had to wait: for a write that its client made at another member, for a session that other members own,
    * or after a pause.
    */
   waits = 0
   /** Milliseconds of all these waits together. */
   waitMs = 0
-  /** Requests that were refused because no member that holds their session has answered. Optional, as older programs lack it. */
+  /** Requests that were refused because no owner of their session responded. Optional, as older programs lack it. */
   unavailable?: number = 0
   /** Requests that were served although a write of their client was still missing: `req.session.stale` was true. */
   stale = 0

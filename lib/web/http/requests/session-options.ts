@@ -96,7 +96,7 @@ export interface SessionOptions<R> extends Omit<CommitOptions, 'storeEmpty'>, At
   /**
    * Requests that may read the session but not change it: all (`true`), those whose path matches a pattern, or those
    * for which a function returns true. Every call that would change the session, also a logout, throws a {@link
-   * SessionReadOnlyError}; values that were changed in place are not stored. The request still counts as a use of the
+   * SessionReadOnlyError}; values that were changed in place are not stored. The request still counts as an access to the
    * session, but it does not join a sign-on. Default: none.
    */
   readonly readOnly?: RequestTest<R>

@@ -70,7 +70,6 @@ export class SignOnGate {
   }
 }
 
-/** A sign-on as the client's cookie names it. */
 interface SentSignOn {
   /** Secret. */
   readonly id: string

@@ -48,7 +48,7 @@ export function upgradesThrough(
     const admission = wait instanceof Promise ? await waited(wait, req.socket) : wait
     if (admission.kind === 'skip' || req.socket?.destroyed) return undefined
     if (admission.kind !== 'proceed') {
-      // The application would answer that the client has no session.
+      // The application would respond that the client has no session.
       req.socket.on('error', () => {})
       req.socket.end('HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\n\r\n')
       return undefined

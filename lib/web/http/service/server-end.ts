@@ -3,7 +3,7 @@ import type { ServerHttp2Session } from 'node:http2'
 import type { Clock } from '../../../base/runtime/runtime.js'
 import { Http2Connections } from './http2-connections.js'
 
-/** How often to look for connections that have become idle: a request with keep-alive leaves one behind. */
+/** How often to poll for connections that have become idle: a request with keep-alive leaves one behind. */
 const POLL_MS = 50
 
 /** The methods that are used of a server of `node:http`, `node:https` or `node:http2`. */

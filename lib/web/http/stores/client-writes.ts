@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http'
 import { processWide } from '../../../base/library-copies.js'
 
 /** What a request's client knows of, and what a store found out. Session libraries do not pass the request to the store. */
-export interface ClientWrites {
+interface ClientWrites {
   /** Names of the client's last writes. */
   readonly tokens: readonly string[]
   /** Whether the session is here in an old state only. */

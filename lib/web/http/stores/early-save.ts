@@ -4,7 +4,6 @@ import { warnNotStored } from '../requests/refusal.js'
 import { hasAttributes } from './stored-sessions.js'
 import { viewOf } from './stored-view.js'
 
-/** A request with the session of express-session. */
 interface SessionRequest extends IncomingMessage {
   session?: (object & { save?(callback: (error?: unknown) => void): unknown }) | null
 }

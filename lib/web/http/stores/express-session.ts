@@ -41,7 +41,7 @@ export interface TribelineStoreOptions extends StoreOptions<IncomingMessage> {}
  * - With `readOnly`, `destroy` is still allowed, because express-session does not tell the store which request calls
  *   it.
  *
- * express-session compares JSON to find changes, so it misses those inside a Map or Set. It never answers a request
+ * express-session compares JSON to find changes, so it misses those inside a Map or Set. It never responds to a request
  * whose session has a BigInt or a circular reference.
  */
 export class TribelineStore extends Store {
@@ -72,7 +72,7 @@ export class TribelineStore extends Store {
       const view = this.#stored.findLoaded(sid)
       return view === undefined ? null : this.#load(view)
     }
-    // MemoryStore also waits for the next turn. Answering requests together costs a tenth less CPU for each.
+    // MemoryStore also waits for the next turn. Handling requests together costs a tenth less CPU for each.
     nextTurn(() => answer(this.#stored, { sid }, callback, find))
   }
 
@@ -122,7 +122,7 @@ export class TribelineStore extends Store {
     })
   }
 
-  /** The number of sessions that have not expired. It looks at every session. */
+  /** The number of sessions that have not expired. It reads every session. */
   override length(callback?: Callback<[length?: number]>): void {
     this.ids((error, ids) => callback?.(error, ids?.length))
   }
@@ -155,7 +155,7 @@ export class TribelineStore extends Store {
       if (!error || error instanceof SendError) this.#generate?.(req)
       callback(error)
     }
-    // The session of a new visitor is stored nowhere. To ask for it would fail while one of its owners hangs.
+    // The session of a new visitor is stored nowhere. Loading it would fail while one of its owners hangs.
     if (req.session && viewOf(req.session) === undefined) return generate(null)
     this.#regenerated.add(req)
     this.destroy(req.sessionID, guarded([responseOf(req)], generate))

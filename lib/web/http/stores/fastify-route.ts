@@ -9,7 +9,7 @@ import { isStale as isStaleRequest, type LibraryVisit, type RouteCookieOptions, 
 import { viewOf } from './stored-view.js'
 
 /** Properties that @fastify/session adds to a request. */
-interface SessionDeps {
+interface SessionProperties {
   readonly session?: (object & { readonly sessionId?: string }) | null
   readonly sessionStore?: { endOf?: (sid: string) => string | undefined }
 }
@@ -45,7 +45,7 @@ export async function routeCookie(app: FastifyInstance, options: RouteCookieOpti
 
   // The first hook after those in which the session is loaded.
   app.addHook('preParsing', (request, _reply, _payload, next) => {
-    const { session } = request as SessionDeps
+    const { session } = request as SessionProperties
     if (session?.sessionId !== undefined) ids.set(request, session.sessionId)
     next()
   })
@@ -55,7 +55,7 @@ forWholeApplication(routeCookie, 'tribeline-route')
 
 /** `id`: that of the session with which the request began. */
 function visitOf(request: FastifyRequest, id: string | undefined): LibraryVisit {
-  const { session, sessionStore } = request as SessionDeps
+  const { session, sessionStore } = request as SessionProperties
   const isSame = session?.sessionId === id
   const tokens = [
     viewOf(session ?? undefined)?.writeToken,

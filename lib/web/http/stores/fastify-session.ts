@@ -31,7 +31,7 @@ const OWN_NAMES = new Set(['__proto__', 'cookie', 'sessionId', 'encryptedSession
 
 /** Sessions that were loaded without {@link FastifySessionStore.plugin}, so that their request was not known yet. */
 const unattended = new WeakSet<Session>()
-/** Ids of sessions that requests have begun, and that are stored nowhere. To ask for one would fail while one of its owners hangs. */
+/** Ids of sessions that requests have begun, and that are stored nowhere. Loading one would fail while one of its owners hangs. */
 const newIds = new Set<string>()
 /** A request of HTTP/2 does not lead to its response. */
 const http2Responses = new WeakMap<object, ServerResponse>()

@@ -10,7 +10,7 @@ import type { Needed } from './stored-sessions.js'
 import { type StoredData, StoredSessions, type StoreOptions } from './stored-sessions.js'
 
 /** What our stores have done for one request, for `routeCookie`. */
-export interface KoaVisit {
+interface KoaVisit {
   /** The key of the session that was found. */
   foundKey?: string
   /** A token that names the last write, for each session key. */
@@ -105,7 +105,7 @@ export class KoaSessionStore {
   /** Resolves when other members have acknowledged the end of the session. */
   async destroy(key: string, { ctx }: KoaStoreContext = {}): Promise<void> {
     const isReadOnly = this.#isReadOnly(ctx)
-    // The session of a new visitor is stored nowhere. To ask for it would fail while one of its owners hangs.
+    // The session of a new visitor is stored nowhere. Loading it would fail while one of its owners hangs.
     const isNew =
       ctx !== undefined &&
       !this.#loaded.has(ctx) &&

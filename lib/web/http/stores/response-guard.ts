@@ -53,7 +53,6 @@ function guardOf(res: ServerResponse & { [GUARD]?: ResponseGuard }): ResponseGua
 class ResponseGuard {
   beforeEarlyHeaders: (() => void) | undefined
   readonly #res: ServerResponse
-  /** Writes that are not acknowledged yet. */
   #pending = 0
   #uncork: (() => void) | undefined
   #delayedEnd: (() => void) | undefined

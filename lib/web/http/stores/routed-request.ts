@@ -27,7 +27,7 @@ export interface RouteCookieOptions
   readonly name?: string
 }
 
-/** What a session library did for one request. Asked when the headers of the response go out. */
+/** What a session library did for one request. Read when the headers of the response go out. */
 export interface LibraryVisit {
   /** The id under which the library found the client's session, if `onMoved` is still to be called for it. */
   readonly foundId?: string | undefined
@@ -48,13 +48,13 @@ export function route(
   client: NodeRequest,
   res: ServerResponse,
   { unseen, isStale }: Admitted,
-  look: () => LibraryVisit,
+  getVisit: () => LibraryVisit,
 ): void {
   const { request: req } = client
   if (isStale) staleRequests.add(req)
   beforeHeaders(res, () => {
     const sent = gate.read(req.headers.cookie)
-    const { foundId, written } = look()
+    const { foundId, written } = getVisit()
     if (foundId !== undefined) gate.reportMove({ ...sent, id: foundId }, req)
     return [
       ...gate.routeCookies(sent, client.isSecure, sent.id ?? foundId),

@@ -9,7 +9,6 @@ export const COOKIE = '\u0000cookie'
 const DRIFT_MAX_MS = 10
 /** Two clocks that differ by less are treated as the same: members know their shared time only this exactly. */
 const CLOCKS_APART_MS = 1_000
-/** The latest time that a Date can represent. */
 const DATE_MAX_MS = 8.64e15
 
 /** A cookie as a session library keeps it. */
@@ -18,9 +17,9 @@ export type CookieData = Readonly<Record<string, unknown>>
 /** A cookie as our stores keep it. */
 export interface StoredCookie {
   readonly data: CookieData
-  /** How long the session lives after its last use. Null: as long as the manager says. */
+  /** How long the session lives after its last access. Null: as long as the manager says. */
   readonly lifetimeMs: number | null
-  /** When the cookie expires, by the clock that all members share. Only if a use of the session moves the expiry. */
+  /** When the cookie expires, by the clock that all members share. Only if an access to the session moves the expiry. */
   readonly endsAtMs?: number
 }
 
@@ -104,7 +103,7 @@ export function cookieFrom(cookie: unknown, wallMs: number, isChecked = false): 
   return { data: { ...data, expires: null, originalMaxAge: null }, lifetimeMs: null }
 }
 
-/** By how many milliseconds a use extends the cookie's life. */
+/** By how many milliseconds an access extends the cookie's life. */
 export function ageOf({ data: { originalMaxAge }, lifetimeMs }: StoredCookie): number {
   return typeof originalMaxAge === 'number' ? Math.max(0, originalMaxAge) : (lifetimeMs ?? 0)
 }
@@ -121,9 +120,9 @@ export function hasRunOut(cookie: StoredCookie, stored: StoredCookie | undefined
 }
 
 /** When and how a cookie is shown to a session library. */
-export interface CookieUse {
+interface CookieUse {
   readonly wallMs: number
-  /** Since the last use that this member knows of. */
+  /** Since the last access that this member knows of. */
   readonly idleMs: number
   /** By how many milliseconds the stored expiry may be too early, because smaller moves are not written. */
   readonly slackMs: number
@@ -131,12 +130,12 @@ export interface CookieUse {
 
 /**
  * The expiry to show to a session library. It is never before the session's real end. Close to the end it is the latest
- * possible time, because another member may know of a later use.
+ * possible time, because another member may know of a later access.
  */
 export function shownExpiry({ expires, originalMaxAge }: CookieData, { wallMs, idleMs, slackMs }: CookieUse): unknown {
   if (!(expires instanceof Date)) return expires
   const storedMs = expires.getTime()
-  // Without an age, the application set the date itself, and a use does not move it.
+  // Without an age, the application set the date itself, and an access does not move it.
   if (typeof originalMaxAge !== 'number' || originalMaxAge <= 0) return new Date(storedMs)
   const latestMs = Math.min(storedMs + slackMs, DATE_MAX_MS)
   const leftMs = originalMaxAge - idleMs

@@ -59,16 +59,16 @@ export interface StoreOptions<R = any> extends Pick<CommitOptions, 'detect' | 'm
   readonly sessions?: SessionManager
   /** Put before each session id, so that several applications can share one cluster. Default: none. */
   readonly prefix?: string
-  /** Seconds without use after which a session whose cookie has no `maxAge` ends. Default: `maxInactiveInterval`. */
+  /** Seconds without access after which a session whose cookie has no `maxAge` ends. Default: `maxInactiveInterval`. */
   readonly ttl?: number
   /** Seconds after which a new session ends, even if it is used; 0: never. Default: `sessions.maxLifetime`. */
   readonly maxLifetime?: number
-  /** Milliseconds by which a use must move the expiry to be written. Default: 5 % of the lifetime, at most 60,000. */
+  /** Milliseconds by which an access must move the expiry to be written. Default: 5 % of the lifetime, at most 60,000. */
   readonly touchAfterMs?: number
   /**
    * Requests that may read the session but not change it: all (`true`), those whose path matches a pattern, or those
    * for which a function returns true. If such a request changed the session, the store writes nothing and fails with a
-   * {@link SessionReadOnlyError}. The request still counts as a use of the session. Default: none.
+   * {@link SessionReadOnlyError}. The request still counts as an access to the session. Default: none.
    */
   readonly readOnly?: RequestTest<R>
 }
@@ -98,7 +98,7 @@ export interface Needed {
 }
 
 /** What a store knows of the request that saves. */
-export interface Saving {
+interface Saving {
   /** The view from which the data was loaded. */
   readonly base: Session | undefined
   readonly isReadOnly: boolean
@@ -106,8 +106,7 @@ export interface Saving {
   readonly isSuccessor: boolean
 }
 
-/** The result of a save. */
-export interface Saved {
+interface Saved {
   /** The state that the next save of the same object is compared with. */
   readonly view: Session | undefined
   /** Resolves when other members have acknowledged the write. */
@@ -170,7 +169,7 @@ export class StoredSessions<R = never> {
   }
 
   /**
-   * Brings the session here if other members hold it. Undefined if there is nothing to wait for. `view`: a view of it that
+   * Brings the session here if other members own it. Undefined if there is nothing to wait for. `view`: a view of it that
    * the caller has. Rejects with a SessionUnavailableError.
    */
   load(sid: string, view?: Session): Promise<unknown> | undefined {
@@ -265,7 +264,7 @@ export class StoredSessions<R = never> {
     return this.#ended.get(sid)
   }
 
-  /** Marks the session as used. Writes its cookie only if the expiry has moved far enough and the request may write. */
+  /** Marks the session as accessed. Writes its cookie only if the expiry has moved far enough and the request may write. */
   touch(view: Session, cookie: StoredCookie, isReadOnly = false): void {
     if (isReadOnly) return view.touch()
     if (this.#isToEnd(view, cookie)) {
@@ -327,7 +326,7 @@ export class StoredSessions<R = never> {
   /** Stores the cookie if more than its expiry differs, or the expiry differs much. Returns whether it did. */
   #setCookie(view: Session, cookie: StoredCookie, always: boolean): boolean {
     const stored = this.#knownCookie(view)
-    // The cookie expired while the request was running. The request is a use of the session, so keep the stored cookie.
+    // The cookie expired while the request was running. The request is an access to the session, so keep the stored cookie.
     if (isOver(cookie)) return false
     const apart = Math.abs(expiryOf(cookie.data) - expiryOf(stored?.data))
     const near = apart <= this.#slackMs(ageOf(cookie))
@@ -354,7 +353,6 @@ export class StoredSessions<R = never> {
     return this.#touchAfterMs ?? Math.min(TOUCH_MAX_MS, lifetimeMs * TOUCH_SHARE)
   }
 
-  /** The cookie to store; see {@link cookieFrom}. */
   cookieFrom(cookie: unknown, isChecked = false): StoredCookie {
     return cookieFrom(cookie, this.sessions.wallMs(), isChecked)
   }
