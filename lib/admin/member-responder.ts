@@ -86,7 +86,7 @@ export class MemberResponder implements Responder {
     const { channel } = host
     const sessions = host.sessions.stats()
     const { placement, replication, redis, foreign, disk } = host.stats()
-    const counts = new Counts(channel.stats())
+    const counts = channel.stats()
     return {
       id: channel.local.id,
       name: host.name,
@@ -205,22 +205,13 @@ export class MemberResponder implements Responder {
   }
 }
 
-/** Reads numbers from `Channel.stats`, whose names may change: a missing one is 0. */
-class Counts {
-  readonly #stats: unknown
-
-  constructor(stats: unknown) {
-    this.#stats = stats
-  }
-
-  /** The number at a path, or the sum of all numbers if a block is there. */
-  of(...path: readonly string[]): number {
-    let value = this.#stats
-    for (const name of path) value = (value as Record<string, unknown> | undefined)?.[name]
-    if (typeof value === 'number') return value
-    if (typeof value !== 'object' || value === null) return 0
-    return Object.values(value).reduce((sum: number, one) => sum + (typeof one === 'number' ? one : 0), 0)
-  }
+/** The number at a path in `Channel.stats`, or the sum of a block there. The names may change: a missing one is 0. */
+function countAt(stats: unknown, ...path: readonly string[]): number {
+  let value = stats
+  for (const name of path) value = (value as Record<string, unknown> | undefined)?.[name]
+  if (typeof value === 'number') return value
+  if (typeof value !== 'object' || value === null) return 0
+  return Object.values(value).reduce((sum: number, one) => sum + (typeof one === 'number' ? one : 0), 0)
 }
 
 function placementOf({ partitions, held, incomplete, cached }: PlacementStatus): PlacementStatus {
@@ -231,24 +222,24 @@ function repairsOf({ reconciling, pulls, fetches, reconciles, divergences, stall
   return { running: reconciling, pulls, fetches, comparisons: reconciles, divergences, stalls }
 }
 
-function receiptsOf(counts: Counts, shortfalls: number): ReceiptStatus {
+function receiptsOf(counts: unknown, shortfalls: number): ReceiptStatus {
   return {
-    met: counts.of('receiptsMet'),
-    short: counts.of('receiptsShort'),
-    unknown: counts.of('receiptsUnknown'),
+    met: countAt(counts, 'receiptsMet'),
+    short: countAt(counts, 'receiptsShort'),
+    unknown: countAt(counts, 'receiptsUnknown'),
     shortfalls,
   }
 }
 
-function networkOf(counts: Counts): NetworkStatus {
+function networkOf(counts: unknown): NetworkStatus {
   return {
-    sentMessages: counts.of('transport', 'sender', 'messages'),
-    sentBytes: counts.of('transport', 'sender', 'messageBytes'),
-    receivedMessages: counts.of('transport', 'receiver', 'messages'),
-    receivedBytes: counts.of('transport', 'receiver', 'messageBytes'),
-    queuedBytes: counts.of('transport', 'sender', 'queuedBytes'),
-    queueFull: counts.of('transport', 'sender', 'queueFull'),
-    broken: counts.of('transport', 'sender', 'broken'),
-    refused: counts.of('refused'),
+    sentMessages: countAt(counts, 'transport', 'sender', 'messages'),
+    sentBytes: countAt(counts, 'transport', 'sender', 'messageBytes'),
+    receivedMessages: countAt(counts, 'transport', 'receiver', 'messages'),
+    receivedBytes: countAt(counts, 'transport', 'receiver', 'messageBytes'),
+    queuedBytes: countAt(counts, 'transport', 'sender', 'queuedBytes'),
+    queueFull: countAt(counts, 'transport', 'sender', 'queueFull'),
+    broken: countAt(counts, 'transport', 'sender', 'broken'),
+    refused: countAt(counts, 'refused'),
   }
 }

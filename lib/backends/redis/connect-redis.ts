@@ -6,8 +6,9 @@ import { type AttributeWrites, MAX_INACTIVE } from '../../replication/model/reco
 import { RESERVED_PREFIX } from '../../sessions/session/attribute-scope.js'
 import { CREATED, ENDS_AT, PUBLIC_ID } from '../../sessions/session/session.js'
 import type { SessionCodec } from '../../sessions/session/session-codec.js'
-import { MAX_INTERVAL_SECONDS, writeInterval, writeNumber } from '../../sessions/session/session-numbers.js'
-import { COOKIE, cookieFrom, type StoredCookie } from '../../web/http/stores/stored-cookie.js'
+import { writeInterval, writeNumber } from '../../sessions/session/session-numbers.js'
+import { lifetimeSeconds } from '../../web/http/cookies/cookie-lifetime.js'
+import { COOKIE, cookieFrom } from '../../web/http/stores/stored-cookie.js'
 
 /** What a session gets when it is taken over. */
 export interface TakeOver {
@@ -56,21 +57,18 @@ function read(id: string, bytes: Buffer, how: TakeOver): AttributeWrites | undef
   const { codec, wallMs, clusterMs, maxLifetime } = how
   const { cookie: given, ...attributes } = data
   const cookie = cookieFrom(given, wallMs, true)
+  const seconds = cookie.lifetimeMs === null ? how.maxInactiveInterval : lifetimeSeconds(cookie.lifetimeMs)
   const writes = new Map<string, Uint8Array | undefined>([
     [PUBLIC_ID, encodeText(id)],
     [CREATED, writeNumber(Math.round(wallMs))],
     [COOKIE, encodeValue(cookie)],
-    [MAX_INACTIVE, writeInterval(secondsOf(cookie, how.maxInactiveInterval))],
+    [MAX_INACTIVE, writeInterval(seconds)],
   ])
   if (maxLifetime > 0) writes.set(ENDS_AT, writeNumber(Math.ceil(clusterMs) + maxLifetime * 1_000))
   for (const [name, value] of Object.entries(attributes)) {
     if (!name.startsWith(RESERVED_PREFIX)) writes.set(name, codec.encode(value))
   }
   return writes
-}
-
-function secondsOf({ lifetimeMs }: StoredCookie, fallback: number): number {
-  return lifetimeMs === null ? fallback : Math.min(Math.max(1, Math.ceil(lifetimeMs / 1_000)), MAX_INTERVAL_SECONDS)
 }
 
 function parsed(bytes: Buffer): Readonly<Record<string, unknown>> | undefined {

@@ -22,24 +22,20 @@ interface GridSettings extends Pick<GridStoreDeps, 'client' | 'layout' | 'tracki
   readonly reads: FormerLayout | undefined
 }
 
-const EXTERNAL: Topology = {
-  kind: 'external',
-  copiesMax: undefined,
-  owners: () => [],
-  // No member is in sync. But each one ends the sessions in its cache whose sign-on has ended.
-  ownership: () => ({ isPrimary: false, isInSync: false }),
-  routeOf: () => undefined,
-  serve: () => {},
-  setWeight: () => {},
-  placement: () => undefined,
-}
-
 /** Stores the sessions in Redis or Valkey. Records without a session id, such as sign-ons, stay on every member. */
 export class GridBackend implements SessionBackend {
   readonly store: CompositeStore
   readonly index: GridIndex
   readonly topology: Topology = {
-    ...EXTERNAL,
+    kind: 'external',
+    copiesMax: undefined,
+    owners: () => [],
+    // No member is in sync. But each one ends the sessions in its cache whose sign-on has ended.
+    ownership: () => ({ isPrimary: false, isInSync: false }),
+    routeOf: () => undefined,
+    serve: () => {},
+    setWeight: () => {},
+    placement: () => undefined,
     external: () => ({
       problem: this.#sessions.link.problem,
       pending: this.#sessions.pending,

@@ -7,45 +7,30 @@ import { PROTOCOL_VERSIONS } from '../../channel/wire/codec.js'
 import type { ProbeResponse } from './evidence.js'
 
 /** Asks who is at an address. The member there responds, and does not take the doctor for a member. */
-export class Asker {
-  readonly #runtime: Runtime
-  readonly #network: Network
-  readonly #options: ChannelOptions
-  readonly #local: Member
-  readonly #refusals: ReadonlyMap<string, string>
-  readonly #responses = new Map<string, Promise<ProbeResponse>>()
+export type Ask = (endpoint: Endpoint) => Promise<ProbeResponse>
 
-  /** `refusals`: why connections could not be encrypted, by address. */
-  constructor(
-    runtime: Runtime,
-    network: Network,
-    options: ChannelOptions,
-    local: Member,
-    refusals: ReadonlyMap<string, string>,
-  ) {
-    this.#runtime = runtime
-    this.#network = network
-    this.#options = options
-    this.#local = local
-    this.#refusals = refusals
-  }
-
-  /** Asks each address once. */
-  ask(endpoint: Endpoint): Promise<ProbeResponse> {
+/** Returns a function that asks each address once. `refusals`: why connections could not be encrypted, by address. */
+export function askOnce(
+  { clock }: Runtime,
+  network: Network,
+  { sender, receiver, group }: ChannelOptions,
+  local: Member,
+  refusals: ReadonlyMap<string, string>,
+): Ask {
+  const responses = new Map<string, Promise<ProbeResponse>>()
+  return endpoint => {
     const key = endpointKey(endpoint)
-    const response = this.#responses.get(key) ?? this.#ask(endpoint)
-    this.#responses.set(key, response)
+    const response = responses.get(key) ?? probe(endpoint)
+    responses.set(key, response)
     return response
   }
 
-  #ask(endpoint: Endpoint): Promise<ProbeResponse> {
-    const { clock } = this.#runtime
-    const { sender, receiver, group } = this.#options
+  function probe(endpoint: Endpoint): Promise<ProbeResponse> {
     const sentMs = clock.wall()
     return new Promise(resolve => {
       const context = {
         clock,
-        network: this.#network,
+        network,
         maxFrameBytes: receiver.maxFrameBytes,
         dialTimeoutMs: sender.timeout,
         hello: (purpose: 'control' | 'data' | 'bulk' | 'probe') => ({
@@ -54,7 +39,7 @@ export class Asker {
           protocolMax: PROTOCOL_VERSIONS.max,
           group,
           purpose,
-          member: this.#local,
+          member: local,
           incarnation: 0,
           clusterTime: clock.wall(),
           // So the member responds also if the clocks differ.
@@ -67,7 +52,7 @@ export class Asker {
         // The reason for a failed encryption is reported together with the end of the connection.
         clock.soon(() => {
           connection.discard()
-          resolve({ endpoint, result, clockAheadMs, refusal: this.#refusals.get(endpointKey(endpoint)) })
+          resolve({ endpoint, result, clockAheadMs, refusal: refusals.get(endpointKey(endpoint)) })
         })
       })
     })

@@ -10,7 +10,7 @@ import { MEMBER_ID_RANDOM_BYTES, type Member, memberId } from '../../channel/mem
 import { MulticastService } from '../../channel/membership/multicast-service.js'
 import { announcedEndpoint, ownAddress } from '../../channel/membership/own-address.js'
 import { SecureNetwork } from '../../channel/security/secure-network.js'
-import { Asker } from './asker.js'
+import { type Ask, askOnce } from './asker.js'
 import type { Evidence, MulticastCheck, NameCheck, PortCheck, ProbeResponse, Stranger } from './evidence.js'
 
 /** Several heartbeats of each member arrive in this time. */
@@ -31,13 +31,13 @@ export async function examine(runtime: Runtime, options: ChannelOptions): Promis
   const announced = announcedEndpoint(listening, options.receiver.announce ?? 'auto', network)
   const id = memberId(runtime.clock.wall(), runtime.random.bytes(MEMBER_ID_RANDOM_BYTES))
   const local: Member = { id, name: 'doctor', host: announced.host, port: announced.port || 1 }
-  const asker = new Asker(runtime, network, options, local, refusals)
+  const ask = askOnce(runtime, network, options, local, refusals)
 
   const { members, dns = [], service } = options.membership
   const askOwner = async (endpoint: Endpoint): Promise<ProbeResponse> =>
     (await isPortOfTomcat(runtime, options.membership, endpoint.port))
       ? { endpoint, result: { kind: 'failed', end: 'protocol' }, refusal: 'is a Tomcat', clockAheadMs: 0 }
-      : await asker.ask(endpoint)
+      : await ask(endpoint)
   const [port, names, multicast] = await Promise.all([
     checkPort(network, listening, announced, askOwner),
     Promise.all([
@@ -47,9 +47,9 @@ export async function examine(runtime: Runtime, options: ChannelOptions): Promis
     service === 'multicast' ? checkMulticast(runtime, network, options, local, strangers) : undefined,
   ])
   const first = [...names.flatMap(({ endpoints }) => endpoints), ...(multicast?.members ?? [])]
-  // Nobody elsewhere reaches a member that is announced on loopback, whatever they respond.
+  // Nobody elsewhere reaches a member that is announced on loopback, whatever their response is.
   const isUseful = ({ host: there }: Endpoint): boolean => !isLoopback(announced.host) || isLoopback(there)
-  const responses = await askAll(asker, first, isUseful)
+  const responses = await askAll(ask, first, isUseful)
   return {
     options,
     ownAddresses: network.addresses().map(({ address }) => address),
@@ -62,7 +62,7 @@ export async function examine(runtime: Runtime, options: ChannelOptions): Promis
 
 /** Asks these addresses, and then the members that are known there. */
 async function askAll(
-  asker: Asker,
+  ask: Ask,
   endpoints: readonly Endpoint[],
   isUseful: (endpoint: Endpoint) => boolean,
 ): Promise<ProbeResponse[]> {
@@ -70,7 +70,7 @@ async function askAll(
   for (let next = endpoints; next.length > 0; ) {
     const fresh = new Map(next.filter(isUseful).map(one => [endpointKey(one), one]))
     const asked = [...fresh].filter(([key]) => !responses.has(key)).slice(0, ASKED_MAX - responses.size)
-    const round = await Promise.all(asked.map(([, one]) => asker.ask(one)))
+    const round = await Promise.all(asked.map(([, one]) => ask(one)))
     for (const response of round) responses.set(endpointKey(response.endpoint), response)
     next = round.flatMap(({ result }) =>
       result.kind === 'welcome' ? result.welcome.known.flatMap(({ member, absent }) => (absent ? [] : member)) : [],
@@ -79,12 +79,7 @@ async function askAll(
   return [...responses.values()]
 }
 
-async function checkPort(
-  network: Network,
-  listening: Endpoint,
-  announced: Endpoint,
-  ask: Asker['ask'],
-): Promise<PortCheck> {
+async function checkPort(network: Network, listening: Endpoint, announced: Endpoint, ask: Ask): Promise<PortCheck> {
   try {
     const listener = await network.listen(listening, stream => {
       stream.destroy()

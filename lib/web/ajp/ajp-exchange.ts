@@ -8,7 +8,7 @@ import {
 } from 'node:http'
 import { ClientSocket, PairedSocket } from '../../base/runtime/node-socket.js'
 import type { AjpSocket } from './ajp-socket.js'
-import { type HttpHead, responseHeaders } from './http-head.js'
+import { endToEnd, type HttpHead } from './http-head.js'
 
 /** Called by an exchange. After `end` or `failed` it calls nothing more. */
 interface ExchangeHandlers {
@@ -93,7 +93,7 @@ export class AjpExchange {
     this.#response = response
     response.on('error', () => this.#fail())
     response.on('close', () => response.complete || this.#fail())
-    this.#handlers.headers(response.statusCode ?? 500, response.statusMessage ?? '', responseHeaders(response))
+    this.#handlers.headers(response.statusCode ?? 500, response.statusMessage ?? '', endToEnd(response.rawHeaders))
     response.on('data', (bytes: Buffer) => {
       if (!this.#isOver && !this.#handlers.data(bytes)) response.pause()
     })

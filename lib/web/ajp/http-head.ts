@@ -1,4 +1,4 @@
-import { type IncomingMessage, METHODS as KNOWN_METHODS } from 'node:http'
+import { METHODS as KNOWN_METHODS } from 'node:http'
 import type { ForwardRequest } from './forward-request.js'
 
 /** Headers that concern one connection, and not the message (RFC 9110, 7.6.1). */
@@ -57,12 +57,8 @@ export function httpHead(request: ForwardRequest, hasBody = false): HttpHead | R
   }
 }
 
-/** The headers of a response without those of its connection: names and values in turn. */
-export function responseHeaders(response: IncomingMessage): string[] {
-  return endToEnd(response.rawHeaders)
-}
-
-function endToEnd(headers: readonly string[]): string[] {
+/** The headers without those of the connection: names and values in turn. */
+export function endToEnd(headers: readonly string[]): string[] {
   const named = valuesOf(headers, 'connection').flatMap(value => value.toLowerCase().split(/[ \t]*,[ \t]*/))
   const kept: string[] = []
   for (let at = 0; at < headers.length; at += 2) {

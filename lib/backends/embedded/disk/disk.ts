@@ -87,7 +87,7 @@ export class Disk implements MemberStorage, ScopeDisk {
     this.clock = deps.clock
     this.options = deps.options
     this.waitingMax = deps.waitingMax ?? WAITING_MAX
-    this.housekeeping = new Housekeeping(deps.options, { scopes: () => this.#scopes.values() })
+    this.housekeeping = new Housekeeping(deps.options, () => this.#scopes.values())
   }
 
   get file(): PersistedFile | undefined {

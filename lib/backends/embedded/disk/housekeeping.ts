@@ -24,17 +24,13 @@ interface PersistedScope {
   has(key: string): boolean
 }
 
-interface HousekeepingDeps {
-  scopes(): Iterable<PersistedScope>
-}
-
 /**
  * Scans the sessions in rounds. Passivates idle ones, which stay in the file until they are accessed, and ends those without an idle
  * limit after `removeAfterMs`.
  */
 export class Housekeeping {
   readonly #limits: HousekeepingLimits
-  readonly #deps: HousekeepingDeps
+  readonly #scopes: () => Iterable<PersistedScope>
   /** Whether there is a limit. Without one, `tick` need not be called. */
   readonly isNeeded: boolean
   /** The scopes that the round has not seen yet. */
@@ -44,10 +40,10 @@ export class Housekeeping {
   /** Sessions are passivated if they were idle for longer than this. */
   #passivateAfterMs = Number.POSITIVE_INFINITY
 
-  constructor(limits: HousekeepingLimits, deps: HousekeepingDeps) {
+  constructor(limits: HousekeepingLimits, scopes: () => Iterable<PersistedScope>) {
     const { passivateAfterMs, memoryMaxBytes, removeAfterMs } = limits
     this.#limits = limits
-    this.#deps = deps
+    this.#scopes = scopes
     this.isNeeded = passivateAfterMs + memoryMaxBytes + removeAfterMs > 0
   }
 
@@ -66,7 +62,7 @@ export class Housekeeping {
   }
 
   #copies(): PersistedCopy[] {
-    return [...this.#deps.scopes()].flatMap(({ copy }) => copy ?? [])
+    return [...this.#scopes()].flatMap(({ copy }) => copy ?? [])
   }
 
   #isCrowded(copies: readonly PersistedCopy[]): boolean {
@@ -100,7 +96,7 @@ export class Housekeeping {
   #poll(): void {
     const ends = orNever(this.#limits.removeAfterMs)
     if (Math.min(this.#passivateAfterMs, ends) === Number.POSITIVE_INFINITY) return
-    if (this.#round.length === 0) this.#round = [...this.#deps.scopes()]
+    if (this.#round.length === 0) this.#round = [...this.#scopes()]
     let passivated = 0
     for (let checks = 0; checks < CHECKS_MAX && passivated < PASSIVATIONS_MAX; checks++) {
       const [scope] = this.#round

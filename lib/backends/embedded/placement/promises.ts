@@ -1,8 +1,7 @@
 import type { MemberId } from '../../../channel/membership/member.js'
 import type { RpcChannel } from '../../../channel/rpc-channel.js'
 import { decodeMessage, encodeMessage } from '../../../replication/messages/message-codec.js'
-import type { ReplicationMessage } from '../../../replication/messages/messages.js'
-import { type Digest, SeenSet } from '../../../replication/model/seen-set.js'
+import { SeenSet } from '../../../replication/model/seen-set.js'
 import type { Outbox } from '../../../replication/outbox.js'
 import type { Partitions } from './partitions.js'
 
@@ -58,7 +57,7 @@ export class Promises {
     const request: PromiseRequest = {
       kind: 'promise',
       partition,
-      digest: encodeMessage(messageOf(copy.replica.digest())),
+      digest: encodeMessage({ kind: 'digest', digest: copy.replica.digest(), members: [], ready: true }),
     }
     this.#asking++
     this.#rpc.request(request, { to, timeoutMs: ASK_MS }).then(
@@ -90,8 +89,4 @@ export class Promises {
     const message = decodeMessage(digest)
     return message.kind === 'digest' && SeenSet.from(copy.replica.digest()).covers(message.digest)
   }
-}
-
-function messageOf(digest: Digest): ReplicationMessage {
-  return { kind: 'digest', digest, members: [], ready: true }
 }

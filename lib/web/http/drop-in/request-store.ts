@@ -37,8 +37,7 @@ export class RequestStore extends EventEmitter {
     const own = this.#owner.running(sid)
     if (own !== undefined && own.object === data) return callBack(callback, () => this.#owner.save(own.session))
     const stored = this.#stored
-    const loaded = viewOf(data)
-    const base = loaded !== undefined && stored.isOf(loaded, sid) ? loaded : undefined
+    const base = stored.baseOf(viewOf(data), sid)
     settle(stored, { sid, view: base }, later(callback), () => {
       const cookie = stored.cookieFrom(data.cookie, true)
       return stored.save(sid, data, cookie, { base, isReadOnly: false, isSuccessor: false }).receipt

@@ -187,7 +187,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
     this.commit(occasion)
     const { gate } = this
     // The route cookie names this member from now on, also if the application did not ask for the session.
-    if (this.#session === undefined && gate.isBoundElsewhere(this.#header)) this.#session = this.#find()
+    if (this.#session === undefined && gate.route.isElsewhere(this.#header)) this.#session = this.#find()
     const session = this.#session
     if (session?.key !== undefined && this.#writes === undefined) gate.stats.reads++
     const cookies = session === undefined || this.#isSuperseded(session) ? NONE : this.#cookiesFor(session)

@@ -60,7 +60,7 @@ export class SessionGate<R> {
   readonly #options: SessionOptions<R>
   readonly #loader: 'gate' | 'store'
   readonly #path: string
-  protected readonly route: RouteBinding
+  readonly route: RouteBinding
   /** Undefined if clients can stay at this member. */
   readonly #betterRoute: BetterRoute | undefined
   readonly #start: CreateSessionOptions
@@ -232,11 +232,6 @@ export class SessionGate<R> {
     // After the application changed the route cookie's path or domain, browsers send the old one too.
     const isBound = sent.route === undefined || sent.route === member || this.route.isElsewhere(header)
     return isBound ? sent : { ...sent, route: member }
-  }
-
-  /** Whether the client's route names another member. Cheap. */
-  isBoundElsewhere(header: string | undefined): boolean {
-    return this.route.isElsewhere(header)
   }
 
   /** The client's session. Reports it to `onMoved` if the client comes from another member. */

@@ -77,7 +77,7 @@ export class TribelineStore extends Store {
   }
 
   override set(sid: string, data: SessionData, callback?: Callback<[]>): void {
-    const base = this.#viewOf(data, sid)
+    const base = this.#stored.baseOf(viewOf(data), sid)
     const req = requestOf(data)
     // A session object without a view is new, so no other member can have it.
     const needed = base === undefined && req !== undefined ? undefined : { sid, view: base }
@@ -106,7 +106,7 @@ export class TribelineStore extends Store {
 
   /** Keeps the session alive. Writes no data, and does not bring back a session that has ended. */
   override touch(sid: string, data: SessionData, callback?: Callback<[]>): void {
-    const base = this.#viewOf(data, sid)
+    const base = this.#stored.baseOf(viewOf(data), sid)
     answer(this.#stored, { sid, view: base }, callback, () => {
       const view = base?.isValid === true && !base.isRenamed ? base : this.#stored.find(sid)
       if (view === undefined || (base !== undefined && base.key !== view.key)) return
@@ -171,12 +171,6 @@ export class TribelineStore extends Store {
   #isReadOnly(data: SessionData): boolean {
     const req = requestOf(data)
     return req !== undefined && this.#stored.isReadOnly(urlOf(req), req)
-  }
-
-  /** The view from which `data` was loaded, if it belongs to the session with this id. */
-  #viewOf(data: object, sid: string): Session | undefined {
-    const view = viewOf(data)
-    return view !== undefined && this.#stored.isOf(view, sid) ? view : undefined
   }
 }
 

@@ -110,7 +110,7 @@ export class FastifySessionStore {
   set(sid: string, data: object, callback?: Callback<[]>): void {
     // Read it now, because the code below may run outside the request.
     const visit = this.#visits.getStore()
-    const base = this.#baseOf(data, sid) ?? visit?.views.get(sid)
+    const base = this.#stored.baseOf(viewOf(data) ?? carriedBy(data), sid) ?? visit?.views.get(sid)
     const request = requestOf(data) ?? visit?.request
     // A session object without a view is new, so no other member can have it.
     const needed = base === undefined && request !== undefined ? undefined : { sid, view: base }
@@ -146,12 +146,6 @@ export class FastifySessionStore {
   /** Names the write that ended a session, for `SessionManager.whenCaughtUp`. The last 1,000 are remembered. */
   endOf(sid: string): string | undefined {
     return this.#stored.endOf(sid)
-  }
-
-  /** The view from which a session object was loaded or to which it was last saved, if its id is still the same. */
-  #baseOf(data: object, sid: string): Session | undefined {
-    const view = viewOf(data) ?? carriedBy(data)
-    return view !== undefined && this.#stored.isOf(view, sid) ? view : undefined
   }
 
   #isReadOnly(request: FastifyRequest | undefined): boolean {

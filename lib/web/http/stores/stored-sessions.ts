@@ -222,9 +222,9 @@ export class StoredSessions<R = never> {
     return lifetimeMs !== null && (view?.idleMs ?? 0) >= lifetimeMs + this.#slackMs(lifetimeMs) ? undefined : view
   }
 
-  /** Whether a view belongs to the session with this id. Not if an application copied it to another id. */
-  isOf(view: Session, sid: string): boolean {
-    return view.id === this.#prefix + sid
+  /** The view, if it belongs to the session with this id. It does not if an application copied it to another id. */
+  baseOf(view: Session | undefined, sid: string): Session | undefined {
+    return view !== undefined && view.id === this.#prefix + sid ? view : undefined
   }
 
   /**

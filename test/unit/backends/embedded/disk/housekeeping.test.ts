@@ -21,12 +21,9 @@ class Kept {
   constructor(limits: Partial<HousekeepingLimits>) {
     const { kept } = this.lone.replica
     kept.readWith(key => this.entries.get(key)!)
-    this.housekeeping = new Housekeeping(
-      { ...NO_LIMITS, ...limits },
-      {
-        scopes: () => [{ copy: kept, has: key => this.entries.has(key) }],
-      },
-    )
+    this.housekeeping = new Housekeeping({ ...NO_LIMITS, ...limits }, () => [
+      { copy: kept, has: key => this.entries.has(key) },
+    ])
   }
 
   create(bytes: number, seconds = '1800'): string {
