@@ -26,7 +26,7 @@ export type Given<Options> = {
     : Given<Options[Name]> | undefined
 }
 
-/** A whole number from `least` to `most`, both included. */
+/** A whole number from `least` to `limit`, both included. */
 export function wholeNumber(fallback: number, least: number, limit: number): OptionRule<number> {
   return {
     expected: `a whole number from ${least} to ${limit}`,
@@ -57,7 +57,7 @@ export function flag(fallback: boolean): OptionRule<boolean> {
   return { expected: 'true or false', fallback, accepts: value => typeof value === 'boolean' }
 }
 
-/** One of the given texts. */
+/** One of the given strings. */
 export function oneOf<const T extends string>(fallback: T, ...values: readonly T[]): OptionRule<T> {
   return {
     expected: `one of ${values.map(value => `'${value}'`).join(', ')}`,
@@ -66,7 +66,7 @@ export function oneOf<const T extends string>(fallback: T, ...values: readonly T
   }
 }
 
-/** A text that matches `pattern`. `expected` describes the pattern in words. */
+/** A string that matches `pattern`. `expected` describes the pattern in words. */
 export function text(fallback: string, pattern: RegExp, expected: string): OptionRule<string> {
   return { expected, fallback, accepts: value => typeof value === 'string' && pattern.test(value) }
 }

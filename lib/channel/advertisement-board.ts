@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer'
 import type { Advertisement } from './wire/messages.js'
 
-/** The most one topic may advertise. */
+/** Limit for the advertisement of one topic. */
 export const ADVERTISEMENT_BYTES_MAX = 64
 
 /** Advertisements in one heartbeat; the format allows two more, for the marks of the channel. */
@@ -10,7 +10,6 @@ const ADVERTISEMENTS_MAX = 30
 /** Rough cost on the wire of one advertisement besides its text and bytes. */
 const OVERHEAD_BYTES = 8
 
-/** Where advertisements come from. */
 export interface Advertiser {
   readonly name: string
   advertise(): Uint8Array | undefined

@@ -1,10 +1,9 @@
 import type { Member, MemberId } from './membership/member.js'
 import type { Ring } from './membership/ring.js'
 
-/** With more askers than this, one multicast costs less than a frame for each. */
+/** If more members than this want every heartbeat, one multicast costs less than a frame for each. */
 const ASKERS_BY_CONNECTION_MAX = 8
 
-/** Who gets one heartbeat. */
 export interface Receivers {
   /** Over their connections. */
   readonly direct: readonly Member[]

@@ -27,9 +27,9 @@ export interface MembershipOptions {
    * service in Kubernetes, or a name that has SRV records. They are asked again while the member runs. Default none.
    */
   readonly dns?: string | readonly string[]
-  /** From a verification without answer to the end. Default 1,500. */
+  /** From a verification without response to the end. Default 1,500. */
   readonly suspicionMs: number
-  /** Silence before a process that accepts connections but does not answer is given up. Default 10,000. */
+  /** Silence before a process that accepts connections but does not respond is given up. Default 10,000. */
   readonly hungGraceMs: number
   /** How long a dead member is remembered and dialled again. Default 3,600,000. */
   readonly forgetMemberAfterMs: number
@@ -37,11 +37,11 @@ export interface MembershipOptions {
   readonly ringAbove?: number
 }
 
-/** Everything a Channel is told; resolved, so nothing is missing. */
+/** The options of a Channel, with all defaults filled in. */
 export interface ChannelOptions {
   /** Stable over restarts: letters, digits, `-`, `_`. */
   readonly name: string
-  /** Whether this member takes part without sessions. */
+  /** Whether this is a client member: one that has no sessions. */
   readonly isGuest?: boolean
   /** Only members of one group see each other. */
   readonly group: string

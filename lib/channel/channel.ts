@@ -40,15 +40,15 @@ const FRAME_OVERHEAD_BYTES = 1_024
 /** How long a member that leaves waits until the messages of the application have arrived. */
 const FLUSH_MS = 1_000
 
-/** What a channel tells. */
+/** Events of a {@link Channel}. */
 export interface ChannelEvents {
   /** A member is there, after a handshake of our own with it. */
   memberAdded: [member: Member]
   /** A member is gone, and why. */
   memberDisappeared: [member: Member, reason: DisappearedReason]
-  /** A member has not answered for 2 s: its process hangs, or the network loses one direction. No message waits for it. */
+  /** A member has not responded for 2 s: its process hangs, or the network loses one direction. No message waits for it. */
   memberSilent: [member: Member]
-  /** A silent member answers again. */
+  /** A silent member responds again. */
   memberAnswers: [member: Member]
   /** A value another member gave to `send`. */
   message: [value: unknown, from: Member]
@@ -58,7 +58,7 @@ export interface ChannelEvents {
   listenerError: [error: unknown, topic: string]
   /** A member was turned away because its clock is `aheadMs` from the group's; no side may win by its clock. */
   clockDivergence: [member: Member, aheadMs: number]
-  /** This member has met no other, though there are signs that it should; told once, also by a process warning. */
+  /** This member has met no other, though there are signs that it should; emitted once, also by a process warning. */
   alone: [report: AloneReport]
 }
 
@@ -191,7 +191,7 @@ export class Channel extends Emitter<ChannelEvents> {
     return this.#coordinator.members
   }
 
-  /** The others that take part in sessions and maps, ordered by name: those without the ones that have only a channel. */
+  /** The other members that take part in sessions and maps, ordered by name. Client members are left out. */
   get hosts(): readonly Member[] {
     return this.#hub.hosts
   }
@@ -241,7 +241,7 @@ export class Channel extends Emitter<ChannelEvents> {
     return this.#left
   }
 
-  /** Ends at once and without a word, as a crash would. */
+  /** Ends at once and without a goodbye, as a crash would. */
   destroy(): void {
     if (this.#state === 'stopped') return
     this.#coordinator.destroy()
@@ -254,8 +254,8 @@ export class Channel extends Emitter<ChannelEvents> {
   }
 
   /**
-   * Opens a named stream of messages. The name must be the same on all members. Without guests, members that are only
-   * channels do not exist for this topic. Names that begin with `~` belong to this library.
+   * Opens a named stream of messages. The name must be the same on all members. If `withClients` is false, client members,
+   * which have only a channel, do not exist for this topic. Names that begin with `~` belong to this library.
    *
    * @throws {InvalidOptionError} when the name is taken, empty, or longer than 128 bytes
    * @throws {InvalidStateError} when 1,024 topics are open
@@ -390,7 +390,7 @@ export class Channel extends Emitter<ChannelEvents> {
     const isDelivered = (): boolean => this.#coordinator.isDelivered()
     if (!isDelivered()) await pollUntil(this.#runtime.clock, isDelivered, FLUSH_MS)
     await this.#coordinator.stop()
-    // What a start had under way is closed as it comes; its caller is told by `start`.
+    // A pending `start` closes what it has opened, and rejects.
     await this.#started?.catch(() => {})
     this.#finish()
   }

@@ -5,11 +5,10 @@ import type { Member, MemberId } from './membership/member.js'
 import type { TransportPort } from './transport-port.js'
 import type { Welcome } from './wire/messages.js'
 
-/** What reads the clocks of others. */
 export interface ClockReaderDeps {
   readonly clock: Clock
   readonly transport: Pick<TransportPort, 'echo'>
-  /** Whether the answer of a member still counts. */
+  /** Whether the response of a member still counts. */
   isLive(id: MemberId): boolean
   seen(id: MemberId, nowMs: number): void
   diverged(member: Member, aheadMs: number): void
@@ -30,7 +29,7 @@ export class ClockReader {
   /** Place in the list of members whose clock is read next. */
   #nextClock = 0
   readonly #clusterClock: ClusterClock
-  /** How far the uptime was ahead of the monotonic clock at the last look. */
+  /** How far the uptime was ahead of the monotonic clock at the last check. */
   #uptimeAheadMs: number
 
   constructor(deps: ClockReaderDeps) {
@@ -40,7 +39,7 @@ export class ClockReader {
     this.#uptimeAheadMs = (deps.clock.uptime?.() ?? nowMs) - nowMs
   }
 
-  /** Take it anew for each use, because it notices first whether the machine was suspended. */
+  /** Do not keep the result: this getter first checks whether the machine was suspended. */
   get clusterClock(): ClusterClock {
     this.#poll(this.#deps.clock.monotonic())
     return this.#clusterClock
@@ -52,12 +51,12 @@ export class ClockReader {
     return this.#clusterClock.time(nowMs)
   }
 
-  /** Alone, or among newcomers only: the time is settled after a while without waiting for anybody. */
+  /** If this member is alone, or all members are new, its time is settled after `settleAfterMs`. */
   start(after: After, settleAfterMs: number): void {
     after(settleAfterMs, () => this.clusterClock.settle(this.#deps.clock.monotonic()))
   }
 
-  /** Whether a clock is too far from the group's to let its owner in; counted and told. */
+  /** Whether a member's clock is too far from the group's to let it join. If so, it is counted and reported. */
   diverges(member: Member, clusterTime: number, settled: boolean, nowMs: number): boolean {
     this.clusterClock.told(clusterTime, settled, nowMs)
     if (!this.clusterClock.diverges(clusterTime, settled, nowMs)) return false
@@ -75,7 +74,7 @@ export class ClockReader {
     this.#read(member, settled, Math.min(CLOCK_ROUNDS, Math.ceil((2 * CLOCK_ROUNDS) / members)))
   }
 
-  /** After our heartbeat number `count`: reads the others' clocks again when it is time; of many, some in turn. */
+  /** Call after heartbeat number `count`. Reads the other clocks again when that is due; in a large group, a few in turn. */
   readAgain(members: readonly Member[], count: number, frequencyMs: number): void {
     if (count % Math.max(1, Math.round((CLOCK_EVERY_HEARTBEATS * 500) / frequencyMs)) !== 0) return
     const first = members.length > CLOCKS_AT_ONCE ? this.#nextClock % members.length : 0

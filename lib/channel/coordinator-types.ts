@@ -8,7 +8,7 @@ import type { ReceiverHandlers, SenderHandlers } from './transport/types.js'
 import type { TransportPort } from './transport-port.js'
 import type { Advertisement } from './wire/messages.js'
 
-/** What the coordinator tells the channel, apart from what goes up the chain. */
+/** The events of the coordinator that do not pass the interceptor chain. */
 export interface CoordinatorEvents {
   advertisements(): Advertisement[]
   /** See `TopicListener.needsAll`. */
@@ -17,7 +17,7 @@ export interface CoordinatorEvents {
   refill(member: Member, topic: string, keys: ReadonlySet<string>, lost: boolean): void
   clockDivergence(member: Member, aheadMs: number): void
   silent(member: Member, isSilent: boolean): void
-  /** Some members do not answer, and time has passed. */
+  /** Called in each tick while some members are silent. */
   waited(): void
   alone(report: AloneReport): void
 }
@@ -27,7 +27,7 @@ export interface CoordinatorDeps {
   readonly clock: Clock
   readonly random: Random
   readonly service: MembershipService
-  /** Unset: nobody is looked for, and members find each other by what the service hears. */
+  /** Unset: members find each other only through the membership service. */
   readonly discovery?: Discovery | undefined
   readonly options: MembershipOptions
   readonly group: string

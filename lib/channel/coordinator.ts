@@ -21,7 +21,7 @@ import type { ReceiverHandlers, SenderHandlers } from './transport/types.js'
 import type { TransportPort } from './transport-port.js'
 import type { Frame, Heartbeat } from './wire/messages.js'
 
-/** A tick this late means that we were asleep, not the others. */
+/** A tick this late means that this process was paused, and not that the others were silent. */
 const STALL_FENCE_MS = 2_000
 /** Time for goodbyes to reach the others before the connections close. */
 const GOODBYE_MS = 50
@@ -49,7 +49,7 @@ export class ChannelCoordinator {
   #state: 'new' | 'running' | 'stopping' | 'stopped' = 'new'
   readonly #lastTick: LastTick
   #view = ''
-  /** The member of the last message, if it is live. Its next messages need no look into the table. */
+  /** The member of the last message, if it is live. Its next messages need no lookup in the table. */
   #heardLast: Member | undefined
 
   /** @param provisional the local member before its port is known */
@@ -350,7 +350,7 @@ export class ChannelCoordinator {
     if (this.silent.size > 0) this.#deps.events.waited()
   }
 
-  /** The time; notices first whether we were asleep. */
+  /** Returns the time, after it has checked whether this process was paused. */
   #awake(): number {
     const nowMs = this.#clock.monotonic()
     const agoMs = this.#lastTick.agoMs(nowMs)
@@ -398,7 +398,7 @@ export class ChannelCoordinator {
       this.#chain?.memberSuspected({ member: effect.member, why: effect.why }, verdict => {
         if (this.#state !== 'running') return
         this.#table?.verified(effect.member.id, effect.token, verdict, this.#awake())
-        // Has the control connection made again if it was the one that ended.
+        // Opens the control connection again if that was the one that ended.
         if (verdict === 'alive') this.#ping(effect.member)
       })
     } else if (effect.kind === 'added') {
@@ -407,7 +407,7 @@ export class ChannelCoordinator {
       this.#view = ''
       this.#ring.add(effect.member, effect.protocol)
       this.#heartbeats.include(effect.member.id)
-      // A cut may have healed. The other absent members dial as soon as they hear this one.
+      // A network partition may have healed. The other absent members dial as soon as they hear this one.
       if (effect.isBack && this.absent.some(({ id }) => !this.hasEnded(id))) this.#heartbeats.includeAll()
       this.#search.joined()
       this.#introductions.viewChanged()

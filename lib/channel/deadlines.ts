@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../base/runtime/runtime.js'
 import { setStepTimer } from '../base/runtime/time-limit.js'
 
-/** Those that wait equally long, the first due first, and the timer of the first. */
+/** The entries with the same timeout, the earliest first, and the timer for the first one. */
 interface Queue {
   readonly timeoutMs: number
   first: Dated | undefined
@@ -9,7 +9,7 @@ interface Queue {
   timer: Timer
 }
 
-/** What has a deadline. Its fields are {@link Deadlines}'s own. */
+/** An object with a deadline. Only {@link Deadlines} may change its fields. */
 export abstract class Dated {
   /** On the monotonic clock, in milliseconds. */
   dueMs = 0
@@ -20,7 +20,7 @@ export abstract class Dated {
   abstract timeout(): void
 }
 
-/** Different waits remembered while nobody waits as long. */
+/** Empty queues are kept until there are more queues than this. */
 const IDLE_QUEUES_MAX = 16
 
 /**
@@ -43,7 +43,7 @@ export class Deadlines<D extends Dated = Dated> implements Iterable<D> {
     return this.#size
   }
 
-  /** A copy, so that members of it may be removed meanwhile. */
+  /** Iterates over a copy, so that entries can be removed meanwhile. */
   [Symbol.iterator](): Iterator<D> {
     const all: D[] = []
     for (const { first } of this.#queues.values()) {
@@ -113,7 +113,7 @@ export class Deadlines<D extends Dated = Dated> implements Iterable<D> {
   }
 }
 
-/** Those that were added during or after the pause get no more than their whole time. */
+/** Entries that were added during or after the pause get no more than their whole timeout. */
 function postpone({ first, timeoutMs }: Queue, pauseMs: number, nowMs: number): void {
   for (let dated = first; dated !== undefined; dated = dated.after)
     dated.dueMs = Math.min(dated.dueMs + pauseMs, nowMs + timeoutMs)

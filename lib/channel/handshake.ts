@@ -4,7 +4,7 @@ import type { MemberTable } from './membership/member-table.js'
 import { PROTOCOL_VERSIONS } from './wire/codec.js'
 import type { ConnectionPurpose, Hello, Refusal, RefusalReason, Welcome } from './wire/messages.js'
 
-/** Names a welcome carries at most; the rest is heard of from others. */
+/** Limit for the members that a welcome lists. The receiver learns of the rest from other members. */
 const KNOWN_MAX = 256
 
 /** What a handshake is judged by. */
@@ -18,7 +18,7 @@ export interface HandshakeContext {
   readonly membersMax: number
 }
 
-/** Our first words on a connection. */
+/** The first frame on a connection that this member opens. */
 export function helloOf(context: HandshakeContext, purpose: ConnectionPurpose, nowMs: number): Hello {
   return {
     kind: 'hello',
@@ -33,7 +33,7 @@ export function helloOf(context: HandshakeContext, purpose: ConnectionPurpose, n
   }
 }
 
-/** Whether a dialler may speak to us; pure. */
+/** Decides whether the member that dialled is accepted. It has no side effects. */
 export function judgeHello(context: HandshakeContext, hello: Hello, nowMs: number): Welcome | Refusal {
   const { table, clock, local } = context
   if (context.stopping) return refusal('stopping', 'leaving the group')

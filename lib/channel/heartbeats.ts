@@ -13,7 +13,6 @@ import type { Ring } from './membership/ring.js'
 import type { TransportPort } from './transport-port.js'
 import type { Heartbeat } from './wire/messages.js'
 
-/** What heartbeats are made of and where they go. */
 export interface HeartbeatDeps {
   readonly clock: Clock
   readonly service: MembershipService
@@ -97,18 +96,16 @@ export class Heartbeats {
     this.#deps.sent(this.#count)
   }
 
-  /** Tells all members that these are silent. */
+  /** Reports these members as silent to all members. */
   alarm(ids: readonly MemberId[]): void {
     const heartbeat = withMark(withMark(this.#next(false), ON_RING), alarmMark(ids))
     for (const member of this.#deps.members()) this.#write(member, heartbeat)
   }
 
-  /** See `Audience.includeAll`. */
   includeAll(): void {
     if (this.#audience.includeAll(this.#deps.clock.monotonic())) this.kick()
   }
 
-  /** See `Audience.include`. */
   include(id: MemberId): void {
     this.#audience.include(id, this.#deps.clock.monotonic())
   }

@@ -21,7 +21,7 @@ export interface ChannelMessage {
   readonly key?: string | undefined
   /** Whether it travels apart from the rest. */
   readonly bulk?: boolean | undefined
-  /** Told what became of the message at each member; later words for one member are ignored. */
+  /** Called with the outcome for each member. Later outcomes for the same member are ignored. */
   readonly settled?: ((member: Member, outcome: MemberOutcome) => void) | undefined
 }
 
@@ -38,7 +38,7 @@ export interface IncomingMessage {
   readonly payload: Uint8Array
 }
 
-/** A member whose end is feared. */
+/** A member that is suspected to have failed. */
 export interface Suspicion {
   /** Who is to be verified. */
   readonly member: Member
@@ -54,9 +54,9 @@ export interface InterceptorContext {
   readonly random: Random
   /** This member, with its final host and port. */
   readonly local: Member
-  /** Asks over the open control connection. `settled` is called once: answered or not, within `timeoutMs`. */
+  /** Sends an echo over the open control connection. `settled` is called once: with or without a response, within `timeoutMs`. */
   echo(member: Member, timeoutMs: number, settled: (answered: boolean) => void): void
-  /** Asks over a connection made for the purpose: `hung` when it opened but nobody spoke, `refused` when it did not. */
+  /** Sends an echo over a new connection: `hung` when it opened but no response came, `refused` when it did not. */
   probe(member: Member, timeoutMs: number, settled: (verdict: SuspicionVerdict) => void): void
 }
 
@@ -85,7 +85,7 @@ export interface Interceptor {
     reason: DisappearedReason,
     next: (member: Member, reason: DisappearedReason) => void,
   ): void
-  /** Call `verdict` once, now or later, or pass on. Without any answer in the chain a suspicion counts as `silent`. */
+  /** Call `verdict` once, now or later, or pass on. Without any response in the chain a suspicion counts as `silent`. */
   memberSuspected?(
     suspicion: Suspicion,
     verdict: (verdict: SuspicionVerdict) => void,
@@ -106,7 +106,7 @@ export interface ChainEnds {
   memberSuspected(suspicion: Suspicion, verdict: (verdict: SuspicionVerdict) => void): void
 }
 
-/** Whether messages are to be put together for it, and are its own. */
+/** Whether the interceptor needs each message as a single buffer that it may keep. */
 export function takesWhole({ send, takesRest }: Interceptor): boolean {
   return send !== undefined && takesRest !== true
 }
@@ -143,12 +143,12 @@ export function interceptorChain(interceptors: readonly Interceptor[], ends: Cha
   }
   if (interceptors.some(takesWhole)) {
     const first = send
-    // Bytes of ours are written over after the call, and interceptors may hold them back.
+    // The sender's bytes are overwritten after the call, and interceptors may delay a message.
     send = message => first({ ...message, payload: Buffer.from(message.payload) })
   }
   if (interceptors.some(it => it.receive !== undefined)) {
     const first = receive
-    // Bytes come lent, and interceptors may hold them back.
+    // Received bytes are valid only during the call, and interceptors may delay a message.
     receive = (message, from) => first({ ...message, payload: Buffer.from(message.payload) }, from)
   }
   return { send, receive, memberAdded, memberDisappeared, memberSuspected }

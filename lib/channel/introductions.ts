@@ -12,12 +12,11 @@ import { RING_ABOVE } from './membership/ring.js'
 import type { TransportPort } from './transport-port.js'
 import type { ConnectionPurpose, Hello, Refusal, Welcome } from './wire/messages.js'
 
-/** What handshakes are made with. */
 export interface IntroductionDeps {
   readonly clock: Clock
   readonly clocks: ClockReader
   readonly transport: Pick<TransportPort, 'dial' | 'ask'>
-  /** Hears what a member that is alone should tell. */
+  /** Collects the reasons for the event `alone`. */
   readonly search: Pick<Search, 'dialled' | 'stranger'>
   readonly group: string
   local(): Member
@@ -39,7 +38,7 @@ const LIST_GAP_MS = 1_000
 
 const debug = debugging('tribeline:membership')
 
-/** The handshakes, both ways: who is let in, who lets us in, and whom they know. */
+/** Makes the handshakes in both directions, and learns of further members from them. */
 export class Introductions {
   readonly counts: {
     hellosRefused: Record<string, number>
@@ -67,7 +66,7 @@ export class Introductions {
     })
   }
 
-  /** The view has changed: differences that remain are worth a question soon. */
+  /** The view has changed: differences that remain are worth a request soon. */
   viewChanged(): void {
     this.#askGapMs = ASK_GAP_MIN_MS
   }
@@ -79,7 +78,7 @@ export class Introductions {
   compare(member: Member, view: string, nowMs: number): void {
     const isDialling = (this.#deps.table()?.dialling ?? 0) > 0
     const { slowdown } = this.#deps.health
-    // Each question costs a handshake. While a large group forms, the next welcome brings a list anyway.
+    // Each request costs a handshake. While a large group forms, the next welcome brings a list anyway.
     if (isDialling && (slowdown > 1 || nowMs - this.#listedAtMs < 2 * LIST_GAP_MS)) return
     const gapMs = isDialling || slowdown > 1 ? slowdown * Math.max(ASK_GAP_BUSY_MS, this.#askGapMs) : this.#askGapMs
     // The own hash comes last. While a group forms, it would be computed anew for most heartbeats.
@@ -143,7 +142,7 @@ export class Introductions {
       return
     }
     clocks.welcomed(result.welcome, sentMs, nowMs)
-    // Held for dead over there: a new incarnation says that we are back.
+    // That member took this one for dead. A higher incarnation shows that it is back.
     if (known.some(({ member: { id }, absent }) => absent && id === localId)) this.incarnation++
     if (!table.dialled(endpoint, { kind: 'welcome', member, incarnation, protocol }, nowMs)) return
     clocks.readOften(member, clockSettled, table.members.length)

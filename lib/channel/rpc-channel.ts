@@ -9,19 +9,19 @@ import { decodeValue, encodeValue } from './wire/value-codec.js'
 
 /** How a request is sent. */
 export interface RpcRequestOptions {
-  /** Who is asked; unset: every member. One that is not present counts as one that does not answer. */
+  /** Who is asked; unset: every member. One that is not present counts as one that does not respond. */
   readonly to?: readonly MemberId[]
-  /** How many answers without error are waited for: one, more than half of those asked, or each. Default `all`. */
+  /** How many responses without error are waited for: one, more than half of those asked, or each. Default `all`. */
   readonly mode?: 'first' | 'majority' | 'all'
   /** Milliseconds until the result is what has come by then. A pause of this process counts only in part. Default 3,000. */
   readonly timeoutMs?: number
-  /** Stops the wait; the members asked are not told. */
+  /** Stops the wait; the other members are not notified. */
   readonly signal?: AbortSignal
 }
 
-/** One member's answer: a value, or the message of the error its handler threw. */
+/** One member's response: a value, or the message of the error its handler threw. */
 export interface RpcReply {
-  /** Who answered. */
+  /** Who responded. */
   readonly member: Member
   /** What its handler returned or its promise gave; unset with an `error`. */
   readonly value?: unknown
@@ -31,13 +31,13 @@ export interface RpcReply {
 
 /** What came of a request. */
 export interface RpcResult {
-  /** Whether as many answered without error as the mode asks for, and at least one. */
+  /** Whether as many responded without error as the mode asks for, and at least one. */
   readonly complete: boolean
   /** In the order they came, errors included; what came after the end of the wait is missing. */
   readonly replies: readonly RpcReply[]
 }
 
-/** Answers requests, at most 4,096 at once. If it throws or rejects, or its value cannot be sent, the reply has an `error`. */
+/** Handles requests, at most 4,096 at once. If it throws or rejects, or its value cannot be sent, the reply has an `error`. */
 export type RpcHandler = (request: unknown, from: Member) => unknown
 
 interface Pending {
@@ -55,7 +55,7 @@ const RULES = {
   timeoutMs: MILLISECONDS,
 }
 const TIMEOUT_MS = 3_000
-/** Requests waiting for answers, and answers being made, at once. */
+/** Limit for requests that wait for responses, and for requests that are being handled. */
 const OUTSTANDING_MAX = 4_096
 
 /** Request and response over a topic, after Tribes' RpcChannel. Values are encoded as `Channel.send` does. */
@@ -78,13 +78,13 @@ export class RpcChannel {
     })
   }
 
-  /** Answers requests from now on, instead of the handler before. */
+  /** Replaces the handler for requests. */
   handle(handler: RpcHandler): void {
     this.#handler = handler
   }
 
   /**
-   * Asks, and resolves when enough have answered, nobody is left to answer, or the time is up; at once and incomplete
+   * Sends the request, and resolves when enough have responded, nobody is left to respond, or the time is up; at once and incomplete
    * when nobody is there or 4,096 requests are under way. Rejects with the signal's reason when aborted.
    *
    * @throws {MessageTooLargeError} when the encoded request is larger than `receiver.maxMessageBytes`
@@ -136,7 +136,7 @@ export class RpcChannel {
     })
   }
 
-  /** Answers no more and frees the name; requests under way resolve with what has come. */
+  /** Stops responding and frees the name; requests under way resolve with what has come. */
   close(): void {
     this.#topic.close()
     for (const pending of [...this.#pending.values()]) pending.finish()
@@ -174,10 +174,10 @@ export class RpcChannel {
       try {
         reply('error', error instanceof Error ? error.message : String(error))
       } catch {
-        // The channel is over, and so is the asker's wait.
+        // The channel has stopped, which also ends the wait of the requester.
       }
     }
-    // The handler may take its time; the chain may not.
+    // The handler may be slow, but the interceptor chain must not wait.
     Promise.resolve()
       .then(() => handler(request, from))
       .then(value => reply('reply', value))

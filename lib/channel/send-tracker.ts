@@ -19,10 +19,10 @@ export class SendTracker extends Dated {
   #wanted: number
   readonly #wantsAll: boolean
   readonly #settled: (receipt: SendReceipt) => void
-  /** What is known of each of `#to`: mostly one or two members, for which lists are lighter than sets. */
+  /** The state of each member in `#to`. These are mostly one or two, for which an array is cheaper than a Set. */
   readonly #known: Known[]
   readonly #faulty: FaultyMember[] = []
-  /** Of those that may still acknowledge, the members that are not waited for; rarely any. */
+  /** Members that may still acknowledge, but are not waited for. Mostly there are none. */
   #silent: Set<MemberId> | undefined
   #received = 0
   #applied = 0
@@ -37,7 +37,7 @@ export class SendTracker extends Dated {
   ) {
     super()
     this.#to = to
-    // A literal: to fill a list is a call into the engine, and most messages go to one member.
+    // A literal, because `fill` is a call into the engine, and most messages go to one member.
     this.#known = to.length === 1 ? ['nothing'] : new Array<Known>(to.length).fill('nothing')
     this.#ack = ack
     this.#wantsAll = copies === 'all'
@@ -50,7 +50,7 @@ export class SendTracker extends Dated {
     return this.#done
   }
 
-  /** Word of one member. Repeated and contradicting words are ignored: the first end counts. */
+  /** Notes the outcome at one member. After its first final outcome, further ones are ignored. */
   outcome(member: Member, outcome: MemberOutcome): void {
     if (this.#done) return
     const index = indexOf(this.#to, member)
@@ -75,7 +75,7 @@ export class SendTracker extends Dated {
     this.#judge()
   }
 
-  /** The member is known not to answer. What it says all the same counts until the receipt is settled. */
+  /** The member is known to be silent. If it responds all the same before the receipt is settled, that counts. */
   silent(id: MemberId): void {
     if (this.#done || this.#silent?.has(id) === true) return
     this.#silent ??= new Set()

@@ -41,12 +41,11 @@ const NOTHING_WANTED: SendReceipt = Object.freeze({
   faulty: Object.freeze([]),
 })
 
-/** What the hub needs of its channel. */
 export interface TopicHubDeps {
   readonly clock: Clock
   local(): Member
   members(): readonly Member[]
-  /** Members that have owed an answer for a second or more, and for how many milliseconds. */
+  /** Members that have owed a response for a second or more, and for how many milliseconds. */
   silent(): ReadonlyMap<MemberId, number>
   clusterTime(): number
   pollDiscovery(): readonly string[]
@@ -60,11 +59,11 @@ export interface TopicHubDeps {
   readonly payloadBytesMax: number
   /** For the traffic of the application, which goes in pieces if it is large. */
   readonly messageBytesMax: number
-  /** Somebody on the way out looks at messages, so each has to be one. */
+  /** Whether an interceptor needs each message as a single buffer. */
   readonly whole: boolean
 }
 
-/** A class, as the engine keeps a literal with getters as a hash table, which every message would go through. */
+/** A class, because V8 stores an object literal with getters as a hash table, which would slow down every message. */
 class OpenTopic implements Topic {
   readonly name: string
   readonly listener: TopicListener
@@ -141,7 +140,7 @@ export class TopicHub {
 
   readonly #deps: TopicHubDeps
   readonly #topics = new Map<string, OpenTopic>()
-  /** What a message came on last, as most of one connection come on one topic. */
+  /** The topic of the last message, because most messages of one connection have the same topic. */
   #lastName = ''
   #lastTopic: OpenTopic | undefined
   #lastMembers: readonly Member[] = []
@@ -149,7 +148,6 @@ export class TopicHub {
   readonly #board = new AdvertisementBoard(ADVERTISEMENT_BUDGET_BYTES)
   /** A topic with advertisements was opened or closed, which all members should notice. */
   #hasNews = false
-  /** Of receipts not yet settled. */
   readonly #trackers: Deadlines<SendTracker>
   readonly #outstanding = { library: 0, application: 0 }
 
@@ -158,7 +156,7 @@ export class TopicHub {
     this.#trackers = new Deadlines(deps.clock)
   }
 
-  /** The members that are no guests. The same list as long as nobody comes or goes, because the transport recognizes it. */
+  /** All members except client members. The same list as long as nobody comes or goes, because the transport recognizes it. */
   get hosts(): readonly Member[] {
     const members = this.#deps.members()
     if (members === this.#lastMembers) return this.#hosts
@@ -225,7 +223,7 @@ export class TopicHub {
       return
     }
     if (to.length === 0) {
-      // Certain already: no timer for it, which would cost a lone member more than the rest of its write.
+      // The outcome is certain, so no timer is set. It would cost a lone member more than the rest of its write.
       const wanted = copies === 'all' ? 1 : copies
       const receipt: SendReceipt = { ...NOTHING_WANTED, outcome: wanted === 0 ? 'met' : 'short', wanted }
       this.#count(receipt)
@@ -298,7 +296,7 @@ export class TopicHub {
     for (const tracker of this.#trackers) giveUp(tracker, silent)
   }
 
-  /** By itself, as functions made in `send` would cost messages as well that nobody acknowledges. */
+  /** A method of its own, because a closure in `send` would also slow down messages that need no acknowledgement. */
   #tracker(
     topic: OpenTopic,
     to: readonly Member[],
@@ -396,7 +394,7 @@ export class TopicHub {
     if (topic) this.#guard(topic, listener => listener.refill?.(member, keys, lost))
   }
 
-  /** The channel is over: what is outstanding will not be heard of. */
+  /** Call when the channel has stopped. All pending receipts become `unknown`. */
   stop(): void {
     const outstanding = [...this.#trackers]
     this.#trackers.clear()
@@ -445,7 +443,6 @@ function giveUp(tracker: SendTracker, silent: ReadonlyMap<MemberId, number>): vo
   for (const [id, silentMs] of silent) if (silentMs >= timeoutMs) tracker.silent(id)
 }
 
-/** What became of a message at a member, told to who gathers that. */
 function wordTo(tracker: SendTracker): (member: Member, outcome: MemberOutcome) => void {
   return (member, outcome) => tracker.outcome(member, outcome)
 }

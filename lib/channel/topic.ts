@@ -16,10 +16,10 @@ export interface FaultyMember {
   /** As it was when the message was sent. */
   readonly member: Member
   /**
-   * `disappeared`: it left, died, or its connection broke before it answered. `queue-full`: a queue on the way to it
+   * `disappeared`: it left, died, or its connection broke before it responded. `queue-full`: a queue on the way to it
    * had no room, or 65,536 receipts were outstanding (then the message is sent all the same). `rejected`: it has no
    * such topic, cannot read the bytes, or its listener refused or threw. `deferred`: the message builds on something it
-   * has not got yet. `timeout`: no answer in time.
+   * has not got yet. `timeout`: no response in time.
    */
   readonly reason: 'disappeared' | 'queue-full' | 'rejected' | 'deferred' | 'timeout'
 }
@@ -69,13 +69,13 @@ export interface TopicSendOptions {
 
 /** The user of a topic: what the channel calls, always synchronously. */
 export interface TopicListener {
-  /** `applied` is the promise the sender's receipt is built on: answer it only when the message is merged. */
+  /** `applied` is the promise the sender's receipt is built on: return it only when the message is merged. */
   receive(payload: Uint8Array, from: Member): DeliveryOutcome
   /** Whether `receive` keeps nothing of the payload; it may not change it either. Default: it is handed a copy. */
   readonly borrows?: boolean
-  /** A member is new here; of those present when the topic is opened tells `Topic.members`. */
+  /** A member has joined. `Topic.members` has those that were present when the topic was opened. */
   memberAdded?(member: Member): void
-  /** A member is gone. Receipts that waited for it have been told. */
+  /** A member is gone. Receipts that waited for it have been updated. */
   memberDisappeared?(member: Member, reason: DisappearedReason): void
   /** A few bytes to put into every heartbeat (at most 64), or undefined. */
   advertise?(): Uint8Array | undefined
@@ -104,7 +104,7 @@ export interface Topic {
   readonly local: Member
   /** The others, ordered by name. */
   readonly members: readonly Member[]
-  /** Largest message that goes in one piece: `receiver.maxFrameBytes` less 1,024. Unset where nobody tells. */
+  /** Largest message that goes in one piece: `receiver.maxFrameBytes` less 1,024. Unset if unknown. */
   readonly payloadBytesMax?: number
   /** Whether the group is so large that most members' heartbeats come seldom; see `membership.ringAbove`. */
   readonly isOnRing?: boolean
@@ -126,6 +126,6 @@ export interface Topic {
    * @throws {InvalidStateError} when the channel is not running
    */
   send(payload: Uint8Array, options?: TopicSendOptions, settled?: (receipt: SendReceipt) => void): void
-  /** Stops listening and frees the name; later messages of others are `rejected`. Receipts under way are still told. */
+  /** Stops listening and frees the name; later messages of others are `rejected`. Receipts under way are still settled. */
   close(): void
 }

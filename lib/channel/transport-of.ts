@@ -29,7 +29,7 @@ export function transportOf(
     add: member => sender.addMember(member),
     remove(member, reason) {
       sender.removeMember(member.id, reason === 'left' ? 'left' : 'disappeared')
-      // A dead one may still be talking to us (it is cut off one way); one that is final may not.
+      // A dead member may only be cut off in one direction, and still send. One that left or was superseded may not.
       if (reason !== 'dead') receiver.disconnect(member.id)
     },
     send: (message, to, settled) => sender.send(to, message, settled, isApplicationTraffic(message.topic)),
@@ -40,7 +40,7 @@ export function transportOf(
     },
     echo: (member, timeoutMs, settled) => sender.echo(member.id, timeoutMs, settled),
     probe(member, timeoutMs, settled) {
-      // If another life answers at that address, this one is gone.
+      // If another process responds at that address, this one is gone.
       sender.probe(member, timeoutMs, (verdict, id) =>
         settled(verdict === 'alive' && id !== member.id ? 'refused' : verdict),
       )

@@ -18,23 +18,20 @@ export interface TransportPort {
   /** Closes what is open to the member and settles what is on its way as `disappeared`. */
   remove(member: Member, reason: DisappearedReason): void
   send(message: OutgoingMessage, to: readonly Member[], settled: (member: Member, outcome: MemberOutcome) => void): void
-  /** See `ChannelSender.isDelivered`. */
   isDelivered(): boolean
-  /** See `ChannelSender.whenRoom`. */
   whenRoom(): Promise<void> | undefined
   /** Writes a frame to the member's control connection. */
   control(member: Member, frame: Frame): void
-  /** Asks for the member's cluster time. Undefined: no answer in time. */
+  /** Asks for the member's cluster time. Undefined: no response in time. */
   echo(member: Member, timeoutMs: number, settled: (clusterTime: number | undefined) => void): void
   probe(member: Member, timeoutMs: number, settled: (verdict: SuspicionVerdict) => void): void
-  /** Members that have owed an answer for a second or more, and for how many milliseconds. */
+  /** Members that have owed a response for a second or more, and for how many milliseconds. */
   readonly silent: ReadonlyMap<MemberId, number>
   /** To be called every `TRANSPORT_TICK_MS`. */
   tick(): void
-  /** Has a live member answer on every connection of ours, because they may be dead. */
+  /** Sends an echo on every connection to a live member, because the connections may be dead. */
   check(member: Member): void
   /** Closes everything. `abrupt`: without sending what waits. */
   stop(members: readonly Member[], abrupt: boolean): void
-  /** Plain figures. */
   stats(): Readonly<Record<string, unknown>>
 }

@@ -13,7 +13,6 @@ import type { StallFence } from './repair/stall-fence.js'
 import type { TransferClient } from './repair/transfer-client.js'
 import type { TransferDonor } from './repair/transfer-donor.js'
 
-/** The parts of a replica that messages go to. */
 export interface MessageHandlerDeps {
   readonly copy: LocalCopy
   readonly peers: Peers

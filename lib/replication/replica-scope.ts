@@ -24,7 +24,7 @@ export interface ScopeEnvironment extends SharedEnvironment {
   readonly isOptional?: boolean
   /** Whether another member drains. A hand-over does not count its copy. Default: none does. */
   readonly isLeaving?: ((id: MemberId) => boolean) | undefined
-  /** Keeps the records for longer than the process lives. Default: nobody does. */
+  /** Persists the records. Default: they are only in memory. */
   readonly keeper?: RecordPersistence | undefined
 }
 

@@ -42,7 +42,6 @@ import { TransferClient } from './repair/transfer-client.js'
 import { TransferDonor } from './repair/transfer-donor.js'
 import { ValueRepair } from './repair/value-repair.js'
 
-/** The callbacks of a replica. */
 export interface ReplicaListener {
   /** Called after a delta or record was merged. Must not throw. */
   changed?(change: RecordChange): void
@@ -63,7 +62,7 @@ export interface ReplicaListener {
 export class Replica implements RecordStore {
   /** Use it before this member leaves. */
   readonly handOver: HandOver
-  /** For what is kept longer than the process lives. Use it before the first message. */
+  /** For persistence. Use it before the first message. */
   readonly kept: PersistedCopy
   readonly #copy: LocalCopy
   readonly #peers: Peers
@@ -196,7 +195,6 @@ export class Replica implements RecordStore {
     return this.#copy.records.size - this.#copy.expired.size
   }
 
-  /** See `LocalCopy.isEmpty`. */
   get isEmpty(): boolean {
     return this.#copy.isEmpty
   }
@@ -403,7 +401,7 @@ export class Replica implements RecordStore {
     this.#copy.tombstones.delete(key)
   }
 
-  /** For tests: all records as sorted texts. They are equal on all members once their copies are equal. */
+  /** For tests: all records as sorted strings. They are equal on all members once their copies are equal. */
   canonicalRecords(): string[] {
     return [...this.keys()].sort().map(key => canonicalRecord(this.#copy.records.peek(key)!))
   }
@@ -417,7 +415,7 @@ export class Replica implements RecordStore {
     return new Set([...this.#copy.tombstones.entries()].map(([key]) => key))
   }
 
-  /** For tests: the deltas that a record contains, and its last use. */
+  /** For tests: the deltas that a record contains, and its last access. */
   inspect(key: RecordKey): { context: ReadonlyMap<MemberId, number>; access: AccessStamp } | undefined {
     if (!this.has(key)) return undefined
     const { context, access } = this.#copy.records.peek(key)!
@@ -450,7 +448,7 @@ export class Replica implements RecordStore {
     }
   }
 
-  /** An expiry met a record that was used later. A new delta tells all members to show it again. */
+  /** An expiry met a record that was accessed later. A new delta makes all members show it again. */
   #objectToExpiry(key: RecordKey): void {
     if (this.#copy.options.rules.renewAsDelta) this.#deltaWriter.renew(key)
     else this.#touches.announce([key])

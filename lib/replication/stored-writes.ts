@@ -9,10 +9,9 @@ import type { PersistedCopy } from './repair/persisted-copy.js'
 /** A member that could not confirm a write is asked again after this. */
 const AGAIN_MS = 20
 
-/** Completes the receipt of a write that must be kept by several members. `copies` and `timeoutMs` are those of the write. */
+/** Completes the receipt of a write that must be persisted by several members. `copies` and `timeoutMs` are those of the write. */
 export type StoredReceipt = (applied: SendReceipt, copies: number | 'all', timeoutMs: number) => Promise<SendReceipt>
 
-/** What {@link StoredWrites} needs from outside. */
 export interface StoredWritesDeps {
   readonly clock: Clock
   readonly persistence: RecordPersistence
@@ -20,7 +19,7 @@ export interface StoredWritesDeps {
   openRpc(handler: RpcHandler): RpcChannel
 }
 
-/** Finds out how many other members keep this member's writes, and tells them what this one keeps. */
+/** Finds out how many other members have persisted this member's writes, and responds to the same request of theirs. */
 export class StoredWrites {
   readonly #deps: StoredWritesDeps
   readonly #rpc: RpcChannel

@@ -11,7 +11,7 @@ import type { ScopeErrors } from './scope-errors.js'
 /** Passes on to a replica what arrives on its topic: decoded messages, members, and the bytes in heartbeats. */
 export class TopicReceiver implements TopicListener {
   readonly borrows: boolean = true
-  /** The replica is made after the topic is opened. Until then, messages are answered with `deferred`. */
+  /** The replica is made after the topic is opened. Until then, messages get the outcome `deferred`. */
   replica: Replica | undefined
   /** Messages dropped because their bytes do not follow the protocol. */
   unreadable = 0

@@ -23,7 +23,7 @@ const RESET = { ack: 'applied', copies: 'all' } as const
 export interface CountersOptions {
   /** Hits are collected for so many milliseconds, and sent together. 0: each is sent at once. Default 20. */
   readonly flushMs?: number | undefined
-  /** The most counts, of which there is one for each key, window and member. The oldest is evicted. Default 0: no limit. */
+  /** Limit for the counts, of which there is one for each key, window and member. The oldest is evicted. Default 0: no limit. */
   readonly maxSize?: number | undefined
 }
 
@@ -40,7 +40,7 @@ export interface Count {
   readonly resetAt: Date
 }
 
-/** The member that counts a key has not answered. The hit may have been counted, so it is not repeated. */
+/** The member that counts a key has not responded. The hit may have been counted, so it is not repeated. */
 export class CountUnavailableError extends TribelineError {
   /** For web frameworks. */
   readonly status: number = 503
@@ -97,7 +97,7 @@ export class Counters {
 
   /**
    * Has one member count this key, so that hits at the same moment get different counts. It costs a round trip. Rejects with a
-   * {@link CountUnavailableError} if that member does not answer.
+   * {@link CountUnavailableError} if that member does not respond.
    */
   add(key: string, by: number, options: CountOptions & { readonly exact: true }): Promise<Count>
   /**

@@ -22,7 +22,7 @@ const MESSAGE_BYTES = 11
 /** Options of `Cluster.leader`. Give the same ones on all members. */
 export interface LeaderOptions {
   /**
-   * How many votes a leader needs, its own included. It must be more than half of the most members that ever have this name open
+   * How many votes a leader needs, its own included. It must be more than half of the largest number of members that have this name open
    * at a time. Then there are never two leaders. Default 0: each side of a network partition has one.
    */
   readonly quorum?: number | undefined
@@ -52,7 +52,7 @@ export class Leader extends Emitter<LeaderEvents> {
   readonly #deps: LeaderDeps
   readonly #topic: Topic
   readonly #ballot: Ballot
-  /** Answers count only while the campaign lasts in which they were requested. */
+  /** Responses count only while the campaign lasts in which they were requested. */
   #campaign: object | undefined
   #term: AbortController | undefined
   #leaseEndMs = -Infinity

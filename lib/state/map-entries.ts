@@ -221,7 +221,7 @@ export class MapEntries {
 
   #tick(): void {
     this.#hideEnded()
-    // An iterator that rests would keep every old table of its Set alive.
+    // An idle iterator would keep every old table of its Set alive.
     this.#oldest = undefined
     if (!this.#replica.ready || !this.scope.fresh) return
     // A surplus that is new may come from a member whose eviction is on its way.

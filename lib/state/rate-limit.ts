@@ -80,7 +80,7 @@ export class RateLimitStore {
   }
 }
 
-/** Two members can take back the same hit, but a hit that is counted now is at least one. */
+/** Two members can decrement the same hit, but a hit that is counted now is at least one. */
 function hitsOf({ count, resetAt }: Count): RateLimitHits {
   return { totalHits: Math.max(1, count), resetTime: resetAt }
 }

@@ -49,7 +49,7 @@ export interface MapSetOptions {
 
 /** Options of a map. Give the same ones on all members. */
 export interface MapOptions {
-  /** The most keys. Above it, the key that was written longest ago is evicted on all members. Default 0: no limit. */
+  /** Limit for the number of keys. Above it, the key that was written longest ago is evicted on all members. Default 0: no limit. */
   readonly maxSize?: number | undefined
 }
 

@@ -16,7 +16,6 @@ const quorum = wholeNumber(0, 0, 1_024)
 type Part = ReplicatedMap<unknown> | Counters | Leader
 type Settings = Readonly<Record<string, number>>
 
-/** What {@link SharedState} needs from its cluster. */
 export interface SharedStateDeps {
   readonly runtime: Runtime
   readonly channel: Channel

@@ -17,7 +17,7 @@ export interface ChannelFaults {
 
 const DELAY_MAX_MS = 100
 
-/** An interceptor that loses, repeats and holds back messages, by the simulation's own lots. */
+/** An interceptor that loses, repeats and holds back messages, using the simulation's random numbers. */
 export function faultInterceptor(
   faults: ChannelFaults,
   random: SimRandom,

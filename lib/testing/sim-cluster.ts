@@ -7,7 +7,7 @@ import { Simulator } from './simulator.js'
 export interface Launch {
   /** As given to `SimCluster.start`. */
   readonly name: string
-  /** Time, randomness and network of this life; hand it on, as option `runtime`. */
+  /** Time, randomness and network of this process; hand it on, as option `runtime`. */
   readonly runtime: SimRuntime
   /** 1 at the first start of this name. */
   readonly life: number
@@ -23,9 +23,9 @@ export interface SimClusterOptions<Node> {
   readonly launch: (launch: Launch) => Node | Promise<Node>
 }
 
-/** One life of a member. */
+/** One run of a member's process. */
 export class SimMember<Node> {
-  /** The same in all lives. */
+  /** The same in all runs. */
   readonly name: string
   /** The machine, which outlives it. */
   readonly host: SimHost
@@ -78,24 +78,24 @@ export class SimCluster<Node> {
     this.#launch = options.launch
   }
 
-  /** Every life so far, dead ones included, in the order of their starts. */
+  /** Every run of a process so far, dead ones included, in the order of their starts. */
   get lives(): readonly SimMember<Node>[] {
     return this.#lives
   }
 
-  /** The present life of every name that is not dead. */
+  /** The present process of every name that is not dead. */
   get members(): readonly SimMember<Node>[] {
     return [...this.#current.values()].filter(life => life.state !== 'dead')
   }
 
-  /** The present or last life of a name. @throws {RangeError} when it was never started */
+  /** The present or last process of a name. @throws {RangeError} when it was never started */
   member(name: string): SimMember<Node> {
     const life = this.#current.get(name)
     if (life === undefined) throw new RangeError(`No member ${name} was started`)
     return life
   }
 
-  /** The result of `launch` for a name's present or last life. @throws {RangeError} if that has not finished */
+  /** The result of `launch` for a name's present or last process. @throws {RangeError} if that has not finished */
   node(name: string): Node {
     const { node } = this.member(name)
     if (node === undefined) throw new RangeError(`Member ${name} is still starting`)
@@ -110,9 +110,9 @@ export class SimCluster<Node> {
   }
 
   /**
-   * Starts a new life of a name. {@link started} waits until it runs. If `launch` rejects, `run` does too.
+   * Starts a new process for a name. {@link started} waits until it runs. If `launch` rejects, `run` does too.
    *
-   * @throws {RangeError} if the name's last life is not dead
+   * @throws {RangeError} if the name's last process is not dead
    */
   start(name: string): SimMember<Node> {
     const before = this.#current.get(name)

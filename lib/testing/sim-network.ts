@@ -59,11 +59,11 @@ interface BoundDatagram {
 export interface SimNetworkStats {
   /** Datagrams sent; one to a multicast group counts once here, and once per receiver below. */
   datagrams: number
-  /** Lost by lot, to a cut link, or because a paused process had 256 waiting. */
+  /** Lost at random, to a cut link, or because a paused process had 256 waiting. */
   datagramsLost: number
-  /** Doubled by lot. */
+  /** Doubled at random. */
   datagramsDuplicated: number
-  /** Held back by lot. */
+  /** Held back at random. */
   datagramsReordered: number
   /** Attempts to open a stream. */
   connects: number
@@ -165,7 +165,7 @@ export class SimNetwork {
     this.#restored()
   }
 
-  /** Switches a machine off without a word, or on again. Kill its processes after switching it off. */
+  /** Switches a machine off silently, or on again. Kill its processes after switching it off. */
   setDark(host: SimHost, dark: boolean): void {
     host.dark = dark
     if (!dark) this.#restored()

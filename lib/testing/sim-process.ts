@@ -11,7 +11,7 @@ export interface SimHost {
   readonly address: string
   /** Milliseconds its wall clock is ahead of virtual time; may be changed while it runs. */
   wallOffsetMs: number
-  /** Switched off: nothing answers, not even with a refusal. */
+  /** Switched off: nothing responds, not even with a refusal. */
   dark: boolean
 }
 
@@ -19,14 +19,14 @@ export interface SimHost {
 const EPOCH_MS = 1_700_000_000_000
 
 /**
- * One life of one process. If it is paused (SIGSTOP), its callbacks run when it goes on. If it is dead, they never run.
+ * One run of a process. If it is paused (SIGSTOP), its callbacks run when it goes on. If it is dead, they never run.
  * While its machine is suspended, its monotonic clock and its timers stand still too.
  */
 export class SimProcess {
   readonly host: SimHost
   /** The processor core that it shares with other processes. Without one, code takes no time. */
   core: SimCore | undefined
-  /** Virtual time as this process sees it; the monotonic one starts somewhere else in every life. */
+  /** Virtual time as this process sees it; the monotonic one starts somewhere else in every process. */
   readonly clock: Clock
   readonly #sim: Simulator
   readonly #held: { readonly run: () => void; readonly isFirst: boolean }[] = []

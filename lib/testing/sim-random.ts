@@ -27,7 +27,7 @@ export class SimRandom implements Random {
     return result >>> 0
   }
 
-  /** So many bytes, which are the caller's; four cost one number of the stream. */
+  /** Returns new random bytes. Four of them use one number of the stream. */
   bytes(length: number): Uint8Array {
     const bytes = new Uint8Array(length)
     for (let i = 0; i < length; i += 4) {
@@ -42,12 +42,12 @@ export class SimRandom implements Random {
     return this.uint32() / 0x1_0000_0000
   }
 
-  /** Yes with the given probability; draws nothing when the answer is certain. */
+  /** Yes with the given probability; draws nothing when the result is certain. */
   chance(probability: number): boolean {
     return probability > 0 && (probability >= 1 || this.fraction() < probability)
   }
 
-  /** A whole number from `least` to `most`, both included. */
+  /** A whole number from `least` to `limit`, both included. */
   between(least: number, limit: number): number {
     return least + Math.floor(this.fraction() * (limit - least + 1))
   }

@@ -307,7 +307,7 @@ export class SimStream implements Stream {
     }
   }
 
-  /** Bytes came for a closed end: its system answers with a reset. */
+  /** Bytes came for a closed end: its system responds with a reset. */
   #refuse(): void {
     const peer = this.peer
     if (peer === undefined || peer.#state === 'closed' || this.#isCut()) return

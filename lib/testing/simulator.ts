@@ -6,7 +6,7 @@ import { SimRandom } from './sim-random.js'
 export interface SimulatorOptions {
   /** Everything random follows from it. */
   readonly seed: string | number
-  /** Most events in one virtual millisecond before the run is stopped as a livelock. Default 100,000. */
+  /** Limit for the events in one virtual millisecond. Above it, the run is stopped as a livelock. Default 100,000. */
   readonly eventLimitPerMs?: number
   /** Lets pending promises settle; default: one turn of the host's event loop. */
   readonly settle?: () => Promise<void>
@@ -18,7 +18,7 @@ export interface SimulatorOptions {
  */
 export class Simulator {
   readonly seed: string | number
-  /** The lots of the whole simulation; `fork` it for lots of your own. */
+  /** The random numbers of the whole simulation. `fork` it for a stream of your own. */
   readonly random: SimRandom
   readonly #heap = new EventHeap()
   readonly #marks = new Map<string, number>()

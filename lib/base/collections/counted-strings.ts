@@ -1,11 +1,11 @@
-/** Gives texts small numbers. The number of a text is free again once the text was released as often as it was taken. */
+/** Gives strings small numbers. The number of a string is free again once the string was released as often as it was taken. */
 export class CountedStrings {
   readonly #numbers = new Map<string, number>()
   readonly #texts: string[] = []
   readonly #counts: number[] = []
   readonly #free: number[] = []
 
-  /** The number of a text. Counts one more use. */
+  /** The number of a string. Counts one more reference. */
   take(text: string): number {
     let number = this.#numbers.get(text)
     if (number === undefined) {
@@ -22,7 +22,7 @@ export class CountedStrings {
     return this.#texts[number]!
   }
 
-  /** Ends one use of a number. */
+  /** Removes one reference to a number. */
   release(number: number): void {
     if (--this.#counts[number]! > 0) return
     this.#numbers.delete(this.#texts[number]!)

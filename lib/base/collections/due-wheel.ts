@@ -8,7 +8,7 @@ const STALE_MAX = 4_096
 
 /**
  * Finds objects whose time has come. An object can only be moved to an earlier time. It is known by its row, a whole
- * number, because a list of texts would keep them all in memory.
+ * number, because a list of strings would keep them all in memory.
  *
  * Each slot of time has a list of rows. A moved row is added to another list, and its object remembers the slot that
  * counts. Outdated entries are skipped, so a move costs almost nothing, and a row can be used for another object.

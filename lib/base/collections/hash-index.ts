@@ -7,7 +7,7 @@ const NO_CELLS = new Int32Array(0)
 /**
  * Finds numbers by a hash. Several numbers can have the same hash, so each is compared with what is wanted.
  *
- * It lies in typed arrays, so a number takes 16 bytes outside the heap and none in it. A Map takes 35 bytes of heap for
+ * It is stored in typed arrays, so a number takes 16 bytes outside the heap and none in it. A Map takes 35 bytes of heap for
  * each entry, and keeps its key. It consists of many small tables, because one large table would stop the process for
  * tens of milliseconds each time it grows.
  */
@@ -18,7 +18,7 @@ export class HashIndex<K> {
   readonly #isWanted: (number: number, wanted: K) => boolean
   #size = 0
 
-  /** `tables` must be a power of two. The lowest bits of a hash decide in which table a number lies. */
+  /** `tables` must be a power of two. The lowest bits of a hash decide in which table a number is stored. */
   constructor(tables: number, isWanted: (number: number, wanted: K) => boolean) {
     this.#tables = new Array(tables).fill(undefined)
     this.#sizes = new Uint32Array(tables)

@@ -7,7 +7,7 @@ export interface Hash64 {
 /** The hash of nothing. */
 export const ZERO_HASH: Hash64 = { high: 0, low: 0 }
 
-/** 32-bit hash of a text: it multiplies and rotates for each character, and ends with murmur3's last step. */
+/** 32-bit hash of a string: it multiplies and rotates for each character, and ends with murmur3's last step. */
 export function hashText(text: string, seed: number): number {
   let hash = seed | 0
   for (let i = 0; i < text.length; i++) {

@@ -11,7 +11,7 @@ interface Block {
 /**
  * A set of whole numbers, stored as ranges in ascending order that do not touch.
  *
- * The ranges lie in small blocks, because in a single array each new number could move thousands of them.
+ * The ranges are stored in small blocks, because in a single array each new number could move thousands of them.
  */
 export class Ranges {
   /** No block is empty. */

@@ -2,7 +2,7 @@
 const SHARDS = 128
 
 /**
- * A map for a million texts that differ in their last characters. It consists of many small ones, because one large Map
+ * A map for a million strings that differ in their last characters. It consists of many small ones, because one large Map
  * stops the process for a tenth of a second each time it doubles.
  */
 export class ShardedMap<V> {

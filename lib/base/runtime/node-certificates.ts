@@ -11,7 +11,6 @@ const CHECK_MS = 1_000
 /** How often they are checked without a new connection, so that a bad renewal is reported soon. */
 const WATCH_MS = 5_000
 
-/** Certificates that are ready for use. */
 export interface LoadedCertificates extends Certificates {
   readonly options: SecureContextOptions
   readonly context: SecureContext

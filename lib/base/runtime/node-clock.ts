@@ -55,13 +55,13 @@ export class NodeClock implements Clock {
     setImmediate(run)
   }
 
-  /** After the promises that are settled, so that all who waited for one acknowledgement go on in one batch. */
+  /** Runs after all settled promises, so that callers that waited for one acknowledgement continue in one batch. */
   next(run: () => void): void {
     process.nextTick(run)
   }
 }
 
-/** Runs `run` every `periodMs` milliseconds until it says false; never keeps the process alive. */
+/** Runs `run` every `periodMs` milliseconds until it returns false; never keeps the process alive. */
 export function pulse(periodMs: number, run: () => boolean): void {
   const timer = setInterval(() => {
     if (!run()) clearInterval(timer)

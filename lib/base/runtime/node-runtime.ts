@@ -29,7 +29,7 @@ const RANDOM_POOL_BYTES = 4_096
 const DEFAULT_TTL = 1
 /** SRV records of one name that are looked up. */
 const SERVICES_MAX = 256
-/** Each look wakes the process up. */
+/** Each sample wakes the process up. */
 const RESOLUTION_MS = 100
 const NS_PER_MS = 1e6
 
@@ -60,7 +60,7 @@ class NodeRandom implements Random {
     if (length > RANDOM_POOL_BYTES) return randomFillSync(new Uint8Array(length))
     const start = this.#take(length)
     const bytes = this.#pool.slice(start, start + length)
-    // What was handed out must not stay readable in the pool.
+    // Bytes that were returned must not stay readable in the pool.
     this.#pool.fill(0, start, start + length)
     return bytes
   }

@@ -1,7 +1,6 @@
 import type { Buffer } from 'node:buffer'
 import { Duplex } from 'node:stream'
 
-/** What a socket says of both ends of its connection. */
 export interface SocketAddresses {
   readonly remoteAddress?: string | undefined
   readonly remotePort?: number | undefined
@@ -15,10 +14,9 @@ export interface SocketAddresses {
 export class PairedSocket extends Duplex {
   protected peer: PairedSocket | undefined
   #hasEnded = false
-  /** Says to the peer that what it wrote was taken. */
+  /** The callback of the peer's last write. Called when this end has read the data. */
   #taken: (() => void) | undefined
 
-  /** Joins two ends. */
   static join(one: PairedSocket, other: PairedSocket): void {
     one.peer = other
     other.peer = one
@@ -30,7 +28,7 @@ export class PairedSocket extends Duplex {
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, callback: (error?: Error | null) => void): void {
     const { peer } = this
-    // As TCP does it: what is written to an end that is closed is lost, and the writer learns of it later.
+    // As with TCP, data written to a closed end is lost, and the writer learns of it later.
     if (peer === undefined || peer.destroyed || chunk.length === 0) return callback()
     this.active()
     peer.active()
@@ -48,7 +46,7 @@ export class PairedSocket extends Duplex {
     this.#take()
   }
 
-  /** The peer reads an end behind what was written. */
+  /** The peer reads the end of the stream after all data that was written. */
   protected endPeer(): void {
     if (this.#hasEnded) return
     this.#hasEnded = true
@@ -66,7 +64,7 @@ export class PairedSocket extends Duplex {
 }
 
 /**
- * The end for a client of `node:http`. The client closes when it has its answer, and a server still at work would take
+ * The end for a client of `node:http`. The client closes when it has its response, and a server still at work would take
  * that for a client that hung up. So the server sees the end only when it has ended too.
  */
 export class ClientSocket extends PairedSocket {
@@ -79,7 +77,7 @@ export class ClientSocket extends PairedSocket {
     else this.once('end', () => super._final(callback))
   }
 
-  /** At once, whatever the server has not read: nobody waits for its answer. */
+  /** Closes at once, even if the server has not read everything, because nobody waits for its response. */
   override _destroy(error: Error | null, callback: (error?: Error | null) => void): void {
     super._destroy(error, callback)
     process.nextTick(() => this.peer?.destroy())
@@ -115,22 +113,19 @@ export class ServerSocket extends PairedSocket {
     return this
   }
 
-  /** Does nothing: there is no TCP connection. */
+  /** This and the next three methods do nothing, because there is no TCP connection. */
   setNoDelay(): this {
     return this
   }
 
-  /** Does nothing: there is no TCP connection. */
   setKeepAlive(): this {
     return this
   }
 
-  /** Does nothing: the process does not live for this socket. */
   ref(): this {
     return this
   }
 
-  /** Does nothing: the process does not live for this socket. */
   unref(): this {
     return this
   }

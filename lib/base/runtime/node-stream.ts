@@ -56,7 +56,7 @@ export class NodeStream implements Stream {
       this.#opened = true
       handlers.opened?.()
     })
-    // Never called where reads go into memory of ours, and still what makes the socket flow.
+    // Never called if the socket reads into our own memory, but this listener makes the socket flow.
     socket.on('data', bytes => {
       if (this.#end === undefined) handlers.data(bytes as Buffer)
     })
@@ -118,7 +118,7 @@ export class NodeStream implements Stream {
     return true
   }
 
-  /** `Socket.write` says `false` of every large piece, also of one that the system took at once. */
+  /** `Socket.write` returns false for every large piece, even if the system took it at once. */
   #takesMore(): boolean {
     return this.#socket.writableLength < this.#socket.writableHighWaterMark
   }
@@ -184,7 +184,7 @@ export async function serve(
   isShared: boolean,
   accepted: (socket: Socket) => void,
 ): Promise<Listener> {
-  // If the other end disappears without a word, keep-alive ends the connection.
+  // If the other end disappears silently, keep-alive ends the connection.
   const options = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 60_000, pauseOnConnect: true }
   const server = createServer(options, accepted)
   server.listen({ host, port, exclusive: !isShared })

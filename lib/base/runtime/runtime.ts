@@ -6,12 +6,12 @@ export interface Timer {
   cancel(): void
 }
 
-/** What a clock said last, or a look at it. */
+/** The clock's last monotonic reading, or a new one if the clock keeps none. */
 export function recentOf(clock: Clock): number {
   return clock.recent?.() ?? clock.monotonic()
 }
 
-/** The wall clock's time to the precision of {@link recentOf}, or a look at the wall clock. */
+/** The wall clock's time to the precision of {@link recentOf}, or a new reading of it. */
 export function recentWallOf(clock: Clock): number {
   return clock.recentWall?.() ?? clock.wall()
 }
@@ -23,8 +23,8 @@ export interface Clock {
   /** A clock that never steps back; its origin means nothing. */
   monotonic(): number
   /**
-   * What `monotonic` said last, to any caller: free, while a look at the clock costs as much as a small message. There is
-   * a look before each timer, and before a connection hands on what came in. Unset: `monotonic` is asked.
+   * The last result of `monotonic`, for any caller. It is free, while reading the clock costs as much as a small message. The
+   * clock is read before each timer, and before a connection passes on its input. Unset: `monotonic` is called.
    */
   recent?(): number
   /** The wall clock's time at the moment of `recent`, a few microseconds old at most. Unset: `wall` is asked. */
@@ -41,7 +41,7 @@ export interface Clock {
 
 /** Randomness. */
 export interface Random {
-  /** So many random bytes, which are the caller's. */
+  /** Returns new random bytes, which the caller may change. */
   bytes(length: number): Uint8Array
   /** A whole number from 0 to 2^32 - 1. */
   uint32(): number
@@ -51,7 +51,7 @@ export interface Random {
 export interface Endpoint {
   /** An IP address or a name. */
   readonly host: string
-  /** 0 to 65,535; 0, where something is to listen: any that is free. */
+  /** 0 to 65,535. To listen on 0 means to take any free port. */
   readonly port: number
 }
 
@@ -66,21 +66,21 @@ export interface Stream {
   readonly bufferedBytes: number
   /** Hands bytes over in order. They must not change until `bufferedBytes` is 0. `false`: full, wait for `drain`. */
   write(bytes: Uint8Array): boolean
-  /** As `write`, of all pieces one behind the other, in one call of the system. Unset: they are put together first. */
+  /** Like `write`, for several pieces in one system call. Unset: they are joined first. */
   writeAll?(pieces: readonly Uint8Array[]): boolean
   /** Sends what is buffered, then closes. */
   end(): void
   /** Closes at once, dropping what is buffered. `closed('local')` follows. */
   destroy(): void
-  /** As `destroy`, and what the system has taken over and not sent yet is dropped, too. Unset: not to be had. */
+  /** Like `destroy`, but also drops bytes that the system has taken and not sent yet. Unset: not supported. */
   reset?(): void
-  /** Holds `data` back, so that the sender's bytes pile up and it feels that. */
+  /** Stops calls of `data`, so that the sender gets backpressure. */
   pause(): void
   /** Lets `data` go on. */
   resume(): void
 }
 
-/** What a stream tells its owner. Nothing is called after `closed`, which is called exactly once. */
+/** The callbacks of a stream. Nothing is called after `closed`, which is called exactly once. */
 export interface StreamHandlers {
   /** The stream is connected (once, for streams made by `connect`; never for accepted ones). */
   opened?(): void
@@ -133,7 +133,7 @@ export interface Listener {
 export interface DatagramSocket {
   /** Best effort: may be lost, repeated or overtaken. */
   send(bytes: Uint8Array, to: Endpoint): void
-  /** Nothing is told after this. */
+  /** No handler is called after this. */
   close(): void
 }
 
@@ -150,7 +150,7 @@ export interface DatagramOptions {
   }
 }
 
-/** What a datagram socket tells its owner. */
+/** The callbacks of a datagram socket. */
 export interface DatagramHandlers {
   /** A datagram came in, whole. */
   message(bytes: Uint8Array, from: Endpoint): void
@@ -192,7 +192,7 @@ export interface WaitMeter {
 export interface Runtime {
   /** Time and timers. */
   readonly clock: Clock
-  /** For ids, secrets and lots: a real host's must be unpredictable. */
+  /** For ids, secrets and random choices. On a real host it must be unpredictable. */
   readonly random: Random
   /** Streams and datagrams. */
   readonly network: Network

@@ -11,7 +11,7 @@ export function untilTick(nowMs: number, periodMs: number): number {
   return Math.ceil(restMs < periodMs / 10 ? restMs + periodMs : restMs)
 }
 
-/** The clocks that tell how long ago something was. */
+/** The clocks that measure how long ago a tick was. */
 type TickClocks = Pick<Clock, 'monotonic'> & Partial<Pick<Clock, 'wall'>>
 
 /**

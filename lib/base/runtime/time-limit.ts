@@ -6,7 +6,7 @@ const LATE_MS = 20
 const POLL_MS = 20
 
 /**
- * The most that one pause of this process uses up of a limit on another process's response. During a pause the request may not
+ * How much of a time limit on another process's response one pause of this process can use up. During a pause the request may not
  * even have been sent, and no response is read. Some of it counts, so that the wait also ends in a process that is always late.
  */
 export function stepOf(timeoutMs: number): number {
@@ -39,7 +39,7 @@ export function setStepTimer(
 }
 
 interface StepTimer extends Timer {
-  /** The pause that `run` would be told of at this time. */
+  /** The pause that `run` would get at this time. */
   pauseMs(atMs: number): number
 }
 

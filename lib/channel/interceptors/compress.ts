@@ -33,7 +33,7 @@ const RULES: RulesOf<Required<CompressOptions>> = {
  */
 export function compress(options: CompressOptions = {}): Interceptor {
   const { minBytes, maxBytes, level } = resolve(RULES, options)
-  /** False while the answer is missing. */
+  /** False while the response is missing. */
   const unpacks = new Map<MemberId, boolean>()
 
   function ask(member: Member, next: (message: ChannelMessage) => void): void {

@@ -5,7 +5,7 @@ import type { SuspicionVerdict } from '../membership/member-table-types.js'
 
 /** How a suspicion is verified. */
 export interface TcpFailureDetectorOptions {
-  /** Milliseconds to wait for an answer. Default 1,000. */
+  /** Milliseconds to wait for a response. Default 1,000. */
   readonly echoTimeoutMs?: number
 }
 
@@ -24,9 +24,9 @@ const PROBE_AGAIN_MS = 20
 const PROBES_MAX = 10
 
 /**
- * Asks a suspect over its control connection and over a new one; any answer means alive. The process itself answers, so
+ * Sends a suspect an echo over its control connection and over a new one; any response means alive. The process itself responds, so
  * one that is stopped is found out, unlike with Tribes' TcpFailureDetector. If the new connection is refused, that
- * decides, except after mere silence: then the old connection may still answer. A member that says it leaves is only
+ * decides, except after mere silence: then the old connection may still respond. A member that says it leaves is only
  * asked over a new connection. Make one for each channel.
  *
  * @throws {InvalidOptionError} which option, what is allowed, what came
@@ -79,7 +79,7 @@ function verify(
     decided(result)
   }
   const judge = (): void => {
-    // After the end of a connection a refused dial is certain; in mere silence the old connection may still answer.
+    // After the end of a connection a refused dial is certain; in mere silence the old connection may still respond.
     if (probed === 'alive' || (probed === 'refused' && why !== 'silence')) decide(probed)
     else if (echoFailed && probed) decide(probed)
   }
@@ -93,7 +93,7 @@ function verify(
   const probe = (count: number): void => {
     context.probe(member, limit.leftMs, result => {
       if (done) return
-      // Cut before its time is up: as the system does for a process that is just ending, which is not one that hangs.
+      // The connection was closed early. The system does that for a process that is ending, so this one does not hang.
       const cut = result === 'hung' && limit.leftMs > PROBE_AGAIN_MS
       if (cut && count < PROBES_MAX) {
         context.clock.setTimer(PROBE_AGAIN_MS, () => {

@@ -1,10 +1,9 @@
 import type { MemberId } from './member.js'
 
-/** What bounds the cluster clock. */
 export interface ClusterClockOptions {
   /** The clock moves towards its peers by at most this many milliseconds a second. */
   readonly slewMsPerSecond: number
-  /** Settled clocks that differ by more than this many milliseconds never meet. */
+  /** Settled clocks that differ by more than this many milliseconds cannot be in one group. */
   readonly skewMaxMs: number
   /** Round trips kept per peer; the fastest counts. */
   readonly samplesMax: number
@@ -20,9 +19,9 @@ export const clusterClockDefaults: ClusterClockOptions = {
   peersMax: 1_024,
 }
 
-/** The wall clock runs ahead of the monotonic one by less than this without meaning anything. */
+/** A smaller jump of the wall clock against the monotonic one is ignored. */
 const JUMP_MS = 1_000
-/** After a jump of the wall clock it is not clear for so long what the time is. */
+/** After a jump of the wall clock, the time counts as unsettled for this long. */
 const DOUBT_MS = 30_000
 
 /** One reading of a peer's clock. Times of our own are monotonic milliseconds. */
@@ -61,9 +60,9 @@ export class ClusterClock {
   #targetMs = 0
   #slewedAtMs: number
   #settled = false
-  /** How far the wall clock was ahead of the monotonic one at the last look. */
+  /** How far the wall clock was ahead of the monotonic one at the last check. */
   #wallAheadMs: number
-  /** How far it may be ahead without a suspension that is not made up for. Lower after the wall clock was set back. */
+  /** How far the wall clock may be ahead without a sign of missing time. It falls if the wall clock is set back. */
   #explainedAheadMs: number
   /** How much time may be missing here. While in doubt it does not become less, because somebody may set the wall clock back. */
   #missingMs = 0
@@ -83,7 +82,7 @@ export class ClusterClock {
     return this.#settled && this.#slewedAtMs >= this.#doubtedUntilMs
   }
 
-  /** Takes a look at the wall clock. `true`: it has moved ahead by itself, so time may be missing here. */
+  /** Checks the wall clock. Returns true if it has jumped ahead, so that time may be missing here. */
   look(wallMs: number, nowMs: number): boolean {
     const aheadMs = wallMs - nowMs
     const jumped = aheadMs - this.#wallAheadMs >= JUMP_MS
@@ -95,7 +94,7 @@ export class ClusterClock {
     return jumped
   }
 
-  /** The machine was suspended for so long: adds what the wall clock says is missing of it. */
+  /** The machine was suspended for `ms`. Adds as much of that as the wall clock shows to be missing. */
   slept(ms: number): void {
     const missingMs = Math.min(ms, this.#missingMs)
     if (missingMs < JUMP_MS) return
@@ -104,11 +103,11 @@ export class ClusterClock {
     this.#offsetMs += missingMs
     this.#targetMs = this.#offsetMs
     this.#doubtedUntilMs = Number.NEGATIVE_INFINITY
-    // They tell how far the others are from the time without the sleep.
+    // These readings were measured against the time without the suspension.
     for (const peer of this.#peers.values()) peer.readings.length = 0
   }
 
-  /** A peer tells the time: catches up with it where time may be missing here. */
+  /** Call with a peer's time. Catches up with it if time may be missing here. */
   told(peerTimeMs: number, peerSettled: boolean, nowMs: number): void {
     if (this.#settled && peerSettled) this.slept(this.aheadMs(peerTimeMs, nowMs))
   }
@@ -124,7 +123,7 @@ export class ClusterClock {
     return peerTimeMs - this.time(nowMs)
   }
 
-  /** Whether a settled peer's time is too far from our own settled time for the two to meet. */
+  /** Whether a settled peer's time is too far from our own settled time for the two to be in one group. */
   diverges(peerTimeMs: number, peerSettled: boolean, nowMs: number): boolean {
     return this.#settled && peerSettled && Math.abs(this.aheadMs(peerTimeMs, nowMs)) > this.#options.skewMaxMs
   }

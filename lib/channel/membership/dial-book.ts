@@ -8,7 +8,6 @@ export type DialResult =
   | Refusal
   | { readonly kind: 'failed'; readonly end: StreamEnd | 'protocol' }
 
-/** What bounds the dialling. All durations in milliseconds. */
 export interface DialBookOptions {
   readonly atOnceMax: number
   readonly entriesMax: number
@@ -25,7 +24,7 @@ interface Entry {
   notBeforeMs: number
   wanted: boolean
   active: boolean
-  /** The last life that asked for this dial; a new life at an old address need not wait for the old one's back-off. */
+  /** The process that was last expected there. A new process at an old address need not wait for the old one's back-off. */
   life: MemberId | undefined
   heardMs: number
   /** It was heard again, or dialled us, while a dial was out: the failure of that one says nothing. */
@@ -36,7 +35,7 @@ interface Entry {
 const GAP_MIN_MS = 100
 /** Of more addresses than this, a random one is next. Otherwise members that start together would all dial the same one. */
 const IN_ORDER_MAX = 8
-/** Whoever is heard after so long a silence is heard again. */
+/** A member that is heard after this long a silence counts as back. */
 const SILENCE_MS = 2_000
 
 /** Which addresses to dial, and when: at most `atOnceMax` at a time and one for each address, with a back-off after failures. */
@@ -63,7 +62,7 @@ export class DialBook {
     return first.map(({ endpoint }) => endpoint)
   }
 
-  /** Somebody may be at `endpoint`: dials it once. `life` is the id expected there; if it is heard again, the back-off ends. */
+  /** A member may be at `endpoint`: dials it once. `expected` is its id. If it is heard again, the back-off ends. */
   want(endpoint: Endpoint, life: MemberId | undefined, nowMs: number, source: HintSource = 'told'): void {
     const key = endpointKey(endpoint)
     let entry = this.#entries.get(key)

@@ -8,14 +8,14 @@ import type { Member } from './member.js'
 export type SuspicionWhy = 'silence' | 'ended' | 'leaving'
 
 /**
- * What a verification found. `refused`: nobody listens there any more; `silent`: no answer at all; `hung`: the system
- * accepts connections but the process does not answer.
+ * What a verification found. `refused`: nobody listens there any more; `silent`: no response at all; `hung`: the system
+ * accepts connections but the process does not respond.
  */
 export type SuspicionVerdict = 'alive' | 'refused' | 'silent' | 'hung'
 
 /**
  * Why a member is no longer there. `left`: it said so, by a goodbye or, refusing us at the same moment, by datagram;
- * `superseded`: another life answers at its address.
+ * `superseded`: another process responds at its address.
  */
 export type DisappearedReason = 'dead' | 'left' | 'superseded'
 
@@ -25,14 +25,14 @@ export type HeardVia = 'datagram' | 'connection'
 /** The outcome of a dial as the table needs it. */
 export type DialOutcome =
   | { readonly kind: 'welcome'; readonly member: Member; readonly incarnation: number; readonly protocol?: number }
-  /** Somebody answered, but will not have us, or is ourselves. */
+  /** Somebody responded, but will not have us, or is ourselves. */
   | { readonly kind: 'refused'; readonly self: boolean }
   | { readonly kind: 'failed' }
 
-/** What the table asks its owner to do or to tell. */
+/** What the table asks its caller to do or to emit. */
 export type MemberEffect =
   | { readonly kind: 'dial'; readonly endpoint: Endpoint }
-  /** Answer with `verified(member.id, token, …)`. */
+  /** The caller must call `verified(member.id, token, …)` with the result. */
   | { readonly kind: 'verify'; readonly member: Member; readonly why: SuspicionWhy; readonly token: number }
   /** `isBack`: it was taken for dead. */
   | { readonly kind: 'added'; readonly member: Member; readonly protocol: number; readonly isBack: boolean }
@@ -42,7 +42,7 @@ export type MemberEffect =
 export interface MemberTableOptions {
   /** Silence before a member is verified. */
   readonly dropTimeMs: number
-  /** From a verification without any answer to death. */
+  /** From a verification without any response to death. */
   readonly suspicionMs: number
   /** From the last sign of life to death, for a process whose system still accepts connections. */
   readonly hungGraceMs: number

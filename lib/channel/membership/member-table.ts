@@ -15,7 +15,7 @@ import type {
 } from './member-table-types.js'
 import { RememberedMembers } from './remembered-members.js'
 
-/** A suspect is asked again this often, so that one lost answer does not decide. */
+/** A suspect is asked again this often, so that one lost response does not decide. */
 const VERIFY_AGAIN_MS = 500
 /** Absent members dialled in one round. */
 const REDIALS_MAX = 4
@@ -23,7 +23,7 @@ const REDIALS_MAX = 4
 /**
  * Who is in the group, as this member sees it. Takes `nowMs` (monotonic) and returns effects through `emit`.
  *
- * Only a handshake that this member dialled makes a member, never a datagram or the word of a third one. A life that left
+ * Only a handshake that this member dialled makes a member, never a datagram or the word of a third one. A process that left
  * or was superseded does not return while it is remembered. The order of facts follows SWIM (Das, Gupta, Motivala 2002),
  * verification before death JGroups' VERIFY_SUSPECT and Tribes' TcpFailureDetector.
  */
@@ -166,7 +166,7 @@ export class MemberTable {
     return true
   }
 
-  /** Somebody says this life exists, or the life itself dialled us: at most a reason to dial. */
+  /** Another member has named this process, or the process has dialled us. That is at most a reason to dial. */
   hint(member: Member, nowMs: number, source?: HintSource): void {
     if (member.id === this.#local.id || this.#isLocal(member) || this.#entries.has(member.id)) return
     const incarnation = this.#remembered.get(member.id)
@@ -175,7 +175,7 @@ export class MemberTable {
       return
     }
     this.#dials.want(member, member.id, nowMs, source)
-    // Its old life, if any, moved to another address or is gone: either way it is worth a look now.
+    // An earlier process of this name has moved to another address or is gone, so it is verified now.
     for (const other of this.#entries.values()) {
       if (other.member.name === member.name) this.#verify(other, 'ended', nowMs)
     }
@@ -188,7 +188,7 @@ export class MemberTable {
     if (entry) this.#alive(entry, nowMs)
   }
 
-  /** A dial is over. True when the life that answered is a member now. */
+  /** A dial is over. Returns true if the process that responded is a member now. */
   dialled(endpoint: Endpoint, outcome: DialOutcome, nowMs: number): boolean {
     const self = outcome.kind === 'refused' && outcome.self
     this.#dials.finished(endpoint, outcome.kind === 'welcome' || self, nowMs)
@@ -198,7 +198,7 @@ export class MemberTable {
     return accepted
   }
 
-  /** The answer to a `verify` effect. Answers to verifications that were called off are ignored. */
+  /** The result of a `verify` effect. Results of cancelled verifications are ignored. */
   verified(id: MemberId, token: number, verdict: SuspicionVerdict, nowMs: number): void {
     const entry = this.#entries.get(id)
     if (!entry || entry.token !== token) return
@@ -210,7 +210,7 @@ export class MemberTable {
     else if (!excused && why !== 'leaving') {
       const { suspicionMs, hungGraceMs } = this.#options
       const deadlineMs = verdict === 'hung' ? entry.heardMs + hungGraceMs : nowMs + suspicionMs
-      // The first silent answer starts the time, the next do not prolong it; a hung process gets its grace.
+      // The first `silent` verdict sets the deadline, and later ones do not move it. A hung process gets `hungGraceMs`.
       if (entry.deadlineMs === undefined || verdict === 'hung') entry.deadlineMs = Math.max(nowMs, deadlineMs)
     }
   }
@@ -261,7 +261,7 @@ export class MemberTable {
       this.counts.membersRefused++
       return false
     }
-    // One address, one life: whoever answers there is it. Start times never decide this.
+    // An address has one process: the one that responds there. Start times never decide this.
     for (const other of [...this.#entries.values()]) {
       if (other.member.id === member.id) continue
       if (sameEndpoint(other.member, member) || sameEndpoint(other.member, endpoint))
@@ -300,7 +300,7 @@ export class MemberTable {
   }
 
   #verify(entry: MemberEntry, why: SuspicionWhy, nowMs: number): void {
-    // The end of a connection does not wait for the answer to a milder question.
+    // If a connection has ended, the result of a running verification with a weaker reason is not awaited.
     if (entry.token !== 0 && (why !== 'ended' || entry.why === 'ended')) return
     entry.token = ++this.#token
     entry.verifiedMs = nowMs
@@ -311,7 +311,7 @@ export class MemberTable {
     this.#emit({ kind: 'verify', member: entry.member, why, token: entry.token })
   }
 
-  /** Asks at once, but not as often as such datagrams may come. A goodbye need not wait for the answer. */
+  /** Asks at once, but not as often as such datagrams may come. A goodbye need not wait for the response. */
   #saidToLeave(entry: MemberEntry, nowMs: number): void {
     if (nowMs - entry.leavingMs < VERIFY_AGAIN_MS) return
     entry.leavingMs = nowMs
@@ -362,7 +362,6 @@ function sameEndpoint(a: Endpoint, b: Endpoint): boolean {
   return a.host === b.host && a.port === b.port
 }
 
-/** What the member table notes of a live member. */
 interface MemberEntry {
   readonly member: Member
   incarnation: number
@@ -378,7 +377,7 @@ interface MemberEntry {
   verifiedMs: number
   /** Why it is verified, while `token` is not 0. */
   why: SuspicionWhy
-  /** We were asleep meanwhile: no answer means nothing, a refusal still does. */
+  /** This process was paused meanwhile, so a missing response means nothing. A refusal still counts. */
   excused: boolean
   /** When a datagram last said that it leaves. */
   leavingMs: number
@@ -386,7 +385,6 @@ interface MemberEntry {
   deadlineMs: number | undefined
 }
 
-/** A member that has just been welcomed. */
 function memberEntry(member: Member, incarnation: number, count: number, nowMs: number): MemberEntry {
   return {
     member,

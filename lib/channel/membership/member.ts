@@ -10,7 +10,7 @@ const START_DIGITS = 12
 const START_MAX_MS = 2 ** 48 - 1
 
 /**
- * The id of a life that starts at `startMs` (milliseconds since the epoch). `random`: MEMBER_ID_RANDOM_BYTES of them. The
+ * The id of a process that starts at `startMs` (milliseconds since the epoch). `random`: MEMBER_ID_RANDOM_BYTES of them. The
  * first bit of the last two bytes is 0. In the ids of partitions it is 1.
  */
 export function memberId(startMs: number, random: Uint8Array): MemberId {
@@ -20,7 +20,7 @@ export function memberId(startMs: number, random: Uint8Array): MemberId {
   return startDigits(startMs) + bytes.toString('hex')
 }
 
-/** When a life says it started, in milliseconds since the epoch. Builds up to 0.1 drew ids that say nothing true. */
+/** When a process says it started, in milliseconds since the epoch. Builds up to 0.1 have random ids. */
 export function startedAtMs(id: MemberId): number {
   const startMs = Number.parseInt(id.slice(0, START_DIGITS), 16)
   return Number.isNaN(startMs) ? START_MAX_MS : startMs
@@ -38,7 +38,7 @@ function startDigits(startMs: number): string {
 
 /** A process in the group. */
 export interface Member {
-  /** This life of it. */
+  /** Identifies this run of the process. */
   readonly id: MemberId
   /** Configured and stable over restarts: letters, digits, `-`, `_`. */
   readonly name: string
@@ -46,7 +46,7 @@ export interface Member {
   readonly host: string
   /** 1 to 65,535; of the local member before it listens: the one configured. */
   readonly port: number
-  /** Set if it is only a channel: it holds no sessions and no maps, so nobody sends it any. */
+  /** Set for a client member: it has only a channel, and gets no sessions and no maps. */
   readonly isGuest?: true
 }
 

@@ -11,7 +11,7 @@ export interface MembershipCounts {
   readonly garbage: number
 }
 
-/** What a MembershipService tells its owner. */
+/** The callbacks of a MembershipService. */
 export interface MembershipServiceHandlers {
   /** A heartbeat of the group; our own included. */
   heartbeat(heartbeat: Heartbeat): void

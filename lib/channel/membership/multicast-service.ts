@@ -8,7 +8,6 @@ import { addressText } from './address-text.js'
 import type { MembershipCounts, MembershipService, MembershipServiceHandlers } from './membership-service.js'
 import { multicastGroup } from './own-address.js'
 
-/** Where heartbeats are sent to. */
 export interface MulticastServiceOptions {
   readonly group: string
   readonly address: string

@@ -2,7 +2,7 @@ import type { Member, MemberId } from './member.js'
 import type { RememberedMember } from './member-table-types.js'
 
 /**
- * Lives that are gone. When full, the oldest absent one goes first: to forget one that left or was superseded could let
+ * Processes that are gone. When full, the oldest absent one goes first: to forget one that left or was superseded could let
  * it return.
  */
 export class RememberedMembers {
@@ -28,7 +28,7 @@ export class RememberedMembers {
     return [...this.#lives.values()].filter(life => life.standing === 'absent').map(life => life.member)
   }
 
-  /** Notes an end. What is final stays final. */
+  /** Remembers a process that is gone. The standings `left` and `superseded` are never replaced. */
   put(life: RememberedMember): void {
     const before = this.#lives.get(life.member.id)
     if (before && before.standing !== 'absent') return
@@ -41,7 +41,7 @@ export class RememberedMembers {
     this.#lives.delete(id)
   }
 
-  /** Absent lives at this address belong to the past: somebody else answers there. */
+  /** Marks the absent processes at this address as superseded, because another one responds there. */
   supersede(host: string, port: number, except: MemberId): void {
     for (const [id, life] of this.#lives) {
       if (life.standing !== 'absent' || id === except) continue

@@ -9,7 +9,6 @@ const ALARM_SHARE = 0.7
 /** How long a reported member counts as silent. It is a little more, because the alarm has waited for a tick. */
 const REPORTED_SHARE = 0.8
 
-/** What a {@link RingWatch} needs. */
 export interface RingWatchDeps {
   readonly ring: Ring
   readonly table: MemberTable
@@ -17,7 +16,7 @@ export interface RingWatchDeps {
   readonly health: Health
   /** Asks for a sign of life. The response must reach `MemberTable.seen`. */
   ping(member: Member): void
-  /** Tells all members that these are silent. */
+  /** Reports these members as silent to all members. */
   alarm(ids: readonly MemberId[]): void
 }
 
@@ -26,7 +25,6 @@ export interface RingWatchDeps {
  * `dropTime` is over, so all notice a failure as early as with heartbeats of their own. No member is removed on another's word.
  */
 export class RingWatch {
-  /** Alarms that this member has sent. */
   alarms = 0
   readonly #deps: RingWatchDeps
   /** The members that an alarm has named within `dropTime`, and when. */

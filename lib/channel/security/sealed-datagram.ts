@@ -11,12 +11,12 @@ import { ReplayWindow } from './replay-window.js'
  *
  *   4  7f 'T' 'L' 02
  *   8  id of the group's keys
- *  16  random id of the sending process's life
- *   6  number of the datagram in that life
+ *  16  random id of the sending process
+ *   6  number of the datagram in that process
  *      the datagram, encrypted with AES-256-GCM
  *  16  authentication tag, which covers all bytes before it
  *
- * Each life has its own key, so a number is never used twice with one key.
+ * Each run of a process has its own key, so a number is never used twice with one key.
  */
 const MAGIC: Buffer = Buffer.of(0x7f, 0x54, 0x4c, 0x02)
 const KEY_ID_AT = 4
@@ -25,7 +25,7 @@ const NUMBER_AT = 28
 const HEAD_BYTES = 34
 const TAG_BYTES = 16
 const CIPHER = 'aes-256-gcm'
-/** Lives whose keys and numbers are remembered. */
+/** Limit for the senders whose keys and numbers are remembered. */
 const INCARNATIONS_MAX = 1_024
 
 /** Whether bytes are a sealed datagram, of whatever secret. */
@@ -33,7 +33,7 @@ export function isSealed(bytes: Uint8Array): boolean {
   return bytes.length >= HEAD_BYTES + TAG_BYTES && MAGIC.every((byte, at) => bytes[at] === byte)
 }
 
-/** Encrypts the datagrams of one life of this process. */
+/** Encrypts the datagrams of this process. */
 export class DatagramSealer {
   readonly #head: Buffer
   readonly #key: Buffer
@@ -45,7 +45,6 @@ export class DatagramSealer {
     this.#key = incarnationKey(keys.datagram(), incarnation)
   }
 
-  /** The datagram as it is sent. */
   seal(datagram: Uint8Array): Uint8Array {
     const head = Buffer.from(this.#head)
     head.writeUIntBE(this.#number++, NUMBER_AT, HEAD_BYTES - NUMBER_AT)
@@ -71,7 +70,6 @@ export class DatagramOpener {
     this.#keys = new Map(keys.map(one => [one.id, one.datagram()]))
   }
 
-  /** The datagram, or why it is refused. */
   open(sealed: Uint8Array): Uint8Array | DatagramRefusal {
     const bytes = Buffer.from(sealed.buffer, sealed.byteOffset, sealed.byteLength)
     if (!isSealed(bytes)) return 'clear text'

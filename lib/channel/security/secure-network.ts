@@ -23,11 +23,9 @@ export interface GroupSecurity {
   readonly acceptsPlain: boolean
 }
 
-/** Hears what a secure network does not let in. */
 export interface RefusalListener {
   /** A connection was refused by one of its ends; `why` is a clause about the other end. */
   refused(remote: Endpoint, why: string): void
-  /** A datagram was dropped. */
   dropped(from: Endpoint, why: DatagramRefusal): void
 }
 

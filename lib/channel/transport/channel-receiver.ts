@@ -51,7 +51,7 @@ interface ReceiverContext {
   readonly stats: Omit<ReceiverStats, 'connections' | 'strangers'>
 }
 
-/** Accepts connections, answers handshakes and echoes, numbers and acknowledges messages (Tribes' ChannelReceiver). */
+/** Accepts connections, responds to handshakes and echoes, numbers and acknowledges messages (Tribes' ChannelReceiver). */
 export class ChannelReceiver {
   readonly #network: Network
   readonly #options: ReceiverOptions
@@ -227,7 +227,7 @@ class AcceptedConnection {
   }
 
   #echo(nonce: number): void {
-    // A peer that asks and does not read the answers must not fill our memory.
+    // A peer that asks and does not read the responses must not fill our memory.
     if (this.#connection.bufferedBytes > REPLY_LIMIT_BYTES) throw new ProtocolError('Answers are not read')
     this.#connection.send(encodeFrame({ kind: 'echoReply', nonce, clusterTime: this.#handlers.clusterTime() }))
   }

@@ -32,7 +32,7 @@ export interface SenderStats {
   silent: number
 }
 
-/** A member that owes an answer for so long is known not to answer, and after some more its owner is told. */
+/** A member that owes a response for `SILENT_MS` counts as silent. After `REPORTED_MS` that is reported. */
 const SILENT_MS = 1_000
 const REPORTED_MS = 2_000
 const debug = debugging('tribeline:transport')
@@ -58,7 +58,7 @@ export class ChannelSender {
   readonly #options: QueueOptions
   readonly #context: DialContext
   readonly #members = new Map<MemberId, MemberQueue>()
-  /** Members that have owed an answer for a second or more, and for how many milliseconds. */
+  /** Members that have owed a response for a second or more, and for how many milliseconds. */
   readonly silent: Map<MemberId, number> = new Map()
   readonly #reportedSilent = new Set<MemberId>()
   /** The members a message went to last, and their queues. */
@@ -131,8 +131,8 @@ export class ChannelSender {
   }
 
   /**
-   * Sends one message to each of the members, in the order of the calls for one key. `told` may be called before `send`
-   * returns. It hears of each member until `final`; with ack `none` only of members it was not queued for.
+   * Sends one message to each of the members, in the order of the calls for one key. `onOutcome` may be called before `send`
+   * returns. It is called for each member until `final`; with ack `none` only for members it was not queued for.
    *
    * @throws {ProtocolError} when the topic's name is over its limit
    */
@@ -191,7 +191,7 @@ export class ChannelSender {
     onOutcome(member, 'queue-full', true)
   }
 
-  /** To be called every `TRANSPORT_TICK_MS`: finds out who does not answer, and dials anew where that may help. */
+  /** To be called every `TRANSPORT_TICK_MS`: finds out who does not respond, and dials anew where that may help. */
   tick(): void {
     for (const queue of this.#members.values()) {
       queue.tick()
@@ -200,13 +200,13 @@ export class ChannelSender {
     this.#wake()
   }
 
-  /** Undefined if no message of the application waits for a member that answers. Otherwise it resolves when that is so. */
+  /** Undefined if no message of the application waits for a member that responds. Otherwise it resolves when that is so. */
   whenRoom(): Promise<void> | undefined {
     if (this.#hasRoom()) return undefined
     return (this.#room ??= new Promise(resolve => (this.#roomCame = resolve)))
   }
 
-  /** Whether each member that answers has acknowledged all messages of the application. */
+  /** Whether each member that responds has acknowledged all messages of the application. */
   isDelivered(): boolean {
     return [...this.#members].every(([id, queue]) => !queue.isApplicationBusy || this.#reportedSilent.has(id))
   }
@@ -270,7 +270,7 @@ export class ChannelSender {
     })
   }
 
-  /** Asks a member for its time over the control connection; undefined: no answer in time, or no such connection. */
+  /** Asks a member for its time over the control connection; undefined: no response in time, or no such connection. */
   echo(memberId: MemberId, timeoutMs: number, done: (clusterTime: number | undefined) => void): void {
     const queue = this.#members.get(memberId)
     const nonce = this.#random.uint32()

@@ -8,9 +8,9 @@ import { BatchedRun } from './batched-run.js'
 import { FrameRuns } from './frame-runs.js'
 
 const TURN_MS = 2
-/** The same where everything else goes first. */
+/** The same for a bulk connection, which must not delay the others. */
 const BULK_TURN_MS = 0.5
-/** So many bytes between two looks at the clock, which cost as much as a small frame. Each frame counts for some more. */
+/** Bytes between two readings of the clock, each of which costs as much as a small frame. Each frame adds `FRAME_WORK_BYTES`. */
 const WORK_BYTES = 32_768
 const FRAME_WORK_BYTES = 2_048
 const BATCH_BYTES = 262_144
@@ -18,12 +18,11 @@ const BATCH_BYTES = 262_144
 /** How a connection ended: as its stream did, or because we closed it over bytes the protocol does not allow. */
 export type ConnectionEnd = StreamEnd | 'protocol'
 
-/** What a connection tells its owner. Nothing is called after `closed`, which is called exactly once. */
 export interface ConnectionHandlers {
   opened?(): void
   /** @throws {ProtocolError} to have the connection closed as `protocol` */
   frame(frame: Frame): void
-  /** All frames of what came in have been told, or as many as one turn has time for. */
+  /** Called after all frames of the input were passed on, or as many as fit into one turn. */
   read?(): void
   drained?(): void
   closed(end: ConnectionEnd): void
@@ -103,7 +102,7 @@ export class Connection {
 
   flush(): void {
     if (this.#closed || this.#full || this.#stream === undefined) return
-    // The system may have taken the rest of an earlier write, of which it tells only after large ones.
+    // The system may have taken the rest of an earlier write. It reports that only after large ones.
     this.#release()
     if (this.#pending.bytes === 0) return
     this.#full = !writeAll(this.#stream, this.#pending.take())
@@ -122,7 +121,7 @@ export class Connection {
     this.#stream?.destroy()
   }
 
-  /** As `destroy`, and what the system has taken over and not sent yet is dropped, where that can be had. */
+  /** Like `destroy`, but also drops bytes that the system has taken and not sent yet, if the stream supports that. */
   reset(): void {
     if (this.#stream?.reset === undefined) this.destroy()
     else this.#stream.reset()

@@ -9,7 +9,6 @@ export interface QueueOptions extends Omit<SenderOptions, 'timeout'> {
   readonly dirtyKeyLimit: number
 }
 
-/** What a {@link LaneSet} needs of its member queue. */
 export interface LaneSetOwner {
   lane(
     purpose: 'data' | 'bulk',

@@ -11,10 +11,10 @@ import { ResponseWatch } from './response-watch.js'
 import { SpareConnection } from './spare-connection.js'
 import type { OutcomeListener, OutgoingMessage } from './types.js'
 
-/** Something on its way: the bytes, and who hears of its acknowledgement. The same for all members it goes to. */
+/** A queued frame, and the listener for its acknowledgement. All members that it goes to share one item. */
 export interface LaneItem {
   readonly frame: Uint8Array
-  /** The rest of the frame, if it lies elsewhere, in pieces. */
+  /** The rest of the frame, if it is stored elsewhere, in pieces. */
   readonly body: readonly Uint8Array[] | undefined
   readonly bytes: number
   readonly topic: string
@@ -24,7 +24,7 @@ export interface LaneItem {
   readonly fragment?: OutgoingMessage['fragment']
 }
 
-/** What a lane tells its member queue. */
+/** The callbacks of a lane. */
 export interface LaneHandlers {
   dequeued(item: LaneItem): void
   empty(): void
@@ -48,7 +48,7 @@ const AWAITED_TOGETHER = 16
 const NO_CHUNKS: readonly FrameChunk[] = []
 const NONE_EXCEPTED: ReadonlyMap<number, 'rejected' | 'deferred'> = new Map()
 
-/** Something that waits, since when, and what it lies in, which is held: its frame, and its body if it has one. */
+/** A waiting item, and since when it waits. The chunks that contain its frame and its body are held. */
 interface Waiting {
   readonly item: LaneItem
   readonly at: number
@@ -68,7 +68,7 @@ interface Unacknowledged {
 /**
  * One ordered queue to one member, and its connection. That is opened for the first frame, and again, with back-off, if
  * it broke while frames wait; a control connection always. Frames on a broken connection are not repeated: they settle as
- * `disappeared`, or their topic is told.
+ * `disappeared`, or their topic is reported for a refill.
  */
 export class Lane {
   readonly #context: DialContext
@@ -155,7 +155,7 @@ export class Lane {
       if (this.#connection !== connection) return
       if (result.kind === 'welcome' && result.welcome.member.id === this.#member.id) return this.adopt(connection)
       connection.destroy()
-      // Another life of the process answers there, so this member is gone.
+      // Another process responds there, so this member is gone.
       this.#break(result.kind === 'failed' ? streamEndOf(result.end) : 'refused')
     })
     this.#connection = connection
@@ -168,7 +168,7 @@ export class Lane {
     this.#pump()
   }
 
-  /** To be called every `TRANSPORT_TICK_MS`: finds out whether the member still answers here, and dials anew if not. */
+  /** To be called every `TRANSPORT_TICK_MS`: finds out whether the member still responds here, and dials anew if not. */
   tick(): void {
     if (this.#closed) return
     if (!this.open) return this.#watch.tickClosed(this.queued > 0 || this.#owing || this.#purpose === 'control')
@@ -326,7 +326,7 @@ export class Lane {
     return first
   }
 
-  /** Those received of the rest, unless that was told. */
+  /** The remaining entries that were received, unless that was reported already. */
   #ahead(received: number): readonly Unacknowledged[] {
     if (this.#first === undefined || this.#first.number > received) return []
     const ahead: Unacknowledged[] = []
@@ -372,7 +372,7 @@ export class Lane {
   }
 }
 
-/** What it lies in may be written again. */
+/** Allows the memory of a waiting item to be used again. */
 function release({ chunk, bodyChunks }: Waiting): void {
   if (chunk !== undefined) chunk.holders--
   if (bodyChunks.length > 0) letGo(bodyChunks)

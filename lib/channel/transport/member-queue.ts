@@ -5,7 +5,6 @@ import { Lane, type LaneHandlers, type LaneItem } from './lane.js'
 import { LaneSet, type QueueOptions } from './lane-set.js'
 import type { DialContext, OutgoingConnection } from './outgoing-connection.js'
 
-/** What a member queue tells the sender. */
 export interface MemberQueueHandlers {
   ended(member: Member, end: StreamEnd): void
   control(frame: Frame, member: Member): void
@@ -68,7 +67,7 @@ export class MemberQueue {
     return this.#control.open
   }
 
-  /** For how many ticks the member has owed an answer. Bulk and the application's listeners may rightly take long. */
+  /** For how many ticks the member has owed a response. Bulk and the application's listeners may rightly take long. */
   get silentTicks(): number {
     return this.#library.data.reduce((limit, lane) => Math.max(limit, lane.silentTicks), this.#control.silentTicks)
   }

@@ -32,7 +32,7 @@ export interface SenderOptions {
   readonly timeout: number
   /**
    * Bytes waiting for one member, and as many of bulk, before its queue overflows: later messages are not sent then,
-   * and their keys are told to `TopicListener.refill` when there is room again. Default 8,388,608 (8 MiB).
+   * and their keys are passed to `TopicListener.refill` when there is room again. Default 8,388,608 (8 MiB).
    */
   readonly queueBytes: number
   /** Milliseconds the oldest message of the library may wait before the queue overflows. Default 2,000. */

@@ -7,7 +7,7 @@ import { encodeFrame } from '../wire/codec.js'
 import type { Frame, Hello, Welcome } from '../wire/messages.js'
 import { Connection, type ConnectionEnd } from './connection.js'
 
-/** An open, welcomed connection of ours; its owner is told through the handlers last given. */
+/** The callbacks of an open, welcomed connection. `own` replaces them. */
 export interface OutgoingHandlers {
   frame(frame: Frame): void
   drained(): void
@@ -97,7 +97,7 @@ export class OutgoingConnection {
     this.#connection.reset()
   }
 
-  /** Resets it without another word to its owner. */
+  /** Resets the connection without a further call of its handlers. */
   discard(): void {
     this.#handlers = NOBODY
     this.reset()
@@ -162,7 +162,7 @@ export class OutgoingConnection {
   }
 }
 
-/** How a connection's end is told to those who only know streams. */
+/** The end of a connection as a `StreamEnd`. */
 export function streamEndOf(end: ConnectionEnd): StreamEnd {
   return end === 'protocol' ? 'reset' : end
 }

@@ -1,10 +1,10 @@
 /** Milliseconds between two ticks of the transport. */
 export const TRANSPORT_TICK_MS = 200
 
-/** Messages nobody is to acknowledge are followed by a question at most this often. */
+/** Messages nobody is to acknowledge are followed by a request at most this often. */
 const ASK_EVERY_TICKS = 10
 
-/** Whether a member answers on one lane. Silence is counted in ticks, because a process that stood still did not listen either. */
+/** Whether a member responds on one lane. Silence is counted in ticks, because a process that stood still did not listen either. */
 export class ResponseWatch {
   /** Something was written that the member has not confirmed. A plain field, because every message sets it. */
   isOwed = false

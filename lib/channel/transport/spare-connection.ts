@@ -32,7 +32,7 @@ export class SpareConnection {
   #patience: number
   #ticksSinceTaken = SLOW_TICKS
 
-  /** `gone`: another life of the process answers at the member's address. */
+  /** `gone`: another process responds at the member's address. */
   constructor(context: DialContext, member: Member, purpose: ConnectionPurpose, gone: () => void) {
     this.#context = context
     this.#member = member
@@ -41,7 +41,7 @@ export class SpareConnection {
     this.#patience = this.#patienceMin
   }
 
-  /** The member's system accepts connections, and its process does not answer: no fault of the present connection. */
+  /** The member's system accepts connections, and its process does not respond: no fault of the present connection. */
   get hangs(): boolean {
     return this.#connection?.opened === true && this.#connection.welcome === undefined
   }

@@ -22,7 +22,7 @@ export const LIMITS = {
 const NAME = /^[A-Za-z0-9_-]{1,64}$/
 const VIEW_BYTES = 8
 
-/** Reads a text that must not be empty. */
+/** Reads a string that must not be empty. */
 export function readText(text: string, limitBytes: number, what: string): string {
   if (text === '') throw new ProtocolError(`${what} is empty`)
   return atMost(text, limitBytes)

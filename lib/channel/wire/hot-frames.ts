@@ -21,7 +21,7 @@ const TOPICS = new TextTable(256)
 const topicFields = new Map<string, Uint8Array>()
 const TOPIC_FIELDS_MAX = 1_024
 
-/** Encodes a `message` frame with its length. The payload is copied, unless it lies in the room from `messageRoom`. */
+/** Encodes a `message` frame with its length. The payload is copied, unless it is already in the memory from `messageRoom`. */
 export function encodeMessage(topic: string, ack: Ack, payload: Uint8Array): Uint8Array {
   const size = payload.length
   const { latest } = frames

@@ -4,7 +4,7 @@ import { Buffer } from 'node:buffer'
 export const ID_BYTES = 16
 const WORDS = ID_BYTES / 4
 
-/** Finds the text of an id (32 hex digits) by its 16 bytes, without a call into the engine. Holds the ids used last. */
+/** Finds the string of an id (32 hex digits) by its 16 bytes, without a call into the engine. Holds the ids used last. */
 export class IdTable {
   readonly #texts: string[]
   readonly #words: Int32Array

@@ -21,7 +21,7 @@ export interface Heartbeat {
   readonly advertisements: readonly Advertisement[]
 }
 
-/** The use of a connection. The sender of a `probe` does not become a member: it only gets answers. */
+/** The use of a connection. The sender of a `probe` does not become a member: it only gets responses. */
 export type ConnectionPurpose = 'control' | 'data' | 'bulk' | 'probe'
 
 /** The first frame on a connection, from the member that opened it. */
@@ -40,7 +40,7 @@ export interface Hello {
   readonly hasMembers?: boolean
 }
 
-/** The answer to `Hello`. With it, the two members know each other. */
+/** The response to `Hello`. With it, the two members know each other. */
 export interface Welcome {
   readonly kind: 'welcome'
   readonly protocol: number

@@ -64,7 +64,7 @@ export function idBytes(id: MemberId): Uint8Array {
   return bytes
 }
 
-/** Decodes the first 32 hex digits of a text. */
+/** Decodes the first 32 hex digits of a string. */
 function readHex(text: string, bytes: Uint8Array, at: number): void {
   for (let i = 0; i < ID_BYTES; i++) {
     bytes[at + i] = (digit(text.charCodeAt(2 * i)) << 4) | digit(text.charCodeAt(2 * i + 1))
@@ -76,7 +76,7 @@ function digit(code: number): number {
   return code < 58 ? code - 48 : code - 87
 }
 
-/** Writes the length of a text, and the text. */
+/** Writes the length of a string, and the string. */
 export function writeText(bytes: Buffer, start: number, text: string): number {
   const length = textBytes(text)
   const at = writeVarint(bytes, start, length)
@@ -100,7 +100,7 @@ export function writeBytes(bytes: Uint8Array, at: number, value: Uint8Array): nu
   return at + length
 }
 
-/** Length of a text in UTF-8. */
+/** Length of a string in UTF-8. */
 export function textBytes(text: string): number {
   const { length } = text
   if (length > SHORT_TEXT) return Buffer.byteLength(text)

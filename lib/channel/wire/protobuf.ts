@@ -87,7 +87,7 @@ export function given<T>(field: T | null): T {
   return field
 }
 
-/** @throws {ProtocolError} if a list has more than `most` entries, or a text or value more bytes */
+/** @throws {ProtocolError} if a list has more than `limit` entries, or a string or value more bytes */
 export function atMost<T extends { readonly length: number }>(field: T, limit: number = ENTRIES_MAX): T {
   const length = typeof field === 'string' ? Buffer.byteLength(field) : field.length
   if (length <= limit) return field

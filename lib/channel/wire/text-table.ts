@@ -1,10 +1,10 @@
 import { Buffer } from 'node:buffer'
 
-/** Longer texts are not stored. */
+/** Longer strings are not stored. */
 const LENGTH_MAX = 64
 
 /**
- * Finds short texts, such as names of attributes, by their bytes. Holds the texts used last.
+ * Finds short strings, such as names of attributes, by their bytes. Holds the strings used last.
  *
  * A call into the engine's string decoder would cost more than the rest of a small message. And a Map need not hash the
  * same string again.
@@ -12,7 +12,7 @@ const LENGTH_MAX = 64
 export class TextTable {
   readonly #texts: string[]
   readonly #mask: number
-  /** The last result. The next text is often the same, so it is compared first. */
+  /** The last result. The next string is often the same, so it is compared first. */
   #last = ''
 
   /** `size` must be a power of two. */
@@ -21,7 +21,7 @@ export class TextTable {
     this.#mask = size - 1
   }
 
-  /** The UTF-8 text from `start` to `end`. Both must lie within `bytes`. */
+  /** The UTF-8 string from `start` to `end`. Both must be within `bytes`. */
   utf8(bytes: Uint8Array, start: number, end: number): string {
     if (isText(this.#last, bytes, start, end)) return this.#last
     if (end - start > LENGTH_MAX) return bufferOf(bytes, start, end).toString('utf8')
@@ -40,7 +40,7 @@ export class TextTable {
   }
 }
 
-/** Whether these bytes are the given text. Always false if the text is not ASCII. */
+/** Whether these bytes are the given string. Always false if the string is not ASCII. */
 export function isText(text: string, bytes: Uint8Array, start: number, end: number): boolean {
   if (text.length !== end - start) return false
   for (let i = 0; i < text.length; i++) {

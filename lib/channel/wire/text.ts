@@ -1,11 +1,11 @@
 import { Buffer } from 'node:buffer'
 
-/** Encodes a text as the value of an attribute. */
+/** Encodes a string as the value of an attribute. */
 export function encodeText(text: string): Uint8Array {
   return new Uint8Array(Buffer.from(text, 'utf8'))
 }
 
-/** Decodes a text from `encodeText`. */
+/** Decodes a string from `encodeText`. */
 export function decodeText(bytes: Uint8Array): string {
   const buffer = bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   return buffer.toString('utf8')

@@ -11,13 +11,13 @@ const packr = new Packr(options)
 // The application can change a decoded value, so it must not share memory with the stored bytes.
 const unpackr = new Unpackr({ ...options, copyBuffers: true })
 
-/** MessagePack's first byte of a text: up to 31 bytes (plus the length), and up to 255 bytes (the length follows). */
+/** MessagePack's first byte of a string: up to 31 bytes (plus the length), and up to 255 bytes (the length follows). */
 const FIX_STR = 0xa0
 const STR_8 = 0xd9
 /** A smaller number is its own first byte. Up to 255 it follows UINT_8, up to 65,535 the next first byte. */
 const FIX_NUMBER_END = 0x40
 const UINT_8 = 0xcc
-/** MessagePack's first byte of up to 255 bytes. The next two first bytes are for longer lengths, as for texts. */
+/** MessagePack's first byte of up to 255 bytes. The next two first bytes are for longer lengths, as for strings. */
 const BIN_8 = 0xc4
 /** These methods of Buffer work with any Uint8Array. */
 const { utf8Slice, utf8Write, latin1Write } = Buffer.prototype as unknown as {
@@ -40,7 +40,7 @@ export function encodeValue(value: unknown): Uint8Array {
   return packr.pack(value)
 }
 
-/** Encodes a large text or Buffer into memory that is soon used again (see `Loan`). Undefined for any other value. */
+/** Encodes a large string or Buffer into memory that is soon used again (see `Loan`). Undefined for any other value. */
 export function lendValue(value: unknown): Uint8Array | undefined {
   if (typeof value === 'string') {
     if (!isLendable(value.length)) return undefined
@@ -51,13 +51,13 @@ export function lendValue(value: unknown): Uint8Array | undefined {
   return packBytes(value, lent)
 }
 
-/** Most attributes are texts. msgpackr would take longer to start than to encode one. */
+/** Most attributes are strings. msgpackr would take longer to start than to encode one. */
 function packText(text: string, length: number = Buffer.byteLength(text), take = memoryFor): Uint8Array {
   const bytes = take((length < 32 ? 1 : headBytes(length)) + length)
   let at = 1
   if (length < 32) bytes[0] = FIX_STR | length
   else at = writeHead(bytes, STR_8, length)
-  // If the text has as many bytes as characters, it is ASCII.
+  // If the string has as many bytes as characters, it is ASCII.
   if (length === text.length) latin1Write.call(bytes, text, at, length)
   else utf8Write.call(bytes, text, at, length)
   return bytes
@@ -110,7 +110,7 @@ function writeHead(bytes: Uint8Array, mark8: number, length: number): number {
   return 5
 }
 
-/** Where values of this length are lent. If they are sent without a copy, they lie between the frames. */
+/** Where values of this length are lent. If they are sent without a copy, they are stored between the frames. */
 export function spaceOf(length: number): FrameSpace {
   return length < APART_BYTES ? scratch : frames
 }
@@ -140,7 +140,7 @@ export function decodeValue(bytes: Uint8Array): unknown {
 }
 
 /**
- * Decodes a text of up to 255 bytes or a number below 65,536; undefined for anything else. Most attributes are of this
+ * Decodes a string of up to 255 bytes or a number below 65,536; undefined for anything else. Most attributes are of this
  * kind, and msgpackr would take longer to start than to read one.
  */
 function decodePlain(bytes: Uint8Array): string | number | undefined {

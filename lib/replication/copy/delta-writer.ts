@@ -44,13 +44,13 @@ export class DeltaWriter {
     return this.#issue('invalidate', key, SmallMap.of(last), send)
   }
 
-  /** Expires a record. The expiry covers all uses up to `expiredUpTo`; a later use shows the record again. */
+  /** Expires a record. The expiry covers all accesses up to `expiredUpTo`; a later access shows the record again. */
   expire(key: RecordKey, expiredUpTo: AccessStamp): void {
     this.#copy.counters.expired++
     this.#issue('expire', key, NO_WRITES, {}, expiredUpTo)
   }
 
-  /** Objects to an expiry, because this member knows a later use. */
+  /** Objects to an expiry, because this member knows a later access. */
   renew(key: RecordKey): void {
     this.#copy.counters.renewed++
     this.#issue('renew', key, NO_WRITES)

@@ -94,7 +94,7 @@ const TRANSFERRED_RANGES_MAX = SEEN_RANGES_MAX / 4
 const EXPIRED: Hash64 = { high: 0x5bd1e995, low: 0x1f123bb5 }
 
 /**
- * The delta that invalidated a record. `early`: the record's creation is not seen yet, so only this tells the removal.
+ * The delta that invalidated a record. `early`: the record's creation is not seen yet, so only the tombstone shows the removal.
  */
 export interface Tombstone extends Dot {
   readonly early: boolean
@@ -133,7 +133,7 @@ export class LocalCopy implements LimitedCopy {
   origin: MemberId
   issued = 0
   /**
-   * How many records were removed without a tombstone that tells of it. If it changes while another member copies the
+   * How many records were removed without a tombstone that shows it. If it changes while another member copies the
    * state from here, that transfer must start again.
    */
   untoldRemovals = 0
@@ -147,7 +147,7 @@ export class LocalCopy implements LimitedCopy {
   lookedAtMs: number
   /** Called with the key of each new record, before the record is filled. */
   inserted: (key: RecordKey) => void = () => {}
-  /** Called with the key of each record after it has changed, was used, or has ended. */
+  /** Called with the key of each record after it has changed, was accessed, or was removed. */
   altered: (key: RecordKey) => void = () => {}
   /** The group's time when it was last read. */
   #clusterMs = 0
@@ -245,7 +245,7 @@ export class LocalCopy implements LimitedCopy {
   }
 
   /**
-   * Whether `seen`, whose owner does not hold the record, proves that the record was removed: it contains the creation.
+   * Whether `seen`, whose member does not hold the record, proves that the record was removed: it contains the creation.
    */
   provesRemoval(seen: SeenSet, key: RecordKey): boolean {
     const { origin, seq } = creationDot(key)
@@ -257,7 +257,7 @@ export class LocalCopy implements LimitedCopy {
     return this.records.keysOf(bucket)
   }
 
-  /** The hash by which two members compare a record. It also tells whether the record has expired. */
+  /** The hash by which two members compare a record. It also shows whether the record has expired. */
   hash(key: RecordKey): Hash64 | undefined {
     const hash = this.records.hash(key)
     return hash !== undefined && this.expired.has(key) ? xor(hash, EXPIRED) : hash
@@ -278,7 +278,7 @@ export class LocalCopy implements LimitedCopy {
     return this.#created.has(origin)
   }
 
-  /** Gives the last use of a record a stamp of this member later than `above`, unless that is too far ahead. */
+  /** Gives the last access of a record a stamp of this member later than `above`, unless that is too far ahead. */
   restamp(record: ReplicaRecord, above: AccessStamp): void {
     const clusterMs = this.env.clusterTime()
     if (this.clock.isAhead(above, clusterMs)) return
@@ -329,7 +329,7 @@ export class LocalCopy implements LimitedCopy {
     return wasShown
   }
 
-  /** Call after a record has changed. Updates the hashes and tells the listeners. */
+  /** Call after a record has changed. Updates the hashes and emits the change. */
   changed(
     record: ReplicaRecord,
     cause: 'local' | 'remote',
@@ -360,7 +360,7 @@ export class LocalCopy implements LimitedCopy {
   }
 
   /**
-   * Removes a record if it is here. Tells the listeners, unless it had expired. `last` are final attributes for them.
+   * Removes a record if it is here. Emits the removal, unless it had expired. `last` are final attributes for them.
    */
   remove(key: RecordKey, reason: RemovalReason, cause: 'local' | 'remote', last?: AttributeWrites): void {
     const record = this.records.peek(key)

@@ -24,7 +24,7 @@ export type Applied = 'done' | 'fetch' | 'refused'
 /** Merges deltas, whole records and tombstones into the local copy. Each is merged as a whole or not at all. */
 export class Merger {
   readonly #copy: LocalCopy
-  /** Called if an expiry meets a record that was used later. */
+  /** Called if an expiry meets a record that was accessed later. */
   readonly #objectToExpiry: (key: RecordKey) => void
   readonly #repeatedRemovals: RepeatedRemovals
   #arrived = 0
@@ -77,7 +77,7 @@ export class Merger {
     const known = copy.records.get(key)
     if (known === undefined && (copy.tombstones.has(key) || this.#isRemoved(delta))) {
       this.#finish(delta, message)
-      // An expiry of a removed record needs no answer: it shows the record on no member.
+      // An expiry of a removed record needs no response: it shows the record on no member.
       if (kind !== 'expire' && !this.#repeatedRemovals.isTold(key)) this.#repeatedRemovals.add(key)
       return 'done'
     }
@@ -197,7 +197,7 @@ export class Merger {
 
   /**
    * Another member still shows a record that was removed for good. If its context has deltas that the removing member
-   * has not `seen`, no tombstone may tell it. So the removal is sent again.
+   * has not `seen`, no tombstone may reach it. So the removal is sent again.
    */
   #repeatRemovalIfUnknown(key: RecordKey, context: Context, seen: SeenSet, closedOriginsDiffer: boolean): void {
     // If the closed origins differ, the other member may count even a known removal as seen without having merged it.
@@ -208,7 +208,7 @@ export class Merger {
   }
 
   /**
-   * Keeps a record that this member used within the idle limit, although the expiry covers a use with a later stamp. A
+   * Keeps a record that this member accessed within the idle limit, although the expiry covers an access with a later stamp. A
    * member that was cut off may have judged it by a clock that is ahead.
    */
   #defend(record: ReplicaRecord, now: number): void {
@@ -218,7 +218,7 @@ export class Merger {
     this.#copy.restamp(record, record.limit)
   }
 
-  /** Notes a use that came without a delta. An expired record stays hidden: the member that used it will object. */
+  /** Notes an access that came without a delta. An expired record stays hidden: the member that accessed it will object. */
   use(key: RecordKey, access: AccessStamp, ageMs: number): boolean {
     if (this.#copy.visible(key)?.use(access, ageMs, this.#copy.now()) !== true) return false
     this.#copy.altered(key)
@@ -253,7 +253,7 @@ function copied(writes: DeltaWrites): AttributeWrites {
 }
 
 /**
- * Whether an attribute was written after the use that the expiry covers. This write shows the record again on every
+ * Whether an attribute was written after the access that the expiry covers. This write shows the record again on every
  * member. A touch alone does not, so this member must then send a delta.
  */
 function isWrittenLater({ attributes, limit }: ReplicaRecord): boolean {

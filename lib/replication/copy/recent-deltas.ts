@@ -21,7 +21,7 @@ interface Segment {
   count: number
 }
 
-/** The answer to a request for missing deltas. */
+/** The response to a request for missing deltas. */
 export interface KeptDeltas {
   /** The first of the deltas found, in the order they were merged here. So none comes before one it depends on. */
   readonly deltas: readonly Delta[]
@@ -66,7 +66,7 @@ export class RecentDeltas {
     return this.#added
   }
 
-  /** Keeps a copy of a delta's message, which may consist of several pieces. Add each delta only once. */
+  /** Stores a copy of a delta's message, which may consist of several pieces. Add each delta only once. */
   add({ origin, seq }: Dot, message: readonly Uint8Array[]): void {
     const segment = this.#segmentFor(bytesOf(message))
     if (segment === undefined) return
@@ -83,7 +83,7 @@ export class RecentDeltas {
     this.#added++
   }
 
-  /** Finds the requested deltas and decodes at most `most` of them. `from`: the value of `added` before the first one. */
+  /** Finds the requested deltas and decodes at most `limit` of them. `from`: the value of `added` before the first one. */
   find(missing: readonly MissingDots[], limit: number, from = 0): KeptDeltas {
     const wanted = new Map<MemberId, readonly Range[]>()
     let wantedCount = 0

@@ -49,7 +49,7 @@ export class RepeatedRemovals {
     return this.#waiting.has(key)
   }
 
-  /** Call when another member may use a record that was removed here, and no delta tells it of the removal. */
+  /** Call when another member may use a record that was removed here, and no delta informs it of the removal. */
   add(key: RecordKey): void {
     if (!this.#copy.options.rules.removalAsDelta || this.#waiting.has(key) || this.#isRepeated(key)) return
     if (this.#waiting.size >= KEPT_MAX) this.#repeat(key)
@@ -82,7 +82,7 @@ export class RepeatedRemovals {
     }
   }
 
-  /** Whether a delta tells all members of the removal. One of a closed origin does not, because it counts as seen. */
+  /** Whether a delta informs all members of the removal. One of a closed origin does not, because it counts as seen. */
   isTold(key: RecordKey): boolean {
     const { tombstones, seen } = this.#copy
     const dot = tombstones.get(key)

@@ -11,31 +11,31 @@ import type { ReplicaRecord } from '../records/record.js'
 import type { Touches } from './touches.js'
 
 const SLOT_MS = 100
-/** Bounds for the number of records in one question. Live writes wait while members work on it. */
+/** Limits for the number of records in one request. Live writes wait while members work on it. */
 const ROUND_MIN = 10
 const ROUND_MAX = 500
-/** If a question and its expiries took longer than this, the next question names half as many records. */
+/** If a request and its expiries took longer than this, the next request names half as many records. */
 const ROUND_MS = 200
-/** Records looked at in one tick. */
+/** Records checked in one tick. */
 const CHECKS_MAX = 2_000
-/** The longest pause between two questions, however long the last one took. */
+/** The longest pause between two requests, however long the last one took. */
 const PAUSE_MAX_MS = 2_000
-/** The wait before an unanswered question is repeated doubles, up to this many times `checkTimeoutMs`. */
+/** The wait before an unanswered request is repeated doubles, up to this many times `checkTimeoutMs`. */
 const REPEAT_MAX = 8
-/** An answer is valid for this many times `checkTimeoutMs` after the question: the member may use the record later. */
+/** A response is valid for this many times `checkTimeoutMs` after the request: the member may use the record later. */
 const RESPONSE_TIMEOUTS = 4
-/** Records of a question that a stall interrupted are looked at again after this. */
+/** Records of a request that a stall interrupted are checked again after this. */
 const RETRY_MS = 1_000
 /** If the members before this one are busy with other expiries, this member waits for them at most this long. */
 const PATIENCE_MS = 60_000
 
-/** One question to the other members: may these records expire? */
+/** One request to the other members: may these records expire? */
 interface Round {
   /** Each time it is asked, it gets a new number. This is the least. */
   readonly firstId: number
-  /** For each record, the last use that this member knows. An expiry covers all uses up to it. */
+  /** For each record, the last access that this member knows. An expiry covers all accesses up to it. */
   readonly expiredUpTo: ReadonlyMap<RecordKey, AccessStamp>
-  /** For each member that answered, when it was asked. Its answer may have been under way for long. */
+  /** For each member that responded, when it was asked. Its response may have been under way for long. */
   readonly askedAtMs: Map<MemberId, number>
   readonly startedAtMs: number
   repeatAtMs: number
@@ -50,14 +50,14 @@ interface Wait {
 }
 
 /**
- * Expires records that were idle for too long. The member that used a record last goes first; the others take turns. A
- * member asks all members present, and sends the expiry once each of them has answered or left. If one of them knows a
- * later use, the record stays.
+ * Expires records that were idle for too long. The member that accessed a record last goes first; the others take turns. A
+ * member asks all members present, and sends the expiry once each of them has responded or left. If one of them knows a
+ * later access, the record stays.
  *
- * Only one question is under way at a time. After a slow one, the pause is longer and the next question smaller, so
+ * Only one request is under way at a time. After a slow one, the pause is longer and the next request smaller, so
  * that live writes get the rest of the time.
  *
- * After a stall, this member neither asks nor answers before the stall fence is open, because its copy may be old.
+ * After a stall, this member neither asks nor responds before the stall fence is open, because its copy may be old.
  */
 export class Expiry {
   readonly #copy: LocalCopy
@@ -66,15 +66,15 @@ export class Expiry {
   readonly #isFenced: () => boolean
   readonly #expire: (key: RecordKey, expiredUpTo: AccessStamp) => void
   readonly #wheel: DueWheel
-  /** Records without an idle limit for the next question, each with the time of its last use. */
+  /** Records without an idle limit for the next request, each with the time of its last access. */
   readonly #proposed = new Map<RecordKey, number>()
   #round: Round | undefined
-  /** The number of the last question. It is the time of asking, so that each answer tells how old it may be. */
+  /** The number of the last request. It is the time of asking, so that each response tells how old it may be. */
   #lastId = 0
   #roundMax = 8 * ROUND_MIN
   #pauseUntilMs = Number.NEGATIVE_INFINITY
 
-  /** `isFenced` tells whether the stall fence is closed. `expire` sends an expiry to all members. */
+  /** `isFenced` returns whether the stall fence is closed. `expire` sends an expiry to all members. */
   constructor(
     copy: LocalCopy,
     peers: Peers,
@@ -98,7 +98,7 @@ export class Expiry {
     )
   }
 
-  /** Number of questions that some member has not answered: 0 or 1. */
+  /** Number of requests that some member has not responded: 0 or 1. */
   get rounds(): number {
     return this.#round === undefined ? 0 : 1
   }
@@ -112,7 +112,7 @@ export class Expiry {
   }
 
   /**
-   * Expires a record that has no idle limit, unless a member knows a later use. If too many wait, nothing happens, so call it again
+   * Expires a record that has no idle limit, unless a member knows a later access. If too many wait, nothing happens, so call it again
    * later. `isMeant` is asked last, because it may read the disk.
    */
   propose(key: RecordKey, isMeant: () => boolean): void {
@@ -127,15 +127,15 @@ export class Expiry {
     if (record !== undefined) record.dueSlot = 0
   }
 
-  /** Call when the process stood still: other members may have used the records since this member asked. */
+  /** Call when the process stood still: other members may have accessed the records since this member asked. */
   stalled(): void {
     const now = this.#copy.now()
-    // If no other member is present, one may appear soon that knows a later use.
+    // If no other member is present, one may appear soon that knows a later access.
     if (this.#peers.present().length === 0) this.#pauseUntilMs = now + this.#copy.options.aloneAfterStallMs
     if (this.#round === undefined) return
     for (const key of this.#round.expiredUpTo.keys()) this.#fileAt(key, now + RETRY_MS)
     this.#round = undefined
-    // The question itself may have been too much work for this host.
+    // The request itself may have been too much work for this host.
     this.#askFewer()
   }
 
@@ -146,7 +146,7 @@ export class Expiry {
     else if (now >= this.#pauseUntilMs && (this.#proposed.size > 0 || this.#wheel.hasDue(now))) this.#begin(now)
   }
 
-  /** Answers another member's question with the records that were used later. For all others, the answer is consent. */
+  /** Responds to another member's request with the records that were accessed later. For all others, the response is consent. */
   check(round: number, entries: readonly CheckEntry[], from: MemberId): void {
     if (this.#isFenced()) return
     const peer = this.#peers.get(from)
@@ -161,7 +161,7 @@ export class Expiry {
   }
 
   /**
-   * Whether a record was used here too recently to expire, although its stamp is not later than `judged`: the clock of
+   * Whether a record was accessed here too recently to expire, although its stamp is not later than `judged`: the clock of
    * the other member is ahead, or the two were cut off from each other.
    */
   #isMisjudged(record: ReplicaRecord, judged: AccessStamp): boolean {
@@ -170,7 +170,7 @@ export class Expiry {
     return isRecent && compareAccess(record.access, judged) <= 0
   }
 
-  /** Gives the last use of a record a stamp later than `above`. */
+  /** Gives the last access of a record a stamp later than `above`. */
   #restamped(key: RecordKey, above: AccessStamp): ReplicaRecord | undefined {
     const record = this.#copy.visible(key)
     if (record !== undefined) this.#copy.restamp(record, above)
@@ -215,7 +215,7 @@ export class Expiry {
     if (expiredUpTo.size > 0) this.#ask(expiredUpTo, now)
   }
 
-  /** The last use of a record if this member should expire it now. Otherwise files the record again. */
+  /** The last access of a record if this member should expire it now. Otherwise files the record again. */
   #lastUseIfDue(key: RecordKey, now: number, waits: Map<MemberId, Wait>): AccessStamp | undefined {
     const view = this.#copy.glance(key)
     const idleLimitMs = view === undefined ? undefined : maxInactiveMs(view)
@@ -240,7 +240,7 @@ export class Expiry {
     return usedAtMs + idleLimitMs + this.#touches.slackMs(idleLimitMs)
   }
 
-  /** The member that used a record last goes first, because it may know a later use that it has not announced. */
+  /** The member that accessed a record last goes first, because it may know a later access that it has not announced. */
   #waitFor(user: MemberId): Wait {
     const { env: self, origin, options } = this.#copy
     if (user === self.id || user === origin) return { waitMs: 0, busyAtMs: 0 }
@@ -262,7 +262,7 @@ export class Expiry {
     this.#conclude(this.#round, now)
   }
 
-  /** Sends the expiries if all members answered recently. Otherwise repeats the question when it is time. */
+  /** Sends the expiries if all members responded recently. Otherwise repeats the request when it is time. */
   #conclude(round: Round, now: number): void {
     const { rules, checkTimeoutMs } = this.#copy.options
     const validMs = this.#validMs(round, now)
@@ -282,7 +282,7 @@ export class Expiry {
     this.#copy.env.send(lacking, { kind: 'check', round: this.#lastId, entries })
   }
 
-  /** How long after a question its answers are valid. Longer on a slow host, because no record could expire otherwise. */
+  /** How long after a request its responses are valid. Longer on a slow host, because no record could expire otherwise. */
   #validMs({ startedAtMs }: Round, now: number): number {
     return Math.max(RESPONSE_TIMEOUTS * this.#copy.options.checkTimeoutMs, (now - startedAtMs) / 2)
   }
@@ -302,7 +302,7 @@ export class Expiry {
     else this.#roundMax = Math.min(2 * this.#roundMax, ROUND_MAX)
   }
 
-  /** If a passivated record cannot be read now, it is looked at again later. */
+  /** If a passivated record cannot be read now, it is checked again later. */
   #orLater<T>(key: RecordKey, read: () => T): T | undefined {
     try {
       return read()

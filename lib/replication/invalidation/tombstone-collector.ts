@@ -4,7 +4,7 @@ import type { Peer, Peers } from '../copy/peers.js'
 import { creationDot, type RecordKey } from '../model/record-key.js'
 import type { BucketedMap } from '../records/bucketed-map.js'
 
-/** Entries looked at in one tick. */
+/** Entries checked in one tick. */
 const SCAN_MAX = 2_000
 /** If this many more entries wait, it is worth hearing from all members at once. */
 const BACKLOG = 1_000
@@ -12,9 +12,9 @@ const BACKLOG = 1_000
 /**
  * Forgets removed and expired records when no member needs the memory any more.
  *
- * A tombstone goes when this member has seen the record's creation, and all holders have seen the invalidation. An
+ * A tombstone goes when this member has seen the record's creation, and all members with the scope have seen the invalidation. An
  * expired record goes when all known members are present and agree, because until then one of them may object with a
- * later use.
+ * later access.
  */
 export class TombstoneCollector {
   readonly #copy: LocalCopy

@@ -8,14 +8,14 @@ import type { ReplicaRecord } from '../records/record.js'
 /** Largest number of entries in one message. */
 const BATCH_MAX = 1_000
 
-/** Notes uses without a write. Other members are told in batches, and only if the last use they know of is too old. */
+/** Notes accesses without a write. Other members are informed in batches, and only if the last access they know of is too old. */
 export class Touches {
   readonly #copy: LocalCopy
   readonly #use: (key: RecordKey, access: AccessStamp, ageMs: number) => boolean
   #dirty = new Set<RecordKey>()
   #flushedAtMs = 0
 
-  /** @param use - notes a use by another member; returns false if a later one was known */
+  /** @param use - notes an access by another member; returns false if a later one was known */
   constructor(copy: LocalCopy, use: (key: RecordKey, access: AccessStamp, ageMs: number) => boolean) {
     this.#copy = copy
     this.#use = use
@@ -25,19 +25,19 @@ export class Touches {
     return this.#dirty.size
   }
 
-  /** How old the last use that other members know of may become, in milliseconds. */
+  /** How old the last access that other members know of may become, in milliseconds. */
   granularityMs(limitMs: number): number {
     const { granularityMinMs, granularityMaxMs } = this.#copy.options
     return Math.min(Math.max(limitMs * 0.05, granularityMinMs), granularityMaxMs)
   }
 
-  /** How long after its idle limit a record is expired at the earliest. The announcement of a use can be this late. */
+  /** How long after its idle limit a record is expired at the earliest. The announcement of an access can be this late. */
   slackMs(limitMs: number): number {
     const { touchFlushMs, expirySlackMs } = this.#copy.options
     return 2 * this.granularityMs(limitMs) + touchFlushMs + expirySlackMs
   }
 
-  /** Notes a use. `ageMs`: how long ago it was. If a later one is known, nothing changes. */
+  /** Notes an access. `ageMs`: how long ago it was. If a later one is known, nothing changes. */
   touch(key: RecordKey, ageMs: number): void {
     const { clock, env } = this.#copy
     const record = this.#copy.visible(key)
@@ -46,7 +46,7 @@ export class Touches {
     record.access = clock.access(env.clusterTime(), env.id)
     record.usedAtMs = usedAtMs
     record.usedHereAtMs = this.#copy.othersTime(usedAtMs)
-    // Without an idle limit, the limits of a disk still go by the last use.
+    // Without an idle limit, the limits of a disk still go by the last access.
     const limit = maxInactiveMs(record) ?? Infinity
     if (usedAtMs - record.announcedAtMs >= this.granularityMs(limit)) this.#dirty.add(key)
   }
@@ -58,7 +58,7 @@ export class Touches {
     this.flush()
   }
 
-  /** Announces all uses that wait for the next batch. */
+  /** Announces all accesses that wait for the next batch. */
   flush(): void {
     if (this.#dirty.size === 0) return
     const keys = [...this.#dirty]
@@ -66,7 +66,7 @@ export class Touches {
     this.announce(keys)
   }
 
-  /** Tells all members when these records were last used. */
+  /** Announces to all members when these records were last accessed. */
   announce(keys: readonly RecordKey[]): void {
     const entries: TouchEntry[] = []
     for (const key of keys) {

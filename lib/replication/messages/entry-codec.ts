@@ -47,7 +47,7 @@ export function readKey(fields: Decoded<DotFields> | null): RecordKey {
   return checkedKey(origin, seq)
 }
 
-/** The last use of a record, to be encoded. */
+/** The last access of a record, to be encoded. */
 export function touchFields({
   key,
   access,
@@ -57,7 +57,7 @@ export function touchFields({
   return { key: keyFields(key), access: { ...(origin !== '' && { origin: idBytes(origin) }), wallMs, counter }, ageMs }
 }
 
-/** Reads the last uses of records. */
+/** Reads the last accesses of records. */
 export function readTouches({ touches }: Decoded<Fields>): TouchEntry[] {
   return atMost(touches).map(({ key, access, ageMs }) => {
     if (access === null) return { key: readKey(key), access: NEVER, ageMs }

@@ -6,14 +6,14 @@ import type { Digest, MissingDots } from '../model/seen-set.js'
 import type { AccessStamp, Dot } from '../model/stamp.js'
 import type { PackedRecord } from '../records/packed-record.js'
 
-/** A use of a record, and how long ago it was by the sender's clock. */
+/** An access of a record, and how long ago it was by the sender's clock. */
 export interface TouchEntry {
   readonly key: RecordKey
   readonly access: AccessStamp
   readonly ageMs: number
 }
 
-/** A record that may be idle, and its last use as far as the asking member knows. */
+/** A record that may be idle, and its last access as far as the asking member knows. */
 export interface CheckEntry {
   readonly key: RecordKey
   readonly access: AccessStamp
@@ -66,9 +66,9 @@ export type ReplicationMessage =
   | { readonly kind: 'checked'; readonly round: number; readonly later: readonly TouchEntry[] }
   | {
       readonly kind: 'askDigest'
-      /** The answer repeats this number. It begins with 1. */
+      /** The response repeats this number. It begins with 1. */
       readonly round?: number
-      /** The hash of the members that the sender knows. If the receiver knows the same, its answer does not list them. */
+      /** The hash of the members that the sender knows. If the receiver knows the same, its response does not list them. */
       readonly membersHash?: number
     }
   | {
@@ -80,14 +80,14 @@ export type ReplicationMessage =
       readonly ready: boolean
       /** The origin under which the sender writes. Versions that do not close origins leave it out. */
       readonly origin?: MemberId
-      /** The number of the question, if this is an answer. */
+      /** The number of the request, if this is a response. */
       readonly round?: number
-      /** Only in an answer: the sender has paused as well and has not caught up. */
+      /** Only in a response: the sender has paused as well and has not caught up. */
       readonly fenced?: boolean
       /** How much longer the sender awaits peers that may have records it lacks. Unset: it awaits none. */
       readonly awaitsSeconds?: number
     }
-  /** If `hint` is true, deltas that are no longer kept need no answer. */
+  /** If `hint` is true, deltas that are no longer kept need no response. */
   | { readonly kind: 'pull'; readonly missing: readonly MissingDots[]; readonly hint?: boolean }
   | { readonly kind: 'notKept' }
   | { readonly kind: 'reconcileStart'; readonly id: number }
@@ -114,7 +114,7 @@ export type ReplicationMessage =
       readonly after: RecordKey | undefined
       /** The hashes of the receiver's records in these buckets, or as many as fit. */
       readonly have: readonly KeyHash[]
-      /** Number of the request within the state transfer, from 1. The answer repeats it. */
+      /** Number of the request within the state transfer, from 1. The response repeats it. */
       readonly number: number
       /** Largest message that the receiver accepts in one frame. Older versions leave it out. */
       readonly wholeBytes?: number | undefined

@@ -27,7 +27,7 @@ export interface Delta {
   /** The context of the record before the write. The delta is merged only into a record that contains all of it. */
   readonly deps: Context
   readonly writes: DeltaWrites
-  /** Only with `expire`: the last use that the expiry knew of. A later use shows the record again. */
+  /** Only with `expire`: the last access that the expiry knew of. A later access shows the record again. */
   readonly limit?: AccessStamp
   /**
    * If true, the memory of the values is used again after the call, so code that keeps a value must copy it. This is so
@@ -48,9 +48,9 @@ export interface RecordSnapshot {
   readonly attributes: readonly (readonly [name: string, state: AttributeState])[]
   readonly context: Context
   readonly access: AccessStamp
-  /** Time since the last use, in milliseconds, by the monotonic clock of the sender. */
+  /** Time since the last access, in milliseconds, by the monotonic clock of the sender. */
   readonly ageMs: number
-  /** The last use that an expiry has judged as too old, or NEVER if there was no expiry. */
+  /** The last access that an expiry has judged as too old, or NEVER if there was no expiry. */
   readonly limit: AccessStamp
 }
 

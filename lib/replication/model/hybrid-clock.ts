@@ -25,7 +25,7 @@ export class HybridClock {
     return { wallMs: this.#wallMs, counter: this.#counter, origin, seq }
   }
 
-  /** Makes the stamp of a use without a write. */
+  /** Makes the stamp of an access without a write. */
   access(nowMs: number, origin: MemberId): AccessStamp {
     this.#advance(nowMs)
     return { wallMs: this.#wallMs, counter: this.#counter, origin }

@@ -35,13 +35,13 @@ export interface ReplicaOptions {
   /** How many members can get a state transfer from this member at the same time. Default 2. */
   readonly donationsMax: number
   /**
-   * If no part of an answer comes for this long during a state comparison, the request is repeated. Later repetitions
+   * If no part of a response comes for this long during a state comparison, the request is repeated. Later repetitions
    * wait twice and four times as long. Default 500.
    */
   readonly reconcileTimeoutMs: number
   /** Size of one message of a state transfer, in bytes. Default 49,152, which fits into one frame. */
   readonly chunkBytes: number
-  /** Uses of records are announced to the other members at most this often. Default 1,000. */
+  /** Accesses of records are announced to the other members at most this often. Default 1,000. */
   readonly touchFlushMs: number
   /** If a timer fires later than this, the process is taken to have stood still. Default 1,000. */
   readonly stallFenceMs: number
@@ -50,11 +50,11 @@ export interface ReplicaOptions {
   /** After a pause, a member without peers waits this long before it lets records expire. Default 500. */
   readonly aloneAfterStallMs: number
   /**
-   * If a member does not answer the question before an expiry, the question is repeated after this time, and then after
+   * If a member does not respond to the request before an expiry, the request is repeated after this time, and then after
    * twice as long each time. Default 500.
    */
   readonly checkTimeoutMs: number
-  /** Extra time before a record counts as idle, because announcements of uses arrive late. Default 1,000. */
+  /** Extra time before a record counts as idle, because announcements of accesses arrive late. Default 1,000. */
   readonly expirySlackMs: number
   /** Members take turns to let a record expire: each waits this much longer than the one before it. Default 2,000. */
   readonly expiryTurnMs: number
@@ -63,19 +63,19 @@ export interface ReplicaOptions {
   /** How long an absent member is remembered. Default 3,600,000. In a cluster, the setting of `membership` counts. */
   readonly forgetMemberAfterMs: number
   /**
-   * How long the writes of a process are remembered after it has ended, if none of its records is left. After a cut
+   * How long the writes of a process are remembered after it has ended, if none of its records is left. After a network partition
    * longer than this, a member can lose records that only it has, if the process that created them started during the
-   * cut. Default 86,400,000 (a day).
+   * partition. Default 86,400,000 (a day).
    */
   readonly retireOriginAfterMs: number
   /** How many origins are remembered. Above this, the oldest without a record are forgotten early. Default 4,096. */
   readonly originsMax: number
   /**
-   * A use is announced if the last announced one is older than 5 % of the record's idle limit, and older than this.
+   * An access is announced if the last announced one is older than 5 % of the record's idle limit, and older than this.
    * Default 1,000.
    */
   readonly granularityMinMs: number
-  /** A use is always announced if the last one is older than this. At least `granularityMinMs`. Default 60,000. */
+  /** An access is always announced if the last one is older than this. At least `granularityMinMs`. Default 60,000. */
   readonly granularityMaxMs: number
   /** For tests only: switches correctness off. */
   readonly rules: ReplicationRules

@@ -7,7 +7,7 @@ const bytes = Buffer.alloc(64)
 const ID_LENGTH = 32
 let last: MemberId = ''
 
-/** Makes the same text as `dotText`, faster: a joined string must be flattened before a Map can find it. */
+/** Makes the same string as `dotText`, faster: a joined string must be flattened before a Map can find it. */
 export function keyText(origin: MemberId, seq: number): RecordKey {
   if (origin.length !== ID_LENGTH) return `${origin}#${seq}`
   if (origin !== last) {

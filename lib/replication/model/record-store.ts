@@ -33,7 +33,7 @@ export interface IssuedDelta {
   readonly bytes: number
 }
 
-/** The reserved attribute that says after how many seconds without a use a record expires. Without it: never. */
+/** The reserved attribute that says after how many seconds without an access a record expires. Without it: never. */
 export const MAX_INACTIVE = '\u0000maxInactive'
 
 /** This member's copy of all records. All methods are synchronous. */
@@ -49,10 +49,10 @@ export interface RecordStore {
   /** The stamp of the last write to an attribute, even if that write removed it. */
   stamp(key: RecordKey, name: string): Stamp | undefined
   keys(): IterableIterator<RecordKey>
-  /** Milliseconds since the last use on any member, as far as this member knows. Precise to a tick. */
+  /** Milliseconds since the last access on any member, as far as this member knows. Precise to a tick. */
   idleMs(key: RecordKey): number | undefined
   create(writes: AttributeWrites, send?: WriteOptions): IssuedDelta
-  /** Returns undefined if the record does not exist. A write counts as a use. */
+  /** Returns undefined if the record does not exist. A write counts as an access. */
   write(key: RecordKey, writes: AttributeWrites, send?: WriteOptions): IssuedDelta | undefined
   /**
    * Removes a record for good: not even a later write brings it back. The listeners of the removal get `last` in
@@ -61,7 +61,7 @@ export interface RecordStore {
   invalidate(key: RecordKey, send?: WriteOptions, last?: AttributeWrites): IssuedDelta | undefined
   /** Whether a record is here only as it was before a pause, because other members hold it. If unset, that cannot be. */
   isOld?(key: RecordKey): boolean
-  /** Notes a use without a write. Uses are announced to the other members in batches. */
+  /** Notes an access without a write. Accesses are announced to the other members in batches. */
   touch(key: RecordKey): void
 }
 
@@ -93,9 +93,9 @@ export interface WriteOptions {
   readonly settled?: (receipt: import('../../channel/topic.js').SendReceipt, isLost?: boolean) => void
 }
 
-/** A quick look at a record. Valid only until the record changes. */
+/** A view of a record that does not unpack it. Valid only until the record changes. */
 export interface RecordView extends Due {
-  /** Time of the last known use, by the monotonic clock of this process. */
+  /** Time of the last known access, by the monotonic clock of this process. */
   readonly usedAtMs: number
   /** The value of an attribute. Valid only until the record changes. */
   value(name: string): Uint8Array | undefined

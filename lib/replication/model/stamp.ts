@@ -1,17 +1,17 @@
 import type { MemberId } from '../../channel/membership/member.js'
 
-/** When a record was last used, and by which member. */
+/** When a record was last accessed, and by which member. */
 export interface AccessStamp {
   readonly wallMs: number
   readonly counter: number
-  /** The member that used the record. */
+  /** The member that accessed the record. */
   readonly origin: MemberId
 }
 
-/** Earlier than every use. */
+/** Earlier than every access. */
 export const NEVER: AccessStamp = { wallMs: 0, counter: 0, origin: '' }
 
-/** Orders uses by time, then by member. Negative if `a` is earlier. */
+/** Orders accesses by time, then by member. Negative if `a` is earlier. */
 export function compareAccess(a: AccessStamp, b: AccessStamp): number {
   if (a.wallMs !== b.wallMs) return a.wallMs - b.wallMs
   if (a.counter !== b.counter) return a.counter - b.counter
@@ -34,7 +34,7 @@ export interface Dot {
   readonly seq: number
 }
 
-/** A text that only this delta has. The record that the delta creates gets it as its key. */
+/** A string that only this delta has. The record that the delta creates gets it as its key. */
 export function dotText({ origin, seq }: Dot): string {
   return `${origin}#${seq}`
 }

@@ -14,9 +14,9 @@ export interface ReplicaStats extends ReplicaCounters {
   readonly ringBytes: number
   /** Records that are being fetched. */
   readonly fetching: number
-  /** Questions before an expiry that wait for answers. */
+  /** Requests before an expiry that wait for responses. */
   readonly checking: number
-  /** Uses that are not announced yet. */
+  /** Accesses that are not announced yet. */
   readonly touchesPending: number
   /** Whether a state comparison is running. */
   readonly reconciling: boolean
@@ -38,7 +38,7 @@ export class ReplicaCounters {
   duplicates = 0
   /** Deltas that build on a missing delta. The whole record is fetched instead. */
   deferred = 0
-  /** Deltas, records and uses that were refused because their stamp was more than 10 s ahead of the group's time. */
+  /** Deltas, records and accesses that were refused because their stamp was more than 10 s ahead of the group's time. */
   rejectedAhead = 0
   /** How often `seenRangesMax` was reached, so that a state comparison had to repair the rest. */
   withoutRoom = 0
@@ -48,13 +48,13 @@ export class ReplicaCounters {
   fetchesRefused = 0
   /** Requests for deltas that a digest showed to be missing. */
   pulls = 0
-  /** Answers that a requested delta is no longer kept. A state comparison follows. */
+  /** Responses that a requested delta is no longer kept. A state comparison follows. */
   notKept = 0
   /** State comparisons that began, to join or to repair. */
   reconciles = 0
   /** State comparisons that continued an interrupted one. */
   reconcilesResumed = 0
-  /** State comparisons that were given up because the other member was busy, left, or did not answer. */
+  /** State comparisons that were given up because the other member was busy, left, or did not respond. */
   reconcilesAbandoned = 0
   /** Records that were removed because another member had seen their creation and did not hold them. */
   removedByAbsence = 0
@@ -62,7 +62,7 @@ export class ReplicaCounters {
   removalsUpheld = 0
   /**
    * How often another member had seen the same deltas and held other records. A state comparison repairs it. It means a
-   * bug in this library, or a cut longer than `retireOriginAfterMs`. With more than `originsMax` origins, a cut longer
+   * bug in this library, or a network partition longer than `retireOriginAfterMs`. With more than `originsMax` origins, one longer
    * than `forgetMemberAfterMs` is enough.
    */
   divergences = 0
@@ -75,11 +75,11 @@ export class ReplicaCounters {
   expired = 0
   /** Objections to an expiry that this member issued. */
   renewed = 0
-  /** Expired records that a later use showed again. */
+  /** Expired records that a later access showed again. */
   revived = 0
-  /** Questions to the other members before an expiry. One question names up to 1,000 records. */
+  /** Requests to the other members before an expiry. One request names up to 1,000 records. */
   checks = 0
-  /** Uses that were announced to the other members. */
+  /** Accesses that were announced to the other members. */
   touchesSent = 0
   /** Invalidations and expired records that were forgotten because all members knew of them. */
   tombstonesCollected = 0

@@ -20,7 +20,7 @@ export class ReplicationRules {
   readonly inheritAbsent: boolean = true
   /** An expired record is kept until this member has seen all that the others have seen. */
   readonly expiredTombstoneNeedsAgreement: boolean = true
-  /** An objection to an expiry is a numbered delta, not only a use. */
+  /** An objection to an expiry is a numbered delta, not only an access. */
   readonly renewAsDelta: boolean = true
   /** If another member still uses a record that was removed for good, the removal is sent again as a numbered delta. */
   readonly removalAsDelta: boolean = true

@@ -40,7 +40,7 @@ const RECENT_KEYS = 4_096
 const recentKeys: ({ readonly origin: MemberId; readonly seq: number; readonly key: RecordKey } | undefined)[] =
   new Array(RECENT_KEYS).fill(undefined)
 
-/** Reads when a record was last used, and by which member. */
+/** Reads when a record was last accessed, and by which member. */
 export function readAccess(reader: FieldReader): AccessStamp {
   const end = reader.nested()
   let origin = ''

@@ -6,9 +6,9 @@ import { BUCKETS, hashOfKey } from './bucket-index.js'
 
 /**
  * Record keys, each with a whole number of 32 bits. Each key has a row as long as it is here, so that other tables need
- * not keep the text.
+ * not keep the key.
  *
- * It takes 32 bytes outside the heap for each key, and none in it. A Map takes 90 bytes of heap, the text included.
+ * It takes 32 bytes outside the heap for each key, and none in it. A Map takes 90 bytes of heap, the key included.
  */
 export class KeyTable {
   readonly #rows = new HashIndex<RecordKey>(BUCKETS, (row, key) => this.#holds(row, key))

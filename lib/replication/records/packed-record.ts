@@ -17,7 +17,7 @@ export class PackedRecord {
   readonly source: Buffer
   readonly start: number
   readonly end: number
-  /** Time since the last use, in milliseconds. */
+  /** Time since the last access, in milliseconds. */
   readonly ageMs: number
   /** The record's hash, if it is known. Otherwise it is made from the bytes. */
   readonly hash: Hash64 | undefined

@@ -64,7 +64,7 @@ export class RecordArena {
     return this.memory(slot).subarray(start, start + this.length(slot))
   }
 
-  /** The memory in which a block lies, among others. */
+  /** The memory that contains a block, among others. */
   memory(slot: number): Buffer {
     return this.#slabs[this.#slabOf[slot]!]!.bytes
   }

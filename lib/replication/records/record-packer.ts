@@ -20,7 +20,6 @@ import { PackedRecord } from './packed-record.js'
 /** Up to so many origins are searched one by one. Above this, a Map finds them. */
 const LISTED_MAX = 8
 
-/** The parts of a record that are packed. */
 export interface Packable {
   readonly key: RecordKey
   readonly attributes: { readonly cells: readonly ({ readonly name: string } & AttributeState)[] }
@@ -47,7 +46,7 @@ export class RecordPacker {
   /** How many of these bytes are large values, which need not be copied. */
   apartBytes = 0
 
-  /** `ageMs` is the time since the last use, in milliseconds. If it is 0, it is left out. */
+  /** `ageMs` is the time since the last access, in milliseconds. If it is 0, it is left out. */
   constructor(record: Packable, ageMs = 0) {
     this.#record = record
     this.#ageMs = ageMs
@@ -186,12 +185,12 @@ export class LooseRecord extends PackedRecord {
 
 const NOTHING: Buffer = Buffer.alloc(0)
 
-/** Length of a last use. */
+/** Length of a last access. */
 export function accessBytes({ origin, wallMs, counter }: AccessStamp): number {
   return (origin === '' ? 0 : ID_FIELD_BYTES) + uintBytes(wallMs) + uintBytes(counter)
 }
 
-/** Writes the field of a last use. */
+/** Writes the field of a last access. */
 export function packAccess(bytes: Buffer, start: number, field: number, access: AccessStamp): number {
   let at = nest(bytes, start, field, accessBytes(access))
   if (access.origin !== '') at = writeId(bytes, at, 1, access.origin)

@@ -13,11 +13,11 @@ import { LooseRecord, RecordPacker } from './record-packer.js'
 import { packedValue } from './record-reader.js'
 
 /**
- * Each packed record begins with its hash, its last use, the last announced use, its slot in the `DueWheel`, and its last
+ * Each packed record begins with its hash, its last access, the last announced access, its slot in the `DueWheel`, and its last
  * use on this member.
  */
 const HEADER_BYTES = 36
-/** Most records that one call of `pack` looks at, which takes less than 2 ms. One message brings fewer. */
+/** Most records that one call of `pack` checks, which takes less than 2 ms. One message brings fewer. */
 const STEPS_MAX = 512
 
 /** Measured overheads in bytes: of any record in the indexes, of a record as an object, and of each attribute of that. */
@@ -63,7 +63,7 @@ export class RecordTable {
   readonly #arena: RecordArena
   readonly #unpacked: ReplicaRecord[] = []
   #hand = 0
-  /** Reads a record that {@link rest} has taken out of memory. Throws if that is not possible at present. */
+  /** Reads a record that {@link rest} has passivated. Throws if that is not possible at present. */
   read: (key: RecordKey) => PackedRecord = () => {
     throw new Error('No record rests')
   }
@@ -90,7 +90,7 @@ export class RecordTable {
     return this.#arena.heldBytes
   }
 
-  /** Bytes of all records in memory. This looks at each record that is an object, so do not ask too often. */
+  /** Bytes of all records in memory. This visits each record that is an object, so do not ask too often. */
   get memoryBytes(): number {
     return this.#unpacked.reduce((sum, { bytes }) => sum + bytes, this.#arena.liveBytes)
   }
@@ -144,7 +144,7 @@ export class RecordTable {
     return typeof entry === 'number' ? this.#unpack(key, entry) : entry
   }
 
-  /** A quick look at a record. A packed record stays packed. Valid only until the record changes. */
+  /** A view of a record. A packed record stays packed. Valid only until the record changes. */
   glance(key: RecordKey): RecordView | undefined {
     if (this.#last?.key === key) return this.#last
     const entry = this.#entries.get(key)
@@ -232,8 +232,8 @@ export class RecordTable {
   }
 
   /**
-   * Takes a record out of memory, except its times and its hash. From now on `read` must find it. Returns how many bytes that
-   * freed: 0 if it was out already.
+   * Passivates a record: only its times and its hash stay in memory. From now on `read` must find it. Returns how many bytes that
+   * freed: 0 if it was passivated already.
    */
   rest(key: RecordKey): number {
     const entry = this.#entries.get(key)
@@ -253,7 +253,7 @@ export class RecordTable {
     return bytes
   }
 
-  /** Whether `rest` has taken a record out of memory, and nobody has used it since. */
+  /** Whether a record is passivated, and was not accessed since. */
   rests(key: RecordKey): boolean {
     const entry = this.#entries.get(key)
     return typeof entry === 'number' && this.#isSlotPassivated(entry)
@@ -266,7 +266,7 @@ export class RecordTable {
 
   /**
    * When the record in a row was last used, by the monotonic clock of this process. Undefined if the row is free, or if the record
-   * rests and `isInMemory` asks for the others only. This is much faster than by the key.
+   * is passivated and `isInMemory` asks for the others only. This is much faster than by the key.
    */
   usedAtMs(row: number, isInMemory: boolean): number | undefined {
     const entry = this.#entries.at(row)
@@ -399,7 +399,7 @@ class PackedView implements RecordView {
   }
 }
 
-/** A quick look at a record that is not in memory. Only its values must be read. */
+/** A view of a passivated record. Only its values must be read from the disk. */
 class PassivatedView extends PackedView {
   readonly #read: () => PackedRecord
 
@@ -414,7 +414,7 @@ class PassivatedView extends PackedView {
   }
 }
 
-/** A quick look at a packed record that has just arrived. The places of its values are known already. */
+/** A view of a packed record that has just arrived. The places of its values are known already. */
 class ArrivedView extends PackedView {
   readonly #record: PackedRecord
 

@@ -15,22 +15,22 @@ const NO_NAMES: string[] = []
 /**
  * One record. Deltas and snapshots can be merged in any order and more than once, with the same result.
  *
- * The last use is not part of the hash, because uses are announced late.
+ * The last access is not part of the hash, because accesses are announced late.
  *
- * An expiry only sets `limit`. The hidden record is still merged, and a use after the limit shows it again.
+ * An expiry only sets `limit`. The hidden record is still merged, and an access after the limit shows it again.
  */
 export class ReplicaRecord {
   readonly key: RecordKey
   readonly bucket: number
   readonly attributes: Attributes = new Attributes()
   access: AccessStamp = NEVER
-  /** The last use that an expiry has judged as too old. */
+  /** The last access that an expiry has judged as too old. */
   limit: AccessStamp = NEVER
-  /** Time of the last known use, by the monotonic clock of this process. */
+  /** Time of the last known access, by the monotonic clock of this process. */
   usedAtMs: number
-  /** Time of the last use on this member; see `LocalCopy.othersTime`. */
+  /** Time of the last access on this member; see `LocalCopy.othersTime`. */
   usedHereAtMs: number = -Infinity
-  /** Time of the last use that the other members know of, by the clock of `usedAtMs`. */
+  /** Time of the last access that the other members know of, by the clock of `usedAtMs`. */
   announcedAtMs: number
   /** The time slot in which the record is checked for idleness. See DueWheel. */
   dueSlot = 0
@@ -80,7 +80,7 @@ export class ReplicaRecord {
     return this.#hash
   }
 
-  /** Whether the record was not used since an expiry judged it. */
+  /** Whether the record was not accessed since an expiry judged it. */
   get isExpired(): boolean {
     return this.limit.wallMs > 0 && compareAccess(this.access, this.limit) <= 0
   }
@@ -122,7 +122,7 @@ export class ReplicaRecord {
     return changed
   }
 
-  /** Notes a use. Returns false if a later use is known. */
+  /** Notes an access. Returns false if a later access is known. */
   use(access: AccessStamp, ageMs: number, nowMs: number): boolean {
     if (compareAccess(access, this.access) <= 0) return false
     this.access = access
@@ -215,7 +215,7 @@ function plain({ wallMs, counter, origin }: AccessStamp): AccessStamp {
   return { wallMs, counter, origin }
 }
 
-/** A record as text, equal on all members that have merged the same writes. Context and last use may differ. */
+/** A record as text, equal on all members that have merged the same writes. Context and last access may differ. */
 export function canonicalRecord({ key, attributes }: ReplicaRecord): string {
   const cells = [...attributes.cells].sort((a, b) => (a.name < b.name ? -1 : 1))
   const parts = cells.map(({ name, stamp, value }) => {

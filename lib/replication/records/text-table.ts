@@ -10,43 +10,43 @@ import { RecordArena } from './record-arena.js'
 const TABLES = 128
 
 /**
- * Finds records by a text, for example a session id, and the text by the record. Several records can have the same
+ * Finds records by a string, for example a session id, and the string by the record. Several records can have the same
  * text, because members create records without asking each other.
  *
- * It takes about 120 bytes outside the heap for each record, and none in it. Two Maps take 190 bytes of heap, but
- * is faster, and keeps the order of the texts.
+ * It takes about 120 bytes outside the heap for each record, and none in it. Two Maps take 190 bytes of heap, but they
+ * are faster, and keep the order of the strings.
  */
 export class TextTable {
   readonly #seed: number
-  /** The value of each record is the slot of its text in `#texts`. */
+  /** The value of each record is the slot of its string in `#texts`. */
   #records = new KeyTable()
   #texts = new RecordArena()
-  /** For each text, the row of the first record. */
+  /** For each string, the row of the first record. */
   readonly #firsts = new HashIndex<string>(TABLES, (row, text) => this.#holds(row, text))
-  /** The rows with the same text form a circle. */
+  /** The rows with the same string form a circle. */
   #nextOf = newColumn()
   #previousOf = newColumn()
   /** How many rows the circle has, in its first row. In the others: 0. */
   #countOf = newColumn()
-  /** The last key of a call and its text. Each change of a record asks for it several times. */
+  /** The last key of a call and its string. Each change of a record asks for it several times. */
   #lastKey: RecordKey | undefined
   #textOfLast: string | undefined
-  /** The last text that was hashed, for the same reason. */
+  /** The last string that was hashed, for the same reason. */
   #lastText = ''
   #lastHash: number
 
-  /** `seed`: a random number. It prevents that somebody chooses many texts with the same hash. */
+  /** `seed`: a random number. It prevents that somebody chooses many strings with the same hash. */
   constructor(seed: number) {
     this.#seed = seed
     this.#lastHash = hashText('', seed)
   }
 
-  /** How many records have a text. */
+  /** How many records have a string. */
   get size(): number {
     return this.#records.size
   }
 
-  /** How many different texts there are. */
+  /** How many different strings there are. */
   get textCount(): number {
     return this.#firsts.size
   }
@@ -60,7 +60,7 @@ export class TextTable {
     return this.#textOfLast
   }
 
-  /** The first record with this text: the oldest entry, unless `lead` was called. */
+  /** The first record with this string: the oldest entry, unless `lead` was called. */
   first(text: string): RecordKey | undefined {
     const row = this.#first(text)
     return row === -1 ? undefined : this.#records.key(row)
@@ -71,7 +71,7 @@ export class TextTable {
     return row !== -1 && this.#countOf.get(row) > 0
   }
 
-  /** The records with this text, the first one first. The result is a new array. */
+  /** The records with this string, the first one first. The result is a new array. */
   keys(text: string): RecordKey[] {
     const keys: RecordKey[] = []
     const first = this.#first(text)
@@ -89,7 +89,7 @@ export class TextTable {
     return row === -1 ? 0 : this.#countOf.get(row)
   }
 
-  /** All texts, in no order. Records can change meanwhile. A text that is there all the time comes exactly once. */
+  /** All strings, in no order. Records can change meanwhile. A string that is there all the time comes exactly once. */
   *texts(): IterableIterator<string> {
     for (let place = 0; place < TABLES; place++) {
       const texts = this.#firsts.numbers(place).map(row => this.#textAt(row))
@@ -97,7 +97,7 @@ export class TextTable {
     }
   }
 
-  /** Sets or removes the text of a record. Returns the old text. */
+  /** Sets or removes the string of a record. Returns the old string. */
   file(key: RecordKey, text: string | undefined): string | undefined {
     const before = this.text(key)
     if (before === text) return before
@@ -107,7 +107,7 @@ export class TextTable {
     return before
   }
 
-  /** Makes a record the first one with its text. */
+  /** Makes a record the first one with its string. */
   lead(key: RecordKey): void {
     const row = this.#row(key)
     const text = this.#textAt(row)
@@ -154,7 +154,7 @@ export class TextTable {
     this.#records.delete(key, row)
   }
 
-  /** Lets the circle of a text begin with another row. */
+  /** Lets the circle of a string begin with another row. */
   #begin(text: string, before: number, row: number): void {
     if (row === before) return
     this.#countOf.set(row, this.#countOf.get(before))
@@ -190,7 +190,7 @@ export class TextTable {
     const slot = this.#records.value(row)
     const length = this.#texts.length(slot)
     if (length !== text.length) return length > text.length && this.#textAt(row) === text
-    // A text with as many bytes as characters is ASCII.
+    // A string with as many bytes as characters is ASCII.
     const memory = this.#texts.memory(slot)
     const start = this.#texts.start(slot)
     for (let at = 0; at < length; at++) {

@@ -19,8 +19,8 @@ export type AwaitListener = (phase: 'waiting' | 'started', awaited: readonly str
  * Keeps a new member from taking "no response yet" for "nobody there". It delays the start for `discoveryTimeoutMs`. After that,
  * `isAwaiting` says that records may be missing.
  *
- * Members tell each other whether they await somebody, because a copy from such a member is not complete either. Each tells only
- * of its own wait, so members that start together do not wait for each other in a circle.
+ * Members announce whether they await somebody, because a copy from such a member is not complete either. Each announces only
+ * its own wait, so members that start together do not wait for each other in a circle.
  */
 export class AwaitedPeers {
   readonly #copy: LocalCopy
@@ -80,7 +80,7 @@ export class AwaitedPeers {
   }
 
   /**
-   * Call after `tick`. True if the others should be told now that the wait of this member is over. In a large group its next
+   * Call after `tick`. True if the others should learn now that the wait of this member is over. In a large group its next
    * heartbeat comes more than a second later, and would delay the start of all.
    */
   takeNews(): boolean {

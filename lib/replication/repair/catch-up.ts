@@ -3,7 +3,7 @@ import type { LocalCopy } from '../copy/local-copy.js'
 import type { Peers } from '../copy/peers.js'
 import { type Dot, dotText } from '../model/stamp.js'
 
-/** Largest number of waiting callers. Above it, a caller is told at once that the delta is not here. */
+/** Largest number of waiting callers. Above it, a caller learns at once that the delta is not here. */
 const WAITING_MAX = 4_096
 
 interface Caller {

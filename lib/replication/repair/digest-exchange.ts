@@ -10,7 +10,7 @@ import { type Digest, digestHash } from '../model/seen-set.js'
 import type { AwaitedPeers } from './awaited-peers.js'
 import { digestRequest } from './digest-request.js'
 
-/** Largest number of deltas sent in answer to one `pull`. */
+/** Largest number of deltas sent in response to one `pull`. */
 const PULL_DELTAS_MAX = 4_096
 const FETCH_RETRY_MS = 1_000
 /** Messages on their way make copies differ for a moment. A difference that lasts longer than this is reported. */
@@ -144,7 +144,7 @@ export class DigestExchange {
   /** Handles another member's full digest, and pulls the deltas that are missing here. */
   received(message: Extract<ReplicationMessage, { kind: 'digest' }>, peer: Peer): void {
     const copy = this.#copy
-    // A joining member has seen more than its digest tells. So its digest does not show what it lacks.
+    // A joining member has seen more than its digest shows. So its digest does not show what it lacks.
     if (message.ready) rememberDigest(peer, message.digest)
     peer.ready = message.ready
     peer.heard = true
@@ -225,7 +225,7 @@ export class DigestExchange {
     else if (this.#copy.ready) env.send([from], { kind: 'notKept' })
   }
 
-  /** Call when the answer to `fetch` has arrived. */
+  /** Call when the response to `fetch` has arrived. */
   arrived(key: RecordKey): void {
     this.#copy.fetches.delete(key)
   }
@@ -236,7 +236,7 @@ export class DigestExchange {
     for (const [key, sinceMs] of fetches) if (now - sinceMs > FETCH_RETRY_MS) fetches.delete(key)
   }
 
-  /** Call when the process stood still: the answer to the last `pull` may never arrive. */
+  /** Call when the process stood still: the response to the last `pull` may never arrive. */
   stalled(): void {
     this.#pulling = undefined
   }

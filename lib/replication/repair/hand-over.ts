@@ -6,7 +6,7 @@ import { type Digest, SeenSet } from '../model/seen-set.js'
 import type { DigestExchange } from './digest-exchange.js'
 import { digestRequest } from './digest-request.js'
 
-/** If the other members do not answer, they are asked again after this. */
+/** If the other members do not respond, they are asked again after this. */
 const ASK_AGAIN_MS = 200
 
 /** What the other members have when a member is about to leave. */

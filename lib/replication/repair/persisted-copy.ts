@@ -29,9 +29,9 @@ import type { DigestExchange } from './digest-exchange.js'
 import type { StallFence } from './stall-fence.js'
 import type { ValueRepair } from './value-repair.js'
 
-/** Each record begins with its hash, and the group's time of its last use. */
+/** Each record begins with its hash, and the group's time of its last access. */
 const RECORD_HEADER_BYTES = 16
-/** A tombstone begins with as many bytes of this value. No record was last used then. */
+/** A tombstone begins with as many bytes of this value. No record was last accessed then. */
 const TOMBSTONE: Buffer = Buffer.alloc(RECORD_HEADER_BYTES, 0xff)
 const LARGE_BYTES = 8_192
 const ATTRIBUTE_FIELD = 3
@@ -42,7 +42,6 @@ export function isRecordEntry(entry: Uint8Array): boolean {
   return entry[RECORD_HEADER_BYTES - 1] !== 0xff || !TOMBSTONE.equals(entry.subarray(0, RECORD_HEADER_BYTES))
 }
 
-/** The parts of a replica that a {@link PersistedCopy} uses. */
 export interface PersistedCopyDeps {
   readonly copy: LocalCopy
   readonly merger: Merger
@@ -55,11 +54,11 @@ export interface PersistedCopyDeps {
 }
 
 /**
- * A copy as bytes, so that it can be kept somewhere and come back in a later process. What is kept acts like the donor of a
+ * A copy as bytes, so that it can be persisted, and restored in a later process. It acts like the donor of a
  * state transfer: it has a header with its seen-set, and records. So what holds for a state transfer holds here, too:
  *
  * - Write the records first, and then a header that was made before them. The header claims what it has seen.
- * - If a record is missing, the header says that it was removed. So bring back everything or nothing.
+ * - If a record is missing, the header says that it was removed. So restore everything or nothing.
  */
 export class PersistedCopy {
   readonly awaited: AwaitedDisks
@@ -70,7 +69,7 @@ export class PersistedCopy {
   #hasLostValues = false
 
   /**
-   * @param members - takes over what the header of a state transfer tells about members
+   * @param members - takes over what the header of a state transfer says about members
    * @param returned - called when the copy is back. It may be old, so it is complete when `waits` returns false and everything
    *   is here that the others have
    */
@@ -85,7 +84,7 @@ export class PersistedCopy {
     this.#returned = returned
   }
 
-  /** Calls a function with the key of each record that changes, is used or ends. */
+  /** Calls a function with the key of each record that changes, is accessed or is removed. */
   watch(altered: (key: RecordKey) => void): void {
     this.#deps.copy.altered = altered
   }
@@ -118,7 +117,7 @@ export class PersistedCopy {
     const { copy, digestExchange } = this.#deps
     const { id, name = id } = copy.env
     const { members, ...rest } = digestExchange.known()
-    // In the next process, this one is an earlier life of the same member.
+    // In the next process, this one is an earlier process of the same member.
     const self = { id, name, awayMs: 0, gone: true }
     const known = knownFields({ ...rest, digest: copy.seen.digest(), members: [...members, self] })
     return encodeFields(...known, { clients: this.awaited.clients.map(idBytes) })
@@ -153,12 +152,12 @@ export class PersistedCopy {
     return this.#deps.copy.records.has(key)
   }
 
-  /** Whether the values of a record are not in memory. */
+  /** Whether a record is passivated, so that its values are not in memory. */
   rests(key: RecordKey): boolean {
     return this.#deps.copy.records.rests(key)
   }
 
-  /** How many rows the table of records has. Each record lies in one, and some are free. */
+  /** How many rows the table of records has. Each record has one, and some are free. */
   get rows(): number {
     return this.#deps.copy.records.rows
   }
@@ -168,7 +167,7 @@ export class PersistedCopy {
   }
 
   /**
-   * How long the record in a row was not used, in milliseconds. Undefined if the row is free, or if the record rests and
+   * How long the record in a row was not accessed, in milliseconds. Undefined if the row is free, or if the record is passivated and
    * `isInMemory` asks for the others only.
    */
   idleMs(row: number, isInMemory: boolean): number | undefined {
@@ -177,31 +176,28 @@ export class PersistedCopy {
     return usedAtMs === undefined ? undefined : copy.now() - usedAtMs
   }
 
-  /** How long a record was not used, in milliseconds. Undefined if it has ended. */
+  /** How long a record was not accessed, in milliseconds. Undefined if it has ended. */
   idleMsOf(key: RecordKey): number | undefined {
     const record = this.glance(key)
     return record && this.#deps.copy.now() - record.usedAtMs
   }
 
-  /** A quick look at a record that has not expired. */
+  /** A view of a record that has not expired. */
   glance(key: RecordKey): RecordView | undefined {
     return this.#deps.copy.glance(key)
   }
 
-  /**
-   * Takes a record out of memory. Its entry must be kept, and `read` of {@link readWith} must find it. Returns how many bytes that
-   * freed.
-   */
+  /** Passivates a record. Its entry must be persisted, and `read` of {@link readWith} must find it. Returns the freed bytes. */
   rest(key: RecordKey): number {
     return this.#deps.copy.records.rest(key)
   }
 
-  /** Sets how the entries of records that rest are read. `read` throws if that is not possible at present. */
+  /** Sets how the entries of passivated records are read. `read` throws if that is not possible at present. */
   readWith(read: (key: RecordKey) => Buffer): void {
     this.#deps.copy.records.read = key => new PackedRecord(read(key), 0, undefined, RECORD_HEADER_BYTES)
   }
 
-  /** The entry of a record that rests is lost. Asks another member for the record. */
+  /** The entry of a passivated record is lost. Asks another member for the record. */
   recover(key: RecordKey): void {
     const { copy, peers, digestExchange } = this.#deps
     if (!this.rests(key)) return
@@ -211,7 +207,7 @@ export class PersistedCopy {
     if (donor !== undefined) digestExchange.fetch(key, donor.id)
   }
 
-  /** Ends a record on all members. */
+  /** Invalidates a record on all members. */
   end(key: RecordKey): void {
     if (!this.#deps.copy.expired.has(key)) this.#deps.deltaWriter.invalidate(key)
   }
@@ -221,7 +217,7 @@ export class PersistedCopy {
     this.#deps.expiry.propose(key, isMeant)
   }
 
-  /** What must be kept under this key. Undefined: nothing. */
+  /** What must be persisted under this key. Undefined: nothing. */
   entry(key: RecordKey): Uint8Array | undefined {
     const { copy } = this.#deps
     const tombstone = copy.tombstones.get(key)
@@ -242,7 +238,7 @@ export class PersistedCopy {
     return bytes
   }
 
-  /** Begins to bring back a copy. Returns the names of the members that were there then. @throws {ProtocolError} */
+  /** Begins to restore a copy. Returns the names of the members that were there then. @throws {ProtocolError} */
   restore(header: Uint8Array): string[] {
     const { copy } = this.#deps
     const fields = decodeFields(header)
@@ -255,7 +251,7 @@ export class PersistedCopy {
     return known.members.filter(({ awayMs, gone }) => awayMs === 0 && !gone).map(({ name }) => name)
   }
 
-  /** Brings back what was kept under one key. @throws {ProtocolError} */
+  /** Restores what was persisted under one key. @throws {ProtocolError} */
   restoreEntry(entry: Buffer): void {
     const { merger } = this.#deps
     if (entry.length <= RECORD_HEADER_BYTES) throw new ProtocolError('An entry is too short')
@@ -269,7 +265,7 @@ export class PersistedCopy {
     this.#take(new PackedRecord(entry, this.#ageMs(entry), hash, RECORD_HEADER_BYTES))
   }
 
-  /** Brings back what is left of a torn record; see {@link salvageTorn}. Returns false for any other entry. */
+  /** Restores what is left of a torn record; see {@link salvageTorn}. Returns false for any other entry. */
   restoreTorn(entry: Buffer): boolean {
     const rest = salvageTorn(entry.subarray(RECORD_HEADER_BYTES))
     if (rest === undefined) return false
@@ -280,7 +276,7 @@ export class PersistedCopy {
 
   /**
    * Like `restore`, for a copy that is in use. After all entries, call the result with their keys. It removes the records that
-   * the kept copy has removed. @throws {ProtocolError}
+   * the persisted copy has removed. @throws {ProtocolError}
    */
   merge(header: Uint8Array): (found: ReadonlySet<RecordKey>) => void {
     const { copy, merger } = this.#deps
@@ -304,7 +300,7 @@ export class PersistedCopy {
     this.#returned(this.awaited.wait(awaited, waitMs, alone))
   }
 
-  /** Takes back what `restore` and `restoreEntry` did. */
+  /** Rolls back what `restore` and `restoreEntry` did. */
   giveUp(): void {
     this.#end()
     this.#deps.copy.empty()

@@ -9,8 +9,8 @@ import { digestRequest } from './digest-request.js'
 type DigestMessage = Extract<ReplicationMessage, { kind: 'digest' }>
 
 /**
- * Unanswered questions are repeated after this, because connections may have been reset meanwhile. Each next time takes
- * four times as long, because members that answer late already have too much to do.
+ * Unanswered requests are repeated after this, because connections may have been reset meanwhile. Each next time takes
+ * four times as long, because members that respond late already have too much to do.
  */
 const ASK_AGAIN_MS = 50
 const ASK_AGAIN_MAX_MS = 1_600
@@ -20,7 +20,7 @@ const FETCH_AGAIN_MS = 250
 const JOIN_TIMEOUTS_MAX = 12
 
 /**
- * Tells whether a caller may rely on this member's copy before it writes. If a process stood still (SIGSTOP, a
+ * Says whether a caller may rely on this member's copy before it writes. If a process stood still (SIGSTOP, a
  * suspended machine, a blocked event loop), its copy is old, but its next write would win against the writes it missed.
  */
 export interface Freshness {
@@ -35,7 +35,7 @@ export interface Freshness {
 /** A digest that was requested after the stall. */
 interface FenceResponse {
   readonly digest: Digest
-  /** Whether the member that sent it is up to date: it did not stand still itself, and its state transfer is over. */
+  /** Whether the member that sent it is in sync: it did not stand still itself, and its state transfer is over. */
   readonly whole: boolean
 }
 
@@ -45,7 +45,7 @@ interface FenceResponse {
  *
  * It opens as soon as this member has all deltas in the digest of one up-to-date member, or in all digests if all
  * members stood still. It also opens if no other member is present, or if the time is up. Digests from before the stall
- * may still arrive, so each question has a round, and only answers to it count.
+ * may still arrive, so each request has a round, and only responses to it count.
  *
  * The fence is also closed after a state transfer. Then this member needs the deltas of all others, because an
  * acknowledged write may be on one member that was not the donor.
@@ -107,7 +107,7 @@ export class StallFence {
     const now = this.#copy.env.monotonic()
     if (waits !== undefined) {
       this.#waits = waits
-      // To bring the copy back took time, but the process did not stand still.
+      // To restore the copy took time, but the process did not stand still.
       this.#lastTick.now(now)
     }
     this.#fetchedAtMs = now
@@ -137,16 +137,16 @@ export class StallFence {
     if (this.#isJoining) this.#changedAtMs = this.#copy.env.monotonic()
   }
 
-  /** This member's answer to a question. `round` is the one of the question, if it had one. */
+  /** This member's response to a request. `round` is the one of the request, if it had one. */
   answer(message: DigestMessage, round: number | undefined): DigestMessage {
     return round === undefined ? message : { ...message, round, fenced: this.up }
   }
 
   answered(from: MemberId, { digest, ready, round = 0, fenced = false }: DigestMessage): void {
     if (this.#upSinceMs === undefined || round < this.#firstRound) return
-    // Keep the first answer. Later ones name newer deltas, and the wait might never end.
+    // Keep the first response. Later ones name newer deltas, and the wait might never end.
     if (this.#isJoining && this.#responses.has(from)) return
-    // No deltas can be pulled from a joining member, so its answer alone is enough.
+    // No deltas can be pulled from a joining member, so its response alone is enough.
     this.#responses.set(from, { digest: ready ? digest : [], whole: ready && !fenced })
   }
 
@@ -169,7 +169,7 @@ export class StallFence {
       if (!isAwaited(peer, now)) continue
       const answer = this.#responses.get(peer.id)
       if (answer === undefined || !this.#copy.seen.covers(answer.digest)) {
-        // After a state transfer all answers count, so one that is missing decides.
+        // After a state transfer all responses count, so one that is missing decides.
         if (this.#isJoining) return
         all = false
       } else if (answer.whole && !this.#isJoining) return this.#open()

@@ -11,7 +11,7 @@ import { BUCKETS, bucketOf } from '../records/bucket-index.js'
 type Header = Extract<ReplicationMessage, { kind: 'reconcileHeader' }>
 type Chunk = Extract<ReplicationMessage, { kind: 'reconcileChunk' }>
 
-/** Number of buckets in one request: twice as many as the last answer covered, within these bounds. */
+/** Number of buckets in one request: twice as many as the last response covered, within these bounds. */
 const REQUEST_BUCKETS_MIN = 4
 const REQUEST_BUCKETS_MAX = 64
 /** Largest number of keys in a request, for one bucket and for several. The donor's live deltas wait meanwhile. */
@@ -20,7 +20,7 @@ const REQUEST_HASHES_MAX = 512
 /** How often an unanswered request is repeated. The wait doubles each time, up to `BACKOFF_MAX` times the first one. */
 const RETRIES_MAX = 6
 const BACKOFF_MAX = 4
-/** Requests that run at the same time. So the donor can answer one while the answers to the others are on their way. */
+/** Requests that run at the same time. So the donor can serve one while the responses to the others are on their way. */
 const LANES = 3
 
 /** One of the parallel sequences of requests. It covers every third bucket. */
@@ -34,7 +34,7 @@ class Lane {
   answered = REQUEST_BUCKETS_MAX
   activeAtMs: number
   retries = 0
-  /** Whether the last piece of the answer has arrived, but an earlier one is missing. */
+  /** Whether the last piece of the response has arrived, but an earlier one is missing. */
   torn = false
 
   constructor(nowMs: number) {
@@ -152,7 +152,7 @@ export class TransferClient {
         lane.torn ||= message.last && message.number === lane.request
         return
       }
-      // This piece has been merged already. It is a late answer to a request that was repeated.
+      // This piece has been merged already. It is a late response to a request that was repeated.
       if (part.upTo !== undefined && !isBehind(lane.after, part.upTo)) continue
       this.#merge(part, run)
       lane.after = part.upTo

@@ -11,7 +11,7 @@ import type { PackedRecord } from '../records/packed-record.js'
 
 type Request = Extract<ReplicationMessage, { kind: 'reconcileRequest' }>
 
-/** Largest number of pieces in one answer. They are made in one go, and live deltas wait for that on both members. */
+/** Largest number of pieces in one response. They are made in one go, and live deltas wait for that on both members. */
 const CHUNKS_MAX = 4
 /** After this time no further piece is begun. Packing records that are held as objects takes several times as long. */
 const RESPONSE_MS = 0.5
@@ -112,7 +112,7 @@ export class TransferDonor {
     const have = new Map(message.have.map(({ key, hash }) => [key, hash]))
     const { chunkBytes } = copy.options
     const isWhole = (message.wholeBytes ?? 0) >= WHOLE_BYTES_MAX
-    // The first answers are smaller, because the code may not be compiled yet.
+    // The first responses are smaller, because the code may not be compiled yet.
     const chunksMax = Math.min(CHUNKS_MAX, Math.max(1, message.number))
     let parts: BucketPart[] = []
     let work = 0

@@ -19,7 +19,6 @@ const STORED_TOPIC = '~stored'
 /** The name under which these records are persisted. */
 const PERSISTED_AS = 'all'
 
-/** What {@link ReplicatedRecords} needs. */
 export interface ReplicatedRecordsDeps {
   readonly clock: Clock
   readonly random: Random

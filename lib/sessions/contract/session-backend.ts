@@ -90,7 +90,7 @@ export interface BackendContext {
   readonly codec: { encode(value: unknown): Uint8Array; decode(bytes: Uint8Array): unknown }
 }
 
-/** Another way to store the sessions than the members' own replication. Pass it as `sessions.home`. */
+/** Creates a backend that stores the sessions in another way than the members' own replication. Pass it as `sessions.home`. */
 export interface SessionHome {
   /** Whether every member holds all sessions, so that the limits of its memory apply. Default false. */
   readonly isInMembers?: boolean

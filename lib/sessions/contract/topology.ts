@@ -15,7 +15,7 @@ export interface Topology {
   ownership(key: RecordKey): Ownership | undefined
   /** The name of the member to which the session's clients should go. Undefined: to any. */
   routeOf(id: string): string | undefined
-  /** Announces that this member answers requests of clients. */
+  /** Announces that this member serves requests of clients. */
   serve(): void
   /** Changes this member's share of the sessions. */
   setWeight(weight: number): void

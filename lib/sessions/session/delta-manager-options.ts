@@ -21,7 +21,7 @@ import { MAX_INTERVAL_SECONDS } from './session-numbers.js'
 
 /** Options of the sessions. The first three have the names of Tomcat's. */
 export interface DeltaManagerOptions extends AttributeScopeOptions {
-  /** Seconds without use after which a session expires. 0 or less: never. Default: 1,800. */
+  /** Seconds without access after which a session expires. 0 or less: never. Default: 1,800. */
   readonly maxInactiveInterval?: number
   /** Whether all sessions end, on every member, when this member stops. Default: false. */
   readonly expireSessionsOnShutdown?: boolean

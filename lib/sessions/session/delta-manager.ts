@@ -61,7 +61,7 @@ export interface DeltaManagerDeps extends SessionEnvironment {
   readonly ids?: IdIndex
   /** Default: the store has all sessions. */
   readonly backend?: ManagerBackend
-  /** Undefined: the members keep nothing on disk. */
+  /** Undefined: the members persist nothing. */
   readonly stored?: StoredReceipt | undefined
   /** Limits the number of sessions. Default: there is no limit. */
   readonly room?: SessionRoom | undefined
@@ -307,7 +307,7 @@ export class DeltaManager implements SessionManager {
     return this.#directory.former.has(id)
   }
 
-  /** Notes that another member has replaced a session id. Needed if this member does not hold the session. */
+  /** Notes that another member has replaced a session id. Needed if this member does not own the session. */
   noteFormer(digest: string): void {
     this.#directory.former.add(digest)
   }

@@ -9,7 +9,7 @@ import { compareStamps, type Stamp } from '../../replication/model/stamp.js'
 import type { UnkeptBytes, Written } from './view-base.js'
 
 /**
- * Lets a commit write large texts and Buffers without allocating memory for them. With new memory for each value, V8
+ * Lets a commit write large strings and Buffers without allocating memory for them. With new memory for each value, V8
  * collects garbage all the time, and writes of 16 KiB reach only 55 to 70 % of their speed.
  *
  * 1. `encode` writes the value into shared memory (`wire/frame-space.ts`), from which it is sent. The memory is used
@@ -30,7 +30,7 @@ export class Loan {
     return this.#values === undefined
   }
 
-  /** Encodes a value into shared memory. Undefined if it is no text or Buffer, or too small or too large for that. */
+  /** Encodes a value into shared memory. Undefined if it is no string or Buffer, or too small or too large for that. */
   encode(name: string, value: unknown): Uint8Array | undefined {
     const bytes = lendValue(value)
     if (bytes === undefined) return undefined
@@ -89,7 +89,7 @@ class LentBytes implements UnkeptBytes {
   make(): Uint8Array | undefined {
     const { store, key, name } = this.#place
     if (this.#isStored) return store.attribute(key, name)
-    // A text gives the same bytes again. A Buffer may have been changed in place.
+    // A string gives the same bytes again. A Buffer may have been changed in place.
     return typeof this.#value === 'string' ? this.assume() : undefined
   }
 

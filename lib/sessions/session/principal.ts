@@ -11,7 +11,7 @@ export const ROLES = '\u0000roles'
 /** Maximum length of a principal, in UTF-8 bytes. */
 export const PRINCIPAL_BYTES_MAX = 256
 
-/** @throws {InvalidOptionError} if the principal is not a text of 1 to 256 bytes */
+/** @throws {InvalidOptionError} if the principal is not a string of 1 to 256 bytes */
 export function checkPrincipal(principal: unknown): asserts principal is string {
   const bytes = typeof principal === 'string' ? Buffer.byteLength(principal) : 0
   if (bytes < 1 || bytes > PRINCIPAL_BYTES_MAX) {

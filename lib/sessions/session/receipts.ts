@@ -18,7 +18,7 @@ export function isAtOnce(receipt: Promise<unknown>): boolean {
 }
 
 /**
- * Refuses to wait for more copies than a session has. `copiesMax`: how many members hold it besides the primary. Undefined:
+ * Refuses to wait for more copies than a session has. `copiesMax`: how many members own it besides the primary. Undefined:
  * all do. Throws an InvalidOptionError.
  */
 export function checkCopies(copies: number | 'all' | undefined, copiesMax: number | undefined, path = ''): void {
@@ -26,16 +26,16 @@ export function checkCopies(copies: number | 'all' | undefined, copiesMax: numbe
   throw new InvalidOptionError(`${path}copies`, `at most sessions.backupCopies (${copiesMax})`, copies)
 }
 
-/** What receipts need to know about the place where the sessions lie. */
+/** What receipts need to know about the backend. */
 export interface ReceiptDeps {
-  /** How many members hold a session besides the primary. Undefined: all do. */
+  /** How many members own a session besides the primary. Undefined: all do. */
   readonly copiesMax?: number | undefined
-  /** Undefined: the members keep nothing on disk. */
+  /** Undefined: the members persist nothing. */
   readonly stored?: StoredReceipt | undefined
 }
 
 /**
- * Creates the promises that tell how many members acknowledged a write. `fellShort` is told what was written, and whether
+ * Creates the promises that tell how many members acknowledged a write. `fellShort` gets what was written, and whether
  * no member has it.
  */
 export class Receipts<Subject> {

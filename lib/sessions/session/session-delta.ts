@@ -116,7 +116,7 @@ export class SessionDelta {
     return true
   }
 
-  /** Passes all attributes to `tell`, for callers that return the whole object with {@link putAll}. */
+  /** Passes all attributes to `visit`, for callers that return the whole object with {@link putAll}. */
   takeAll(visit: (name: string, value: unknown) => void): void {
     this.#isTaken = true
     const isPlain = this.#local === undefined && this.#rule === undefined

@@ -16,7 +16,6 @@ import type { SessionCause, SessionEnd, SessionEvents } from './session-manager.
 /** Maximum length of a session id in bytes. Records with longer ids are ignored. */
 export const ID_LENGTH_MAX = 512
 
-/** What a SessionDirectory needs from its manager. */
 export interface DirectoryDeps {
   readonly store: RecordStore
   readonly codec: SessionCodec

@@ -124,7 +124,7 @@ export interface SessionStats {
 export interface SessionManager extends Iterable<Session> {
   /** Number of sessions on this member. Includes expired ones that are not removed yet. */
   readonly size: number
-  /** The highest value of the option `copies`, if not every member holds every session. */
+  /** The highest value of the option `copies`, if not every member owns every session. */
   readonly copiesMax?: number | undefined
   /** For the middleware: the cookie of another product that shares the sessions. */
   readonly foreignCookie?: ForeignCookie | undefined
@@ -141,13 +141,13 @@ export interface SessionManager extends Iterable<Session> {
   waitForFresh?(): Promise<void>
   /**
    * Waits for a write that the client made on another member, named by {@link Session.writeToken}. Returns undefined if
-   * the write is already here, or if the text is not a token. Otherwise the promise resolves to true when the write
+   * the write is already here, or if the string is not a token. Otherwise the promise resolves to true when the write
    * arrives, or to false after `timeoutMs` (default 250, precise to 100 ms).
    *
    * If clients carry the token, sign it. Otherwise they can invent tokens, for which requests wait.
    */
   whenCaughtUp(token: string, timeoutMs?: number): Promise<boolean> | undefined
-  /** Tells where the write is that a {@link Session.writeToken} names. `here` also for a text that is not a token. */
+  /** Tells where the write is that a {@link Session.writeToken} names. `here` also for a string that is not a token. */
   whereabouts(token: string): WriteWhereabouts
   /**
    * Brings a session here. Call it before `find`. The method is undefined while this member has all sessions, and it returns
@@ -170,7 +170,7 @@ export interface SessionManager extends Iterable<Session> {
   create(options?: CreateSessionOptions): Session
   /**
    * Opens the session with this id. Returns undefined if there is none, or if it has expired. Opening a session does
-   * not count as a use; see {@link Session.touch}.
+   * not count as an access; see {@link Session.touch}.
    */
   find(id: string, options?: ViewOptions): Session | undefined
   /** Opens the session with this id, or creates one with a *new* id: a client may have invented the old one. */
@@ -206,7 +206,7 @@ export interface SessionManager extends Iterable<Session> {
    */
   invalidate(session: Session, options?: InvalidateOptions): Promise<SendReceipt> | undefined
   /**
-   * Whether this member has a session only as it was before a pause of the process, because other members hold it. If so, `load`
+   * Whether this member has a session only as it was before a pause of the process, because other members own it. If so, `load`
    * it before you write it. Otherwise, the commit throws a {@link SessionOvertakenError}. If unset, that cannot be.
    */
   isOld?(session: Session): boolean

@@ -25,7 +25,7 @@ export function readNumber(bytes: Uint8Array | undefined): number | undefined {
   return Number.isSafeInteger(value) ? value : undefined
 }
 
-/** Whether something was unused for too long. Other members announce uses late, by up to 5 % of the interval. */
+/** Whether something was unused for too long. Other members announce accesses late, by up to 5 % of the interval. */
 export function isOverdue(idleMs: number, intervalSeconds: number): boolean {
   const intervalMs = intervalSeconds * 1000
   return intervalMs > 0 && idleMs >= intervalMs + Math.min(60_000, intervalMs / 20)

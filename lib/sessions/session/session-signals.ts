@@ -11,7 +11,7 @@ export class SessionSignals {
   readonly #controllers = new Map<RecordKey, AbortController>()
   #unsubscribe: (() => void) | undefined
 
-  /** `watch` is called for each session, which another member may hold. */
+  /** `watch` is called for each session, which another member may own. */
   constructor(onChange: SessionEnvironment['onChange'], watch: (key: RecordKey) => void = () => {}) {
     this.#onChange = onChange
     this.#watch = watch

@@ -26,7 +26,6 @@ import type { SessionRoom } from './session-room.js'
 import { isSuccessor } from './session-room.js'
 import { unavailable } from './temporary.js'
 
-/** What a SessionWriter needs from its manager. */
 export interface SessionWriterDeps {
   readonly store: RecordStore
   readonly freshness: Freshness | undefined

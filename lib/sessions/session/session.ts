@@ -141,7 +141,7 @@ export class Session {
     return readNumber(this.#delta.reserved(CREATED)) ?? 0
   }
 
-  /** Milliseconds since the last use on any member, as far as this member knows. 0 if the session is not stored yet. */
+  /** Milliseconds since the last access on any member, as far as this member knows. 0 if the session is not stored yet. */
   get idleMs(): number {
     return this.#key === undefined ? 0 : (this.#backing.idleMs(this.#key) ?? 0)
   }
@@ -157,13 +157,13 @@ export class Session {
     return this.#written === undefined ? undefined : writeToken(this.#written)
   }
 
-  /** Seconds without use after which the session expires. -1: never. */
+  /** Seconds without access after which the session expires. -1: never. */
   get maxInactiveInterval(): number {
     return readNumber(this.#delta.reserved(MAX_INACTIVE)) ?? -1
   }
 
   /**
-   * Sets the seconds without use after which the session expires, up to 3,153,600,000. 0 or less: never. The next
+   * Sets the seconds without access after which the session expires, up to 3,153,600,000. 0 or less: never. The next
    * commit stores it. If the session's `maxLifetime` ends earlier, the remaining time is stored instead.
    *
    * @throws {InvalidOptionError} for any other value
@@ -227,7 +227,7 @@ export class Session {
     for (const name of this.names()) yield [name, this.get(name)]
   }
 
-  /** Marks the session as used now, which delays its expiry. Members tell each other about uses once a second. */
+  /** Marks the session as used now, which delays its expiry. Members announce accesses to each other once a second. */
   touch(): void {
     if (this.#key !== undefined && this.isValid) this.#backing.touch(this.#key)
   }
@@ -283,7 +283,7 @@ export class Session {
     return this.#backing.changeId(this, options)
   }
 
-  /** The text for `${session}`. It leaves out the id, which is a secret. */
+  /** The string for `${session}`. It leaves out the id, which is a secret. */
   [Symbol.toPrimitive](): string {
     return '[object Session]'
   }

@@ -8,7 +8,7 @@ const ORIGIN = /^[\w-]{22}$/
 /** Origins whose text was decoded recently. A group has about one for each member. */
 const ORIGINS_MAX = 1_024
 const origins = new Map<string, string>()
-/** The last encoded origin and its text. It is nearly always this member's own. */
+/** The last encoded origin and its string. It is nearly always this member's own. */
 let lastOrigin = ''
 let lastText = ''
 /** The last decoded text and its origin. Empty: none yet. */
@@ -27,7 +27,7 @@ export function writeToken({ origin, seq }: Dot): string {
   return `${lastText}.${seq.toString(36)}`
 }
 
-/** Decodes a token. Undefined if the text is not a token. */
+/** Decodes a token. Undefined if the string is not a token. */
 export function readWriteToken(token: string): Dot | undefined {
   const seq = readSeq(token)
   if (!Number.isSafeInteger(seq)) return undefined
@@ -65,7 +65,7 @@ function readOrigin(text: string): string | undefined {
 
 function decodeOrigin(text: string): string | undefined {
   const bytes = Buffer.from(ORIGIN.test(text) ? text : '', 'base64url')
-  // `text` is a part of a header and would keep the whole header in memory. So the map gets a text of its own.
+  // `text` is a part of a header and would keep the whole header in memory. So the map gets a string of its own.
   const own = bytes.toString('base64url')
   if (own !== text) return undefined
   if (origins.size >= ORIGINS_MAX) origins.clear()

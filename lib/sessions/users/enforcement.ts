@@ -28,7 +28,7 @@ export interface EnforcementDeps {
   readonly records: UserRecords
 }
 
-/** Ends the sessions and sign-ons that must end. It is told of the changes that can make this necessary. */
+/** Ends the sessions and sign-ons that must end. It gets the changes that can make this necessary. */
 export interface Enforcement {
   /** Call it if a session or sign-on of the principal is new or changed, or its logins were revoked. */
   principal(principal: string, cause: SessionCause): void

@@ -36,7 +36,6 @@ const STEP_IDS = 32
 /** If more scans are unfinished, the oldest one fails. */
 const OPEN_MAX = 64
 
-/** What a {@link LocalIndex} needs. */
 export interface LocalIndexDeps {
   readonly clock: Clock
   readonly store: RecordStore

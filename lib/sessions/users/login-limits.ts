@@ -20,14 +20,14 @@ import { distinct, type GroupLogin, loginsOf } from './session-summaries.js'
 import { TaskList } from './task-list.js'
 import type { UserRecords } from './user-records.js'
 
-/** How many principals one request names, and how many logins are looked at for it. */
+/** How many principals one request names, and how many logins are checked for it. */
 const BATCH_MAX = 50
 const CHECKS_MAX = 5_000
 /** Members notice this late that they are separated, and their clocks differ a little. */
 const MARGIN_MS = 30_000
 /** How many members that are gone are remembered. */
 const GONE_MAX = 1_024
-/** After members met, records can arrive for this long. */
+/** After a network partition has healed, records can arrive for this long. */
 const REPAIR_MS = 600_000
 /** A login that arrives later than this was not sent to this member when it was made. */
 const LATE_MS = 5_000
@@ -45,16 +45,16 @@ export interface LoginLimitsDeps extends SessionEnvironment {
   /** Calls `listener` when another member appears or is gone. */
   onMember(listener: (id: MemberId, isHere: boolean) => void): void
   readonly logins: LoginWriter
-  /** Ends a session, whoever holds it, unless `mayEnd` says no. Rejects if no owner has answered. */
+  /** Ends a session, whoever owns it, unless `mayEnd` says no. Rejects if no owner has responded. */
   end(id: string, mayEnd: (session: Session) => boolean): Promise<unknown> | undefined
 }
 
 /**
- * Keeps the number of a principal's logins within its limit if each member holds only some of the sessions. A member that
+ * Keeps the number of a principal's logins within its limit if each member owns only some of the sessions. A member that
  * has written a login asks all others for the logins of that principal. Of two members that log in the same principal at
  * the same time, at least one sees both logins, because each of them writes before it asks.
  *
- * If members meet that were separated, or if one dies, the others check again what was written in the meantime.
+ * If a network partition heals, or if a member dies, the others check again what was written in the meantime.
  */
 export class LoginLimits {
   readonly #deps: LoginLimitsDeps
@@ -63,7 +63,7 @@ export class LoginLimits {
   readonly #due = new Set<string>()
   /** When members that are gone were last here. */
   readonly #goneAtMs = new Map<MemberId, number>()
-  /** Principals to look at, and since when their logins count. */
+  /** Principals to check, and since when their logins count. */
   #scan: { readonly principals: Iterator<string>; readonly sinceMs: number } | undefined
   #sinceMs = Number.POSITIVE_INFINITY
   /** When members last appeared or went, and since when logins may be unknown to some member because of that. */
@@ -125,20 +125,20 @@ export class LoginLimits {
     this.#due.clear()
   }
 
-  /** Ends what is above the limit after a login. Returns false if that login itself must be taken back. */
+  /** Ends what is above the limit after a login. Returns false if that login itself must be rolled back. */
   async #admits(principal: string, session: RecordKey): Promise<boolean> {
     const { index, records } = this.#deps
     const {
       items: [found = []],
       isComplete,
     } = await index.byPrincipal([principal])
-    // It may be that no owner with this login has answered.
+    // It may be that no owner with this login has responded.
     const own = records.summarize(session)
     const logins = this.#joined([...found, ...(own === undefined ? [] : [own])])
     const surplus = surplusOf(logins)
     const refuses = logins.find(login => has(login, session))?.policy?.whenFull === 'refuse'
     if (!refuses) await this.#endAll(principal, surplus)
-    // If logins are refused, another member may be taking its own login back at this moment.
+    // If logins are refused, another member may be rolling back its own login at this moment.
     if (!isComplete || found.length >= PAGE_MAX || (refuses && surplus.some(login => !has(login, session))))
       this.#again([principal])
     return !refuses || !surplus.some(login => has(login, session))
@@ -239,7 +239,7 @@ function has({ sessions }: GroupLogin, session: RecordKey | undefined): boolean 
   return sessions.some(({ key }) => key === session)
 }
 
-/** A limit is only known to hold if one answer can describe all sessions. Throws an InvalidOptionError. */
+/** A limit is only known to hold if one response can describe all sessions. Throws an InvalidOptionError. */
 export function checkDistributedPolicy({ maxSessions }: LoginPolicy, path: string): void {
   if (maxSessions < PAGE_MAX) return
   throw new InvalidOptionError(

@@ -26,7 +26,6 @@ export interface LoginWriteOptions extends Omit<CommitOptions, 'storeEmpty'> {
   readonly roles?: readonly string[]
 }
 
-/** What a LoginWriter needs from its `Users`. */
 export interface LoginWriterDeps extends SessionEnvironment {
   readonly sessions: SessionManager
   readonly records: UserRecords

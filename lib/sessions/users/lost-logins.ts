@@ -10,10 +10,10 @@ import type { SessionManager } from '../session/session-manager.js'
 const AGAIN_MS = 1_000
 /** After this time, a login that was stored all the same stays. */
 const GIVE_UP_MS = 60_000
-/** How often the holders must say that there is no such session. The login may still be on its way to them. */
+/** How often the owners must say that there is no such session. The login may still be on its way to them. */
 const DENIALS = 2
 
-/** A login that no holder of the session has acknowledged. */
+/** A login that no owner of the session has acknowledged. */
 export interface LostLogin {
   /** The id that the session got. */
   readonly id: string
@@ -26,7 +26,6 @@ export interface LostLogin {
   readonly signOn: RecordKey | undefined
 }
 
-/** What LostLogins needs from its `LoginWriter`. */
 export interface LostLoginsDeps {
   readonly clock: Clock
   readonly store: RecordStore
@@ -34,7 +33,7 @@ export interface LostLoginsDeps {
 }
 
 /**
- * Rolls back logins that have failed. If only the acknowledgements were lost, the holders have the login, and the client
+ * Rolls back logins that have failed. If only the acknowledgements were lost, the owners have the login, and the client
  * could not find its session under the old id.
  */
 export class LostLogins {
@@ -45,7 +44,7 @@ export class LostLogins {
     this.#deps = deps
   }
 
-  /** Looks for the login until the holders answer, for a minute at most. */
+  /** Polls for the login until the owners respond, for a minute at most. */
   async rollBack(login: LostLogin): Promise<void> {
     const { clock, sessions } = this.#deps
     const limit = new TimeLimit(clock, GIVE_UP_MS)
@@ -57,7 +56,7 @@ export class LostLogins {
         if (session !== undefined) await this.#undo(session, login)
         if (session !== undefined || ++denials === DENIALS) return this.#endSignOn(login)
       } catch {
-        // No holder has answered.
+        // No owner has responded.
       }
     }
   }
@@ -74,7 +73,7 @@ export class LostLogins {
     await this.#deps.sessions.commit(session)
   }
 
-  /** Only now, because the holders end a session whose sign-on has ended. */
+  /** Only now, because the owners end a session whose sign-on has ended. */
   #endSignOn({ signOn }: LostLogin): void {
     if (signOn !== undefined) this.#deps.store.invalidate(signOn)
   }

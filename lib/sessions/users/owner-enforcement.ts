@@ -28,7 +28,7 @@ type Kind = 'principal' | 'signOn' | 'signOff' | 'interval' | 'lasting'
  * All owners act on a revocation at once, because its receipt says that the user is logged out. If a sign-on has ended, the
  * acting primary ends its sessions. The other owners check a little later, in case it could not.
  *
- * A sign-on needs no check of its own. It expires as a session does, and each use of one of its sessions is a use of it.
+ * A sign-on needs no check of its own. It expires as a session does, and each access of one of its sessions is an access of it.
  * `LoginLimits` finds the logins above a limit.
  */
 export class OwnerEnforcement implements Enforcement {
@@ -125,7 +125,7 @@ export class OwnerEnforcement implements Enforcement {
     this.#expireLike(signOn, session)
   }
 
-  /** The sign-on expires after the same time without use as the session. */
+  /** The sign-on expires after the same time without access as the session. */
   #expireLike(signOn: RecordKey, session: RecordKey): void {
     if (secondsOf(this.#store, session) === secondsOf(this.#store, signOn)) return
     this.#store.write(signOn, new Map([[MAX_INACTIVE, this.#store.attribute(session, MAX_INACTIVE)]]))

@@ -2,7 +2,7 @@ import type { Clock, Random, Timer } from '../../base/runtime/runtime.js'
 
 const TICK_MS = 100
 
-/** A list of tasks to run soon or later. Each task is a text and is listed once. Uses no timer while it is empty. */
+/** A list of tasks to run soon or later. Each task is a string and is listed once. Uses no timer while it is empty. */
 export class TaskList {
   readonly #clock: Clock
   readonly #random: Random

@@ -10,7 +10,7 @@ export interface UserSession {
   readonly createdAt: number
   /** The same for its login. Unset if the principal was assigned without `Users.login`, or by a sign-on. */
   readonly loggedInAt?: number
-  /** Milliseconds since its last use, as far as the members that hold it know. */
+  /** Milliseconds since its last access, as far as the owners know. */
   readonly idleMs: number
 }
 
@@ -18,7 +18,7 @@ export interface UserSession {
 export interface UserSessionList {
   /** The latest login first. */
   readonly sessions: readonly UserSession[]
-  /** False if some sessions may be missing: a member has not answered, or there are more than 1,000. */
+  /** False if some sessions may be missing: a member has not responded, or there are more than 1,000. */
   readonly isComplete: boolean
 }
 
@@ -36,7 +36,7 @@ export interface PrincipalList {
   readonly principals: readonly { readonly principal: string; readonly sessions: number }[]
   /** Pass it as `after` to get the next page. Unset: there are no more. */
   readonly next?: string
-  /** False if a member has not answered, so that some principals or sessions may be missing. */
+  /** False if a member has not responded, so that some principals or sessions may be missing. */
   readonly isComplete: boolean
 }
 
@@ -51,7 +51,7 @@ export function sessionListOf({ items: [all = []], isComplete }: Page<readonly S
 
 /** Makes the result of `Users.listPrincipals`. */
 export function principalListOf({ items, cursor: next, isComplete }: Page<PrincipalCount>): PrincipalList {
-  // This member may know a session that has ended at its holders.
+  // This member may know a session that has ended at its owners.
   const principals = items
     .filter(([, sessions]) => sessions > 0)
     .map(([principal, sessions]) => ({ principal, sessions }))

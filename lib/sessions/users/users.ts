@@ -72,7 +72,7 @@ export interface UsersDeps extends SessionEnvironment {
   readonly sessions: SessionManager
   /** How {@link Users.endAll} is acknowledged: the options of the session manager. */
   readonly receipts: ReceiptOptions
-  /** Undefined: the members keep nothing on disk. */
+  /** Undefined: the members persist nothing. */
   readonly stored?: StoredReceipt | undefined
   /** Default: the store has all sessions. */
   readonly backend?: UsersBackend
@@ -154,7 +154,7 @@ export class Users {
   /**
    * Returns the principals that have a session on any member, page by page.
    *
-   * @throws {InvalidOptionError} if `limit` is not a whole number from 1 to 1,000, or `after` is not a text
+   * @throws {InvalidOptionError} if `limit` is not a whole number from 1 to 1,000, or `after` is not a string
    */
   async listPrincipals({ after = '', limit = 100 }: ListPrincipalsOptions = {}): Promise<PrincipalList> {
     if (typeof after !== 'string') throw new InvalidOptionError('after', 'a text', after)
@@ -177,7 +177,7 @@ export class Users {
    * has a new id then.
    *
    * @throws {LoginRefusedError} if the limit is reached and `whenFull` is `refuse`
-   * @throws {InvalidOptionError} if the principal is not a text of 1 to 256 bytes, or an option value is not allowed
+   * @throws {InvalidOptionError} if the principal is not a string of 1 to 256 bytes, or an option value is not allowed
    * @throws {SessionInvalidError} if the session has ended
    * @throws all errors of `SessionManager.commit`
    */
@@ -208,7 +208,7 @@ export class Users {
 
   /**
    * As {@link logout}, for an administrator who has the id. Returns undefined if there is no such session. If other members
-   * would have it, the receipt says so with `wanted: 0`. The promise rejects with a SessionUnavailableError if none answers.
+   * would have it, the receipt says so with `wanted: 0`. The promise rejects with a SessionUnavailableError if none responds.
    */
   end(id: string, options: CommitOptions = {}): Promise<SendReceipt> | undefined {
     return this.#found(id, session => this.#end(session, { ...options, why: 'forced' }))
@@ -219,7 +219,7 @@ export class Users {
    * on members that are disconnected now and return within a day. The receipt tells which members know of it. Its outcome is not `met`
    * if the owners of some sessions cannot be reached. The promise rejects with a SessionUnavailableError if Redis does not respond.
    *
-   * @throws {InvalidOptionError} if the principal is not a text of 1 to 256 bytes
+   * @throws {InvalidOptionError} if the principal is not a string of 1 to 256 bytes
    * @throws {InvalidStateError} if this member has left the group
    */
   endAll(principal: string, options: EndAllOptions = {}): Promise<SendReceipt> {
@@ -293,7 +293,7 @@ export class Users {
     return this
   }
 
-  /** The sign-on of a session that is here. A use of the session is a use of the sign-on. For `Cluster`. */
+  /** The sign-on of a session that is here. An access of the session is an access of the sign-on. For `Cluster`. */
   signOnKey(session: RecordKey): RecordKey | undefined {
     const { linked } = this.#records
     const signOn = linked.size === 0 ? undefined : linked.text(session)
@@ -337,7 +337,7 @@ export class Users {
     return this.#strategy.isInUse(key) ? key : undefined
   }
 
-  /** Calls `use` with a session, which is loaded first if other members hold it. */
+  /** Calls `use` with a session, which is loaded first if other members own it. */
   #found(id: string, use: (session: Session) => Promise<SendReceipt> | undefined): Promise<SendReceipt> | undefined {
     const { sessions } = this.#deps
     const find = (): Promise<SendReceipt> | undefined => {

@@ -8,7 +8,7 @@ import { DeployRefusedError, type Manifest, SUFFIX } from './manifest.js'
 export const NAMES_MAX = 1_000
 
 /**
- * The deployed files. Their manifests lie in `.tribeline` below them, and stay after a removal. A manifest is written before its
+ * The deployed files. Their manifests are stored in `.tribeline` below them, and stay after a removal. A manifest is written before its
  * file is moved into place, so no crash lets an older version back in.
  */
 export class DeployFolder {

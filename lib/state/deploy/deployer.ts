@@ -15,7 +15,7 @@ import { type DeployKey, DeployRefusedError, isSigned, keyOf, type Manifest } fr
 import type { Offer } from './offer.js'
 import { WatchedFolder } from './watched-folder.js'
 
-/** After a failure, an offer rests for so many intervals. */
+/** After a failure, an offer is skipped for this many intervals. */
 const RETRY_ROUNDS = 10
 /** A member may have repaired the file that was refused. */
 const REFUSED_ROUNDS = 600
@@ -32,7 +32,7 @@ export interface DeployOptions {
   readonly publicKeys: readonly DeployKey[]
   /** Where you put files with their signatures. Default: this member only takes files from others. */
   readonly watchDir?: string | undefined
-  /** How often this member looks for news. Default 1,000. */
+  /** How often this member polls for changes. Default 1,000. */
   readonly intervalMs?: number | undefined
 }
 
@@ -77,7 +77,7 @@ export class Deployer extends Emitter<DeployerEvents> {
   readonly #exchange: Exchange
   readonly #clock = createNodeRuntime().clock
   readonly #closing = new AbortController()
-  /** Offers that were not taken: until which round they rest, and what was reported. */
+  /** Offers that were not taken: until which round they are skipped, and what was reported. */
   readonly #resting = new LRUCache<string, { readonly until: number; readonly message: string }>(
     upTo(OFFERS_REMEMBERED),
   )
@@ -150,7 +150,7 @@ export class Deployer extends Emitter<DeployerEvents> {
     if (signal.aborted || this.#round < (before?.until ?? 0)) return
     try {
       await work()
-      // A file in `watchDir` needs no second look while it stays the same.
+      // A file in `watchDir` needs no second check while it stays the same.
       if (from === undefined && name !== '') this.#resting.set(key, { until: Infinity, message: '' })
       else this.#resting.delete(key)
     } catch (caught) {

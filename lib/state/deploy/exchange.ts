@@ -32,7 +32,7 @@ export class Exchange {
     })
   }
 
-  /** Tells the others that this member has news. */
+  /** Notifies the others that this member has a change. */
   announce(): void {
     this.#rpc.request(['news']).catch(() => {})
   }

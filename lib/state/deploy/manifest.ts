@@ -63,7 +63,7 @@ export function isSigned(manifest: Manifest, keys: readonly KeyObject[]): boolea
   return keys.some(key => verify(null, bytesOf(manifest), key, Buffer.from(manifest.signature, 'base64')))
 }
 
-/** Reads a key. A private one is refused in place of a public one, because it must not lie on the servers. */
+/** Reads a key. A private one is refused in place of a public one, because it must not be stored on the servers. */
 export function keyOf(given: DeployKey, type: 'public' | 'private', option: string): KeyObject {
   let key: KeyObject | undefined
   try {

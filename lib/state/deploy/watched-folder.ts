@@ -4,7 +4,7 @@ import { measure, piecesOf, readManifest } from './files.js'
 import { DeployRefusedError, SUFFIX } from './manifest.js'
 import type { Offer } from './offer.js'
 
-/** Looks at `watchDir`. It polls, because network file systems and container volumes send no events. */
+/** Polls `watchDir`, because network file systems and container volumes send no events. */
 export class WatchedFolder {
   readonly #folder: string
   #states = new Map<string, string>()

@@ -1,6 +1,6 @@
 import type { Endpoint } from '../../../base/runtime/runtime.js'
 
-/** What a discovery tells of one look around. */
+/** The callbacks for one round of a discovery. */
 export interface DiscoveryHandlers {
   /** Members may be at these addresses. `asked`: what was looked up, such as a name. */
   found(endpoints: readonly Endpoint[], asked?: string): void
@@ -15,6 +15,6 @@ export interface DiscoveryHandlers {
 export interface Discovery {
   /** Names whose look-up has had no definite result yet. */
   readonly unanswered?: ReadonlySet<string>
-  /** Looks around once. Calls the handlers at once or later, as often as there is something to tell. */
+  /** Searches once. Calls the handlers at once or later, for each result. */
   find(handlers: DiscoveryHandlers): void
 }

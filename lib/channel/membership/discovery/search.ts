@@ -19,27 +19,25 @@ const RETRIES_AT_ONCE_MAX = 4
  */
 const CLOSES_MAX = 3
 
-/** What a search needs of its member. */
 export interface SearchDeps extends SolitudeDeps {
   readonly clock: Clock
   readonly random: Random
   /** Unset: nobody is asked. */
   readonly discovery: Discovery | undefined
   members(): readonly Member[]
-  /** Whether the member has not ended. */
   running(): boolean
-  /** Asks at an address who is there. The answer makes no member. */
+  /** Asks at an address who is there. The response makes no member. */
   ask(endpoint: Endpoint, settled: (response: DialResult) => void): void
   /** A member exists, or so somebody says: worth a dial at the address it announces. */
   hint(member: Member, source?: HintSource): void
 }
 
 /**
- * The first gap between two looks, also after another member was met. Each gap doubles the one before up to a limit, and may
+ * The first gap between two rounds, also after another member was met. Each gap doubles the one before up to a limit, and may
  * be up to twice as long by chance.
  */
 const GAP_MIN_MS = 1_000
-/** The limit while this member is alone: names may get their answers only after the members have started. */
+/** The limit while this member is alone: names may get their addresses only after the members have started. */
 const GAP_ALONE_MS = 2_000
 /** The limit while there are others. */
 const GAP_IN_COMPANY_MS = 30_000
@@ -48,7 +46,7 @@ const debug = debugging('tribeline:membership')
 
 /**
  * Looks for other members as long as this one runs. Behind one address, such as a load balancer's, may be this member now
- * and another one later. So every address is asked again and again, also if a member has answered there: two halves of a
+ * and another one later. So every address is asked again and again, also if a member has responded there: two halves of a
  * group may each have found one of their own.
  */
 export class Search {
@@ -170,7 +168,7 @@ export class Search {
     if (endpointKey(member) === endpointKey(local)) {
       this.#solitude.noticed(addressText(endpoint), `is ${member.name}, which announces the address of this member`)
     }
-    // It answered at the address it announces, so earlier failures there are over.
+    // It responded at the address it announces, so earlier failures there are over.
     this.#deps.hint(member, endpointKey(member) === endpointKey(endpoint) ? 'greeted' : 'told')
     for (const other of known) this.#deps.hint(other.member)
   }

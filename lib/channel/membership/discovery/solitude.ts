@@ -12,7 +12,7 @@ export interface AloneReport {
   /** Where this member listens, as others are told. */
   readonly local: Member
   readonly group: string
-  /** The addresses and names it asked, and what each answered last, in words. */
+  /** The addresses and names it asked, and the last response of each, in words. */
   readonly asked: readonly { readonly address: string; readonly answer: string }[]
   /** Who else is on the network but cannot be a member, in words: other groups, other versions. */
   readonly heard: readonly string[]
@@ -49,7 +49,7 @@ const ENDS: { readonly [end in StreamEnd | 'protocol']: string } = {
 
 /**
  * Notes what a member that is alone hears, and reports it once. A single server on purpose gets no report: it takes a
- * wrong answer from an address that was asked, or another group or version on the network.
+ * wrong response from an address that was asked, or another group or version on the network.
  */
 export class Solitude {
   readonly #deps: SolitudeDeps
@@ -70,18 +70,18 @@ export class Solitude {
       this.noticed(address, `has another version of the protocol (${response.detail})`)
     else if (response.kind === 'refused' && (response.reason === 'clock' || response.reason === 'limit'))
       this.noticed(address, `refuses this member: ${response.detail}`)
-    // Whoever starts, stops or is this member itself is no reason to expect another.
+    // A member that starts or stops, or this member itself, is no reason to expect another.
     else this.#asked.delete(address)
   }
 
-  /** An address or a name that was asked is of no use, and why. */
+  /** Notes why an address or a name did not lead to a member. */
   noticed(address: string, why: string): void {
     if (this.#state === 'over' || (this.#asked.size >= ASKED_MAX && !this.#asked.has(address))) return
     this.#asked.set(printable(address), printable(why))
     this.#wait()
   }
 
-  /** A name that was of no use leads somewhere now. */
+  /** A name that had failed has addresses now. */
   resolved(name: string): void {
     this.#asked.delete(printable(name))
   }
@@ -93,7 +93,7 @@ export class Solitude {
     this.#wait()
   }
 
-  /** There is another member: from now on, joins and departures tell enough. */
+  /** Call when another member has joined. From then on, the membership events are enough. */
   end(): void {
     this.#state = 'over'
     this.#asked.clear()
