@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer'
 import type { Advertisement } from './wire/messages.js'
 
 /** Limit for the advertisement of one topic. */
-export const ADVERTISEMENT_BYTES_MAX = 64
+const ADVERTISEMENT_BYTES_MAX = 64
 
 /** Advertisements in one heartbeat; the format allows two more, for the marks of the channel. */
 const ADVERTISEMENTS_MAX = 30
@@ -10,7 +10,7 @@ const ADVERTISEMENTS_MAX = 30
 /** Rough cost on the wire of one advertisement besides its text and bytes. */
 const OVERHEAD_BYTES = 8
 
-export interface Advertiser {
+interface Advertiser {
   readonly name: string
   advertise(): Uint8Array | undefined
 }

@@ -4,7 +4,7 @@ import type { Ring } from './membership/ring.js'
 /** If more members than this want every heartbeat, one multicast costs less than a frame for each. */
 const ASKERS_BY_CONNECTION_MAX = 8
 
-export interface Receivers {
+interface Receivers {
   /** Over their connections. */
   readonly direct: readonly Member[]
   /** By the multicast, or over their connections where that does not work. */

@@ -5,7 +5,7 @@ import type { Member, MemberId } from './membership/member.js'
 import type { TransportPort } from './transport-port.js'
 import type { Welcome } from './wire/messages.js'
 
-export interface ClockReaderDeps {
+interface ClockReaderDeps {
   readonly clock: Clock
   readonly transport: Pick<TransportPort, 'echo'>
   /** Whether the response of a member still counts. */

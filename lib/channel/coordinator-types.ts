@@ -9,7 +9,7 @@ import type { TransportPort } from './transport-port.js'
 import type { Advertisement } from './wire/messages.js'
 
 /** The events of the coordinator that do not pass the interceptor chain. */
-export interface CoordinatorEvents {
+interface CoordinatorEvents {
   advertisements(): Advertisement[]
   /** See `TopicListener.needsAll`. */
   needsAll(): boolean

@@ -13,7 +13,7 @@ import type { Ring } from './membership/ring.js'
 import type { TransportPort } from './transport-port.js'
 import type { Heartbeat } from './wire/messages.js'
 
-export interface HeartbeatDeps {
+interface HeartbeatDeps {
   readonly clock: Clock
   readonly service: MembershipService
   readonly transport: Pick<TransportPort, 'control'>

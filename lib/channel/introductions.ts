@@ -12,7 +12,7 @@ import { RING_ABOVE } from './membership/ring.js'
 import type { TransportPort } from './transport-port.js'
 import type { ConnectionPurpose, Hello, Refusal, Welcome } from './wire/messages.js'
 
-export interface IntroductionDeps {
+interface IntroductionDeps {
   readonly clock: Clock
   readonly clocks: ClockReader
   readonly transport: Pick<TransportPort, 'dial' | 'ask'>

@@ -65,7 +65,7 @@ export class RpcChannel {
   readonly #pending = new Map<number, Pending>()
   #handler: RpcHandler | undefined
   #next = 0
-  #answering = 0
+  #handling = 0
 
   constructor(clock: Clock, open: (listener: TopicListener) => Topic, handler: RpcHandler | undefined) {
     this.#clock = clock
@@ -165,8 +165,8 @@ export class RpcChannel {
 
   #respond(id: number, request: unknown, from: Member): DeliveryOutcome {
     const handler = this.#handler
-    if (!handler || this.#answering >= OUTSTANDING_MAX) return 'rejected'
-    this.#answering++
+    if (!handler || this.#handling >= OUTSTANDING_MAX) return 'rejected'
+    this.#handling++
     const reply = (kind: 'reply' | 'error', value: unknown): void => {
       this.#topic.send(encodeValue([kind, id, value]), { to: [from.id] })
     }
@@ -182,7 +182,7 @@ export class RpcChannel {
       .then(() => handler(request, from))
       .then(value => reply('reply', value))
       .catch(fail)
-      .finally(() => this.#answering--)
+      .finally(() => this.#handling--)
     return 'applied'
   }
 

@@ -41,7 +41,7 @@ const NOTHING_WANTED: SendReceipt = Object.freeze({
   faulty: Object.freeze([]),
 })
 
-export interface TopicHubDeps {
+interface TopicHubDeps {
   readonly clock: Clock
   local(): Member
   members(): readonly Member[]
@@ -68,7 +68,7 @@ class OpenTopic implements Topic {
   readonly name: string
   readonly listener: TopicListener
   readonly payloadBytesMax: number
-  readonly withGuests: boolean
+  readonly withClients: boolean
   readonly traffic: 'library' | 'application'
   /** See {@link isApplicationTopic}. */
   readonly isChecked: boolean
@@ -78,7 +78,7 @@ class OpenTopic implements Topic {
   readonly #deps: TopicHubDeps
 
   constructor(name: string, listener: TopicListener, hub: TopicHub, deps: TopicHubDeps, withClients: boolean) {
-    this.withGuests = withClients
+    this.withClients = withClients
     this.name = name
     this.traffic = isApplicationTraffic(name) ? 'application' : 'library'
     this.isChecked = isApplicationTopic(name)
@@ -93,7 +93,7 @@ class OpenTopic implements Topic {
   }
 
   get members(): readonly Member[] {
-    return this.withGuests ? this.#deps.members() : this.#hub.hosts
+    return this.withClients ? this.#deps.members() : this.#hub.hosts
   }
 
   get isOnRing(): boolean {
@@ -239,7 +239,7 @@ export class TopicHub {
     const tracker = this.#tracker(topic, to, ack, copies, settled)
     if (!tracker.done) this.#trackers.add(tracker, timeoutMs)
     // Sent even when the receipt is short already: what can arrive, should.
-    this.#deps.send({ topic: name, payload, rest, to, ack, key, bulk, settled: wordTo(tracker) })
+    this.#deps.send({ topic: name, payload, rest, to, ack, key, bulk, settled: outcomeListener(tracker) })
     const silent = this.#deps.silent()
     if (silent.size > 0 && !tracker.done) giveUp(tracker, silent)
   }
@@ -358,7 +358,7 @@ export class TopicHub {
   }
 
   #topicsWith(member: Member): OpenTopic[] {
-    return [...this.#topics.values()].filter(({ withGuests }) => withGuests || !isClient(member))
+    return [...this.#topics.values()].filter(({ withClients }) => withClients || !isClient(member))
   }
 
   advertisements(): Advertisement[] {
@@ -443,7 +443,7 @@ function giveUp(tracker: SendTracker, silent: ReadonlyMap<MemberId, number>): vo
   for (const [id, silentMs] of silent) if (silentMs >= timeoutMs) tracker.silent(id)
 }
 
-function wordTo(tracker: SendTracker): (member: Member, outcome: MemberOutcome) => void {
+function outcomeListener(tracker: SendTracker): (member: Member, outcome: MemberOutcome) => void {
   return (member, outcome) => tracker.outcome(member, outcome)
 }
 

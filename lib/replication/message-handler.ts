@@ -13,7 +13,7 @@ import type { StallFence } from './repair/stall-fence.js'
 import type { TransferClient } from './repair/transfer-client.js'
 import type { TransferDonor } from './repair/transfer-donor.js'
 
-export interface MessageHandlerDeps {
+interface MessageHandlerDeps {
   readonly copy: LocalCopy
   readonly peers: Peers
   readonly merger: Merger

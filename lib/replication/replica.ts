@@ -42,7 +42,7 @@ import { TransferClient } from './repair/transfer-client.js'
 import { TransferDonor } from './repair/transfer-donor.js'
 import { ValueRepair } from './repair/value-repair.js'
 
-export interface ReplicaListener {
+interface ReplicaListener {
   /** Called after a delta or record was merged. Must not throw. */
   changed?(change: RecordChange): void
   /** Called once, when the copy is complete. */
@@ -437,7 +437,7 @@ export class Replica implements RecordStore {
       tombstones: tombstones.size,
       expiredKept: expired.size,
       ringBytes: limits.recentDeltas.bytes,
-      fetching: this.#digestExchange.fetching,
+      fetching: this.#copy.fetches.size,
       checking: this.#expiry.rounds,
       touchesPending: this.#touches.pending,
       reconciling: this.#transferClient.running,

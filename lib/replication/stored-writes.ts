@@ -12,7 +12,7 @@ const AGAIN_MS = 20
 /** Completes the receipt of a write that must be persisted by several members. `copies` and `timeoutMs` are those of the write. */
 export type StoredReceipt = (applied: SendReceipt, copies: number | 'all', timeoutMs: number) => Promise<SendReceipt>
 
-export interface StoredWritesDeps {
+interface StoredWritesDeps {
   readonly clock: Clock
   readonly persistence: RecordPersistence
   readonly copy: PersistedCopy

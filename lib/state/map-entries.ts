@@ -26,7 +26,7 @@ type Cause = RecordChange['cause']
 export type MapEnvironment = Omit<ScopeEnvironment, 'limits' | 'outbox'>
 
 /** What {@link MapEntries} reports. It must not throw. */
-export interface EntriesListener {
+interface EntriesListener {
   /** `get` returns something else now. */
   changed(key: string, cause: Cause): void
   ready(): void

@@ -16,7 +16,7 @@ const quorum = wholeNumber(0, 0, 1_024)
 type Part = ReplicatedMap<unknown> | Counters | Leader
 type Settings = Readonly<Record<string, number>>
 
-export interface SharedStateDeps {
+interface SharedStateDeps {
   readonly runtime: Runtime
   readonly channel: Channel
   readonly replication: ReplicaOptionsInput

@@ -51,11 +51,11 @@ export class SimProcess {
       },
       recent: () => recentMs,
       setTimer: (delayMs, run) => {
-        const looking = (): void => {
+        const readClockAndRun = (): void => {
           this.clock.monotonic()
           run()
         }
-        return this.#timer(delayMs, 'timer', looking)
+        return this.#timer(delayMs, 'timer', readClockAndRun)
       },
       soon: run => void this.#timer(0, 'soon', run),
       next: run => void this.#timer(0, 'next', run),
@@ -114,7 +114,7 @@ export class SimProcess {
     if (this.#state === 'dead') return
     this.#state = 'dead'
     this.#held.length = 0
-    for (const tellOwner of this.#onDeath.splice(0)) tellOwner()
+    for (const run of this.#onDeath.splice(0)) run()
   }
 
   /** Has `run` called when the process dies. */

@@ -113,7 +113,7 @@ export class SimStream implements Stream {
 
   destroy(): void {
     if (this.#state === 'closed') return
-    this.#tellPeer(this.#inbox.length > 0 ? { kind: 'reset' } : { kind: 'fin' })
+    this.#sendToPeer(this.#inbox.length > 0 ? { kind: 'reset' } : { kind: 'fin' })
     this.#close('local', true)
   }
 
@@ -152,7 +152,7 @@ export class SimStream implements Stream {
 
   #lastWords(): void {
     const orderly = this.#inbox.length === 0 && this.#context.random.chance(0.5)
-    this.#tellPeer(orderly ? { kind: 'fin' } : { kind: 'reset' })
+    this.#sendToPeer(orderly ? { kind: 'fin' } : { kind: 'reset' })
   }
 
   /** A firewall or NAT on the way drops all further packets of this stream, in silence. */
@@ -221,7 +221,7 @@ export class SimStream implements Stream {
     return { number: this.#nextNumber++, content }
   }
 
-  #tellPeer(content: Content): void {
+  #sendToPeer(content: Content): void {
     if (this.#finSent && content.kind === 'fin') return
     this.#finSent = true
     if (this.peer === undefined) return
@@ -347,7 +347,7 @@ export class SimStream implements Stream {
     if (this.#inbox.length > 0) return
     this.#queue = []
     this.#queuedBytes = 0
-    this.#tellPeer({ kind: 'fin' })
+    this.#sendToPeer({ kind: 'fin' })
     this.#close('end', false)
   }
 

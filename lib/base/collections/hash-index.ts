@@ -35,7 +35,7 @@ export class HashIndex<K> {
     const table = this.#tables[hash & (this.#tables.length - 1)]
     if (table === undefined) return -1
     const mask = table.length - 1
-    for (let at = this.#home(hash, mask); table[at + 1] !== 0; at = (at + 2) & mask) {
+    for (let at = this.#firstCell(hash, mask); table[at + 1] !== 0; at = (at + 2) & mask) {
       const number = table[at + 1]! - 1
       if (table[at] === hash && this.#isWanted(number, wanted)) return number
     }
@@ -59,14 +59,14 @@ export class HashIndex<K> {
     const table = this.#tables[place]
     if (table === undefined) return
     const mask = table.length - 1
-    let hole = this.#home(hash, mask)
+    let hole = this.#firstCell(hash, mask)
     while (table[hole + 1] !== number + 1) {
       if (table[hole + 1] === 0) return
       hole = (hole + 2) & mask
     }
     // Moves later entries into the hole if they would not be found behind it.
     for (let at = (hole + 2) & mask; table[at + 1] !== 0; at = (at + 2) & mask) {
-      if (((at - this.#home(table[at]!, mask)) & mask) < ((at - hole) & mask)) continue
+      if (((at - this.#firstCell(table[at]!, mask)) & mask) < ((at - hole) & mask)) continue
       table[hole] = table[at]!
       table[hole + 1] = table[at + 1]!
       hole = at
@@ -91,13 +91,13 @@ export class HashIndex<K> {
     this.#size = 0
   }
 
-  #home(hash: number, mask: number): number {
+  #firstCell(hash: number, mask: number): number {
     return ((hash >>> this.#shift) << 1) & mask
   }
 
   #put(table: Int32Array, hash: number, entry: number): void {
     const mask = table.length - 1
-    let at = this.#home(hash, mask)
+    let at = this.#firstCell(hash, mask)
     while (table[at + 1] !== 0) at = (at + 2) & mask
     table[at] = hash
     table[at + 1] = entry

@@ -11,7 +11,7 @@ const CHECK_MS = 1_000
 /** How often they are checked without a new connection, so that a bad renewal is reported soon. */
 const WATCH_MS = 5_000
 
-export interface LoadedCertificates extends Certificates {
+interface LoadedCertificates extends Certificates {
   readonly options: SecureContextOptions
   readonly context: SecureContext
 }

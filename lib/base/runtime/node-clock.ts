@@ -43,11 +43,11 @@ export class NodeClock implements Clock {
   }
 
   setTimer(delayMs: number, run: () => void): { cancel(): void } {
-    const looking = (): void => {
+    const readClockAndRun = (): void => {
       this.monotonic()
       run()
     }
-    const timer = setTimeout(looking, delayMs).unref()
+    const timer = setTimeout(readClockAndRun, delayMs).unref()
     return { cancel: () => clearTimeout(timer) }
   }
 

@@ -1,7 +1,7 @@
 import type { Buffer } from 'node:buffer'
 import { Duplex } from 'node:stream'
 
-export interface SocketAddresses {
+interface SocketAddresses {
   readonly remoteAddress?: string | undefined
   readonly remotePort?: number | undefined
   readonly localAddress?: string | undefined

@@ -1,23 +1,16 @@
 import type { MemberId } from './member.js'
 
-export interface ClusterClockOptions {
+/** The limits of the cluster clock. */
+export const clusterClockDefaults = {
   /** The clock moves towards its peers by at most this many milliseconds a second. */
-  readonly slewMsPerSecond: number
-  /** Settled clocks that differ by more than this many milliseconds cannot be in one group. */
-  readonly skewMaxMs: number
-  /** Round trips kept per peer; the fastest counts. */
-  readonly samplesMax: number
-  /** Peers remembered. */
-  readonly peersMax: number
-}
-
-/** The usual bounds. */
-export const clusterClockDefaults: ClusterClockOptions = {
   slewMsPerSecond: 1,
+  /** Settled clocks that differ by more than this many milliseconds cannot be in one group. */
   skewMaxMs: 10_000,
+  /** Round trips kept per peer; the fastest counts. */
   samplesMax: 8,
+  /** Peers remembered. */
   peersMax: 1_024,
-}
+} as const
 
 /** A smaller jump of the wall clock against the monotonic one is ignored. */
 const JUMP_MS = 1_000
@@ -25,7 +18,7 @@ const JUMP_MS = 1_000
 const DOUBT_MS = 30_000
 
 /** One reading of a peer's clock. Times of our own are monotonic milliseconds. */
-export interface ClockSample {
+interface ClockSample {
   readonly sentMs: number
   readonly receivedMs: number
   /** The peer's cluster time somewhere between the two. */
@@ -53,7 +46,6 @@ interface Peer {
  * or if a settled peer agrees.
  */
 export class ClusterClock {
-  readonly #options: ClusterClockOptions
   readonly #baseMs: number
   readonly #peers = new Map<MemberId, Peer>()
   #offsetMs = 0
@@ -69,8 +61,7 @@ export class ClusterClock {
   #doubtedUntilMs = Number.NEGATIVE_INFINITY
 
   /** @param wallMs the host's wall clock at start; @param monotonicMs the monotonic clock at that instant */
-  constructor(wallMs: number, monotonicMs: number, options: ClusterClockOptions = clusterClockDefaults) {
-    this.#options = options
+  constructor(wallMs: number, monotonicMs: number) {
     this.#baseMs = wallMs - monotonicMs
     this.#wallAheadMs = this.#baseMs
     this.#explainedAheadMs = this.#baseMs
@@ -125,7 +116,7 @@ export class ClusterClock {
 
   /** Whether a settled peer's time is too far from our own settled time for the two to be in one group. */
   diverges(peerTimeMs: number, peerSettled: boolean, nowMs: number): boolean {
-    return this.#settled && peerSettled && Math.abs(this.aheadMs(peerTimeMs, nowMs)) > this.#options.skewMaxMs
+    return this.#settled && peerSettled && Math.abs(this.aheadMs(peerTimeMs, nowMs)) > clusterClockDefaults.skewMaxMs
   }
 
   /** Takes a reading of a peer. Readings of a settled clock that differ too much are ignored; false then. */
@@ -135,7 +126,7 @@ export class ClusterClock {
     if (this.diverges(sample.peerTimeMs, peerSettled, sample.receivedMs)) return false
     let peer = this.#peers.get(id)
     if (!peer) {
-      if (this.#peers.size >= this.#options.peersMax) return false
+      if (this.#peers.size >= clusterClockDefaults.peersMax) return false
       peer = { settled: peerSettled, readings: [] }
       this.#peers.set(id, peer)
     }
@@ -147,7 +138,7 @@ export class ClusterClock {
     const roundTripMs = sample.receivedMs - sample.sentMs
     const offsetMs = sample.peerTimeMs + roundTripMs / 2 - (this.#baseMs + sample.receivedMs)
     peer.readings.push({ roundTripMs, offsetMs })
-    if (peer.readings.length > this.#options.samplesMax) peer.readings.shift()
+    if (peer.readings.length > clusterClockDefaults.samplesMax) peer.readings.shift()
     this.#retarget(sample.receivedMs)
     return true
   }
@@ -174,7 +165,7 @@ export class ClusterClock {
     if (!this.#settled) return
     this.#slew(nowMs)
     // Our own clock has a vote too; a majority that agrees pulls the rest, nobody chases one straggler.
-    const { skewMaxMs } = this.#options
+    const { skewMaxMs } = clusterClockDefaults
     const near = this.#offsets(true).filter(offset => Math.abs(offset - this.#offsetMs) <= skewMaxMs)
     this.#targetMs = near.length === 0 ? this.#offsetMs : median([this.#offsetMs, ...near])
   }
@@ -192,7 +183,7 @@ export class ClusterClock {
     const elapsedMs = nowMs - this.#slewedAtMs
     if (elapsedMs <= 0) return
     this.#slewedAtMs = nowMs
-    const stepMs = (elapsedMs * this.#options.slewMsPerSecond) / 1_000
+    const stepMs = (elapsedMs * clusterClockDefaults.slewMsPerSecond) / 1_000
     const awayMs = this.#targetMs - this.#offsetMs
     this.#offsetMs += Math.max(-stepMs, Math.min(stepMs, awayMs))
   }

@@ -8,7 +8,7 @@ export type DialResult =
   | Refusal
   | { readonly kind: 'failed'; readonly end: StreamEnd | 'protocol' }
 
-export interface DialBookOptions {
+interface DialBookOptions {
   readonly atOnceMax: number
   readonly entriesMax: number
   readonly backOffMinMs: number
@@ -25,7 +25,7 @@ interface Entry {
   wanted: boolean
   active: boolean
   /** The process that was last expected there. A new process at an old address need not wait for the old one's back-off. */
-  life: MemberId | undefined
+  expected: MemberId | undefined
   heardMs: number
   /** It was heard again, or dialled us, while a dial was out: the failure of that one says nothing. */
   isBack: boolean
@@ -63,7 +63,7 @@ export class DialBook {
   }
 
   /** A member may be at `endpoint`: dials it once. `expected` is its id. If it is heard again, the back-off ends. */
-  want(endpoint: Endpoint, life: MemberId | undefined, nowMs: number, source: HintSource = 'told'): void {
+  want(endpoint: Endpoint, expected: MemberId | undefined, nowMs: number, source: HintSource = 'told'): void {
     const key = endpointKey(endpoint)
     let entry = this.#entries.get(key)
     if (!entry) {
@@ -74,7 +74,7 @@ export class DialBook {
         notBeforeMs: nowMs,
         wanted: false,
         active: false,
-        life: undefined,
+        expected: undefined,
         heardMs: Number.NEGATIVE_INFINITY,
         isBack: false,
       }
@@ -87,12 +87,12 @@ export class DialBook {
       entry.isBack = entry.active
     }
     if (source !== 'told') entry.heardMs = nowMs
-    if (life === undefined || life === entry.life) return
-    if (entry.life !== undefined || entry.failures > 0) {
+    if (expected === undefined || expected === entry.expected) return
+    if (entry.expected !== undefined || entry.failures > 0) {
       entry.failures = 0
       entry.notBeforeMs = Math.min(entry.notBeforeMs, nowMs + GAP_MIN_MS)
     }
-    entry.life = life
+    entry.expected = expected
   }
 
   /** The next address to dial now, marked as being dialled; undefined when there is none or enough are out. */

@@ -103,8 +103,8 @@ export class MemberTable {
 
   /** Whether the process of a member that is gone has certainly ended. Otherwise it may only be cut off. */
   hasEnded(id: MemberId): boolean {
-    const incarnation = this.#remembered.get(id)
-    return incarnation !== undefined && (incarnation.standing !== 'absent' || incarnation.isRefused)
+    const former = this.#remembered.get(id)
+    return former !== undefined && (former.standing !== 'absent' || former.isRefused)
   }
 
   /** Whether no datagram of a live member came for `dropTime`: multicast is broken between us, or not in use. */
@@ -168,9 +168,9 @@ export class MemberTable {
 
   /** Another member has named this process, or the process has dialled us. That is at most a reason to dial. */
   hint(member: Member, nowMs: number, source?: HintSource): void {
-    if (member.id === this.#local.id || this.#isLocal(member) || this.#entries.has(member.id)) return
-    const incarnation = this.#remembered.get(member.id)
-    if (incarnation && incarnation.standing !== 'absent') {
+    if (member.id === this.#local.id || sameEndpoint(this.#local, member) || this.#entries.has(member.id)) return
+    const former = this.#remembered.get(member.id)
+    if (former && former.standing !== 'absent') {
       this.counts.ghostHeartbeats++
       return
     }
@@ -224,7 +224,9 @@ export class MemberTable {
   goodbye(member: Member, nowMs: number): void {
     const entry = this.#entries.get(member.id)
     if (entry) this.#remove(entry, 'left', nowMs)
-    else if (member.id !== this.#local.id) this.#remember(member, 'left', 0, 0, nowMs)
+    else if (member.id !== this.#local.id) {
+      this.#remembered.put({ member, standing: 'left', incarnation: 0, count: 0, sinceMs: nowMs, isRefused: false })
+    }
   }
 
   /** This process stood still, so it could not hear the others. Each gets a full `dropTime` again. */
@@ -256,8 +258,8 @@ export class MemberTable {
 
   #welcomed(endpoint: Endpoint, welcome: Extract<DialOutcome, { kind: 'welcome' }>, nowMs: number): boolean {
     const { member, incarnation, protocol = 1 } = welcome
-    const life = this.#remembered.get(member.id)
-    if (life && life.standing !== 'absent') {
+    const former = this.#remembered.get(member.id)
+    if (former && former.standing !== 'absent') {
       this.counts.membersRefused++
       return false
     }
@@ -280,10 +282,10 @@ export class MemberTable {
       return false
     }
     this.#remembered.remove(member.id)
-    const resumed = Math.max(incarnation, life?.incarnation ?? 0)
-    this.#entries.set(member.id, memberEntry(member, resumed, life?.count ?? 0, nowMs))
+    const resumed = Math.max(incarnation, former?.incarnation ?? 0)
+    this.#entries.set(member.id, memberEntry(member, resumed, former?.count ?? 0, nowMs))
     this.#sorted = undefined
-    this.#emit({ kind: 'added', member, protocol, isBack: life !== undefined })
+    this.#emit({ kind: 'added', member, protocol, isBack: former !== undefined })
     return true
   }
 
@@ -325,31 +327,17 @@ export class MemberTable {
     standing: RememberedMember['standing'] = reason === 'dead' ? 'absent' : reason,
     isRefused = false,
   ): void {
-    this.#entries.delete(entry.member.id)
+    const { member, incarnation, count } = entry
+    this.#entries.delete(member.id)
     this.#sorted = undefined
-    this.#remember(entry.member, standing, entry.incarnation, entry.count, nowMs, isRefused)
-    this.#emit({ kind: 'disappeared', member: entry.member, reason })
-  }
-
-  #remember(
-    member: Member,
-    standing: RememberedMember['standing'],
-    incarnation: number,
-    count: number,
-    sinceMs: number,
-    isRefused = false,
-  ): void {
-    this.#remembered.put({ member, standing, incarnation, count, sinceMs, isRefused })
+    this.#remembered.put({ member, standing, incarnation, count, sinceMs: nowMs, isRefused })
+    this.#emit({ kind: 'disappeared', member, reason })
   }
 
   #dial(nowMs: number): void {
     for (let endpoint = this.#dials.take(nowMs); endpoint; endpoint = this.#dials.take(nowMs)) {
       this.#emit({ kind: 'dial', endpoint })
     }
-  }
-
-  #isLocal(endpoint: Endpoint): boolean {
-    return sameEndpoint(this.#local, endpoint)
   }
 
   #nextRedialMs(nowMs: number): number {

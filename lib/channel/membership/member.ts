@@ -51,7 +51,7 @@ export interface Member {
 }
 
 /** Orders members by name, then id: the same on every member. */
-export function compareMembers(a: Member, b: Member): number {
+export function compareMembers(a: Pick<Member, 'id' | 'name'>, b: Pick<Member, 'id' | 'name'>): number {
   if (a.name !== b.name) return a.name < b.name ? -1 : 1
   if (a.id !== b.id) return a.id < b.id ? -1 : 1
   return 0

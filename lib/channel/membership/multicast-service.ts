@@ -8,7 +8,7 @@ import { addressText } from './address-text.js'
 import type { MembershipCounts, MembershipService, MembershipServiceHandlers } from './membership-service.js'
 import { multicastGroup } from './own-address.js'
 
-export interface MulticastServiceOptions {
+interface MulticastServiceOptions {
   readonly group: string
   readonly address: string
   readonly port: number

@@ -8,7 +8,7 @@ import type { RememberedMember } from './member-table-types.js'
 export class RememberedMembers {
   readonly #max: number
   readonly #forgetAfterMs: number
-  readonly #lives = new Map<MemberId, RememberedMember>()
+  readonly #members = new Map<MemberId, RememberedMember>()
   #redialAfter: MemberId | undefined
 
   constructor(max: number, forgetAfterMs: number) {
@@ -17,36 +17,36 @@ export class RememberedMembers {
   }
 
   get size(): number {
-    return this.#lives.size
+    return this.#members.size
   }
 
   get(id: MemberId): RememberedMember | undefined {
-    return this.#lives.get(id)
+    return this.#members.get(id)
   }
 
   get absent(): readonly Member[] {
-    return [...this.#lives.values()].filter(life => life.standing === 'absent').map(life => life.member)
+    return [...this.#members.values()].filter(former => former.standing === 'absent').map(former => former.member)
   }
 
   /** Remembers a process that is gone. The standings `left` and `superseded` are never replaced. */
-  put(life: RememberedMember): void {
-    const before = this.#lives.get(life.member.id)
+  put(former: RememberedMember): void {
+    const before = this.#members.get(former.member.id)
     if (before && before.standing !== 'absent') return
-    this.#lives.delete(life.member.id)
-    if (this.#lives.size >= this.#max) this.#dropOne()
-    this.#lives.set(life.member.id, life)
+    this.#members.delete(former.member.id)
+    if (this.#members.size >= this.#max) this.#dropOne()
+    this.#members.set(former.member.id, former)
   }
 
   remove(id: MemberId): void {
-    this.#lives.delete(id)
+    this.#members.delete(id)
   }
 
   /** Marks the absent processes at this address as superseded, because another one responds there. */
   supersede(host: string, port: number, except: MemberId): void {
-    for (const [id, life] of this.#lives) {
-      if (life.standing !== 'absent' || id === except) continue
-      if (life.member.host === host && life.member.port === port)
-        this.#lives.set(id, { ...life, standing: 'superseded' })
+    for (const [id, former] of this.#members) {
+      if (former.standing !== 'absent' || id === except) continue
+      if (former.member.host === host && former.member.port === port)
+        this.#members.set(id, { ...former, standing: 'superseded' })
     }
   }
 
@@ -60,17 +60,18 @@ export class RememberedMembers {
   }
 
   sweep(nowMs: number): void {
-    for (const [id, life] of this.#lives) if (nowMs - life.sinceMs >= this.#forgetAfterMs) this.#lives.delete(id)
+    for (const [id, former] of this.#members)
+      if (nowMs - former.sinceMs >= this.#forgetAfterMs) this.#members.delete(id)
   }
 
   #dropOne(): void {
     let victim: MemberId | undefined
-    for (const [id, life] of this.#lives) {
+    for (const [id, former] of this.#members) {
       victim ??= id
-      if (life.standing !== 'absent') continue
+      if (former.standing !== 'absent') continue
       victim = id
       break
     }
-    if (victim !== undefined) this.#lives.delete(victim)
+    if (victim !== undefined) this.#members.delete(victim)
   }
 }

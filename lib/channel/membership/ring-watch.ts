@@ -9,7 +9,7 @@ const ALARM_SHARE = 0.7
 /** How long a reported member counts as silent. It is a little more, because the alarm has waited for a tick. */
 const REPORTED_SHARE = 0.8
 
-export interface RingWatchDeps {
+interface RingWatchDeps {
   readonly ring: Ring
   readonly table: MemberTable
   readonly dropTimeMs: number

@@ -23,7 +23,7 @@ export interface GroupSecurity {
   readonly acceptsPlain: boolean
 }
 
-export interface RefusalListener {
+interface RefusalListener {
   /** A connection was refused by one of its ends; `why` is a clause about the other end. */
   refused(remote: Endpoint, why: string): void
   dropped(from: Endpoint, why: DatagramRefusal): void

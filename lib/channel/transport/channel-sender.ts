@@ -17,7 +17,7 @@ import { TRANSPORT_TICK_MS } from './response-watch.js'
 import { ackNumber, type OutcomeListener, type OutgoingMessage, type SenderHandlers } from './types.js'
 
 /** Counters since the start; `members`, `queuedBytes`, `dirtyKeys` and `unacknowledged` are the present numbers. */
-export interface SenderStats {
+interface SenderStats {
   members: number
   queuedBytes: number
   dirtyKeys: number

@@ -18,7 +18,7 @@ const BATCH_BYTES = 262_144
 /** How a connection ended: as its stream did, or because we closed it over bytes the protocol does not allow. */
 export type ConnectionEnd = StreamEnd | 'protocol'
 
-export interface ConnectionHandlers {
+interface ConnectionHandlers {
   opened?(): void
   /** @throws {ProtocolError} to have the connection closed as `protocol` */
   frame(frame: Frame): void

@@ -9,7 +9,7 @@ export interface QueueOptions extends Omit<SenderOptions, 'timeout'> {
   readonly dirtyKeyLimit: number
 }
 
-export interface LaneSetOwner {
+interface LaneSetOwner {
   lane(
     purpose: 'data' | 'bulk',
     handlers: Pick<LaneHandlers, 'dequeued' | 'empty'>,

@@ -5,7 +5,7 @@ import { Lane, type LaneHandlers, type LaneItem } from './lane.js'
 import { LaneSet, type QueueOptions } from './lane-set.js'
 import type { DialContext, OutgoingConnection } from './outgoing-connection.js'
 
-export interface MemberQueueHandlers {
+interface MemberQueueHandlers {
   ended(member: Member, end: StreamEnd): void
   control(frame: Frame, member: Member): void
   refill(member: Member, topic: string, keys: ReadonlySet<string>, lost: boolean): void

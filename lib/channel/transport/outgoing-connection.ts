@@ -8,7 +8,7 @@ import type { Frame, Hello, Welcome } from '../wire/messages.js'
 import { Connection, type ConnectionEnd } from './connection.js'
 
 /** The callbacks of an open, welcomed connection. `own` replaces them. */
-export interface OutgoingHandlers {
+interface OutgoingHandlers {
   frame(frame: Frame): void
   drained(): void
   closed(end: ConnectionEnd): void
@@ -35,7 +35,7 @@ export class OutgoingConnection {
   readonly #endpoint: Endpoint
   readonly #purpose: Hello['purpose']
   #connection: Connection
-  #answered: ((result: DialResult) => void) | undefined
+  #settled: ((result: DialResult) => void) | undefined
   #handlers: OutgoingHandlers = NOBODY
   #timer: Timer | undefined
   #attempt: Timer | undefined
@@ -44,18 +44,18 @@ export class OutgoingConnection {
   welcome: Welcome | undefined
   closed = false
 
-  /** `answered` is called exactly once, never within the constructor. */
+  /** `settled` is called exactly once, never within the constructor. */
   constructor(
     context: DialContext,
     endpoint: Endpoint,
     purpose: Hello['purpose'],
     timeoutMs: number,
-    answered: (result: DialResult) => void,
+    settled: (result: DialResult) => void,
   ) {
     this.#context = context
     this.#endpoint = endpoint
     this.#purpose = purpose
-    this.#answered = answered
+    this.#settled = settled
     this.#connection = this.#connect(timeoutMs)
     this.#timer = new TimeLimit(context.clock, timeoutMs, () => {
       const moreMs = this.opened ? timeoutMs * ((context.health?.slowdown ?? 1) - 1) : 0
@@ -129,7 +129,7 @@ export class OutgoingConnection {
   }
 
   #timedOut(): void {
-    this.#answer({ kind: 'failed', end: 'timeout' })
+    this.#settle({ kind: 'failed', end: 'timeout' })
     this.destroy()
   }
 
@@ -138,26 +138,26 @@ export class OutgoingConnection {
     if (frame.kind === 'welcome') {
       this.welcome = frame
       this.#timer?.cancel()
-      this.#answer({ kind: 'welcome', welcome: frame })
+      this.#settle({ kind: 'welcome', welcome: frame })
     } else if (frame.kind === 'refused') {
-      this.#answer({ kind: 'refused', reason: frame.reason, detail: frame.detail })
+      this.#settle({ kind: 'refused', reason: frame.reason, detail: frame.detail })
       this.destroy()
     } else {
       throw new ProtocolError(`${frame.kind} instead of a welcome`)
     }
   }
 
-  #answer(result: DialResult): void {
-    const answered = this.#answered
-    this.#answered = undefined
-    answered?.(result)
+  #settle(result: DialResult): void {
+    const settled = this.#settled
+    this.#settled = undefined
+    settled?.(result)
   }
 
   #closed(end: ConnectionEnd): void {
     this.closed = true
     this.#timer?.cancel()
     this.#attempt?.cancel()
-    this.#answer({ kind: 'failed', end })
+    this.#settle({ kind: 'failed', end })
     this.#handlers.closed(end)
   }
 }

@@ -5,7 +5,7 @@ import { ProtocolError } from '../../base/errors.js'
 export const PREFIX_BYTES = 4
 
 /** Default limit for the length of a frame: 1 MiB. */
-export const DEFAULT_FRAME_LIMIT_BYTES = 1_048_576
+const DEFAULT_FRAME_LIMIT_BYTES = 1_048_576
 
 const NOTHING = new Uint8Array(0)
 

@@ -41,7 +41,7 @@ export class TextTable {
 }
 
 /** Whether these bytes are the given string. Always false if the string is not ASCII. */
-export function isText(text: string, bytes: Uint8Array, start: number, end: number): boolean {
+function isText(text: string, bytes: Uint8Array, start: number, end: number): boolean {
   if (text.length !== end - start) return false
   for (let i = 0; i < text.length; i++) {
     const byte = bytes[start + i]!

@@ -75,7 +75,7 @@ export interface ReplicaEnvironment {
 }
 
 /** A state transfer to another member. */
-export interface Serving {
+interface Serving {
   readonly id: number
   /** The other member's name. */
   readonly name: string
@@ -101,7 +101,7 @@ export interface Tombstone extends Dot {
 }
 
 /** What a change did to a record: shown for the first time, shown again after an expiry, still shown, or not shown. */
-export type Shown = 'new' | 'again' | 'still' | 'not'
+type Shown = 'new' | 'again' | 'still' | 'not'
 
 /** The data of one replica, and the steps in which several parts of it change together. */
 export class LocalCopy implements LimitedCopy {
@@ -155,7 +155,7 @@ export class LocalCopy implements LimitedCopy {
   readonly #firstDelta: number
   /** For each origin, how many of the records it created are held here. */
   readonly #created = new Map<MemberId, number>()
-  readonly #emit: (change: RecordChange) => void
+  readonly emit: (change: RecordChange) => void
 
   constructor(env: ReplicaEnvironment, options: ReplicaOptions, emit: (change: RecordChange) => void) {
     this.env = env
@@ -167,7 +167,7 @@ export class LocalCopy implements LimitedCopy {
     this.limits.add(this)
     this.#firstDelta = this.limits.recentDeltas.added
     this.records = new RecordTable(options.unpackedRecordsMax, this.limits.records)
-    this.#emit = emit
+    this.emit = emit
   }
 
   /** Empties a record whose values are lost here. Another member can then send it again. */
@@ -250,11 +250,6 @@ export class LocalCopy implements LimitedCopy {
   provesRemoval(seen: SeenSet, key: RecordKey): boolean {
     const { origin, seq } = creationDot(key)
     return this.options.rules.ruleR && seen.has(origin, seq)
-  }
-
-  /** The keys of all records in a bucket, including the expired ones. */
-  keys(bucket: number): RecordKey[] {
-    return this.records.keysOf(bucket)
   }
 
   /** The hash by which two members compare a record. It also shows whether the record has expired. */
@@ -416,14 +411,6 @@ export class LocalCopy implements LimitedCopy {
     const count = (this.#created.get(origin) ?? 0) + more
     if (count === 0) this.#created.delete(origin)
     else this.#created.set(origin, count)
-  }
-
-  emit(change: RecordChange): void {
-    this.#emit(change)
-  }
-
-  get contentHash(): Hash64 {
-    return this.buckets.total
   }
 }
 

@@ -19,7 +19,7 @@ const HASHED_EVERY = 64
  * What became of a delta. `fetch`: earlier deltas are missing, so the whole record must be fetched. `refused`: its
  * stamp is too far ahead, or the seen-set has no room for it.
  */
-export type Applied = 'done' | 'fetch' | 'refused'
+type Applied = 'done' | 'fetch' | 'refused'
 
 /** Merges deltas, whole records and tombstones into the local copy. Each is merged as a whole or not at all. */
 export class Merger {

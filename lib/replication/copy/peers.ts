@@ -1,5 +1,5 @@
 import { hashText } from '../../base/collections/hash64.js'
-import type { Member, MemberId } from '../../channel/membership/member.js'
+import { compareMembers, type Member, type MemberId } from '../../channel/membership/member.js'
 import type { KnownMember } from '../messages/messages.js'
 import { type Digest, SeenSet } from '../model/seen-set.js'
 import type { ReplicationRules } from '../model/test-rules.js'
@@ -98,11 +98,11 @@ export class Peers {
 
   /** Without those that are known to lack the scope. */
   present(): Peer[] {
-    return [...this.#peers.values()].filter(isPresent).sort(byName)
+    return [...this.#peers.values()].filter(isPresent).sort(compareMembers)
   }
 
   ready(): Peer[] {
-    return [...this.#peers.values()].filter(peer => peer.ready && isPresent(peer)).sort(byName)
+    return [...this.#peers.values()].filter(peer => peer.ready && isPresent(peer)).sort(compareMembers)
   }
 
   /** Present members that may hold the scope, at least in part. */
@@ -115,7 +115,7 @@ export class Peers {
    * names, and the next one does what the one before it did not. Members for which `goesFirst` is true come first.
    */
   turn(others: readonly Peer[], goesFirst?: (peer: Peer) => boolean): Turn {
-    const earlier = others.filter(peer => goesFirst?.(peer) === true || byName(peer, this.#self) < 0)
+    const earlier = others.filter(peer => goesFirst?.(peer) === true || compareMembers(peer, this.#self) < 0)
     return { earlier, waits: Math.min(earlier.length, WAITS_MAX) }
   }
 
@@ -224,10 +224,4 @@ export function rememberDigest(peer: Peer, digest: Digest): void {
 
 function isPresent({ present, lacksScope }: Peer): boolean {
   return present && !lacksScope
-}
-
-/** Orders members by name. Two processes of one name are ordered by id. */
-function byName(a: Pick<Peer, 'id' | 'name'>, b: Pick<Peer, 'id' | 'name'>): number {
-  if (a.name !== b.name) return a.name < b.name ? -1 : 1
-  return a.id < b.id ? -1 : 1
 }

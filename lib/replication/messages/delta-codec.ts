@@ -32,7 +32,7 @@ export const KINDS: readonly DeltaKind[] = ['create', 'write', 'renew', 'invalid
 const ATTRIBUTES_MAX = 65_536
 
 /** Returns memory for a message of `length` bytes that will be sent with this acknowledgement. */
-export type RoomFor = (length: number, ack: AckMode) => FrameRoom
+type RoomFor = (length: number, ack: AckMode) => FrameRoom
 
 /**
  * Encodes a delta as a message. If it ends with a large value, that is not copied but returned as a second piece.

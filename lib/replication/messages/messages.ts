@@ -7,9 +7,7 @@ import type { AccessStamp, Dot } from '../model/stamp.js'
 import type { PackedRecord } from '../records/packed-record.js'
 
 /** An access of a record, and how long ago it was by the sender's clock. */
-export interface TouchEntry {
-  readonly key: RecordKey
-  readonly access: AccessStamp
+export interface TouchEntry extends CheckEntry {
   readonly ageMs: number
 }
 

@@ -224,7 +224,7 @@ export class SeenSet {
   /** The deltas of one origin in the form of a digest. */
   entry(origin: MemberId): DigestEntry | undefined {
     const entry = this.#origins.get(origin)
-    return entry && { origin, base: entry.base, ranges: rangesOf(entry) }
+    return entry && { origin, base: entry.base, ranges: [...entry.ranges] }
   }
 
   /**
@@ -240,7 +240,7 @@ export class SeenSet {
     const entries: DigestEntry[] = []
     for (const [origin, entry] of this.#origins) {
       const { base } = entry
-      const ranges = withRanges ? rangesOf(entry) : []
+      const ranges = withRanges ? [...entry.ranges] : []
       // Even an empty entry of such an origin is needed: it says that the origin is not closed.
       if (base > 0 || ranges.length > 0 || origin < this.#firstOpenId) entries.push({ origin, base, ranges })
     }
@@ -307,8 +307,4 @@ export function sameEntry(a: DigestEntry | undefined, b: DigestEntry | undefined
   const [left, right] = [a?.ranges ?? [], b?.ranges ?? []]
   if ((a?.base ?? 0) !== (b?.base ?? 0) || left.length !== right.length) return false
   return left.every(([from, to], index) => from === right[index]![0] && to === right[index]![1])
-}
-
-function rangesOf({ ranges }: Origin): Range[] {
-  return Array.from(ranges, ([from, to]): Range => [from, to])
 }

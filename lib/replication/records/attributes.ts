@@ -12,7 +12,7 @@ const NO_CELLS: HeldAttribute[] = []
 type NameIndex = Map<string, number>
 
 /** An attribute in a record. */
-export interface HeldAttribute extends AttributeState {
+interface HeldAttribute extends AttributeState {
   readonly name: string
   stamp: Stamp
   value: Uint8Array | undefined

@@ -20,7 +20,7 @@ import { PackedRecord } from './packed-record.js'
 /** Up to so many origins are searched one by one. Above this, a Map finds them. */
 const LISTED_MAX = 8
 
-export interface Packable {
+interface Packable {
   readonly key: RecordKey
   readonly attributes: { readonly cells: readonly ({ readonly name: string } & AttributeState)[] }
   readonly context: Iterable<readonly [origin: MemberId, seq: number]>

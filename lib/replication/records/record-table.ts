@@ -324,7 +324,15 @@ export class RecordTable {
   }
 
   #unpack(key: RecordKey, slot: number): ReplicaRecord {
-    return unpacked(key, this.#arena.get(slot), this.#packed(key, slot))
+    const block = this.#arena.get(slot)
+    const packed = this.#packed(key, slot)
+    const usedAtMs = block.readDoubleLE(8)
+    const record = new ReplicaRecord(key, bucketOf(key), usedAtMs)
+    record.join(packed.snapshot(), usedAtMs)
+    record.announcedAtMs = block.readDoubleLE(16)
+    record.dueSlot = block.readUInt32LE(24)
+    record.usedHereAtMs = block.readDoubleLE(28)
+    return record
   }
 }
 
@@ -350,16 +358,6 @@ function hashAt(memory: Buffer, start: number): Hash64 {
 
 function ageMs(nowMs: number, usedAtMs: number): number {
   return Math.max(0, Math.floor(nowMs - usedAtMs))
-}
-
-function unpacked(key: RecordKey, block: Buffer, packed: PackedRecord): ReplicaRecord {
-  const usedAtMs = block.readDoubleLE(8)
-  const record = new ReplicaRecord(key, bucketOf(key), usedAtMs)
-  record.join(packed.snapshot(), usedAtMs)
-  record.announcedAtMs = block.readDoubleLE(16)
-  record.dueSlot = block.readUInt32LE(24)
-  record.usedHereAtMs = block.readDoubleLE(28)
-  return record
 }
 
 class PackedView implements RecordView {

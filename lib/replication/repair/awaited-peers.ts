@@ -39,7 +39,7 @@ export class AwaitedPeers {
   #progressAtMs = -Infinity
   /** Whether the others may believe that this member awaits somebody. */
   #mayBeAwaited = true
-  #toldAtMs: number | undefined
+  #announcedAtMs: number | undefined
 
   constructor(copy: LocalCopy, peers: Peers, listener: AwaitListener) {
     this.#copy = copy
@@ -87,12 +87,12 @@ export class AwaitedPeers {
     if (this.#phase !== 'joining' || this.#hasCompleteDonor) return false
     const { seconds } = this
     const now = this.#copy.now()
-    this.#toldAtMs ??= now
+    this.#announcedAtMs ??= now
     if (seconds > 0) this.#mayBeAwaited = true
     // On a busy host the wait begins again with each member that appears.
-    if (seconds > 0 || !this.#mayBeAwaited || now - this.#toldAtMs < NEWS_GAP_MS) return false
+    if (seconds > 0 || !this.#mayBeAwaited || now - this.#announcedAtMs < NEWS_GAP_MS) return false
     this.#mayBeAwaited = false
-    this.#toldAtMs = now
+    this.#announcedAtMs = now
     return true
   }
 

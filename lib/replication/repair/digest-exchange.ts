@@ -46,10 +46,6 @@ export class DigestExchange {
     this.#startTransfer = startTransfer
   }
 
-  get fetching(): number {
-    return this.#copy.fetches.size
-  }
-
   /**
    * The seen-set as it is sent. While this member joins, it leaves out the ranges behind gaps: there are tens of
    * thousands, and no member pulls deltas from here yet.
@@ -96,7 +92,7 @@ export class DigestExchange {
     const hash = this.hash()
     view.setUint32(1, Number.parseInt(hash.slice(0, 8), 16))
     view.setUint32(5, Number.parseInt(hash.slice(8), 16))
-    const content = this.#copy.contentHash
+    const content = this.#copy.buckets.total
     view.setUint32(9, content.high)
     view.setUint32(13, content.low)
     view.setUint32(17, this.#peers.hash)
@@ -119,7 +115,7 @@ export class DigestExchange {
       return
     }
     if (peer.ready) rememberDigest(peer, this.digest())
-    const content = this.#copy.contentHash
+    const content = this.#copy.buckets.total
     const same = view.getUint32(9) === content.high && view.getUint32(13) === content.low
     if (same) this.#suspected.delete(peer.id)
     else if (peer.ready && this.#copy.ready) this.#divergence(peer, hash)

@@ -42,7 +42,7 @@ export function isRecordEntry(entry: Uint8Array): boolean {
   return entry[RECORD_HEADER_BYTES - 1] !== 0xff || !TOMBSTONE.equals(entry.subarray(0, RECORD_HEADER_BYTES))
 }
 
-export interface PersistedCopyDeps {
+interface PersistedCopyDeps {
   readonly copy: LocalCopy
   readonly merger: Merger
   readonly peers: Peers

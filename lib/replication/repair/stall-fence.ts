@@ -36,7 +36,7 @@ export interface Freshness {
 interface FenceResponse {
   readonly digest: Digest
   /** Whether the member that sent it is in sync: it did not stand still itself, and its state transfer is over. */
-  readonly whole: boolean
+  readonly isInSync: boolean
 }
 
 /**
@@ -147,7 +147,7 @@ export class StallFence {
     // Keep the first response. Later ones name newer deltas, and the wait might never end.
     if (this.#isJoining && this.#responses.has(from)) return
     // No deltas can be pulled from a joining member, so its response alone is enough.
-    this.#responses.set(from, { digest: ready ? digest : [], whole: ready && !fenced })
+    this.#responses.set(from, { digest: ready ? digest : [], isInSync: ready && !fenced })
   }
 
   /** Call when a member has become present, because it was not asked yet. */
@@ -167,12 +167,12 @@ export class StallFence {
     let all = true
     for (const peer of this.#peers.all()) {
       if (!isAwaited(peer, now)) continue
-      const answer = this.#responses.get(peer.id)
-      if (answer === undefined || !this.#copy.seen.covers(answer.digest)) {
+      const response = this.#responses.get(peer.id)
+      if (response === undefined || !this.#copy.seen.covers(response.digest)) {
         // After a state transfer all responses count, so one that is missing decides.
         if (this.#isJoining) return
         all = false
-      } else if (answer.whole && !this.#isJoining) return this.#open()
+      } else if (response.isInSync && !this.#isJoining) return this.#open()
     }
     if (all) this.#open()
   }

@@ -31,7 +31,7 @@ class Lane {
   /** The number of the last request. */
   request = 0
   /** Buckets completed since the last request. */
-  answered = REQUEST_BUCKETS_MAX
+  completed = REQUEST_BUCKETS_MAX
   activeAtMs: number
   retries = 0
   /** Whether the last piece of the response has arrived, but an earlier one is missing. */
@@ -160,7 +160,7 @@ export class TransferClient {
       lane.activeAtMs = this.#copy.now()
       if (part.upTo !== undefined) continue
       lane.todo.shift()
-      lane.answered++
+      lane.completed++
     }
     if (lane === undefined || !message.last || message.number !== lane.request) return
     if (lane.todo.length > 0) this.#request(lane, run)
@@ -264,10 +264,10 @@ export class TransferClient {
   #request(lane: Lane, run: Running): void {
     const buckets: number[] = []
     const have: KeyHash[] = []
-    const limit = Math.min(REQUEST_BUCKETS_MAX, Math.max(REQUEST_BUCKETS_MIN, 2 * lane.answered))
+    const limit = Math.min(REQUEST_BUCKETS_MAX, Math.max(REQUEST_BUCKETS_MIN, 2 * lane.completed))
     for (const bucket of lane.todo.slice(0, limit)) {
       const isFirst = buckets.length === 0
-      const keys = this.#copy.keys(bucket).filter(key => !isFirst || isBehind(lane.after, key))
+      const keys = this.#copy.records.keysOf(bucket).filter(key => !isFirst || isBehind(lane.after, key))
       if (!isFirst && have.length + keys.length > REQUEST_HASHES_MAX) break
       buckets.push(bucket)
       for (const key of keys) {
@@ -276,7 +276,7 @@ export class TransferClient {
     }
     const number = ++run.requests
     lane.request = number
-    lane.answered = 0
+    lane.completed = 0
     lane.activeAtMs = this.#copy.now()
     lane.torn = false
     const { env } = this.#copy
@@ -289,8 +289,8 @@ export class TransferClient {
     const copy = this.#copy
     for (const [key, dot] of part.tombstones) this.#merger.takeTombstone(key, dot, true)
     // Look before merging the records, because they would then be among the keys.
-    const inside = copy
-      .keys(part.bucket)
+    const inside = copy.records
+      .keysOf(part.bucket)
       .filter(key => isBehind(part.after, key) && (part.upTo === undefined || key <= part.upTo))
     const held = new Set(inside.length === 0 ? [] : part.keys)
     this.#merging = true

@@ -162,7 +162,7 @@ export class TransferDonor {
   #keys(bucket: number): readonly RecordKey[] {
     const { buckets, expired, tombstones } = this.#copy
     if (tombstones.sizeOf(bucket) + expired.sizeOf(bucket) === 0) return buckets.sortedKeys(bucket)
-    return [...this.#copy.keys(bucket), ...tombstones.keys(bucket)].sort()
+    return [...this.#copy.records.keysOf(bucket), ...tombstones.keys(bucket)].sort()
   }
 
   /**

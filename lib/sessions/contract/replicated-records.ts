@@ -19,7 +19,7 @@ const STORED_TOPIC = '~stored'
 /** The name under which these records are persisted. */
 const PERSISTED_AS = 'all'
 
-export interface ReplicatedRecordsDeps {
+interface ReplicatedRecordsDeps {
   readonly clock: Clock
   readonly random: Random
   readonly channel: Channel

@@ -81,7 +81,7 @@ export interface CommitOptions
 }
 
 /** Options that the middleware, a store or a single commit can override. */
-export type OverridableOptions = Required<
+type OverridableOptions = Required<
   Pick<DeltaManagerOptions, 'copies' | 'ackTimeoutMs' | 'detect' | 'merge' | 'maxLifetime'> & StoredAckOptions
 >
 

@@ -2,7 +2,7 @@ import type { RecordKey } from '../../replication/model/record-key.js'
 import { TextTable } from '../../replication/records/text-table.js'
 
 /** Decides which of two records with the same session id is used. Must give the same result on every member. */
-export type Precedence = (a: RecordKey, b: RecordKey) => boolean
+type Precedence = (a: RecordKey, b: RecordKey) => boolean
 
 /** How many ids are remembered with their records, in at most 0.6 MB of heap. */
 const RECENT_MAX = 4_096
@@ -59,13 +59,13 @@ export class IdIndex {
     const before = this.id(key)
     if (before === id) return undefined
     if (before !== undefined) this.release(key)
-    const holder = this.#table.first(id)
+    const shown = this.#table.first(id)
     this.#table.file(key, id)
-    if (holder === undefined) return undefined
-    if (!this.#precedes(key, holder)) return key
+    if (shown === undefined) return undefined
+    if (!this.#precedes(key, shown)) return key
     this.#table.lead(key)
     this.#recent.delete(id)
-    return holder
+    return shown
   }
 
   /** Removes a record. If others have the same id, the first of them is shown instead. */

@@ -12,21 +12,17 @@ export type AttributeFilter =
 export class LocalRule {
   /** Values whose encoding is larger stay on this member. */
   readonly maxBytes: number
-  readonly #excludes: (name: string, value: unknown) => boolean
+  readonly excludes: (name: string, value: unknown) => boolean
 
   private constructor(exclude: AttributeFilter, maxBytes: number) {
     this.maxBytes = maxBytes
-    this.#excludes = testOf(exclude)
+    this.excludes = testOf(exclude)
   }
 
   /** Returns undefined if all values are replicated. `maxBytes` 0: no limit. */
   static of(exclude: AttributeFilter, maxBytes: number): LocalRule | undefined {
     const none = Array.isArray(exclude) && exclude.length === 0
     return none && maxBytes === 0 ? undefined : new LocalRule(exclude, maxBytes === 0 ? Infinity : maxBytes)
-  }
-
-  excludes(name: string, value: unknown): boolean {
-    return this.#excludes(name, value)
   }
 }
 

@@ -27,7 +27,7 @@ export function checkCopies(copies: number | 'all' | undefined, copiesMax: numbe
 }
 
 /** What receipts need to know about the backend. */
-export interface ReceiptDeps {
+interface ReceiptDeps {
   /** How many members own a session besides the primary. Undefined: all do. */
   readonly copiesMax?: number | undefined
   /** Undefined: the members persist nothing. */

@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events'
 
 /** Maps event names to argument lists. */
-export type EventMap<T> = { [K in keyof T]: unknown[] }
+type EventMap<T> = { [K in keyof T]: unknown[] }
 
 /** An event emitter that calls `failed` if a listener throws or its promise rejects. The others still run. */
 export class SafeEmitter<Events extends EventMap<Events>> {

@@ -16,7 +16,7 @@ import type { SessionCause, SessionEnd, SessionEvents } from './session-manager.
 /** Maximum length of a session id in bytes. Records with longer ids are ignored. */
 export const ID_LENGTH_MAX = 512
 
-export interface DirectoryDeps {
+interface DirectoryDeps {
   readonly store: RecordStore
   readonly codec: SessionCodec
   /** Selects the attribute names in events. */

@@ -26,7 +26,7 @@ import type { SessionRoom } from './session-room.js'
 import { isSuccessor } from './session-room.js'
 import { unavailable } from './temporary.js'
 
-export interface SessionWriterDeps {
+interface SessionWriterDeps {
   readonly store: RecordStore
   readonly freshness: Freshness | undefined
   readonly codec: SessionCodec

@@ -93,7 +93,7 @@ export class Session {
   #written: Dot | undefined
   #writtenBytes = 0
   /** For a `signal` that was requested before the session was stored. */
-  #ending: AbortController | undefined
+  #abortController: AbortController | undefined
 
   /** For a SessionManager. Applications call `create` or `find` of the manager. */
   constructor(backing: SessionBacking, start: SessionStart) {
@@ -258,11 +258,11 @@ export class Session {
    */
   get signal(): AbortSignal {
     if (!this.#valid || (this.#key !== undefined && !this.#backing.holds(this.#key))) {
-      return this.#ending?.signal ?? AbortSignal.abort(new SessionEndedError('unknown'))
+      return this.#abortController?.signal ?? AbortSignal.abort(new SessionEndedError('unknown'))
     }
     if (this.#key !== undefined) return this.#backing.signals.of(this.#key)
-    this.#ending ??= new AbortController()
-    return this.#ending.signal
+    this.#abortController ??= new AbortController()
+    return this.#abortController.signal
   }
 
   /** Ends the session on all members. Nothing can bring it back. For the result see `SessionManager.invalidate`. */
@@ -270,7 +270,7 @@ export class Session {
     this.#checkWritable()
     const receipt = this.#backing.invalidate(this, options)
     this.#valid = false
-    if (this.#key === undefined) this.#ending?.abort(new SessionEndedError(options?.why ?? 'unknown'))
+    if (this.#key === undefined) this.#abortController?.abort(new SessionEndedError(options?.why ?? 'unknown'))
     return receipt
   }
 
@@ -342,7 +342,8 @@ export class Session {
 
   /** The session has been stored under `key`. */
   stored(key: RecordKey): void {
-    if (this.#key === undefined && this.#ending !== undefined) this.#backing.signals.adopt(key, this.#ending)
+    if (this.#key === undefined && this.#abortController !== undefined)
+      this.#backing.signals.adopt(key, this.#abortController)
     this.#key = key
   }
 

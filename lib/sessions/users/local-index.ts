@@ -36,7 +36,7 @@ const STEP_IDS = 32
 /** If more scans are unfinished, the oldest one fails. */
 const OPEN_MAX = 64
 
-export interface LocalIndexDeps {
+interface LocalIndexDeps {
   readonly clock: Clock
   readonly store: RecordStore
   readonly records: UserRecords
@@ -50,15 +50,32 @@ export interface LocalIndexDeps {
 /** Finds the sessions that this member owns. */
 export class LocalIndex implements SessionIndex {
   readonly #deps: LocalIndexDeps
-  readonly #scans: LocalScans
+  readonly #open = new LRUCache<string, Iterator<string>>(upTo(OPEN_MAX))
+  #cursors = 0
 
   constructor(deps: LocalIndexDeps) {
     this.#deps = deps
-    this.#scans = new LocalScans(deps.clock, deps.ids, id => this.#isInSync(deps.liveKey(id)))
   }
 
-  scan(query: ScanQuery): Promise<Page<string>> {
-    return this.#scans.scan(query)
+  /** Scans in short steps, between which requests are served. Sessions can begin and end meanwhile. */
+  async scan({ idPrefix, cursor, limit }: ScanQuery): Promise<Page<string>> {
+    const { clock } = this.#deps
+    const ids = cursor === undefined ? this.#deps.ids() : this.#open.get(cursor)
+    if (ids === undefined) return NO_RESPONSE
+    if (cursor !== undefined) this.#open.delete(cursor)
+    const startMs = clock.monotonic()
+    const items: string[] = []
+    for (let count = 1, turnMs = startMs; items.length < limit && turnMs - startMs < PAGE_MS; count++) {
+      const { value: id, done } = ids.next()
+      if (done === true) return { items, isComplete: true }
+      if (id.startsWith(idPrefix) && this.#isInSync(this.#deps.liveKey(id))) items.push(id)
+      if (count % STEP_IDS !== 0 || clock.monotonic() - turnMs < TURN_MS) continue
+      await new Promise<void>(resolve => clock.soon(resolve))
+      turnMs = clock.monotonic()
+    }
+    const next = String(++this.#cursors)
+    this.#open.set(next, ids)
+    return { items, cursor: next, isComplete: true }
   }
 
   async byPrincipal(names: readonly string[]): Promise<Page<SessionSummary[]>> {
@@ -115,39 +132,4 @@ export function firstAfter(strings: Iterable<string>, after: string, limit: numb
     last = first.at(-1)
   }
   return first.sort().slice(0, limit)
-}
-
-/** Scans the session ids on this member, in short steps between which requests are served. */
-class LocalScans implements Pick<SessionIndex, 'scan'> {
-  readonly #clock: Clock
-  readonly #ids: () => Iterator<string>
-  readonly #accepts: (id: string) => boolean
-  readonly #open = new LRUCache<string, Iterator<string>>(upTo(OPEN_MAX))
-  #cursors = 0
-
-  /** `ids`: all candidates. Sessions begin and end while it is iterated. `accepts`: whether one belongs to the result. */
-  constructor(clock: Clock, ids: () => Iterator<string>, accepts: (id: string) => boolean) {
-    this.#clock = clock
-    this.#ids = ids
-    this.#accepts = accepts
-  }
-
-  async scan({ idPrefix, cursor, limit }: ScanQuery): Promise<Page<string>> {
-    const ids = cursor === undefined ? this.#ids() : this.#open.get(cursor)
-    if (ids === undefined) return NO_RESPONSE
-    if (cursor !== undefined) this.#open.delete(cursor)
-    const startMs = this.#clock.monotonic()
-    const items: string[] = []
-    for (let count = 1, turnMs = startMs; items.length < limit && turnMs - startMs < PAGE_MS; count++) {
-      const { value: id, done } = ids.next()
-      if (done === true) return { items, isComplete: true }
-      if (id.startsWith(idPrefix) && this.#accepts(id)) items.push(id)
-      if (count % STEP_IDS !== 0 || this.#clock.monotonic() - turnMs < TURN_MS) continue
-      await new Promise<void>(resolve => this.#clock.soon(resolve))
-      turnMs = this.#clock.monotonic()
-    }
-    const next = String(++this.#cursors)
-    this.#open.set(next, ids)
-    return { items, cursor: next, isComplete: true }
-  }
 }

@@ -37,7 +37,7 @@ export function resolveLoginPolicy(options: UsersOptions | undefined, path: stri
 }
 
 /** What a session or sign-on stores about its login: the time on this host's clock, and the policy. */
-export interface LoginNote {
+interface LoginNote {
   readonly atMs: number
   readonly policy: LoginPolicy
 }

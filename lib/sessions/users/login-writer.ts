@@ -26,7 +26,7 @@ export interface LoginWriteOptions extends Omit<CommitOptions, 'storeEmpty'> {
   readonly roles?: readonly string[]
 }
 
-export interface LoginWriterDeps extends SessionEnvironment {
+interface LoginWriterDeps extends SessionEnvironment {
   readonly sessions: SessionManager
   readonly records: UserRecords
   readonly enforcement: Enforcement

@@ -14,7 +14,7 @@ const GIVE_UP_MS = 60_000
 const DENIALS = 2
 
 /** A login that no owner of the session has acknowledged. */
-export interface LostLogin {
+interface LostLogin {
   /** The id that the session got. */
   readonly id: string
   readonly formerId: string
@@ -26,7 +26,7 @@ export interface LostLogin {
   readonly signOn: RecordKey | undefined
 }
 
-export interface LostLoginsDeps {
+interface LostLoginsDeps {
   readonly clock: Clock
   readonly store: RecordStore
   readonly sessions: SessionManager

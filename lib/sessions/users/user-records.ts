@@ -142,8 +142,8 @@ export class UserRecords {
   }
 
   #login(key: RecordKey, name: string, signOn: RecordKey | undefined): UserLogin {
-    const { stamp: made, policy } = this.#note(key, name)
-    return { stamp: made, policy, signOn, sessions: [] }
+    const { stamp, policy } = this.#note(key, name)
+    return { stamp, policy, signOn, sessions: [] }
   }
 
   #note(key: RecordKey, name: string): Login {

@@ -78,7 +78,7 @@ export class Deployer extends Emitter<DeployerEvents> {
   readonly #clock = createNodeRuntime().clock
   readonly #closing = new AbortController()
   /** Offers that were not taken: until which round they are skipped, and what was reported. */
-  readonly #resting = new LRUCache<string, { readonly until: number; readonly message: string }>(
+  readonly #skipped = new LRUCache<string, { readonly until: number; readonly message: string }>(
     upTo(OFFERS_REMEMBERED),
   )
   #round = 0
@@ -146,17 +146,17 @@ export class Deployer extends Emitter<DeployerEvents> {
   ): Promise<void> {
     const { signal } = this.#closing
     const key = `${from?.id} ${state} ${name}`
-    const before = this.#resting.get(key)
+    const before = this.#skipped.get(key)
     if (signal.aborted || this.#round < (before?.until ?? 0)) return
     try {
       await work()
       // A file in `watchDir` needs no second check while it stays the same.
-      if (from === undefined && name !== '') this.#resting.set(key, { until: Infinity, message: '' })
-      else this.#resting.delete(key)
+      if (from === undefined && name !== '') this.#skipped.set(key, { until: Infinity, message: '' })
+      else this.#skipped.delete(key)
     } catch (caught) {
       const error = caught as Error
       const event = error instanceof DeployRefusedError ? 'refused' : 'failed'
-      this.#resting.set(key, {
+      this.#skipped.set(key, {
         until: this.#round + (event === 'refused' ? REFUSED_ROUNDS : RETRY_ROUNDS),
         message: error.message,
       })

@@ -19,7 +19,7 @@ const RETRIES_AT_ONCE_MAX = 4
  */
 const CLOSES_MAX = 3
 
-export interface SearchDeps extends SolitudeDeps {
+interface SearchDeps extends SolitudeDeps {
   readonly clock: Clock
   readonly random: Random
   /** Unset: nobody is asked. */
@@ -144,11 +144,11 @@ export class Search {
   #ask(nowMs: number): void {
     for (let endpoint = this.#book.take(nowMs); endpoint; endpoint = this.#book.take(nowMs)) {
       const asked = endpoint
-      this.#deps.ask(asked, response => this.#answered(asked, response))
+      this.#deps.ask(asked, response => this.#responded(asked, response))
     }
   }
 
-  #answered(endpoint: Endpoint, response: DialResult): void {
+  #responded(endpoint: Endpoint, response: DialResult): void {
     if (!this.#deps.running()) return
     const nowMs = this.#deps.clock.monotonic()
     this.#book.finished(endpoint, response.kind === 'welcome' || isSelf(response), nowMs)
