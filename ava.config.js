@@ -38,10 +38,13 @@ const SUITES = {
       ],
       'frozen-member': [1, 'integration/frozen-member', 'integration/frame-memory'],
       cost: [1, 'integration/cost'],
-      'placed-sessions': [1, 'integration/placed-sessions'],
-      'lost-from-cache': [1, 'integration/lost-from-cache'],
-      'http-hooks': [1, 'integration/http-hooks'],
-      'shared-cluster': [1, 'integration/shared-cluster'],
+      placed: [
+        1,
+        'integration/placed-',
+        'integration/lost-from-cache',
+        'integration/http-hooks',
+        'integration/shared-',
+      ],
     },
   },
   simulated: {

@@ -1,10 +1,10 @@
 import { cpSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { pathToFileURL } from 'node:url'
 
 /** Loads the library a second time, as a bundler does. */
-export async function libraryCopy<Exports = typeof import('../../lib/index.js')>(entry = 'index.js'): Promise<Exports> {
+export function libraryCopy<Exports = typeof import('../../lib/index.js')>(entry = 'index.js'): Exports {
   const folder = mkdtempSync(join(tmpdir(), 'tribeline-copy-'))
   try {
     cpSync(new URL('../../lib', import.meta.url), join(folder, 'lib'), {
@@ -13,7 +13,7 @@ export async function libraryCopy<Exports = typeof import('../../lib/index.js')>
     })
     cpSync('package.json', join(folder, 'package.json'))
     symlinkSync(resolve('node_modules'), join(folder, 'node_modules'))
-    return await import(pathToFileURL(join(folder, 'lib', entry)).href)
+    return createRequire(import.meta.url)(join(folder, 'lib', entry))
   } finally {
     rmSync(folder, { recursive: true })
   }

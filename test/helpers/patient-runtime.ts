@@ -11,6 +11,8 @@ export interface PatientRuntime extends Runtime {
   /** Until `resume`, no time limit runs out, however slow the machine is. Sockets go on working. */
   pause(): void
   resume(): void
+  /** Moves the clock on at once, as if the event loop had been blocked for so long. */
+  block(ms: number): void
 }
 
 export function patientRuntime(): PatientRuntime {
@@ -49,6 +51,10 @@ export function patientRuntime(): PatientRuntime {
     clock,
     pause() {
       pausedAtMs = monotonic()
+    },
+    block(ms) {
+      behindMs -= ms
+      limitMs += ms
     },
     resume() {
       goOn()

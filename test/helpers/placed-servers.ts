@@ -1,8 +1,7 @@
-import { randomBytes, randomInt } from 'node:crypto'
-import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
+import { randomBytes } from 'node:crypto'
 import type { Runtime } from '../../lib/base/runtime/runtime.js'
 import { type Cluster, createCluster, type SessionsOptions } from '../../lib/index.js'
-import { until } from './loopback-cluster.js'
+import { multicastPort, until } from './loopback-cluster.js'
 
 /** Three servers whose sessions lie on two of them. */
 export interface PlacedServers {
@@ -15,12 +14,9 @@ export interface PlacedServers {
 }
 
 /** Starts them, and waits until they see each other. `more`: further options of the one that holds no sessions. */
-export async function placedServers(
-  more: SessionsOptions = {},
-  runtime: Runtime = createNodeRuntime(),
-): Promise<PlacedServers> {
+export async function placedServers(runtime: Runtime, more: SessionsOptions = {}): Promise<PlacedServers> {
   const group = `test-${randomBytes(6).toString('hex')}`
-  const port = randomInt(20_000, 60_000)
+  const port = multicastPort()
   const start = (name: string, sessions: SessionsOptions): Promise<Cluster> =>
     createCluster({
       runtime,

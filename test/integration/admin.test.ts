@@ -9,6 +9,7 @@ import {
   type Interceptor,
 } from '../../lib/index.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
+import { patientRuntime } from '../helpers/patient-runtime.js'
 
 /** Without the problems that any member has on a busy machine. */
 function notBusy(problems: readonly string[]): string[] {
@@ -18,11 +19,12 @@ function notBusy(problems: readonly string[]): string[] {
 /** A member, and a process that has only a channel. */
 async function memberAndTool(t: ExecutionContext): Promise<{ a: Cluster; channel: Channel }> {
   const receiver = { address: '127.0.0.1', port: 0 }
-  const a = await createCluster({ name: 'a', membership: { service: 'static' }, receiver })
+  const runtime = patientRuntime()
+  const a = await createCluster({ name: 'a', runtime, membership: { service: 'static' }, receiver })
   t.teardown(() => a.leave())
   AdminService.of(a)
   const members = [`127.0.0.1:${a.channel.local.port}`]
-  const channel = createChannel({ name: 'tool', membership: { service: 'static', members }, receiver })
+  const channel = createChannel({ name: 'tool', runtime, membership: { service: 'static', members }, receiver })
   t.teardown(() => channel.stop())
   await channel.start()
   await until(() => channel.members.length === 1 && a.members.length === 1)

@@ -7,6 +7,7 @@ import { runInNewContext } from 'node:vm'
 import test from 'ava'
 import { createCluster } from '../../lib/index.js'
 import { until } from '../helpers/loopback-cluster.js'
+import { patientRuntime } from '../helpers/patient-runtime.js'
 
 const MEMBER = fileURLToPath(new URL('../helpers/member-process.js', import.meta.url))
 const DELTAS = 100_000
@@ -29,17 +30,19 @@ test('a frozen member uses bounded memory on the others, does not delay them, an
   process.kill(child.pid ?? 0, 'SIGSTOP')
   const value = 'x'.repeat(200)
   const beforeMiB = heldMiB()
+  // This clock counts waits in full, but leaves out the time in which a busy machine does not run this thread.
+  const { clock } = patientRuntime()
   let slowestMs = 0
   for (let i = 0; i < DELTAS; i++) {
     const session = sessions[i % SESSIONS]
     session?.set('value', value + i)
     if (session) here.sessions.commit(session)
     if (i % BURST !== BURST - 1) continue
-    const startedMs = performance.now()
+    const startedMs = clock.monotonic()
     sessions[0]?.set('probe', i)
     const ack = { ack: 'applied', copies: 1, ackTimeoutMs: 10_000 } as const
     if (sessions[0]) t.like(await here.sessions.commit(sessions[0], ack), { outcome: 'met' })
-    slowestMs = Math.max(slowestMs, performance.now() - startedMs)
+    slowestMs = Math.max(slowestMs, clock.monotonic() - startedMs)
   }
   const grownMiB = heldMiB() - beforeMiB
   t.log(`${grownMiB.toFixed(0)} MiB more in use, slowest acknowledged write ${slowestMs.toFixed(0)} ms`)

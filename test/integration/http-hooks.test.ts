@@ -12,8 +12,8 @@ import { libraryCopy } from '../helpers/library-copy.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
 import { oneManager } from '../helpers/session-managers.js'
 
-const other = (await libraryCopy<{ default: typeof session }>('web/http/express-session.js')).default
-const otherStore = await libraryCopy<typeof store>('web/http/express.js')
+const other = libraryCopy<{ default: typeof session }>('web/http/express-session.js').default
+const otherStore = libraryCopy<typeof store>('web/http/express.js')
 
 /** With a peer, responses wait for its acknowledgement. */
 async function memberWithPeer(t: ExecutionContext): Promise<Cluster> {

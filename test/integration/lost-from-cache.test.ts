@@ -1,4 +1,4 @@
-import anyTest, { type TestFn } from 'ava'
+import test from 'ava'
 import { Browser, secret, type VisitHandler } from '../conformance/adapter-suite.js'
 import { adapters } from '../conformance/adapters.js'
 import { patientRuntime } from '../helpers/patient-runtime.js'
@@ -8,30 +8,28 @@ const CACHED = 1_000
 /** So many are brought at once. All at once would take longer than one load may, if the machine is busy. */
 const AT_ONCE = 50
 
-const test = anyTest as TestFn<PlacedServers & { readonly others: readonly string[] }>
+let servers: PlacedServers
+let others: readonly string[]
 
-test.before(async t => {
-  const servers = await placedServers({ cachedSessions: CACHED }, patientRuntime())
+test.before(async () => {
+  servers = await placedServers(patientRuntime(), { cachedSessions: CACHED })
   const { sessions } = servers.holder
-  const others = Array.from({ length: CACHED + 100 }, () => sessions.create({ attributes: [['n', 1]] }).id)
-  Object.assign(t.context, servers, { others })
+  others = Array.from({ length: CACHED + 100 }, () => sessions.create({ attributes: [['n', 1]] }).id)
 })
 
-test.after.always(({ context: { holder, other, web } }) =>
-  Promise.all([holder, other, web].map(cluster => cluster.leave())),
-)
+test.after.always(() => Promise.all(Object.values(servers).map(cluster => cluster.leave())))
 
 /** Brings so many other sessions to the server that its cache loses all that were there. */
-async function fillCache({ web, others }: PlacedServers & { readonly others: readonly string[] }): Promise<void> {
+async function fillCache(): Promise<void> {
   for (let from = 0; from < others.length; from += AT_ONCE) {
-    await Promise.all(others.slice(from, from + AT_ONCE).map(id => web.sessions.load?.(id)))
+    await Promise.all(others.slice(from, from + AT_ONCE).map(id => servers.web.sessions.load?.(id)))
   }
 }
 
 test.serial('a request goes on with its session although the cache of its server has lost it', async t => {
-  const { web } = t.context
+  const { web } = servers
   const work: VisitHandler = async visit => {
-    await fillCache(t.context)
+    await fillCache()
     const { url, session } = visit
     const before = String(session['last'])
     session['last'] = url
@@ -54,12 +52,12 @@ test.serial('a request goes on with its session although the cache of its server
 })
 
 test.serial('a user who is not approved stays hidden although the cache has lost the session', async t => {
-  const { web } = t.context
+  const { web } = servers
   let isApproved = true
   const signOn = { requireReauthentication: 'everyRequest', reauthenticate: () => isApproved } as const
   const who: VisitHandler = async visit => {
     if (visit.url === '/login') await visit.session.login('ann')
-    else await fillCache(t.context)
+    else await fillCache()
     return visit.session.principal ?? 'nobody'
   }
   const [adapter] = adapters

@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
-import anyTest, { type TestFn } from 'ava'
+import anyTest from 'ava'
 import express from 'express'
 import session from 'express-session'
 import { TribelineStore } from '../../lib/web/http/express.js'
@@ -8,24 +8,27 @@ import { Browser, secret, type VisitHandler } from '../conformance/adapter-suite
 import { adapters } from '../conformance/adapters.js'
 import { visitTwoServers } from '../conformance/two-servers.js'
 import { until } from '../helpers/loopback-cluster.js'
+import { patientRuntime } from '../helpers/patient-runtime.js'
 import { type PlacedServers, placedServers } from '../helpers/placed-servers.js'
 
-// One test blocks the process. The time limits of others would run out meanwhile.
-const test = (anyTest as TestFn<PlacedServers>).serial
+// The tests share their servers, and one of them moves the clock.
+const test = anyTest.serial
+const runtime = patientRuntime()
+let servers: PlacedServers
 
-test.before(async t => {
-  Object.assign(t.context, await placedServers())
+test.before(async () => {
+  servers = await placedServers(runtime)
 })
 
-test.after.always(t => Promise.all(Object.values(t.context).map(cluster => cluster.leave())))
+test.after.always(() => Promise.all(Object.values(servers).map(cluster => cluster.leave())))
 
 for (const adapter of adapters) {
   test(`${adapter.name}: a server that holds no sessions serves them like any other`, t =>
-    visitTwoServers(t, adapter, [t.context.web, t.context.holder]))
+    visitTwoServers(t, adapter, [servers.web, servers.holder]))
 }
 
 test('parallel requests on several servers lose nothing', async t => {
-  const { holder, web } = t.context
+  const { holder, web } = servers
   const count: VisitHandler = ({ url, session }) => {
     if (url !== '/') session[url.slice(1)] = true
     return String(session.names().length)
@@ -39,7 +42,7 @@ test('parallel requests on several servers lose nothing', async t => {
 })
 
 test('a server that holds no sessions learns when a session ends that it uses', async t => {
-  const { holder, web } = t.context
+  const { holder, web } = servers
   const { id } = holder.sessions.create({ attributes: [['n', 1]] })
   await web.sessions.load?.(id)
   const signal = web.sessions.find(id)?.signal
@@ -50,12 +53,12 @@ test('a server that holds no sessions learns when a session ends that it uses', 
 })
 
 test('a server that holds no sessions writes what a request changed after it kept the process busy', async t => {
-  const { holder, web } = t.context
+  const { holder, web } = servers
   const work: VisitHandler = async visit => {
     const { url, session } = visit
     session['last'] = url
     // Longer than `replication.stallFenceMs`.
-    if (url !== '/') for (const endMs = performance.now() + 1_100; performance.now() < endMs; );
+    if (url !== '/') runtime.block(1_100)
     if (url === '/save') await session.save()
     const stored = String(holder.sessions.find(session.id)?.get('last'))
     if (url === '/logout') visit.end()
@@ -73,7 +76,7 @@ test('a server that holds no sessions writes what a request changed after it kep
 })
 
 test('with genid as in the documentation, new sessions of express-session lie on the server that made them', async t => {
-  const { holder } = t.context
+  const { holder } = servers
   const store = new TribelineStore({ cluster: holder })
   const genid = (): string => holder.sessions.create({ deferred: true }).id
   const app = express()
@@ -88,7 +91,7 @@ test('with genid as in the documentation, new sessions of express-session lie on
 })
 
 test('the figures of replication include the partitions', t => {
-  const { holder } = t.context
+  const { holder } = servers
   holder.sessions.create({ attributes: [['n', 1]] })
   t.is(holder.replication.stats().records, 0, 'only sign-ons lie on every server')
   t.true(holder.stats().replication.records > 0)

@@ -13,7 +13,7 @@ import { cartAt, frontEnds } from '../conformance/front-ends.js'
 import { libraryCopy } from '../helpers/library-copy.js'
 import { patientRuntime } from '../helpers/patient-runtime.js'
 
-const other = await libraryCopy()
+const other = libraryCopy()
 const NOW = { graceMs: 0 }
 
 function alone(port = 0): ClusterOptions {

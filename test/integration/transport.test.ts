@@ -1,5 +1,4 @@
 import test from 'ava'
-import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
 import type { StreamEnd } from '../../lib/base/runtime/runtime.js'
 import type { DialResult } from '../../lib/channel/membership/dial-book.js'
 import type { Member } from '../../lib/channel/membership/member.js'
@@ -9,8 +8,9 @@ import { ChannelSender } from '../../lib/channel/transport/channel-sender.js'
 import type { SenderOptions } from '../../lib/channel/transport/options.js'
 import type { MemberOutcome } from '../../lib/channel/transport/types.js'
 import type { ConnectionPurpose, Frame, Hello } from '../../lib/channel/wire/messages.js'
+import { patientRuntime } from '../helpers/patient-runtime.js'
 
-const runtime = createNodeRuntime()
+const runtime = patientRuntime()
 // Nothing of the library keeps the process alive, so the tests do.
 const alive = setInterval(() => {}, 60_000)
 test.after.always(() => clearInterval(alive))

@@ -2,8 +2,6 @@ import test from 'ava'
 import { runHttpSeed } from '../simulation/http/http-run.js'
 import { Site } from '../simulation/http/site.js'
 
-process.removeAllListeners('warning')
-
 // Each layout with and without disks, and each API twice.
 for (const seed of [1, 2, 9, 10, 12, 17]) {
   test.serial(`browsers see no broken promise: ${new Site(seed)}`, async t => {

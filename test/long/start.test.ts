@@ -3,7 +3,6 @@ import { type Cluster, createCluster } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 
 const warnings: string[] = []
-process.removeAllListeners('warning')
 process.on('warning', warning => warnings.push(`${(warning as { code?: string }).code}: ${warning.message}`))
 
 type Finding = 'list' | 'dns' | 'multicast'

@@ -8,7 +8,7 @@ import type { Group } from '../../conformance/set-ups.js'
 import { EMBEDDED, TOMCAT } from '../../conformance/set-ups.js'
 
 const warnings: string[] = []
-process.removeAllListeners('warning').on('warning', ({ code, message }: NodeJS.ErrnoException) => {
+process.on('warning', ({ code, message }: NodeJS.ErrnoException) => {
   if (code === 'TRIBELINE_SESSION_LIMIT') warnings.push(message)
 })
 
