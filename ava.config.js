@@ -1,5 +1,9 @@
 import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
 import { basename, dirname, relative, resolve } from 'node:path'
+import { setFlagsFromString } from 'node:v8'
+
+// V8's optimizer took 40 % of the CPU time, because tests end before its work pays. Without inlining they need a quarter less.
+setFlagsFromString('--no-turbo-inlining')
 
 /** From the sources, because `dist` keeps the files of tests that have moved. */
 const FILES = readdirSync('test', { recursive: true })
@@ -15,19 +19,17 @@ const FILES = readdirSync('test', { recursive: true })
  *
  * A worker is `[atOnce, ...paths]`. A file belongs to the longest path that it begins with. `atOnce` tests run at a time:
  * one if they only compute, more if they wait for sockets. The slowest workers come first.
- * Give a file its own worker if it changes a global while it loads, blocks the thread, or has `t.context` or a top-level `await`.
+ * Give a file its own worker if it changes a global while it loads, or has `t.context` or a top-level `await`.
  */
 const SUITES = {
   quick: {
-    concurrency: 5,
+    concurrency: 4,
     workers: {
-      seeds: [1, 'simulation/simulation', 'simulation/disk/'],
-      members: [6, 'integration/'],
-      adapters: [4, 'conformance/'],
-      replication: [1, 'unit/replication/', 'unit/sessions/', 'unit/state/', 'unit/backends/embedded/'],
       simulation: [1, 'simulation/'],
-      encryption: [6, 'integration/encryption', 'integration/finding', 'integration/false-member', 'integration/stall'],
-      unit: [1, 'unit/', 'unit/base/runtime/', 'unit/channel/wire/', 'tidy'],
+      members: [6, 'integration/'],
+      replication: [1, 'unit/replication/', 'unit/sessions/', 'unit/state/', 'unit/backends/embedded/'],
+      adapters: [4, 'conformance/'],
+      encryption: [8, 'integration/encryption', 'integration/finding', 'integration/false-member', 'integration/stall'],
       stores: [
         4,
         'conformance/adapter-store',
@@ -36,8 +38,7 @@ const SUITES = {
         'conformance/passport',
         'unit/web/',
       ],
-      'frozen-member': [1, 'integration/frozen-member', 'integration/frame-memory'],
-      cost: [1, 'integration/cost'],
+      unit: [1, 'unit/', 'unit/base/runtime/', 'unit/channel/wire/', 'tidy'],
       placed: [
         1,
         'integration/placed-',
@@ -45,11 +46,14 @@ const SUITES = {
         'integration/http-hooks',
         'integration/shared-',
       ],
+      memory: [1, 'integration/frozen-member', 'integration/frame-memory'],
+      cost: [1, 'integration/cost'],
     },
   },
   simulated: {
     concurrency: 2,
     workers: {
+      promises: [1, 'long/set-ups/promises'],
       'set-ups': [1, 'long/set-ups/', 'long/tomcat-routing', 'long/http-simulation'],
       placement: [
         1,
@@ -91,7 +95,7 @@ const SUITES = {
 }
 
 // What differs between versions of Node are sockets, timers and streams.
-const { seeds, replication, simulation, ...withSockets } = SUITES.quick.workers
+const { replication, simulation, ...withSockets } = SUITES.quick.workers
 SUITES.sockets = { concurrency: 3, workers: { ...withSockets, unit: [1, 'unit/base/runtime/', 'unit/channel/wire/'] } }
 
 function eachAlone(folder) {

@@ -1,3 +1,4 @@
+import { setFlagsFromString } from 'node:v8'
 import test from 'ava'
 import { tappedNetwork } from '../../bench/harness/tapped-network.js'
 import type { ReceiverStats } from '../../lib/channel/transport/channel-receiver.js'
@@ -27,6 +28,9 @@ const LOOKS_IN = 1
  * seldom 2,710: on a busy machine the engine compiles at other moments, and then does not always optimise small objects away.
  */
 const HEAP_OUT = 2_750
+
+// As in production, because inlining lets V8 leave out small objects. See ava.config.js.
+setFlagsFromString('--turbo-inlining')
 
 interface Traffic {
   writes: number

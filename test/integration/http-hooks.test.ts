@@ -12,7 +12,7 @@ import { libraryCopy } from '../helpers/library-copy.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
 import { oneManager } from '../helpers/session-managers.js'
 
-const other = libraryCopy<{ default: typeof session }>('web/http/express-session.js').default
+const other = libraryCopy<typeof session>('web/http/express-session.js')
 const otherStore = libraryCopy<typeof store>('web/http/express.js')
 
 /** With a peer, responses wait for its acknowledgement. */

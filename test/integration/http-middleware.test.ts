@@ -67,7 +67,10 @@ test('importing tribeline/express without express-session gives an error that na
   t.teardown(() => rm(folder, { recursive: true }))
   const root = fileURLToPath(new URL('../../../', import.meta.url))
   const { dependencies } = JSON.parse(await readFile(join(root, 'package.json'), 'utf8')) as { dependencies: object }
-  await cp(fileURLToPath(new URL('../../lib', import.meta.url)), join(folder, 'lib'), { recursive: true })
+  await cp(fileURLToPath(new URL('../../lib', import.meta.url)), join(folder, 'lib'), {
+    recursive: true,
+    filter: path => !/\.(ts|map)$/.test(path),
+  })
   await writeFile(join(folder, 'package.json'), '{"type":"module"}')
   // Packages that cannot be entered, so that none of a folder further up is found in their place.
   for (const name of ['express-session', 'express', 'fastify', 'koa', 'hono']) {
