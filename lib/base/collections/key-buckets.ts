@@ -10,15 +10,12 @@ const STALE_MAX = 16
 export class KeyBuckets {
   readonly #lists: (string[] | undefined)[]
   readonly #sizes: Uint32Array
-  /** 1 if no key was added since the bucket was sorted. */
-  readonly #isSorted: Uint8Array
   readonly #holds: (key: string) => boolean
 
   /** `holds` returns whether a key exists, after all calls of `add` and `delete` so far. */
   constructor(count: number, holds: (key: string) => boolean) {
     this.#lists = new Array(count).fill(undefined)
     this.#sizes = new Uint32Array(count)
-    this.#isSorted = new Uint8Array(count)
     this.#holds = holds
   }
 
@@ -32,7 +29,6 @@ export class KeyBuckets {
     if (list === undefined) this.#lists[bucket] = [key]
     else list.push(key)
     this.#sizes[bucket]!++
-    this.#isSorted[bucket] = 0
   }
 
   /** Deletes a key. It must exist. */
@@ -47,14 +43,6 @@ export class KeyBuckets {
     const list = this.#lists[bucket]
     if (list === undefined) return NONE
     return list.length === this.#sizes[bucket] ? list : this.#clean(bucket)
-  }
-
-  /** The keys of a bucket in ascending order. The bucket is sorted only after keys were added. */
-  sorted(bucket: number): readonly string[] {
-    const list = this.keys(bucket)
-    if (list.length < 2 || this.#isSorted[bucket] === 1) return list
-    this.#isSorted[bucket] = 1
-    return this.#lists[bucket]!.sort()
   }
 
   #clean(bucket: number): readonly string[] {

@@ -22,7 +22,6 @@ test('each bucket holds the same keys as a Set would', t => {
         } else {
           const wanted = [...model].filter(other => Number(other.slice(3)) % BUCKETS === bucket)
           if ([...buckets.keys(bucket)].sort().join() !== wanted.sort().join()) return false
-          if (key % 2 === 0 && buckets.sorted(bucket).join() !== wanted.join()) return false
           if (buckets.size(bucket) !== wanted.length) return false
         }
       }
