@@ -1,5 +1,6 @@
 import test, { type ExecutionContext } from 'ava'
 import { Loader } from '../../lib/backends/embedded/placement/loader.js'
+import { tomcatHome } from '../../lib/backends/tomcat/index.js'
 import type { Clock, StreamHandlers } from '../../lib/base/runtime/runtime.js'
 import { pollUntil, sleep } from '../../lib/base/runtime/time-limit.js'
 import type { InterceptorContext } from '../../lib/channel/interceptor.js'
@@ -108,6 +109,16 @@ test('an acknowledgement counts if it arrives during a pause at the end of its t
   await settled(sim, send())
   sim.network.link(sim.host('a').address, sim.host('b').address).clogMs = 350
   t.deepEqual(await paused(500, 320, send), always('met'))
+})
+
+test('in a Tomcat cluster, a write right after our own pause waits for the other members', async t => {
+  const { sim, a, paused } = await group(t, () => ({ sessions: { home: tomcatHome({ context: '' }) } }))
+  const session = a.sessions.create()
+  const write = async (): Promise<string | undefined> =>
+    (await a.sessions.commit(session.set('at', sim.sim.now), { ack: 'applied' }))?.outcome
+  const soon = (): Promise<string | undefined> =>
+    new Promise(done => void sim.member('a').runtime.clock.setTimer(10, () => done(write())))
+  t.deepEqual(await paused(4_000, 0, soon), always('met'))
 })
 
 test('an echo and a probe find a member alive after our own pause', async t => {

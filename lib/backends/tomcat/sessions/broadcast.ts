@@ -57,7 +57,7 @@ export class Broadcast {
     const messages = outgoing.map(message => ({ ...base, ...message }))
     const encoded = messages.map(encodeMessage)
     const receivers = this.receivers.sort((a, b) => b.aliveMs - a.aliveMs)
-    const donor = receivers.find(peer => !this.#peers.isSilent(peer))
+    const donor = receivers.find(peer => this.#peers.isAwaited(peer))
     this.#welcome(receivers)
     const change = { lane, messages, encoded, donor, responded: this.#track(receivers, options) }
     if (donor !== undefined) this.#underway.add(change)
@@ -75,7 +75,7 @@ export class Broadcast {
   }
 
   #awaitsDonor(change: Change): boolean {
-    return this.#underway.has(change) && !this.#peers.isSilent(change.donor as Peer)
+    return this.#underway.has(change) && this.#peers.isAwaited(change.donor as Peer)
   }
 
   #queue(change: Change, peer: Peer): void {
@@ -107,7 +107,7 @@ export class Broadcast {
     const { ack = 'none', copies = 1, timeoutMs = 1_000 } = options
     const wanted = ack === 'none' ? 0 : copies === 'all' ? Math.max(1, receivers.length) : copies
     const open = new Set(receivers)
-    const awaited = new Set(wanted === 0 ? [] : receivers.filter(peer => !this.#peers.isSilent(peer)))
+    const awaited = new Set(wanted === 0 ? [] : receivers.filter(peer => this.#peers.isAwaited(peer)))
     let { settled } = options
     let applied = 0
     const settle = (): void => {

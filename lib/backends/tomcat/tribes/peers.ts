@@ -1,5 +1,6 @@
 import { LRUCache } from 'lru-cache'
 import { upTo } from '../../../base/collections/up-to.js'
+import { stepOf } from '../../../base/runtime/time-limit.js'
 import { addressText } from '../../../channel/membership/address-text.js'
 import type { LaneDeps } from './lane.js'
 import type { TribesMember } from './member-package.js'
@@ -28,6 +29,9 @@ export class Peers {
   readonly #lostAtMs = new LRUCache<string, number | 'left'>(upTo(PEERS_MAX))
   /** From then on, a member that is older has sessions that this one has not asked for. */
   #joinedAtMs = Infinity
+  #ranAtMs = Infinity
+  /** The last pause of this process, without the part that counts as the silence of others. */
+  #pause = { ms: 0, endMs: 0 }
 
   constructor(deps: PeersDeps) {
     this.#deps = deps
@@ -45,9 +49,14 @@ export class Peers {
     return this.#all.get(address)
   }
 
-  /** Nobody waits for a silent member. */
   isSilent(peer: Peer): boolean {
     return peer.silentMs > this.#deps.dropTime
+  }
+
+  /** A write does not wait for a silent member, unless only a pause of this process makes it seem silent. */
+  isAwaited({ silentMs }: Peer): boolean {
+    const isPauseWithin = this.#notePause() - silentMs < this.#pause.endMs
+    return silentMs - (isPauseWithin ? this.#pause.ms : 0) <= this.#deps.dropTime
   }
 
   joined(): void {
@@ -66,7 +75,9 @@ export class Peers {
   }
 
   tick(): void {
+    this.#notePause()
     for (const peer of this.all) {
+      // This counts real time, because the other member gives up after the same time.
       if (peer.silentMs > GIVE_UP_MS + this.#deps.dropTime || peer.queuedBytes > QUEUED_BYTES_MAX) this.remove(peer)
       // The attempt tells whether its process has ended.
       else if (this.isSilent(peer)) this.ping(peer)
@@ -84,6 +95,14 @@ export class Peers {
     this.#all.delete(peer.address)
     this.#lostAtMs.set(peer.address, how ?? this.#deps.runtime.clock.monotonic())
     peer.close()
+  }
+
+  /** Returns the time. */
+  #notePause(): number {
+    const nowMs = this.#deps.runtime.clock.monotonic()
+    const ms = nowMs - this.#ranAtMs - stepOf(this.#deps.dropTime)
+    if (ms > 0) this.#pause = { ms, endMs: nowMs }
+    return (this.#ranAtMs = nowMs)
   }
 
   #add(member: TribesMember): Peer | undefined {
