@@ -15,21 +15,28 @@ export interface PatientRuntime extends Runtime {
   block(ms: number): void
 }
 
+let skippedMs = 0
+let limitMs = performance.now() + TURN_MAX_MS
+
+/** The time of this thread, without what its turns took above `TURN_MAX_MS`. */
+function threadMs(): number {
+  return Math.min(limitMs, performance.now() - skippedMs)
+}
+
+setInterval(() => {
+  const realMs = performance.now()
+  const nowMs = Math.min(limitMs, realMs - skippedMs)
+  skippedMs = realMs - nowMs
+  limitMs = nowMs + TURN_MAX_MS
+}, TURN_MAX_MS / 2).unref()
+
 export function patientRuntime(): PatientRuntime {
   const runtime = createNodeRuntime()
   const real = runtime.clock
-  const wallOffsetMs = real.wall() - real.monotonic()
   let behindMs = 0
   let pausedAtMs: number | undefined
-  let limitMs = real.monotonic() + TURN_MAX_MS
-  const monotonic = (): number => pausedAtMs ?? Math.min(limitMs, real.monotonic() - behindMs)
-  const goOn = (): void => {
-    const realMs = real.monotonic()
-    const nowMs = monotonic()
-    behindMs = realMs - nowMs
-    limitMs = nowMs + TURN_MAX_MS
-  }
-  setInterval(goOn, TURN_MAX_MS / 2).unref()
+  const monotonic = (): number => pausedAtMs ?? threadMs() - behindMs
+  const wallOffsetMs = real.wall() - monotonic()
   const clock: Clock = {
     monotonic,
     wall: () => Math.round(wallOffsetMs + monotonic()),
@@ -54,10 +61,9 @@ export function patientRuntime(): PatientRuntime {
     },
     block(ms) {
       behindMs -= ms
-      limitMs += ms
     },
     resume() {
-      goOn()
+      if (pausedAtMs !== undefined) behindMs = threadMs() - pausedAtMs
       pausedAtMs = undefined
     },
   }

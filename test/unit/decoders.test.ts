@@ -1,4 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs'
+import { getHeapStatistics } from 'node:v8'
 import test from 'ava'
 import fc from 'fast-check'
 import { SmallMap } from '../../lib/base/collections/small-map.js'
@@ -19,6 +20,7 @@ import { SessionDelta } from '../../lib/sessions/session/session-delta.js'
 import { readNumber } from '../../lib/sessions/session/session-numbers.js'
 import { decodeClientNote, decodeStatus, encodeClientNote, encodeStatus } from '../../lib/web/balance/notes.js'
 import { SessionCookie } from '../../lib/web/http/cookies/session-cookie.js'
+import { anyText } from '../helpers/any-text.js'
 import { TOMCAT_DECODERS } from './backends/tomcat/decoders.js'
 
 /** Feeds invalid bytes to all code that reads from the network. */
@@ -285,7 +287,7 @@ test('a cookie: any text, even a signed one that is cut off or changed, gives a 
   const valid = cookie.issue('the-id', false).split(';')[0] ?? ''
   const text = fc.oneof(
     fc.string({ maxLength: 200 }),
-    fc.string({ unit: 'binary', maxLength: 200 }),
+    anyText({ maxLength: 200 }),
     fc.tuple(fc.nat(), fc.string({ maxLength: 3 })).map(([at, more]) => {
       const cut = at % valid.length
       return valid.slice(0, cut) + more + valid.slice(cut + (at % 3))
@@ -303,8 +305,9 @@ test('a cookie: any text, even a signed one that is cut off or changed, gives a 
 })
 
 function used(): number {
-  const { heapUsed, arrayBuffers } = process.memoryUsage()
-  return heapUsed + arrayBuffers
+  // `process.memoryUsage` would also read a file of the system at each call.
+  const { used_heap_size, external_memory } = getHeapStatistics()
+  return used_heap_size + external_memory
 }
 
 /** Throws unless both values are equal. Views and Buffers are equal if their bytes are. */

@@ -77,7 +77,7 @@ export class ReplicaCounters {
   renewed = 0
   /** Expired records that a later access showed again. */
   revived = 0
-  /** Requests to the other members before an expiry. One request names up to 1,000 records. */
+  /** Requests to the other members before an expiry. One request names up to 500 records. */
   checks = 0
   /** Accesses that were announced to the other members. */
   touchesSent = 0

@@ -7,11 +7,12 @@ import { JavaReader } from '../../../../lib/backends/tomcat/java/stream-reader.j
 import { JavaWriter } from '../../../../lib/backends/tomcat/java/stream-writer.js'
 import { type JavaObject, textOf, valuesOf } from '../../../../lib/backends/tomcat/java/tree.js'
 import { actionOf, decodeDelta, encodeDelta } from '../../../../lib/backends/tomcat/sessions/delta.js'
+import { anyText } from '../../../helpers/any-text.js'
 
 test('every string is stored as the stream that Java would write', t => {
   const edges = fc.constantFrom('\0', 'é', '\ud800', 'a'.repeat(200), 'a'.repeat(65_535), 'a'.repeat(65_536))
   fc.assert(
-    fc.property(fc.oneof(edges, fc.string(), fc.string({ unit: 'binary' })), text => {
+    fc.property(fc.oneof(edges, fc.string(), anyText()), text => {
       const stored = store(javaString(text))
       t.true(stored.endsWith(encodeUtf(text).toString('latin1')))
       t.is(textOf(new JavaReader(Buffer.from(stored, 'latin1')).object()), text)

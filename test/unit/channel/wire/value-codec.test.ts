@@ -4,6 +4,8 @@ import fc from 'fast-check'
 import { Packr, Unpackr } from 'msgpackr'
 import { frames } from '../../../../lib/channel/wire/frame-space.js'
 import { decodeValue, encodeValue, lendValue, spaceOf } from '../../../../lib/channel/wire/value-codec.js'
+import { anyText } from '../../../helpers/any-text.js'
+import { equal } from '../../../helpers/equal.js'
 
 const options = { structuredClone: true, moreTypes: true, mapsAsObjects: false }
 const unpackr = new Unpackr(options)
@@ -14,7 +16,7 @@ test('texts and bytes are encoded as msgpackr does it', t => {
     for (const value of ['a'.repeat(length), 'é'.repeat(length), '😀'.repeat(length), Buffer.alloc(length, 7)]) {
       const bytes = encodeValue(value)
       t.is(Buffer.compare(bytes, packr.pack(value)), 0, `${typeof value} of ${length}`)
-      t.deepEqual(decodeValue(bytes), value)
+      equal(t, decodeValue(bytes), value)
     }
   }
   t.true(decodeValue(encodeValue(Uint8Array.of(1, 2))) instanceof Uint8Array)
@@ -26,7 +28,7 @@ test('large texts and Buffers are lent, with the same bytes as other values', t 
   for (const length of [least, 8_192, 40_000, most]) {
     for (const value of ['x'.repeat(length), 'é'.repeat(Math.max(least, length >> 1)), Buffer.alloc(length, 7)]) {
       const lent = lendValue(value)
-      t.deepEqual(lent && Buffer.from(lent), Buffer.from(encodeValue(value)))
+      equal(t, lent && Buffer.from(lent), Buffer.from(encodeValue(value)))
       t.truthy(lent && spaceOf(lent.length).chunkOf(lent.buffer))
     }
   }
@@ -42,7 +44,7 @@ test('decoded bytes have their type and their own memory', t => {
     for (const held of [bytes, new Uint8Array(bytes)]) {
       const before = Buffer.from(held)
       const decoded = decodeValue(held)
-      t.deepEqual(decoded, value)
+      equal(t, decoded, value)
       const own = (decoded as { nested?: Uint8Array }).nested ?? (decoded as Uint8Array)
       own.fill(9)
       t.deepEqual(Buffer.from(held), before, 'changing the value changed what is kept')
@@ -51,7 +53,7 @@ test('decoded bytes have their type and their own memory', t => {
 })
 
 test('a text of any length and alphabet is decoded as msgpackr does it', t => {
-  const text = fc.oneof(fc.string({ unit: 'binary', maxLength: 400 }), fc.string({ unit: 'grapheme', maxLength: 300 }))
+  const text = fc.oneof(anyText({ maxLength: 400 }), fc.string({ unit: 'grapheme', maxLength: 300 }))
   fc.assert(
     fc.property(text, value => {
       const bytes = encodeValue(value)
@@ -100,7 +102,7 @@ test('a property __proto__ keeps its name and place in any object', t => {
   loop.self = loop
   for (const value of [make(), [make(), make()], new Map([['one', make()]]), new Set([make()]), loop]) {
     const decoded = decodeValue(encodeValue(value))
-    t.deepEqual(decoded, value)
+    equal(t, decoded, value)
     t.is(inspect(decoded, { depth: 9 }), inspect(value, { depth: 9 }))
     t.false('isAdmin' in (decoded as object))
   }

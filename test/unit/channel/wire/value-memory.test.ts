@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import test from 'ava'
 import { copyFrom, copyOf, memoryFor } from '../../../../lib/channel/wire/value-memory.js'
+import { equal } from '../../../helpers/equal.js'
 
 test('a copy has the same bytes and its own memory, at any length', t => {
   const source = Buffer.from(Array.from({ length: 10_000 }, (_, at) => at & 255))
@@ -12,7 +13,7 @@ test('a copy has the same bytes and its own memory, at any length', t => {
   }
   const before = Buffer.from(source)
   source.fill(0)
-  for (const [copy, at, length] of copies) t.deepEqual(Buffer.from(copy), before.subarray(at, at + length))
+  for (const [copy, at, length] of copies) equal(t, Buffer.from(copy), before.subarray(at, at + length))
   for (const [copy] of copies.slice(1, 200)) copy.fill(1)
   t.deepEqual(Buffer.from(copies[0]?.[0] as Uint8Array), before.subarray(0, 0))
   t.deepEqual(Buffer.from(copies.at(-1)?.[0] as Uint8Array), before.subarray(...placeOf(copies.at(-1))))

@@ -7,6 +7,7 @@ import { readPlainDelta } from '../../../../lib/replication/messages/fast-delta-
 import { joined } from '../../../../lib/replication/messages/fragments.js'
 import { decodeMessage } from '../../../../lib/replication/messages/message-codec.js'
 import type { Delta } from '../../../../lib/replication/model/delta.js'
+import { equal } from '../../../helpers/equal.js'
 
 const IDS = ['a', 'b', 'c'].map(digit => digit.repeat(32))
 
@@ -63,7 +64,7 @@ test('the fast reader and the general reader agree on every delta, damaged or no
       if (plain === undefined) return
       short++
       const wanted = byRules(bytes)
-      t.deepEqual(settled(plain), wanted && settled(wanted))
+      equal(t, settled(plain), wanted && settled(wanted))
     }),
     { numRuns: 5_000 },
   )

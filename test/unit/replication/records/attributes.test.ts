@@ -2,6 +2,7 @@ import test from 'ava'
 import fc from 'fast-check'
 import { SmallMap } from '../../../../lib/base/collections/small-map.js'
 import { type AttributeSnapshot, Attributes } from '../../../../lib/replication/records/attributes.js'
+import { equal } from '../../../helpers/equal.js'
 
 const STAMP = { wallMs: 1, counter: 0, origin: 'a', seq: 1 }
 
@@ -29,18 +30,19 @@ test('the last value of a name is found, and snapshots and lent values do not ch
         else if (give === 'lend') lent.push([list.lend(name), value])
       }
       t.is(list.size, model.size)
-      t.deepEqual(
+      equal(
+        t,
         [...list].map(([name, { value }]) => [name, value]),
         [...model],
       )
-      t.deepEqual(list.liveNames(), [...live(model).keys()])
-      for (const [name, value] of model) t.deepEqual(list.get(name)?.value, value)
-      for (const [now, then] of lent) t.deepEqual(now, then)
+      equal(t, list.liveNames(), [...live(model).keys()])
+      for (const [name, value] of model) equal(t, list.get(name)?.value, value)
+      for (const [now, then] of lent) equal(t, now, then)
       for (const [snapshot, then] of shared) {
-        t.deepEqual([...snapshot], [...then])
-        t.deepEqual([...snapshot.keys()], [...then.keys()])
+        equal(t, [...snapshot], [...then])
+        equal(t, [...snapshot.keys()], [...then.keys()])
         t.is(snapshot.size, then.size)
-        for (const name of model.keys()) t.deepEqual(snapshot.get(name), then.get(name))
+        for (const name of model.keys()) equal(t, snapshot.get(name), then.get(name))
       }
     }),
   )
@@ -50,7 +52,7 @@ test('a value is overwritten in place if nothing else uses it', t => {
   const list = new Attributes()
   const write = (value: Uint8Array): ArrayBufferLike => {
     list.set('x', STAMP, value, true)
-    t.deepEqual(list.get('x')?.value, value)
+    equal(t, list.get('x')?.value, value)
     return list.get('x')!.value!.buffer
   }
   const memory = write(new Uint8Array(3_000).fill(1))

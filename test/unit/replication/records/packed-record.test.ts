@@ -12,6 +12,7 @@ import { PackedRecord } from '../../../../lib/replication/records/packed-record.
 import { ReplicaRecord } from '../../../../lib/replication/records/record.js'
 import { LooseRecord, packRecord } from '../../../../lib/replication/records/record-packer.js'
 import { packedValue } from '../../../../lib/replication/records/record-reader.js'
+import { equal } from '../../../helpers/equal.js'
 
 const A = '00112233445566778899aabbccddeeff'
 const B = 'ffeeddccbbaa99887766554433221100'
@@ -80,31 +81,31 @@ test('any record is packed as protobufjs would write it, and its summary is corr
       const record = recordOf(from)
       const bytes = packRecord(record)
       // protobufjs leaves out an empty name, and the packer writes it.
-      if (record.attributes.get('') === undefined) t.deepEqual(bytes, byProtobuf(record.snapshot(0)))
+      if (record.attributes.get('') === undefined) equal(t, bytes, byProtobuf(record.snapshot(0)))
       const packed = new PackedRecord(bytes, 7)
-      t.deepEqual(packRecord(recordOf(packed.snapshot())), bytes)
+      equal(t, packRecord(recordOf(packed.snapshot())), bytes)
       t.is(packed.snapshot().ageMs, 7)
       t.is(packed.key, from.key)
       for (const name of record.attributes.keys())
-        t.deepEqual(packedValue(bytes, 0, bytes.length, name), plain(record.value(name)))
+        equal(t, packedValue(bytes, 0, bytes.length, name), plain(record.value(name)))
       t.is(packedValue(bytes, 0, bytes.length, 'nothing of that name'), undefined)
       const { summary } = packed
       t.is(summary === undefined, record.limit !== NEVER)
       if (summary === undefined) return
-      t.deepEqual(summary.hash, record.hash)
+      equal(t, summary.hash, record.hash)
       const among = Buffer.concat([Buffer.from('before'), bytes, Buffer.from('after')])
       const same = new PackedRecord(among, 7, record.hash, 6, 6 + bytes.length)
-      t.deepEqual(same.snapshot(), packed.snapshot())
+      equal(t, same.snapshot(), packed.snapshot())
       const moved = (at: number): number => (at <= 0 ? at : at + 6)
-      t.deepEqual(same.summary, { ...summary, places: summary.places.map(moved) })
+      equal(t, same.summary, { ...summary, places: summary.places.map(moved) })
       t.is(`${summary.origin}#${summary.seq}`, from.key)
-      t.deepEqual(summary.context, record.context)
-      t.deepEqual(summary.names, [...record.live().keys()])
-      for (const [name, bytes] of record.live()) t.deepEqual(plain(packed.value(name)), plain(bytes))
+      equal(t, summary.context, record.context)
+      equal(t, summary.names, [...record.live().keys()])
+      for (const [name, bytes] of record.live()) equal(t, plain(packed.value(name)), plain(bytes))
       t.is(packed.value('nothing of that name'), undefined)
       const stamps = [record.access, ...record.attributes.cells.map(it => it.stamp)]
       const latest = stamps.reduce((a, b) => (compareAccess(a, b) < 0 ? b : a))
-      t.deepEqual([summary.wallMs, summary.counter], [latest.wallMs, latest.counter])
+      equal(t, [summary.wallMs, summary.counter], [latest.wallMs, latest.counter])
     }),
   )
 })
@@ -142,7 +143,7 @@ test('a name is not confused with a name of the previous record whose characters
   const stamp = { wallMs: 1, counter: 0, origin: A, seq: 1 }
   for (const name of names) {
     const bytes = packRecord(recordOf({ ...EMPTY, attributes: [[name, { stamp, value: Buffer.from('value') }]] }))
-    t.deepEqual(new PackedRecord(bytes, 0).summary?.all, [name])
+    equal(t, new PackedRecord(bytes, 0).summary?.all, [name])
   }
 })
 
@@ -172,7 +173,7 @@ test('if a packed record is cut off or changed and still has a summary, it can b
       return
     }
     const record = recordOf(packed.snapshot())
-    t.deepEqual(packed.summary.hash, record.hash)
+    equal(t, packed.summary.hash, record.hash)
     t.is(packed.summary.key, record.key)
   }
 })
@@ -200,9 +201,10 @@ test('a record that is packed while it is sent has the same bytes, and its large
       })
       t.is(end, room.length)
       t.is(loose.length, bytes.length)
-      t.deepEqual(Buffer.concat([...pieces, room.subarray(written)]), bytes)
+      equal(t, Buffer.concat([...pieces, room.subarray(written)]), bytes)
       const apart = [...record.attributes].map(([, { value }]) => value).filter(value => value && value.length >= 8_192)
-      t.deepEqual(
+      equal(
+        t,
         pieces.filter((_, index) => index % 2 === 1),
         apart,
       )

@@ -9,6 +9,7 @@ import type { CommitOptions, DeltaManagerOptions } from '../../../../lib/session
 import type { MergeStrategy } from '../../../../lib/sessions/session/merge-strategy.js'
 import type { Session } from '../../../../lib/sessions/session/session.js'
 import type { SessionCodec } from '../../../../lib/sessions/session/session-codec.js'
+import { equal } from '../../../helpers/equal.js'
 import { type LoneReplica, loneReplica } from '../../../helpers/lone-replica.js'
 import { CountingRandom, ManualClock } from '../../../helpers/memory-record-store.js'
 
@@ -121,9 +122,9 @@ test('lending values changes neither results nor writes', t => {
           }
           return undefined
         })
-        t.deepEqual(results[0], results[1])
+        equal(t, results[0], results[1])
         const now = members.map(({ sessions }, at) => attributesOf(sessions.find(ids[at] as string) as Session))
-        t.deepEqual(now[0], now[1])
+        equal(t, now[0], now[1])
       }
     }),
     { numRuns: 300 },
