@@ -74,8 +74,8 @@ const SUITES = {
     workers: {
       'cli-commands': [1, 'long/cli-commands'],
       'cli-doctor': [1, 'long/cli-doctor', 'long/cli-server'],
-      demo: [4, 'long/demo', 'long/placed-demo'],
-      adapters: [16, 'long/set-ups/adapters'],
+      demo: [1, 'long/demo', 'long/placed-demo'],
+      adapters: [2, 'long/set-ups/adapters'],
       members: [
         8,
         'long/deploy',

@@ -249,6 +249,7 @@ export function adapterSuite(test: Register, adapter: Adapter, place: SessionPla
 
   check('a session that ends during a slow request stays ended', async t => {
     const [cluster] = await place.members(t, 1)
+    const { discarded } = cluster.sessions.stats()
     const inside = gate()
     const goOn = gate()
     const port = await serve(t, { cluster, secret }, async visit => {
@@ -269,7 +270,7 @@ export function adapterSuite(test: Register, adapter: Adapter, place: SessionPla
     const { text, set } = await slow
     t.deepEqual([text, set], ['late', []])
     t.is(cluster.sessions.size, 0)
-    t.is(cluster.sessions.stats().discarded, 1)
+    t.is(cluster.sessions.stats().discarded, discarded + 1)
   })
 
   check('if a handler throws, the client gets an error and earlier changes to the session are kept', async t => {

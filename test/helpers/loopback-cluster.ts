@@ -12,8 +12,11 @@ export function multicastPort(): number {
   return 10_000 + ((process.pid + threadId) % 40) * PORTS_PER_FILE + (portCount++ % PORTS_PER_FILE)
 }
 
+/** A test, or whatever else ends its members. */
+export type Teardown = Pick<ExecutionContext, 'teardown'>
+
 /** Starts members over loopback, in a group of their own. They leave when the test ends. */
-export function loopbackGroup(t: ExecutionContext): (name: string, more?: ClusterOptions) => Promise<Cluster> {
+export function loopbackGroup(t: Teardown): (name: string, more?: ClusterOptions) => Promise<Cluster> {
   const group = `test-${randomBytes(6).toString('hex')}`
   const port = multicastPort()
   const runtime = patientRuntime()

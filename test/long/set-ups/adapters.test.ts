@@ -5,8 +5,8 @@ import { placeOf } from '../../conformance/session-places.js'
 import { EMBEDDED } from '../../conformance/set-ups.js'
 import { takeTurns } from '../../helpers/take-turns.js'
 
-// Hundreds of members in one process would be too slow to respond in time.
-takeTurns(16)
+// Each test that runs needs members of its own.
+takeTurns(2)
 
 for (const setUp of EMBEDDED) {
   const place = placeOf(setUp)
