@@ -50,11 +50,11 @@ const SUITES = {
       cost: [1, 'integration/cost'],
     },
   },
+  // The slow tests that use no socket. CI runs them whenever a core is idle.
   simulated: {
     concurrency: 2,
     workers: {
-      promises: [1, 'long/set-ups/promises'],
-      'set-ups': [1, 'long/set-ups/', 'long/tomcat-routing', 'long/http-simulation'],
+      'large-groups': [1, 'long/large-groups'],
       placement: [
         1,
         'long/place',
@@ -63,29 +63,23 @@ const SUITES = {
         'long/manager-change',
         'long/session-servers',
       ],
-      'large-groups': [1, 'long/large-groups'],
       members: [1, 'long/'],
-      package: [1, 'long/package', 'long/drop-in'],
       'lent-values': [1, 'long/lent-values'],
+      browsers: [1, 'long/http-simulation'],
     },
   },
+  // The slow tests with real sockets or processes.
   real: {
     concurrency: 2,
     workers: {
-      'cli-commands': [1, 'long/cli-commands'],
-      'cli-doctor': [1, 'long/cli-doctor', 'long/cli-server'],
+      'set-ups': [1, 'long/set-ups/', 'long/tomcat-routing', 'long/tomcat-operations'],
+      commands: [1, 'long/cli-'],
       demo: [1, 'long/demo', 'long/placed-demo'],
-      adapters: [2, 'long/set-ups/adapters'],
-      members: [
-        8,
-        'long/deploy',
-        'long/parallel-requests',
-        'long/shared-processes',
-        'long/sign-on',
-        'long/unavailable-',
-      ],
+      processes: [4, 'long/deploy', 'long/shared-processes', 'long/round-robin'],
+      logins: [4, 'long/parallel-requests', 'long/sign-on', 'long/unavailable-sessions'],
       disks: [4, 'long/disk-', 'long/memory-cap'],
-      'round-robin': [4, 'long/round-robin'],
+      adapters: [2, 'long/set-ups/adapters'],
+      package: [1, 'long/package', 'long/drop-in'],
       'admin-page': [1, 'long/admin-page'],
     },
   },
