@@ -58,7 +58,8 @@ test('two members of different groups each report the other, in an event and a p
   t.true(ofThese().some(text => text.includes(`announced at ${address}`)))
 })
 
-test('with DEBUG set, every join and departure is logged', async t => {
+// Serial, because processes that other tests start would inherit DEBUG.
+test.serial('with DEBUG set, every join and departure is logged', async t => {
   const lines: string[] = []
   const { log } = debugging
   debugging.log = (...parts: unknown[]) => void lines.push(format(...parts))

@@ -83,9 +83,12 @@ test('a silent member holds no change back from the others', async t => {
   const { sim, peers, heard, meet, send } = await group()
   meet('new')
   send('expired')
-  await sim.run(3_500)
-  meet('new')
-  peers.tick()
+  // As the channel does. Without ticks, this process would seem paused.
+  for (let ms = 0; ms < 3_500; ms += 500) {
+    await sim.run(500)
+    meet('new')
+    peers.tick()
+  }
   await sim.run(100)
   t.deepEqual(heard, ['new expired'])
 })
