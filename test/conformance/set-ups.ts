@@ -51,7 +51,7 @@ export interface EmbeddedSetUp extends SetUp {
 }
 
 interface SimulatedGroup extends Group {
-  /** Waits within `settled`. */
+  /** Waits within `settled`. Real sockets get no turn meanwhile. */
   sleep(ms: number): Promise<void>
 }
 
@@ -138,6 +138,7 @@ async function simulated(
   const names = ['a', 'b', 'c', ...servers]
   await sim.started(...names)
   await sim.run(10_000)
+  let sleepsUntilMs = 0
   return {
     get web() {
       return [sim.node('a'), sim.node('b'), sim.node('c')] as const
@@ -149,9 +150,9 @@ async function simulated(
       let isSettled = false
       void Promise.allSettled([promise]).then(() => (isSettled = true))
       // Requests come over real sockets, so the real event loop must turn, too.
-      for (let ms = 0; !isSettled; ms += 5) {
-        if (ms > 120_000) throw new Error('Not settled after two simulated minutes')
-        await sim.run(5)
+      for (const startMs = sim.sim.now; !isSettled; ) {
+        if (sim.sim.now - startMs > 120_000) throw new Error('Not settled after two simulated minutes')
+        await sim.run(Math.max(5, sleepsUntilMs - sim.sim.now))
         await nextTurn()
       }
       return await promise
@@ -162,7 +163,10 @@ async function simulated(
         [name],
         names.filter(other => other !== name),
       ),
-    sleep: ms => sleep(sim.member('a').runtime.clock, ms),
+    sleep(ms) {
+      sleepsUntilMs = sim.sim.now + ms
+      return sleep(sim.member('a').runtime.clock, ms)
+    },
     heal: () => sim.heal(),
     kill: ({ name }) => sim.crash(name),
     async join(name) {
