@@ -2,8 +2,9 @@ import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
 import { basename, dirname, relative, resolve } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
 
-// V8's optimizer took 40 % of the CPU time, because tests end before its work pays. Without inlining they need a quarter less.
-setFlagsFromString('--no-turbo-inlining')
+// On Node 20, V8's optimizer took 40 % of the CPU time, because tests end before its work pays.
+// Without inlining they need a sixth less.
+if (process.versions.node.startsWith('20.')) setFlagsFromString('--no-turbo-inlining')
 
 /** From the sources, because `dist` keeps the files of tests that have moved. */
 const FILES = readdirSync('test', { recursive: true })
@@ -38,7 +39,7 @@ const SUITES = {
         'conformance/passport',
         'unit/web/',
       ],
-      unit: [1, 'unit/', 'unit/base/runtime/', 'unit/channel/wire/', 'tidy'],
+      unit: [1, 'unit/', 'unit/base/runtime/', 'unit/channel/wire/', 'tidy', 'integration/cost'],
       placed: [
         1,
         'integration/placed-',
@@ -47,7 +48,6 @@ const SUITES = {
         'integration/shared-',
       ],
       memory: [1, 'integration/frozen-member', 'integration/frame-memory'],
-      cost: [1, 'integration/cost'],
     },
   },
   // The slow tests that use no socket. CI runs them whenever a core is idle.
@@ -90,7 +90,10 @@ const SUITES = {
 
 // What differs between versions of Node are sockets, timers and streams.
 const { replication, simulation, ...withSockets } = SUITES.quick.workers
-SUITES.sockets = { concurrency: 3, workers: { ...withSockets, unit: [1, 'unit/base/runtime/', 'unit/channel/wire/'] } }
+SUITES.sockets = {
+  concurrency: 3,
+  workers: { ...withSockets, unit: [1, 'unit/base/runtime/', 'unit/channel/wire/', 'integration/cost'] },
+}
 
 function eachAlone(folder) {
   const files = FILES.filter(file => file.startsWith(folder))

@@ -1,10 +1,11 @@
-import { setFlagsFromString } from 'node:v8'
+import { execFile } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
 import test from 'ava'
-import { tappedNetwork } from '../../bench/harness/tapped-network.js'
 import type { ReceiverStats } from '../../lib/channel/transport/channel-receiver.js'
 import { TRANSPORT_TICK_MS } from '../../lib/channel/transport/response-watch.js'
-import { type Cluster, createCluster, type Session } from '../../lib/index.js'
-import { SimCluster } from '../../lib/testing/index.js'
+import type { Session } from '../../lib/index.js'
+import { group, type Tapped, warmedUp, write } from '../helpers/tapped-group.js'
 
 /*
  * What a write costs, counted instead of timed, so that it is the same on every machine: bytes on the wire, writes to
@@ -23,29 +24,9 @@ const LOOKS_OUT = 3
 /** And for merging it elsewhere. */
 const LOOKS_IN = 1
 
-/**
- * Heap that finding a session, setting an attribute of 64 B and committing it asks for, in bytes. It is 2,540 to 2,610, and
- * seldom 2,710: on a busy machine the engine compiles at other moments, and then does not always optimise small objects away.
- */
+/** Heap that finding a session, setting an attribute of 64 B and committing it asks for. It is 2,600 B on Node 20, and 2,730 on 26. */
 const HEAP_OUT = 2_750
-
-// As in production, because inlining lets V8 leave out small objects. See ava.config.js.
-setFlagsFromString('--turbo-inlining')
-
-interface Traffic {
-  writes: number
-  bytes: number
-}
-
-interface Tapped {
-  readonly cluster: Cluster
-  /** Over connections this member dialled: its messages. */
-  readonly dialled: Traffic
-  /** Over connections it accepted: its acknowledgements. */
-  readonly accepted: Traffic
-  /** At the clock. */
-  readonly looks: { count: number }
-}
+const WRITE_HEAP = fileURLToPath(new URL('../helpers/write-heap.js', import.meta.url))
 
 test('a small delta costs its bytes and a bounded overhead on the wire', async t => {
   for (const size of [64, 1_024]) {
@@ -118,16 +99,10 @@ test('a delta costs few looks at the clock', async t => {
   t.true(Math.round(inward ?? Infinity) <= LOOKS_IN, `${inward} looks on the way in`)
 })
 
-test.serial('a small write asks for little memory', async t => {
-  const { writer, settle } = await group('heap', 2)
-  const { id } = await warmedUp(writer.cluster, settle)
-  const used: number[] = []
-  for (let round = 0; round < 160; round++) {
-    const before = process.memoryUsage().heapUsed
-    for (let n = 0; n < 500; n++) write(writer.cluster, writer.cluster.sessions.find(id) as Session, 64, n)
-    used.push((process.memoryUsage().heapUsed - before) / 500)
-    await settle()
-  }
+test('a small write asks for little memory', async t => {
+  // If V8 compiles on another thread, the result depends on the load of the machine.
+  const { stdout } = await promisify(execFile)(process.execPath, ['--no-concurrent-recompilation', WRITE_HEAP])
+  const used = JSON.parse(stdout) as number[]
   // The first rounds are not compiled yet. In some of the others the garbage collector ran, or the engine compiled anew.
   const median = used.slice(-121).toSorted((a, b) => a - b)[60] as number
   t.log(`${Math.round(median)} B of heap: ${used.map(Math.round).join(' ')}`)
@@ -158,73 +133,6 @@ test.serial('the bytes of a value are copied a bounded number of times', async t
 /** The counters of the side that receives messages and acknowledges them. */
 function receiverStats({ cluster }: Tapped): ReceiverStats {
   return (cluster.stats().channel.transport as { readonly receiver: ReceiverStats }).receiver
-}
-
-interface Group {
-  readonly writer: Tapped
-  readonly members: readonly Tapped[]
-  /** Lets virtual time pass. */
-  pause(ms: number): Promise<void>
-  /** Long enough for everything to arrive and be answered, too short for a heartbeat to make a difference. */
-  settle(): Promise<void>
-}
-
-/** Members on virtual time, known to each other, idle, with nothing under way. */
-async function group(seed: string, nodes: number): Promise<Group> {
-  const taps = new Map<string, Omit<Tapped, 'cluster'>>()
-  const sim = new SimCluster<Cluster>({
-    seed,
-    network: {
-      quality: { minDelayMs: 5, maxDelayMs: 5 },
-      // The sockets have room for every batch, so only the library decides how often it writes.
-      limits: { highWaterBytes: 16_777_216, windowBytes: 16_777_216, splitting: 0 },
-    },
-    launch: ({ name, runtime }) => {
-      const tap = { dialled: { writes: 0, bytes: 0 }, accepted: { writes: 0, bytes: 0 }, looks: { count: 0 } }
-      taps.set(name, tap)
-      const written = (bytes: number, dialled: boolean): void => {
-        const traffic = dialled ? tap.dialled : tap.accepted
-        traffic.writes++
-        traffic.bytes += bytes
-      }
-      const { clock, network } = runtime
-      const monotonic = (): number => {
-        tap.looks.count++
-        return clock.monotonic()
-      }
-      const tapped = { ...runtime, clock: { ...clock, monotonic }, network: tappedNetwork(network, { written }) }
-      // Heartbeats stay out of the way.
-      const membership = { frequency: 2_000, dropTime: 10_000 }
-      return createCluster({ name, runtime: tapped, membership, receiver: { port: 4_000 } })
-    },
-  })
-  const names = Array.from({ length: nodes }, (_, index) => `member${index}`)
-  await sim.started(...names)
-  await sim.runUntil(() => names.every(name => sim.node(name).members.length === nodes - 1), { within: 20_000 })
-  await sim.run(10_000)
-  const members = names.map(name => ({ cluster: sim.node(name), ...(taps.get(name) as Omit<Tapped, 'cluster'>) }))
-  return { writer: members[0] as Tapped, members, pause: ms => sim.run(ms), settle: () => sim.run(200) }
-}
-
-/** A session past its first writes: connections open, running numbers of two bytes. */
-async function warmedUp(cluster: Cluster, settle: () => Promise<void>): Promise<Session> {
-  const session = cluster.sessions.create()
-  for (let n = 0; n < 200; n++) write(cluster, session, 64, n + 10_000)
-  await settle()
-  await settle()
-  return session
-}
-
-function write(
-  cluster: Cluster,
-  session: Session,
-  size: number,
-  n: number,
-  ack: 'none' | 'applied' = 'none',
-): ReturnType<Cluster['sessions']['commit']> {
-  const value = Buffer.alloc(size, 7)
-  value.writeUInt32LE(n, 0)
-  return cluster.sessions.commit(session.set('v', value), { ack })
 }
 
 function reset({ dialled, accepted, looks }: Tapped): void {

@@ -109,7 +109,8 @@ for (const [name, create] of Object.entries(apps)) {
   })
 }
 
-test('over HTTP/2, requests under way end well and new clients are served until the grace is over', async t => {
+// Serial, because it would hear the warnings of other tests.
+test.serial('over HTTP/2, requests under way end well and new clients are served until the grace is over', async t => {
   const runtime = patientRuntime()
   const cluster = await alone(t, runtime)
   const slow: (() => void)[] = []

@@ -159,6 +159,7 @@ async function roll(
       rolls: rolls.map(({ to, ms, drains }) => ({ to, ms, handOverMs: drains.map(report => report.handOverMs) })),
       ms: Date.now() - startedAt,
       reasons: Object.fromEntries(reasons),
+      failures: load.failures,
       violations,
     }
     console.log(JSON.stringify(result))
