@@ -15,12 +15,13 @@ const FILES = readdirSync('test', { recursive: true })
 /**
  * The suites, and which test files share a worker. The variable `SUITE` chooses one.
  *
- * Each worker loads and compiles the library anew, and that takes longer
- * than most files test. So AVA gets one entry file for each worker, which imports its test files.
+ * Each worker loads and compiles the library anew, and that takes longer than most files test. So AVA gets one entry file for
+ * each worker, which imports its test files.
  *
  * A worker is `[atOnce, ...paths]`. A file belongs to the longest path that it begins with. `atOnce` tests run at a time:
  * one if they only compute, more if they wait for sockets. The slowest workers come first.
- * Give a file its own worker if it changes a global while it loads, or has `t.context` or a top-level `await`.
+ * Files of a worker share their globals and hooks, and must not have a top-level `await`. A test that changes or listens to a
+ * global is `test.serial`.
  */
 const SUITES = {
   quick: {

@@ -15,8 +15,8 @@ import { beginVisits, endVisits, held, type Visit } from './sessions.js'
 const OLD_COMMIT = '5721073'
 const NODES = ['node1', 'node2', 'node3']
 const VISITS = 30
-/** Time for two health checks of HAProxy, one second apart, and for the requests under way. */
-const GRACE_MS = 3_000
+/** Time for two health checks of HAProxy. Each begins a second after the last one, and takes up to a second if the server is busy. */
+const GRACE_MS = 5_000
 const BACK_WITHIN_MS = 10_000
 
 const usage = `npm run rolling -- [--versions] [--encrypt|--secrets|--managers] [--balancer haproxy|demo] [--sessions N]
