@@ -12,7 +12,7 @@ import type { RunningBalancer } from './running-balancer.js'
 const SESSIONS = 200
 const STEADY_MS = 1_500
 /** How long the node is stopped before it is killed, so that requests are under way at its end. */
-const FROZEN_MS = 150
+const FROZEN_MS = 300
 const DOWN_MS = 2_000
 const BACK_WITHIN_MS = 15_000
 const MOVED_WITHIN_MS = 10_000

@@ -40,7 +40,8 @@ function main(folder: string): void {
   const [first, install] = blocksOf('.', 'README.md')
   // These are steps of their own in `.ci/run`.
   assert.equal(first?.code, 'npm ci && npm run demo\nnpm cit\n')
-  cpSync('.', clone, { recursive: true, filter: path => !/(^|\/)(node_modules|dist|\.git)$/.test(path) })
+  // With `dist`, as `npm ci` leaves it.
+  cpSync('.', clone, { recursive: true, filter: path => !/(^|\/)(node_modules|\.git)$/.test(path) })
   symlinkSync(resolve('node_modules'), join(clone, 'node_modules'))
   const env = {
     ...process.env,

@@ -5,10 +5,8 @@ import type { Fleet } from '../../examples/demo/fleet.js'
 import { Load } from '../../examples/demo/load.js'
 import { LOAD } from '../helpers/demo-clients.js'
 import { until } from '../helpers/loopback-cluster.js'
-import { startRepeating } from './front.js'
+import { type Front, startRepeating } from './front.js'
 
-/** Time for two health checks of HAProxy, one second apart, and for the requests under way. */
-const GRACE_MS = 3_000
 /** Far more than it takes on a busy machine. */
 const WITHIN_MS = 120_000
 const WATCH_MS = 2_000
@@ -27,16 +25,16 @@ export interface PlacementOutcome {
 export class PlacedGroup {
   readonly #fleet: Fleet
   readonly #load: Load
-  readonly #balancer: string
+  readonly #front: Front
   readonly #steps: Record<string, number> = {}
   #undelivered = 0
   /** Errors while no server could answer. */
   #expectedErrors = 0
 
-  private constructor(fleet: Fleet, load: Load, balancer: string) {
+  private constructor(fleet: Fleet, load: Load, front: Front) {
     this.#fleet = fleet
     this.#load = load
-    this.#balancer = balancer
+    this.#front = front
     fleet.on('drained', (_name, report) => {
       this.#undelivered += report.undelivered + report.connectionsCut
     })
@@ -55,7 +53,7 @@ export class PlacedGroup {
     try {
       load.start()
       await load.allStarted()
-      const group = new PlacedGroup(fleet, load, front.name)
+      const group = new PlacedGroup(fleet, load, front)
       await story(group)
       await load.stop()
       return await group.#outcome()
@@ -150,7 +148,7 @@ export class PlacedGroup {
   }
 
   async #drain(name: string): Promise<void> {
-    this.#fleet.drain(name, GRACE_MS)
+    this.#fleet.drain(name, this.#front.graceMs)
     await this.#fleet.leave(name)
   }
 
@@ -168,7 +166,7 @@ export class PlacedGroup {
       clients,
     )
     return {
-      balancer: this.#balancer,
+      balancer: this.#front.name,
       requests: figures.requests,
       steps: this.#steps,
       reasons: Object.fromEntries(reasons),

@@ -6,7 +6,7 @@ import { Load } from '../../examples/demo/load.js'
 import { type CartState, type NodeConfig, ROUTE_COOKIE } from '../../examples/demo/protocol.js'
 import type { DrainReport } from '../../lib/index.js'
 import { LOAD } from '../helpers/demo-clients.js'
-import { type Front, startFront } from './front.js'
+import { EXAMPLE_CHECKS, type Front, QUICK_CHECKS, startFront } from './front.js'
 import { buildOld, NoHistoryError } from './old-build.js'
 import { PlacedGroup } from './placement.js'
 import { beginVisits, endVisits, held, type Visit } from './sessions.js'
@@ -15,8 +15,6 @@ import { beginVisits, endVisits, held, type Visit } from './sessions.js'
 const OLD_COMMIT = '5721073'
 const NODES = ['node1', 'node2', 'node3']
 const VISITS = 30
-/** Time for two health checks of HAProxy. Each begins a second after the last one, and takes up to a second if the server is busy. */
-const GRACE_MS = 5_000
 const BACK_WITHIN_MS = 10_000
 
 const usage = `npm run rolling -- [--versions] [--encrypt|--secrets|--managers] [--balancer haproxy|demo] [--sessions N]
@@ -91,7 +89,7 @@ async function main(): Promise<boolean> {
   }
   if (values.managers && !values.versions) return roll([DELTA, BACKUP, DELTA], sessions, balancer)
   const current: Stage = { name: 'this' }
-  if (!values.versions) return roll([current, current], sessions, balancer)
+  if (!values.versions) return roll([current, current], sessions, balancer, EXAMPLE_CHECKS)
   try {
     const old: Stage = { name: 'old', program: `${await buildOld(OLD_COMMIT)}/examples/demo/server.js` }
     if (values.managers) return await roll([old, BACKUP, DELTA], sessions, balancer)
@@ -109,6 +107,7 @@ async function roll(
   stages: readonly Stage[],
   sessions: number,
   balancer: 'haproxy' | 'demo' | undefined,
+  checks = QUICK_CHECKS,
 ): Promise<boolean> {
   const startedAt = Date.now()
   const fleet = new Fleet(NODES, 'applied')
@@ -117,7 +116,7 @@ async function roll(
   let load: Load | undefined
   try {
     for (const name of NODES) await fleet.start(name, stages[0]?.program, stages[0]?.config)
-    front = await startFront(fleet, balancer)
+    front = await startFront(fleet, balancer, checks)
     load = new Load(front.port, sessions, LOAD)
     load.start()
     await load.allStarted()
@@ -125,7 +124,7 @@ async function roll(
     const ended: Visit[] = []
     const rolls: Roll[] = []
     for (const stage of stages.slice(1)) {
-      const rolled = await rollTo(stage, fleet, front.port, async () => {
+      const rolled = await rollTo(stage, fleet, front, async () => {
         // These sessions begin and end while both stages are running.
         const visits = await beginVisits((front as Front).port, VISITS)
         kept.push(...visits.slice(VISITS / 2))
@@ -199,14 +198,14 @@ async function place(nodes: number, sessions: number, isSticky: boolean): Promis
 }
 
 /** Replaces one node after the other: drains it, starts a new process, and waits for requests. `amid` runs after the first. */
-async function rollTo(stage: Stage, fleet: Fleet, port: number, amid: () => Promise<void>): Promise<Roll> {
+async function rollTo(stage: Stage, fleet: Fleet, { port, graceMs }: Front, amid: () => Promise<void>): Promise<Roll> {
   const startedAt = Date.now()
   const drains: DrainReport[] = []
   const note = (_name: string, report: DrainReport): void => void drains.push(report)
   fleet.on('drained', note)
   for (const [index, name] of NODES.entries()) {
-    fleet.drain(name, GRACE_MS)
-    await delay(GRACE_MS)
+    fleet.drain(name, graceMs)
+    await delay(graceMs)
     // A current build leaves by itself after the drain. An old one waits for this command.
     await fleet.leave(name)
     await fleet.start(name, stage.program, stage.config)
