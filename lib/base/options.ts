@@ -1,4 +1,5 @@
 import { InvalidOptionError } from './errors.js'
+import { warn } from './warnings.js'
 
 /** The rule for one option. */
 export interface OptionRule<T> {
@@ -121,6 +122,13 @@ export function checkNames(given: unknown, known: readonly string[], path = ''):
     if (known.includes(name)) continue
     // Without its value, which may be a secret.
     throw new InvalidOptionError(path + name, `one of the known names (${known.join(', ')})`, name)
+  }
+}
+
+/** For calls that must not throw for an unknown name, because earlier releases did not. Allocates nothing otherwise. */
+export function warnOfUnknown(given: object | undefined, known: readonly string[]): void {
+  for (const name in given) {
+    if (!known.includes(name)) warn('TRIBELINE_UNKNOWN_OPTION', `The option "${name}" is unknown, and has no effect`)
   }
 }
 

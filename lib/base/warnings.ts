@@ -1,10 +1,12 @@
+import { inspect } from 'node:util'
+import { steadyMs } from './runtime/node-clock.js'
 import type { Clock } from './runtime/runtime.js'
 
 /** When a source repeats a warning. Without any field, it warns each time. */
 interface Repeats {
   /** It warns once for each subject, and of this many subjects at most. */
   readonly subjects?: number
-  /** It warns at most once in this time. */
+  /** It warns at most once in this time. With `subjects`: it forgets a subject after this time. */
   readonly everyMs?: number
   /** It warns again only if the cause was absent for this time. */
   readonly afterQuietMs?: number
@@ -22,6 +24,7 @@ export const WARNINGS = {
   /** The cause is that the disk has a new problem. */
   TRIBELINE_DISK: {},
   TRIBELINE_DUPLICATE_NAME: { subjects: 1 },
+  TRIBELINE_FUNCTION_ATTRIBUTE: { subjects: 100, isPerProcess: true },
   TRIBELINE_INCOMPLETE: {},
   /** The first errors of a scope, counted together with those of its listeners. */
   TRIBELINE_INTERNAL_ERROR: { subjects: 10 },
@@ -29,6 +32,7 @@ export const WARNINGS = {
   TRIBELINE_LARGE_ATTRIBUTE: { subjects: 1_000 },
   TRIBELINE_LISTENER_ERROR: { subjects: 10 },
   TRIBELINE_LISTENER_FAILED: { everyMs: 60_000 },
+  TRIBELINE_MAP_CLOSED: { subjects: 1 },
   TRIBELINE_MESSAGE_DROPPED: { everyMs: 60_000 },
   TRIBELINE_NO_ADDRESSES: {},
   TRIBELINE_NOT_DEPLOYED: {},
@@ -40,9 +44,9 @@ export const WARNINGS = {
   TRIBELINE_REDIS: { subjects: 20 },
   /** For each host and reason. The limit is low, so that strangers cannot fill a log. */
   TRIBELINE_REFUSED: { subjects: 16 },
-  TRIBELINE_RESPONSE_FAILED: {},
+  TRIBELINE_RESPONSE_FAILED: { subjects: 10, everyMs: 60_000, isPerProcess: true },
   TRIBELINE_SESSION_LIMIT: { afterQuietMs: 3_600_000 },
-  TRIBELINE_SESSION_NOT_STORED: {},
+  TRIBELINE_SESSION_NOT_STORED: { subjects: 10, everyMs: 60_000, isPerProcess: true },
   TRIBELINE_SIGNALS: {},
   TRIBELINE_TOMCAT_ALONE: { everyMs: 600_000 },
   TRIBELINE_TOMCAT_CLEAR_TEXT: { everyMs: 600_000 },
@@ -51,6 +55,7 @@ export const WARNINGS = {
   TRIBELINE_TOMCAT_RETURNED: { everyMs: 600_000 },
   TRIBELINE_TOMCAT_SERVER_XML: {},
   TRIBELINE_TOMCAT_UNREADABLE: { everyMs: 600_000 },
+  TRIBELINE_UNKNOWN_OPTION: { subjects: 100, isPerProcess: true },
   /** For each thing that a start waits for. */
   TRIBELINE_WAITING: { subjects: 10 },
 } as const
@@ -60,12 +65,11 @@ export type WarningCode = keyof typeof WARNINGS
 
 /** One source of warnings, such as a channel. Each has its own memory, so members in one process do not mute each other. */
 export class Warnings {
-  readonly #clock: Pick<Clock, 'monotonic'> | undefined
+  readonly #clock: Pick<Clock, 'monotonic'>
   /** When each subject last counted. */
   readonly #lastMs = new Map<string, number>()
 
-  /** @param clock - needed for the codes whose rule names a time */
-  constructor(clock?: Pick<Clock, 'monotonic'>) {
+  constructor(clock: Pick<Clock, 'monotonic'> = { monotonic: steadyMs }) {
     this.#clock = clock
   }
 
@@ -76,6 +80,11 @@ export class Warnings {
     return true
   }
 
+  /** Call it for an error of the application's listener, if nobody listens to `listenerError`. */
+  listenerFailed(of: string, error: unknown): void {
+    this.emit('TRIBELINE_LISTENER_FAILED', () => `A listener of ${of} has failed: ${inspect(error)}`)
+  }
+
   /** The trouble is over, so the next one is worth a warning again. */
   reset(): void {
     this.#lastMs.clear()
@@ -84,8 +93,11 @@ export class Warnings {
   #isDue(code: WarningCode, subject: string): boolean {
     const { subjects, everyMs, afterQuietMs }: Repeats = WARNINGS[code]
     const key = subjects === undefined ? code : `${code} ${subject}`
+    const nowMs = this.#clock.monotonic()
+    if (subjects !== undefined && everyMs !== undefined) {
+      for (const [known, atMs] of this.#lastMs) if (nowMs - atMs >= everyMs) this.#lastMs.delete(known)
+    }
     const lastMs = this.#lastMs.get(key)
-    const nowMs = this.#clock?.monotonic() ?? 0
     const isDue =
       subjects === undefined
         ? lastMs === undefined || nowMs - lastMs >= (everyMs ?? afterQuietMs ?? 0)
@@ -97,10 +109,10 @@ export class Warnings {
 
 const ofProcess = new Map<WarningCode, Warnings>()
 
-/** Warns without a source that remembers it. Only a rule for the whole process holds it back. */
+/** Warns without a source that remembers it. Only a rule for the whole process holds it back. The subject is the text without numbers. */
 export function warn(code: WarningCode, text: string): void {
   const source = ofProcess.get(code) ?? new Warnings()
   const { isPerProcess }: Repeats = WARNINGS[code]
   if (isPerProcess) ofProcess.set(code, source)
-  source.emit(code, text)
+  source.emit(code, text, text.replace(/\d+/g, ''))
 }

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { InvalidOptionError } from '../base/errors.js'
-import { accepted, custom, flag, type OptionRule, oneOf } from '../base/options.js'
+import { accepted, custom, flag, type OptionRule, oneOf, warnOfUnknown } from '../base/options.js'
 import type { Member, MemberId } from './membership/member.js'
 import type { DeliveryOutcome, TopicSendOptions } from './topic.js'
 import { APART_BYTES } from './wire/hot-frames.js'
@@ -27,6 +27,7 @@ const RULES = Object.entries({
   bulk: flag(false),
   rest: custom<unknown>([], 'a list of Uint8Arrays', value => Array.isArray(value) && value.every(isBytes)),
 })
+const NAMES = RULES.map(([name]) => name)
 
 /** Whether the application itself sends and listens on a topic. Nothing that it passes is trusted then. */
 export function isApplicationTopic(name: string): boolean {
@@ -37,6 +38,7 @@ export function isApplicationTopic(name: string): boolean {
 export function checkSend(payload: unknown, options: TopicSendOptions): void {
   if (!isBytes(payload))
     throw new InvalidOptionError('payload', 'a Uint8Array. Channel.send takes any value', typeof payload)
+  warnOfUnknown(options, NAMES)
   for (const [name, rule] of RULES) {
     const value = options[name as keyof TopicSendOptions]
     if (value !== undefined) accepted(rule, value, name)

@@ -1,4 +1,3 @@
-import { inspect } from 'node:util'
 import { Emitter } from '../base/emitter.js'
 import { InvalidStateError, ProtocolError } from '../base/errors.js'
 import type { Network, Runtime } from '../base/runtime/runtime.js'
@@ -352,10 +351,7 @@ export class Channel extends Emitter<ChannelEvents> {
 
   #listenerFailed(error: unknown, topic: string): void {
     if (!isApplicationTopic(topic)) return this.#report(error)
-    const text = (): string => `A listener of ${topic} has failed: ${inspect(error)}`
-    this.#emitSafely(
-      () => this.emit('listenerError', error, topic) || this.#warnings.emit('TRIBELINE_LISTENER_FAILED', text),
-    )
+    this.#emitSafely(() => this.emit('listenerError', error, topic) || this.#warnings.listenerFailed(topic, error))
   }
 
   #dropped(message: DroppedMessage): void {

@@ -1,5 +1,5 @@
 import { ProtocolError } from '../base/errors.js'
-import { oneOf, pick } from '../base/options.js'
+import { oneOf, pick, warnOfUnknown } from '../base/options.js'
 import type { Clock } from '../base/runtime/runtime.js'
 import { TimeLimit } from '../base/runtime/time-limit.js'
 import { MEMBER_IDS, MILLISECONDS } from './application-topics.js'
@@ -94,6 +94,7 @@ export class RpcChannel {
     const { mode = 'all', timeoutMs = TIMEOUT_MS, signal, to } = options
     signal?.throwIfAborted()
     pick(RULES, options)
+    warnOfUnknown(options, ['to', 'mode', 'timeoutMs', 'signal'])
     const { local, members } = this.#topic
     const asked = members.filter(({ id }) => !to || to.includes(id))
     const total = to === undefined ? asked.length : new Set(to.filter(id => id !== local.id)).size

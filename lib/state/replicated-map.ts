@@ -1,6 +1,7 @@
 import { Emitter } from '../base/emitter.js'
 import { InvalidOptionError, ProtocolError } from '../base/errors.js'
 import { custom, oneOf, type RulesOf, resolve } from '../base/options.js'
+import { Warnings } from '../base/warnings.js'
 import { COPIES_RULE, RECEIPT_TIMEOUT_RULE } from '../channel/receipt-rules.js'
 import type { SendReceipt } from '../channel/topic.js'
 import { decodeValue, encodeValue } from '../channel/wire/value-codec.js'
@@ -20,7 +21,7 @@ export interface ReplicatedMapEvents<V> {
   ready: []
   /**
    * A listener threw, or a value arrived that cannot be decoded (a ProtocolError; checked only if `set` has a
-   * listener). The map itself has changed as intended. Without a listener for this event, the error is only counted.
+   * listener). The map itself has changed as intended. Without a listener for this event, the first is a warning.
    */
   listenerError: [error: unknown]
 }
@@ -84,6 +85,8 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
   readonly #scope: ReplicaScope
   readonly #entries: MapEntries
   readonly #closed: (() => void) | undefined
+  readonly #warnings = new Warnings()
+  #isClosed = false
   #listenerErrors = 0
   #undecodable = 0
 
@@ -145,7 +148,7 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
 
   /**
    * Stores a value here at once and sends it to the other members. If members write the same key at the same time, the
-   * later write wins. After `close`, only this copy changes.
+   * later write wins. After `close`, only this copy changes, with a warning.
    *
    * @throws {MessageTooLargeError} if the key or the encoded value is larger than 1 MiB; nothing has changed then
    * @throws {Error} if the value cannot be encoded, such as a symbol (a function arrives as undefined)
@@ -179,24 +182,24 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
    *
    * A concurrent `set` of another member is lost if it replaced a value seen here. It stays if it created the key anew,
    * or if one of the two values has a `ttlMs`.
-   * After `close`, only this copy changes.
+   * After `close`, only this copy changes, with a warning.
    */
   delete(key: string): boolean {
     const wasHere = this.has(key)
-    this.#entries.delete(key)
+    this.#changing().delete(key)
     return wasHere
   }
 
   /** Removes a key like `delete`, and tells how many members confirmed it. If the key was not here, the receipt has `wanted: 0`. */
   async deleteAcked(key: string, options: AckOptions = {}): Promise<SendReceipt> {
-    const receipts = await Promise.all(this.#entries.delete(key, resolve(ACK_RULES, options)))
+    const receipts = await Promise.all(this.#changing().delete(key, resolve(ACK_RULES, options)))
     const nothing = { outcome: 'met', wanted: 0, received: 0, applied: 0, faulty: [] } as const
     return receipts.find(({ outcome }) => outcome !== 'met') ?? receipts.at(-1) ?? nothing
   }
 
   /** Removes all keys that are here now, as `delete` does. */
   clear(): void {
-    for (const key of [...this.keys()]) this.#entries.delete(key)
+    for (const key of [...this.keys()]) this.delete(key)
   }
 
   /** Waits until the other members have this copy. `Cluster.drain` calls it. */
@@ -224,13 +227,19 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
    * copy. `Cluster.leave` calls it.
    */
   close(): void {
+    this.#isClosed = true
     this.#scope.close()
     this.#closed?.()
   }
 
   #set(key: string, value: V, ttlMs: number, send?: WriteOptions): void {
     if (typeof key !== 'string') throw new InvalidOptionError('key', 'a string', key)
-    this.#entries.set(key, encodeValue(value), ttlMs === Infinity ? ttlMs : this.#entries.now() + ttlMs, send)
+    this.#changing().set(key, encodeValue(value), ttlMs === Infinity ? ttlMs : this.#entries.now() + ttlMs, send)
+  }
+
+  #changing(): MapEntries {
+    if (this.#isClosed) this.#warnings.emit('TRIBELINE_MAP_CLOSED', 'A change of a closed map reaches no other member')
+    return this.#entries
   }
 
   /** The value, wrapped in an object because it may be undefined. */
@@ -261,9 +270,10 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
     } catch (error) {
       this.#listenerErrors++
       try {
-        this.emit('listenerError', error)
-      } catch {
+        if (!this.emit('listenerError', error)) this.#warnings.listenerFailed('a map', error)
+      } catch (second) {
         this.#listenerErrors++
+        this.#warnings.listenerFailed('listenerError', second)
       }
     }
   }

@@ -68,9 +68,23 @@ test.serial('an end that throws after it has waited breaks only its response', a
     })
     const browser = new Browser(port)
     await browser.get('/')
-    warn.resetHistory()
     await t.throwsAsync(browser.get('/invalid'))
-    t.true(warn.calledWithMatch('Invalid status code', { code: 'TRIBELINE_RESPONSE_FAILED' }))
     t.is((await browser.get('/')).text, '1')
   }
+  const calls = warn.getCalls()
+  t.is(
+    calls.filter(call => call.calledWithMatch('Invalid status code', { code: 'TRIBELINE_RESPONSE_FAILED' })).length,
+    1,
+  )
+})
+
+test.serial('a function on the session of the replacement for express-session gives a warning', async t => {
+  const warn = sinon.stub(process, 'emitWarning')
+  t.teardown(() => warn.restore())
+  const port = await serveWith(t, session({ cluster: oneManager(), secret }), (_req, bag) => {
+    bag['greet'] = () => 'hello'
+    return typeof bag['greet']
+  })
+  t.is((await new Browser(port).get('/')).text, '"function"')
+  t.true(warn.calledWithMatch('"greet"', { code: 'TRIBELINE_FUNCTION_ATTRIBUTE' }))
 })

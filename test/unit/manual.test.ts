@@ -91,11 +91,16 @@ test('the manual has all error codes with their classes, and no others', t => {
   t.deepEqual(listed.toSorted(), [...new Set(raised)].toSorted())
 })
 
+test('each class of an error in the manual is exported', t => {
+  const entries = sources.filter(({ path }) => /\/index\.ts$|^lib\/base\/errors\.ts$/.test(path))
+  const exported = found(entries.map(({ text }) => text).join('\n'), /(?<!type )\b(\w+Error)\b/g)
+  t.deepEqual(without(column(rows(REFERENCE, 'Errors'), 'Class'), exported), [])
+})
+
 test('the manual has all warnings, and no others', t => {
   const codes = Object.keys(WARNINGS).toSorted()
   t.deepEqual(column(rows(REFERENCE, 'Warnings'), 'Code').toSorted(), codes)
-  const raising = sources.filter(({ path }) => path !== 'lib/base/warnings.ts').map(({ text }) => text)
-  t.deepEqual(found(raising.join('\n'), /'(TRIBELINE_\w+)'/g), codes, 'each one is raised')
+  t.deepEqual(found(code, /'(TRIBELINE_\w+)'/g), codes, 'each one is raised')
   t.deepEqual(without(found(files('lib', '.md').map(read).join('\n'), /(TRIBELINE_\w+)/g), codes), [], 'in any page')
 })
 

@@ -80,6 +80,9 @@ export interface CommitOptions
   readonly storeEmpty?: boolean
 }
 
+/** The names of the options of one write, with `why` of an invalidation. */
+export const COMMIT_NAMES: readonly string[] = 'storeEmpty ack copies ackTimeoutMs detect merge why'.split(' ')
+
 /** Options that the middleware, a store or a single commit can override. */
 type OverridableOptions = Required<
   Pick<DeltaManagerOptions, 'copies' | 'ackTimeoutMs' | 'detect' | 'merge' | 'maxLifetime'> & StoredAckOptions

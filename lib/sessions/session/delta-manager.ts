@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { InvalidOptionError, InvalidStateError, SessionUnavailableError } from '../../base/errors.js'
+import { warnOfUnknown } from '../../base/options.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange } from '../../replication/model/record-store.js'
@@ -38,6 +39,8 @@ import { SessionWriter } from './session-writer.js'
 import { temporary, unavailable } from './temporary.js'
 import { CATCH_UP_MS, readWriteToken } from './write-token.js'
 
+/** Those of `create`, because `getOrCreate` passes them to `find`. */
+const VIEW_NAMES = 'deferred scope readOnly attributes id hexId maxInactiveInterval maxLifetime'.split(' ')
 const ID_BYTES = 24
 /** How many ids are tried to find owners that have room. */
 const IDS_TRIED = 32
@@ -240,6 +243,7 @@ export class DeltaManager implements SessionManager {
   }
 
   create(options: CreateSessionOptions = {}): Session {
+    warnOfUnknown(options, VIEW_NAMES)
     // A request that outlasts this member still gets its session object. Its commit fails.
     if (options.deferred !== true) this.#checkStarted()
     if (options.id !== undefined && (options.id === '' || Buffer.byteLength(options.id) > ID_LENGTH_MAX)) {
@@ -263,6 +267,7 @@ export class DeltaManager implements SessionManager {
   }
 
   find(id: string, options?: ViewOptions): Session | undefined {
+    warnOfUnknown(options, VIEW_NAMES)
     // The owners may know of a logout that has not reached this member's copy yet.
     const state = this.#backend.hasAllLocally ? 'current' : this.#backend.stateOf(id)
     if (state === 'absent' || state === 'unavailable') return undefined

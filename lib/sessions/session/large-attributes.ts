@@ -20,7 +20,7 @@ export class LargeAttributes {
     this.#emit = emit
   }
 
-  /** Call it with the attributes that a commit is about to write. */
+  /** Call it with the attributes that a commit has written. */
   look(writes: DeltaWrites, scope: AttributeScope): void {
     for (let place = 0; place < writes.size; place++) {
       const bytes = writes.valueAt(place)

@@ -1,17 +1,19 @@
 import { EventEmitter } from 'node:events'
+import { Warnings } from '../../base/warnings.js'
 
 /** Maps event names to argument lists. */
 type EventMap<T> = { [K in keyof T]: unknown[] }
 
-/** An event emitter that calls `failed` if a listener throws or its promise rejects. The others still run. */
+/** If a listener throws or rejects, the others still run. The error is the event `listenerError`, or else a warning. */
 export class SafeEmitter<Events extends EventMap<Events>> {
   readonly #emitter = new EventEmitter()
-  readonly #failed: (error: unknown, event: string) => void
+  readonly #warnings = new Warnings()
+  readonly #countError: (() => void) | undefined
   /** Whether a listener was ever added. Makes `hears` cheap without listeners. */
   #isHeard = false
 
-  constructor(failed: (error: unknown, event: string) => void) {
-    this.#failed = failed
+  constructor(countError?: () => void) {
+    this.#countError = countError
     this.#emitter.setMaxListeners(0)
   }
 
@@ -43,5 +45,12 @@ export class SafeEmitter<Events extends EventMap<Events>> {
         this.#failed(error, event as string)
       }
     }
+  }
+
+  #failed(error: unknown, event: string): void {
+    this.#countError?.()
+    const errors = this as unknown as SafeEmitter<{ listenerError: [unknown, string] }>
+    if (event !== 'listenerError' && errors.hears('listenerError')) errors.emit('listenerError', error, event)
+    else this.#warnings.listenerFailed(event, error)
   }
 }

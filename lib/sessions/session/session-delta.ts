@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { SmallMap } from '../../base/collections/small-map.js'
 import { InvalidOptionError, SessionValueError } from '../../base/errors.js'
+import { warn } from '../../base/warnings.js'
 import type { DeltaWrites } from '../../replication/model/delta.js'
 import { AttributeScope } from './attribute-scope.js'
 import type { Loan } from './loan.js'
@@ -282,7 +283,10 @@ export class SessionDelta {
   /** Encodes a value. Throws a SessionValueError if that is impossible. */
   encoded(stored: string, value: unknown): Uint8Array {
     try {
-      return this.#codec.encode(value)
+      const bytes = this.#codec.encode(value)
+      const isLost = typeof value === 'function' && typeof this.#codec.decode(bytes) !== 'function'
+      if (isLost) warnOfFunction(this.#scope.name(stored) ?? stored)
+      return bytes
     } catch (error) {
       throw new SessionValueError(this.#scope.name(stored) ?? stored, error)
     }
@@ -334,6 +338,11 @@ export class SessionDelta {
     const wasRead = isObject(value) && this.#read?.has(name) === true
     return !wasRead || !sameBytes(bytes, this.#codec.encode(this.#codec.decode(before)))
   }
+}
+
+/** A function is not refused, because JSON leaves it out as well. */
+export function warnOfFunction(name: string): void {
+  warn('TRIBELINE_FUNCTION_ATTRIBUTE', `The session attribute "${name}" is a function. Later requests do not get it`)
 }
 
 function mayHaveChanged({ value, assigned }: Cell, detection: ChangeDetection): boolean {

@@ -43,7 +43,7 @@ export class SessionDirectory {
     this.#deps = deps
     this.index = deps.index
     this.former = new FormerIds(deps.nowMs)
-    this.emitter = new SafeEmitter((error, event) => this.#listenerFailed(error, event))
+    this.emitter = new SafeEmitter(() => deps.count.listenerErrors++)
   }
 
   /** Reads all stored sessions, without events. */
@@ -144,11 +144,6 @@ export class SessionDirectory {
     const bytes = known ?? this.#deps.store.attribute(key, PUBLIC_ID)
     if (bytes === undefined || bytes.length === 0 || bytes.length > ID_LENGTH_MAX) return undefined
     return this.index.claim(key, decodeText(bytes))
-  }
-
-  #listenerFailed(error: unknown, event: string): void {
-    this.#deps.count.listenerErrors++
-    if (event !== 'listenerError') this.emitter.emit('listenerError', error, event)
   }
 }
 

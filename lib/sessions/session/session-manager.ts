@@ -239,7 +239,7 @@ export interface SessionManager extends Iterable<Session> {
   stop(): Promise<void>
   /**
    * Calls `listener` for each such event, synchronously within the call that made the change. If a listener throws, or
-   * its promise rejects, only the event `listenerError` tells it.
+   * its promise rejects, the error is the event `listenerError`, or else a warning.
    */
   on<K extends keyof SessionEvents>(event: K, listener: (...args: SessionEvents[K]) => void): this
   /** Calls `listener` for the next such event only. */

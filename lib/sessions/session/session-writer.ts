@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { SmallMap } from '../../base/collections/small-map.js'
 import { SessionOvertakenError } from '../../base/errors.js'
+import { warnOfUnknown } from '../../base/options.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import type { DeltaWrites } from '../../replication/model/delta.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
@@ -8,7 +9,7 @@ import type { IssuedDelta, RecordStore } from '../../replication/model/record-st
 import type { Freshness } from '../../replication/repair/stall-fence.js'
 import type { StoredReceipt } from '../../replication/stored-writes.js'
 import { isAttribute } from './attribute-scope.js'
-import { type CommitOptions, checkOverride, type DeltaManagerOptions } from './delta-manager-options.js'
+import { COMMIT_NAMES, type CommitOptions, checkOverride, type DeltaManagerOptions } from './delta-manager-options.js'
 import { LargeAttributes } from './large-attributes.js'
 import { Loan } from './loan.js'
 import type { LocalAttributes } from './local-attributes.js'
@@ -67,6 +68,7 @@ export class SessionWriter {
   }
 
   commit(session: Session, options: CommitOptions): Promise<SendReceipt> | undefined {
+    warnOfUnknown(options, COMMIT_NAMES)
     if (session.isInvalidated) return undefined
     if (session.isReadOnly) return this.#unchanged()
     checkOverride('detect', options.detect)
@@ -82,6 +84,7 @@ export class SessionWriter {
   }
 
   invalidate(session: Session, options: InvalidateOptions): Promise<SendReceipt> | undefined {
+    warnOfUnknown(options, COMMIT_NAMES)
     const { key } = session
     if (key === undefined) return undefined
     const last = invalidationWrites(options.why ?? (session.principal === undefined ? undefined : 'logout'))
@@ -96,6 +99,7 @@ export class SessionWriter {
   }
 
   changeId(session: Session, id: string, options: CommitOptions): Promise<SendReceipt> | undefined {
+    warnOfUnknown(options, COMMIT_NAMES)
     const { key } = session
     const writes = new SmallMap([[PUBLIC_ID, Buffer.from(id)]])
     if (key === undefined) {
@@ -116,7 +120,6 @@ export class SessionWriter {
   #commitNew(session: Session, options: CommitOptions): Promise<SendReceipt> | undefined {
     const { pendingDelta: delta } = session
     const writes = delta.writes(options.detect ?? this.#deps.options.detect)
-    if (writes.size > 0) this.#large.look(writes, delta.scope)
     const isEmpty = delta.kept === undefined && !writes.has(PRINCIPAL) && ![...writes.keys()].some(isAttribute)
     if (options.storeEmpty !== true && isEmpty) return this.#unchanged()
     const all: DeltaWrites = new SmallMap([...writes, [PUBLIC_ID, Buffer.from(session.id)] as const])
@@ -124,6 +127,7 @@ export class SessionWriter {
     if (!isSuccessor(session)) this.#deps.room?.claim(session.id, all)
     const issued = this.#deps.store.create(all, send)
     this.#stored(session, issued.key, all)
+    this.#large.look(writes, delta.scope)
     return this.#sent(session, issued, send)
   }
 
@@ -145,13 +149,13 @@ export class SessionWriter {
       if (delta.kept !== undefined || local.size > 0) this.#stored(session, key, writes)
       return this.#unchanged()
     }
-    this.#large.look(writes, delta.scope)
     const send = this.#sending(session, options, loan.isEmpty ? undefined : delta.loaded)
     const issued = store.write(key, writes, send)
     if (issued === undefined) return this.#sent(session, issued, send) ?? this.#discarded(session, writes.keys())
     if (values !== undefined) for (const [stored, value] of values) delta.adopt(stored, value)
     if (loan.isEmpty) this.#stored(session, key, writes)
     else delta.rebase(loan.written(writes, store, key, issued.stamp))
+    this.#large.look(writes, delta.scope)
     return this.#sent(session, issued, send)
   }
 

@@ -4,6 +4,7 @@ import {
   SessionInvalidError,
   SessionUnavailableError,
 } from '../../base/errors.js'
+import { warnOfUnknown } from '../../base/options.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import { decodeText, encodeText } from '../../channel/wire/text.js'
 import { creationDot, type RecordKey } from '../../replication/model/record-key.js'
@@ -12,7 +13,7 @@ import type { StoredReceipt } from '../../replication/stored-writes.js'
 import type { SessionIndex } from '../contract/session-index.js'
 import { PAGE_MAX } from '../contract/session-index.js'
 import type { Ownership } from '../contract/topology.js'
-import type { CommitOptions } from '../session/delta-manager-options.js'
+import { COMMIT_NAMES, type CommitOptions } from '../session/delta-manager-options.js'
 import { checkPrincipal, checkRoles, ROLES, readRoles } from '../session/principal.js'
 import { type ReceiptOptions, Receipts } from '../session/receipts.js'
 import { SafeEmitter } from '../session/safe-emitter.js'
@@ -96,7 +97,7 @@ export class Users {
   readonly #strategy: LoginStrategy
   readonly #enforcement: Enforcement
   readonly #receipts: Receipts<undefined>
-  readonly #emitter: SafeEmitter<UsersEvents>
+  readonly #emitter = new SafeEmitter<UsersEvents>()
   #unsubscribe: (() => void) | undefined
 
   /** For `Cluster`. Throws an InvalidOptionError. */
@@ -120,9 +121,6 @@ export class Users {
         : distributedLogins(strategyDeps, backend, this.#policy)
     this.#enforcement = this.#strategy.enforcement
     this.#receipts = new Receipts(deps.receipts, () => {}, deps)
-    this.#emitter = new SafeEmitter((error, event) => {
-      if (event !== 'listenerError') this.#emitter.emit('listenerError', error, event)
-    })
   }
 
   /** Returns views of the principal's sessions that have not expired, in no particular order. */
@@ -156,7 +154,9 @@ export class Users {
    *
    * @throws {InvalidOptionError} if `limit` is not a whole number from 1 to 1,000, or `after` is not a string
    */
-  async listPrincipals({ after = '', limit = 100 }: ListPrincipalsOptions = {}): Promise<PrincipalList> {
+  async listPrincipals(options: ListPrincipalsOptions = {}): Promise<PrincipalList> {
+    const { after = '', limit = 100 } = options
+    warnOfUnknown(options, ['after', 'limit'])
     if (typeof after !== 'string') throw new InvalidOptionError('after', 'a text', after)
     if (!Number.isInteger(limit) || limit < 1 || limit > PAGE_MAX) {
       throw new InvalidOptionError('limit', `a whole number from 1 to ${PAGE_MAX}`, limit)
@@ -224,6 +224,7 @@ export class Users {
    */
   endAll(principal: string, options: EndAllOptions = {}): Promise<SendReceipt> {
     checkPrincipal(principal)
+    warnOfUnknown(options, [...COMMIT_NAMES, 'except'])
     this.#checkStarted()
     const kept = options.except === undefined ? undefined : sessionBehind(options.except)
     const except = kept && { id: kept.id, key: kept.key, signOn: signOnOf(kept) }

@@ -1,6 +1,7 @@
 import type { IncomingMessage } from 'node:http'
 import { inspect } from 'node:util'
 import type { Session } from '../../../sessions/session/session.js'
+import { warnOfFunction } from '../../../sessions/session/session-delta.js'
 import type { SessionCallback } from '../requests/request-session.js'
 import type { Cookie } from './cookie.js'
 
@@ -121,6 +122,7 @@ export class SessionHandle implements ProxyHandler<object> {
     // JSON leaves these values out.
     const isStored = value !== undefined && typeof value !== 'function' && typeof value !== 'symbol'
     if (!isData(target, name)) return Reflect.set(target, name, value)
+    if (typeof value === 'function') warnOfFunction(name)
     if (isStored) this.#attributes.set(name, value)
     else this.#attributes.delete(name)
     return isStored || Reflect.set(target, name, value)

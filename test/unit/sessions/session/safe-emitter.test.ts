@@ -2,7 +2,7 @@ import test from 'ava'
 import { SafeEmitter } from '../../../../lib/sessions/session/safe-emitter.js'
 
 test('hears is true while an event has a listener', t => {
-  const emitter = new SafeEmitter<{ one: []; other: [] }>(error => t.fail(String(error)))
+  const emitter = new SafeEmitter<{ one: []; other: [] }>(() => t.fail())
   const listener = (): void => {}
   t.false(emitter.hears('one'))
   emitter.on('one', listener)
