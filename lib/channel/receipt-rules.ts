@@ -1,4 +1,14 @@
 import { custom, type OptionRule, wholeNumber } from '../base/options.js'
+import type { SendReceipt } from './topic.js'
+
+/** The receipt if no acknowledgement was needed. */
+export const NOTHING_WANTED: SendReceipt = Object.freeze({
+  outcome: 'met',
+  wanted: 0,
+  received: 0,
+  applied: 0,
+  faulty: Object.freeze([]),
+})
 
 /** The rule for how many members must acknowledge. */
 export const COPIES_RULE: OptionRule<number | 'all'> = custom<number | 'all'>(

@@ -7,6 +7,7 @@ import { Deadlines } from './deadlines.js'
 import { type ChannelMessage, type IncomingMessage, payloadBytes } from './interceptor.js'
 import type { Member, MemberId } from './membership/member.js'
 import type { DisappearedReason } from './membership/member-table-types.js'
+import { NOTHING_WANTED } from './receipt-rules.js'
 import { SendTracker } from './send-tracker.js'
 import type {
   AckMode,
@@ -32,14 +33,6 @@ const TIMEOUT_MS = 1_000
 const BYTES_PER_MS = 4_096
 /** Receipts outstanding, of the library and of the application each; beyond, a send is `short` at once. */
 const TRACKERS_MAX = 65_536
-
-const NOTHING_WANTED: SendReceipt = Object.freeze({
-  outcome: 'met',
-  wanted: 0,
-  received: 0,
-  applied: 0,
-  faulty: Object.freeze([]),
-})
 
 interface TopicHubDeps {
   readonly clock: Clock

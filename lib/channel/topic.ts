@@ -45,7 +45,10 @@ export interface SendReceipt {
   readonly received: number
   /** Receivers known to have merged it by then; counted with ack `applied` only. */
   readonly applied: number
-  /** Receivers known to have failed by then, and with `unknown` those that were silent. `met` may name some, too. */
+  /**
+   * Receivers known to have failed by then, and with `unknown` those that were silent. `met` may name some, too.
+   * Members that were already gone are not named, and neither are the servers of Redis.
+   */
   readonly faulty: readonly FaultyMember[]
 }
 

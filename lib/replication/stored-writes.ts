@@ -1,6 +1,6 @@
 import type { Clock } from '../base/runtime/runtime.js'
 import { sleep, TimeLimit } from '../base/runtime/time-limit.js'
-import type { MemberId } from '../channel/membership/member.js'
+import type { Member, MemberId } from '../channel/membership/member.js'
 import type { RpcChannel, RpcHandler } from '../channel/rpc-channel.js'
 import type { SendReceipt } from '../channel/topic.js'
 import type { RecordPersistence } from './record-persistence.js'
@@ -16,6 +16,7 @@ interface StoredWritesDeps {
   readonly clock: Clock
   readonly persistence: RecordPersistence
   readonly copy: PersistedCopy
+  members(): readonly Member[]
   openRpc(handler: RpcHandler): RpcChannel
 }
 
@@ -38,10 +39,13 @@ export class StoredWrites {
     const { clock, persistence, copy } = this.#deps
     const limit = new TimeLimit(clock, timeoutMs)
     const { origin, seq } = copy.written
+    const confirmed = new Set<MemberId>()
     const ask = async (to: readonly MemberId[], mode: 'first' | 'all'): Promise<number> => {
       const request = this.#rpc.request([origin, seq], { to, mode, timeoutMs: Math.max(1, limit.leftMs) })
       // It rejects if this member has left.
-      return (await request.catch(() => undefined))?.replies.filter(({ error }) => error === undefined).length ?? 0
+      const replies = (await request.catch(() => undefined))?.replies.filter(({ error }) => error === undefined) ?? []
+      for (const { member } of replies) confirmed.add(member.id)
+      return replies.length
     }
     const until = async (isDone: () => Promise<boolean>): Promise<boolean> => {
       for (; limit.leftMs > 0; await sleep(clock, AGAIN_MS)) if (await isDone()) return true
@@ -63,11 +67,9 @@ export class StoredWrites {
     }
     const isStored = (await isStoredHere) && stored >= wanted
     limit.cancel()
-    return {
-      ...applied,
-      wanted,
-      applied: stored,
-      outcome: isStored || applied.outcome !== 'met' ? applied.outcome : 'unknown',
-    }
+    if (isStored || applied.outcome !== 'met') return { ...applied, wanted, applied: stored }
+    const late = this.#deps.members().filter(({ id }) => stored < wanted && others.includes(id) && !confirmed.has(id))
+    const faulty = late.map(member => ({ member, reason: 'timeout' as const }))
+    return { ...applied, wanted, applied: stored, outcome: 'unknown', faulty }
   }
 }

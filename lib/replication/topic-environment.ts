@@ -1,5 +1,6 @@
 import { type Clock, type Random, recentOf, recentWallOf } from '../base/runtime/runtime.js'
 import type { MemberId } from '../channel/membership/member.js'
+import { NOTHING_WANTED } from '../channel/receipt-rules.js'
 import type { AckMode, SendReceipt, Topic } from '../channel/topic.js'
 import { ackNumber } from '../channel/transport/types.js'
 import type { FrameRoom } from '../channel/wire/frame-space.js'
@@ -30,8 +31,6 @@ export interface SharedEnvironment {
   /** The origin of its writes, if this process has had the scope before. Default: the id of the member. */
   readonly origin?: MemberId | undefined
 }
-
-const NOTHING_WANTED: SendReceipt = { outcome: 'met', wanted: 0, received: 0, applied: 0, faulty: [] }
 
 /** Messages that may overtake collected writes. The deltas among them are urgent, or were pulled. */
 const INDEPENDENT = new Set<ReplicationMessage['kind']>(['delta', 'askDigest', 'pull', 'touches', 'check', 'checked'])
@@ -108,7 +107,7 @@ export class TopicEnvironment implements ReplicaEnvironment {
     settled?: (receipt: SendReceipt, isLost?: boolean) => void,
   ): void {
     if (this.#isClosed) {
-      settled?.({ outcome: 'short', wanted: 0, received: 0, applied: 0, faulty: [] }, true)
+      settled?.({ ...NOTHING_WANTED, outcome: 'short' }, true)
       return
     }
     if (this.#outbox === undefined) return this.#send(to, message, options, settled)

@@ -2,7 +2,7 @@ import { Emitter } from '../base/emitter.js'
 import { InvalidOptionError, ProtocolError } from '../base/errors.js'
 import { custom, oneOf, type RulesOf, resolve } from '../base/options.js'
 import { Warnings } from '../base/warnings.js'
-import { COPIES_RULE, RECEIPT_TIMEOUT_RULE } from '../channel/receipt-rules.js'
+import { COPIES_RULE, NOTHING_WANTED, RECEIPT_TIMEOUT_RULE } from '../channel/receipt-rules.js'
 import type { SendReceipt } from '../channel/topic.js'
 import { decodeValue, encodeValue } from '../channel/wire/value-codec.js'
 import type { ReplicaOptionsInput } from '../replication/model/options.js'
@@ -193,8 +193,7 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
   /** Removes a key like `delete`, and tells how many members confirmed it. If the key was not here, the receipt has `wanted: 0`. */
   async deleteAcked(key: string, options: AckOptions = {}): Promise<SendReceipt> {
     const receipts = await Promise.all(this.#changing().delete(key, resolve(ACK_RULES, options)))
-    const nothing = { outcome: 'met', wanted: 0, received: 0, applied: 0, faulty: [] } as const
-    return receipts.find(({ outcome }) => outcome !== 'met') ?? receipts.at(-1) ?? nothing
+    return receipts.find(({ outcome }) => outcome !== 'met') ?? receipts.at(-1) ?? NOTHING_WANTED
   }
 
   /** Removes all keys that are here now, as `delete` does. */

@@ -165,7 +165,7 @@ test('a load asks the owners again after our own pause', async t => {
 })
 
 test('a write that must be on disks is asked for again after our own pause', async t => {
-  const replies = [{ error: 'Some writes are not here' }, {}]
+  const replies = [{ error: 'Some writes are not here' }, { member: { id: 'b' } }]
   const parts = {
     persistence: { stored: async () => true },
     copy: { written: { origin: 'a', seq: 1 }, awaited: { present: { own: [], others: ['b'] } } },

@@ -1,6 +1,7 @@
 import { LRUCache } from 'lru-cache'
 import { upTo } from '../../base/collections/up-to.js'
 import { pollUntil } from '../../base/runtime/time-limit.js'
+import { NOTHING_WANTED } from '../../channel/receipt-rules.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordStore, WriteOptions } from '../../replication/model/record-store.js'
@@ -16,13 +17,10 @@ import type { SessionIndex, SparedSession } from '../../sessions/contract/sessio
 import type { Topology } from '../../sessions/contract/topology.js'
 import { PUBLIC_ID } from '../../sessions/session/session.js'
 import { invalidationWrites } from '../../sessions/session/session-invalidation.js'
-import { printable } from './bytes.js'
 import type { TomcatSettings } from './settings.js'
 import { TomcatMember } from './tomcat-member.js'
-import type { Peer } from './tribes/peer.js'
 
 const AWAITED_MAX = 10_000
-const NOTHING_ENDED: SendReceipt = { outcome: 'met', wanted: 0, received: 0, applied: 0, faulty: [] }
 
 /** Stores the sessions together with Tomcats. Records without a session id, such as sign-ons, stay among the Node members. */
 export class TomcatBackend implements SessionBackend {
@@ -50,17 +48,14 @@ export class TomcatBackend implements SessionBackend {
     this.freshness = replicated.scope
     this.store = replicated.store
     this.store.attach(member.store, writes => writes.has(PUBLIC_ID) && !settings.leaving)
-    this.index = tomcatIndex(localIndex, this.store, () => member.hearsAll)
+    this.index = tomcatIndex(localIndex, this.store, member)
     this.topology = {
       kind: 'replicated',
       copiesMax: undefined,
       owners(id) {
         const key = context.keyOf(id)
         const isShared = key === undefined ? !settings.leaving : member.store.has(key)
-        return [
-          channel.local.name,
-          ...(isShared ? member.broadcast.receivers.map(nameOf) : channel.hosts.map(({ name }) => name)),
-        ]
+        return [channel.local, ...(isShared ? member.broadcast.receivers : channel.hosts)].map(({ name }) => name)
       },
       ownership: key => (this.store.has(key) ? { isPrimary: true, isInSync: true } : undefined),
       routeOf: () => undefined,
@@ -138,7 +133,7 @@ export class TomcatBackend implements SessionBackend {
     const undelivered = owners.length === 0 ? table.byKey.size : behind.length === owners.length ? broadcast.pending : 0
     return {
       undelivered: report.undelivered + undelivered,
-      behind: [...new Set([...report.behind, ...behind.map(nameOf)])],
+      behind: [...new Set([...report.behind, ...behind.map(({ name }) => name)])],
     }
   }
 
@@ -152,17 +147,15 @@ export class TomcatBackend implements SessionBackend {
   }
 }
 
-function nameOf({ node, address }: Peer): string {
-  return node === undefined ? address : printable(node.name)
-}
-
 /** Every member has all sessions. Tomcat knows no revocation, so the sessions of a principal are ended one by one. */
-function tomcatIndex(local: SessionIndex, store: RecordStore, hearsAll: () => boolean): SessionIndex {
+function tomcatIndex(local: SessionIndex, store: RecordStore, member: TomcatMember): SessionIndex {
   async function endAll(
     principal: string,
     except: SparedSession | undefined,
     send: WriteOptions,
   ): Promise<SendReceipt> {
+    // The search below misses the logins of a member that is silent now. One that falls silent later shows in the receipts.
+    const silent = member.hearsAll ? [] : await member.stillSilent()
     const receipts: Promise<SendReceipt>[] = []
     for (let before = -1; receipts.length > before; ) {
       before = receipts.length
@@ -173,8 +166,9 @@ function tomcatIndex(local: SessionIndex, store: RecordStore, hearsAll: () => bo
       }
     }
     const all = await Promise.all(receipts)
-    const receipt = all.find(({ outcome }) => outcome !== 'met') ?? all[0] ?? NOTHING_ENDED
-    return hearsAll() ? receipt : { ...receipt, outcome: 'unknown' }
+    const receipt = all.find(({ outcome }) => outcome !== 'met') ?? all[0] ?? NOTHING_WANTED
+    if (silent.length === 0 || receipt.outcome === 'unknown') return receipt
+    return { ...receipt, outcome: 'unknown', faulty: [...receipt.faulty, ...silent.map(peer => peer.fault('timeout'))] }
   }
 
   return {
@@ -183,7 +177,7 @@ function tomcatIndex(local: SessionIndex, store: RecordStore, hearsAll: () => bo
     principals: query => local.principals(query),
     revoke(principal, except, send) {
       endAll(principal, except, send).then(send.settled, () =>
-        send.settled?.({ ...NOTHING_ENDED, outcome: 'short' }, true),
+        send.settled?.({ ...NOTHING_WANTED, outcome: 'short' }, true),
       )
     },
   }

@@ -41,6 +41,7 @@ export class TomcatMember {
   readonly broadcast: Broadcast
   /** Resolves when this member has the sessions. */
   readonly ready: Promise<void>
+  readonly #clock: Clock
   readonly #settings: TomcatSettings
   readonly #channel: TribesChannel
   readonly #problems: Problems
@@ -89,6 +90,7 @@ export class TomcatMember {
     this.#order = new BacklogOrder(clock, pauseMs => this.#resumed(pauseMs))
     const deps = { clock, peers, table, attributes, broadcast, context, maxBytes, order: this.#order }
     let seq = 0
+    this.#clock = clock
     this.#settings = settings
     this.#problems = problems
     this.table = table
@@ -123,7 +125,14 @@ export class TomcatMember {
 
   /** Whether no member is silent. */
   get hearsAll(): boolean {
-    return !this.broadcast.receivers.some(peer => this.#channel.peers.isSilent(peer))
+    return this.#silent.length === 0
+  }
+
+  /** The silent members, after a wait for those that may only seem so because of a pause of this process. */
+  async stillSilent(): Promise<Peer[]> {
+    const isCertain = (): boolean => !this.#silent.some(peer => this.#channel.peers.isAwaited(peer))
+    await pollUntil(this.#clock, isCertain, this.#settings.membership.dropTime)
+    return this.#silent
   }
 
   /** Whether a write of another Node member is still on its way. */
@@ -141,7 +150,7 @@ export class TomcatMember {
       isSilent: peers.isSilent(peer),
       hasSessions: this.#withContext.has(peer),
     }))
-    const silent = this.broadcast.receivers.find(peer => peers.isSilent(peer))
+    const [silent] = this.#silent
     return {
       product: 'Tomcat',
       address: addressText(local),
@@ -157,6 +166,10 @@ export class TomcatMember {
     this.#expiry.cancel()
     this.#order.close()
     await this.#channel.close()
+  }
+
+  get #silent(): Peer[] {
+    return this.broadcast.receivers.filter(peer => this.#channel.peers.isSilent(peer))
   }
 
   get #tomcats(): Peer[] {

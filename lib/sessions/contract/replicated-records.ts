@@ -62,7 +62,8 @@ export class ReplicatedRecords {
     this.scope = new ReplicaScope(environment, replication, { onChange: this.emit })
     const { replica } = this.scope
     const openRpc = (handler: RpcHandler): RpcChannel => channel.rpc(STORED_TOPIC, handler)
-    this.stored = persistence && new StoredWrites({ clock, persistence, copy: replica.kept, openRpc }).receipt
+    const deps = { clock, copy: replica.kept, members: () => channel.members, openRpc }
+    this.stored = persistence && new StoredWrites({ ...deps, persistence }).receipt
     this.store = new CompositeStore(replica, signOnOf)
   }
 

@@ -5,6 +5,7 @@ import {
   SessionUnavailableError,
 } from '../../base/errors.js'
 import { warnOfUnknown } from '../../base/options.js'
+import { NOTHING_WANTED } from '../../channel/receipt-rules.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import { decodeText, encodeText } from '../../channel/wire/text.js'
 import { creationDot, type RecordKey } from '../../replication/model/record-key.js'
@@ -38,8 +39,6 @@ import {
   type UserSessionList,
 } from './user-lists.js'
 import { SIGN_ON, UserRecords } from './user-records.js'
-
-const NOTHING_ENDED: SendReceipt = { outcome: 'met', wanted: 0, received: 0, applied: 0, faulty: [] }
 
 /** A session that belonged to a principal has ended. Each member emits the event once. */
 export interface UserSessionEndedEvent {
@@ -349,7 +348,7 @@ export class Users {
     if (loaded === undefined) return find()
     return loaded.then(state => {
       if (state === 'stale' || sessions.stateOf?.(id) === 'unavailable') throw new SessionUnavailableError()
-      return find() ?? NOTHING_ENDED
+      return find() ?? NOTHING_WANTED
     })
   }
 

@@ -4,7 +4,8 @@ import { upTo } from '../../../base/collections/up-to.js'
 import type { Clock, Random } from '../../../base/runtime/runtime.js'
 import { TimeLimit } from '../../../base/runtime/time-limit.js'
 import type { MemberId } from '../../../channel/membership/member.js'
-import type { SendReceipt } from '../../../channel/topic.js'
+import { NOTHING_WANTED } from '../../../channel/receipt-rules.js'
+import type { FaultyMember, SendReceipt } from '../../../channel/topic.js'
 import type { MessageSendOptions } from '../../../replication/copy/local-copy.js'
 import { SharedLimits } from '../../../replication/copy/shared-limits.js'
 import { fragments, PART_BYTES } from '../../../replication/messages/fragments.js'
@@ -222,10 +223,11 @@ export class NearCache {
     const key = frames.length > 1 ? String(partition) : undefined
     let againMs = AGAIN_MS
     const applied = new Set<MemberId>()
+    const faults = new Map<MemberId, FaultyMember>()
     const wanted = ack === 'none' ? 1 : 1 + (copies === 'all' ? partitions.options.backupCopies : copies)
     // Without an owner to send it to, even a write that wants no acknowledgement must not look like a success.
     const isAwaited = ack !== 'none' || partitions.isClosed || partitions.owners(partition).length === 0
-    if (!isAwaited) settled?.({ outcome: 'met', wanted: 0, received: 0, applied: 0, faulty: [] })
+    if (!isAwaited) settled?.(NOTHING_WANTED)
     let isOver = false
     const finish = (failure: 'short' | 'unknown' = 'unknown'): void => {
       if (isOver) return
@@ -239,7 +241,8 @@ export class NearCache {
       }
       if (size < wanted) this.failedWrites++
       const outcome = size >= wanted ? 'met' : failure
-      if (isAwaited) settled?.({ outcome, wanted, received: size, applied: size, faulty: [] }, size === 0)
+      const faulty = [...faults.values()].filter(({ member }) => !applied.has(member.id))
+      if (isAwaited) settled?.({ outcome, wanted, received: size, applied: size, faulty }, size === 0)
     }
     /** Whether all copies in sync have the write. A member that is still copying the partition gets it from there. */
     const isOnAllOwners = (): boolean => {
@@ -264,6 +267,7 @@ export class NearCache {
         for (const part of frames.slice(0, -1)) partitions.topic.send(part, { to: [id], key, ack: 'none' })
         partitions.topic.send(frames.at(-1)!, { to: [id], key, ack: 'applied', timeoutMs: waitMs }, receipt => {
           if (receipt.applied > 0) applied.add(id)
+          for (const fault of receipt.faulty) faults.set(id, fault)
           if (applied.size >= wanted) finish()
           else if (--open === 0 && isOnAllOwners()) finish('short')
           else if (open === 0 && !isLast) clock.setTimer(SOON_MS, send)

@@ -1,7 +1,7 @@
 import type { Buffer } from 'node:buffer'
 import type { Clock } from '../../../base/runtime/runtime.js'
 import { TimeLimit } from '../../../base/runtime/time-limit.js'
-import type { SendReceipt } from '../../../channel/topic.js'
+import type { FaultyMember, SendReceipt } from '../../../channel/topic.js'
 import type { WriteOptions } from '../../../replication/model/record-store.js'
 import type { Peer } from '../tribes/peer.js'
 import type { Peers } from '../tribes/peers.js'
@@ -110,19 +110,22 @@ export class Broadcast {
     const awaited = new Set(wanted === 0 ? [] : receivers.filter(peer => this.#peers.isAwaited(peer)))
     let { settled } = options
     let applied = 0
+    const failed: FaultyMember[] = []
     const settle = (): void => {
       const outcome: SendReceipt['outcome'] =
         wanted > 0 && open.size > 0 ? 'unknown' : applied >= wanted ? 'met' : 'short'
+      const late = outcome === 'unknown' ? [...open].map(peer => peer.fault('timeout')) : []
       const emit = settled
       settled = undefined
       timer?.cancel()
-      emit?.({ outcome, wanted, received: applied, applied, faulty: [] })
+      emit?.({ outcome, wanted, received: applied, applied, faulty: [...failed, ...late] })
     }
     const timer = awaited.size > 0 ? new TimeLimit(this.#clock, timeoutMs, settle) : undefined
     if (awaited.size === 0) settle()
     if (open.size > 0) this.pending++
     return (peer, isApplied) => {
       if (isApplied) applied++
+      else failed.push(peer.fault(peer.isGone ? 'disappeared' : 'rejected'))
       if (open.delete(peer) && open.size === 0) this.pending--
       if (awaited.delete(peer) && awaited.size === 0) settle()
     }

@@ -1,6 +1,8 @@
 import type { Buffer } from 'node:buffer'
 import type { Clock } from '../../../base/runtime/runtime.js'
 import { addressText } from '../../../channel/membership/address-text.js'
+import type { FaultyMember } from '../../../channel/topic.js'
+import { printable } from '../bytes.js'
 import { Lane, type LaneDeps } from './lane.js'
 import type { TribesMember } from './member-package.js'
 import { type NodeMark, readMark } from './node-mark.js'
@@ -33,6 +35,16 @@ export class Peer {
     this.knownSinceMs = this.#clock.monotonic()
     this.#lanes = Array.from({ length: SESSION_LANES + 2 }, () => new Lane({ ...deps, to: member }))
     this.heard(member)
+  }
+
+  get name(): string {
+    return this.node === undefined ? this.address : printable(this.node.name)
+  }
+
+  /** Its entry in a receipt. */
+  fault(reason: FaultyMember['reason']): FaultyMember {
+    const { uniqueId: id, host, port } = this.member
+    return { member: { id, name: this.name, host, port }, reason }
   }
 
   /** For how long it has sent nothing, or has owed an acknowledgement. A state transfer may take its time. */
