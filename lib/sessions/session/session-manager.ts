@@ -10,7 +10,7 @@ import type { InvalidateOptions } from './session-invalidation.js'
 /** How a session ended. `replaced`: separated members created two sessions with one id, and the other one was kept. */
 export type SessionEnd = 'invalidated' | 'expired' | 'replaced'
 
-/** `local`: this member caused the event. `remote`: another member did, and this one learned of it. */
+/** `local`: this member made the change. `remote`: another one did. After `Users.endAll`, each member may end its copy itself. */
 export type SessionCause = 'local' | 'remote'
 
 /** A session ended. */

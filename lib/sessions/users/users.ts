@@ -46,7 +46,7 @@ export interface UserSessionEndedEvent {
   /** The id it had. No request can use it any more. */
   readonly id: string
   readonly why: SessionWhy
-  /** Whether this member or another one ended it. */
+  /** Whether this member or another one ended it. After `endAll`, several members can say `local`. */
   readonly cause: SessionCause
 }
 
