@@ -48,7 +48,6 @@ export class TomcatMember {
   readonly #changes: RemoteChanges
   readonly #donor: StateDonor
   readonly #expiry: Timer
-  readonly #order: BacklogOrder
   /** The members that have shown that they have the context, with the latest write of those that are Node. */
   readonly #owners = new WeakMap<Peer, Dot | undefined>()
   /** Also those that have only asked for its sessions. */
@@ -87,8 +86,9 @@ export class TomcatMember {
     )
     const { peers } = this.#channel
     const broadcast = new Broadcast(clock, peers, context)
-    this.#order = new BacklogOrder(clock, pauseMs => this.#resumed(pauseMs))
-    const deps = { clock, peers, table, attributes, broadcast, context, maxBytes, order: this.#order }
+    const order = new BacklogOrder(clock, peers.pauses)
+    peers.pauses.on(settings.membership.dropTime, pauseMs => this.#resumed(pauseMs))
+    const deps = { clock, peers, table, attributes, broadcast, context, maxBytes, order }
     let seq = 0
     this.#clock = clock
     this.#settings = settings
@@ -164,7 +164,6 @@ export class TomcatMember {
 
   async close(): Promise<void> {
     this.#expiry.cancel()
-    this.#order.close()
     await this.#channel.close()
   }
 
@@ -267,7 +266,7 @@ export class TomcatMember {
 
   /** Node members keep their messages for a silent member, but a Tomcat does not. */
   #resumed(pauseMs: number): void {
-    if (pauseMs <= this.#settings.membership.dropTime || this.#fetch !== undefined || this.#tomcats.length === 0) return
+    if (this.#fetch !== undefined || this.#tomcats.length === 0) return
     this.#problems.report(
       'TRIBELINE_TOMCAT_PAUSED',
       `This process did not run for ${Math.round(pauseMs / 1_000)} s, so it may lack changes and logouts of the Tomcats. Restart it`,

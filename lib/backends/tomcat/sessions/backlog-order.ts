@@ -1,9 +1,9 @@
 import { LRUCache } from 'lru-cache'
-import type { Clock, Timer } from '../../../base/runtime/runtime.js'
+import type { Clock } from '../../../base/runtime/runtime.js'
 import type { RecordKey } from '../../../replication/model/record-key.js'
+import type { PauseWatch } from '../tribes/pause-watch.js'
 import type { Action } from './delta.js'
 
-const TICK_MS = 250
 /** By default, senders wait at least this long for an acknowledgement. Until then, changes arrive in order. */
 const PAUSE_MS = 1_000
 /** How long after a pause its messages may still arrive. */
@@ -15,24 +15,23 @@ const TIMES = { maxSize: 16 * 2 ** 20, sizeCalculation: (_: number, name: string
  * value of an attribute is the latest. At other times the order of arrival decides, because clocks can differ.
  */
 export class BacklogOrder {
-  readonly #clock: Clock
-  readonly #resumed: (pauseMs: number) => void
+  readonly #pauses: PauseWatch
   /** By session and attribute. */
   readonly #writtenAtMs = new LRUCache<string, number>(TIMES)
   #backlog: { readonly resumedAtWallMs: number; readonly untilMs: number } | undefined
-  #ranAtMs: number
-  #timer: Timer | undefined
 
-  constructor(clock: Clock, resumed: (pauseMs: number) => void) {
-    this.#clock = clock
-    this.#resumed = resumed
-    this.#ranAtMs = clock.monotonic()
-    this.#tick()
+  constructor(clock: Clock, pauses: PauseWatch) {
+    this.#pauses = pauses
+    pauses.on(PAUSE_MS, (_, nowMs) => (this.#backlog = { resumedAtWallMs: clock.wall(), untilMs: nowMs + BACKLOG_MS }))
   }
 
   /** Notes a change, and returns its actions without those that a later change has replaced. */
   admit(key: RecordKey, actions: readonly Action[], atMs: number): readonly Action[] {
-    this.#checkPause()
+    const nowMs = this.#pauses.check()
+    if (this.#backlog !== undefined && nowMs > this.#backlog.untilMs) {
+      this.#backlog = undefined
+      this.#writtenAtMs.clear()
+    }
     if (this.#backlog === undefined) return actions
     const hasWaited = atMs < this.#backlog.resumedAtWallMs
     return actions.filter(({ type, name, isRemoval }) => {
@@ -43,27 +42,5 @@ export class BacklogOrder {
       // A logout must not depend on a clock.
       return atMs === latestMs || !hasWaited || (type === 'principal' && isRemoval)
     })
-  }
-
-  close(): void {
-    this.#timer?.cancel()
-  }
-
-  #tick(): void {
-    this.#checkPause()
-    this.#timer = this.#clock.setTimer(TICK_MS, () => this.#tick())
-  }
-
-  #checkPause(): void {
-    const nowMs = this.#clock.monotonic()
-    const pauseMs = nowMs - this.#ranAtMs
-    this.#ranAtMs = nowMs
-    if (pauseMs > PAUSE_MS) {
-      this.#backlog = { resumedAtWallMs: this.#clock.wall(), untilMs: nowMs + BACKLOG_MS }
-      this.#resumed(pauseMs)
-    } else if (this.#backlog !== undefined && nowMs > this.#backlog.untilMs) {
-      this.#backlog = undefined
-      this.#writtenAtMs.clear()
-    }
   }
 }

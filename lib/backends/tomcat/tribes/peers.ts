@@ -4,6 +4,7 @@ import { stepOf } from '../../../base/runtime/time-limit.js'
 import { addressText } from '../../../channel/membership/address-text.js'
 import type { LaneDeps } from './lane.js'
 import type { TribesMember } from './member-package.js'
+import { PauseWatch } from './pause-watch.js'
 import { Peer } from './peer.js'
 import { PING } from './rpc.js'
 
@@ -23,18 +24,21 @@ export interface PeersDeps extends Pick<LaneDeps, 'runtime' | 'frame'> {
 export class Peers {
   /** Why a message has last arrived only in part. Its sender is not known. */
   lastLoss: string | undefined
+  readonly pauses: PauseWatch
   readonly #deps: PeersDeps
   readonly #all = new Map<string, Peer>()
   /** When members were removed, unless they said goodbye. */
   readonly #lostAtMs = new LRUCache<string, number | 'left'>(upTo(PEERS_MAX))
   /** From then on, a member that is older has sessions that this one has not asked for. */
   #joinedAtMs = Infinity
-  #ranAtMs = Infinity
   /** The last pause of this process, without the part that counts as the silence of others. */
   #pause = { ms: 0, endMs: 0 }
 
   constructor(deps: PeersDeps) {
+    const countedMs = stepOf(deps.dropTime)
     this.#deps = deps
+    this.pauses = new PauseWatch(deps.runtime.clock)
+    this.pauses.on(countedMs, (pauseMs, endMs) => (this.#pause = { ms: pauseMs - countedMs, endMs }))
   }
 
   get all(): Peer[] {
@@ -55,7 +59,7 @@ export class Peers {
 
   /** A write does not wait for a silent member, unless only a pause of this process makes it seem silent. */
   isAwaited({ silentMs }: Peer): boolean {
-    const isPauseWithin = this.#notePause() - silentMs < this.#pause.endMs
+    const isPauseWithin = this.pauses.check() - silentMs < this.#pause.endMs
     return silentMs - (isPauseWithin ? this.#pause.ms : 0) <= this.#deps.dropTime
   }
 
@@ -75,7 +79,6 @@ export class Peers {
   }
 
   tick(): void {
-    this.#notePause()
     for (const peer of this.all) {
       // This counts real time, because the other member gives up after the same time.
       if (peer.silentMs > GIVE_UP_MS + this.#deps.dropTime || peer.queuedBytes > QUEUED_BYTES_MAX) this.remove(peer)
@@ -95,14 +98,6 @@ export class Peers {
     this.#all.delete(peer.address)
     this.#lostAtMs.set(peer.address, how ?? this.#deps.runtime.clock.monotonic())
     peer.close()
-  }
-
-  /** Returns the time. */
-  #notePause(): number {
-    const nowMs = this.#deps.runtime.clock.monotonic()
-    const ms = nowMs - this.#ranAtMs - stepOf(this.#deps.dropTime)
-    if (ms > 0) this.#pause = { ms, endMs: nowMs }
-    return (this.#ranAtMs = nowMs)
   }
 
   #add(member: TribesMember): Peer | undefined {

@@ -156,6 +156,7 @@ export class TribesChannel {
   /** Says goodbye, and stops. */
   async close(): Promise<void> {
     this.#timer?.cancel()
+    this.peers.pauses.close()
     this.#self = { ...this.#self, isLeaving: true }
     await this.#sayGoodbye()
     // Tomcat adds a static member again if its port answers.

@@ -83,7 +83,7 @@ test('a silent member holds no change back from the others', async t => {
   const { sim, peers, heard, meet, send } = await group()
   meet('new')
   send('expired')
-  // As the channel does. Without ticks, this process would seem paused.
+  // As the channel does.
   for (let ms = 0; ms < 3_500; ms += 500) {
     await sim.run(500)
     meet('new')
