@@ -58,7 +58,7 @@ export class ClockReader {
 
   /** Whether a member's clock is too far from the group's to let it join. If so, it is counted and reported. */
   diverges(member: Member, clusterTime: number, settled: boolean, nowMs: number): boolean {
-    this.clusterClock.told(clusterTime, settled, nowMs)
+    this.clusterClock.reported(clusterTime, settled, nowMs)
     if (!this.clusterClock.diverges(clusterTime, settled, nowMs)) return false
     this.divergences++
     this.#deps.diverged(member, this.clusterClock.aheadMs(clusterTime, nowMs))
@@ -85,7 +85,7 @@ export class ClockReader {
 
   #poll(nowMs: number): void {
     const { clock } = this.#deps
-    if (!this.#clusterClock.look(recentWallOf(clock), nowMs) || clock.uptime === undefined) return
+    if (!this.#clusterClock.poll(recentWallOf(clock), nowMs) || clock.uptime === undefined) return
     const aheadMs = clock.uptime() - nowMs
     this.#clusterClock.slept(aheadMs - this.#uptimeAheadMs)
     this.#uptimeAheadMs = aheadMs

@@ -55,7 +55,7 @@ export interface InterceptorContext {
   /** This member, with its final host and port. */
   readonly local: Member
   /** Sends an echo over the open control connection. `settled` is called once: with or without a response, within `timeoutMs`. */
-  echo(member: Member, timeoutMs: number, settled: (answered: boolean) => void): void
+  echo(member: Member, timeoutMs: number, settled: (responded: boolean) => void): void
   /** Sends an echo over a new connection: `hung` when it opened but no response came, `refused` when it did not. */
   probe(member: Member, timeoutMs: number, settled: (verdict: SuspicionVerdict) => void): void
 }

@@ -102,7 +102,7 @@ export class Introductions {
     const table = this.#deps.table()
     if (!table) return { kind: 'refused', reason: 'stopping', detail: 'not started yet' }
     // A machine that was suspended learns here what the time is.
-    this.#deps.clocks.clusterClock.told(hello.clusterTime, hello.clockSettled, nowMs)
+    this.#deps.clocks.clusterClock.reported(hello.clusterTime, hello.clockSettled, nowMs)
     // In a busy process a hello can wait for many seconds. If the caller's clock is really behind, the caller sees that in our welcome.
     const mayBeOld = this.#deps.health.slowdown > 1 && hello.clusterTime < this.#deps.clocks.time()
     const response = judgeHello(this.#context(table), mayBeOld ? { ...hello, clockSettled: false } : hello, nowMs)

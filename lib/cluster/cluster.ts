@@ -33,7 +33,7 @@ import {
 import { Departures } from './departures.js'
 import { type DrainOptions, type DrainReport, drain, type ResolvedDrainOptions, resolveDrainOptions } from './drain.js'
 import { DuplicateNames } from './duplicate-names.js'
-import { adminPartsOf, SessionLayer } from './session-layer.js'
+import { adminDepsOf, SessionLayer } from './session-layer.js'
 import { StartWatch } from './start-watch.js'
 
 /** Events of a Cluster. It reports another member only after it has a working connection to that member. */
@@ -132,7 +132,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     this.rebalancer = options.rebalance && new Rebalancer(this, runtime, options.rebalance)
     this.#start = new StartWatch(runtime.clock, this.#layer, channel)
     AdminService.of(this, {
-      ...adminPartsOf(this.#layer),
+      ...adminDepsOf(this.#layer),
       clock: runtime.clock,
       forgetAfterMs: options.channel.membership.forgetMemberAfterMs,
       waitsFor: () => this.#start.waitsFor,

@@ -170,7 +170,7 @@ function onHost(channel: Channel, listener: (id: MemberId, isHere: boolean) => v
 }
 
 /** What the administration needs to know of the backend. */
-export function adminPartsOf({ backend, replicated, limit }: SessionLayer): AdminParts {
+export function adminDepsOf({ backend, replicated, limit }: SessionLayer): AdminParts {
   const { store, index, topology } = backend
   return {
     store,

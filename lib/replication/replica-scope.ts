@@ -25,7 +25,7 @@ export interface ScopeEnvironment extends SharedEnvironment {
   /** Whether another member drains. A hand-over does not count its copy. Default: none does. */
   readonly isLeaving?: ((id: MemberId) => boolean) | undefined
   /** Persists the records. Default: they are only in memory. */
-  readonly keeper?: RecordPersistence | undefined
+  readonly persistence?: RecordPersistence | undefined
 }
 
 /** The callbacks of a scope. If one of them throws, the error goes to `onError`, and nothing else stops. */
@@ -101,8 +101,8 @@ export class ReplicaScope implements Freshness {
       freshened: () => this.#freshen(),
       awaits: (phase, awaited) => this.onAwait?.(phase, awaited),
     })
-    if (env.keeper === undefined) this.#begin(env)
-    else void env.keeper.open(this.replica.kept).then(() => this.#begin(env))
+    if (env.persistence === undefined) this.#begin(env)
+    else void env.persistence.open(this.replica.persisted).then(() => this.#begin(env))
   }
 
   /**

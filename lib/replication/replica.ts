@@ -63,7 +63,7 @@ export class Replica implements RecordStore {
   /** Use it before this member leaves. */
   readonly handOver: HandOver
   /** For persistence. Use it before the first message. */
-  readonly kept: PersistedCopy
+  readonly persisted: PersistedCopy
   readonly #copy: LocalCopy
   readonly #peers: Peers
   readonly #repeatedRemovals: RepeatedRemovals
@@ -143,7 +143,7 @@ export class Replica implements RecordStore {
       originRetirement: this.#originRetirement,
     }
     this.#messageHandler = new MessageHandler(deps)
-    this.kept = new PersistedCopy(deps, this.#messageHandler, waits =>
+    this.persisted = new PersistedCopy(deps, this.#messageHandler, waits =>
       this.#becomeReady(() => waits() || this.#awaitedPeers.delaysStart || this.#valueRepair.isPending),
     )
     this.handOver = new HandOver(copy, peers, this.#digestExchange, this.#touches)
@@ -204,7 +204,7 @@ export class Replica implements RecordStore {
   }
 
   attribute(key: RecordKey, name: string): Uint8Array | undefined {
-    return this.#copy.glance(key)?.lend(name)
+    return this.#copy.recordView(key)?.lend(name)
   }
 
   attributes(key: RecordKey): ReadonlyMap<string, Uint8Array> | undefined {
@@ -223,7 +223,7 @@ export class Replica implements RecordStore {
   }
 
   idleMs(key: RecordKey): number | undefined {
-    const record = this.#copy.glance(key)
+    const record = this.#copy.recordView(key)
     return record === undefined ? undefined : Math.max(0, this.#copy.lastNow - record.usedAtMs)
   }
 
@@ -289,7 +289,7 @@ export class Replica implements RecordStore {
   receive(message: ReplicationMessage, from: MemberId, encoded?: readonly Uint8Array[]): DeliveryOutcome {
     const recentMs = this.#copy.env.recent?.()
     // If the clock was not read since the last message, both were already waiting then. No stall can lie between them.
-    if (recentMs !== this.#copy.lookedAtMs) this.#noticeStall(recentMs)
+    if (recentMs !== this.#copy.polledAtMs) this.#noticeStall(recentMs)
     if (message.kind === 'digest') this.#participants?.heard(from)
     const outcome =
       message.kind === 'delta'
@@ -500,8 +500,8 @@ export class Replica implements RecordStore {
   /** Notices if the process stood still, because ticks are then much too late. This time does not count as idle. */
   #noticeStall(now: number = this.#copy.env.monotonic()): void {
     const lateMs = this.#fence.stall(now)
-    const sinceMs = now - this.#copy.lookedAtMs
-    this.#copy.lookedAtMs = now
+    const sinceMs = now - this.#copy.polledAtMs
+    this.#copy.polledAtMs = now
     if (lateMs === 0) return
     // The monotonic clock may have stopped while the machine was suspended. Subtract only the time that it counted.
     this.#copy.stalledMs += Math.min(lateMs, sinceMs)

@@ -29,9 +29,9 @@ export class StoredWrites {
     this.#deps = deps
     this.#rpc = deps.openRpc(async request => {
       const [origin, seq] = request as [unknown, unknown]
-      if (typeof origin !== 'string' || typeof seq !== 'number') throw new Error('Not a question about a write')
+      if (typeof origin !== 'string' || typeof seq !== 'number') throw new Error('Not a request about a write')
       if (!deps.copy.hasAllUpTo({ origin, seq })) throw new Error('Some writes are not here')
-      if (!(await deps.persistence.stored())) throw new Error('Writes are not kept at present')
+      if (!(await deps.persistence.stored())) throw new Error('Writes are not persisted at present')
     })
   }
 

@@ -186,11 +186,11 @@ export class Leader extends Emitter<LeaderEvents> {
     return 'deferred'
   }
 
-  #send(kind: number, atMs: number, to?: MemberId, answered?: (receipt: SendReceipt) => void): void {
+  #send(kind: number, atMs: number, to?: MemberId, settled?: (receipt: SendReceipt) => void): void {
     const message = Buffer.alloc(MESSAGE_BYTES, kind)
     message.writeDoubleBE(atMs, message.writeUInt16BE(this.#deps.quorum, 1))
     try {
-      this.#topic.send(message, to === undefined ? {} : { to: [to], ack: 'applied', timeoutMs: RESPONSE_MS }, answered)
+      this.#topic.send(message, to === undefined ? {} : { to: [to], ack: 'applied', timeoutMs: RESPONSE_MS }, settled)
     } catch (error) {
       // The channel was destroyed, and the lease runs out.
       if (!(error instanceof InvalidStateError)) throw error

@@ -85,14 +85,14 @@ export class SimCluster<Node> {
 
   /** The present process of every name that is not dead. */
   get members(): readonly SimMember<Node>[] {
-    return [...this.#current.values()].filter(life => life.state !== 'dead')
+    return [...this.#current.values()].filter(incarnation => incarnation.state !== 'dead')
   }
 
   /** The present or last process of a name. @throws {RangeError} when it was never started */
   member(name: string): SimMember<Node> {
-    const life = this.#current.get(name)
-    if (life === undefined) throw new RangeError(`No member ${name} was started`)
-    return life
+    const incarnation = this.#current.get(name)
+    if (incarnation === undefined) throw new RangeError(`No member ${name} was started`)
+    return incarnation
   }
 
   /** The result of `launch` for a name's present or last process. @throws {RangeError} if that has not finished */
@@ -120,25 +120,25 @@ export class SimCluster<Node> {
     const host = this.host(name)
     if (host.dark) this.network.setDark(host, false)
     const runtime = createSimRuntime(this.sim, this.network, host)
-    const life = new SimMember<Node>(name, host, runtime, (before?.life ?? 0) + 1)
-    this.#current.set(name, life)
-    this.#lives.push(life)
-    const launched = this.#launch({ name, runtime, life: life.life })
+    const incarnation = new SimMember<Node>(name, host, runtime, (before?.life ?? 0) + 1)
+    this.#current.set(name, incarnation)
+    this.#lives.push(incarnation)
+    const launched = this.#launch({ name, runtime, life: incarnation.life })
     if (launched instanceof Promise) {
       launched.then(
-        node => void (life.node = node),
+        node => void (incarnation.node = node),
         error => {
-          if (life.state !== 'dead') this.sim.fail(error)
+          if (incarnation.state !== 'dead') this.sim.fail(error)
         },
       )
-    } else life.node = launched
-    return life
+    } else incarnation.node = launched
+    return incarnation
   }
 
   /** Starts members and runs until all have been launched; rejects when that takes over 60,000 ms of virtual time. */
   async started(...names: readonly string[]): Promise<Node[]> {
     const lives = names.map(name => this.start(name))
-    await this.sim.runUntil(() => lives.every(life => life.node !== undefined), {
+    await this.sim.runUntil(() => lives.every(incarnation => incarnation.node !== undefined), {
       within: 60_000,
       what: 'members start',
     })
@@ -147,9 +147,9 @@ export class SimCluster<Node> {
 
   /** Ends a process like `kill -9`. With `powerLoss` its machine goes off too, and its peers are not told. */
   crash(name: string, options: { readonly powerLoss?: boolean } = {}): void {
-    const life = this.member(name)
-    if (options.powerLoss === true) this.network.setDark(life.host, true)
-    life.runtime.process.kill()
+    const incarnation = this.member(name)
+    if (options.powerLoss === true) this.network.setDark(incarnation.host, true)
+    incarnation.runtime.process.kill()
   }
 
   /** SIGSTOP: timers and input wait; the system still accepts connections and bytes. */

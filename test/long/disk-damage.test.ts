@@ -8,7 +8,7 @@ import test, { type ExecutionContext } from 'ava'
 import { diskStorage } from '../../lib/backends/embedded/disk/index.js'
 import { LevelFile } from '../../lib/backends/embedded/disk/level-file.js'
 import { readLog } from '../../lib/backends/embedded/disk/level-format.js'
-import type { KeptFileError } from '../../lib/backends/embedded/disk/persisted-file.js'
+import type { PersistedFileError } from '../../lib/backends/embedded/disk/persisted-file.js'
 import type { Cluster } from '../../lib/index.js'
 import { SimRandom } from '../../lib/testing/sim-random.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
@@ -78,7 +78,7 @@ test.serial(
     for (let round = 0; round < ROUNDS; round++) {
       for await (const what of damages(whole, damaged, random)) {
         const file = await LevelFile.open(damaged).catch(
-          (error: KeptFileError) => void t.is(error.problem, 'damaged', what),
+          (error: PersistedFileError) => void t.is(error.problem, 'damaged', what),
         )
         t.is(file === undefined || file.isRolledBack, NEEDED.test(what), what)
         if (file === undefined) continue

@@ -1,7 +1,7 @@
 import test from 'ava'
 import { AdminService, metricsText } from '../../lib/admin/index.js'
 import { Disk, type DiskOptions } from '../../lib/backends/embedded/disk/disk.js'
-import { KeptFileError, type PersistedFile } from '../../lib/backends/embedded/disk/persisted-file.js'
+import { type PersistedFile, PersistedFileError } from '../../lib/backends/embedded/disk/persisted-file.js'
 import { type Cluster, createCluster, type SessionsOptions } from '../../lib/index.js'
 import { OWN_CODEC } from '../../lib/sessions/session/session-codec.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
@@ -27,7 +27,7 @@ class DiskMember {
   /** What is on the disk. A damaged file is put aside, and replaced by a new one. */
   content = new Map<string, Buffer>()
   /** The error of each call, as long as it is set. */
-  error: KeptFileError | undefined
+  error: PersistedFileError | undefined
   /** Only these methods fail. */
   failing = /./
   /** The process that has the file open. */
@@ -41,7 +41,7 @@ class DiskMember {
       launch: ({ name, runtime: { clock, ...runtime } }) => {
         const open = async (): Promise<PersistedFile> => {
           if (this.error !== undefined && this.failing.test('open')) throw this.error
-          if ((this.holder ?? name) !== name) throw new KeptFileError('in use', 'locked')
+          if ((this.holder ?? name) !== name) throw new PersistedFileError('in use', 'locked')
           this.holder = name
           this.files++
           const file = new SimFile(this.content, clock, new SimRandom('file'))
@@ -115,7 +115,7 @@ test('a disk that cannot be written is a problem, and the last server is not dra
   const member = new DiskMember()
   const node = await member.start()
   const admin = AdminService.of(node)
-  member.error = new KeptFileError('unusable', 'No space left')
+  member.error = new PersistedFileError('unusable', 'No space left')
   await storedSession(member, node)
   t.true((await member.done(admin.report())).problems.includes('a cannot write to its disk: No space left'))
   t.regex((await metricsText(admin)).text, /disk_up\{member="a"\} 0/)
@@ -163,7 +163,7 @@ test('a damaged file is put aside, and the member starts a new one', async t => 
 test('while the disk is full the member works from memory, and later everything is on disk', async t => {
   const member = new DiskMember()
   const node = await member.start()
-  member.error = new KeptFileError('unusable', 'No space left on device')
+  member.error = new PersistedFileError('unusable', 'No space left on device')
   const ids = [await storedSession(member, node), await storedSession(member, node)]
   await member.cluster.run(20_000)
   t.is(node.sessions.size, 2)
@@ -181,7 +181,7 @@ test('if more changes wait for a full disk than it notes, the file still gets al
   const node = await member.start()
   const ended = [await storedSession(member, node), await storedSession(member, node)]
   const sizeBefore = member.content.size
-  member.error = new KeptFileError('unusable', 'No space left on device')
+  member.error = new PersistedFileError('unusable', 'No space left on device')
   for (const id of ended) node.sessions.invalidate(node.sessions.find(id)!)
   const ids = Array.from({ length: 4 }, () => node.sessions.create({ attributes: [['n', 1]] }).id)
   // These were six changes, and the member notes five. So it has forgotten them.
@@ -209,7 +209,7 @@ test('a burst of more changes than it notes reaches the disk without a further c
 
 test('a member whose file another process has starts without it, and writes everything once it is free', async t => {
   const member = new DiskMember()
-  member.error = new KeptFileError('in use', 'locked')
+  member.error = new PersistedFileError('in use', 'locked')
   const node = await member.start()
   await member.cluster.run(5_000)
   t.deepEqual(member.told, [
@@ -264,7 +264,7 @@ test('a write waits for the disk only if it is asked to, and says if there is no
   }
   void write()
   await member.cluster.run(1_000)
-  member.error = new KeptFileError('unusable', 'No space left on device')
+  member.error = new PersistedFileError('unusable', 'No space left on device')
   void write()
   await member.cluster.run(10_000)
   t.deepEqual(outcomes, ['met', 'unknown'])
@@ -275,7 +275,7 @@ test('sessions that rest in a file that is damaged meanwhile come from another m
   const [a, b] = await member.cluster.started('a', 'b')
   const { id } = a!.sessions.create({ attributes: [['n', 1]] })
   await member.cluster.run(5_000)
-  member.error = new KeptFileError('damaged', 'A checksum is wrong')
+  member.error = new PersistedFileError('damaged', 'A checksum is wrong')
   // The next write finds out.
   b!.sessions.create()
   await member.cluster.run(20_000)
@@ -284,8 +284,8 @@ test('sessions that rest in a file that is damaged meanwhile come from another m
   t.is(b!.sessions.find(id)?.get('n'), 1)
 })
 
-const FULL = new KeptFileError('unusable', 'No space left on device')
-const UNREADABLE = new KeptFileError('unusable', 'Input/output error')
+const FULL = new PersistedFileError('unusable', 'No space left on device')
+const UNREADABLE = new PersistedFileError('unusable', 'Input/output error')
 
 /** Attribute `n` of these sessions, as requests would get it. */
 async function valuesOf(member: DiskMember, { sessions }: Cluster, ids: readonly string[]): Promise<unknown[]> {
@@ -518,7 +518,7 @@ for (const sessions of [{ manager: 'delta' }, { manager: 'backup', partitions: 1
   for (const end of ['a peer is back', 'a minute is over']) {
     test(`${sessions.manager}: after a start alone with a damaged file, unknown ids wait until ${end}`, async t => {
       const member = Object.assign(new DiskMember(), { sessions })
-      member.error = new KeptFileError('damaged', 'A checksum is wrong')
+      member.error = new PersistedFileError('damaged', 'A checksum is wrong')
       const node = await member.start()
       const id = await storedSession(member, node)
       await member.done(

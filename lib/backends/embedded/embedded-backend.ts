@@ -69,7 +69,7 @@ export class EmbeddedBackend implements SessionBackend {
   readonly #split: SplitCheck
   readonly #absent = new AbsentIds()
   /** Listens for members that use partitions, while there are none here. */
-  #lookout: Topic | undefined
+  #partitionWatch: Topic | undefined
   #closedStats = NOTHING
   #hasHandedOver = false
   #isClosed = false
@@ -79,7 +79,7 @@ export class EmbeddedBackend implements SessionBackend {
     this.#deps = deps
     this.#replicated = replicated.scope
     this.#start = new StartDoubt(deps.clock, channel, replicated.scope)
-    replicated.scope.replica.kept.awaited.isClient = id => this.#partitioned?.partitions.isClient(id) === true
+    replicated.scope.replica.persisted.awaited.isClient = id => this.#partitioned?.partitions.isClient(id) === true
     this.#split = new SplitCheck(deps.clock, channel)
     this.store = replicated.store
     this.topology = new EmbeddedTopology(deps)
@@ -104,7 +104,7 @@ export class EmbeddedBackend implements SessionBackend {
       this.#absent.add(id)
       if (reason === 'invalidated' && this.topology.storeOf(key) === undefined) this.#partitioned?.invalidated(id)
     })
-    if (options === undefined) this.#lookOut()
+    if (options === undefined) this.#watchForPartitions()
     else this.#open(options)
     this.ready = this.#join()
   }
@@ -153,8 +153,8 @@ export class EmbeddedBackend implements SessionBackend {
     return isOwner && !this.#start.isInDoubt() ? 'absent' : 'unavailable'
   }
 
-  placedId(id: string, key: RecordKey | undefined): string {
-    return this.topology.storeOf(key)?.placedId(id, key) ?? id
+  partitionedId(id: string, key: RecordKey | undefined): string {
+    return this.topology.storeOf(key)?.partitionedId(id, key) ?? id
   }
 
   watch(key: RecordKey): void {
@@ -205,7 +205,7 @@ export class EmbeddedBackend implements SessionBackend {
     this.#isClosed = true
     this.index.close()
     this.#replicated.close()
-    this.#lookout?.close()
+    this.#partitionWatch?.close()
     this.#partitioned?.close()
     // Last, so that the file has every write that was acknowledged.
     await this.#deps.storage?.close()
@@ -265,18 +265,18 @@ export class EmbeddedBackend implements SessionBackend {
     partitioned.close()
     this.topology.partitioned = undefined
     this.store.detach()
-    this.#lookOut()
+    this.#watchForPartitions()
   }
 
   /** Waits for a member that has partitions. Until then this costs nothing. */
-  #lookOut(): void {
-    this.#lookout = this.#openTopic({
+  #watchForPartitions(): void {
+    this.#partitionWatch = this.#openTopic({
       borrows: true,
       receive: (payload, from) => {
         const options = optionsOf(from.id, payload)
         if (options === undefined) return 'rejected'
-        this.#lookout?.close()
-        this.#lookout = undefined
+        this.#partitionWatch?.close()
+        this.#partitionWatch = undefined
         return this.#open(options).partitions.receive(payload, from)
       },
     })
@@ -289,7 +289,7 @@ export class EmbeddedBackend implements SessionBackend {
       if (this.#deps.storage !== undefined) await this.#start.share()
       isCopied = true
     })
-    if (this.#lookout !== undefined) await Promise.all([copied, this.#introduced()])
+    if (this.#partitionWatch !== undefined) await Promise.all([copied, this.#introduced()])
     const isInSync = (partitioned = this.#partitioned): boolean =>
       partitioned === undefined || (partitioned.ready && partitioned.partitions.incomplete === 0)
     const difference = (): InvalidOptionError | undefined => this.#partitioned?.partitions.introductions.difference
@@ -304,9 +304,9 @@ export class EmbeddedBackend implements SessionBackend {
     const request = encodeNote({ kind: 'versions', versions: [] })
     const isAcknowledged = (): Promise<boolean> =>
       new Promise(resolve => {
-        this.#lookout?.send(request, { ack: 'applied' }, ({ applied }) => resolve(applied > 0))
+        this.#partitionWatch?.send(request, { ack: 'applied' }, ({ applied }) => resolve(applied > 0))
       })
-    while (this.#lookout !== undefined && !this.#isClosed && (await isAcknowledged()))
+    while (this.#partitionWatch !== undefined && !this.#isClosed && (await isAcknowledged()))
       await sleep(this.#deps.clock, POLL_MS)
   }
 

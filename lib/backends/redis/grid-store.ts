@@ -425,7 +425,7 @@ export class GridStore implements RecordStore {
     return 'gone'
   }
 
-  /** A read may have extended the life of the session. If this fails, the next read or write tries again. */
+  /** A read may have extended the lifetime of the session. If this fails, the next read or write tries again. */
   #relist(record: GridRecord): void {
     this.users.list(record)?.catch(() => {})
   }

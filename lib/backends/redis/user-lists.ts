@@ -50,7 +50,7 @@ export class UserLists {
   }
 
   /**
-   * Call it whenever the life of a session is extended, so that its entry outlives it. Undefined if there is nothing to do.
+   * Call it whenever the lifetime of a session is extended, so that its entry outlives it. Undefined if there is nothing to do.
    * Rejects if the grid does not respond.
    */
   list(record: GridRecord): Promise<void> | undefined {

@@ -104,7 +104,7 @@ export class TomcatBackend implements SessionBackend {
     return !this.#member.hearsAll
   }
 
-  placedId(id: string): string {
+  partitionedId(id: string): string {
     return id
   }
 

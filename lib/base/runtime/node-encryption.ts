@@ -20,7 +20,7 @@ import type { Endpoint, Listener, Network, Stream, StreamHandlers, StreamSecurit
 const PROTOCOL: SecureContextOptions = { minVersion: 'TLSv1.3', maxVersion: 'TLSv1.3' }
 /**
  * Node takes shared keys for ciphers with SHA-256 only. No authority is trusted: otherwise everybody with a certificate of a
- * public one could answer in place of a member, without the key.
+ * public one could respond in place of a member, without the key.
  */
 const WITH_KEYS: SecureContextOptions = {
   ...PROTOCOL,

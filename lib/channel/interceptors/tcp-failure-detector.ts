@@ -84,8 +84,8 @@ function verify(
     else if (echoFailed && probed) decide(probed)
   }
   if (why !== 'leaving') {
-    context.echo(member, timeoutMs, answered => {
-      if (answered) return decide('alive')
+    context.echo(member, timeoutMs, responded => {
+      if (responded) return decide('alive')
       echoFailed = true
       judge()
     })

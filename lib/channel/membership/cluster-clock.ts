@@ -74,7 +74,7 @@ export class ClusterClock {
   }
 
   /** Checks the wall clock. Returns true if it has jumped ahead, so that time may be missing here. */
-  look(wallMs: number, nowMs: number): boolean {
+  poll(wallMs: number, nowMs: number): boolean {
     const aheadMs = wallMs - nowMs
     const jumped = aheadMs - this.#wallAheadMs >= JUMP_MS
     this.#wallAheadMs = aheadMs
@@ -99,7 +99,7 @@ export class ClusterClock {
   }
 
   /** Call with a peer's time. Catches up with it if time may be missing here. */
-  told(peerTimeMs: number, peerSettled: boolean, nowMs: number): void {
+  reported(peerTimeMs: number, peerSettled: boolean, nowMs: number): void {
     if (this.#settled && peerSettled) this.slept(this.aheadMs(peerTimeMs, nowMs))
   }
 
@@ -122,7 +122,7 @@ export class ClusterClock {
   /** Takes a reading of a peer. Readings of a settled clock that differ too much are ignored; false then. */
   sample(id: MemberId, peerSettled: boolean, sample: ClockSample): boolean {
     if (!Number.isFinite(sample.peerTimeMs) || sample.receivedMs < sample.sentMs) return false
-    this.told(sample.peerTimeMs, peerSettled, sample.receivedMs)
+    this.reported(sample.peerTimeMs, peerSettled, sample.receivedMs)
     if (this.diverges(sample.peerTimeMs, peerSettled, sample.receivedMs)) return false
     let peer = this.#peers.get(id)
     if (!peer) {

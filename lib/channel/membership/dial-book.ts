@@ -16,7 +16,7 @@ interface DialBookOptions {
 }
 
 /** Why a member should exist: others say so, its datagram came, or it has dialled us, so connections work. */
-export type HintSource = 'told' | 'heard' | 'greeted'
+export type HintSource = 'reported' | 'heard' | 'greeted'
 
 interface Entry {
   readonly endpoint: Endpoint
@@ -63,7 +63,7 @@ export class DialBook {
   }
 
   /** A member may be at `endpoint`: dials it once. `expected` is its id. If it is heard again, the back-off ends. */
-  want(endpoint: Endpoint, expected: MemberId | undefined, nowMs: number, source: HintSource = 'told'): void {
+  want(endpoint: Endpoint, expected: MemberId | undefined, nowMs: number, source: HintSource = 'reported'): void {
     const key = endpointKey(endpoint)
     let entry = this.#entries.get(key)
     if (!entry) {
@@ -86,7 +86,7 @@ export class DialBook {
       entry.notBeforeMs = Math.min(entry.notBeforeMs, nowMs + GAP_MIN_MS)
       entry.isBack = entry.active
     }
-    if (source !== 'told') entry.heardMs = nowMs
+    if (source !== 'reported') entry.heardMs = nowMs
     if (expected === undefined || expected === entry.expected) return
     if (entry.expected !== undefined || entry.failures > 0) {
       entry.failures = 0

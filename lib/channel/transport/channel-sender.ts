@@ -103,7 +103,7 @@ export class ChannelSender {
         this.#handlers.refill(drained, topic, keys, lost)
       },
       emptied: () => this.#wake(),
-      answers: () => this.#judge(queue),
+      responds: () => this.#judge(queue),
     })
     this.#members.set(member.id, queue)
     this.#lastTo = undefined

@@ -31,7 +31,7 @@ export interface LaneHandlers {
   /** An open connection broke, or a dial failed. `topics`: messages of these may be lost. */
   broken(end: StreamEnd, topics: ReadonlySet<string>): void
   control(frame: Frame): void
-  answers(): void
+  responds(): void
 }
 
 const debug = debugging('tribeline:transport')
@@ -234,7 +234,7 @@ export class Lane {
     this.#isHeld = false
     if (!this.#watch.heard(all)) return
     this.#spare.drop()
-    this.#handlers.answers()
+    this.#handlers.responds()
   }
 
   #takes(): boolean {

@@ -9,7 +9,7 @@ interface MemberQueueHandlers {
   ended(member: Member, end: StreamEnd): void
   control(frame: Frame, member: Member): void
   refill(member: Member, topic: string, keys: ReadonlySet<string>, lost: boolean): void
-  answers(member: Member): void
+  responds(member: Member): void
   /** Nothing of the application waits any more. */
   emptied(): void
 }
@@ -143,7 +143,7 @@ export class MemberQueue {
         this.#handlers.ended(this.member, end)
       },
       control: frame => this.#handlers.control(frame, this.member),
-      answers: () => this.#handlers.answers(this.member),
+      responds: () => this.#handlers.responds(this.member),
     })
   }
 }

@@ -52,10 +52,10 @@ const ANOTHER_SECRET = 'has another secret'
 
 /** Says why members do not find each other. */
 export function diagnose(evidence: Evidence): Diagnosis {
-  const { port, answers, multicast } = evidence
+  const { port, responses, multicast } = evidence
   const self = welcomeOf(port.takenBy)
   const isHere = (endpoint: Endpoint): boolean => isOwn(evidence, endpoint)
-  const welcomes = answers.flatMap(response => welcomeOf(response) ?? [])
+  const welcomes = responses.flatMap(response => welcomeOf(response) ?? [])
   const others = [
     ...new Map(welcomes.flatMap(({ member }) => (member.id === self?.member.id ? [] : [[member.id, member]]))).values(),
   ]
@@ -64,7 +64,7 @@ export function diagnose(evidence: Evidence): Diagnosis {
     ...aboutMulticast(evidence, others),
     ...aboutPort(evidence, others),
     ...aboutNames(evidence),
-    ...answers.filter(({ endpoint }) => !isHere(endpoint)).flatMap(response => aboutResponse(response, evidence)),
+    ...responses.filter(({ endpoint }) => !isHere(endpoint)).flatMap(response => aboutResponse(response, evidence)),
   ]
   if (findings.length === 0 && others.length === 0) {
     for (const { cause, text } of multicast?.strangers ?? []) {
@@ -75,13 +75,13 @@ export function diagnose(evidence: Evidence): Diagnosis {
   return { findings, others }
 }
 
-function aboutAddress({ port, ownAddresses, names, multicast, answers }: Evidence): Finding[] {
+function aboutAddress({ port, ownAddresses, names, multicast, responses }: Evidence): Finding[] {
   const { announced, error } = port
   if (error !== undefined) {
     const change = 'Set receiver.address to an address of this host, or leave it out'
     return [{ cause: 'address', problem: `A server cannot listen on ${addressText(announced)}: ${error}`, change }]
   }
-  const known = answers.flatMap(response => {
+  const known = responses.flatMap(response => {
     const welcome = welcomeOf(response)
     return welcome === undefined ? [] : [welcome.member, ...welcome.known.map(({ member }) => member)]
   })

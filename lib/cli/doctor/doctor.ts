@@ -74,7 +74,7 @@ function linesOf({ findings, others }: Diagnosis, group: string): string[] {
   return [`All is well: a server of the group ${JSON.stringify(group)} with these options finds ${names}.`]
 }
 
-function triedIn({ port, names, multicast, answers }: Evidence): string[] {
+function triedIn({ port, names, multicast, responses }: Evidence): string[] {
   const { announced, takenBy, error } = port
   const lines = [
     `listening on ${addressText(announced)}: ${error ?? (takenBy === undefined ? 'free' : textOf(takenBy))}`,
@@ -86,7 +86,10 @@ function triedIn({ port, names, multicast, answers }: Evidence): string[] {
     const heard = [...multicast.members.map(({ name }) => name), ...multicast.strangers.map(({ text }) => text)]
     lines.push(`multicast ${multicast.where}: ${multicast.error ?? (heard.join('; ') || 'nobody')}`)
   }
-  return [...lines, ...answers.map(response => `connecting to ${addressText(response.endpoint)}: ${textOf(response)}`)]
+  return [
+    ...lines,
+    ...responses.map(response => `connecting to ${addressText(response.endpoint)}: ${textOf(response)}`),
+  ]
 }
 
 function textOf({ result, refusal, clockAheadMs }: ProbeResponse): string {

@@ -60,5 +60,5 @@ export interface Evidence {
   readonly names: readonly NameCheck[]
   /** Unset: the members do not use it. */
   readonly multicast: MulticastCheck | undefined
-  readonly answers: readonly ProbeResponse[]
+  readonly responses: readonly ProbeResponse[]
 }

@@ -56,7 +56,7 @@ export async function examine(runtime: Runtime, options: ChannelOptions): Promis
     port,
     names,
     multicast,
-    answers: responses,
+    responses,
   }
 }
 

@@ -18,7 +18,7 @@ import { ReplicaRecord } from '../records/record.js'
 import type { RecordSummary } from '../records/record-reader.js'
 import { RecordTable } from '../records/record-table.js'
 import { DeferredDeltas } from './deferred-deltas.js'
-import type { KeptDeltas } from './recent-deltas.js'
+import type { BufferedDeltas } from './recent-deltas.js'
 import { type LimitedCopy, SharedLimits } from './shared-limits.js'
 
 /** How a message is to be sent; see `TopicSendOptions`. */
@@ -80,8 +80,8 @@ interface Serving {
   /** The other member's name. */
   readonly name: string
   atMs: number
-  /** `LocalCopy.untoldRemovals` when the header was sent. If it has changed since, the transfer must start again. */
-  readonly untoldRemovals: number
+  /** `LocalCopy.unannouncedRemovals` when the header was sent. If it has changed since, the transfer must start again. */
+  readonly unannouncedRemovals: number
 }
 
 /**
@@ -136,7 +136,7 @@ export class LocalCopy implements LimitedCopy {
    * How many records were removed without a tombstone that shows it. If it changes while another member copies the
    * state from here, that transfer must start again.
    */
-  untoldRemovals = 0
+  unannouncedRemovals = 0
   /** Whether something was left out because the seen-set had no room. Only a state transfer can bring it. */
   incomplete = false
   /** How long the process stood still, all together. This time does not count as idle. */
@@ -144,7 +144,7 @@ export class LocalCopy implements LimitedCopy {
   /** The same as other members count it, also if the local clocks stood still, too. */
   absentMs = 0
   /** When the local clock was last read. Each tick reads it. */
-  lookedAtMs: number
+  polledAtMs: number
   /** Called with the key of each new record, before the record is filled. */
   inserted: (key: RecordKey) => void = () => {}
   /** Called with the key of each record after it has changed, was accessed, or was removed. */
@@ -160,7 +160,7 @@ export class LocalCopy implements LimitedCopy {
   constructor(env: ReplicaEnvironment, options: ReplicaOptions, emit: (change: RecordChange) => void) {
     this.env = env
     this.origin = env.origin ?? env.id
-    this.lookedAtMs = env.monotonic()
+    this.polledAtMs = env.monotonic()
     this.options = options
     this.clock = env.hybridClock ?? new HybridClock()
     this.limits = env.limits ?? new SharedLimits(options)
@@ -203,7 +203,7 @@ export class LocalCopy implements LimitedCopy {
   }
 
   /** Finds recent deltas of this copy; see `RecentDeltas.find`. */
-  recentDeltas(missing: readonly MissingDots[], limit: number): KeptDeltas {
+  recentDeltas(missing: readonly MissingDots[], limit: number): BufferedDeltas {
     return this.limits.recentDeltas.find(missing, limit, this.#firstDelta)
   }
 
@@ -228,7 +228,7 @@ export class LocalCopy implements LimitedCopy {
 
   /** Like `now`, but as precise as a tick, and without reading the clock. */
   get lastNow(): number {
-    return this.lookedAtMs - this.stalledMs
+    return this.polledAtMs - this.stalledMs
   }
 
   /** Whether a stamp is too far ahead of the group's clock; see `HybridClock`. */
@@ -264,8 +264,8 @@ export class LocalCopy implements LimitedCopy {
   }
 
   /** Like `visible`, but does not unpack the record. Use the result at once. */
-  glance(key: RecordKey): RecordView | undefined {
-    return this.expired.has(key) ? undefined : this.records.glance(key)
+  recordView(key: RecordKey): RecordView | undefined {
+    return this.expired.has(key) ? undefined : this.records.recordView(key)
   }
 
   /** Whether a record is held that this origin created, including expired ones. */
@@ -396,7 +396,7 @@ export class LocalCopy implements LimitedCopy {
     if (buried !== undefined) {
       const { origin, seq } = creationDot(buried)
       this.seen.add(origin, seq)
-      if (tombstones.get(buried)!.early) this.untoldRemovals++
+      if (tombstones.get(buried)!.early) this.unannouncedRemovals++
       tombstones.delete(buried)
       return
     }

@@ -78,7 +78,7 @@ export class Merger {
     if (known === undefined && (copy.tombstones.has(key) || this.#isRemoved(delta))) {
       this.#finish(delta, message)
       // An expiry of a removed record needs no response: it shows the record on no member.
-      if (kind !== 'expire' && !this.#repeatedRemovals.isTold(key)) this.#repeatedRemovals.add(key)
+      if (kind !== 'expire' && !this.#repeatedRemovals.isAnnounced(key)) this.#repeatedRemovals.add(key)
       return 'done'
     }
     if (known?.hasApplied(stamp.origin, stamp.seq) === true) return this.#finish(delta, message)
@@ -190,7 +190,7 @@ export class Merger {
     const record = copy.records.peek(key)
     if (record === undefined) return
     copy.counters.removedByAbsence++
-    copy.untoldRemovals++
+    copy.unannouncedRemovals++
     copy.remove(key, 'invalidated', 'remote')
     if (!record.isExpired) this.#repeatRemovalIfUnknown(key, record.context, seen, closedOriginsDiffer)
   }
@@ -202,7 +202,7 @@ export class Merger {
   #repeatRemovalIfUnknown(key: RecordKey, context: Context, seen: SeenSet, closedOriginsDiffer: boolean): void {
     // If the closed origins differ, the other member may count even a known removal as seen without having merged it.
     const isNews = this.#copy.tombstones.has(key)
-      ? !this.#repeatedRemovals.isTold(key)
+      ? !this.#repeatedRemovals.isAnnounced(key)
       : context.some(([origin, seq]) => !seen.has(origin, seq))
     if (closedOriginsDiffer || isNews) this.#repeatedRemovals.add(key)
   }

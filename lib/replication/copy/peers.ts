@@ -106,7 +106,7 @@ export class Peers {
   }
 
   /** Present members that may hold the scope, at least in part. */
-  holders(nowMs: number): Peer[] {
+  owners(nowMs: number): Peer[] {
     return this.present().filter(peer => peer.heard || nowMs - peer.presentSinceMs < HEARD_WITHIN_MS)
   }
 

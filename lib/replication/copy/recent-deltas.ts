@@ -22,7 +22,7 @@ interface Segment {
 }
 
 /** The response to a request for missing deltas. */
-export interface KeptDeltas {
+export interface BufferedDeltas {
   /** The first of the deltas found, in the order they were merged here. So none comes before one it depends on. */
   readonly deltas: readonly Delta[]
   /** How many deltas were found, including those not in `deltas`. */
@@ -84,7 +84,7 @@ export class RecentDeltas {
   }
 
   /** Finds the requested deltas and decodes at most `limit` of them. `from`: the value of `added` before the first one. */
-  find(missing: readonly MissingDots[], limit: number, from = 0): KeptDeltas {
+  find(missing: readonly MissingDots[], limit: number, from = 0): BufferedDeltas {
     const wanted = new Map<MemberId, readonly Range[]>()
     let wantedCount = 0
     let complete = true

@@ -83,7 +83,7 @@ export class RepeatedRemovals {
   }
 
   /** Whether a delta informs all members of the removal. One of a closed origin does not, because it counts as seen. */
-  isTold(key: RecordKey): boolean {
+  isAnnounced(key: RecordKey): boolean {
     const { tombstones, seen } = this.#copy
     const dot = tombstones.get(key)
     return (dot !== undefined && !seen.isClosed(dot.origin)) || this.#isRepeated(key)

@@ -92,7 +92,7 @@ export class Expiry {
       SLOT_MS,
       row => {
         const key = records.keyAt(row)
-        return key === undefined ? undefined : records.glance(key)
+        return key === undefined ? undefined : records.recordView(key)
       },
       () => records.size,
     )
@@ -104,7 +104,7 @@ export class Expiry {
   }
 
   /** Notes when a record is due. Call when the record is new or its allowed idle time changed. */
-  file(key: RecordKey, record: RecordView | undefined = this.#copy.glance(key)): void {
+  file(key: RecordKey, record: RecordView | undefined = this.#copy.recordView(key)): void {
     if (record === undefined) return
     const idleLimitMs = maxInactiveMs(record)
     if (idleLimitMs === undefined) record.dueSlot = 0
@@ -117,13 +117,13 @@ export class Expiry {
    */
   propose(key: RecordKey, isMeant: () => boolean): void {
     if (this.#round !== undefined || this.#proposed.size >= this.#roundMax / 2 || this.#proposed.has(key)) return
-    const record = this.#copy.glance(key)
+    const record = this.#copy.recordView(key)
     if (record?.dueSlot === 0 && isMeant()) this.#proposed.set(key, record.usedAtMs)
   }
 
   /** Call when a record has expired or was removed. */
   removed(key: RecordKey): void {
-    const record = this.#copy.records.glance(key)
+    const record = this.#copy.records.recordView(key)
     if (record !== undefined) record.dueSlot = 0
   }
 
@@ -217,7 +217,7 @@ export class Expiry {
 
   /** The last access of a record if this member should expire it now. Otherwise files the record again. */
   #lastUseIfDue(key: RecordKey, now: number, waits: Map<MemberId, Wait>): AccessStamp | undefined {
-    const view = this.#copy.glance(key)
+    const view = this.#copy.recordView(key)
     const idleLimitMs = view === undefined ? undefined : maxInactiveMs(view)
     if (view === undefined || idleLimitMs === undefined) return undefined
     const dueMs = this.#dueMs(view, idleLimitMs)
@@ -266,7 +266,7 @@ export class Expiry {
   #conclude(round: Round, now: number): void {
     const { rules, checkTimeoutMs } = this.#copy.options
     const validMs = this.#validMs(round, now)
-    const lacking = (rules.checkBeforeExpire ? this.#peers.holders(now) : [])
+    const lacking = (rules.checkBeforeExpire ? this.#peers.owners(now) : [])
       .map(peer => peer.id)
       .filter(id => now - (round.askedAtMs.get(id) ?? Number.NEGATIVE_INFINITY) > validMs)
     if (lacking.length === 0) {
@@ -318,7 +318,7 @@ export class Expiry {
   }
 
   #fileAt(key: RecordKey, atMs: number): void {
-    const record = this.#copy.glance(key)
+    const record = this.#copy.recordView(key)
     if (record !== undefined) this.#wheel.file(this.#copy.records.row(key), record, atMs)
   }
 }

@@ -44,39 +44,39 @@ export class TombstoneCollector {
   tick(): void {
     const { tombstones, expired, counters, seen, options } = this.#copy
     if (tombstones.size + expired.size === 0) return
-    const holders = this.#peers.holders(this.#copy.now())
+    const owners = this.#peers.owners(this.#copy.now())
     if (tombstones.size > 0) {
       for (const key of this.#tombstones.next()) {
-        if (!this.#isForgettable(key, holders)) continue
+        if (!this.#isForgettable(key, owners)) continue
         tombstones.delete(key)
         counters.tombstonesCollected++
       }
     }
     if (expired.size === 0 || !this.#peers.allAgree(seen, options.rules)) return
     for (const key of this.#expired.next()) {
-      if (!this.#isSettled(key, holders)) continue
+      if (!this.#isSettled(key, owners)) continue
       this.#copy.remove(key, 'expired', 'local')
       counters.tombstonesCollected++
     }
   }
 
-  #isForgettable(key: RecordKey, holders: readonly Peer[]): boolean {
+  #isForgettable(key: RecordKey, owners: readonly Peer[]): boolean {
     const { seen, options, tombstones } = this.#copy
     const creation = creationDot(key)
     if (options.rules.keepTombstoneUntilSeen && !seen.has(creation.origin, creation.seq)) return false
     const dot = tombstones.get(key)!
-    return allSaw(holders, dot.origin, dot.seq)
+    return allSaw(owners, dot.origin, dot.seq)
   }
 
   /** Whether all members have seen every delta of the record, including the expiry. */
-  #isSettled(key: RecordKey, holders: readonly Peer[]): boolean {
+  #isSettled(key: RecordKey, owners: readonly Peer[]): boolean {
     const { context } = this.#copy.records.peek(key)!
-    return context.every(([origin, seq]) => allSaw(holders, origin, seq))
+    return context.every(([origin, seq]) => allSaw(owners, origin, seq))
   }
 }
 
-function allSaw(holders: readonly Peer[], origin: MemberId, seq: number): boolean {
-  return holders.every(peer => peer.seen?.has(origin, seq) === true)
+function allSaw(owners: readonly Peer[], origin: MemberId, seq: number): boolean {
+  return owners.every(peer => peer.seen?.has(origin, seq) === true)
 }
 
 /** Goes round the keys of a map, some of them in each tick. */

@@ -133,14 +133,14 @@ export function packedValue(bytes: Uint8Array, start: number, end: number, wante
 }
 
 /** An attribute without its value, of which it says the place. */
-interface PlacedAttribute {
+interface LocatedAttribute {
   readonly name: string
   readonly stamp: Stamp
   readonly valueAt: number
   readonly valueEnd: number
 }
 
-function readAttribute(reader: FieldReader, origins: readonly MemberId[], before: number): PlacedAttribute {
+function readAttribute(reader: FieldReader, origins: readonly MemberId[], before: number): LocatedAttribute {
   if (before === ENTRIES_MAX) throw new ProtocolError('Too many attributes')
   const end = reader.nested()
   let name = ''

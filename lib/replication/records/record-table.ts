@@ -63,9 +63,9 @@ export class RecordTable {
   readonly #arena: RecordArena
   readonly #unpacked: ReplicaRecord[] = []
   #hand = 0
-  /** Reads a record that {@link rest} has passivated. Throws if that is not possible at present. */
+  /** Reads a record that {@link passivate} has passivated. Throws if that is not possible at present. */
   read: (key: RecordKey) => PackedRecord = () => {
-    throw new Error('No record rests')
+    throw new Error('No record is passivated')
   }
   /** The record of the last lookup. One request looks up the same record several times. */
   #last: ReplicaRecord | undefined
@@ -145,7 +145,7 @@ export class RecordTable {
   }
 
   /** A view of a record. A packed record stays packed. Valid only until the record changes. */
-  glance(key: RecordKey): RecordView | undefined {
+  recordView(key: RecordKey): RecordView | undefined {
     if (this.#last?.key === key) return this.#last
     const entry = this.#entries.get(key)
     return typeof entry === 'number' ? this.#viewOf(key, entry) : entry
@@ -235,7 +235,7 @@ export class RecordTable {
    * Passivates a record: only its times and its hash stay in memory. From now on `read` must find it. Returns how many bytes that
    * freed: 0 if it was passivated already.
    */
-  rest(key: RecordKey): number {
+  passivate(key: RecordKey): number {
     const entry = this.#entries.get(key)
     if (entry === undefined) return 0
     if (typeof entry !== 'number') {
@@ -254,7 +254,7 @@ export class RecordTable {
   }
 
   /** Whether a record is passivated, and was not accessed since. */
-  rests(key: RecordKey): boolean {
+  isPassivated(key: RecordKey): boolean {
     const entry = this.#entries.get(key)
     return typeof entry === 'number' && this.#isSlotPassivated(entry)
   }

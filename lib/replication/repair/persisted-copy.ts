@@ -153,8 +153,8 @@ export class PersistedCopy {
   }
 
   /** Whether a record is passivated, so that its values are not in memory. */
-  rests(key: RecordKey): boolean {
-    return this.#deps.copy.records.rests(key)
+  isPassivated(key: RecordKey): boolean {
+    return this.#deps.copy.records.isPassivated(key)
   }
 
   /** How many rows the table of records has. Each record has one, and some are free. */
@@ -178,18 +178,18 @@ export class PersistedCopy {
 
   /** How long a record was not accessed, in milliseconds. Undefined if it has ended. */
   idleMsOf(key: RecordKey): number | undefined {
-    const record = this.glance(key)
+    const record = this.recordView(key)
     return record && this.#deps.copy.now() - record.usedAtMs
   }
 
   /** A view of a record that has not expired. */
-  glance(key: RecordKey): RecordView | undefined {
-    return this.#deps.copy.glance(key)
+  recordView(key: RecordKey): RecordView | undefined {
+    return this.#deps.copy.recordView(key)
   }
 
   /** Passivates a record. Its entry must be persisted, and `read` of {@link readWith} must find it. Returns the freed bytes. */
-  rest(key: RecordKey): number {
-    return this.#deps.copy.records.rest(key)
+  passivate(key: RecordKey): number {
+    return this.#deps.copy.records.passivate(key)
   }
 
   /** Sets how the entries of passivated records are read. `read` throws if that is not possible at present. */
@@ -200,7 +200,7 @@ export class PersistedCopy {
   /** The entry of a passivated record is lost. Asks another member for the record. */
   recover(key: RecordKey): void {
     const { copy, peers, digestExchange } = this.#deps
-    if (!this.rests(key)) return
+    if (!this.isPassivated(key)) return
     copy.blank(key)
     copy.altered(key)
     const [donor] = peers.ready()

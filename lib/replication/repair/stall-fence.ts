@@ -138,11 +138,11 @@ export class StallFence {
   }
 
   /** This member's response to a request. `round` is the one of the request, if it had one. */
-  answer(message: DigestMessage, round: number | undefined): DigestMessage {
+  respond(message: DigestMessage, round: number | undefined): DigestMessage {
     return round === undefined ? message : { ...message, round, fenced: this.up }
   }
 
-  answered(from: MemberId, { digest, ready, round = 0, fenced = false }: DigestMessage): void {
+  responded(from: MemberId, { digest, ready, round = 0, fenced = false }: DigestMessage): void {
     if (this.#upSinceMs === undefined || round < this.#firstRound) return
     // Keep the first response. Later ones name newer deltas, and the wait might never end.
     if (this.#isJoining && this.#responses.has(from)) return

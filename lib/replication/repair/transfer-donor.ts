@@ -77,8 +77,8 @@ export class TransferDonor {
     }
     // If the receiver asked several times, it uses the first header. So keep the number that was valid then.
     const known = copy.receivers.get(from)
-    const untoldRemovals = known?.id === id ? known.untoldRemovals : copy.untoldRemovals
-    copy.receivers.set(from, { id, name, atMs: copy.now(), untoldRemovals })
+    const unannouncedRemovals = known?.id === id ? known.unannouncedRemovals : copy.unannouncedRemovals
+    copy.receivers.set(from, { id, name, atMs: copy.now(), unannouncedRemovals })
     const buried: number[] = []
     for (let bucket = 0; bucket < BUCKETS; bucket++) {
       if (copy.tombstones.sizeOf(bucket) + copy.expired.sizeOf(bucket) > 0) buried.push(bucket)
@@ -104,7 +104,7 @@ export class TransferDonor {
       if (serving?.id === message.id) this.finished(from)
       return
     }
-    if (serving?.id !== message.id || serving.untoldRemovals !== copy.untoldRemovals) {
+    if (serving?.id !== message.id || serving.unannouncedRemovals !== copy.unannouncedRemovals) {
       copy.env.send([from], { kind: 'reconcileBusy', id: message.id })
       return
     }

@@ -21,7 +21,7 @@ export class LargeAttributes {
   }
 
   /** Call it with the attributes that a commit has written. */
-  look(writes: DeltaWrites, scope: AttributeScope): void {
+  check(writes: DeltaWrites, scope: AttributeScope): void {
     for (let place = 0; place < writes.size; place++) {
       const bytes = writes.valueAt(place)
       if (bytes === undefined || bytes.length <= this.#limit) continue

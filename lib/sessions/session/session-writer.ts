@@ -127,7 +127,7 @@ export class SessionWriter {
     if (!isSuccessor(session)) this.#deps.room?.claim(session.id, all)
     const issued = this.#deps.store.create(all, send)
     this.#stored(session, issued.key, all)
-    this.#large.look(writes, delta.scope)
+    this.#large.check(writes, delta.scope)
     return this.#sent(session, issued, send)
   }
 
@@ -155,7 +155,7 @@ export class SessionWriter {
     if (values !== undefined) for (const [stored, value] of values) delta.adopt(stored, value)
     if (loan.isEmpty) this.#stored(session, key, writes)
     else delta.rebase(loan.written(writes, store, key, issued.stamp))
-    this.#large.look(writes, delta.scope)
+    this.#large.check(writes, delta.scope)
     return this.#sent(session, issued, send)
   }
 

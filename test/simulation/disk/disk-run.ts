@@ -1,5 +1,5 @@
 import { Disk, type DiskOptions } from '../../../lib/backends/embedded/disk/disk.js'
-import { KeptFileError } from '../../../lib/backends/embedded/disk/persisted-file.js'
+import { PersistedFileError } from '../../../lib/backends/embedded/disk/persisted-file.js'
 import { type Cluster, createCluster } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
@@ -77,7 +77,7 @@ export async function runDisk(seed: number, kind: DiskKind): Promise<string[]> {
         options: DISK_OPTIONS,
         waitingMax: files.pick([2, 1_000]),
         open: async () => {
-          if (failures-- > 0) throw new KeptFileError(problem, 'Not now')
+          if (failures-- > 0) throw new PersistedFileError(problem, 'Not now')
           return new SimFile(disks.get(name)!, runtime.clock, files)
         },
         setAside: async () => 'away',

@@ -92,7 +92,7 @@ export class PlacedMember {
           const key = this.sessions.keyOf(id)
           return key === undefined || !this.store.has(key) || absent.has(id, key) ? 'absent' : 'current'
         },
-        placedId: (id, key) => this.store.placedId(id, key),
+        partitionedId: (id, key) => this.store.partitionedId(id, key),
         watch: () => {},
       },
       onChange: listener => {

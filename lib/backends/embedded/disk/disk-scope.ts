@@ -4,7 +4,7 @@ import type { Clock } from '../../../base/runtime/runtime.js'
 import type { RecordPersistence } from '../../../replication/record-persistence.js'
 import { isRecordEntry, type PersistedCopy } from '../../../replication/repair/persisted-copy.js'
 import type { Housekeeping } from './housekeeping.js'
-import { type FileChange, KeptFileError, type PersistedFile } from './persisted-file.js'
+import { type FileChange, type PersistedFile, PersistedFileError } from './persisted-file.js'
 import { decodeHeader, encodeHeader, HEADERS, type ScopeHeader } from './scope-header.js'
 
 /** Bytes, and records, that are written in one go. Requests wait while they are collected. */
@@ -235,7 +235,7 @@ export class DiskScope implements RecordPersistence {
       }
       read(some.map(([key]) => this.#keyOf(key)))
     }
-    if (missing > 0) throw new KeptFileError('damaged', 'Records are missing')
+    if (missing > 0) throw new PersistedFileError('damaged', 'Records are missing')
   }
 
   /** A write that removes records also lowers their count in the header, so that the count is true after a crash. */
@@ -317,8 +317,8 @@ function entryOf(copy: PersistedCopy, key: string): Uint8Array | undefined | 'lo
 }
 
 /** An error that does not come from the disk means that its bytes make no sense. */
-function asFileError(error: unknown): KeptFileError {
-  if (error instanceof KeptFileError) return error
+function asFileError(error: unknown): PersistedFileError {
+  if (error instanceof PersistedFileError) return error
   const why = error instanceof Error ? error.message : String(error)
-  return new KeptFileError(error instanceof SessionUnavailableError ? 'unusable' : 'damaged', why, error)
+  return new PersistedFileError(error instanceof SessionUnavailableError ? 'unusable' : 'damaged', why, error)
 }

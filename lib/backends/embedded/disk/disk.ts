@@ -5,7 +5,7 @@ import type { MemberStorage, RecordPersistence } from '../../../replication/reco
 import { isRecordEntry } from '../../../replication/repair/persisted-copy.js'
 import { DiskScope, type ScopeDisk } from './disk-scope.js'
 import { Housekeeping, type HousekeepingLimits } from './housekeeping.js'
-import { type FileProblem, KeptFileError, type PersistedFile } from './persisted-file.js'
+import { type FileProblem, type PersistedFile, PersistedFileError } from './persisted-file.js'
 import { HEADERS, type ScopeHeader } from './scope-header.js'
 import { SizeLimit } from './size-limit.js'
 
@@ -45,7 +45,7 @@ interface DiskDeps {
   readonly options: DiskOptions
   /** See {@link ScopeDisk}. Default 1,000,000. Tests set a low one, so that they reach it. */
   readonly waitingMax?: number
-  /** Rejects with a KeptFileError. */
+  /** Rejects with a PersistedFileError. */
   open(): Promise<PersistedFile>
   /** Puts a damaged file out of the way. Returns its new name. */
   setAside(): Promise<string>
@@ -169,7 +169,7 @@ export class Disk implements MemberStorage, ScopeDisk {
   /** `file`: the one that has failed. If it is closed by now, that was the reason. */
   async failed(error: unknown, file: PersistedFile | undefined): Promise<void> {
     if (file !== this.#file) return
-    const problem = error instanceof KeptFileError ? error.problem : 'unusable'
+    const problem = error instanceof PersistedFileError ? error.problem : 'unusable'
     const why = error instanceof Error ? error.message : String(error)
     const now = this.clock.monotonic()
     const isNew = this.#trouble?.problem !== problem
@@ -240,7 +240,7 @@ export class Disk implements MemberStorage, ScopeDisk {
         await this.#leaveFile()
         throw error
       })
-      if (hasRoom === false) throw new KeptFileError('unusable', 'It cannot be written')
+      if (hasRoom === false) throw new PersistedFileError('unusable', 'It cannot be written')
       file ??= await this.#deps.open()
       await this.#adopt(file)
       if (known !== this.#file) return
@@ -257,7 +257,7 @@ export class Disk implements MemberStorage, ScopeDisk {
       .split(' ')
       .map(Number)
     if (format > FORMAT) {
-      throw new KeptFileError('newer', `It has format ${format}, and this release knows up to ${FORMAT}`)
+      throw new PersistedFileError('newer', `It has format ${format}, and this release knows up to ${FORMAT}`)
     }
     const isRolledBack = file !== this.#file && file.isRolledBack === true
     if (isRolledBack)

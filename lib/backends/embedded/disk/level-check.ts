@@ -2,7 +2,7 @@ import { readdir, readFile, rm, truncate } from 'node:fs/promises'
 import path from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import { isTableIntact, type Manifest, readLog, readManifest } from './level-format.js'
-import { KeptFileError } from './persisted-file.js'
+import { PersistedFileError } from './persisted-file.js'
 
 /** The name of a write-ahead log. */
 export const LOG_NAME: RegExp = /^\d{6,}\.log$/
@@ -16,7 +16,7 @@ export const DATA_NAME: RegExp = /^\d{6,}\.(log|ldb)$/
  * A log is cut at its first damage. What is left is a state that the database once had.
  *
  * @returns whether the last writes are missing
- * @throws {KeptFileError}
+ * @throws {PersistedFileError}
  */
 export async function checkDatabase(folder: string): Promise<boolean> {
   await assertUnlocked(folder)
@@ -31,12 +31,12 @@ export async function checkDatabase(folder: string): Promise<boolean> {
   return cuts.length > 0
 }
 
-/** @throws {KeptFileError} if another process has the database open */
+/** @throws {PersistedFileError} if another process has the database open */
 export async function assertUnlocked(folder: string): Promise<void> {
   // With these options LevelDB takes its lock, and then fails before it reads anything.
   await new ClassicLevel(folder, { createIfMissing: false, errorIfExists: true }).open().catch(({ cause }) => {
-    if (cause?.code === 'LEVEL_LOCKED') throw new KeptFileError('in use', cause.message)
-    if (cause?.code === 'LEVEL_IO_ERROR') throw new KeptFileError('unusable', cause.message)
+    if (cause?.code === 'LEVEL_LOCKED') throw new PersistedFileError('in use', cause.message)
+    if (cause?.code === 'LEVEL_IO_ERROR') throw new PersistedFileError('unusable', cause.message)
   })
 }
 
@@ -74,16 +74,16 @@ type Cut = [name: string, end?: number]
 
 async function findCuts(folder: string, names: readonly string[]): Promise<Cut[]> {
   const manifest = await manifestIn(folder, names)
-  if (manifest === undefined) throw new KeptFileError('damaged', 'CURRENT names no manifest')
+  if (manifest === undefined) throw new PersistedFileError('damaged', 'CURRENT names no manifest')
   // Only the manifest with which a database is created names no log. Another one without a log was cut.
   if (manifest.log === 0 && !names.includes('MANIFEST-000001'))
-    throw new KeptFileError('damaged', 'The manifest is incomplete')
+    throw new PersistedFileError('damaged', 'The manifest is incomplete')
   const needed = filesOf(manifest)
   const present = new Set(names)
-  for (const name of needed) if (!present.has(name)) throw new KeptFileError('damaged', `${name} is missing`)
+  for (const name of needed) if (!present.has(name)) throw new PersistedFileError('damaged', `${name} is missing`)
   for (const name of needed.filter(each => !LOG_NAME.test(each))) {
     if (!isTableIntact(await readFile(path.join(folder, name))))
-      throw new KeptFileError('damaged', `A checksum in ${name} is wrong`)
+      throw new PersistedFileError('damaged', `A checksum in ${name} is wrong`)
   }
   const numbers = names.filter(name => LOG_NAME.test(name)).map(name => Number.parseInt(name, 10))
   const logs = numbers.filter(number => number >= manifest.log).sort((a, b) => a - b)

@@ -5,7 +5,7 @@ import { crc32 } from 'node:zlib'
 import { ClassicLevel } from 'classic-level'
 import { checkDatabase, DATA_NAME, missingFile } from './level-check.js'
 import { databaseFolder, makeFolder } from './level-folder.js'
-import { type FileChange, type FileProblem, KeptFileError, type PersistedFile } from './persisted-file.js'
+import { type FileChange, type FileProblem, type PersistedFile, PersistedFileError } from './persisted-file.js'
 
 /** Each value begins with the CRC-32 of its key and itself, because LevelDB does not check what it reads. */
 const CHECKSUM_BYTES = 4
@@ -29,7 +29,7 @@ export class LevelFile implements PersistedFile {
   readonly #level: ClassicLevel<string, Buffer>
   readonly #root: string
   /** Why a write failed. LevelDB would append the next one to half a record, where it cannot be read back. */
-  #failure: KeptFileError | undefined
+  #failure: PersistedFileError | undefined
   #closed: Promise<void> | undefined
   /** The listing of the folder when it was last verified. The manifest can be large, so it is read only after a change. */
   #verified: string | undefined
@@ -40,10 +40,10 @@ export class LevelFile implements PersistedFile {
     this.isRolledBack = isRolledBack
   }
 
-  /** Makes the folder if it is missing. @throws {KeptFileError} */
+  /** Makes the folder if it is missing. @throws {PersistedFileError} */
   static async open(where: string): Promise<LevelFile> {
     const root = await attempt(() => makeFolder(where).then(() => realpath(where)))
-    if (opened.has(root)) throw new KeptFileError('in use', 'It is open already')
+    if (opened.has(root)) throw new PersistedFileError('in use', 'It is open already')
     opened.add(root)
     try {
       const folder = await databaseFolder(root)
@@ -136,7 +136,7 @@ export class LevelFile implements PersistedFile {
       // Other errors, such as too many open files, prove nothing.
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') missing = 'The database'
     }
-    if (missing !== undefined) throw new KeptFileError('damaged', `${missing} is missing`)
+    if (missing !== undefined) throw new PersistedFileError('damaged', `${missing} is missing`)
   }
 
   close(): Promise<void> {
@@ -190,12 +190,16 @@ function rangeOf(prefix: string): { gte: string; lt: string } {
   return { gte: prefix, lt: `${prefix}\uffff` }
 }
 
-function problemOf(error: unknown): KeptFileError {
-  if (error instanceof KeptFileError) return error
+function problemOf(error: unknown): PersistedFileError {
+  if (error instanceof PersistedFileError) return error
   // LevelDB's own error is the cause of one that only says that the database is not open.
   const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error
   const code = (cause as { code?: string }).code ?? ''
-  return new KeptFileError(PROBLEMS[code] ?? 'unusable', cause instanceof Error ? cause.message : String(cause), cause)
+  return new PersistedFileError(
+    PROBLEMS[code] ?? 'unusable',
+    cause instanceof Error ? cause.message : String(cause),
+    cause,
+  )
 }
 
 function withChecksum(key: string, value: Uint8Array): Buffer {
@@ -208,7 +212,7 @@ function withChecksum(key: string, value: Uint8Array): Buffer {
 function checked(key: string, bytes: Buffer): Buffer {
   const value = bytes.subarray(CHECKSUM_BYTES)
   if (bytes.length < CHECKSUM_BYTES || bytes.readUInt32LE() !== crc32(value, crc32(key))) {
-    throw new KeptFileError('damaged', 'A checksum is wrong')
+    throw new PersistedFileError('damaged', 'A checksum is wrong')
   }
   return value
 }

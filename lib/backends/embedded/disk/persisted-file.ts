@@ -8,7 +8,7 @@ export interface PersistedFile {
   /** Whether its last writes were missing or damaged when it was opened. It is then as it was before them. */
   readonly isRolledBack?: boolean
   get(key: string): Promise<Buffer | undefined>
-  /** As `get`, but synchronous. Throws a KeptFileError. */
+  /** As `get`, but synchronous. Throws a PersistedFileError. */
   read(key: string): Buffer | undefined
   /** All keys that begin with this prefix, some at a time. */
   entries(prefix: string): AsyncIterable<readonly (readonly [key: string, value: Buffer])[]>
@@ -34,12 +34,12 @@ export interface PersistedFile {
 export type FileProblem = 'damaged' | 'in use' | 'newer' | 'unusable'
 
 /** An error of a {@link PersistedFile} that says what kind of problem it is. */
-export class KeptFileError extends Error {
+export class PersistedFileError extends Error {
   readonly problem: FileProblem
 
   constructor(problem: FileProblem, message: string, cause?: unknown) {
     super(message, { cause })
-    this.name = 'KeptFileError'
+    this.name = 'PersistedFileError'
     this.problem = problem
   }
 }

@@ -39,7 +39,7 @@ export class AnonymousSessions {
   }
 
   /** Call it when no search will follow soon. An iterator keeps the old tables of a Map in memory. */
-  rest(): void {
+  release(): void {
     this.#keys = undefined
     this.#first = undefined
   }

@@ -16,7 +16,7 @@ interface CopyDeps extends SharedEnvironment {
   /** The topic that all partitions share. */
   readonly topic: Topic
   readonly replication: ReplicaOptionsInput
-  readonly keeper: RecordPersistence | undefined
+  readonly persistence: RecordPersistence | undefined
   /** Whether the disk has the copy of an earlier process. */
   readonly isRestored: boolean
   /** Calls a function in every tick until the result is cancelled. */
@@ -43,7 +43,7 @@ export class PartitionCopy {
     const { replication, everyTick } = deps
     this.openedAtMs = openedAtMs
     this.isRestored = deps.isRestored
-    this.#persistence = deps.keeper
+    this.#persistence = deps.persistence
     this.topic = new PartitionTopic(deps.topic, partition, openedAtMs)
     const openTopic = (listener: TopicListener): Topic => this.topic.opened(listener)
     this.#scope = new ReplicaScope({ ...deps, openTopic, everyTick }, replication, {

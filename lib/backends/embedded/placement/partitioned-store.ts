@@ -199,7 +199,7 @@ export class PartitionedStore implements RecordStore {
    * Changes a random id so that this member leads its partition, and requests find the new record here. If the record exists
    * already, its new id stays in its partition.
    */
-  placedId(id: string, existing?: RecordKey): string {
+  partitionedId(id: string, existing?: RecordKey): string {
     const wanted = existing === undefined ? this.partitions.led : new Set([partitionOfKey(existing)])
     return idWithin(id, wanted, this.partitions.options.partitions)
   }
@@ -356,7 +356,7 @@ export class PartitionedStore implements RecordStore {
     if (isSliceRequest(request)) return this.#loader.large.slice(request)
     if (isAccessReport(request)) return this.#accesses.respond(request)
     if (isPromiseRequest(request)) return this.#promises.gives(request)
-    throw new ProtocolError('An unknown question about a partition')
+    throw new ProtocolError('An unknown request about a partition')
   }
 
   /** Where a record is read: in the copy of its partition if that is in sync, else in the near cache. */

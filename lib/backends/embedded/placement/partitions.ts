@@ -468,7 +468,7 @@ export class Partitions implements TopicListener {
         random,
         hybridClock,
         outbox,
-        keeper: persisted.persistence(partition),
+        persistence: persisted.persistence(partition),
         limits: this.#limits,
         topic: this.topic,
       }

@@ -99,8 +99,8 @@ export class SentinelDiscovery implements Discovery {
     const named = others
       .filter(other => !fieldIn(other, 'flags').includes('s_down'))
       .map(other => sentinel({ host: fieldIn(other, 'ip'), port: Number(fieldIn(other, 'port')) }))
-    const answering = this.#sentinels.all.filter(other => this.#opinions.has(other)).map(({ endpoint }) => endpoint)
-    const distinct = new Map([...answering, ...named].map(endpoint => [endpoint.name, endpoint]))
+    const responding = this.#sentinels.all.filter(other => this.#opinions.has(other)).map(({ endpoint }) => endpoint)
+    const distinct = new Map([...responding, ...named].map(endpoint => [endpoint.name, endpoint]))
     this.#sentinels.set([...seeds, ...[...distinct.values()].slice(0, LEARNED_MAX)])
   }
 }

@@ -46,7 +46,7 @@ export function encodeDelta(fullId: string, actions: readonly Action[]): Buffer 
 /** The reverse of {@link encodeDelta}. Throws an UnreadableError. */
 export function decodeDelta(data: Buffer): Action[] {
   const reader = new JavaReader(data)
-  const keep = keeperFor(reader, data.length)
+  const keep = storedValueMaker(reader, data.length)
   const actions: Action[] = []
   let block = reader.block()
   readUtf(block)
@@ -65,7 +65,10 @@ export function decodeDelta(data: Buffer): Action[] {
 }
 
 /** Returns a function that stores the object that was just read from a stream of `length` bytes. */
-export function keeperFor(reader: JavaReader, length: number): (node: JavaNode | undefined) => StoredValue | undefined {
+export function storedValueMaker(
+  reader: JavaReader,
+  length: number,
+): (node: JavaNode | undefined) => StoredValue | undefined {
   let bytesLeft = length * GROWTH_MAX + GROWTH_BYTES_FREE
   return node => {
     // Most deltas have one value. Its bytes need not be written again.

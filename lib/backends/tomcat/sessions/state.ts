@@ -4,7 +4,7 @@ import { restore } from '../java/stored-value.js'
 import { JavaReader } from '../java/stream-reader.js'
 import { JavaWriter } from '../java/stream-writer.js'
 import { type JavaNode, textOf } from '../java/tree.js'
-import { actionOf, keeperFor } from './delta.js'
+import { actionOf, storedValueMaker } from './delta.js'
 import { JavaSession } from './java-session.js'
 import { checkedId, checkedTime } from './messages.js'
 
@@ -52,7 +52,7 @@ function shared<T>(make: (value: T) => JavaNode): (value: T) => JavaNode {
 /** The reverse of {@link encodeState}, one session at a time. Throws an UnreadableError. */
 export function* decodeState(data: Buffer, valuesMax?: number): Generator<SessionInState> {
   const reader = new JavaReader(data, valuesMax)
-  const keep = keeperFor(reader, data.length)
+  const keep = storedValueMaker(reader, data.length)
   const missing = (what: string): never => {
     throw reader.failure(`${what} of a session is missing`)
   }

@@ -50,7 +50,7 @@ export class StaticMembers implements Membership {
   readonly #kind: StaticKind
   readonly #entries: readonly Entry[]
   readonly #greetings = new Set<Lane>()
-  /** The last request of each Tomcat's service. We answer with its classes, because they differ between versions. */
+  /** The last request of each Tomcat's service. We respond with its classes, because they differ between versions. */
   readonly #requests = new WeakMap<Peer, JavaObject>()
   #isLeaving = false
 
@@ -61,7 +61,7 @@ export class StaticMembers implements Membership {
     this.where = `at ${others.map(addressText).join(', ')}`
   }
 
-  /** Rejects with an UnreadableError if members are running, but none answers. */
+  /** Rejects with an UnreadableError if members are running, but none responds. */
   async start(): Promise<void> {
     const isMet = (peer: Peer | undefined): boolean =>
       peer?.isUnderstood === true &&

@@ -108,7 +108,7 @@ export class TribesChannel {
     const endpoint = await this.#receiver.listen(
       Array.from({ length: tries }, (_, more) => ({ host, port: port + more })),
     )
-    // With a new id after a restart, Tomcat would keep the old member for ever, because its port still answers.
+    // With a new id after a restart, Tomcat would keep the old member for ever, because its port still responds.
     const uniqueId = own?.uniqueId ?? createHash('sha256').update(addressText(endpoint)).digest('hex').slice(0, 32)
     this.#self = { ...this.#self, ...endpoint, uniqueId }
     const deps = {
@@ -137,7 +137,7 @@ export class TribesChannel {
     this.#membership?.tick()
   }
 
-  /** Passes a message on unchanged, so that the answer goes to its sender. Resolves with whether the member was reached. */
+  /** Passes a message on unchanged, so that the response goes to its sender. Resolves with whether the member was reached. */
   forward(body: Buffer, to: Peer): Promise<boolean> {
     const { network, clock } = this.#runtime
     return new Promise(resolve => {
@@ -159,7 +159,7 @@ export class TribesChannel {
     this.peers.pauses.close()
     this.#self = { ...this.#self, isLeaving: true }
     await this.#sayGoodbye()
-    // Tomcat adds a static member again if its port answers.
+    // Tomcat adds a static member again if its port responds.
     this.#receiver.stopListening()
     await this.#sayGoodbye()
     this.#membership?.close()

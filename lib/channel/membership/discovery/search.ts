@@ -99,7 +99,7 @@ export class Search {
     this.#unanswered.finished(endpoint, response, this.#deps.clock.monotonic())
     if (isSelf(response)) {
       this.#solitude.noticed(addressText(endpoint), 'is announced by another member and leads back to this one')
-    } else this.#solitude.answered(endpoint, response)
+    } else this.#solitude.responded(endpoint, response)
   }
 
   /** Somebody of another group, or with another version, is there. */
@@ -148,7 +148,7 @@ export class Search {
 
   #learn(endpoint: Endpoint, response: DialResult): void {
     this.#unanswered.finished(endpoint, response, this.#deps.clock.monotonic())
-    this.#solitude.answered(endpoint, response)
+    this.#solitude.responded(endpoint, response)
     if (response.kind === 'welcome') this.#met(endpoint, response.welcome)
     else if (!isSelf(response)) debug('%s was asked for members: %s', addressText(endpoint), reasonOf(response))
   }
@@ -159,7 +159,7 @@ export class Search {
       this.#solitude.noticed(addressText(endpoint), `is ${member.name}, which announces the address of this member`)
     }
     // It responded at the address it announces, so earlier failures there are over.
-    this.#deps.hint(member, endpointKey(member) === endpointKey(endpoint) ? 'greeted' : 'told')
+    this.#deps.hint(member, endpointKey(member) === endpointKey(endpoint) ? 'greeted' : 'reported')
     for (const other of known) this.#deps.hint(other.member)
   }
 }

@@ -61,7 +61,7 @@ export class Solitude {
     this.#deps = deps
   }
 
-  answered(endpoint: Endpoint, response: DialResult): void {
+  responded(endpoint: Endpoint, response: DialResult): void {
     const address = addressText(endpoint)
     if (response.kind === 'failed') this.noticed(address, ENDS[response.end])
     else if (response.kind === 'refused' && response.reason === 'group')

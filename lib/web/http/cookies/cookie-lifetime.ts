@@ -26,14 +26,14 @@ export function hasOwnMaxAge(session: Session): boolean {
 
 /**
  * Lets a session and its cookie end after so many milliseconds without access, from one second to a hundred years. Null:
- * the cookie ends when the browser closes, and the session's life stays as it is. Stored with the next write.
+ * the cookie ends when the browser closes, and the session's lifetime stays as it is. Stored with the next write.
  */
 export function setCookieMaxAge(session: Session, maxAgeMs: number | null): void {
   if (maxAgeMs !== null) session.maxInactiveInterval = lifetimeSeconds(maxAgeMs)
   session.setReserved(IS_LASTING, maxAgeMs === null ? NO : YES)
 }
 
-/** The life of a session whose cookie has this `maxAge`: whole seconds, from 1 to a hundred years. */
+/** The lifetime of a session whose cookie has this `maxAge`: whole seconds, from 1 to a hundred years. */
 export function lifetimeSeconds(maxAgeMs: number): number {
   if (typeof maxAgeMs !== 'number' || Number.isNaN(maxAgeMs)) {
     throw new InvalidOptionError('cookie.maxAge', 'a number of milliseconds', maxAgeMs)

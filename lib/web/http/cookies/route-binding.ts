@@ -61,7 +61,7 @@ export class RouteBinding {
    * Whether the session cookie must be sent again because its route or its format is outdated. `member`: where the client
    * should go.
    */
-  tellsId({ route, isCurrent }: SentCookies, member: string): boolean {
+  sendsId({ route, isCurrent }: SentCookies, member: string): boolean {
     return !isCurrent || (this.#isOn && this.routing !== 'cookie' && route !== member)
   }
 }

@@ -26,7 +26,7 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
   readonly stored: StoredSessions
   readonly #signer: IdSigner
   readonly #chosen = new WeakMap<IncomingMessage, CookieOptions>()
-  /** The life of a session whose cookie has the `maxAge` of the options. */
+  /** The lifetime of a session whose cookie has the `maxAge` of the options. */
   readonly #usualSeconds: number | undefined
   /** The attributes of the `seenCookie`, if they are the same for all requests. */
   readonly #seenEnd: string | undefined
@@ -96,7 +96,7 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
     return this.#newCookie(this.#cookieOptions(client), client)
   }
 
-  /** Whether a session was stored with only the rest of its cookie's life, as those of connect-redis are. */
+  /** Whether a session was stored with only the rest of its cookie's lifetime, as those of connect-redis are. */
   isCutShort(session: Session): boolean {
     if (this.#usualSeconds !== undefined && session.maxInactiveInterval === this.#usualSeconds) return false
     const stored = storedCookieOf(session)
@@ -132,21 +132,21 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
     const { route } = this
     const member = this.memberFor(session.id, sent)
     const renews = this.options.rolling || change === 'cookie' || (change === 'data' && this.#hasExpiry(session))
-    const tellsId = renews || session.id !== sent.id || route.tellsId(sent, member)
-    const tellsRoute = route.cookie !== undefined && (renews || sent.route !== member)
+    const sendsId = renews || session.id !== sent.id || route.sendsId(sent, member)
+    const sendsRoute = route.cookie !== undefined && (renews || sent.route !== member)
     // If another request has given the session a new id, only that request's client may learn it.
-    if ((!tellsId && !tellsRoute) || !session.isValid || session.isRenamed) return NONE
+    if ((!sendsId && !sendsRoute) || !session.isValid || session.isRenamed) return NONE
     const cookie = this.cookieOf(session, client)
     if (cookie.secure && !client.isSecure) return NONE
     const { endsInMs = Infinity } = session
     if (Number(cookie.originalMaxAge) > endsInMs) cookie.maxAge = endsInMs
     const end = attributeText(cookie)
     const cookies: string[] = []
-    if (tellsId) {
+    if (sendsId) {
       const value = writeCookieValue(this.#signer.sign(session.id), route.routing, member)
       cookies.push(`${this.cookie.name}=${encodeURIComponent(value)}${end}`)
     }
-    if (tellsRoute) cookies.push(`${route.cookie}=${member}${end}`)
+    if (sendsRoute) cookies.push(`${route.cookie}=${member}${end}`)
     return cookies
   }
 

@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events'
 import type { Session } from '../../../sessions/session/session.js'
-import { answer, type Callback, settle } from '../stores/callbacks.js'
+import { type Callback, respond, settle } from '../stores/callbacks.js'
 import { storedCookieOf } from '../stores/stored-cookie.js'
 import type { StoredData, StoredSessions } from '../stores/stored-sessions.js'
 import { remember, viewOf } from '../stores/stored-view.js'
@@ -27,7 +27,7 @@ export class RequestStore extends EventEmitter {
   }
 
   get(sid: string, callback?: Callback<[data?: StoredData | null]>): void {
-    answer(this.#stored, { sid }, later(callback), () => {
+    respond(this.#stored, { sid }, later(callback), () => {
       const view = this.#stored.findLoaded(sid)
       return view === undefined ? null : this.#dataOf(view)
     })
@@ -50,7 +50,7 @@ export class RequestStore extends EventEmitter {
   }
 
   touch(sid: string, data: StoredData | undefined, callback?: Callback<[]>): void {
-    answer(this.#stored, { sid }, later(callback), () => {
+    respond(this.#stored, { sid }, later(callback), () => {
       const view = this.#stored.findLoaded(sid)
       if (view === undefined || data?.cookie === undefined) view?.touch()
       else this.#stored.touch(view, this.#stored.cookieFrom(data.cookie, true))
@@ -58,7 +58,7 @@ export class RequestStore extends EventEmitter {
   }
 
   all(callback?: Callback<[sessions?: Record<string, StoredData>]>): void {
-    answer(this.#stored, undefined, callback, async () => {
+    respond(this.#stored, undefined, callback, async () => {
       const all: Record<string, StoredData> = Object.create(null)
       await this.#stored.visitAll((sid, view) => void (all[sid] = this.#dataOf(view)))
       return all
@@ -66,7 +66,7 @@ export class RequestStore extends EventEmitter {
   }
 
   ids(callback?: Callback<[ids?: string[]]>): void {
-    answer(this.#stored, undefined, later(callback), () => this.#stored.ids())
+    respond(this.#stored, undefined, later(callback), () => this.#stored.ids())
   }
 
   length(callback?: Callback<[length?: number]>): void {

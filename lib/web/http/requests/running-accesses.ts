@@ -2,9 +2,9 @@ import type { ServerResponse } from 'node:http'
 import { pulse } from '../../../base/runtime/node-clock.js'
 import type { Session } from '../../../sessions/session/session.js'
 
-/** Less than a third of the shortest life that a session can have. */
+/** Less than a third of the shortest lifetime that a session can have. */
 const PERIOD_MS = 250
-/** Another member may shorten a session's life, so each session is checked after this time at the latest. */
+/** Another member may shorten a session's lifetime, so each session is checked after this time at the latest. */
 const REST_MAX_MS = 10_000
 
 /** A running request, whose session must not expire. */
@@ -54,7 +54,7 @@ export function responsesUsing(id: string): ServerResponse[] {
   return [...responses]
 }
 
-/** Marks a session as accessed, if a quarter of its life has passed since its last access. */
+/** Marks a session as accessed, if a quarter of its lifetime has passed since its last access. */
 export function touchInTime(session: Session): void {
   const { idleMs, maxInactiveInterval } = session
   if (maxInactiveInterval > 0 && idleMs >= Math.min(maxInactiveInterval * 250, REST_MAX_MS)) session.touch()

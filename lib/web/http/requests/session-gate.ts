@@ -292,17 +292,17 @@ export class SessionGate<R> {
     // If the cookie has a maximum age, every write of the session starts it anew.
     const isOwn = maxAgeMs !== null || hasOwnMaxAge(session)
     const renews = this.#options.rolling === true || (isOwn && session.writtenBytes > 0)
-    const tellsId = renews || session.id !== sent.id || this.route.tellsId(sent, member)
-    const tellsRoute = routeCookie !== undefined && (renews || sent.route !== member)
-    if (!tellsId && !tellsRoute) return NONE
+    const sendsId = renews || session.id !== sent.id || this.route.sendsId(sent, member)
+    const sendsRoute = routeCookie !== undefined && (renews || sent.route !== member)
+    if (!sendsId && !sendsRoute) return NONE
     // Another request has given the session a new id. Only that request's client may learn it.
     if (!session.isValid || session.isRenamed) return NONE
     const { isSecure } = client
     const cookies: string[] = []
     // Tomcat finds a session only by its id and route together.
     const route = this.sessions.foreignCookie?.fullId(session.id)?.slice(session.id.length + 1) ?? member
-    if (tellsId) cookies.push(cookie.issue(session.id, isSecure, route, undefined, maxAgeMs))
-    if (tellsRoute) cookies.push(cookie.companion(routeCookie, member, isSecure, maxAgeMs))
+    if (sendsId) cookies.push(cookie.issue(session.id, isSecure, route, undefined, maxAgeMs))
+    if (sendsRoute) cookies.push(cookie.companion(routeCookie, member, isSecure, maxAgeMs))
     return cookies
   }
 

@@ -7,7 +7,7 @@ import type { Needed, StoredSessions } from './stored-sessions.js'
 export type Callback<T extends unknown[]> = (error?: unknown, ...values: T) => void
 
 /** Runs `work` when the session is here and up to date, and calls back with its result or its error. */
-export function answer<T>(
+export function respond<T>(
   stored: StoredSessions<never>,
   needed: Needed | undefined,
   callback: Callback<[T?]> | undefined,
@@ -43,7 +43,7 @@ export function settle(
   callback: Callback<[]> | undefined,
   work: () => Promise<unknown> | undefined,
 ): void {
-  answer(stored, needed && { ...needed, isWrite: true }, callback && (error => callback(error)), () => {
+  respond(stored, needed && { ...needed, isWrite: true }, callback && (error => callback(error)), () => {
     const receipt = work()
     return receipt === undefined || isAtOnce(receipt) ? undefined : receipt
   })

@@ -9,7 +9,7 @@ import { SendError } from '../../../channel/send-error.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { urlOf } from '../requests/node-request.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
-import { answer, type Callback, settle } from './callbacks.js'
+import { type Callback, respond, settle } from './callbacks.js'
 import { saveEarly } from './early-save.js'
 import { guarded, guardResponse, responseOf } from './response-guard.js'
 import { type StoredData, StoredSessions, type StoreOptions } from './stored-sessions.js'
@@ -73,7 +73,7 @@ export class TribelineStore extends Store {
       return view === undefined ? null : this.#load(view)
     }
     // MemoryStore also waits for the next turn. Handling requests together costs a tenth less CPU for each.
-    nextTurn(() => answer(this.#stored, { sid }, callback, find))
+    nextTurn(() => respond(this.#stored, { sid }, callback, find))
   }
 
   override set(sid: string, data: SessionData, callback?: Callback<[]>): void {
@@ -107,7 +107,7 @@ export class TribelineStore extends Store {
   /** Keeps the session alive. Writes no data, and does not bring back a session that has ended. */
   override touch(sid: string, data: SessionData, callback?: Callback<[]>): void {
     const base = this.#stored.baseOf(viewOf(data), sid)
-    answer(this.#stored, { sid, view: base }, callback, () => {
+    respond(this.#stored, { sid, view: base }, callback, () => {
       const view = base?.isValid === true && !base.isRenamed ? base : this.#stored.find(sid)
       if (view === undefined || (base !== undefined && base.key !== view.key)) return
       this.#stored.touch(view, this.#stored.cookieFrom(data?.cookie, true), this.#isReadOnly(data))
@@ -116,7 +116,7 @@ export class TribelineStore extends Store {
 
   /** All sessions by id. Slow: it loads and decodes every session. */
   override all(callback?: Callback<[sessions?: { [sid: string]: SessionData } | null]>): void {
-    answer(this.#stored, undefined, callback, () => {
+    respond(this.#stored, undefined, callback, () => {
       const all: { [sid: string]: SessionData } = Object.create(null)
       return this.#stored.visitAll((sid, view) => void (all[sid] = this.#load(view))).then(() => all)
     })
@@ -129,7 +129,7 @@ export class TribelineStore extends Store {
 
   /** The ids of all sessions that have not expired. */
   ids(callback?: Callback<[ids?: string[]]>): void {
-    answer(this.#stored, undefined, callback, () => this.#stored.ids())
+    respond(this.#stored, undefined, callback, () => this.#stored.ids())
   }
 
   /** Ends every session of this store (those with its `prefix`) on every member. */

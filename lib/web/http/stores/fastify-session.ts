@@ -5,7 +5,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { Session } from '../../../sessions/session/session.js'
 import { isResponseOver } from '../requests/held-response.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
-import { answer, type Callback, settle } from './callbacks.js'
+import { type Callback, respond, settle } from './callbacks.js'
 import { carriedBy, carry, requestOf } from './fastify-session-object.js'
 import { guarded, responseOf } from './response-guard.js'
 import type { StoredCookie } from './stored-cookie.js'
@@ -92,7 +92,7 @@ export class FastifySessionStore {
   }
 
   get(sid: string, callback?: Callback<[data?: StoredData | null]>): void {
-    answer(this.#stored, { sid }, callback, () => {
+    respond(this.#stored, { sid }, callback, () => {
       const view = this.#stored.findLoaded(sid)
       if (view === undefined) return null
       const visit = this.#visits.getStore()

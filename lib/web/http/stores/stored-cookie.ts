@@ -103,7 +103,7 @@ export function cookieFrom(cookie: unknown, wallMs: number, isChecked = false): 
   return { data: { ...data, expires: null, originalMaxAge: null }, lifetimeMs: null }
 }
 
-/** By how many milliseconds an access extends the cookie's life. */
+/** By how many milliseconds an access extends the cookie's lifetime. */
 export function ageOf({ data: { originalMaxAge }, lifetimeMs }: StoredCookie): number {
   return typeof originalMaxAge === 'number' ? Math.max(0, originalMaxAge) : (lifetimeMs ?? 0)
 }

@@ -150,7 +150,7 @@ function setUp(options: { queueBytes?: number; dirtyKeyLimit?: number } = {}, he
     control: frame => void log.push(frame.kind),
     refill: (_member, topic, keys, lost) => void log.push(`refill ${topic} ${[...keys].join()} ${lost}`),
     emptied() {},
-    answers: () => void log.push('answers'),
+    responds: () => void log.push('answers'),
   })
   const put = (text: string, key?: string, ack: 0 | 1 | 2 = 0, alone = true): boolean => {
     const frame = encodeFrame({ kind: 'message', topic: 't', ack, payload: Buffer.from(text) })

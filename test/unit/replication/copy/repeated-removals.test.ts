@@ -98,9 +98,9 @@ test('a removal is repeated again if the origin that repeated it is closed', t =
   const [key] = keys(1) as [string]
   bench.removals.add(key)
   bench.removals.ended(key, { origin: OTHER, seq: 2 })
-  t.true(bench.removals.isTold(key))
+  t.true(bench.removals.isAnnounced(key))
   bench.copy.seen.close([OTHER])
-  t.false(bench.removals.isTold(key))
+  t.false(bench.removals.isAnnounced(key))
   bench.removals.add(key)
   bench.run(1_000)
   t.deepEqual(bench.ended, [key])

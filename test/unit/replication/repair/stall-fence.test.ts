@@ -54,7 +54,7 @@ class Bench {
 
   answer(from: string, base: number, more: { round?: number; ready?: boolean; fenced?: boolean } = {}): void {
     const digest: Digest = base === 0 ? [] : [{ origin: 'c', base, ranges: [] }]
-    this.fence.answered(from, { kind: 'digest', digest, members: [], ready: true, round: this.round, ...more })
+    this.fence.responded(from, { kind: 'digest', digest, members: [], ready: true, round: this.round, ...more })
     this.fence.judge()
   }
 }
@@ -100,7 +100,7 @@ test('a digest that was not requested after the stall does not open the fence', 
   bench.sleep(12_000)
   const before = bench.round
   bench.answer('b', 0, { round: before - 1 })
-  bench.fence.answered('c', { kind: 'digest', digest: [], members: [], ready: true })
+  bench.fence.responded('c', { kind: 'digest', digest: [], members: [], ready: true })
   bench.fence.judge()
   t.true(bench.fence.up)
   bench.sleep(12_000)
@@ -246,8 +246,8 @@ test('questions and answers with a round can be encoded and decoded', t => {
 test('an answer contains its round and tells whether this member is fenced', t => {
   const bench = new Bench()
   const digest = { kind: 'digest', digest: [], members: [], ready: true } as const
-  t.deepEqual(bench.fence.answer(digest, undefined), digest)
-  t.deepEqual(bench.fence.answer(digest, 4), { ...digest, round: 4, fenced: false })
+  t.deepEqual(bench.fence.respond(digest, undefined), digest)
+  t.deepEqual(bench.fence.respond(digest, 4), { ...digest, round: 4, fenced: false })
   bench.sleep(12_000)
-  t.deepEqual(bench.fence.answer(digest, 4), { ...digest, round: 4, fenced: true })
+  t.deepEqual(bench.fence.respond(digest, 4), { ...digest, round: 4, fenced: true })
 })

@@ -19,7 +19,7 @@ class Kept {
   #nowMs = 0
 
   constructor(limits: Partial<HousekeepingLimits>) {
-    const { kept } = this.lone.replica
+    const { persisted: kept } = this.lone.replica
     kept.readWith(key => this.entries.get(key)!)
     this.housekeeping = new Housekeeping({ ...NO_LIMITS, ...limits }, () => [
       { copy: kept, has: key => this.entries.has(key) },
@@ -34,7 +34,7 @@ class Kept {
         ['x', Buffer.alloc(bytes, 7)],
       ]),
     )
-    this.entries.set(key, Buffer.from(this.lone.replica.kept.entry(key)!))
+    this.entries.set(key, Buffer.from(this.lone.replica.persisted.entry(key)!))
     return key
   }
 
@@ -45,8 +45,8 @@ class Kept {
     }
   }
 
-  rests(key: string): boolean {
-    return this.lone.replica.kept.rests(key)
+  isPassivated(key: string): boolean {
+    return this.lone.replica.persisted.isPassivated(key)
   }
 }
 
@@ -57,11 +57,11 @@ test('a session that nobody uses leaves the memory, and comes back whole when so
     kept.lone.replica.touch(used)
     kept.pass(1_000)
   }
-  t.true(kept.rests(idle))
-  t.false(kept.rests(used))
+  t.true(kept.isPassivated(idle))
+  t.false(kept.isPassivated(used))
   t.true(Buffer.alloc(1_000, 7).equals(kept.lone.replica.attribute(idle, 'x')!))
   kept.lone.replica.write(idle, new Map([['y', Buffer.from('new')]]))
-  t.false(kept.rests(idle))
+  t.false(kept.isPassivated(idle))
   t.deepEqual([...kept.lone.replica.attributes(idle)!.keys()].sort(), [MAX_INACTIVE, PUBLIC_ID, 'x', 'y'].sort())
 })
 
@@ -70,7 +70,7 @@ test('a session that changed since it was written stays in memory', t => {
   const key = kept.create(10)
   kept.entries.delete(key)
   kept.pass(20_000)
-  t.false(kept.rests(key))
+  t.false(kept.isPassivated(key))
 })
 
 test('above the limit for memory, the sessions leave first that were not used for longest', t => {
@@ -81,9 +81,9 @@ test('above the limit for memory, the sessions leave first that were not used fo
     kept.pass(1_000)
   }
   kept.pass(5_000)
-  const resting = keys.filter(key => kept.rests(key))
+  const resting = keys.filter(key => kept.isPassivated(key))
   t.deepEqual(resting, keys.slice(0, resting.length))
-  t.true(kept.lone.replica.kept.memoryBytes <= 60_000)
+  t.true(kept.lone.replica.persisted.memoryBytes <= 60_000)
   t.true(resting.length < 8)
 })
 
@@ -93,7 +93,7 @@ test('the limit for memory also holds while many sessions are created', t => {
   for (let second = 0; second < 30; second++) {
     for (let i = 0; i < 400; i++) kept.create(1_000)
     kept.pass(1_000)
-    most = Math.max(most, kept.lone.replica.kept.memoryBytes)
+    most = Math.max(most, kept.lone.replica.persisted.memoryBytes)
   }
   t.true(most < 4_000_000, `${most} bytes of 12,000 sessions are in memory`)
 })
@@ -119,8 +119,8 @@ test('a session whose values cannot be read any more is taken from another membe
   const flags = new Uint8Array(21)
   flags[0] = 1
   replica.advertised(flags, '2'.padStart(32, '0'))
-  replica.kept.rest(key)
-  replica.kept.recover(key)
+  replica.persisted.passivate(key)
+  replica.persisted.recover(key)
   t.deepEqual(sent.at(-1), { kind: 'fetch', key })
   t.is(replica.attribute(key, 'x'), undefined)
 })

@@ -6,7 +6,7 @@ import path from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { LevelFile } from '../../../../../lib/backends/embedded/disk/level-file.js'
 import { databaseFolder, setAside } from '../../../../../lib/backends/embedded/disk/level-folder.js'
-import type { KeptFileError } from '../../../../../lib/backends/embedded/disk/persisted-file.js'
+import type { PersistedFileError } from '../../../../../lib/backends/embedded/disk/persisted-file.js'
 
 async function folder(t: ExecutionContext): Promise<string> {
   const made = await mkdtemp(path.join(tmpdir(), 'tribeline-'))
@@ -19,7 +19,7 @@ async function problemOf(work: () => Promise<unknown>): Promise<string | undefin
     await work()
     return undefined
   } catch (error) {
-    return (error as KeptFileError).problem
+    return (error as PersistedFileError).problem
   }
 }
 

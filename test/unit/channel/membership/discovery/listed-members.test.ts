@@ -4,7 +4,7 @@ import { addressText } from '../../../../../lib/channel/membership/address-text.
 import { ListedMembers } from '../../../../../lib/channel/membership/discovery/listed-members.js'
 
 /** Looks around once; resolves with what was told when all look-ups are over. */
-async function look(discovery: ListedMembers): Promise<string[]> {
+async function poll(discovery: ListedMembers): Promise<string[]> {
   const told: string[] = []
   discovery.find({
     found: endpoints => void told.push(endpoints.map(addressText).join()),
@@ -23,35 +23,35 @@ test('a name stands for all of its addresses, and is looked up again each time',
     },
   }
   const discovery = new ListedMembers(network, ['10.0.0.9:4000', 'app:4000', 'typo:4000', '[fd00::1]:4000'])
-  t.deepEqual(await look(discovery), ['10.0.0.1:4000', '10.0.0.9:4000,[fd00::1]:4000', 'typo:4000 ENOTFOUND'])
+  t.deepEqual(await poll(discovery), ['10.0.0.1:4000', '10.0.0.9:4000,[fd00::1]:4000', 'typo:4000 ENOTFOUND'])
   addresses = ['10.0.0.2', 'fd00::2']
-  t.is((await look(discovery))[0], '10.0.0.2:4000,[fd00::2]:4000')
+  t.is((await poll(discovery))[0], '10.0.0.2:4000,[fd00::2]:4000')
 })
 
 test('a network that looks up no names is given them as they are', async t => {
-  t.deepEqual(await look(new ListedMembers({}, ['app:4000', '10.0.0.9:4000'])), ['app:4000,10.0.0.9:4000'])
+  t.deepEqual(await poll(new ListedMembers({}, ['app:4000', '10.0.0.9:4000'])), ['app:4000,10.0.0.9:4000'])
 })
 
 test('a name without addresses is told as one that failed', async t => {
   const network = { lookup: async () => [], services: async () => [] }
   const discovery = new ListedMembers(network, [], ['app:4000', '_members._tcp.app'])
-  t.deepEqual(await look(discovery), ['_members._tcp.app no address', 'app:4000 no address'])
+  t.deepEqual(await poll(discovery), ['_members._tcp.app no address', 'app:4000 no address'])
 })
 
 test('two names are looked up at a time, and none again before all are done', async t => {
   const open: (() => void)[] = []
   const network = { lookup: () => new Promise<string[]>(resolve => open.push(() => resolve([]))) }
   const discovery = new ListedMembers(network, ['a:1', 'b:1', 'c:1'])
-  await look(discovery)
-  await look(discovery)
+  await poll(discovery)
+  await poll(discovery)
   t.is(open.length, 2)
   open[0]?.()
-  await look(discovery)
+  await poll(discovery)
   t.is(open.length, 3)
   open[1]?.()
   open[2]?.()
-  await look(discovery)
-  await look(discovery)
+  await poll(discovery)
+  await poll(discovery)
   t.is(open.length, 5)
 })
 
