@@ -1,5 +1,4 @@
-import type { SessionLimitOptions } from '../backends/embedded/limit/limit-options.js'
-import { LIMIT_NAMES, resolveLimitOptions } from '../backends/embedded/limit/limit-options.js'
+import { LIMIT_NAMES, resolveLimitOptions, type SessionLimitOptions } from '../backends/embedded/limit/limit-options.js'
 import {
   PLACEMENT_NAMES,
   resolvePlacement,

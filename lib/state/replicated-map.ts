@@ -126,10 +126,7 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
     return this.#read(key)?.value
   }
 
-  /**
-   * All keys. Their order differs between members. If the map changes during the loop, the loop may or may not show the
-   * change.
-   */
+  /** All keys. Their order differs between members. If the map changes during the loop, the loop may or may not show the change. */
   keys(): IterableIterator<string> {
     return this.#entries.keys()
   }

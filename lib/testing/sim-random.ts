@@ -1,8 +1,6 @@
 import type { Random } from '../base/runtime/runtime.js'
 
-/**
- * Random numbers from a seed, the same on every host (sfc32, after Chris Doty-Humphrey's PractRand). Not for secrets.
- */
+/** Random numbers from a seed, the same on every host (sfc32, after Chris Doty-Humphrey's PractRand). Not for secrets. */
 export class SimRandom implements Random {
   #a: number
   #b: number

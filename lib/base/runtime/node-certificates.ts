@@ -2,8 +2,7 @@ import { statSync } from 'node:fs'
 import { performance } from 'node:perf_hooks'
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls'
 import { warn } from '../warnings.js'
-import type { Certificates } from './certificate-files.js'
-import { isPem, readCertificates } from './certificate-files.js'
+import { type Certificates, isPem, readCertificates } from './certificate-files.js'
 import type { CertificateFiles } from './runtime.js'
 
 /** Connections cause a check of the files this often at most. */

@@ -13,8 +13,7 @@ import {
 import { InvalidOptionError } from '../errors.js'
 import { CertificateLoader } from './node-certificates.js'
 import { NodeStream, readSecuredInto, remoteOf, serve } from './node-stream.js'
-import type { Dial } from './redialled-stream.js'
-import { RedialledStream } from './redialled-stream.js'
+import { type Dial, RedialledStream } from './redialled-stream.js'
 import type { Endpoint, Listener, Network, Stream, StreamHandlers, StreamSecurity } from './runtime.js'
 
 const PROTOCOL: SecureContextOptions = { minVersion: 'TLSv1.3', maxVersion: 'TLSv1.3' }

@@ -147,10 +147,7 @@ export class ClusterClock {
     this.#peers.delete(id)
   }
 
-  /**
-   * Ends the joining: takes the median of the settled peers, or else of all and ourselves, where two newcomers choose the
-   * later clock.
-   */
+  /** Ends the joining: takes the median of the settled peers, or else of all and ourselves, where two newcomers choose the later clock. */
   settle(nowMs: number): void {
     if (this.#settled) return
     this.#slew(nowMs)

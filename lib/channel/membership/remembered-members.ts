@@ -1,10 +1,7 @@
 import type { Member, MemberId } from './member.js'
 import type { RememberedMember } from './member-table-types.js'
 
-/**
- * Processes that are gone. When full, the oldest absent one goes first: to forget one that left or was superseded could let
- * it return.
- */
+/** Processes that are gone. When full, the oldest absent one goes first: to forget one that left or was superseded could let it return. */
 export class RememberedMembers {
   readonly #max: number
   readonly #forgetAfterMs: number

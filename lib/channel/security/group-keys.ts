@@ -4,10 +4,7 @@ import { hkdfSync } from 'node:crypto'
 const KEY_BYTES = 32
 const ID_BYTES = 8
 
-/**
- * What the members of a group derive from one shared secret. Nothing of it is a public field, so that no log of an object
- * shows a key.
- */
+/** What the members of a group derive from one shared secret. Nothing of it is a public field, so that no log of an object shows a key. */
 export class GroupKeys {
   readonly #secret: string
   readonly #group: string

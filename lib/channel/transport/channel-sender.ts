@@ -114,10 +114,7 @@ export class ChannelSender {
     queue.adoptControl(unclaimed.connection)
   }
 
-  /**
-   * Stops serving a member; what waits for it settles as `disappeared`. After `left`, what was handed to its connections
-   * still leaves.
-   */
+  /** Stops serving a member; what waits for it settles as `disappeared`. After `left`, what was handed to its connections still leaves. */
   removeMember(id: MemberId, reason: 'left' | 'disappeared'): void {
     const queue = this.#members.get(id)
     if (queue === undefined) return

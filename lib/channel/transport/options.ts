@@ -1,9 +1,6 @@
 /** Where this member listens; names and defaults are Tribes' NioReceiver's, but for `maxFrameBytes`. */
 export interface ReceiverOptions {
-  /**
-   * Address to listen on; `0.0.0.0` or `::` for all. `auto`, the default: the first that others reach, IPv4 before IPv6,
-   * else loopback.
-   */
+  /** Address to listen on; `0.0.0.0` or `::` for all. `auto`, the default: the first that others reach, IPv4 before IPv6, else loopback. */
   readonly address: string
   /**
    * What the others are told to dial, where that is not where this member listens (published ports, NAT, host names):

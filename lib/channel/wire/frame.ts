@@ -64,9 +64,7 @@ export class FrameDecoder {
     return this.advance() ? Uint8Array.from(this.bytes.subarray(this.start, this.end)) : undefined
   }
 
-  /**
-   * Finds the next frame: in `bytes` from `start` to `end`, until the next `push` or `keep`. False if it is incomplete.
-   */
+  /** Finds the next frame: in `bytes` from `start` to `end`, until the next `push` or `keep`. False if it is incomplete. */
   advance(): boolean {
     if (this.#roomAt < this.#roomUntil) return this.#advanceInRoom()
     const chunk = this.#chunk

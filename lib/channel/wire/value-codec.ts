@@ -30,9 +30,7 @@ const RENAMED = '__proto_'
 const NAME: Buffer = Buffer.from('__proto__')
 const PREFIX: Buffer = Buffer.from(RENAMED)
 
-/**
- * Encodes a value. It keeps what structured clone keeps: Date, Map, Set, BigInt, typed arrays, undefined and cycles.
- */
+/** Encodes a value. It keeps what structured clone keeps: Date, Map, Set, BigInt, typed arrays, undefined and cycles. */
 export function encodeValue(value: unknown): Uint8Array {
   if (typeof value === 'string') return packText(value)
   if (typeof value === 'number' && value >>> 0 === value && value < 0x1_0000) return packCount(value)

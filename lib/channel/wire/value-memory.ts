@@ -12,9 +12,7 @@ let pool: Uint8Array = new Uint8Array(POOL_BYTES)
 let memory: ArrayBufferLike = pool.buffer
 let poolUsed = 0
 
-/**
- * Memory that is used for nothing else, with undefined content. Small results are no Buffers, which are slower to make.
- */
+/** Memory that is used for nothing else, with undefined content. Small results are no Buffers, which are slower to make. */
 export function memoryFor(length: number): Uint8Array {
   if (length > POOLED_BYTES_MAX) return Buffer.allocUnsafeSlow(length)
   // This can replace `memory`, so it must come first.

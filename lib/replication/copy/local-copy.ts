@@ -93,9 +93,7 @@ const TRANSFERRED_RANGES_MAX = SEEN_RANGES_MAX / 4
 
 const EXPIRED: Hash64 = { high: 0x5bd1e995, low: 0x1f123bb5 }
 
-/**
- * The delta that invalidated a record. `early`: the record's creation is not seen yet, so only the tombstone shows the removal.
- */
+/** The delta that invalidated a record. `early`: the record's creation is not seen yet, so only the tombstone shows the removal. */
 export interface Tombstone extends Dot {
   readonly early: boolean
 }
@@ -244,9 +242,7 @@ export class LocalCopy implements LimitedCopy {
     this.#clusterMs = 0
   }
 
-  /**
-   * Whether `seen`, whose member does not hold the record, proves that the record was removed: it contains the creation.
-   */
+  /** Whether `seen`, whose member does not hold the record, proves that the record was removed: it contains the creation. */
   provesRemoval(seen: SeenSet, key: RecordKey): boolean {
     const { origin, seq } = creationDot(key)
     return this.options.rules.ruleR && seen.has(origin, seq)
@@ -302,9 +298,7 @@ export class LocalCopy implements LimitedCopy {
     this.emit({ kind: 'created', key, cause: 'remote', names, record: view })
   }
 
-  /**
-   * Marks the deltas that a record contains as seen. This cannot wait for the claim, because a transfer may break off.
-   */
+  /** Marks the deltas that a record contains as seen. This cannot wait for the claim, because a transfer may break off. */
   markDots(key: RecordKey, { origin, seq }: Dot, context: Context): void {
     if (!this.options.rules.markRecordDots) return
     this.#mark(origin, seq)
@@ -354,9 +348,7 @@ export class LocalCopy implements LimitedCopy {
     return 'not'
   }
 
-  /**
-   * Removes a record if it is here. Emits the removal, unless it had expired. `last` are final attributes for them.
-   */
+  /** Removes a record if it is here. Emits the removal, unless it had expired. `last` are final attributes for them. */
   remove(key: RecordKey, reason: RemovalReason, cause: 'local' | 'remote', last?: AttributeWrites): void {
     const record = this.records.peek(key)
     if (record === undefined) return

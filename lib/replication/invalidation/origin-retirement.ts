@@ -148,9 +148,7 @@ export class OriginRetirement {
     return !this.#copy.options.rules.closeUnheldOnly || !this.#copy.holdsOf(origin)
   }
 
-  /**
-   * Which origins to close early if there are too many: those of ended processes first, then of those that disappeared.
-   */
+  /** Which origins to close early if there are too many: those of ended processes first, then of those that disappeared. */
   #early(due: ReadonlySet<MemberId>, count: number): MemberId[] {
     const inUse = new Set([this.#copy.env.id, this.#copy.origin])
     for (const { id, gone, origin } of this.#peers.all()) {

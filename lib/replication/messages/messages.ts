@@ -39,9 +39,7 @@ export interface KeyHash {
   readonly hash: Hash64
 }
 
-/**
- * The donor's records of one bucket with keys above `after`, up to and including `upTo` or to the end of the bucket.
- */
+/** The donor's records of one bucket with keys above `after`, up to and including `upTo` or to the end of the bucket. */
 export interface BucketPart {
   readonly bucket: number
   readonly after: RecordKey | undefined

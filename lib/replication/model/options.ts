@@ -70,10 +70,7 @@ export interface ReplicaOptions {
   readonly retireOriginAfterMs: number
   /** How many origins are remembered. Above this, the oldest without a record are forgotten early. Default 4,096. */
   readonly originsMax: number
-  /**
-   * An access is announced if the last announced one is older than 5 % of the record's idle limit, and older than this.
-   * Default 1,000.
-   */
+  /** An access is announced if the last announced one is older than 5 % of the record's idle limit, and older than this. Default 1,000. */
   readonly granularityMinMs: number
   /** An access is always announced if the last one is older than this. At least `granularityMinMs`. Default 60,000. */
   readonly granularityMaxMs: number

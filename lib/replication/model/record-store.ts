@@ -71,9 +71,7 @@ export interface ReplicatedStore extends RecordStore {
   seen(origin: MemberId, seq: number): boolean
   /** Whether the member with this id is present, so that its writes will arrive. */
   present(origin: MemberId): boolean
-  /**
-   * Asks the other members for a missing delta. Calls `done` once: when it is here, or with false after `timeoutMs`.
-   */
+  /** Asks the other members for a missing delta. Calls `done` once: when it is here, or with false after `timeoutMs`. */
   catchUp(dot: Dot, timeoutMs: number, done: (here: boolean) => void): void
 }
 

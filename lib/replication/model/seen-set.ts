@@ -11,9 +11,7 @@ export interface DigestEntry {
 
 /** A seen-set as it is sent. It is sorted by origin. Ranges ascend, do not touch, and begin above `base` + 1. */
 export interface Digest extends ReadonlyArray<DigestEntry> {
-  /**
-   * Milliseconds since the epoch. Origins that started before this and have no entry are closed. Undefined: none is.
-   */
+  /** Milliseconds since the epoch. Origins that started before this and have no entry are closed. Undefined: none is. */
   readonly closedBeforeMs?: number
 }
 
@@ -86,9 +84,7 @@ export class SeenSet {
     return origin < this.#firstOpenId && !this.#origins.has(origin)
   }
 
-  /**
-   * Gives an origin an entry, so that it stays open when later ones are closed. Returns false if it is closed already.
-   */
+  /** Gives an origin an entry, so that it stays open when later ones are closed. Returns false if it is closed already. */
   open(origin: MemberId): boolean {
     if (this.#origins.has(origin)) return true
     if (origin < this.#firstOpenId) return false

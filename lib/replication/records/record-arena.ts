@@ -17,9 +17,7 @@ interface Slab {
  * objects would take a gigabyte of heap, which the garbage collector reads again and again.
  */
 export class RecordArena {
-  /**
-   * For each slot, the slab and the place of its block. A free slot has slab -1, and the next free slot as its place.
-   */
+  /** For each slot, the slab and the place of its block. A free slot has slab -1, and the next free slot as its place. */
   #slabOf = new Int32Array(1_024)
   #offsetOf = new Int32Array(1_024)
   #slots = 0

@@ -6,10 +6,7 @@ import type { ReplicaRecord } from './record.js'
 /** The value of a key whose record is an object. */
 const OBJECT = -1
 
-/**
- * For each key, the record as an object, or the number under which its bytes are stored. Only records that are objects
- * take heap.
- */
+/** For each key, the record as an object, or the number under which its bytes are stored. Only records that are objects take heap. */
 export class RecordEntries {
   readonly #objects = new ShardedMap<ReplicaRecord>()
   readonly #keys = new KeyTable()

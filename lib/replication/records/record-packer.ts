@@ -28,9 +28,7 @@ interface Packable {
   readonly limit: AccessStamp
 }
 
-/**
- * Writes a record as a `Record` of `replication.proto`. Adds up the length first, so that each byte is written once.
- */
+/** Writes a record as a `Record` of `replication.proto`. Adds up the length first, so that each byte is written once. */
 export class RecordPacker {
   readonly #record: Packable
   readonly #ageMs: number
@@ -155,9 +153,7 @@ function bytesOf(packer: RecordPacker): Buffer {
   return bytes
 }
 
-/**
- * A record that is packed only when it is written into a message, without copying its large values. Write it at once.
- */
+/** A record that is packed only when it is written into a message, without copying its large values. Write it at once. */
 export class LooseRecord extends PackedRecord {
   readonly #packer: RecordPacker
 

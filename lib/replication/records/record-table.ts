@@ -151,9 +151,7 @@ export class RecordTable {
     return typeof entry === 'number' ? this.#viewOf(key, entry) : entry
   }
 
-  /**
-   * The record as it is sent. Write it into a message at once, because large values and packed records are not copied.
-   */
+  /** The record as it is sent. Write it into a message at once, because large values and packed records are not copied. */
   outgoing(key: RecordKey, nowMs: number): PackedRecord | undefined {
     const entry = this.#entries.get(key)
     if (entry === undefined) return undefined

@@ -19,9 +19,7 @@ const DIVERGENCE_AFTER_MS = 1_000
 const READY_FLAG = 1
 const ADVERT_BYTES = 21
 
-/**
- * Finds lost deltas: compares hashes in heartbeats, asks for the full digest if they differ, and pulls what is missing.
- */
+/** Finds lost deltas: compares hashes in heartbeats, asks for the full digest if they differ, and pulls what is missing. */
 export class DigestExchange {
   readonly #copy: LocalCopy
   readonly #peers: Peers
@@ -82,9 +80,7 @@ export class DigestExchange {
     return { digest, members, ended: this.#originRetirement.ended(), open: this.#copy.seen.unwritten() }
   }
 
-  /**
-   * The 21 bytes in each heartbeat: whether this member is ready, and hashes of its digest, records and known members.
-   */
+  /** The 21 bytes in each heartbeat: whether this member is ready, and hashes of its digest, records and known members. */
   advertise(): Uint8Array {
     const bytes = new Uint8Array(ADVERT_BYTES)
     const view = new DataView(bytes.buffer)
@@ -184,9 +180,7 @@ export class DigestExchange {
     else if (count > deltas.length) env.send([from], this.digestMessage())
   }
 
-  /**
-   * Whether the record of a delta was removed and its tombstone is forgotten. The delta would bring the record back.
-   */
+  /** Whether the record of a delta was removed and its tombstone is forgotten. The delta would bring the record back. */
   #hasEnded({ kind, key }: Delta): boolean {
     const { records, tombstones, seen } = this.#copy
     const isGone = kind !== 'invalidate' && !records.has(key) && !tombstones.has(key)

@@ -5,9 +5,7 @@ import type { TransferClient } from './transfer-client.js'
 /** After a failed state transfer a joining member waits this long, and up to as long again, before it tries another. */
 const RETRY_MS = 100
 
-/**
- * Gives a new member its first copy, by a state transfer. If no member is ready, one of them starts with an empty copy.
- */
+/** Gives a new member its first copy, by a state transfer. If no member is ready, one of them starts with an empty copy. */
 export class Joining {
   readonly #copy: LocalCopy
   readonly #peers: Peers

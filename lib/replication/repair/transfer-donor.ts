@@ -43,9 +43,7 @@ interface MeasuredPart {
   readonly bytes: number
 }
 
-/**
- * The sending side of a state transfer. Each piece says which keys it covers, so the donor remembers almost nothing.
- */
+/** The sending side of a state transfer. Each piece says which keys it covers, so the donor remembers almost nothing. */
 export class TransferDonor {
   readonly #copy: LocalCopy
   readonly #peers: Peers

@@ -1,6 +1,5 @@
 import type { MemberId } from '../../channel/membership/member.js'
-import type { RecordKey } from '../../replication/model/record-key.js'
-import { creationDot } from '../../replication/model/record-key.js'
+import { creationDot, type RecordKey } from '../../replication/model/record-key.js'
 
 /** This bit is set in the last four digits of an origin that writes to a partition. The ids of members do not have it. */
 export const PARTITION_MARK = 0x8000

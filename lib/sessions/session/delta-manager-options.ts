@@ -66,9 +66,7 @@ export interface DeltaManagerOptions extends AttributeScopeOptions {
 
 /** What a write waits for, if members also have disks. */
 export interface StoredAckOptions {
-  /**
-   * As without disks, or `stored`: the write is on this member's disk and on that of another member. Needs `sessions.storage`.
-   */
+  /** As without disks, or `stored`: the write is on this member's disk and on that of another member. Needs `sessions.storage`. */
   readonly ack?: AckMode | 'stored'
 }
 

@@ -23,8 +23,7 @@ import { OWN_CODEC, type SessionCodec } from './session-codec.js'
 import type { SessionCounters } from './session-counters.js'
 import type { SessionDirectory } from './session-directory.js'
 import { type InvalidateOptions, invalidationWrites } from './session-invalidation.js'
-import type { SessionRoom } from './session-room.js'
-import { isSuccessor } from './session-room.js'
+import { isSuccessor, type SessionRoom } from './session-room.js'
 import { unavailable } from './temporary.js'
 
 interface SessionWriterDeps {

@@ -1,6 +1,5 @@
 import type { RecordKey } from '../../replication/model/record-key.js'
-import type { ReplicatedStore } from '../../replication/model/record-store.js'
-import { MAX_INACTIVE, type RecordStore } from '../../replication/model/record-store.js'
+import { MAX_INACTIVE, type RecordStore, type ReplicatedStore } from '../../replication/model/record-store.js'
 import { isPartitioned } from '../contract/partition-mark.js'
 import type { Topology } from '../contract/topology.js'
 import { invalidationWrites, type SessionWhy, type ToldWhy } from '../session/session-invalidation.js'

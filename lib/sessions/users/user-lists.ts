@@ -1,5 +1,4 @@
-import type { Page, PrincipalCount, SessionSummary } from '../contract/session-index.js'
-import { PAGE_MAX } from '../contract/session-index.js'
+import { PAGE_MAX, type Page, type PrincipalCount, type SessionSummary } from '../contract/session-index.js'
 import { decodeLogin } from './login-policy.js'
 
 /** A session of a principal, on any member. */

@@ -1,6 +1,5 @@
 import { types } from 'node:util'
-import type { RulesOf } from '../../../base/options.js'
-import { custom, resolve, wholeNumber } from '../../../base/options.js'
+import { custom, type RulesOf, resolve, wholeNumber } from '../../../base/options.js'
 import type { Runtime } from '../../../base/runtime/runtime.js'
 import type { RecordMemory } from '../../../replication/records/record-table.js'
 import type { Session } from '../../../sessions/session/session.js'

@@ -14,8 +14,7 @@ import type { SessionManager } from '../../../sessions/session/session-manager.j
 import type { SessionRoom } from '../../../sessions/session/session-room.js'
 import { AnonymousSessions } from './anonymous-sessions.js'
 import type { Limits, SessionLimitOptions } from './limit-options.js'
-import type { Room } from './room-notices.js'
-import { RoomNotices } from './room-notices.js'
+import { type Room, RoomNotices } from './room-notices.js'
 
 /** A member at its limit repeats its notice this often. */
 const REPEAT_MS = 1_000

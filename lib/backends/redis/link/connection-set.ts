@@ -1,6 +1,5 @@
 import type { Endpoint } from '../clients/redis-client.js'
-import type { ConnectionDeps } from './connection.js'
-import { Connection } from './connection.js'
+import { Connection, type ConnectionDeps } from './connection.js'
 
 /** At most one connection for each server. */
 export class ConnectionSet {

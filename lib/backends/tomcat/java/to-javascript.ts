@@ -1,8 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { dateOf, entriesOf, itemsOf, unbox } from './classes.js'
 import { readPrimitive } from './stream-reader.js'
-import type { JavaArray, JavaContent, JavaNode } from './tree.js'
-import { bytesOf, fieldsOf, WIDTHS } from './tree.js'
+import { bytesOf, fieldsOf, type JavaArray, type JavaContent, type JavaNode, WIDTHS } from './tree.js'
 
 /** Shared objects are repeated in the result, so a small stream could give a huge value. */
 const BYTES_MAX = 16 * 2 ** 20

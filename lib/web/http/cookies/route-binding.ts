@@ -57,10 +57,7 @@ export class RouteBinding {
     return this.#isOn && route !== this.member ? route : undefined
   }
 
-  /**
-   * Whether the session cookie must be sent again because its route or its format is outdated. `member`: where the client
-   * should go.
-   */
+  /** Whether the session cookie must be sent again because its route or its format is outdated. `member`: where the client should go. */
   sendsId({ route, isCurrent }: SentCookies, member: string): boolean {
     return !isCurrent || (this.#isOn && this.routing !== 'cookie' && route !== member)
   }

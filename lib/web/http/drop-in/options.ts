@@ -1,5 +1,4 @@
-import type { CipherKey } from 'node:crypto'
-import { KeyObject } from 'node:crypto'
+import { type CipherKey, KeyObject } from 'node:crypto'
 import type { Request } from 'express'
 import type { CookieOptions as TheirCookieOptions } from 'express-session'
 import { InvalidOptionError } from '../../../base/errors.js'

@@ -1,7 +1,6 @@
 import type { Session } from '../../../sessions/session/session.js'
 import type { ClientConnection } from '../cookies/session-cookie.js'
-import type { Unseen } from './read-your-writes.js'
-import { ALL_SEEN } from './read-your-writes.js'
+import { ALL_SEEN, type Unseen } from './read-your-writes.js'
 import type { OwnResponse } from './refusal.js'
 
 /** A request in any framework. */

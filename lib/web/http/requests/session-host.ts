@@ -8,10 +8,7 @@ export interface SessionHost {
   readonly name: string
   /** The other members. Default: all members name their last writes in the same cookie. */
   readonly members?: readonly { readonly name: string }[]
-  /**
-   * Name of the member to which a session's clients should go, if not every member owns it. Undefined: they can stay at this
-   * one.
-   */
+  /** Name of the member to which a session's clients should go, if not every member owns it. Undefined: they can stay at this one. */
   routeOf?: ((id: string) => string | undefined) | undefined
   /** Moves clients from members with too many to those with too few. Undefined: they can stay. */
   rebalancer?: ClientMover | undefined

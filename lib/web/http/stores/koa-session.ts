@@ -6,8 +6,7 @@ import { keepAliveDuring } from '../requests/running-accesses.js'
 import { settle } from './callbacks.js'
 import { guarded } from './response-guard.js'
 import { type StoredCookie, storedCookieOf } from './stored-cookie.js'
-import type { Needed } from './stored-sessions.js'
-import { type StoredData, StoredSessions, type StoreOptions } from './stored-sessions.js'
+import { type Needed, type StoredData, StoredSessions, type StoreOptions } from './stored-sessions.js'
 
 /** What our stores have done for one request, for `routeCookie`. */
 interface KoaVisit {

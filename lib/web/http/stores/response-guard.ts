@@ -2,8 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { SessionUnavailableError } from '../../../base/errors.js'
 import { SendError } from '../../../channel/send-error.js'
 import { breakResponse, corkOutput, endLate, isResponseOver, showAsSent } from '../requests/held-response.js'
-import type { OwnResponse } from '../requests/refusal.js'
-import { refusalOf, replaceResponse } from '../requests/refusal.js'
+import { type OwnResponse, refusalOf, replaceResponse } from '../requests/refusal.js'
 import type { Callback } from './callbacks.js'
 
 /** Not a WeakMap, whose entries outlive the cheap garbage collections and would keep each response alive: 2 to 10 % more CPU. */
