@@ -177,7 +177,6 @@ export class MapEntries {
     if (this.#hide(key, entry)) this.#listener.changed(key, cause)
   }
 
-  /** Makes a record the winner of its key. */
   #show(key: string, winner: RecordKey, cause: Cause): void {
     const old = this.#entries.get(key)
     const wasShown = old !== undefined && this.#hide(key, old)

@@ -8,7 +8,6 @@ export const clusterClockDefaults = {
   skewMaxMs: 10_000,
   /** Round trips kept per peer; the fastest counts. */
   samplesMax: 8,
-  /** Peers remembered. */
   peersMax: 1_024,
 } as const
 

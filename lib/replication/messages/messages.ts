@@ -121,7 +121,6 @@ export type ReplicationMessage =
       readonly parts: readonly BucketPart[]
       /** The donor sends no more until the next request. */
       readonly last: boolean
-      /** The number of the request. */
       readonly number: number
     }
 

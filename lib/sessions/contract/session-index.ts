@@ -32,7 +32,6 @@ export interface ScanQuery extends PageQuery {
 export interface SessionSummary {
   readonly key: RecordKey
   readonly id: string
-  /** The record of its sign-on. */
   readonly signOn: RecordKey | undefined
   /** Orders its login among the other logins. */
   readonly stamp: Stamp

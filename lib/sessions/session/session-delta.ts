@@ -189,7 +189,6 @@ export class SessionDelta {
     }
   }
 
-  /** Returns the value for a stored name. */
   value(stored: string): unknown {
     const known = this.#values?.get(stored)
     if (known !== undefined) return known.value

@@ -20,7 +20,6 @@ export interface Discovery {
 /** What a discovery needs. */
 export interface DiscoveryDeps {
   readonly clock: Clock
-  /** The connections to the primaries. */
   readonly connections: ConnectionSet
   /** The primaries may be others now. */
   changed(): void

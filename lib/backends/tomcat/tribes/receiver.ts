@@ -57,7 +57,6 @@ export class Receiver {
     this.#listener?.close()
   }
 
-  /** Closes the connections. */
   close(): void {
     for (const stream of this.#connections.keys()) stream.destroy()
   }
