@@ -200,7 +200,7 @@ export class SimStream implements Stream {
       const first = this.#queue[0] as Uint8Array
       const room = windowBytes - this.#unackedBytes
       // A real system copies too: the caller may change bytes that the system has taken, but not the others.
-      const bytes = Uint8Array.from(first.length <= room ? first : first.subarray(0, room))
+      const bytes = Buffer.from(first.length <= room ? first : first.subarray(0, room))
       if (bytes.length === first.length) this.#queue.shift()
       else this.#queue[0] = first.subarray(room)
       this.#queuedBytes -= bytes.length

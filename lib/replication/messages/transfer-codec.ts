@@ -122,7 +122,7 @@ export function packHashes(hashes: readonly Hash64[]): Uint8Array {
 export function unpackHashes(bytes: Uint8Array): Hash64[] {
   if (bytes.length !== BUCKETS * 8) throw new ProtocolError('Bucket hashes have another size')
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-  return Array.from({ length: BUCKETS }, (_, index) => ({
+  return new Array(BUCKETS).fill(0).map((_, index) => ({
     high: view.getUint32(index * 8),
     low: view.getUint32(index * 8 + 4),
   }))

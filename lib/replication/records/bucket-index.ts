@@ -55,7 +55,7 @@ export class BucketIndex {
   }
 
   get hashes(): readonly Hash64[] {
-    return Array.from({ length: BUCKETS }, (_, bucket) => this.hash(bucket))
+    return new Array(BUCKETS).fill(0).map((_, bucket) => this.hash(bucket))
   }
 
   hash(bucket: number): Hash64 {

@@ -1,3 +1,4 @@
+import { sameHash } from '../../../lib/base/collections/hash64.js'
 import type { MemberId } from '../../../lib/channel/membership/member.js'
 import type { RecordKey } from '../../../lib/replication/model/record-key.js'
 import type { Digest } from '../../../lib/replication/model/seen-set.js'
@@ -86,7 +87,7 @@ function digestText(digest: Digest): string {
 function excuseOf([first, ...others]: readonly SimNode[], world: World): Excuse | undefined {
   let excuse: Excuse | undefined
   for (const { name, replica } of others) {
-    if (hashOf(replica) === hashOf(first!.replica)) continue
+    if (haveSameHashes(replica, first!.replica)) continue
     for (const [ours, theirs] of differences(replica.canonicalRecords(), first!.replica.canonicalRecords())) {
       const key = keyOf(ours ?? theirs!)
       if ((ours === undefined || theirs === undefined) && isUpheld(key, world)) continue
@@ -110,8 +111,10 @@ function isUpheld(key: RecordKey, world: World): boolean {
   return world.live.some(({ replica }) => replica.isUpholding(key))
 }
 
-function hashOf(replica: Replica): string {
-  return JSON.stringify(replica.bucketHashes().filter(({ high, low }) => high !== 0 || low !== 0))
+/** Whether two copies have the same hash in each bucket. */
+export function haveSameHashes(one: Replica, other: Replica): boolean {
+  const theirs = other.bucketHashes()
+  return one.bucketHashes().every((hash, bucket) => sameHash(hash, theirs[bucket]!))
 }
 
 /** The records that differ; undefined where only the other side has one. */

@@ -50,9 +50,10 @@ export function resurrection(): Checker {
       } else notAfterItsEnd(node, key, world)
     },
     sample(world) {
+      const { live } = world
       for (const key of world.ends.keys()) {
-        for (const node of world.live) noteEnds(node, key, world)
-        for (const node of world.live) notAfterItsEnd(node, key, world)
+        for (const node of live) noteEnds(node, key, world)
+        for (const node of live) notAfterItsEnd(node, key, world)
       }
     },
     quiet(world) {

@@ -1,6 +1,6 @@
-import { sameHash } from '../../../lib/base/collections/hash64.js'
 import type { RecordKey } from '../../../lib/replication/model/record-key.js'
 import type { Replica } from '../../../lib/replication/replica.js'
+import { haveSameHashes } from '../checkers/convergence.js'
 import type { PlacedMember } from './placed-member.js'
 import { PARTITIONS, type PlacedHistory, type PlacedStage } from './placed-stage.js'
 
@@ -146,8 +146,7 @@ export class PlacedChecks {
 /** Whether copies have the same records. Their texts are only compared if the hashes differ, which costs much less. */
 function areEqual([first, ...others]: readonly Replica[]): boolean {
   return others.every(replica => {
-    const theirs = replica.bucketHashes()
-    if (first!.bucketHashes().every((hash, bucket) => sameHash(hash, theirs[bucket]!))) return true
+    if (haveSameHashes(first!, replica)) return true
     return first!.canonicalRecords().join('\n') === replica.canonicalRecords().join('\n')
   })
 }
