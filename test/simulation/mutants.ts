@@ -26,6 +26,19 @@ const HARM: { readonly [rule in RuleName]: readonly string[] } = {
   renewOrigin: ['14 writable'],
 }
 
+/** Seeds that are known to show the harm, where the first seed does not. If one no longer does, the search only takes longer. */
+const KNOWN_SEEDS: { readonly [rule in RuleName]?: number } = {
+  digestRanges: 12,
+  markRecordDots: 6,
+  inheritAbsent: 10,
+  expiredTombstoneNeedsAgreement: 10,
+  renewAsDelta: 5,
+  removalAsDelta: 5,
+  closeUnheldOnly: 3,
+  closeAsOthers: 3,
+  renewOrigin: 5,
+}
+
 /** Every rule there is. */
 export const RULES: readonly RuleName[] = Object.keys(ALL_RULES) as RuleName[]
 
@@ -40,7 +53,7 @@ export function mutantPace(rule: RuleName): PaceName {
 /** How a mutant fared. */
 export interface MutantResult {
   readonly rule: RuleName
-  /** The first seed that shows the harm, and passes with the rule kept. */
+  /** A seed that shows the harm, and passes with the rule kept. */
   readonly killedBy: number | undefined
   readonly invariant: string | undefined
   readonly detail: string | undefined
@@ -51,7 +64,7 @@ export interface MutantResult {
   readonly virtualMs: number
 }
 
-/** Looks for a seed that catches a broken rule. */
+/** Looks for a seed that catches a broken rule. If the known seed is within the budget, it is tried first. */
 export async function killMutant(
   rule: RuleName,
   stack: StackName,
@@ -61,19 +74,20 @@ export async function killMutant(
   const pace = mutantPace(rule)
   let passedOver = 0
   let virtualMs = 0
-  for (let seed = firstSeed; seed < firstSeed + budget; seed++) {
+  const known = KNOWN_SEEDS[rule]
+  const all = Array.from({ length: budget }, (_, at) => firstSeed + at)
+  for (const [at, seed] of all.sort((a, b) => Number(b === known) - Number(a === known)).entries()) {
     const result = await runSeed(seed, stack, { [rule]: false }, pace)
     virtualMs += result.virtualMs
     const { violation } = result
     if (violation === undefined) continue
     if (HARM[rule].includes(violation.invariant) && (await passes(seed, stack, pace))) {
-      const seeds = seed - firstSeed + 1
       return {
         rule,
         killedBy: seed,
         invariant: violation.invariant,
         detail: violation.detail,
-        seeds,
+        seeds: at + 1,
         passedOver,
         virtualMs,
       }
