@@ -4,6 +4,7 @@ import { sign } from 'cookie-signature'
 import type { RequestSession } from '../../lib/web/http/index.js'
 import type { SessionHost } from '../../lib/web/http/requests/session-host.js'
 import type { SessionMove, SessionOptions } from '../../lib/web/http/requests/session-options.js'
+import { type Answer, httpGet } from '../helpers/http-client.js'
 import { inMemory, type SessionPlace } from './session-places.js'
 
 /** One request, in the same form for every framework. */
@@ -67,22 +68,10 @@ export class Browser {
   /** Sends a request of the same client to another member. */
   async at(port: number, path: string, headers: Record<string, string> = {}): Promise<Answer> {
     const cookie = [...this.cookies].map(([name, value]) => `${name}=${value}`).join('; ')
-    const response = await fetch(`http://127.0.0.1:${port}${path}`, {
-      headers: { ...(cookie === '' ? {} : { cookie }), ...headers },
-      redirect: 'manual',
-    })
-    const set = response.headers.getSetCookie()
-    this.keep(set)
-    return { status: response.status, headers: response.headers, set, text: await response.text() }
+    const answer = await httpGet(port, path, { ...(cookie === '' ? {} : { cookie }), ...headers })
+    this.keep(answer.set)
+    return answer
   }
-}
-
-interface Answer {
-  readonly status: number
-  readonly headers: Headers
-  /** Set-Cookie headers. */
-  readonly set: readonly string[]
-  readonly text: string
 }
 
 export const counting: VisitHandler = ({ session }) => {
@@ -319,7 +308,7 @@ export function adapterSuite(test: Register, adapter: Adapter, place: SessionPla
           yield 'two'
         }
         const port = await serve(t, { cluster, secret, onError: error => errors.push(error) }, visit => pieces(visit))
-        await t.throwsAsync(new Browser(port).get('/'), { name: 'TypeError' })
+        await t.throwsAsync(new Browser(port).get('/'), { code: 'ECONNRESET' })
         t.regex(String(errors[0]), /after the headers were sent/)
         t.is(errors.length, 1)
         t.is(cluster.sessions.size, 0)

@@ -1,5 +1,4 @@
-import { createServer, type IncomingMessage, type RequestListener, type ServerResponse } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from 'node:http'
 import { Readable } from 'node:stream'
 import { serve as serveHono } from '@hono/node-server'
 import type { ExecutionContext } from 'ava'
@@ -12,10 +11,8 @@ import { fetchSession } from '../../lib/web/http/fetch.js'
 import { type HonoSession, honoSession } from '../../lib/web/http/hono.js'
 import { clusterSession, type RequestSession, type SessionRequest } from '../../lib/web/http/index.js'
 import { koaSession } from '../../lib/web/http/koa.js'
+import { portWithoutTimeouts } from '../helpers/http-client.js'
 import type { Adapter, Reply, Visit, VisitHandler } from './adapter-suite.js'
-
-/** No connection is closed under a request, however slow the machine is. */
-const KEEP_ALIVE_MS = 65_000
 
 interface Holder {
   session: RequestSession | null
@@ -35,13 +32,13 @@ function visitOf(url: string, holder: unknown): Visit {
 }
 
 async function listen(t: ExecutionContext, listener: RequestListener): Promise<number> {
-  const server = createServer({ keepAliveTimeout: KEEP_ALIVE_MS }, listener)
+  const server = createServer(listener)
   await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
   t.teardown(() => {
     server.close()
     server.closeAllConnections()
   })
-  return (server.address() as AddressInfo).port
+  return portWithoutTimeouts(server)
 }
 
 /** Writes a reply by hand. */
@@ -94,7 +91,7 @@ const onFastify: Adapter = {
   writesLate: true,
   trustsProxies: true,
   async serve(t, options, handler, trusts = false) {
-    const app = fastify({ trustProxy: trusts, forceCloseConnections: true, keepAliveTimeout: KEEP_ALIVE_MS })
+    const app = fastify({ trustProxy: trusts, forceCloseConnections: true, pluginTimeout: 0 })
     await app.register(fastifySession, options)
     app.get('/*', async (request, reply) => {
       const body = await handler(visitOf(request.url, request))
@@ -103,7 +100,7 @@ const onFastify: Adapter = {
     })
     await app.listen({ port: 0, host: '127.0.0.1' })
     t.teardown(() => app.close())
-    return (app.server.address() as AddressInfo).port
+    return portWithoutTimeouts(app.server)
   },
 }
 
@@ -111,7 +108,7 @@ const hijackedFastify: Adapter = {
   ...onFastify,
   name: 'Fastify, hijacked replies',
   async serve(t, options, handler, trusts = false) {
-    const app = fastify({ trustProxy: trusts, forceCloseConnections: true, keepAliveTimeout: KEEP_ALIVE_MS })
+    const app = fastify({ trustProxy: trusts, forceCloseConnections: true, pluginTimeout: 0 })
     await app.register(fastifySession, options)
     app.get('/*', (request: FastifyRequest, reply) => {
       reply.hijack()
@@ -126,7 +123,7 @@ const hijackedFastify: Adapter = {
     })
     await app.listen({ port: 0, host: '127.0.0.1' })
     t.teardown(() => app.close())
-    return (app.server.address() as AddressInfo).port
+    return portWithoutTimeouts(app.server)
   },
 }
 
@@ -174,9 +171,8 @@ const bareKoa: Adapter = {
 
 function listenFetch(t: ExecutionContext, fetch: (request: Request) => unknown): Promise<number> {
   return new Promise(resolve => {
-    const server = serveHono(
-      { fetch, port: 0, hostname: '127.0.0.1', serverOptions: { keepAliveTimeout: KEEP_ALIVE_MS } },
-      ({ port }) => resolve(port),
+    const server = serveHono({ fetch, port: 0, hostname: '127.0.0.1' }, () =>
+      resolve(portWithoutTimeouts(server as Server)),
     )
     t.teardown(() => {
       server.close()

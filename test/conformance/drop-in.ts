@@ -1,8 +1,8 @@
 import { once } from 'node:events'
-import type { AddressInfo } from 'node:net'
 import type { ExecutionContext } from 'ava'
 import express, { type Request, type RequestHandler, type Response } from 'express'
 import session, { type SessionOptions } from '../../lib/web/http/express-session.js'
+import { portWithoutTimeouts } from '../helpers/http-client.js'
 import { secret } from './adapter-suite.js'
 import type { Bag } from './session-libraries.js'
 
@@ -19,10 +19,9 @@ export async function serveWith(
   app.use(middleware)
   app.use(async (req, res) => void res.end(JSON.stringify(await handler(req, req.session as never, res))))
   const server = app.listen(0, '127.0.0.1')
-  server.keepAliveTimeout = 65_000
   await once(server, 'listening')
   t.teardown(() => void server.close().closeAllConnections())
-  return (server.address() as AddressInfo).port
+  return portWithoutTimeouts(server)
 }
 
 export function serveDropIn(t: ExecutionContext, options: SessionOptions, handler: Handler): Promise<number> {

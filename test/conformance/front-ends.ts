@@ -81,8 +81,7 @@ export function frontEndsOf(cluster: Cluster): readonly FrontEnd[] {
 
 /** The cart in a response, `none` without one, its status if it is an error, or `broken`. A 503 must say when to try again. */
 export async function cartAt(browser: Browser, port: number, path = '/'): Promise<string> {
-  // An idle connection could time out just when it is used again.
-  const response = await browser.at(port, path, { connection: 'close' }).catch(() => undefined)
+  const response = await browser.at(port, path).catch(() => undefined)
   if (response === undefined) return 'broken'
   const { status, headers, text } = response
   if (status === 503 && !headers.has('retry-after')) return '503 without Retry-After'

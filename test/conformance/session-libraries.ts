@@ -1,6 +1,5 @@
 import { createServer } from 'node:http'
 import { createRequire } from 'node:module'
-import type { AddressInfo } from 'node:net'
 import fastifyCookie from '@fastify/cookie'
 import type { ExecutionContext } from 'ava'
 import express from 'express'
@@ -14,6 +13,7 @@ import * as onKoaApps from '../../lib/web/http/koa.js'
 import type { SessionHost } from '../../lib/web/http/requests/session-host.js'
 import type { RouteCookieOptions } from '../../lib/web/http/stores/routed-request.js'
 import type { StoreOptions } from '../../lib/web/http/stores/stored-sessions.js'
+import { portWithoutTimeouts } from '../helpers/http-client.js'
 
 /** Loaded so that its types do not claim `request.session` for the whole program. */
 const fastifySession = createRequire(import.meta.url)('@fastify/session')
@@ -63,7 +63,7 @@ export const libraries: readonly Library[] = [
       const server = createServer(app)
       await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
       t.teardown(() => server.close())
-      return (server.address() as AddressInfo).port
+      return portWithoutTimeouts(server)
     },
   },
   {
@@ -100,7 +100,7 @@ export const libraries: readonly Library[] = [
       const server = createServer(app.callback())
       await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
       t.teardown(() => server.close())
-      return (server.address() as AddressInfo).port
+      return portWithoutTimeouts(server)
     },
   },
 ]
@@ -109,7 +109,7 @@ async function onFastify(
   prepare: (app: FastifyInstance, store: onFastifyApps.FastifySessionStore) => Promise<void>,
   ...[t, cluster, handler, more, storing, routing]: Parameters<Library['serve']>
 ): Promise<number> {
-  const app = fastify({ forceCloseConnections: true })
+  const app = fastify({ forceCloseConnections: true, pluginTimeout: 0 })
   const store = new onFastifyApps.FastifySessionStore({ ...storing, sessions: cluster.sessions })
   if (routing !== undefined) await app.register(onFastifyApps.routeCookie, { secret, ...routing })
   await prepare(app, store)
@@ -123,5 +123,5 @@ async function onFastify(
   })
   await app.listen({ port: 0, host: '127.0.0.1' })
   t.teardown(() => app.close())
-  return (app.server.address() as AddressInfo).port
+  return portWithoutTimeouts(app.server)
 }

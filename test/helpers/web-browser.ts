@@ -1,4 +1,5 @@
 import { parseSetCookie } from 'cookie'
+import { httpGet } from './http-client.js'
 
 /** A cookie as a browser keeps it. */
 interface KeptCookie {
@@ -50,10 +51,11 @@ export class WebBrowser {
   async send(port: number, url: string, headers: Record<string, string> = {}): Promise<WebAnswer> {
     const { pathname, search } = new URL(url)
     const cookie = this.header(url)
-    const response = await fetch(`http://127.0.0.1:${port}${pathname}${search}`, {
-      headers: { ...(cookie === '' ? {} : { cookie }), ...headers },
+    const { status, text, set } = await httpGet(port, pathname + search, {
+      ...(cookie === '' ? {} : { cookie }),
+      ...headers,
     })
-    return { status: response.status, text: await response.text(), set: response.headers.getSetCookie() }
+    return { status, text, set }
   }
 
   /** The `Cookie` header of a request to `url`. */
