@@ -1,6 +1,3 @@
-import { once } from 'node:events'
-import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 import { Disk } from '../../lib/backends/embedded/disk/disk.js'
@@ -55,6 +52,9 @@ interface SimulatedGroup extends Group {
   sleep(ms: number): Promise<void>
 }
 
+/** Time in which each member hears the heartbeats of all others. */
+const CALM_MS = 2_500
+
 const DISK = {
   syncMs: 100,
   awaitMembersMs: 10_000,
@@ -100,19 +100,10 @@ export const TOMCAT: EmbeddedSetUp = {
   start: (_t, options = {}) => simulated(TOMCAT, options),
 }
 
-/** The first `fetch` compiles its parser on another thread. Within `settled`, simulated minutes could pass meanwhile. */
-async function warmUpFetch(): Promise<void> {
-  const server = createServer((_req, res) => res.setHeader('Connection', 'close').end()).listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  await (await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}/`)).text()
-  server.close()
-}
-
 async function simulated(
   { servers, isDurable, sessionsOf }: EmbeddedSetUp,
   options: ClusterOptions,
 ): Promise<SimulatedGroup> {
-  await warmUpFetch()
   const disks = new Map<string, Map<string, Buffer>>()
   const sim: SimCluster<Cluster> = new SimCluster({
     seed: 1,
@@ -136,8 +127,11 @@ async function simulated(
     },
   })
   const names = ['a', 'b', 'c', ...servers]
-  await sim.started(...names)
-  await sim.run(10_000)
+  const members = await sim.started(...names)
+  const isWhole = (member: Cluster): boolean =>
+    member.members.length === names.length - 1 && !member.stats().placement?.incomplete
+  do await sim.run(CALM_MS)
+  while (!members.every(isWhole) && sim.sim.now < 10_000)
   let sleepsUntilMs = 0
   return {
     get web() {

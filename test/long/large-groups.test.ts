@@ -17,14 +17,6 @@ for (const [manager, service] of [
   })
 }
 
-for (const service of ['multicast', 'static'] as const) {
-  test(`${service}: 40 members that start together are ready as early as a few`, async t => {
-    const { sim, names } = new SimulatedGroup(40, { membership: { service } })
-    await sim.started(...names)
-    t.true(sim.sim.now <= 1_200, `ready after ${sim.sim.now} ms`)
-  })
-}
-
 test('40 members with backup that start together are ready almost as early as with delta', async t => {
   const { sim, names } = new SimulatedGroup(40, { sessions: { manager: 'backup' } })
   await sim.started(...names)
@@ -46,9 +38,25 @@ async function isFlat(group: SimulatedGroup): Promise<boolean> {
 const SILENCE_MS = 3_000 + 1_000 + 1_500 + 400
 
 for (const service of ['multicast', 'static'] as const) {
+  // Both tests need the same start.
+  let started: Promise<{ group: SimulatedGroup; readyMs: number }> | undefined
+  const start = async () => {
+    const group = new SimulatedGroup(40, { membership: { service } })
+    await group.sim.started(...group.names)
+    return { group, readyMs: group.sim.sim.now }
+  }
+
+  test(`${service}: 40 members that start together are ready as early as a few`, async t => {
+    const { readyMs } = await (started ??= start())
+    t.true(readyMs <= 1_200, `ready after ${readyMs} ms`)
+  })
+
   test(`${service}: all notice a kill, a power loss, a hung process and a cut as early as without the ring`, async t => {
-    const group = await calmGroup(40, { membership: { service } })
+    const { group } = await (started ??= start())
+    started = undefined
     const { sim, names } = group
+    await group.see(names)
+    await group.settle()
     const within = async (limitMs: number, ...sides: string[][]): Promise<void> => {
       const tookMs = await group.see(...sides)
       t.true(tookMs <= limitMs, `${tookMs} ms instead of ${limitMs}`)

@@ -48,7 +48,9 @@ test('members with delta hold the placed sessions of others, and close their par
     t.is(group.node(name)!.sessions.find(id)?.get('n'), 1)
   }
   const areClosed = (): boolean => ['a', 'b'].every(name => group.node(name)!.stats().placement === undefined)
-  await group.runUntil(areClosed, { within: 300_000, what: 'no partitions' })
+  // `runUntil` would make the statistics after every event.
+  for (let seconds = 0; seconds < 300 && !areClosed(); seconds++) await group.run(1_000)
+  t.true(areClosed())
   t.is(group.node('a')!.sessions.size, 0)
   // A member with backup can come again, and with other options.
   options['c'] = { ...BACKUP, partitions: 8 }

@@ -38,9 +38,8 @@ function see(session: Session): unknown {
   return structuredClone(Object.fromEntries([...session.entries()].sort(([a], [b]) => (a < b ? -1 : 1))))
 }
 
-/** Returns the attributes after each step. */
-function run(options: DeltaManagerOptions, steps: readonly Step[]): unknown[] {
-  const { sessions } = oneManager(options)
+/** Takes the steps with a new session. Returns the attributes after each step. */
+function run({ sessions }: ReturnType<typeof oneManager>, steps: readonly Step[]): unknown[] {
   const { id } = sessions.create({ attributes: [['a', [0]]] })
   const load = (): Session => sessions.find(id) as Session
   let view = load()
@@ -71,9 +70,10 @@ for (const options of INDIFFERENT) {
     value instanceof RegExp || typeof value === 'function' ? String(value) : value,
   )
   test(`requests one after another see the same with these options as without: ${title}`, t => {
+    const [withOptions, without] = [oneManager(options), oneManager({})]
     fc.assert(
       fc.property(fc.array(step, { maxLength: 20 }), steps => {
-        t.deepEqual(run(options, steps), run({}, steps))
+        t.deepEqual(run(withOptions, steps), run(without, steps))
       }),
       { numRuns: 150 },
     )

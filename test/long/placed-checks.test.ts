@@ -81,6 +81,7 @@ test('an ended session that is back is noticed while the group is calm', async t
 
 test('a run without a rule of placement shows that the rule is missing', async t => {
   // Most seeds show it.
-  const runs = [await runPlaced(2, { ownId: false }), await runPlaced(3, { ownId: false })]
-  t.true(runs.flat().some(({ what }) => what === 'an acknowledged write was lost'))
+  const showsIt = async (seed: number): Promise<boolean> =>
+    (await runPlaced(seed, { ownId: false })).some(({ what }) => what === 'an acknowledged write was lost')
+  t.true((await showsIt(2)) || (await showsIt(3)))
 })

@@ -46,6 +46,11 @@ test('messages, a cache, a rate limit, the leader and a deployment go on after k
 
   t.deepEqual(await b.ask('write', 10_000), ['met', 'met'])
   const again = await start('a')
-  await until(async () => isWhole('b') && isWhole('c') && (await again.ask('read', null)).hits === 2)
+  // Comparing 30 MB is slow, so a file that is whole is not read again.
+  const missing = new Set(['b', 'c'])
+  await until(async () => {
+    for (const name of missing) if (isWhole(name)) missing.delete(name)
+    return missing.size === 0 && (await again.ask('read', null)).hits === 2
+  })
   t.deepEqual(await again.ask('read', null), { sizes: [], cached: 'b', hits: 2, leads: false, sessions: 2 })
 })

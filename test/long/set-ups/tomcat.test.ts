@@ -31,11 +31,17 @@ const register: Register = (title, body) => {
 backendSuite(register, TOMCAT)
 
 const home = tomcatHome({ context: '', cookie: { name: SID } })
+/** The cases share a group, because none of them has a fault. Each finds it without sessions. */
 let group: Group
 const place: SessionPlace = { members: async (_t, count) => [group.web[0], group.web[count - 1]!] }
 const onSimulatedTime: Register = (title, body) =>
   register(title, async t => {
-    group = await TOMCAT.start(t, { sessions: { home } })
+    group ??= await TOMCAT.start(t, { sessions: { home } })
+    await group.elapse(100)
+    for (const session of [...group.web[0].sessions]) await group.settled(session.invalidate())
+    await group.elapse(100)
+    // An assertion here would hide a case that has none.
+    if (group.web.some(({ sessions }) => sessions.size > 0)) throw new Error('An earlier case has left sessions')
     await group.settled(body(t))
   })
 for (const adapter of adapters) adapterSuite(onSimulatedTime, adapter, place)
