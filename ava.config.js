@@ -51,36 +51,34 @@ const SUITES = {
       memory: [1, 'integration/frozen-member', 'integration/frame-memory'],
     },
   },
-  // The slow tests that use no socket. CI runs them whenever a core is idle.
+  // The slow tests whose results do not depend on real time. CI runs them whenever a core is idle.
   simulated: {
     concurrency: 2,
     workers: {
-      'large-groups': [1, 'long/large-groups'],
-      placement: [
-        1,
-        'long/place',
-        'long/admin-placed',
-        'long/guest-uses',
-        'long/manager-change',
-        'long/session-servers',
-      ],
       members: [1, 'long/'],
+      'set-ups': [
+        1,
+        'long/set-ups/',
+        'long/tomcat-routing',
+        'long/tomcat-operations',
+        'long/http-simulation',
+        'long/drop-in',
+      ],
+      'large-groups': [1, 'long/large-groups'],
+      package: [1, 'long/package'],
       'lent-values': [1, 'long/lent-values'],
-      browsers: [1, 'long/http-simulation'],
     },
   },
-  // The slow tests with real sockets or processes.
+  // The slow tests with real time limits.
   real: {
     concurrency: 2,
     workers: {
-      'set-ups': [1, 'long/set-ups/', 'long/tomcat-routing', 'long/tomcat-operations'],
       commands: [1, 'long/cli-'],
       demo: [1, 'long/demo', 'long/placed-demo'],
-      processes: [4, 'long/deploy', 'long/shared-processes', 'long/round-robin'],
+      processes: [4, 'long/deploy', 'long/shared-processes', 'long/round-robin', 'long/package-start'],
       logins: [4, 'long/parallel-requests', 'long/sign-on', 'long/unavailable-sessions'],
       disks: [4, 'long/disk-', 'long/memory-cap'],
       adapters: [2, 'long/set-ups/adapters'],
-      package: [1, 'long/package', 'long/drop-in'],
       'admin-page': [1, 'long/admin-page'],
     },
   },

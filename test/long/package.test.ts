@@ -56,27 +56,6 @@ test('import and require give the same modules, with the same classes', async t 
   t.is(same, 'true')
 })
 
-test('from CommonJS a cluster starts, stores a session and leaves, and the process ends by itself', async t => {
-  const told = await run(
-    'commonjs',
-    `const { createCluster } = require('${packageName}')
-    const { clusterSession } = require('${packageName}/http')
-    const main = async () => {
-      const cluster = await createCluster({
-        membership: { service: 'static' },
-        receiver: { address: '127.0.0.1', port: 0 },
-      })
-      const session = cluster.sessions.create()
-      session.set('n', 1)
-      await cluster.sessions.commit(session)
-      process.stdout.write(typeof clusterSession + cluster.sessions.find(session.id).get('n'))
-      await cluster.leave()
-    }
-    main()`,
-  )
-  t.is(told, 'function1')
-})
-
 test('tribeline/express-session loads neither express-session nor Express', async t => {
   const loaded = await run(
     'commonjs',
