@@ -4,10 +4,12 @@ import { promisify } from 'node:util'
 import test from 'ava'
 
 const CAP_MIB = 512
+/** From Node 24 on, `ulimit -d` also counts the addresses that V8 reserves for code. They take no memory. */
+const CODE_RANGE_MIB = Number.parseInt(process.versions.node, 10) >= 24 ? 512 : 0
 const SERVER = fileURLToPath(new URL('../helpers/crawled-server.js', import.meta.url))
 
 function crawl(): Promise<{ stdout: string }> {
-  const capped = `ulimit -c 0 && ulimit -d ${CAP_MIB * 1_024} && exec "$@"`
+  const capped = `ulimit -c 0 && ulimit -d ${(CAP_MIB + CODE_RANGE_MIB) * 1_024} && exec "$@"`
   return promisify(execFile)(
     'sh',
     ['-c', capped, 'sh', process.execPath, SERVER, String(CAP_MIB * 1_048_576), '30000'],
