@@ -48,6 +48,8 @@ export const WARNINGS = {
   TRIBELINE_SESSION_LIMIT: { afterQuietMs: 3_600_000 },
   TRIBELINE_SESSION_NOT_STORED: { subjects: 10, everyMs: 60_000, isPerProcess: true },
   TRIBELINE_SIGNALS: {},
+  /** For each reason. */
+  TRIBELINE_START_FAILED: { subjects: 10 },
   TRIBELINE_TOMCAT_ALONE: { everyMs: 600_000 },
   TRIBELINE_TOMCAT_CLEAR_TEXT: { everyMs: 600_000 },
   TRIBELINE_TOMCAT_PAUSED: { everyMs: 600_000 },

@@ -2,6 +2,7 @@ import type * as theirs from 'express-session'
 import { type SessionHandler, sessionOf } from './adapters/node.js'
 import { expressSession, upgradeSession } from './drop-in/middleware.js'
 import type { ExpressSessionOptions, CookieOptions as OurCookieOptions } from './drop-in/options.js'
+import type { WithLazyCluster } from './requests/after-start.js'
 
 /**
  * Takes the place of express-session, and keeps the sessions in the cluster. It has the promises of `clusterSession`.
@@ -14,7 +15,7 @@ import type { ExpressSessionOptions, CookieOptions as OurCookieOptions } from '.
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
  */
 const session: {
-  (options: ExpressSessionOptions): SessionHandler
+  (options: WithLazyCluster<ExpressSessionOptions>): SessionHandler
   readonly sessionOf: typeof sessionOf
   readonly upgradeSession: typeof upgradeSession
 } = Object.assign(expressSession, { sessionOf, upgradeSession })

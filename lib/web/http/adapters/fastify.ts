@@ -1,11 +1,13 @@
 import type { IncomingMessage } from 'node:http'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import type { WithLazyCluster } from '../requests/after-start.js'
+import { HeldResponse } from '../requests/held-response.js'
 import { NodeExchange } from '../requests/node-exchange.js'
 import { assignSession, attach, exchangeOf } from '../requests/node-hooks.js'
 import { carryOut } from '../requests/node-request.js'
 import { describesResult, type OwnResponse } from '../requests/refusal.js'
 import type { RequestSession } from '../requests/request-session.js'
-import { SessionGate } from '../requests/session-gate.js'
+import { gateOf, type SessionGate } from '../requests/session-gate.js'
 import type { ClusterSessionOptions } from '../requests/session-options.js'
 import { forWholeApplication, ownOptions } from './fastify-plugin.js'
 
@@ -47,8 +49,11 @@ export function sessionOf(request: FastifyRequest): RequestSession | undefined {
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value; `app.ready()` rejects with it.
  */
-export async function fastifySession(app: FastifyInstance, options: ClusterSessionOptions): Promise<void> {
-  const gate = new SessionGate<IncomingMessage>(ownOptions(options))
+export async function fastifySession(
+  app: FastifyInstance,
+  options: WithLazyCluster<ClusterSessionOptions>,
+): Promise<void> {
+  const start = gateOf<IncomingMessage>(ownOptions(options))
 
   app.decorateRequest<unknown, string>('session', {
     getter(this: FastifyRequest) {
@@ -59,7 +64,9 @@ export async function fastifySession(app: FastifyInstance, options: ClusterSessi
     },
   })
 
-  app.addHook('onRequest', (request, reply, next) => {
+  app.addHook('onRequest', function handleSession(request, reply, next) {
+    const gate = start.now
+    if (gate === undefined) return start.delay(reply.raw, () => handleSession.call(this, request, reply, next))
     const { raw } = request
     if (exchangeOf(raw) !== undefined) return next()
     const exchange = new FastifyExchange(gate, request, reply)
@@ -72,18 +79,43 @@ export async function fastifySession(app: FastifyInstance, options: ClusterSessi
   app.addHook('onSend', (request, reply, payload, next) => {
     const exchange = exchangeOf(request.raw)
     if (exchange === undefined) return next(null, payload)
-    exchange.conclude(cookies => {
+    const send = (cookies: readonly string[]): void => {
       if (!isStream(payload)) exchange.close()
       for (const cookie of cookies) reply.header('set-cookie', cookie)
       const refusal = exchange.refusal(reply.statusCode)
       if (refusal === undefined) return next(null, payload)
       refuse(reply, refusal, payload)
       next(null, '')
+    }
+    let isDone = false
+    let release: ((send: () => void) => void) | undefined
+    exchange.conclude(cookies => {
+      isDone = true
+      if (release === undefined) send(cookies)
+      else release(() => send(cookies))
     })
+    if (!isDone) release = hold(reply)
   })
 }
 
 forWholeApplication(fastifySession, 'tribeline')
+
+/** Holds a reply until the returned function is called. Fastify has its own list of headers, which is fixed too. */
+function hold(reply: FastifyReply): (send: () => void) => void {
+  const held = new HeldResponse(reply.raw)
+  const headers = reply.getHeaders()
+  // Fastify adds further cookies to the same list.
+  if (Array.isArray(headers['set-cookie'])) headers['set-cookie'] = [...headers['set-cookie']]
+  return send =>
+    held.release(() => {
+      for (const [name, value] of Object.entries({ ...headers, ...reply.getHeaders() })) {
+        if (value === reply.getHeader(name) && value === headers[name]) continue
+        reply.removeHeader(name)
+        if (headers[name] !== undefined) reply.header(name, headers[name])
+      }
+      send()
+    })
+}
 
 function isStream(payload: unknown): boolean {
   return typeof payload === 'object' && payload !== null && !ArrayBuffer.isView(payload)

@@ -9,7 +9,7 @@ import { checkSessionOptions, type SessionOptions } from '../requests/session-op
 
 /** Options of {@link fetchSession}. `filter`, `readOnly`, `onMoved` and `onError` get the `Request`. */
 export interface FetchSessionOptions extends Omit<SessionOptions<Request>, 'cluster'> {
-  /** The result of `createCluster` or of `sharedCluster`. A function is called at the first request. */
+  /** The cluster, the promise that `createCluster` returns, or the result of `sharedCluster`, which is called at the first request. */
   readonly cluster: Lazy<SessionHost>
 }
 
@@ -40,20 +40,32 @@ const LOST_COOKIE =
  */
 export function fetchSession(options: FetchSessionOptions): WithSession {
   const getGate = lazyGate(options)
-  /** Calls inside `withSession` share its session. */
+  /** All calls for one request share its session. */
+  const exchanges = new WeakMap<Request, FetchExchange>()
+  /** Requests whose handler is running. A call inside it leaves the writes to the outer call. */
   const running = new WeakMap<Request, FetchExchange | undefined>()
+  async function inner(request: Request, handler: SessionWork<Response>): Promise<Response> {
+    const exchange = running.get(request)
+    const response = await runWork(exchange, handler)
+    // If the other call has ended, this one was beside it and not inside it.
+    return exchange === undefined || running.has(request) ? response : await exchange.complete(response)
+  }
   return async function withSession(request, handler) {
     checkArguments(request, handler)
-    if (running.has(request)) return await runWork(running.get(request), handler)
+    if (running.has(request)) return await inner(request, handler)
     const gate = await getGate().catch(unlessTemporary)
     if (gate === undefined) return responseOf(UNAVAILABLE)
-    const run = (admitted: FetchExchange | undefined): Response | Promise<Response> => {
+    const exchange = exchanges.get(request) ?? new FetchExchange(gate, request, request)
+    exchanges.set(request, exchange)
+    const run = async (admitted: FetchExchange | undefined): Promise<Response> => {
       running.set(request, admitted)
-      return runWork(admitted, handler)
+      try {
+        return await runWork(admitted, handler)
+      } finally {
+        running.delete(request)
+      }
     }
-    return await respond(new FetchExchange(gate, request, request), run, cookies =>
-      reportLost(gate, request, cookies),
-    ).finally(() => running.delete(request))
+    return await respond(exchange, run, cookies => reportLost(gate, request, cookies))
   }
 }
 
@@ -104,7 +116,7 @@ export async function respond(
   run: (admitted: FetchExchange | undefined) => Response | Promise<Response>,
   onThrow: (cookies: readonly string[], error: unknown) => void,
 ): Promise<Response> {
-  const admission = await exchange.admit()
+  const admission = await exchange.enter()
   if (admission.kind === 'skip') return await run(undefined)
   if (admission.kind !== 'proceed') return responseOf(admission)
   let response: Response
@@ -112,38 +124,15 @@ export async function respond(
     response = await run(exchange)
     if (!isResponse(response)) throw new TypeError('The handler of withSession must return a Response')
   } catch (error) {
-    if (isResponse(error)) throw await complete(exchange, error)
+    if (isResponse(error)) throw await exchange.complete(error)
     const cookies = await exchange.finish()
     // Frameworks also throw to redirect, and a redirect must not hide a dropped change.
     const refusal = exchange.refusal(200) ?? (isTemporary(error) ? refusalOf(error) : undefined)
-    if (refusal !== undefined) return copyOf(responseOf(refusal), cookies)
+    if (refusal !== undefined) return exchange.withCookies(responseOf(refusal), cookies)
     onThrow(cookies, error)
     throw error
   }
-  return await complete(exchange, response)
-}
-
-async function complete(exchange: FetchExchange, response: Response): Promise<Response> {
-  const cookies = await exchange.finish()
-  const refusal = exchange.refusal(response.status)
-  if (refusal !== undefined) return copyOf(responseOf(refusal, response), cookies)
-  // Nobody can construct a copy of a network error or of an upgrade.
-  if (response.status < 200) return response
-  const body = isFixed(response) || exchange.isClosed ? null : response.body
-  if (body !== null) return copyOf(response, cookies, exchange.follow(body))
-  return cookies.length === 0 ? response : copyOf(response, cookies)
-}
-
-/** Whether a body is passed on untouched. Bun chooses a missing type by the body, and could not do so for a stream. */
-function isFixed({ headers }: Response): boolean {
-  return headers.has('content-length') || ('bun' in process.versions && !headers.has('content-type'))
-}
-
-/** The original may be immutable, or the application may send it to other clients too. */
-function copyOf(response: Response, cookies: readonly string[], body = response.body): Response {
-  const headers = new Headers(response.headers)
-  for (const cookie of cookies) headers.append('Set-Cookie', cookie)
-  return new Response(body, { status: response.status, statusText: response.statusText, headers })
+  return await exchange.complete(response)
 }
 
 /** Some servers replace the global class, so `instanceof` would miss the result of `fetch`. */

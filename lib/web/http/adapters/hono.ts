@@ -1,27 +1,41 @@
-import type { IncomingMessage } from 'node:http'
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Context, MiddlewareHandler } from 'hono'
-import { FetchExchange, responseOf } from '../requests/fetch-exchange.js'
+import { InvalidOptionError } from '../../../base/errors.js'
+import { checkNames } from '../../../base/options.js'
+import type { WithLazyCluster } from '../requests/after-start.js'
+import { FetchExchange } from '../requests/fetch-exchange.js'
+import { UNAVAILABLE } from '../requests/refusal.js'
 import type { RequestSession } from '../requests/request-session.js'
-import { endUse } from '../requests/running-accesses.js'
-import { SessionGate } from '../requests/session-gate.js'
-import type { SessionOptions } from '../requests/session-options.js'
+import { gateOf, type SessionGate } from '../requests/session-gate.js'
+import { SESSION_OPTION_NAMES, type SessionOptions } from '../requests/session-options.js'
 import { Http2Connections } from '../service/http2-connections.js'
 
 /** Options of {@link honoSession}. `filter`, `readOnly`, `onMoved` and `onError` get Hono's context. */
-export interface HonoSessionOptions extends SessionOptions<Context> {}
-
-/** The type of the variable `session`, for `new Hono<HonoSession>()`. */
-export interface HonoSession {
-  Variables: { session: RequestSession }
+export interface HonoSessionOptions<Name extends string = 'session'> extends SessionOptions<Context> {
+  /** Name of the variable, if another library uses `session`. Default `session`. */
+  readonly variable?: Name
 }
 
-type SessionContext = Context<HonoSession>
+/** The type of the variable, for `new Hono<HonoSession>()`. */
+export interface HonoSession<Name extends string = 'session'> {
+  Variables: Record<Name, RequestSession>
+}
 
 class HonoExchange extends FetchExchange<Context> {
-  constructor(gate: SessionGate<Context>, c: SessionContext) {
+  /** The variables that show the session. A mounted application has a context of its own. */
+  readonly shown: [c: Context, name: string][] = []
+
+  constructor(gate: SessionGate<Context>, c: Context) {
     super(gate, c, c.req.raw)
-    // Only `@hono/node-server` has a request of Node.
-    Http2Connections.note((c.env as { incoming?: IncomingMessage } | undefined)?.incoming)
+    // Only `@hono/node-server` has these.
+    const { incoming, outgoing } = (c.env ?? {}) as { incoming?: IncomingMessage; outgoing?: ServerResponse }
+    Http2Connections.note(incoming)
+    this.nodeResponse = outgoing
+  }
+
+  show(c: Context, name: string): void {
+    this.shown.push([c, name])
+    c.set(name, this.facade)
   }
 
   /** With the path that Hono routes by. */
@@ -32,13 +46,12 @@ class HonoExchange extends FetchExchange<Context> {
   }
 
   protected override get isOver(): boolean {
-    // Only `@hono/node-server` has it. On other hosts the request is over when its handlers have returned.
-    const { outgoing } = (this.request.env ?? {}) as { outgoing?: { destroyed?: boolean; writableEnded?: boolean } }
-    return outgoing?.destroyed === true || outgoing?.writableEnded === true
+    // On other hosts the request is over when its handlers have returned and its body is read.
+    return this.nodeResponse?.destroyed === true || this.nodeResponse?.writableEnded === true
   }
 
   protected override facadeReplaced(facade: RequestSession | undefined): void {
-    this.request.set('session', facade as RequestSession)
+    for (const [c, name] of this.shown) c.set(name, facade)
   }
 }
 
@@ -53,39 +66,64 @@ class HonoExchange extends FetchExchange<Context> {
  *
  * Hono's variables are plain values, so the session is loaded for every request, except those that `filter` excludes.
  *
- * Changes are written when the handlers have returned, also after an error. If the response is a stream, call
- * `session.save()` for changes made while it is sent; the stream does not keep the session alive. Everything else is as
- * with `clusterSession` of `tribeline/http`.
+ * Changes are written when the handlers have returned, also after an error. If the response is a stream, changes made while it
+ * is sent are written when it ends. Everything else is as with `clusterSession` of `tribeline/http`.
  *
  * Behind a proxy that ends TLS, set `trustProxy` or `cookie.secure`.
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
  */
-export function honoSession(options: HonoSessionOptions): MiddlewareHandler<HonoSession> {
-  const gate = new SessionGate(options)
-  return async function handleSession(c, next) {
-    if (c.get('session') !== undefined) return next()
+export function honoSession<Name extends string = 'session'>(
+  options: WithLazyCluster<HonoSessionOptions<Name>>,
+): MiddlewareHandler<HonoSession<Name>> {
+  checkNames(options, [...SESSION_OPTION_NAMES, 'variable'])
+  const { variable: name = 'session', ...others } = options
+  if (typeof name !== 'string' || name === '') throw new InvalidOptionError('variable', 'a name', name)
+  const start = gateOf<Context>(others)
+  /** Requests whose handlers are running. */
+  const running = new WeakMap<Request, HonoExchange>()
+  return async function handleSession(c: Context, next) {
+    const { raw } = c.req
+    if (c.get(name) !== undefined) return next()
+    const outer = running.get(raw)
+    if (outer !== undefined) {
+      outer.show(c, name)
+      await next()
+      return takeAssignment(outer, c)
+    }
+    const gate = start.now ?? (await start.wait())
+    if (gate === undefined) return c.body(null, UNAVAILABLE.status, UNAVAILABLE.headers)
     const exchange = new HonoExchange(gate, c)
-    const wait = exchange.admit()
+    const wait = exchange.enter()
     const admission = wait instanceof Promise ? await wait : wait
     if (admission.kind === 'skip') return next()
     if (admission.kind !== 'proceed') return c.body(null, admission.status, admission.headers)
-    c.set('session', exchange.facade)
+    exchange.show(c, name)
+    running.set(raw, exchange)
     try {
       await next()
+    } catch (thrown) {
+      // Hono handles an Error itself, and throws everything else on.
+      if (thrown instanceof Response) throw await exchange.complete(thrown)
+      await exchange.finish()
+      throw thrown
     } finally {
-      endUse(exchange)
+      running.delete(raw)
     }
-    const left = c.get('session') as RequestSession | null | undefined
+    takeAssignment(exchange, c)
+    const response = await exchange.complete(c.res)
+    if (response === c.res) return
+    // Otherwise Hono would copy the old headers into the new response.
+    c.res = undefined
+    c.res = response
+  }
+
+  function takeAssignment(exchange: HonoExchange, c: Context): undefined {
+    const left = c.get(name) as RequestSession | null | undefined
     if (left == null) exchange.invalidate()
-    else if (left !== exchange.facade) gate.report(new TypeError("c.set('session', …) takes nothing but null"), c)
-    const cookies = await exchange.finish()
-    const refusal = exchange.refusal(c.res.status)
-    if (refusal !== undefined) {
-      const response = responseOf(refusal, c.res)
-      c.res = undefined
-      c.res = response
+    else if (left !== exchange.facade) {
+      const text = `c.set('${name}', …) takes nothing but null. If another library uses this name, set the option variable`
+      start.now?.report(new TypeError(text), c)
     }
-    for (const cookie of cookies) c.header('Set-Cookie', cookie, { append: true })
   }
 }

@@ -1,11 +1,13 @@
 import type { IncomingMessage } from 'node:http'
 import type { Context, Middleware } from 'koa'
 import type { Admission, Admitted } from '../requests/admission.js'
+import type { WithLazyCluster } from '../requests/after-start.js'
 import { isResponseOver } from '../requests/held-response.js'
 import { NodeExchange } from '../requests/node-exchange.js'
 import { assignSession, attach, exchangeOf } from '../requests/node-hooks.js'
+import { type OwnResponse, UNAVAILABLE } from '../requests/refusal.js'
 import type { RequestSession } from '../requests/request-session.js'
-import { SessionGate } from '../requests/session-gate.js'
+import { gateOf, type SessionGate } from '../requests/session-gate.js'
 import type { ClusterSessionOptions } from '../requests/session-options.js'
 
 /** Uses Koa's own `app.proxy` to decide whether a connection is secure. */
@@ -59,11 +61,13 @@ export function sessionOf(ctx: Pick<Context, 'req'>): RequestSession | undefined
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
  */
-export function koaSession(options: ClusterSessionOptions): Middleware {
-  const gate = new SessionGate(options)
+export function koaSession(options: WithLazyCluster<ClusterSessionOptions>): Middleware {
+  const start = gateOf<IncomingMessage>(options)
   return async function handleSession(ctx, next) {
     const { req, res } = ctx
     if (exchangeOf(req) !== undefined) return next()
+    const gate = start.now ?? (await start.wait())
+    if (gate === undefined) return respondInKoa(ctx, UNAVAILABLE)
     const exchange = new KoaExchange(gate, ctx)
     return await carryOutInKoa(exchange.admit(), ctx, next, () => {
       attach(exchange, req, res)
@@ -84,9 +88,11 @@ export async function carryOutInKoa(
   if (admission.kind === 'skip') return skip()
   if (isResponseOver(ctx.res)) ctx.respond = false
   else if (admission.kind === 'proceed') return proceed(admission)
-  else {
-    ctx.body = ''
-    ctx.status = admission.status
-    ctx.set(admission.headers)
-  }
+  else respondInKoa(ctx, admission)
+}
+
+export function respondInKoa(ctx: Context, { status, headers }: OwnResponse): void {
+  ctx.body = ''
+  ctx.status = status
+  ctx.set(headers)
 }

@@ -7,7 +7,8 @@ import {
   SessionReadOnlyError,
   SessionUnavailableError,
 } from '../../../base/errors.js'
-import { FetchExchange, responseOf } from '../requests/fetch-exchange.js'
+import { sessionBehind } from '../../../sessions/session/session.js'
+import { type FetchExchange, responseOf } from '../requests/fetch-exchange.js'
 import { UNAVAILABLE } from '../requests/refusal.js'
 import type { RequestSession } from '../requests/request-session.js'
 import { endUse } from '../requests/running-accesses.js'
@@ -25,6 +26,7 @@ import {
   unlessTemporary,
 } from './fetch.js'
 import { type CookieJar, cookieHeader, isSealed, setCookies } from './next-cookies.js'
+import { NextExchange, watchResponses } from './next-exchange.js'
 
 /** The headers in which `NextResponse.next({ request: { headers } })` replaces those of the request. */
 const NAMES = 'x-middleware-override-headers'
@@ -68,6 +70,7 @@ interface NextRequestApi {
 /** `nextSession`, with the functions of Next.js as an argument. */
 export function nextSessionOn(next: NextRequestApi, options: NextSessionOptions): NextSession {
   checkOptions(options)
+  watchResponses()
   const cluster = derive(options.cluster, (host: SessionHost) => host)
   const writing = lazyGate({ ...options, cluster })
   // A page cannot set the route cookie, so it would report the same move again and again.
@@ -75,7 +78,10 @@ export function nextSessionOn(next: NextRequestApi, options: NextSessionOptions)
   /** Calls inside `withSession` share its session. */
   const running = new AsyncLocalStorage<{ exchange: FetchExchange | undefined }>()
 
-  async function open(getGate: () => Promise<SessionGate<Request>>, given?: Request): Promise<FetchExchange> {
+  /** Calls that run side by side share it too. Each request has its own jar. */
+  const writers = new WeakMap<CookieJar, NextExchange>()
+
+  async function open(getGate: () => Promise<SessionGate<Request>>, given?: Request): Promise<NextExchange> {
     // These calls come first: they tell a build that the route is dynamic, and it goes no further.
     const jar = await next.cookies()
     const headers = await next.headers()
@@ -84,7 +90,11 @@ export function nextSessionOn(next: NextRequestApi, options: NextSessionOptions)
     }
     const gate = await getGate()
     const request = given ?? requestOf(headers, gate.cookie.options.path)
-    return new FetchExchange(gate, request, request, cookieHeader(jar, headers.get('cookie')))
+    const shared = getGate === writing ? writers.get(jar) : undefined
+    if (shared?.isOpen === true) return shared
+    const exchange = new NextExchange(gate, request, cookieHeader(jar, headers.get('cookie')))
+    if (getGate === writing) writers.set(jar, exchange)
+    return exchange
   }
 
   async function share<T>(exchange: FetchExchange | undefined, work: SessionWork<T>): Promise<T> {
@@ -97,12 +107,18 @@ export function nextSessionOn(next: NextRequestApi, options: NextSessionOptions)
   }
 
   async function readSession(): Promise<RequestSession> {
+    // Next.js refuses this in a cached function, whose result other users would get.
+    await next.cookies()
     const outer = running.getStore()?.exchange?.facade
     if (outer !== undefined) return forRendering(outer)
     const exchange = await open(reading)
     await admit(exchange)
     endUse(exchange)
-    for (const [, value] of exchange.facade.entries()) freezeDeep(value)
+    const { pendingDelta } = sessionBehind(exchange.facade)
+    for (const name of pendingDelta.names()) {
+      // A value that is not replicated is the same object in all requests.
+      if (pendingDelta.base(pendingDelta.scope.stored(name) ?? '') !== undefined) freezeDeep(pendingDelta.get(name))
+    }
     return forRendering(exchange.facade)
   }
 
@@ -113,7 +129,7 @@ export function nextSessionOn(next: NextRequestApi, options: NextSessionOptions)
     await admit(exchange)
     // `redirect()` throws, so the changes are written after an error too.
     return await share(exchange, work).finally(async () => {
-      setCookies(jar, await exchange.finish())
+      exchange.sendFromAction(jar, await exchange.finish())
       const refusal = exchange.refusal(200)
       if (refusal?.status === 503) throw new SessionUnavailableError()
       if (refusal !== undefined)
@@ -140,6 +156,7 @@ export function nextSessionOn(next: NextRequestApi, options: NextSessionOptions)
   }
 
   async function withSession(first: Request | SessionWork<unknown>, handler: SessionWork<Response>): Promise<unknown> {
+    await next.cookies()
     const outer = running.getStore()?.exchange
     if (outer !== undefined) return await runWork(outer, typeof first === 'function' ? first : handler)
     return await (typeof first === 'function' ? inAction(first) : inRoute(first, handler))
@@ -154,7 +171,7 @@ function isRedirect(error: unknown): boolean {
 }
 
 async function admit(exchange: FetchExchange): Promise<void> {
-  if ((await exchange.admit()).kind !== 'proceed') throw new SessionUnavailableError()
+  if ((await exchange.enter()).kind !== 'proceed') throw new SessionUnavailableError()
 }
 
 /** Stands for the request of a page or an action. It is a POST, because those are never redirected to another member. */

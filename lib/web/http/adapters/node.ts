@@ -1,11 +1,12 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { InvalidStateError } from '../../../base/errors.js'
+import type { WithLazyCluster } from '../requests/after-start.js'
 import { toDictionaryMode } from '../requests/dictionary-mode.js'
 import { NodeExchange } from '../requests/node-exchange.js'
 import { attach, exchangeOf, exposeSession } from '../requests/node-hooks.js'
 import { carryOut } from '../requests/node-request.js'
 import type { RequestSession } from '../requests/request-session.js'
-import { SessionGate } from '../requests/session-gate.js'
+import { gateOf } from '../requests/session-gate.js'
 import type { ClusterSessionOptions } from '../requests/session-options.js'
 
 /** A request that passed through {@link clusterSession}. */
@@ -53,9 +54,11 @@ export function sessionOf(req: IncomingMessage): RequestSession | undefined {
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
  */
-export function clusterSession(options: ClusterSessionOptions): SessionHandler {
-  const gate = new SessionGate(options)
+export function clusterSession(options: WithLazyCluster<ClusterSessionOptions>): SessionHandler {
+  const start = gateOf<IncomingMessage>(options)
   return function handleSession(req: ConnectRequest, res, next) {
+    const gate = start.now
+    if (gate === undefined) return start.delay(res, () => handleSession(req, res, next))
     toDictionaryMode(req, res)
     if (exchangeOf(req) !== undefined) return next()
     const exchange = new NodeExchange(gate, req, res)

@@ -25,9 +25,13 @@ export class Cookie {
     return this._expires
   }
 
-  set expires(date: Date | NoExpiry) {
-    this._expires = date
-    this.originalMaxAge = this.maxAge
+  /** As in express-session, a number is a `maxAge`. */
+  set expires(date: Date | number | NoExpiry) {
+    if (typeof date === 'number') this.maxAge = date
+    else {
+      this._expires = date
+      this.originalMaxAge = this.maxAge
+    }
   }
 
   get maxAge(): number | NoExpiry {

@@ -5,7 +5,8 @@ import type { CommitOptions } from '../../../sessions/session/delta-manager-opti
 import type { Session } from '../../../sessions/session/session.js'
 import type { LoginOptions } from '../../../sessions/users/users.js'
 import type { SentCookies } from '../cookies/session-cookie.js'
-import { addCookies, NodeExchange } from '../requests/node-exchange.js'
+import { NodeExchange } from '../requests/node-exchange.js'
+import { addCookies } from '../requests/node-headers.js'
 import type { OwnCookie } from '../requests/own-cookie.js'
 import type { RegenerateOptions, RequestSession } from '../requests/request-session.js'
 import { NONE } from '../requests/session-gate.js'
@@ -23,11 +24,12 @@ export class ExpressExchange extends NodeExchange implements SessionOwner, Store
   /** For how long the session was idle before this request. */
   #idleMs = 0
   #isRegenerated = false
+  #hasEnded = false
   #change: 'cookie' | 'data' | undefined
   /** The `Set-Cookie` value that deletes the cookie, if the application has let it expire. */
   #expired: string | undefined
 
-  /** Sets `req.session`. It is a plain property, because an accessor of the prototype would not notice `delete`. */
+  /** Sets `req.session`. It is a plain property, because applications delete it. */
   open(): void {
     this.#handle = new SessionHandle(this, this.current)
     this.request.session = this.#handle.object
@@ -42,8 +44,12 @@ export class ExpressExchange extends NodeExchange implements SessionOwner, Store
     return this.#store
   }
 
-  override get showsFacade(): boolean {
-    return false
+  /** express-session ignores a second `end`. */
+  override end(original: ServerResponse['end'], args: unknown[]): ServerResponse {
+    if (this.#hasEnded) return this.response
+    super.end(original, args)
+    this.#hasEnded = true
+    return this.response
   }
 
   override get isSecure(): boolean {
@@ -112,6 +118,17 @@ export class ExpressExchange extends NodeExchange implements SessionOwner, Store
     return super.login(moves ? this.current : session, principal, moves ? { ...options, keepId: true } : options)
   }
 
+  /** `req.session` still shows a session that has ended. So the rest of the request gets an empty one. */
+  override logout(session: Session): Promise<SendReceipt | undefined> {
+    const replace = (): void => {
+      if (session.isInvalidated && session === this.current) super.regenerate(session, {})
+    }
+    const receipt = super.logout(session)
+    replace()
+    receipt.then(replace, replace)
+    return receipt
+  }
+
   override changeId(session: Session): Promise<SendReceipt> | undefined {
     if (this.gate.prefix === '') return super.changeId(session)
     const { principal } = session
@@ -176,24 +193,17 @@ export class ExpressExchange extends NodeExchange implements SessionOwner, Store
 
 /** The request of a WebSocket. Its response is `{}`, or an object of Socket.IO that only collects headers. */
 export class SocketExchange extends ExpressExchange {
-  readonly #res: ServerResponse
-
-  constructor(gate: ExpressGate, req: IncomingMessage, res: ServerResponse) {
-    super(gate, req, res)
-    this.#res = res
-  }
-
   protected override get isOver(): boolean {
     return true
   }
 
   override writeHead(original: ServerResponse['writeHead'], args: unknown[]): ServerResponse {
-    addCookies(this.#res, args, this.commitAndTakeCookies('head'))
-    return Reflect.apply(original, this.#res, args) as ServerResponse
+    addCookies(this.response, args, this.commitAndTakeCookies('head'))
+    return Reflect.apply(original, this.response, args) as ServerResponse
   }
 
   override end(original: ServerResponse['end'], args: unknown[]): ServerResponse {
     this.commit('end')
-    return Reflect.apply(original, this.#res, args) as ServerResponse
+    return Reflect.apply(original, this.response, args) as ServerResponse
   }
 }

@@ -35,7 +35,7 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
   constructor(options: ExpressSessionOptions) {
     checkExpressOptions(options)
     const { cookie, genid, key, prefix = '', proxy, resave, rolling, store, ttl, unset, ...shared } = options
-    const { cluster, application, detect, maxLifetime, merge, saveUninitialized = true } = options
+    const { cluster, application, detect, maxLifetime, merge, principalOf, saveUninitialized = true } = options
     const keys = keysOf(options)
     const signers = keys.map(one => idSigner(one, prefix))
     const translated = {
@@ -51,7 +51,17 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
     this.options = options
     this.prefix = prefix
     this.#signer = signers[0] as IdSigner
-    const ofStore = { cluster, prefix, ttl, application, shared: options.shared, detect, maxLifetime, merge }
+    const ofStore = {
+      cluster,
+      prefix,
+      ttl,
+      application,
+      shared: options.shared,
+      detect,
+      maxLifetime,
+      merge,
+      principalOf,
+    }
     this.stored = new StoredSessions(ofStore as StoreOptions)
     if (typeof cookie === 'function') return
     try {

@@ -2,40 +2,55 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { SessionUnavailableError } from '../../../base/errors.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { SessionHandler } from '../adapters/node.js'
+import { type AfterStart, gateAfterStart, type WithLazyCluster } from '../requests/after-start.js'
 import { callAfter } from '../requests/after-wait.js'
 import { toDictionaryMode } from '../requests/dictionary-mode.js'
-import { attach, exchangeOf, requestAccessor } from '../requests/node-hooks.js'
+import { attach, exchangeOf } from '../requests/node-hooks.js'
 import { carryOut } from '../requests/node-request.js'
 import { endUse } from '../requests/running-accesses.js'
 import { upgradesThrough } from '../requests/upgrade-session.js'
 import { ExpressExchange, SocketExchange } from './exchange.js'
 import { ExpressGate } from './gate.js'
-import type { ExpressSessionOptions } from './options.js'
+import { checkExpressOptions, type ExpressSessionOptions } from './options.js'
 
 type Next = (error?: unknown) => void
 
-const exposeId = exposing('sessionID')
-const exposeStore = exposing('sessionStore')
+const ID = accessorFor('sessionID')
+const STORE = accessorFor('sessionStore')
 
 /** Makes the middleware. */
-export function expressSession(options: ExpressSessionOptions): SessionHandler {
-  const gate = new ExpressGate(options)
+export function expressSession(options: WithLazyCluster<ExpressSessionOptions>): SessionHandler {
+  const start = gateOf(options)
   return function session(req: IncomingMessage & { session?: unknown }, res, next) {
     toDictionaryMode(req, res)
     if (exchangeOf(req) !== undefined || req.session) return next()
-    if (typeof res.getHeaderNames !== 'function') return admitSocket(new SocketExchange(gate, req, res), res, next)
+    if (typeof res.getHeaderNames !== 'function') return admitSocket(start, req, res, next)
+    const gate = start.now
+    if (gate === undefined) return start.delay(res, () => session(req, res, next))
     const exchange = new ExpressExchange(gate, req, res)
     carryOut(exchange.admit(), res, next, () => begin(exchange, res, next))
   }
 }
 
 /** As `upgradeSession` of `tribeline/http`, with the options of this middleware. */
-export function upgradeSession(options: ExpressSessionOptions): (req: IncomingMessage) => Promise<Session | undefined> {
-  return upgradesThrough(new ExpressGate(options))
+export function upgradeSession(
+  options: WithLazyCluster<ExpressSessionOptions>,
+): (req: IncomingMessage) => Promise<Session | undefined> {
+  return upgradesThrough(gateOf(options))
+}
+
+function gateOf(options: WithLazyCluster<ExpressSessionOptions>): AfterStart<ExpressGate> {
+  return gateAfterStart(options, checkExpressOptions, all => new ExpressGate(all))
 }
 
 /** There is no response for a 503, so `next` gets the error. */
-function admitSocket(exchange: SocketExchange, res: ServerResponse, next: Next): void {
+function admitSocket(start: AfterStart<ExpressGate>, req: IncomingMessage, res: ServerResponse, next: Next): void {
+  if (start.now === undefined) {
+    return callAfter(start.wait(), gate =>
+      gate ? admitSocket(start, req, res, next) : next(new SessionUnavailableError()),
+    )
+  }
+  const exchange = new SocketExchange(start.now, req, res)
   callAfter(Promise.resolve(exchange.admit()), ({ kind }) => {
     if (kind === 'proceed') begin(exchange, res, next)
     else next(kind === 'skip' ? undefined : new SessionUnavailableError())
@@ -54,21 +69,19 @@ function begin(exchange: ExpressExchange, res: ServerResponse, next: Next): void
     return next(error)
   }
   attach(exchange, req, res)
-  exposeId(req)
-  exposeStore(req)
+  Object.defineProperty(req, 'sessionID', ID)
+  Object.defineProperty(req, 'sessionStore', STORE)
   next()
 }
 
-function exposing(name: 'sessionID' | 'sessionStore'): (req: IncomingMessage) => void {
-  return requestAccessor(name, {
+function accessorFor(name: 'sessionID' | 'sessionStore'): PropertyDescriptor {
+  return {
     configurable: true,
     get(this: IncomingMessage) {
-      const exchange = exchangeOf(this)
-      return exchange instanceof ExpressExchange ? exchange[name] : undefined
+      return (exchangeOf(this) as ExpressExchange)[name]
     },
-    // Another application of this process may use express-session itself.
     set(this: IncomingMessage, value: unknown) {
       Object.defineProperty(this, name, { value, writable: true, enumerable: true, configurable: true })
     },
-  })
+  }
 }

@@ -59,8 +59,6 @@ export function checkExpressOptions(options: ExpressSessionOptions): void {
   if (options?.store !== undefined)
     throw new InvalidOptionError('store', 'left out: the cluster stores the sessions', 'a store')
   if (options?.cluster === undefined) throw new InvalidOptionError('cluster', 'a cluster', undefined)
-  if (options.cluster instanceof Promise)
-    throw new InvalidOptionError('cluster', 'a cluster: await createCluster', 'a promise')
   pick(RULES, options)
   const { store, trustProxy, ...others }: ExpressSessionOptions & { trustProxy?: undefined } = options
   checkNames(others, NAMES)

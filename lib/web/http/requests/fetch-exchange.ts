@@ -1,4 +1,9 @@
+import type { ServerResponse } from 'node:http'
+import { nextTurn } from '../../../base/runtime/node-clock.js'
 import { type Session, sessionBehind } from '../../../sessions/session/session.js'
+import { keepPrivate, type PrivateCookies } from '../cookies/shared-caches.js'
+import type { Admission } from './admission.js'
+import { beforeHeaders, guardHeaders } from './node-headers.js'
 import { describesResult, type OwnResponse } from './refusal.js'
 import { hasChanges } from './request-writes.js'
 import { endUse, startUse } from './running-accesses.js'
@@ -11,6 +16,13 @@ export class FetchExchange<R = Request> extends SessionExchange<R> {
   protected override areHeadersSent = false
   readonly #raw: Request
   readonly #cookie: string | undefined
+  /** The response of Node that will carry ours, if the framework shows it. The framework may still change the headers. */
+  nodeResponse: ServerResponse | undefined
+  #admission: Admission | Promise<Admission> | undefined
+  /** Calls that have entered and not finished. */
+  #calls = 0
+  /** Whether a commit of late changes is still to come. */
+  #commitsLate = false
 
   constructor(gate: SessionGate<R>, request: R, raw: Request, cookie: string | null = raw.headers.get('cookie')) {
     super(gate, cookie ?? undefined)
@@ -40,19 +52,70 @@ export class FetchExchange<R = Request> extends SessionExchange<R> {
     return this.#raw.signal.aborted
   }
 
+  /** As `admit`, for each of several calls that serve the same request. A call that proceeds must {@link finish}. */
+  enter(): Admission | Promise<Admission> {
+    this.#calls++
+    this.areHeadersSent = false
+    if (this.#admission !== undefined) startUse(this)
+    this.#admission ??= this.admit()
+    return this.#admission
+  }
+
   /** Writes the changes, and resolves with the `Set-Cookie` values when they are acknowledged. Ask `refusal` afterwards. */
   async finish(): Promise<readonly string[]> {
-    endUse(this)
+    this.#calls = Math.max(0, this.#calls - 1)
+    if (this.#calls === 0) endUse(this)
     const cookies = await new Promise<readonly string[]>(resolve => this.conclude(resolve))
-    this.areHeadersSent = true
+    this.areHeadersSent = this.#calls === 0
+    const { nodeResponse: res, privateCookies } = this
+    if (res !== undefined && privateCookies !== undefined)
+      beforeHeaders(res, args => guardHeaders(res, args, privateCookies))
     return cookies
   }
 
+  /** Each call needs the cookies, because nobody knows whose response the client gets. */
+  override commitAndTakeCookies(occasion: 'head' | 'end'): readonly string[] {
+    this.expectCookies()
+    return super.commitAndTakeCookies(occasion)
+  }
+
+  /** {@link finish} for a response. Returns it with the cookies, or a refusal in its place. */
+  async complete(response: Response): Promise<Response> {
+    const cookies = await this.finish()
+    const refusal = this.refusal(response.status)
+    if (refusal !== undefined) return this.withCookies(responseOf(refusal, response), cookies)
+    // Nobody can construct a copy of a network error or of an upgrade.
+    if (response.status < 200) return response
+    const body = isFixed(response) || this.isClosed ? null : response.body
+    if (body !== null) return this.withCookies(response, cookies, this.#follow(body))
+    return cookies.length === 0 ? response : this.withCookies(response, cookies)
+  }
+
+  /** Returns a copy. The original may be immutable, or the application may send it to other clients too. */
+  withCookies(response: Response, cookies: readonly string[], body: Response['body'] = response.body): Response {
+    const headers = new Headers(response.headers)
+    for (const cookie of cookies) headers.append('Set-Cookie', cookie)
+    if (this.privateCookies !== undefined) this.keepPrivate(headers, this.privateCookies)
+    return new Response(body, { status: response.status, statusText: response.statusText, headers })
+  }
+
+  protected keepPrivate(headers: Headers, own: PrivateCookies): void {
+    keepPrivate(headers, own)
+  }
+
+  /** Frameworks run work after the response, as Next.js does with `after()`. Its changes must not be lost in silence. */
+  override changed(): void {
+    if (!this.areHeadersSent || this.#commitsLate) return
+    this.#commitsLate = true
+    nextTurn(() => void this.#commitLate())
+  }
+
   /** Passes a body on. The session stays alive meanwhile, and its late changes are written before the body ends. */
-  follow(body: ReadableStream<Uint8Array>): ReadableStream<Uint8Array> {
+  #follow(body: ReadableStream<Uint8Array>): ReadableStream<Uint8Array> {
     const session = this.#current
     if (session === undefined || session.isInvalidated || wasDiscarded(session)) return body
     const reader = body.getReader()
+    this.#commitsLate = true
     let isCancelled = false
     const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
       // Only a pending read counts as an access, because a server can drop a body without cancelling it.
@@ -78,6 +141,7 @@ export class FetchExchange<R = Request> extends SessionExchange<R> {
   }
 
   async #commitLate(): Promise<void> {
+    this.#commitsLate = false
     await new Promise<void>(resolve =>
       this.whenFresh(() => {
         // With `detect: 'get'` or `'all'`, a second commit would write everything again.
@@ -87,6 +151,22 @@ export class FetchExchange<R = Request> extends SessionExchange<R> {
     )
     if (this.isAwaitingReceipts) await new Promise<void>(resolve => this.afterReceipts(resolve))
   }
+}
+
+/** Whether a body is passed on untouched. Bun chooses a missing type by the body, and could not do so for a stream. */
+function isFixed(response: Response): boolean {
+  const { headers } = response
+  return (
+    headers.has('content-length') ||
+    ('bun' in process.versions && !headers.has('content-type')) ||
+    isPlainText(response)
+  )
+}
+
+/** `@hono/node-server` keeps a string as it is, and sends it with its length. Reading `body` would turn it into a stream. */
+function isPlainText(response: Response): boolean {
+  const cache = Object.getOwnPropertySymbols(response).find(({ description }) => description === 'cache')
+  return cache !== undefined && typeof Reflect.get(response, cache)?.[1] === 'string'
 }
 
 /** Whether the commit has discarded the changes. A second one would report them again. */

@@ -1,9 +1,83 @@
+import { Buffer } from 'node:buffer'
 import type { ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { SessionUnavailableError } from '../../../base/errors.js'
 import { warn } from '../../../base/warnings.js'
+import { describesResult, type OwnResponse } from './refusal.js'
 
-const SENT: PropertyDescriptor = { value: true, configurable: true }
+const TRUE: PropertyDescriptor = { value: true, configurable: true }
+
+/**
+ * A response that the application has ended, and that waits for a write. It behaves like one that has left: its status, headers
+ * and body are fixed. Otherwise a second `send`, or an error handler, would change it.
+ */
+export class HeldResponse {
+  readonly #res: ServerResponse
+  readonly #restore: () => void
+  /** Calls that came after the end. They are made after the real end, so that they fail as Node lets them fail. */
+  readonly #late: (() => unknown)[] = []
+
+  constructor(res: ServerResponse) {
+    this.#res = res
+    const { statusCode, setHeader, appendHeader, setHeaders, removeHeader, writeHead, flushHeaders, write, end } = res
+    // HTTP/2 has no status message, and warns if somebody reads it.
+    const statusMessage = streamOf(res) === undefined ? res.statusMessage : undefined
+    const restoreSocket = this.#holdSocket()
+    this.#restore = () => {
+      Object.assign(res, { statusCode, setHeader, appendHeader, setHeaders, removeHeader, writeHead, flushHeaders })
+      Object.assign(res, { write, end }, streamOf(res) === undefined && { statusMessage })
+      Reflect.deleteProperty(res, 'writableEnded')
+      Reflect.deleteProperty(res, 'headersSent')
+      restoreSocket?.()
+    }
+    res.setHeader = res.appendHeader = res.setHeaders = res.removeHeader = res.writeHead = refuseHeaders
+    res.flushHeaders = () => {}
+    res.write = (...args: unknown[]) => this.#later(() => Reflect.apply(res.write, res, args), false)
+    res.end = (...args: unknown[]) => this.#later(() => Reflect.apply(res.end, res, args), res)
+    Object.defineProperty(res, 'headersSent', TRUE)
+    Object.defineProperty(res, 'writableEnded', TRUE)
+  }
+
+  /** Calls `send`. Node throws for an invalid status or body. The handler has returned by now, so that would end the process. */
+  release(send?: () => void): void {
+    this.#restore()
+    try {
+      send?.()
+      for (const call of this.#late) call()
+    } catch (error) {
+      breakResponse(this.#res)
+      warn('TRIBELINE_RESPONSE_FAILED', `A response could not be sent: ${String(error)}`)
+    }
+  }
+
+  #later<T>(call: () => unknown, result: T): T {
+    this.#late.push(call)
+    return result
+  }
+
+  /** If a handler throws after its response, Express closes the connection. The response must leave first. */
+  #holdSocket(): (() => void) | undefined {
+    const res = this.#res
+    const socket = streamOf(res) === undefined ? res.socket : undefined
+    if (!socket) return undefined
+    const { destroy } = socket
+    socket.destroy = error =>
+      error || res.destroyed ? destroy.call(socket, error) : this.#later(() => socket.destroy(), socket)
+    return () => {
+      socket.destroy = destroy
+    }
+  }
+}
+
+function refuseHeaders(): never {
+  const error = new Error('Cannot set headers after they are sent to the client')
+  throw Object.assign(error, { code: 'ERR_HTTP_HEADERS_SENT' })
+}
+
+/** The arguments of an `end` that waits. The application may use its buffer again. */
+export function fixedBody(args: readonly unknown[]): unknown[] {
+  return args.map(arg => (arg instanceof Uint8Array ? Buffer.from(arg) : arg))
+}
 
 /** Keeps what is written to a response in this process, until the returned function is called. HTTP/2 sends its headers anyway. */
 export function corkOutput(res: ServerResponse): () => void {
@@ -14,23 +88,22 @@ export function corkOutput(res: ServerResponse): () => void {
   }
 }
 
-/** While the end of a response waits, later handlers must take it for sent. Otherwise they would write a second one into it. */
-export function showAsSent(res: ServerResponse, isHeld: boolean): void {
-  if (isHeld) Object.defineProperty(res, 'headersSent', SENT)
-  else Reflect.deleteProperty(res, 'headersSent')
+/** Sets the status and the headers, and removes those that describe the application's response. */
+export function setHead(res: ServerResponse, { status, headers }: OwnResponse): void {
+  for (const name of res.getHeaderNames()) if (describesResult(name)) res.removeHeader(name)
+  res.statusCode = status
+  if (res.req?.httpVersionMajor !== 2) res.statusMessage = ''
+  for (const [name, value] of Object.entries(headers)) res.setHeader(name, value)
 }
 
-/**
- * Carries out an `end` that had to wait. Node throws for an invalid status or body. The handler has returned by now and
- * cannot catch that, so it would end the process.
- */
-export function endLate(res: ServerResponse, end: () => void): void {
-  try {
-    end()
-  } catch (error) {
-    breakResponse(res)
-    warn('TRIBELINE_RESPONSE_FAILED', `A response could not be sent: ${String(error)}`)
-  }
+/** As {@link setHead}, if the application is already writing its response. What it writes is then ignored. */
+export function replaceResponse(res: ServerResponse, refusal: OwnResponse): void {
+  setHead(res, refusal)
+  // Node has no public way to drop a body. Where this flag has no effect, the client gets the body with the error status.
+  const internals = res as { _hasBody?: boolean }
+  if (internals._hasBody === undefined) return
+  internals._hasBody = false
+  res.setHeader('Content-Length', 0)
 }
 
 /** Ends a response so that its client sees a failure. */

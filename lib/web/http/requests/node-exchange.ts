@@ -1,18 +1,25 @@
-import type { IncomingMessage, OutgoingHttpHeader, OutgoingHttpHeaders, ServerResponse } from 'node:http'
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { removeCookies } from '../cookies/shared-caches.js'
 import { Http2Connections } from '../service/http2-connections.js'
-import { breakResponse, corkOutput, endLate, isResponseOver, showAsSent } from './held-response.js'
+import {
+  breakResponse,
+  corkOutput,
+  fixedBody,
+  HeldResponse,
+  isResponseOver,
+  replaceResponse,
+  setHead,
+} from './held-response.js'
+import { addCookies, guardHeaders, headersOf } from './node-headers.js'
 import { isSecureRequest, urlOf } from './node-request.js'
-import { replaceResponse, setHead } from './refusal.js'
 import { endUse } from './running-accesses.js'
 import { SessionExchange } from './session-exchange.js'
 import type { SessionGate } from './session-gate.js'
 
 /** A request and response of `node:http`. `attach` has it called when the response is written. */
 export class NodeExchange extends SessionExchange<IncomingMessage> {
-  /** The copy of the library whose hooks on the prototype call this. Undefined if the response has its own hooks. */
-  hookedBy: symbol | undefined
   override readonly request: IncomingMessage
-  readonly #res: ServerResponse
+  protected readonly response: ServerResponse
   /** Whether `end` was called and waits. */
   #held = false
   /** Whether `end` has decided on the headers. */
@@ -21,13 +28,8 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
   constructor(gate: SessionGate<IncomingMessage>, req: IncomingMessage, res: ServerResponse) {
     super(gate, req.headers.cookie)
     this.request = req
-    this.#res = res
+    this.response = res
     Http2Connections.note(req)
-  }
-
-  /** Whether `req.session` is the {@link facade}. */
-  get showsFacade(): boolean {
-    return true
   }
 
   override get method(): string | undefined {
@@ -47,17 +49,17 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
   }
 
   protected override get areHeadersSent(): boolean {
-    return this.#res.headersSent
+    return this.response.headersSent
   }
 
   protected override get isOver(): boolean {
-    return isResponseOver(this.#res)
+    return isResponseOver(this.response)
   }
 
   /** Takes the place of `res.writeHead`. `original`: the function that was there before. */
   writeHead(original: ServerResponse['writeHead'], args: unknown[]): ServerResponse {
-    const res = this.#res
-    if (this.isClosed || this.#isEnding) return Reflect.apply(original, res, args) as ServerResponse
+    const res = this.response
+    if (this.isClosed || this.#isEnding) return this.#sendHead(original, args)
     const cookies = this.commitAndTakeCookies('head')
     const refusal = this.refusal(Number(args[0]))
     if (refusal !== undefined) {
@@ -67,12 +69,19 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
     }
     addCookies(res, args, cookies)
     if (this.isAwaitingReceipts) this.#corkUntilReceipts()
+    return this.#sendHead(original, args)
+  }
+
+  #sendHead(original: ServerResponse['writeHead'], args: unknown[]): ServerResponse {
+    const res = this.response
+    const { privateCookies } = this
+    if (privateCookies !== undefined && !res.headersSent) guardHeaders(res, args, privateCookies)
     return Reflect.apply(original, res, args) as ServerResponse
   }
 
   /** A client acts on a redirect, or on a body of known length, without waiting for `end`. So it must not get them yet. */
   #corkUntilReceipts(): void {
-    const res = this.#res
+    const res = this.response
     const uncork = corkOutput(res)
     this.afterReceipts(() => {
       if (this.refusal(res.statusCode) === undefined) uncork()
@@ -82,56 +91,57 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
 
   /** Takes the place of `res.end`. `original`: the function that was there before. */
   end(original: ServerResponse['end'], args: unknown[]): ServerResponse {
+    const res = this.response
+    // The hook of later middleware calls this again.
+    if (this.#held) return res
     if (this.isClosed) {
       endUse(this)
-      return Reflect.apply(original, this.#res, args) as ServerResponse
+      return Reflect.apply(original, res, args) as ServerResponse
     }
-    // `end` was called before and waits. It has already fixed what will be sent.
-    if (this.#held) return this.#res
+    this.beginLogin()
     if (this.isFresh) this.#finish(original, args)
-    else this.#finishLater(original, args)
-    return this.#res
+    else this.#finishLater(original, fixedBody(args))
+    return res
   }
 
   #finishLater(original: ServerResponse['end'], args: unknown[]): void {
+    this.whenFresh(this.#hold(() => this.#finish(original, args)))
+  }
+
+  /** Holds the response until the returned function is called. */
+  #hold(send: () => void): () => void {
+    const held = new HeldResponse(this.response)
     this.#held = true
-    showAsSent(this.#res, true)
-    this.whenFresh(() => {
-      showAsSent(this.#res, false)
+    return () => {
       this.#held = false
-      endLate(this.#res, () => this.#finish(original, args))
-    })
+      held.release(send)
+    }
   }
 
   #finish(original: ServerResponse['end'], args: unknown[]): void {
-    const res = this.#res
+    const res = this.response
     endUse(this)
     if (res.headersSent) {
       if (!res.writableEnded) this.commit('end')
     } else addCookies(res, [], this.commitAndTakeCookies('end'))
     this.#isEnding = true
     if (!this.isAwaitingReceipts || res.writableEnded) return this.#send(original, args)
-    this.#held = true
-    this.#endAfterReceipts(original, args)
+    this.#endAfterReceipts(original, fixedBody(args))
   }
 
   #endAfterReceipts(original: ServerResponse['end'], args: unknown[]): void {
-    const res = this.#res
-    showAsSent(res, true)
-    this.afterReceipts(() => {
-      showAsSent(res, false)
-      if (!res.headersSent) {
-        const cookies = listOf(res.getHeader('Set-Cookie'))
-        const left = this.withoutOutdated(cookies)
-        if (left.length < cookies.length) res.setHeader('Set-Cookie', left)
-      }
-      endLate(res, () => this.#send(original, args))
-    })
+    const res = this.response
+    const send = (): void => {
+      const outdated = res.headersSent ? [] : this.outdatedCookies()
+      if (outdated.length > 0) removeCookies(headersOf(res), { has: cookie => outdated.includes(cookie) })
+      this.#send(original, args)
+    }
+    this.afterReceipts(this.#hold(send))
   }
 
   /** Ends the response. If a change was dropped, the client gets an error status, or else a broken response. */
   #send(original: ServerResponse['end'], args: unknown[]): void {
-    const res = this.#res
+    const res = this.response
     const refusal = this.refusal(res.statusCode)
     if (refusal === undefined) Reflect.apply(original, res, args)
     else if (res.headersSent) breakResponse(res)
@@ -144,35 +154,4 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
       )
     }
   }
-}
-
-/** Adds `Set-Cookie` headers to those that the application has set or passes to `writeHead` in `args`. */
-export function addCookies(res: ServerResponse, args: unknown[], cookies: readonly string[]): void {
-  if (cookies.length === 0) return
-  const headers = args.find(arg => typeof arg === 'object' && arg !== null)
-  if (Array.isArray(headers) && hasSetCookie(headers)) {
-    const pairs = Array.isArray(headers[0])
-    const more = cookies.flatMap<unknown>(value => (pairs ? [['Set-Cookie', value]] : ['Set-Cookie', value]))
-    args[args.indexOf(headers)] = [...headers, ...more]
-    return
-  }
-  const map = Array.isArray(headers) ? undefined : (headers as OutgoingHttpHeaders | undefined)
-  const name = Object.keys(map ?? {}).find(key => key.toLowerCase() === 'set-cookie')
-  if (map !== undefined && name !== undefined) {
-    args[args.indexOf(map)] = { ...map, [name]: [...listOf(map[name]), ...cookies] }
-    return
-  }
-  res.setHeader('Set-Cookie', [...listOf(res.getHeader('Set-Cookie')), ...cookies])
-}
-
-function hasSetCookie(headers: readonly unknown[]): boolean {
-  const names = Array.isArray(headers[0])
-    ? headers.map(pair => (pair as unknown[])[0])
-    : headers.filter((_, index) => index % 2 === 0)
-  return names.some(name => String(name).toLowerCase() === 'set-cookie')
-}
-
-function listOf(header: OutgoingHttpHeader | undefined): string[] {
-  if (header === undefined) return []
-  return Array.isArray(header) ? header : [String(header)]
 }

@@ -1,4 +1,3 @@
-import type { ServerResponse } from 'node:http'
 import { SessionOvertakenError, SessionUnavailableError } from '../../../base/errors.js'
 import { warn } from '../../../base/warnings.js'
 import { isTemporary } from '../../../sessions/session/temporary.js'
@@ -35,23 +34,4 @@ export function replaces(refusal: OwnResponse, status: number): boolean {
 /** Whether a header belongs to the response that a refusal replaces. `name` in lower case. */
 export function describesResult(name: string): boolean {
   return /^(content-|etag$|last-modified$|location$|transfer-encoding$)/.test(name)
-}
-
-/** Sets the status and the headers, and removes those that describe the application's response. */
-export function setHead(res: ServerResponse, { status, headers }: OwnResponse): void {
-  for (const name of res.getHeaderNames()) if (describesResult(name)) res.removeHeader(name)
-  res.statusCode = status
-  // HTTP/2 has no status message, and warns if somebody sets one.
-  if (res.req?.httpVersionMajor !== 2) res.statusMessage = ''
-  for (const [name, value] of Object.entries(headers)) res.setHeader(name, value)
-}
-
-/** As {@link setHead}, if the application is already writing its response. What it writes is then ignored. */
-export function replaceResponse(res: ServerResponse, refusal: OwnResponse): void {
-  setHead(res, refusal)
-  // Node has no public way to drop a body. Where this flag has no effect, the client gets the body with the error status.
-  const internals = res as { _hasBody?: boolean }
-  if (internals._hasBody === undefined) return
-  internals._hasBody = false
-  res.setHeader('Content-Length', 0)
 }

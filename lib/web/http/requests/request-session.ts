@@ -53,6 +53,7 @@ export interface RequestSessionMethods {
   login(principal: string, options?: LoginOptions): Promise<SendReceipt | undefined>
   /**
    * Logs the user out: ends the session on every member, and with a sign-on also those of the other applications.
+   * The rest of the request sees an empty session, and a change begins a new one.
    * Rejects with a {@link SessionInvalidError} if this request has already ended the session.
    */
   logout(): Promise<SendReceipt | undefined>
@@ -100,6 +101,10 @@ export type RequestSession = Session & RequestSessionMethods & { [name: string]:
 export interface FacadeOwner {
   readonly stale: boolean
   regenerate(session: Session, options: RegenerateOptions): RequestSession
+  /** The session of the request, after an earlier one has ended. `begins`: whether to begin one if there is none. */
+  successor(begins: boolean): RequestSession | undefined
+  /** The application has set or deleted an attribute. */
+  changed(): void
   save(session: Session): Promise<SendReceipt | undefined>
   destroy(session: Session): Promise<unknown> | undefined
   reload(session: Session): Promise<void>
@@ -136,6 +141,14 @@ const METHODS: Readonly<Record<string, Method>> = Object.assign(Object.create(nu
   touch: (_owner, session, facade) => (callback?: unknown) => {
     session.touch()
     return isCallback(callback) ? calledBack(facade, callback, () => undefined) : facade
+  },
+  set: (owner, session) => (name: string, value: unknown) => {
+    owner.changed()
+    return session.set(name, value)
+  },
+  delete: (owner, session) => (name: string) => {
+    owner.changed()
+    return session.delete(name)
   },
   cookie: (owner, session) => owner.cookieOf(session),
   stale: owner => owner.stale,
@@ -205,6 +218,23 @@ const YIELDING: ReadonlySet<string> = new Set(
 /** Properties of the session itself that an application may assign. */
 const ASSIGNABLE: ReadonlySet<string> = new Set(['maxInactiveInterval', 'principal'])
 
+/** What a request sees after it has ended its session. */
+const EMPTY: Readonly<Record<string, unknown>> = Object.freeze(
+  Object.assign(Object.create(null), {
+    get: () => undefined,
+    has: () => false,
+    delete: () => false,
+    names: () => [],
+    entries: () => [].values(),
+    principal: undefined,
+  }),
+)
+
+/** Whether the attributes of this object are those of its successor now. */
+function hasEnded(session: Session): boolean {
+  return session.isInvalidated && !readable.has(session)
+}
+
 /** Whether an application may use this name for an attribute by assignment. */
 function isFree(name: string | symbol): name is string {
   return typeof name === 'string' && !FIXED.has(name)
@@ -224,8 +254,16 @@ class FacadeTraps implements ProxyHandler<Session> {
   }
 
   get(target: Session, name: string | symbol, facade: unknown): unknown {
+    if (hasEnded(target) && typeof name === 'string') {
+      if (name === 'set' || name === 'login') {
+        return (...args: unknown[]) => Reflect.apply(this.#next()[name], undefined, args)
+      }
+      const next = this.#owner.successor(false)
+      if (name in EMPTY || (isFree(name) && !YIELDING.has(name))) return (next ?? EMPTY)[name]
+      if (name === 'save' && next !== undefined) return next.save
+    }
     const isAttribute = isFree(name) && (!YIELDING.has(name) || target.pendingDelta.has(name))
-    if (isAttribute) return attributesOf(target).get(name)
+    if (isAttribute) return this.#attributes(target).get(name)
     const method = METHODS[name as string]
     if (method !== undefined) return method(this.#owner, target, facade as RequestSession)
     const value: unknown = Reflect.get(target, name, target)
@@ -237,41 +275,48 @@ class FacadeTraps implements ProxyHandler<Session> {
       if (typeof name === 'string' && !ASSIGNABLE.has(name)) throw ownName(name)
       return Reflect.set(target, name, value, target)
     }
-    target.set(name, value)
+    ;(hasEnded(target) ? this.#next() : target).set(name, value)
+    this.#owner.changed()
     return true
   }
 
   has(target: Session, name: string | symbol): boolean {
-    return !isFree(name) || YIELDING.has(name) || attributesOf(target).has(name)
+    return !isFree(name) || YIELDING.has(name) || this.#attributes(target).has(name)
   }
 
   deleteProperty(target: Session, name: string | symbol): boolean {
     if (!isFree(name)) return false
-    target.delete(name)
+    this.#attributes(target).delete(name)
+    this.#owner.changed()
     return true
   }
 
   ownKeys(target: Session): string[] {
-    return attributesOf(target).names().filter(isFree)
+    return this.#attributes(target).names().filter(isFree)
   }
 
   defineProperty(target: Session, name: string | symbol, descriptor: PropertyDescriptor): boolean {
     if (!isFree(name) && typeof name === 'string') throw ownName(name)
-    if (!isFree(name) || !('value' in descriptor)) return false
-    target.set(name, descriptor.value)
-    return true
+    return isFree(name) && 'value' in descriptor && this.set(target, name, descriptor.value)
   }
 
   getOwnPropertyDescriptor(target: Session, name: string | symbol): PropertyDescriptor | undefined {
-    if (!isFree(name) || !attributesOf(target).has(name)) return undefined
-    return { value: attributesOf(target).get(name), writable: true, enumerable: true, configurable: true }
+    if (!isFree(name) || !this.#attributes(target).has(name)) return undefined
+    return { value: this.#attributes(target).get(name), writable: true, enumerable: true, configurable: true }
+  }
+
+  /** After `regenerate` with a callback, Passport copies attributes from the old session. */
+  #attributes(session: Session): Attributes {
+    if (!session.isInvalidated) return session
+    return readable.has(session) ? session.pendingDelta : (this.#owner.successor(false) ?? (EMPTY as Attributes))
+  }
+
+  #next(): RequestSession {
+    return this.#owner.successor(true) as RequestSession
   }
 }
 
-/** The attributes to read. After `regenerate` Passport copies attributes from the old session. */
-function attributesOf(session: Session): Pick<SessionDelta, 'get' | 'has' | 'names'> {
-  return session.isInvalidated && readable.has(session) ? session.pendingDelta : session
-}
+type Attributes = Pick<SessionDelta, 'get' | 'has' | 'names' | 'delete'>
 
 /** Without this error, code that is not strict would lose the value of `session.id = 7` silently. */
 function ownName(name: string): TypeError {

@@ -10,6 +10,7 @@ import { isTemporary } from '../../../sessions/session/temporary.js'
 import type { LoginOptions } from '../../../sessions/users/users.js'
 import { TOKENS_MAX } from '../cookies/seen-cookie.js'
 import type { SentCookies } from '../cookies/session-cookie.js'
+import { type PrivateCookies, pairOf } from '../cookies/shared-caches.js'
 import { type Admission, type Admitted, type GateRequest, PROCEED } from './admission.js'
 import { callAfter, pausedTooOften, untilFresh } from './after-wait.js'
 import { type OwnCookie, ownCookie } from './own-cookie.js'
@@ -50,6 +51,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
   /** The cookies for the session and its sign-on that the response got. */
   #sessionCookies: readonly string[] = NONE
   #ownCookies: readonly string[] = NONE
+  #privateCookies: PrivateCookies | undefined
   /** Set if a commit has failed. */
   #refusal: OwnResponse | undefined
   /** Logins and logouts that are not decided yet. The response waits, because its cookies depend on them. */
@@ -57,6 +59,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
   /** Whether the request gave up waiting for this member to catch up. Its response does not wait for that again. */
   #hasGivenUp = false
   #isClosed = false
+  #lastReceipt: Promise<unknown> | undefined
 
   constructor(gate: SessionGate<R>, header: string | undefined) {
     this.gate = gate
@@ -190,6 +193,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
     if (session?.key !== undefined && this.#writes === undefined) gate.stats.reads++
     const cookies = session === undefined || this.#isSuperseded(session) ? NONE : this.#cookiesFor(session)
     this.#sessionCookies = cookies
+    if (session !== undefined && cookies.length > 0) this.#privateCookies = this.#asPrivate(session, cookies)
     const token = session?.writeToken
     const tokens = token === undefined ? this.#earlierTokens : [...this.#earlierTokens, token]
     const seen = gate.seenCookies(this.#admitted.unseen, tokens, this)
@@ -203,14 +207,41 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
     return signOn === undefined ? own : [...own, ...signOn]
   }
 
-  /** Removes our cookies from a response that waited, if they name a write that was lost, or the client has a new id now. */
-  protected withoutOutdated(cookies: readonly string[]): readonly string[] {
-    if (this.#writes?.isLost === true) return cookies.filter(one => !this.#ownCookies.includes(one))
-    const outdated = this.#sessionCookies
+  /** Lets the next {@link commitAndTakeCookies} work again, for a further response to the same request. */
+  protected expectCookies(): void {
+    this.#hasTakenCookies = false
+  }
+
+  /** The cookies of the response that no shared cache may keep. Undefined: it has none. */
+  get privateCookies(): PrivateCookies | undefined {
+    return this.#privateCookies
+  }
+
+  #asPrivate(session: Session, cookies: readonly string[]): PrivateCookies {
+    const pairs = cookies.map(pairOf)
+    const { access } = this.gate
+    const isRenewal = !this.hasWritten && !session.isInvalidated && session.id === this.#sentCookies().id
+    return {
+      has: cookie => pairs.includes(pairOf(cookie)),
+      isRenewal,
+      get isOutdated() {
+        if (isRenewal && (!session.isValid || session.isRenamed)) return true
+        return !session.isInvalidated && access.isFormerId(session.id)
+      },
+    }
+  }
+
+  /** Those of our cookies that a response must lose after a wait: they name a write that was lost, or the client has a new id now. */
+  protected outdatedCookies(): readonly string[] {
+    if (this.#writes?.isLost === true) return this.#ownCookies
     const session = this.#session
-    if (outdated.length === 0 || session === undefined || session.isInvalidated || !this.#isReplaced(session))
-      return cookies
-    return cookies.filter(one => !outdated.includes(one))
+    if (this.#sessionCookies.length === 0 || session === undefined || session.isInvalidated) return NONE
+    return this.#isReplaced(session) ? this.#sessionCookies : NONE
+  }
+
+  protected withoutOutdated(cookies: readonly string[]): readonly string[] {
+    const outdated = this.outdatedCookies()
+    return outdated.length === 0 ? cookies : cookies.filter(one => !outdated.includes(one))
   }
 
   #isReplaced(session: Session): boolean {
@@ -249,12 +280,39 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
       if (isTooLate && session.names().length === 0) return
       if (isTooLate)
         throw new Error('A session was begun after the headers were sent; its client cannot get the cookie')
-      if (this.isFresh) this.#count(gate.sessions.commit(session, how))
+      if (this.isFresh) this.#lastReceipt = this.#count(gate.logins.commit(session, how))
       else if (occasion === 'end' && hasChanges(session)) throw pausedTooOften()
     } catch (error) {
-      this.#refusal = refusalOf(error)
-      gate.report(error, this.request)
+      this.#refuse(error)
     }
+  }
+
+  #refuse(error: unknown): void {
+    this.#refusal = refusalOf(error)
+    this.gate.report(error, this.request)
+  }
+
+  /** Call it before the response asks {@link isFresh}. If the session has got a user, the cookies depend on the outcome of that login. */
+  protected beginLogin(): void {
+    const session = this.#session
+    if (session === undefined || this.#isClosed) return
+    try {
+      if (!this.gate.logins.isLoginDue(session) || !this.isFresh) return
+    } catch {
+      // The commit reports the error of `principalOf`.
+      return
+    }
+    this.commit('end')
+    if (this.#refusal !== undefined) this.close()
+    else if (this.#lastReceipt !== undefined)
+      void this.#holdFor(this.#lastReceipt.catch(error => this.#loginFailed(error)))
+  }
+
+  #loginFailed(error: unknown): void {
+    // The login was written if only its acknowledgements are missing.
+    if (error instanceof SendError) return
+    this.close()
+    this.#refuse(error)
   }
 
   /** Whether the request may write now: this member is up to date, or the session is new and cannot conflict. */
@@ -280,6 +338,10 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
     )
   }
 
+  protected get hasWritten(): boolean {
+    return this.#writes !== undefined
+  }
+
   get isAwaitingReceipts(): boolean {
     return this.#writes?.isPending === true
   }
@@ -294,6 +356,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
    * values when the writes are acknowledged. Ask {@link refusal} afterwards.
    */
   conclude(done: (cookies: readonly string[]) => void): void {
+    this.beginLogin()
     if (this.isFresh) this.#concludeNow(done)
     else this.#concludeLater(done)
   }
@@ -330,6 +393,14 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
     if (old.key !== undefined) markSuccessor(session)
     return this.#replace(old, session)
   }
+
+  successor(begins: boolean): RequestSession | undefined {
+    const session = this.#load()
+    if (!session.isInvalidated) return this.facade
+    return begins ? this.regenerate(session, {}) : undefined
+  }
+
+  changed(): void {}
 
   destroy(session: Session): Promise<unknown> | undefined {
     const receipt = this.endIfOpen(session)
@@ -369,7 +440,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
     const { gate } = this
     const isLast = this.#hasTakenCookies
     const saved = this.#writeWhenFresh(session, () => {
-      if (!this.#isSuperseded(session)) return gate.sessions.commit(session, { ...gate.send, storeEmpty: true })
+      if (!this.#isSuperseded(session)) return gate.logins.commit(session, { ...gate.send, storeEmpty: true })
       return gate.access.discard(session)
     })
     // If the response is still to come, its commit fails with the same error and reports it.

@@ -30,7 +30,9 @@ import {
   redirectTo,
   SKIP,
 } from './admission.js'
+import { type AfterStart, gateAfterStart, type WithLazyCluster } from './after-start.js'
 import { untilFresh } from './after-wait.js'
+import { DerivedLogins } from './derived-logins.js'
 import { ALL_SEEN, ReadYourWrites, type SeenChange, type Unseen } from './read-your-writes.js'
 import { UNAVAILABLE, warnNotStored } from './refusal.js'
 import { isNamed, matches, pathOf } from './request-test.js'
@@ -53,6 +55,7 @@ export class SessionGate<R> {
   readonly readYourWrites: ReadYourWrites | undefined
   readonly stats: SessionHttpStats
   readonly users: HostUsers | undefined
+  readonly logins: DerivedLogins
   readonly signOn: SignOnGate | undefined
   readonly trustsProxy: boolean
   /** Options for the writes of a request. */
@@ -136,6 +139,7 @@ export class SessionGate<R> {
     const scope = scopeOf(options)
     this.#usualView = scope === undefined ? undefined : { scope }
     this.#readOnlyView = { ...this.#usualView, readOnly: true }
+    this.logins = new DerivedLogins(cluster, options.principalOf, this.#usualView)
   }
 
   /**
@@ -351,6 +355,15 @@ export class SessionGate<R> {
     if (onError === undefined) warnNotStored(error)
     else onError(error, req)
   }
+}
+
+/** The gate for these options, as soon as their cluster has started. Throws an InvalidOptionError. */
+export function gateOf<R>(options: WithLazyCluster<SessionOptions<R>>, loader?: 'store'): AfterStart<SessionGate<R>> {
+  return gateAfterStart<SessionOptions<R>, SessionGate<R>>(
+    options,
+    checkSessionOptions,
+    all => new SessionGate(all, loader),
+  )
 }
 
 /** No cookies. */

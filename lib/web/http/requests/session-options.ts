@@ -5,6 +5,7 @@ import type { CommitOptions } from '../../../sessions/session/delta-manager-opti
 import { isCookieName } from '../cookies/cookie-header.js'
 import type { SessionCookieOptions } from '../cookies/cookie-options.js'
 import type { CookieRouting } from '../cookies/cookie-value.js'
+import { PRINCIPAL_OF, type PrincipalOf } from './derived-logins.js'
 import { REQUEST_TEST, type RequestTest } from './request-test.js'
 import type { SessionHost } from './session-host.js'
 import { SessionHttpStats } from './session-http-stats.js'
@@ -82,6 +83,11 @@ export interface SessionOptions<R> extends Omit<CommitOptions, 'storeEmpty'>, At
    * own cookie and its own session (Tomcat: ClusterSingleSignOn). Default false.
    */
   readonly signOn?: boolean | SignOnOptions
+  /**
+   * Finds the user in the attributes of a session, so that `endAll` and `maxSessions` work without a call of `login`. A call of
+   * `login` wins. Default: Passport's serialized user if it is a string or a number, or else its `id`.
+   */
+  readonly principalOf?: PrincipalOf
   /** Whether every use of the session renews its cookie, so that `maxAge` starts anew. Default false. */
   readonly rolling?: boolean
   /** Whether a new session without any attribute is stored too. Default false. */
@@ -133,6 +139,7 @@ const RULES = {
   trustProxy: flag(false),
   filter: custom<unknown>(undefined, 'a pattern or a function', isTest),
   readOnly: REQUEST_TEST,
+  principalOf: PRINCIPAL_OF,
   onMoved: custom<unknown>(undefined, 'a function', isFunction),
   onError: custom<unknown>(undefined, 'a function', isFunction),
 }

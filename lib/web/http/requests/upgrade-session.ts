@@ -1,7 +1,8 @@
 import type { IncomingMessage } from 'node:http'
 import type { Session } from '../../../sessions/session/session.js'
+import type { AfterStart, WithLazyCluster } from './after-start.js'
 import { NodeRequest } from './node-request.js'
-import { SessionGate } from './session-gate.js'
+import { gateOf, type SessionGate } from './session-gate.js'
 import type { ClusterSessionOptions } from './session-options.js'
 import { SignOnVisit } from './sign-on.js'
 
@@ -32,30 +33,28 @@ import { SignOnVisit } from './sign-on.js'
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
  */
-export function upgradeSession(options: ClusterSessionOptions): (req: IncomingMessage) => Promise<Session | undefined> {
-  return upgradesThrough(new SessionGate(options))
+export function upgradeSession(
+  options: WithLazyCluster<ClusterSessionOptions>,
+): (req: IncomingMessage) => Promise<Session | undefined> {
+  return upgradesThrough(gateOf<IncomingMessage>(options))
 }
 
 /** See {@link upgradeSession}. */
 export function upgradesThrough(
-  gate: SessionGate<IncomingMessage>,
+  start: AfterStart<SessionGate<IncomingMessage>>,
 ): (req: IncomingMessage) => Promise<Session | undefined> {
-  const { sessions } = gate
   return async function sessionOfUpgrade(req) {
+    const gate = start.now ?? (await waited(start.wait(), req.socket))
+    if (gate === undefined) return refuse(req)
     const { cookie } = req.headers
     if (gate.read(cookie).id === undefined) return undefined
     const wait = gate.admit(new NodeRequest(gate, req))
     const admission = wait instanceof Promise ? await waited(wait, req.socket) : wait
     if (admission.kind === 'skip' || req.socket?.destroyed) return undefined
-    if (admission.kind !== 'proceed') {
-      // The application would respond that the client has no session.
-      req.socket.on('error', () => {})
-      req.socket.end('HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\n\r\n')
-      return undefined
-    }
+    if (admission.kind !== 'proceed') return refuse(req)
     // If the request has several session cookies, the wait may have changed which of them names a live session.
     const { id } = gate.read(cookie)
-    const session = id === undefined ? undefined : sessions.find(id, gate.view(req.url ?? '/', req))
+    const session = id === undefined ? undefined : gate.sessions.find(id, gate.view(req.url ?? '/', req))
     session?.touch()
     if (session === undefined || gate.signOn?.asksAlways !== true) return session
     const visit = new SignOnVisit(gate.signOn, cookie)
@@ -67,6 +66,12 @@ export function upgradesThrough(
     visit.hideUnapproved(session)
     return session
   }
+}
+
+/** The application would respond that the client has no session. */
+function refuse({ socket }: IncomingMessage): undefined {
+  socket.on('error', () => {})
+  socket.end('HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\n\r\n')
 }
 
 /** Waits, and ignores errors of the socket. The application has no listener yet, so they would end the process. */

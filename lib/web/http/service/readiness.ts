@@ -2,6 +2,7 @@ import { Buffer } from 'node:buffer'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Lazy } from '../../../base/collections/lazy.js'
 import { InvalidOptionError } from '../../../base/errors.js'
+import { AfterStart } from '../requests/after-start.js'
 import { Http2Connections } from './http2-connections.js'
 
 /**
@@ -30,6 +31,8 @@ export interface ReadyAnswer {
   /** JSON: `{"ready":true}`, or for example `{"ready":false,"reason":"draining"}`. */
   readonly body: string
 }
+
+const JOINING: ReadinessHost = { state: 'joining', sessions: { fresh: false } }
 
 const HEADERS: ReadyAnswer['headers'] = Object.freeze({
   'content-type': 'application/json',
@@ -61,15 +64,17 @@ export function readyAnswer({ state, sessions }: ReadinessHost): ReadyAnswer {
  *
  * @throws {InvalidOptionError} if `cluster` is not a cluster
  */
-export function readyHandler(cluster: ReadinessHost): (req: IncomingMessage, res: ServerResponse) => void {
-  if (typeof cluster?.state !== 'string') throw new InvalidOptionError('cluster', 'a cluster', cluster)
+export function readyHandler(cluster: Lazy<ReadinessHost>): (req: IncomingMessage, res: ServerResponse) => void {
+  const start = new AfterStart(cluster, checked)
   return function handleReady(req, res) {
     Http2Connections.note(req)
     if (req.method !== 'GET' && req.method !== 'HEAD') {
       res.writeHead(405, { allow: 'GET, HEAD' }).end()
       return
     }
-    const { status, headers, body } = readyAnswer(cluster)
+    // If a start has failed, this tries again. No other request would, because the load balancer sends none.
+    if (start.now === undefined) void start.wait()
+    const { status, headers, body } = readyAnswer(start.now ?? JOINING)
     res.writeHead(status, { ...headers, 'content-length': Buffer.byteLength(body) })
     res.end(req.method === 'HEAD' ? undefined : body)
   }
@@ -77,8 +82,11 @@ export function readyHandler(cluster: ReadinessHost): (req: IncomingMessage, res
 
 /** {@link readyAnswer} as a `Response`. With the result of `sharedCluster`, the first check joins the group. */
 export async function readyResponse(cluster: Lazy<ReadinessHost>): Promise<Response> {
-  const host = typeof cluster === 'function' ? await cluster() : cluster
-  if (typeof host?.state !== 'string') throw new InvalidOptionError('cluster', 'a cluster', host)
-  const { body, status, headers } = readyAnswer(host)
+  const { body, status, headers } = readyAnswer(checked(await (typeof cluster === 'function' ? cluster() : cluster)))
   return new Response(body, { status, headers: { ...headers } })
+}
+
+function checked(cluster: ReadinessHost): ReadinessHost {
+  if (typeof cluster?.state !== 'string') throw new InvalidOptionError('cluster', 'a cluster', cluster)
+  return cluster
 }

@@ -1,7 +1,7 @@
 import { callWhenFresh } from '../../../replication/repair/fresh-waits.js'
 import { isAtOnce } from '../../../sessions/session/receipts.js'
-import { pausedTooOften, waitForFresh } from '../requests/after-wait.js'
-import type { Needed, StoredSessions } from './stored-sessions.js'
+import { callAfter, pausedTooOften, waitForFresh } from '../requests/after-wait.js'
+import { type Needed, type StoredSessions, startFailed } from './stored-sessions.js'
 
 /** A callback of a store's method. Optional. */
 export type Callback<T extends unknown[]> = (error?: unknown, ...values: T) => void
@@ -56,6 +56,11 @@ function callWhenHere(
   run: () => void,
 ): void {
   const fail = (error: unknown): void => callback?.(error)
+  if (stored.start.now === undefined) {
+    return callAfter(stored.start.wait(), started =>
+      started ? callWhenHere(stored, needed, callback, run) : fail(startFailed()),
+    )
+  }
   const { sessions } = stored
   callWhenFresh(
     () => sessions.whenFresh() === undefined,

@@ -7,12 +7,13 @@ import { SessionReadOnlyError } from '../../../base/errors.js'
 import { nextTurn } from '../../../base/runtime/node-clock.js'
 import { SendError } from '../../../channel/send-error.js'
 import type { Session } from '../../../sessions/session/session.js'
+import { nodeResponseOf } from '../requests/node-hooks.js'
 import { urlOf } from '../requests/node-request.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
 import { type Callback, respond, settle } from './callbacks.js'
 import { saveEarly } from './early-save.js'
-import { guarded, guardResponse, responseOf } from './response-guard.js'
-import { type StoredData, StoredSessions, type StoreOptions } from './stored-sessions.js'
+import { guarded, guardResponse } from './response-guard.js'
+import { type LazyStoreOptions, type StoredData, StoredSessions, type StoreOptions } from './stored-sessions.js'
 import { remember, viewOf } from './stored-view.js'
 
 const Store: typeof session.Store = session.Store
@@ -51,7 +52,7 @@ export class TribelineStore extends Store {
   #generate: ((req: Request) => void) | undefined
 
   /** @throws {InvalidOptionError} without a cluster, or when an option is out of range. */
-  constructor(options: TribelineStoreOptions) {
+  constructor(options: LazyStoreOptions<IncomingMessage>) {
     super()
     this.#stored = new StoredSessions(options)
     // express-session assigns this method. It is the only call by which a store learns of a request without a session.
@@ -61,7 +62,7 @@ export class TribelineStore extends Store {
       set: (generate: (req: Request) => void) => {
         this.#generate = req => {
           generate.call(this, req)
-          guard(req)
+          this.#guard(req, undefined)
         }
       },
     })
@@ -81,7 +82,7 @@ export class TribelineStore extends Store {
     const req = requestOf(data)
     // A session object without a view is new, so no other member can have it.
     const needed = base === undefined && req !== undefined ? undefined : { sid, view: base }
-    settle(this.#stored, needed, guarded([responseOf(req)], callback), () => {
+    settle(this.#stored, needed, guarded([nodeResponseOf(req)], callback), () => {
       const cookie = this.#stored.cookieFrom(data?.cookie, true)
       const { view, receipt } = this.#stored.save(sid, data as never as StoredData, cookie, {
         base,
@@ -143,7 +144,7 @@ export class TribelineStore extends Store {
     const created = super.createSession(req, data)
     if (view === undefined) return created
     remember(created, view)
-    const res = guard(req)
+    const res = this.#guard(req, view)
     if (res !== undefined) keepAliveDuring(view, res)
     return created
   }
@@ -158,7 +159,15 @@ export class TribelineStore extends Store {
     // The session of a new visitor is stored nowhere. Loading it would fail while one of its owners hangs.
     if (req.session && viewOf(req.session) === undefined) return generate(null)
     this.#regenerated.add(req)
-    this.destroy(req.sessionID, guarded([responseOf(req)], generate))
+    this.destroy(req.sessionID, guarded([nodeResponseOf(req)], generate))
+  }
+
+  /** Keeps the response of a request from reporting a change that is not stored, and its cookie from shared caches. Returns it. */
+  #guard(req: Request, view: Session | undefined): ServerResponse | undefined {
+    const res = nodeResponseOf(req)
+    if (res !== undefined) guardResponse(res, () => saveEarly(req))
+    if (typeof req.sessionID === 'string') this.#stored.guardCookie(res, req.sessionID, view)
+    return res
   }
 
   #load(view: Session): SessionData {
@@ -172,13 +181,6 @@ export class TribelineStore extends Store {
     const req = requestOf(data)
     return req !== undefined && this.#stored.isReadOnly(urlOf(req), req)
   }
-}
-
-/** Keeps the response of a request from reporting a change that is not stored. Returns it. */
-function guard(req: IncomingMessage): ServerResponse | undefined {
-  const res = responseOf(req)
-  if (res !== undefined) guardResponse(res, () => saveEarly(req))
-  return res
 }
 
 /** The request of a session object, which express-session puts on it as `req`. */

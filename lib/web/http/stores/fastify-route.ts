@@ -1,8 +1,9 @@
 import type { IncomingMessage } from 'node:http'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { forWholeApplication, ownOptions } from '../adapters/fastify-plugin.js'
+import type { WithLazyCluster } from '../requests/after-start.js'
 import { carryOut, NodeRequest } from '../requests/node-request.js'
-import { SessionGate } from '../requests/session-gate.js'
+import { gateOf } from '../requests/session-gate.js'
 import { withClientWrites } from './client-writes.js'
 import { carriedBy } from './fastify-session-object.js'
 import { isStale as isStaleRequest, type LibraryVisit, type RouteCookieOptions, route } from './routed-request.js'
@@ -29,12 +30,14 @@ export function isStale(request: FastifyRequest): boolean {
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value; `app.ready()` rejects with it.
  */
-export async function routeCookie(app: FastifyInstance, options: RouteCookieOptions): Promise<void> {
-  const gate = new SessionGate<IncomingMessage>({ name: 'sessionId', ...ownOptions(options) }, 'store')
+export async function routeCookie(app: FastifyInstance, options: WithLazyCluster<RouteCookieOptions>): Promise<void> {
+  const start = gateOf<IncomingMessage>({ name: 'sessionId', ...ownOptions(options) }, 'store')
   /** Ids that sessions had when their requests began. */
   const ids = new WeakMap<FastifyRequest, string>()
 
-  app.addHook('onRequest', (request, reply, next) => {
+  app.addHook('onRequest', function handleRoute(request, reply, next) {
+    const gate = start.now
+    if (gate === undefined) return start.delay(reply.raw, () => handleRoute.call(this, request, reply, next))
     const { raw } = request
     const client = new NodeRequest(gate, raw, request.originalUrl, () => request.protocol === 'https')
     carryOut(gate.admit(client), reply.raw, next, admitted => {

@@ -4,12 +4,13 @@ import type { ServerResponse } from 'node:http'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { Session } from '../../../sessions/session/session.js'
 import { isResponseOver } from '../requests/held-response.js'
+import { nodeResponseOf } from '../requests/node-hooks.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
 import { type Callback, respond, settle } from './callbacks.js'
 import { carriedBy, carry, requestOf } from './fastify-session-object.js'
-import { guarded, responseOf } from './response-guard.js'
+import { guarded } from './response-guard.js'
 import type { StoredCookie } from './stored-cookie.js'
-import { type StoredData, StoredSessions, type StoreOptions } from './stored-sessions.js'
+import { type LazyStoreOptions, type StoredData, StoredSessions } from './stored-sessions.js'
 import { remember, viewOf } from './stored-view.js'
 
 /** What the store knows of one request, if {@link FastifySessionStore.plugin} is registered. */
@@ -81,7 +82,7 @@ export class FastifySessionStore {
   readonly #visits = new AsyncLocalStorage<Visit>()
 
   /** @throws {InvalidOptionError} without a cluster, or when an option is out of range. */
-  constructor(options: StoreOptions<FastifyRequest>) {
+  constructor(options: LazyStoreOptions<FastifyRequest>) {
     this.#stored = new StoredSessions(options, name => OWN_NAMES.has(name))
     attendHandlers()
     const visits = this.#visits
@@ -115,24 +116,21 @@ export class FastifySessionStore {
     // A session object without a view is new, so no other member can have it.
     const needed = base === undefined && request !== undefined ? undefined : { sid, view: base }
     newIds.delete(sid)
-    settle(
-      this.#stored,
-      needed,
-      guarded([visit?.res ?? (request && (responseOf(request.raw) ?? http2Responses.get(request)))], callback),
-      () => {
-        const cookie = this.#cookieOf(data)
-        const isReadOnly = this.#isReadOnly(request)
-        // During `regenerate` the request still has its old session.
-        const isSuccessor =
-          base === undefined && carriedBy((request as StoreRequest | undefined)?.session ?? {}) !== undefined
-        const { view, receipt } = this.#stored.save(sid, data as StoredData, cookie, { base, isReadOnly, isSuccessor })
-        if (view !== undefined) {
-          remember(data, view)
-          visit?.views.set(sid, view)
-        }
-        return receipt
-      },
-    )
+    const res = visit?.res ?? (request && (nodeResponseOf(request.raw) ?? http2Responses.get(request)))
+    this.#stored.guardCookie(res, sid, base)
+    settle(this.#stored, needed, guarded([res], callback), () => {
+      const cookie = this.#cookieOf(data)
+      const isReadOnly = this.#isReadOnly(request)
+      // During `regenerate` the request still has its old session.
+      const isSuccessor =
+        base === undefined && carriedBy((request as StoreRequest | undefined)?.session ?? {}) !== undefined
+      const { view, receipt } = this.#stored.save(sid, data as StoredData, cookie, { base, isReadOnly, isSuccessor })
+      if (view !== undefined) {
+        remember(data, view)
+        visit?.views.set(sid, view)
+      }
+      return receipt
+    })
   }
 
   destroy(sid: string, callback?: Callback<[]>): void {

@@ -1,8 +1,10 @@
 import type { IncomingMessage } from 'node:http'
 import type { Context, Middleware } from 'koa'
-import { carryOutInKoa } from '../adapters/koa.js'
+import { carryOutInKoa, respondInKoa } from '../adapters/koa.js'
+import type { WithLazyCluster } from '../requests/after-start.js'
 import { NodeRequest } from '../requests/node-request.js'
-import { SessionGate } from '../requests/session-gate.js'
+import { UNAVAILABLE } from '../requests/refusal.js'
+import { gateOf } from '../requests/session-gate.js'
 import { withClientWrites } from './client-writes.js'
 import { visitOf } from './koa-session.js'
 import { isStale as isStaleRequest, type RouteCookieOptions, route } from './routed-request.js'
@@ -26,9 +28,11 @@ export function isStale(ctx: Pick<Context, 'req'>): boolean {
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
  */
-export function routeCookie(options: RouteCookieOptions): Middleware {
-  const gate = new SessionGate<IncomingMessage>({ name: 'koa.sess', ...options }, 'store')
+export function routeCookie(options: WithLazyCluster<RouteCookieOptions>): Middleware {
+  const start = gateOf<IncomingMessage>({ name: 'koa.sess', ...options }, 'store')
   return async function handleRoute(ctx, next) {
+    const gate = start.now ?? (await start.wait())
+    if (gate === undefined) return respondInKoa(ctx, UNAVAILABLE)
     const client = new NodeRequest(gate, ctx.req, ctx.originalUrl, () => ctx.secure)
     return await carryOutInKoa(gate.admit(client), ctx, next, admitted => {
       route(gate, client, ctx.res, admitted, () => {

@@ -6,7 +6,7 @@ import { keepAliveDuring } from '../requests/running-accesses.js'
 import { settle } from './callbacks.js'
 import { guarded } from './response-guard.js'
 import { type StoredCookie, storedCookieOf } from './stored-cookie.js'
-import { type Needed, type StoredData, StoredSessions, type StoreOptions } from './stored-sessions.js'
+import { type LazyStoreOptions, type Needed, type StoredData, StoredSessions } from './stored-sessions.js'
 
 /** What our stores have done for one request, for `routeCookie`. */
 interface KoaVisit {
@@ -58,12 +58,13 @@ export class KoaSessionStore {
   readonly #loaded = new WeakMap<object, Map<string, Session>>()
 
   /** @throws {InvalidOptionError} without a cluster, or when an option is out of range. */
-  constructor(options: StoreOptions<Context>) {
+  constructor(options: LazyStoreOptions<Context>) {
     this.#stored = new StoredSessions(options, isOwnName)
   }
 
   /** The session's data, or undefined. */
   async get(key: string, _maxAge?: unknown, { ctx }: KoaStoreContext = {}): Promise<StoredData | undefined> {
+    if (this.#stored.start.now === undefined) await this.#stored.start.wait()
     if (!(await untilFresh(this.#stored.sessions))) throw pausedTooOften()
     await this.#stored.load(key)
     const view = this.#stored.findLoaded(key)
@@ -86,6 +87,7 @@ export class KoaSessionStore {
     const base = ctx === undefined ? undefined : this.#loaded.get(ctx)?.get(key)
     // A session that this request did not load is new, so no other member can have it.
     const needed = base !== undefined || ctx === undefined ? { sid: key, view: base } : undefined
+    this.#stored.guardCookie((ctx as Partial<Context> | undefined)?.res, key, base)
     await this.#write(ctx, needed, () => {
       const data = Object.fromEntries(Object.entries(session).filter(([name]) => !name.startsWith('_')))
       const cookie = cookieOf(session, maxAge, base ?? this.#stored.find(key))

@@ -1,18 +1,21 @@
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { ServerResponse } from 'node:http'
 import { SessionUnavailableError } from '../../../base/errors.js'
 import { SendError } from '../../../channel/send-error.js'
-import { breakResponse, corkOutput, endLate, isResponseOver, showAsSent } from '../requests/held-response.js'
-import { type OwnResponse, refusalOf, replaceResponse } from '../requests/refusal.js'
+import { type PrivateCookies, pairOf } from '../cookies/shared-caches.js'
+import {
+  breakResponse,
+  corkOutput,
+  fixedBody,
+  HeldResponse,
+  isResponseOver,
+  replaceResponse,
+} from '../requests/held-response.js'
+import { guardHeaders, headersOf } from '../requests/node-headers.js'
+import { type OwnResponse, refusalOf, replaces } from '../requests/refusal.js'
 import type { Callback } from './callbacks.js'
 
 /** Not a WeakMap, whose entries outlive the cheap garbage collections and would keep each response alive: 2 to 10 % more CPU. */
 const GUARD = Symbol('guard')
-
-/** The response of a request. Express puts it on the request. With Connect and Fastify only the socket knows it. */
-export function responseOf(req: IncomingMessage | undefined): ServerResponse | undefined {
-  const { res, socket } = (req ?? {}) as { res?: ServerResponse; socket?: { _httpMessage?: ServerResponse | null } }
-  return res ?? (req !== undefined && socket?._httpMessage?.req === req ? socket._httpMessage : undefined)
-}
 
 /**
  * Call it before a store writes. The responses do not end before the returned callback is called, and they report no success
@@ -44,6 +47,11 @@ export function guardResponse(res: ServerResponse, beforeEarlyHeaders: () => voi
   guardOf(res).beforeEarlyHeaders = beforeEarlyHeaders
 }
 
+/** Call it if the session library may send a cookie with this id. `isOutdated`: whether the session has ended or has another id. */
+export function guardCookie(res: ServerResponse | undefined, sid: string, isOutdated: () => boolean): void {
+  if (res !== undefined && !res.headersSent) guardOf(res).cookie = { sid, isOutdated }
+}
+
 function guardOf(res: ServerResponse & { [GUARD]?: ResponseGuard }): ResponseGuard {
   res[GUARD] ??= new ResponseGuard(res)
   return res[GUARD]
@@ -51,9 +59,11 @@ function guardOf(res: ServerResponse & { [GUARD]?: ResponseGuard }): ResponseGua
 
 class ResponseGuard {
   beforeEarlyHeaders: (() => void) | undefined
+  cookie: { readonly sid: string; isOutdated(): boolean } | undefined
   readonly #res: ServerResponse
   #pending = 0
   #uncork: (() => void) | undefined
+  #held: HeldResponse | undefined
   #delayedEnd: (() => void) | undefined
   #refusal: OwnResponse | undefined
   /** Whether a write is lost for good. After other errors the application can change the session and save it again. */
@@ -86,10 +96,9 @@ class ResponseGuard {
 
   release(): void {
     if (this.#pending > 0) return
-    const [end, uncork] = [this.#delayedEnd, this.#uncork]
-    this.#delayedEnd = undefined
-    this.#uncork = undefined
-    end?.()
+    const [held, end, uncork] = [this.#held, this.#delayedEnd, this.#uncork]
+    this.#held = this.#delayedEnd = this.#uncork = undefined
+    held?.release(end)
     uncork?.()
   }
 
@@ -97,33 +106,71 @@ class ResponseGuard {
     const res = this.#res
     if (this.#delayedEnd !== undefined) return res
     if (this.#pending > 0 && !this.#isEnding) {
-      showAsSent(res, true)
-      this.#delayedEnd = () => {
-        showAsSent(res, false)
-        endLate(res, () => this.#end(original, args))
-      }
+      const fixed = fixedBody(args)
+      this.#held = new HeldResponse(res)
+      this.#delayedEnd = () => this.#end(original, fixed)
       return res
     }
     this.#isEnding = true
-    return this.#breakIfDropped() ? res : Reflect.apply(original, res, args)
+    if (this.#breakIfDropped()) return res
+    const result = Reflect.apply(original, res, args)
+    // express-session has made the headers, and sends the rest when it has saved.
+    if (this.#pending > 0 && res.headersSent && !res.writableEnded) this.#held = new HeldResponse(res)
+    return result
   }
 
   #writeHead(original: ServerResponse['writeHead'], args: unknown[]): ServerResponse {
     const res = this.#res
     if (!this.#isEnding) this.beforeEarlyHeaders?.()
-    const refusal = this.#refusal
-    if (refusal === undefined || Number(args[0]) >= 400) return Reflect.apply(original, res, args)
+    const refusal = this.#refusalFor(Number(args[0]))
+    if (refusal === undefined) {
+      if (this.cookie !== undefined && !res.headersSent) guardHeaders(res, args, libraryCookies(res, this.cookie))
+      return Reflect.apply(original, res, args)
+    }
     replaceResponse(res, refusal)
     // express-session passes the error on after the response, and Express then closes the connection.
     res.shouldKeepAlive = false
     return original.call(res, refusal.status)
   }
 
+  /** The library has passed the error to the application. So a status from 500 on is that of its error page. */
+  #refusalFor(status: number): OwnResponse | undefined {
+    const refusal = this.#refusal
+    return refusal !== undefined && status < 500 && replaces(refusal, status) ? refusal : undefined
+  }
+
   /** Breaks a response whose headers report a success that did not happen. Returns whether it did. */
   #breakIfDropped(): boolean {
     const res = this.#res
-    const breaks = this.#refusal !== undefined && res.headersSent && res.statusCode < 400
+    const breaks = res.headersSent && this.#refusalFor(res.statusCode) !== undefined
     if (breaks) breakResponse(res)
     return breaks
+  }
+}
+
+/** The cookies of a session library: the one with the id, and koa-session's signature of it. */
+function libraryCookies(
+  res: ServerResponse,
+  { sid, isOutdated }: NonNullable<ResponseGuard['cookie']>,
+): PrivateCookies {
+  // The value is the id, or the id with a signature after a dot.
+  const hasId = (cookie: string): boolean =>
+    [sid, encodeURIComponent(sid)].some(id => pairOf(cookie).endsWith(`=${id}`) || pairOf(cookie).includes(`${id}.`))
+  const isSignature = (cookie: string): boolean => {
+    const name = /^([^=]+)\.sig=/.exec(cookie)?.[1]
+    return (
+      name !== undefined &&
+      headersOf(res)
+        .getSetCookie()
+        .some(one => one.startsWith(`${name}=`) && hasId(one))
+    )
+  }
+  const isRenewal = (res.req?.headers.cookie ?? '').split(';').some(hasId)
+  return {
+    has: cookie => hasId(cookie) || isSignature(cookie),
+    isRenewal,
+    get isOutdated() {
+      return isRenewal && isOutdated()
+    },
   }
 }

@@ -1,7 +1,8 @@
 import type { IncomingMessage } from 'node:http'
 import type { SessionHandler } from '../adapters/node.js'
+import type { WithLazyCluster } from '../requests/after-start.js'
 import { carryOut, NodeRequest } from '../requests/node-request.js'
-import { NONE, SessionGate } from '../requests/session-gate.js'
+import { gateOf, NONE } from '../requests/session-gate.js'
 import { withClientWrites } from './client-writes.js'
 import { reportEarlySaves } from './early-save.js'
 import { type RouteCookieOptions, route } from './routed-request.js'
@@ -35,9 +36,11 @@ interface ExpressSessionRequest extends IncomingMessage {
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
  */
-export function routeCookie(options: RouteCookieOptions): SessionHandler {
-  const gate = new SessionGate<IncomingMessage>({ name: 'connect.sid', ...options }, 'store')
+export function routeCookie(options: WithLazyCluster<RouteCookieOptions>): SessionHandler {
+  const start = gateOf<IncomingMessage>({ name: 'connect.sid', ...options }, 'store')
   return function handleRoute(req: ExpressSessionRequest, res, next) {
+    const gate = start.now
+    if (gate === undefined) return start.delay(res, () => handleRoute(req, res, next))
     const client = new NodeRequest(gate, req)
     carryOut(gate.admit(client), res, next, admitted => {
       reportEarlySaves(req, error => gate.report(error, req))

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { processWide } from '../../../base/library-copies.js'
 import type { Admitted } from '../requests/admission.js'
-import { addCookies } from '../requests/node-exchange.js'
+import { addCookies, beforeHeaders } from '../requests/node-headers.js'
 import type { NodeRequest } from '../requests/node-request.js'
 import type { SessionGate } from '../requests/session-gate.js'
 import type { ClusterSessionOptions } from '../requests/session-options.js'
@@ -52,23 +52,11 @@ export function route(
 ): void {
   const { request: req } = client
   if (isStale) staleRequests.add(req)
-  beforeHeaders(res, () => {
+  beforeHeaders(res, args => {
     const sent = gate.read(req.headers.cookie)
     const { foundId, written } = getVisit()
     if (foundId !== undefined) gate.reportMove({ ...sent, id: foundId }, req)
-    return [
-      ...gate.routeCookies(sent, client.isSecure, sent.id ?? foundId),
-      ...gate.seenCookies(unseen, written, client),
-    ]
+    const routes = gate.routeCookies(sent, client.isSecure, sent.id ?? foundId)
+    addCookies(res, args, [...routes, ...gate.seenCookies(unseen, written, client)])
   })
-}
-
-function beforeHeaders(res: ServerResponse, cookies: () => readonly string[]): void {
-  const { writeHead } = res
-  let isDone = false
-  res.writeHead = function writeHeadWithRoute(this: ServerResponse, ...args: unknown[]): ServerResponse {
-    if (!isDone) addCookies(this, args, cookies())
-    isDone = true
-    return Reflect.apply(writeHead, this, args) as ServerResponse
-  } as ServerResponse['writeHead']
 }

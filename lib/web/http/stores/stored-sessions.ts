@@ -1,5 +1,6 @@
 import type { ServerResponse } from 'node:http'
 import { LRUCache } from 'lru-cache'
+import type { Lazy } from '../../../base/collections/lazy.js'
 import { upTo } from '../../../base/collections/up-to.js'
 import {
   InvalidOptionError,
@@ -15,12 +16,15 @@ import type { Session } from '../../../sessions/session/session.js'
 import type { CreateSessionOptions, SessionManager, ViewOptions } from '../../../sessions/session/session-manager.js'
 import { MAX_INTERVAL_SECONDS } from '../../../sessions/session/session-numbers.js'
 import { markSuccessor } from '../../../sessions/session/session-room.js'
+import { AfterStart } from '../requests/after-start.js'
+import { DerivedLogins, PRINCIPAL_OF, type PrincipalOf } from '../requests/derived-logins.js'
 import { isNamed, REQUEST_TEST, type RequestTest } from '../requests/request-test.js'
 import { responsesUsing } from '../requests/running-accesses.js'
 import { SessionAccess } from '../requests/session-access.js'
 import type { SessionHost } from '../requests/session-host.js'
 import { refuseTomcat } from '../requests/tomcat-routing.js'
 import { clientWrites } from './client-writes.js'
+import { guardCookie } from './response-guard.js'
 import type { StoredCookie } from './stored-cookie.js'
 import {
   ageOf,
@@ -71,6 +75,21 @@ export interface StoreOptions<R = any> extends Pick<CommitOptions, 'detect' | 'm
    * {@link SessionReadOnlyError}. The request still counts as an access to the session. Default: none.
    */
   readonly readOnly?: RequestTest<R>
+  /** Finds the user in the attributes of a session, as for `clusterSession`. Default: Passport's user. */
+  readonly principalOf?: PrincipalOf
+}
+
+/** These options, with a cluster that may still be starting. */
+export type LazyStoreOptions<R> = Omit<StoreOptions<R>, 'cluster'> & {
+  /** The cluster, the promise that `createCluster` returns, or the result of `sharedCluster`. Calls wait for its start. */
+  readonly cluster?: Lazy<SessionHost>
+}
+
+/** What a store has when its cluster has started. */
+interface Started {
+  readonly sessions: SessionManager
+  readonly access: SessionAccess
+  readonly logins: DerivedLogins
 }
 
 const NAMES: readonly string[] = Object.keys({
@@ -81,6 +100,7 @@ const NAMES: readonly string[] = Object.keys({
   maxLifetime: true,
   touchAfterMs: true,
   readOnly: true,
+  principalOf: true,
   detect: true,
   merge: true,
   application: true,
@@ -118,8 +138,8 @@ interface Saved {
  * what differs from the view from which the object was loaded, or else from the current session.
  */
 export class StoredSessions<R = never> {
-  readonly sessions: SessionManager
-  readonly #access: SessionAccess
+  /** Methods that read or write a session need `start.now`. */
+  readonly start: AfterStart<Started, Pick<SessionHost, 'sessions' | 'users'>>
   readonly #prefix: string
   readonly #ttl: number | undefined
   readonly #touchAfterMs: number | undefined
@@ -139,12 +159,10 @@ export class StoredSessions<R = never> {
    *
    * @throws {InvalidOptionError} without a cluster, or if an option is unknown or has a wrong value
    */
-  constructor(options: StoreOptions<R>, isOwnName?: (name: string) => boolean) {
-    const sessions = options?.sessions ?? options?.cluster?.sessions
-    if (typeof sessions?.find !== 'function') {
-      throw new InvalidOptionError('cluster', 'a cluster (or give sessions)', options?.cluster ?? options?.sessions)
-    }
-    refuseTomcat(sessions)
+  constructor(options: LazyStoreOptions<R>, isOwnName?: (name: string) => boolean) {
+    // `users` is there if the options are a cluster.
+    const host = options?.sessions === undefined ? options?.cluster : (options as unknown as SessionHost)
+    if (host === undefined) throw notCluster(host)
     // A cluster itself is accepted too, because it has a property `sessions`.
     if (Object.getPrototypeOf(options) === Object.prototype) checkNames(options, NAMES)
     const { prefix = '', ttl, touchAfterMs, detect, merge } = options
@@ -154,10 +172,8 @@ export class StoredSessions<R = never> {
       throw new InvalidOptionError('touchAfterMs', 'milliseconds, 0 or more', touchAfterMs)
     }
     const { maxLifetime, ...send } = overridesOf({ detect, merge, maxLifetime: options.maxLifetime })
-    pick({ readOnly: REQUEST_TEST }, options)
+    pick({ readOnly: REQUEST_TEST, principalOf: PRINCIPAL_OF }, options)
     this.#readOnly = options.readOnly ?? false
-    this.sessions = sessions
-    this.#access = new SessionAccess(sessions)
     this.#prefix = prefix
     this.#ttl = ttl
     this.#touchAfterMs = touchAfterMs
@@ -166,6 +182,31 @@ export class StoredSessions<R = never> {
     this.#start = { ...this.#view, ...(maxLifetime === undefined ? {} : { maxLifetime }), deferred: true }
     this.#send = { ...send, storeEmpty: true }
     this.#isOwnName = isOwnName
+    this.start = new AfterStart(host, cluster => {
+      const sessions = cluster?.sessions
+      if (typeof sessions?.find !== 'function') throw notCluster(options.cluster ?? options.sessions)
+      refuseTomcat(sessions)
+      const logins = new DerivedLogins(cluster, options.principalOf, this.#view)
+      return { sessions, access: new SessionAccess(sessions), logins }
+    })
+  }
+
+  get sessions(): SessionManager {
+    return this.#started.sessions
+  }
+
+  get #access(): SessionAccess {
+    return this.#started.access
+  }
+
+  get #started(): Started {
+    if (this.start.now === undefined) throw startFailed()
+    return this.start.now
+  }
+
+  /** Keeps the cookie of this session from shared caches, and out of the response if the session has ended meanwhile. */
+  guardCookie(res: ServerResponse | undefined, sid: string, view: Session | undefined): void {
+    guardCookie(res, sid, () => view !== undefined && (!view.isValid || view.isRenamed))
   }
 
   /**
@@ -240,7 +281,7 @@ export class StoredSessions<R = never> {
     const view = old ?? this.#begin(sid)
     if (old === undefined && isSuccessor) markSuccessor(view)
     this.#merge(view, data, cookie)
-    const receipt = this.sessions.commit(view, this.#send)
+    const receipt = this.#started.logins.commit(view, this.#send)
     if (receipt === undefined) view.touch()
     return { view, receipt }
   }
@@ -383,6 +424,15 @@ export class StoredSessions<R = never> {
     }
     return { ...stored.data, expires: shownExpiry(stored.data, use) }
   }
+}
+
+function notCluster(given: unknown): InvalidOptionError {
+  return new InvalidOptionError('cluster', 'a cluster (or give sessions)', given)
+}
+
+/** The warning `TRIBELINE_START_FAILED` says why. */
+export function startFailed(): SessionUnavailableError {
+  return new SessionUnavailableError('The cluster has not started')
 }
 
 /** express-session's default cookie. */

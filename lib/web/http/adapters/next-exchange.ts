@@ -1,0 +1,59 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { subscribe } from 'node:diagnostics_channel'
+import type { ServerResponse } from 'node:http'
+import { processWide } from '../../../base/library-copies.js'
+import { type PrivateCookies, removeCookies } from '../cookies/shared-caches.js'
+import { FetchExchange } from '../requests/fetch-exchange.js'
+import { addCookies, beforeHeaders } from '../requests/node-headers.js'
+import type { SessionGate } from '../requests/session-gate.js'
+import { type CookieJar, setCookies } from './next-cookies.js'
+
+/** From now on, code that runs for a request can find its response of Node. Next.js does not show it. */
+export function watchResponses(): AsyncLocalStorage<ServerResponse> {
+  return processWide('next.responses', () => {
+    const responses = new AsyncLocalStorage<ServerResponse>()
+    subscribe('http.server.request.start', message =>
+      responses.enterWith((message as { response: ServerResponse }).response),
+    )
+    return responses
+  })
+}
+
+/** A request in Next.js, which sets its cache headers and runs the page after `proxy.js` has returned. */
+export class NextExchange extends FetchExchange {
+  constructor(gate: SessionGate<Request>, request: Request, cookie: string) {
+    super(gate, request, request, cookie)
+    const res = watchResponses().getStore()
+    // Work that several requests share runs in the context of the first one.
+    const isOwn =
+      res !== undefined && !res.headersSent && (res.req.headers.cookie ?? null) === request.headers.get('cookie')
+    if (isOwn) this.nodeResponse = res
+  }
+
+  /** Whether a further call may join. Afterwards it finds the session by the cookies of this one. */
+  get isOpen(): boolean {
+    return !this.areHeadersSent
+  }
+
+  /** If the application sets cookies too, Next.js parses ours again and drops `Max-Age=0`. */
+  override async finish(): Promise<readonly string[]> {
+    const cookies = await super.finish()
+    return cookies.map(one => (/; Max-Age=0(;|$)/.test(one) ? `${one}; Expires=${new Date(0).toUTCString()}` : one))
+  }
+
+  /** A cookie in the jar makes Next.js render the page again, which may call the action again. So an action that only reads avoids it. */
+  sendFromAction(jar: CookieJar, cookies: readonly string[]): void {
+    const res = this.nodeResponse
+    if (this.hasWritten) setCookies(jar, cookies)
+    else if (res !== undefined) beforeHeaders(res, args => addCookies(res, args, cookies))
+  }
+
+  protected override keepPrivate(headers: Headers, own: PrivateCookies): void {
+    if (!headers.has('x-middleware-next') && !headers.has('x-middleware-rewrite'))
+      return super.keepPrivate(headers, own)
+    // The page is still to come. Its response is checked when it leaves.
+    if (this.nodeResponse !== undefined) return
+    if (own.isRenewal) removeCookies(headers, own)
+    else headers.set('Cache-Control', 'private, no-store')
+  }
+}

@@ -1,0 +1,122 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
+import type { IncomingMessage } from 'node:http'
+import { parseSetCookie } from 'cookie'
+import { InvalidOptionError } from '../../../base/errors.js'
+import { checkNames } from '../../../base/options.js'
+import { FetchExchange, responseOf } from '../requests/fetch-exchange.js'
+import { assignSession, nodeResponseOf } from '../requests/node-hooks.js'
+import { UNAVAILABLE } from '../requests/refusal.js'
+import { SESSION_OPTION_NAMES } from '../requests/session-options.js'
+import { type FetchSessionOptions, lazyGate, reportLost, respond, unlessTemporary } from './fetch.js'
+
+/** Options of {@link sveltekitSession}. `filter`, `readOnly`, `onMoved` and `onError` get the `Request`. */
+export interface SvelteKitSessionOptions extends FetchSessionOptions {
+  /** Pass `building` of `$app/environment`. A build joins no group, and prerendered pages have no session. */
+  readonly building: boolean
+}
+
+/** The part of SvelteKit's `RequestEvent` that is used. */
+interface RequestEvent {
+  readonly request: Request
+  readonly locals: object
+  readonly cookies: { set(name: string, value: string, options: never): void }
+  readonly platform?: unknown
+  readonly isDataRequest: boolean
+  readonly isSubRequest: boolean
+}
+
+/** The server hooks of SvelteKit. */
+export interface SvelteKitHooks {
+  /** Joins the group when the server starts, and leaves it when adapter-node stops. */
+  init(): Promise<void>
+  /** Puts the session on `event.locals.session`. In a `sequence`, put it before the hooks that use the session. */
+  handle<Event extends RequestEvent>(input: {
+    event: Event
+    resolve: (event: Event) => Response | Promise<Response>
+  }): Promise<Response>
+}
+
+/**
+ * Sessions of the cluster for SvelteKit. In `hooks.server.ts`:
+ *
+ * ```ts
+ * export const { init, handle } = sveltekitSession({ cluster: getCluster, building })
+ * ```
+ *
+ * `event.fetch` shares the session of its request. Everything else is as with `clusterSession` of `tribeline/http`.
+ *
+ * @throws {InvalidOptionError} if an option is unknown or has a wrong value
+ */
+export function sveltekitSession(options: SvelteKitSessionOptions): SvelteKitHooks {
+  checkNames(options, [...SESSION_OPTION_NAMES, 'building'])
+  const { building, ...others } = options
+  if (typeof building !== 'boolean')
+    throw new InvalidOptionError('building', "`building` of '$app/environment'", building)
+  const getGate = lazyGate(others)
+  const running = new AsyncLocalStorage<FetchExchange | undefined>()
+  return {
+    async init() {
+      if (building) return
+      await getGate()
+      const { cluster } = others
+      const host = (await (typeof cluster === 'function' ? cluster() : cluster)) as { drain?(options: object): unknown }
+      // adapter-node has closed its port and has let the requests end. An open cluster would keep the process alive.
+      process.once('sveltekit:shutdown', () => host.drain?.({ graceMs: 0 }))
+    },
+    async handle({ event, resolve }) {
+      if (building) return await resolve(event)
+      const { request, cookies: jar } = event
+      const outer = event.isSubRequest ? running.getStore() : undefined
+      if (outer !== undefined && isSameClient(outer.request, request)) return await resolve(withLocal(event, outer))
+      const gate = await getGate().catch(unlessTemporary)
+      if (gate === undefined) return responseOf(UNAVAILABLE)
+      const exchange = new FetchExchange(gate, request, request)
+      if (!event.isSubRequest)
+        exchange.nodeResponse = nodeResponseOf((event.platform as { req?: IncomingMessage })?.req)
+      // `resolve` replaces this method by one that throws, although a later redirect still gets the cookies.
+      const { set } = jar
+      const response = await respond(
+        exchange,
+        admitted => running.run(admitted, () => resolve(withLocal(event, admitted))),
+        (cookies, error) => {
+          if (!isRedirect(error)) return reportLost(gate, request, cookies)
+          for (const { name, value = '', ...attributes } of cookies.map(one => parseSetCookie(one))) {
+            set(name, value, { httpOnly: false, secure: false, ...attributes } as never)
+          }
+        },
+      )
+      return event.isDataRequest ? asDataResponse(response) : response
+    },
+  }
+}
+
+/** With `credentials: 'omit'`, an inner request lacks the cookies of the outer one. */
+function isSameClient(outer: Request, inner: Request): boolean {
+  return inner.credentials !== 'omit' && (inner.headers.has('cookie') || !outer.headers.has('cookie'))
+}
+
+function withLocal<Event extends RequestEvent>(event: Event, exchange: FetchExchange | undefined): Event {
+  if (exchange === undefined) return event
+  Object.defineProperty(event.locals, 'session', {
+    configurable: true,
+    enumerable: true,
+    get: () => exchange.facade,
+    set: value => assignSession(exchange, value, 'locals.session'),
+  })
+  return event
+}
+
+/** Whether `redirect()` threw this. After other errors in `handle`, SvelteKit sends no cookies. */
+function isRedirect(error: unknown): boolean {
+  return typeof (error as { location?: unknown } | undefined)?.location === 'string'
+}
+
+/** SvelteKit turns the redirect of a data request into this JSON, and would drop its cookies. */
+function asDataResponse(response: Response): Response {
+  const { status } = response
+  const location = response.headers.get('location')
+  const cookies = response.headers.getSetCookie()
+  if (status < 300 || status > 308 || location === null || cookies.length === 0) return response
+  const headers = [['Cache-Control', 'private, no-store'], ...cookies.map(one => ['Set-Cookie', one])]
+  return Response.json({ type: 'redirect', location }, { headers: headers as [string, string][] })
+}

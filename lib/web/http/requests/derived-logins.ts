@@ -1,0 +1,119 @@
+import { Buffer } from 'node:buffer'
+import { LoginRefusedError } from '../../../base/errors.js'
+import { custom, type OptionRule } from '../../../base/options.js'
+import type { SendReceipt } from '../../../channel/topic.js'
+import { decodeText } from '../../../channel/wire/text.js'
+import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
+import { PRINCIPAL, PRINCIPAL_BYTES_MAX } from '../../../sessions/session/principal.js'
+import type { Session } from '../../../sessions/session/session.js'
+import type { ViewOptions } from '../../../sessions/session/session-manager.js'
+import type { SessionHost } from './session-host.js'
+
+/** Returns the user that a session with these attributes belongs to, or nothing. It must not change them. */
+// biome-ignore lint/suspicious/noExplicitAny: an application's attributes have the application's types.
+export type PrincipalOf = (session: Readonly<Record<string, any>>) => string | number | null | undefined
+
+export const PRINCIPAL_OF: OptionRule<unknown> = custom<unknown>(
+  undefined,
+  'a function',
+  one => typeof one === 'function',
+)
+
+const PASSPORT = 'passport'
+
+/** Keeps the principal of a session equal to the user in its attributes, unless the application has called `login`. */
+export class DerivedLogins {
+  readonly #host: Pick<SessionHost, 'sessions' | 'users'>
+  readonly #principalOf: PrincipalOf | undefined
+  readonly #view: ViewOptions | undefined
+
+  /** Without `principalOf`, Passport's user counts. `view`: how the application sees its sessions. */
+  constructor(
+    host: Pick<SessionHost, 'sessions' | 'users'>,
+    principalOf: PrincipalOf | undefined,
+    view: ViewOptions | undefined,
+  ) {
+    this.#host = host
+    this.#principalOf = principalOf
+    this.#view = view
+  }
+
+  /** Whether the next {@link commit} is a login. The other members may have to be asked for that. */
+  isLoginDue(session: Session): boolean {
+    const user = this.#userOf(session)
+    return user !== undefined && this.#hasChanged(session, user)
+  }
+
+  /** As `SessionManager.commit`. Fails as `Users.login` does if the session has got a user. */
+  commit(session: Session, options: CommitOptions): Promise<SendReceipt> | undefined {
+    const { sessions, users } = this.#host
+    const user = this.#userOf(session)
+    if (this.#hasChanged(session, user)) {
+      if (user !== undefined && users !== undefined) return this.#login(users, session, user, options)
+      session.principal = user
+    } else if (user !== undefined && principalIn(session) === undefined && isWritable(session)) {
+      // The user has logged in under an earlier release. No limit may refuse that now.
+      session.principal = user
+    }
+    return sessions.commit(session, options)
+  }
+
+  #login(
+    users: NonNullable<SessionHost['users']>,
+    session: Session,
+    user: string,
+    { storeEmpty, ...options }: CommitOptions,
+  ): Promise<SendReceipt> | undefined {
+    const undo = (error: unknown): never => {
+      if (!(error instanceof LoginRefusedError)) throw error
+      // If two logins meet, the attributes of the refused one are stored already.
+      if (session.isValid && this.#storedUserOf(session) === user) session.invalidate()
+      else if (this.#principalOf === undefined) session.pendingDelta.delete(PASSPORT)
+      throw error
+    }
+    try {
+      // The application decides on the id. Passport has just replaced it.
+      return users.login(session, user, { ...options, keepId: true })?.catch(undo)
+    } catch (error) {
+      return undo(error)
+    }
+  }
+
+  /** Whether this request has changed the user, and the principal is not from an explicit login. */
+  #hasChanged(session: Session, user: string | undefined): boolean {
+    const principal = principalIn(session)
+    if (user === principal || !isWritable(session)) return false
+    const before = this.#storedUserOf(session)
+    return before !== user && (principal === undefined || principal === before)
+  }
+
+  #storedUserOf({ key, id }: Session): string | undefined {
+    const stored = key === undefined ? undefined : this.#host.sessions.find(id, this.#view)
+    return stored && this.#userOf(stored)
+  }
+
+  #userOf({ pendingDelta }: Session): string | undefined {
+    if (this.#principalOf !== undefined) {
+      const get = (_: object, name: string | symbol): unknown =>
+        typeof name === 'string' ? pendingDelta.get(name) : undefined
+      return asPrincipal(this.#principalOf(new Proxy({}, { get })))
+    }
+    const user = (pendingDelta.get(PASSPORT) as { user?: { id?: unknown } } | undefined)?.user
+    return asPrincipal(user) ?? asPrincipal(user?.id)
+  }
+}
+
+/** Also if the request may not see it. */
+function principalIn(session: Session): string | undefined {
+  const bytes = session.reserved(PRINCIPAL)
+  return bytes && decodeText(bytes)
+}
+
+function isWritable(session: Session): boolean {
+  return session.isValid && !session.isReadOnly
+}
+
+function asPrincipal(user: unknown): string | undefined {
+  const text = typeof user === 'number' ? String(user) : user
+  return typeof text === 'string' && text !== '' && Buffer.byteLength(text) <= PRINCIPAL_BYTES_MAX ? text : undefined
+}

@@ -1,0 +1,69 @@
+import type { OutgoingHttpHeader, ServerResponse } from 'node:http'
+import { keepPrivate, type PrivateCookies, type ResponseHeaders } from '../cookies/shared-caches.js'
+
+/** Calls `run` once, with the arguments of `writeHead`, which it may change. */
+export function beforeHeaders(res: ServerResponse, run: (args: unknown[]) => void): void {
+  const { writeHead } = res
+  let isDone = false
+  res.writeHead = function writeHeadWithCookies(this: ServerResponse, ...args: unknown[]): ServerResponse {
+    if (!isDone) run(args)
+    isDone = true
+    return Reflect.apply(writeHead, this, args) as ServerResponse
+  } as ServerResponse['writeHead']
+}
+
+/** Adds `Set-Cookie` headers to those that the application has set or passes to `writeHead` in `args`. */
+export function addCookies(res: ServerResponse, args: unknown[], cookies: readonly string[]): void {
+  if (cookies.length === 0) return
+  moveHeaders(res, args)
+  res.setHeader('Set-Cookie', [...listOf(res.getHeader('Set-Cookie')), ...cookies])
+}
+
+/** {@link keepPrivate}, in `writeHead`. It also follows the headers that the hooks of earlier middleware set from now on. */
+export function guardHeaders(res: ServerResponse, args: unknown[], own: PrivateCookies): void {
+  moveHeaders(res, args)
+  const { setHeader } = res
+  const headers = headersOf(res)
+  keepPrivate(headers, own)
+  res.setHeader = (name, value) => {
+    setHeader.call(res, name, value)
+    if (/cookie|control|expires/i.test(name)) keepPrivate(headers, own)
+    return res
+  }
+}
+
+export function headersOf(res: ServerResponse): ResponseHeaders {
+  const setHeader = res.setHeader.bind(res)
+  return {
+    keys: () => res.getHeaderNames(),
+    get: name => listOf(res.getHeader(name)).join(', ') || null,
+    set: setHeader,
+    append: (name, value) => setHeader(name, [...listOf(res.getHeader(name)), value]),
+    delete: name => res.removeHeader(name),
+    getSetCookie: () => listOf(res.getHeader('Set-Cookie')),
+  }
+}
+
+/** Takes the headers out of the arguments of `writeHead`, and sets them on the response. */
+function moveHeaders(res: ServerResponse, args: unknown[]): void {
+  const at = args.findIndex(arg => typeof arg === 'object' && arg !== null)
+  if (at === -1) return
+  const given = args.splice(at, 1)[0] as object
+  const flat = (Array.isArray(given) && !Array.isArray(given[0]) ? given : entriesOf(given).flat()) as string[]
+  const moved = new Set<string>()
+  for (let index = 0; index < flat.length; index += 2) {
+    const [name, value] = [flat[index] as string, flat[index + 1] as string]
+    const key = String(name).toLowerCase()
+    res.setHeader(name, moved.has(key) ? [...listOf(res.getHeader(name)), ...listOf(value)] : value)
+    moved.add(key)
+  }
+}
+
+function entriesOf(headers: object): unknown[][] {
+  return Array.isArray(headers) ? headers : Object.entries(headers)
+}
+
+function listOf(header: OutgoingHttpHeader | undefined): string[] {
+  if (header === undefined) return []
+  return Array.isArray(header) ? header : [String(header)]
+}
