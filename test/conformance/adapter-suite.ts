@@ -31,8 +31,6 @@ export type AdapterOptions = Omit<SessionOptions<IncomingMessage>, 'filter' | 'o
 /** An adapter under test. */
 export interface Adapter {
   readonly name: string
-  /** Whether changes made while a stream is sent are written at its end. */
-  readonly writesLate: boolean
   /** Whether the framework has its own setting for trusted proxies. */
   readonly trustsProxies: boolean
   /** Listens on 127.0.0.1; the port. `trusts`: the framework's setting for proxies. */
@@ -280,7 +278,7 @@ export function adapterSuite(test: Register, adapter: Adapter, place: SessionPla
     const [cluster] = await place.members(t, 1)
     async function* pieces(session: RequestSession): AsyncIterable<string> {
       yield 'one '
-      if (adapter.writesLate) session.late = true
+      session.late = true
       yield 'two'
     }
     const port = await serve(t, { cluster, secret }, visit => {
@@ -293,25 +291,43 @@ export function adapterSuite(test: Register, adapter: Adapter, place: SessionPla
     t.truthy(named(set, SID))
     const [session] = cluster.sessions
     t.is(session?.get('views'), 1)
-    t.is(session?.get('late'), adapter.writesLate ? true : undefined)
+    t.is(session?.get('late'), true)
   })
 
-  if (adapter.writesLate) {
+  check(
+    'a session that begins after the headers breaks the response and goes to onError, because its cookie cannot be sent',
+    async t => {
+      const [cluster] = await place.members(t, 1)
+      const errors: unknown[] = []
+      async function* pieces(visit: Visit): AsyncIterable<string> {
+        yield 'one '
+        counting(visit)
+        yield 'two'
+      }
+      const port = await serve(t, { cluster, secret, onError: error => errors.push(error) }, visit => pieces(visit))
+      await t.throwsAsync(new Browser(port).get('/'), { code: 'ECONNRESET' })
+      t.regex(String(errors[0]), /after the headers were sent/)
+      t.is(errors.length, 1)
+      t.is(cluster.sessions.size, 0)
+    },
+  )
+
+  for (const end of ['invalidate', 'regenerate'] as const) {
     check(
-      'a session that begins after the headers breaks the response and goes to onError, because its cookie cannot be sent',
+      `after ${end}, the request sees an empty session through the old object too, and can begin a new one`,
       async t => {
         const [cluster] = await place.members(t, 1)
-        const errors: unknown[] = []
-        async function* pieces(visit: Visit): AsyncIterable<string> {
-          yield 'one '
-          counting(visit)
-          yield 'two'
-        }
-        const port = await serve(t, { cluster, secret, onError: error => errors.push(error) }, visit => pieces(visit))
-        await t.throwsAsync(new Browser(port).get('/'), { code: 'ECONNRESET' })
-        t.regex(String(errors[0]), /after the headers were sent/)
-        t.is(errors.length, 1)
-        t.is(cluster.sessions.size, 0)
+        const port = await serve(t, { cluster, secret }, ({ url, session }) => {
+          if (url === '/fill') session.cart = 'tea'
+          if (url === '/end') session[end]()
+          const seen = JSON.stringify([session.cart, session.has('cart'), session.principal, { ...session }])
+          if (url === '/end') session.flash = 'bye'
+          return seen
+        })
+        const browser = new Browser(port)
+        await browser.get('/fill')
+        t.is((await browser.get('/end')).text, '[null,false,null,{}]')
+        t.is((await browser.get('/')).text, '[null,false,null,{"flash":"bye"}]')
       },
     )
   }

@@ -13,6 +13,7 @@ import { clusterSession, type RequestSession, type SessionRequest } from '../../
 import { koaSession } from '../../lib/web/http/koa.js'
 import { portWithoutTimeouts } from '../helpers/http-client.js'
 import type { Adapter, Reply, Visit, VisitHandler } from './adapter-suite.js'
+import { wantedCaching, withWantedCaching } from './wanted-caching.js'
 
 interface Holder {
   session: RequestSession | null
@@ -32,7 +33,7 @@ function visitOf(url: string, holder: unknown): Visit {
 }
 
 async function listen(t: ExecutionContext, listener: RequestListener): Promise<number> {
-  const server = createServer(listener)
+  const server = createServer(withWantedCaching(listener))
   await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
   t.teardown(() => {
     server.close()
@@ -60,7 +61,6 @@ async function answer(handler: VisitHandler, req: IncomingMessage, res: ServerRe
 
 const nodeHttp: Adapter = {
   name: 'node:http',
-  writesLate: true,
   trustsProxies: false,
   async serve(t, options, handler) {
     const handle = clusterSession(options)
@@ -70,7 +70,6 @@ const nodeHttp: Adapter = {
 
 const onExpress: Adapter = {
   name: 'Express',
-  writesLate: true,
   trustsProxies: true,
   async serve(t, options, handler, trusts = false) {
     const app = express()
@@ -88,11 +87,11 @@ const onExpress: Adapter = {
 
 const onFastify: Adapter = {
   name: 'Fastify',
-  writesLate: true,
   trustsProxies: true,
   async serve(t, options, handler, trusts = false) {
     const app = fastify({ trustProxy: trusts, forceCloseConnections: true, pluginTimeout: 0 })
     await app.register(fastifySession, options)
+    app.addHook('onSend', async ({ headers }, reply) => void reply.headers(wantedCaching(headers)))
     app.get('/*', async (request, reply) => {
       const body = await handler(visitOf(request.url, request))
       reply.type('text/plain')
@@ -112,6 +111,7 @@ const hijackedFastify: Adapter = {
     await app.register(fastifySession, options)
     app.get('/*', (request: FastifyRequest, reply) => {
       reply.hijack()
+      reply.raw.setHeaders(new Headers(wantedCaching(request.headers)))
       const run = async (): Promise<void> => {
         try {
           await write(reply.raw, await handler(visitOf(request.url, request)))
@@ -137,7 +137,6 @@ function koaApp(options: Parameters<typeof koaSession>[0], trusts: boolean): Koa
 
 const onKoa: Adapter = {
   name: 'Koa',
-  writesLate: true,
   trustsProxies: true,
   async serve(t, options, handler, trusts = false) {
     const app = koaApp(options, trusts)
@@ -191,7 +190,6 @@ function streamOf(pieces: AsyncIterable<string>): ReadableStream {
 
 const onFetch: Adapter = {
   name: 'fetch',
-  writesLate: true,
   trustsProxies: false,
   async serve(t, options, handler) {
     const withSession = fetchSession(options)
@@ -206,7 +204,8 @@ const onFetch: Adapter = {
             },
             end: () => void context.session.invalidate(),
           })
-          if (typeof reply === 'string') return new Response(reply)
+          if (typeof reply === 'string')
+            return new Response(reply, { headers: wantedCaching(Object.fromEntries(request.headers)) })
           return new Response(streamOf(reply), { headers: { 'Transfer-Encoding': 'chunked' } })
         } catch {
           return new Response('failed', { status: 500 })
@@ -218,10 +217,13 @@ const onFetch: Adapter = {
 
 const onHono: Adapter = {
   name: 'Hono',
-  writesLate: false,
   trustsProxies: false,
   async serve(t, { onError, ...options }, handler) {
     const app = new Hono<HonoSession>()
+    app.use(async (c, next) => {
+      await next()
+      for (const [name, value] of Object.entries(wantedCaching(c.req.header()))) c.res.headers.set(name, value)
+    })
     app.use(honoSession({ ...options, ...(onError === undefined ? {} : { onError: error => onError(error) }) }))
     app.onError((_, c) => c.text('failed', 500))
     app.get('*', async c => {

@@ -280,7 +280,6 @@ test('the handshake of Socket.IO gets the cookie of a new session', async t => {
 })
 
 test('errors in the options say what to write', t => {
-  t.throws(() => session({ cluster: Promise.resolve() as never, secret }), { message: /await createCluster/ })
   const { message } = t.throws(() => session({ cluster: oneManager(), secret, ...{ genId: 1 } }))
   t.regex(message, /genid/)
   t.notRegex(message, /trustProxy/)

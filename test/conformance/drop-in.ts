@@ -1,10 +1,12 @@
 import { once } from 'node:events'
+import { createServer } from 'node:http'
 import type { ExecutionContext } from 'ava'
 import express, { type Request, type RequestHandler, type Response } from 'express'
 import session, { type SessionOptions } from '../../lib/web/http/express-session.js'
 import { portWithoutTimeouts } from '../helpers/http-client.js'
 import { secret } from './adapter-suite.js'
 import type { Bag } from './session-libraries.js'
+import { withWantedCaching } from './wanted-caching.js'
 
 /** `bag`: `req.session` when the request began. The result is sent as JSON. */
 export type Handler = (req: Request, bag: Bag, res: Response) => unknown
@@ -18,7 +20,7 @@ export async function serveWith(
   const app = express().set('env', 'test').set('trust proxy', true)
   app.use(middleware)
   app.use(async (req, res) => void res.end(JSON.stringify(await handler(req, req.session as never, res))))
-  const server = app.listen(0, '127.0.0.1')
+  const server = createServer(withWantedCaching(app)).listen(0, '127.0.0.1')
   await once(server, 'listening')
   t.teardown(() => void server.close().closeAllConnections())
   return portWithoutTimeouts(server)

@@ -14,6 +14,7 @@ import { fastifySession, sessionOf as sessionOfFastify } from '../../lib/web/htt
 import { clusterSession, type SessionHandler, sessionOf } from '../../lib/web/http/index.js'
 import { koaSession, sessionOf as sessionOfKoa } from '../../lib/web/http/koa.js'
 import type { SessionHost } from '../../lib/web/http/requests/session-host.js'
+import { loopbackGroup } from '../helpers/loopback-cluster.js'
 import { oneManager, twoManagers } from '../helpers/session-managers.js'
 import { Browser, SID, secret } from './adapter-suite.js'
 
@@ -203,5 +204,31 @@ for (const [name, serve] of Object.entries(applications).filter(([name]) => name
     await browser.get('/add')
     await browser.get('/logout?keep')
     t.deepEqual(await shown(browser), { cart: ['apples'], told: [] })
+  })
+}
+
+for (const manager of ['delta', 'backup'] as const) {
+  test(`maxSessions refuses a second login by Passport, with ${manager}`, async t => {
+    const users = { maxSessions: 1, whenFull: 'refuse' } as const
+    const cluster = await loopbackGroup(t)('a', { users, sessions: { manager }, replication: { joinTimeoutMs: 0 } })
+    const auth = new passport.Passport()
+    auth.serializeUser((user, done) => done(null, (user as User).name))
+    auth.deserializeUser((name: string, done) => done(null, { name }))
+    const app = express().use(dropIn({ cluster, secret, saveUninitialized: false, onError() {} }), auth.session())
+    app.get('/login', (req, res) => req.login({ name: 'ann' }, error => res.send(error?.code ?? 'in')))
+    // The session is written when the response ends.
+    app.get('/unsaved', (req, res) => res.send(void Object.assign(req.session, { passport: { user: req.query.name } })))
+    app.get('/', (req, res) => res.send((req.user as User | undefined)?.name ?? 'nobody'))
+    const port = await listen(t, app)
+    const visit = async (path: string): Promise<unknown[]> => {
+      const browser = new Browser(port)
+      const { status, text } = await browser.get(path)
+      return [status, text, (await browser.get('/')).text]
+    }
+    t.deepEqual(await visit('/login'), [200, 'in', 'ann'])
+    t.deepEqual(await visit('/login'), [200, 'LOGIN_REFUSED', 'nobody'])
+    t.deepEqual(await visit('/unsaved?name=ann'), [500, '', 'nobody'])
+    t.deepEqual(await visit('/unsaved?name=bob'), [200, '', 'bob'])
+    t.deepEqual([...cluster.users.principals()].sort(), ['ann', 'bob'])
   })
 }

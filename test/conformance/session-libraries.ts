@@ -6,14 +6,17 @@ import express from 'express'
 import session from 'express-session'
 import fastify, { type FastifyInstance } from 'fastify'
 import Koa from 'koa'
+import type { Lazy } from '../../lib/base/collections/lazy.js'
 import type { SessionManager } from '../../lib/sessions/session/session-manager.js'
 import * as onExpressApps from '../../lib/web/http/express.js'
 import * as onFastifyApps from '../../lib/web/http/fastify.js'
 import * as onKoaApps from '../../lib/web/http/koa.js'
+import type { WithLazyCluster } from '../../lib/web/http/requests/after-start.js'
 import type { SessionHost } from '../../lib/web/http/requests/session-host.js'
 import type { RouteCookieOptions } from '../../lib/web/http/stores/routed-request.js'
 import type { StoreOptions } from '../../lib/web/http/stores/stored-sessions.js'
 import { portWithoutTimeouts } from '../helpers/http-client.js'
+import { wantedCaching, withWantedCaching } from './wanted-caching.js'
 
 /** Loaded so that its types do not claim `request.session` for the whole program. */
 const fastifySession = createRequire(import.meta.url)('@fastify/session')
@@ -33,12 +36,12 @@ export interface Library {
   readonly tellsWhoEnds: boolean
   serve(
     t: ExecutionContext,
-    cluster: { sessions: SessionManager },
+    cluster: Lazy<{ sessions: SessionManager }>,
     handler: (url: string, bag: Bag, isStale: boolean) => Promise<'end' | undefined>,
     more?: object,
     storing?: Omit<StoreOptions, 'cluster' | 'sessions'>,
     /** With `routeCookie` before the library. */
-    routing?: Partial<RouteCookieOptions> & { readonly cluster: SessionHost },
+    routing?: WithLazyCluster<Partial<RouteCookieOptions>>,
   ): Promise<number>
 }
 
@@ -52,7 +55,7 @@ export const libraries: readonly Library[] = [
     tellsWhoEnds: false,
     async serve(t, cluster, handler, more, storing, routing) {
       const app = express().set('env', 'test')
-      const store = new onExpressApps.TribelineStore({ ...storing, sessions: cluster.sessions })
+      const store = new onExpressApps.TribelineStore({ ...storing, cluster: cluster as SessionHost })
       if (routing !== undefined) app.use(onExpressApps.routeCookie({ secret, ...routing }))
       app.use(session({ secret, store, resave: false, saveUninitialized: false, ...more }))
       app.use(async (req, res) => {
@@ -60,7 +63,7 @@ export const libraries: readonly Library[] = [
         if (verdict === 'end') req.session.destroy(() => res.end('bye'))
         else res.send(JSON.stringify(req.session))
       })
-      const server = createServer(app)
+      const server = createServer(withWantedCaching(app))
       await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
       t.teardown(() => server.close())
       return portWithoutTimeouts(server)
@@ -89,7 +92,10 @@ export const libraries: readonly Library[] = [
       app.silent = true
       if (routing !== undefined) app.use(onKoaApps.routeCookie({ secret, ...routing }))
       app.use(
-        koaSession({ store: new onKoaApps.KoaSessionStore({ ...storing, sessions: cluster.sessions }), ...more }, app),
+        koaSession(
+          { store: new onKoaApps.KoaSessionStore({ ...storing, cluster: cluster as SessionHost }), ...more },
+          app,
+        ),
       )
       app.use(async ctx => {
         const holder = ctx as unknown as { session: Bag | null }
@@ -97,7 +103,7 @@ export const libraries: readonly Library[] = [
         if (verdict === 'end') holder.session = null
         ctx.body = verdict === 'end' ? 'bye' : JSON.stringify(holder.session)
       })
-      const server = createServer(app.callback())
+      const server = createServer(withWantedCaching(app.callback()))
       await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
       t.teardown(() => server.close())
       return portWithoutTimeouts(server)
@@ -110,11 +116,12 @@ async function onFastify(
   ...[t, cluster, handler, more, storing, routing]: Parameters<Library['serve']>
 ): Promise<number> {
   const app = fastify({ forceCloseConnections: true, pluginTimeout: 0 })
-  const store = new onFastifyApps.FastifySessionStore({ ...storing, sessions: cluster.sessions })
+  const store = new onFastifyApps.FastifySessionStore({ ...storing, cluster: cluster as SessionHost })
   if (routing !== undefined) await app.register(onFastifyApps.routeCookie, { secret, ...routing })
   await prepare(app, store)
   await app.register(fastifyCookie)
   await app.register(fastifySession, { secret, store, cookie: { secure: false }, ...more })
+  app.addHook('onSend', async ({ headers }, reply) => void reply.headers(wantedCaching(headers)))
   app.get('/*', async request => {
     const { session } = request as unknown as { session: Bag & { destroy(): Promise<void> } }
     const verdict = await handler(request.url, session, onFastifyApps.isStale(request))

@@ -131,7 +131,7 @@ test('stores refuse names that they do not know, and take a cluster itself', t =
     ]) {
       t.throws(() => new Store(options), { code, message: /must be one of the known names \(cluster, sessions, / })
     }
-    t.throws(() => new Store({ cluster: Promise.resolve(cluster) as never }), { code, message: /got an object$/ })
+    t.throws(() => new Store({ cluster: {} as never }), { code, message: /got an object$/ })
     t.notThrows(() => new Store(new Host()))
   }
 })

@@ -172,3 +172,19 @@ test('a joined cluster, and options that need a path, are refused', t => {
   })
   for (const name of ['filter', 'readOnly']) t.throws(() => setUp({ [name]: /x/ }), { message: /must be left out/ })
 })
+
+test('actions side by side share one session', async t => {
+  const { withSession, cluster } = setUp()
+  await Promise.all(['a', 'b'].map(name => withSession(session => (session[name] = 1))))
+  t.deepEqual(
+    [...cluster.sessions].map(session => session.names()),
+    [['a', 'b']],
+  )
+})
+
+test('an action that only reads puts no cookie into the jar', async t => {
+  const { withSession, jar } = setUp({ rolling: true })
+  await withSession(session => (session.n = 1))
+  jar.set = () => t.fail('Next.js would render again')
+  t.is(await withSession(session => session.n), 1)
+})

@@ -1,0 +1,65 @@
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import test, { type ExecutionContext } from 'ava'
+import fastify from 'fastify'
+import type { Cluster } from '../../lib/index.js'
+import { fastifySession, sessionOf } from '../../lib/web/http/fastify.js'
+import { clusterSession, type SessionRequest } from '../../lib/web/http/index.js'
+import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
+import { Browser, secret } from './adapter-suite.js'
+import { compareCarelessHandlers } from './careless-handlers.js'
+
+async function oneOfTwo(t: ExecutionContext): Promise<Cluster> {
+  const start = loopbackGroup(t)
+  const cluster = await start('a', { replication: { joinTimeoutMs: 0 } })
+  await start('b')
+  await until(() => cluster.members.length === 1)
+  return cluster
+}
+
+test('careless handlers have the same results as with express-session', t => compareCarelessHandlers(t, 1, 10))
+
+test('a response that waits has a fixed body, and further writes fail as in Node', async t => {
+  const handle = clusterSession({ cluster: await oneOfTwo(t), secret })
+  const errors: unknown[] = []
+  const server = createServer((req, res) =>
+    handle(req, res, () => {
+      ;(req as SessionRequest).session.n = 1
+      res.on('error', (error: NodeJS.ErrnoException) => errors.push(error.code))
+      const body = Buffer.from('first')
+      res.end(body)
+      t.deepEqual([res.headersSent, res.writableEnded], [true, true])
+      body.fill('x')
+      res.write('second')
+      res.end('third')
+    }),
+  ).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  t.teardown(() => void server.close().closeAllConnections())
+  t.is((await new Browser((server.address() as AddressInfo).port).get('/')).text, 'first')
+  t.deepEqual(errors, ['ERR_STREAM_WRITE_AFTER_END', 'ERR_STREAM_WRITE_AFTER_END'])
+})
+
+test('Fastify ignores what a handler does after a reply that waits', async t => {
+  const app = fastify({ forceCloseConnections: true })
+  await app.register(fastifySession, { cluster: await oneOfTwo(t), secret })
+  app.get('/:slip', async (request, reply) => {
+    sessionOf(request)?.set('n', request.url)
+    reply.code(401).header('set-cookie', 'early=1').send('wrong password')
+    if (request.url === '/send') reply.code(200).type('text/html').header('set-cookie', 'late=1').send('hello')
+    if (request.url === '/redirect') reply.redirect('/home')
+    if (request.url === '/throw') throw new Error('the mail could not be sent')
+  })
+  await app.listen({ port: 0, host: '127.0.0.1' })
+  t.teardown(() => app.close())
+  for (const path of ['/send', '/redirect', '/throw', '/no-return']) {
+    const browser = new Browser((app.server.address() as AddressInfo).port)
+    const { status, text, headers } = await browser.get(path)
+    t.deepEqual(
+      [status, text, headers.get('content-type'), headers.get('location'), [...browser.cookies.keys()].slice(0, 2)],
+      [401, 'wrong password', 'text/plain; charset=utf-8', null, ['early', 'tribeline.sid']],
+      path,
+    )
+  }
+})

@@ -1,0 +1,108 @@
+import test from 'ava'
+import { userMembers } from '../helpers/user-members.js'
+import { Browser, gate, named } from './adapter-suite.js'
+import { mounts } from './mounts.js'
+
+const PUBLIC = { 'x-cache': 'public, max-age=60, s-maxage=600' }
+const hasCart = async (browser: Browser): Promise<boolean> => (await browser.get('/')).text.includes('"cart":1')
+
+const warnings: string[] = []
+process.on('warning', ({ message }) => warnings.push(message))
+
+for (const { name, cookie, serve } of mounts) {
+  test(`${name}: a shared cache gets no session id`, async t => {
+    const [cluster] = userMembers()
+    const browser = new Browser(await serve(t, { cluster }))
+    const first = await browser.get('/?cart=1', PUBLIC)
+    t.truthy(named(first.set, cookie))
+    t.is(first.headers.get('cache-control'), 'private, max-age=60', 'the client needs this cookie')
+
+    const news = await browser.get('/', PUBLIC)
+    t.deepEqual(
+      news.set.filter(one => one.startsWith(cookie)),
+      [],
+      'this one is only a renewal',
+    )
+    t.is(news.headers.get('cache-control'), PUBLIC['x-cache'])
+
+    const later = await browser.get('/')
+    t.truthy(named(later.set, cookie))
+    t.is(later.headers.get('cache-control'), 'private')
+  })
+
+  test(`${name}: a late response does not bring back an id that has ended`, async t => {
+    const [cluster] = userMembers()
+    const [arrived, goesOn] = [gate(), gate()]
+    const midway = async (url: string): Promise<void> => {
+      if (url !== '/slow') return
+      arrived.open()
+      await goesOn.opened
+    }
+    const browser = new Browser(await serve(t, { cluster }, midway))
+    await browser.get('/?cart=1')
+    const slow = browser.get('/slow')
+    await arrived.opened
+    for (const session of cluster.sessions) session.invalidate()
+    goesOn.open()
+    t.is(named((await slow).set, cookie), undefined)
+  })
+
+  test(`${name}: requests wait for the start of a cluster`, async t => {
+    const [cluster] = userMembers()
+    for (const lazy of [
+      (started: Promise<typeof cluster>) => started,
+      (started: Promise<typeof cluster>) => () => started,
+    ]) {
+      const start = gate()
+      const browser = new Browser(await serve(t, { cluster: lazy(start.opened.then(() => cluster)) }))
+      const first = browser.get('/?cart=1')
+      t.is(await Promise.race([first, new Promise(resolve => setTimeout(resolve, 20, 'waiting'))]), 'waiting')
+      start.open()
+      t.is((await first).status, 200)
+      t.true(await hasCart(browser))
+    }
+  })
+
+  if (name !== 'fetch') {
+    test(`${name}: a failed start is reported, and the next request tries again`, async t => {
+      const [member] = userMembers()
+      let works = false
+      const cluster = async (): Promise<typeof member> =>
+        works ? member : Promise.reject(new Error(`no port for ${name}.`))
+      const browser = new Browser(await serve(t, { cluster }))
+      t.is((await browser.get('/?cart=1')).status, 503)
+      t.true(warnings.some(text => text.endsWith(`the start failed: no port for ${name}.`)))
+      works = true
+      t.is((await browser.get('/?cart=1')).status, 200)
+    })
+  }
+
+  test(`${name}: Passport's user is the principal`, async t => {
+    const [cluster] = userMembers()
+    const port = await serve(t, { cluster })
+    for (const [user, principal] of [
+      ['ann', 'ann'],
+      [7, '7'],
+      [{ id: 8, name: 'bob' }, '8'],
+    ] as const) {
+      const browser = new Browser(port)
+      await browser.get(`/?cart=1&passport=${JSON.stringify({ user })}`)
+      t.is(cluster.users.count(principal), 1)
+      await cluster.users.endAll(principal)
+      t.false(await hasCart(browser))
+    }
+    t.is((await new Browser(port).get('/?passport={"user":{"name":"no id"}}')).status, 200)
+  })
+
+  test(`${name}: principalOf follows the attributes, and a call of login wins`, async t => {
+    const [cluster] = userMembers()
+    const browser = new Browser(await serve(t, { cluster, principalOf: session => session.userId }))
+    const after = (path: string): Promise<string[]> => browser.get(path).then(() => [...cluster.users.principals()])
+    t.deepEqual(await after('/?userId=1'), ['1'])
+    t.deepEqual(await after('/?userId=2'), ['2'])
+    t.deepEqual(await after('/?userId=null'), [])
+    for (const session of cluster.sessions) await cluster.users.login(session, 'ann', { keepId: true })
+    t.deepEqual(await after('/?userId=3'), ['ann'])
+    t.deepEqual(await after('/?userId=null'), ['ann'])
+  })
+}

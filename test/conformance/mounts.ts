@@ -1,0 +1,64 @@
+import type { ExecutionContext } from 'ava'
+import type { Lazy } from '../../lib/base/collections/lazy.js'
+import type { PrincipalOf } from '../../lib/web/http/index.js'
+import type { SessionHost } from '../../lib/web/http/requests/session-host.js'
+import { SID, secret } from './adapter-suite.js'
+import { adapters } from './adapters.js'
+import { serveDropIn } from './drop-in.js'
+import { type Bag, libraries } from './session-libraries.js'
+
+interface MountOptions {
+  readonly cluster: Lazy<SessionHost>
+  readonly principalOf?: PrincipalOf
+}
+
+/** One way to mount sessions, with `rolling`. `/?name=JSON` sets attributes, and each response shows `cart`. */
+interface Mount {
+  readonly name: string
+  readonly cookie: string
+  /** `midway` runs after the session is loaded. Returns the port. */
+  serve(t: ExecutionContext, options: MountOptions, midway?: (url: string) => unknown): Promise<number>
+}
+
+async function handle(url: string, session: Bag, midway?: (url: string) => unknown): Promise<unknown> {
+  for (const [name, value] of new URL(url, 'http://shop').searchParams) session[name] = JSON.parse(value)
+  const { cart } = session
+  await midway?.(url)
+  return { cart }
+}
+
+const OURS = { secret, rolling: true, onError() {} }
+
+export const mounts: readonly Mount[] = [
+  ...adapters.map(
+    (adapter): Mount => ({
+      name: adapter.name,
+      cookie: SID,
+      serve: (t, options, midway) =>
+        adapter.serve(t, { ...OURS, ...options } as never, async ({ url, session }) =>
+          JSON.stringify(await handle(url, session, midway)),
+        ),
+    }),
+  ),
+  {
+    name: 'tribeline/express-session',
+    cookie: 'connect.sid',
+    serve: (t, options, midway) =>
+      serveDropIn(t, { ...OURS, ...options } as never, (req, bag) => handle(req.url, bag, midway)),
+  },
+  ...libraries.map(
+    (library): Mount => ({
+      name: library.name,
+      cookie: library.cookie,
+      serve: (t, { cluster, ...storing }, midway) =>
+        library.serve(
+          t,
+          cluster,
+          async (url, bag) => void (await handle(url, bag, midway)),
+          { rolling: true, saveUninitialized: false, cookie: { maxAge: 3_600_000, secure: false } },
+          storing,
+          { cluster },
+        ),
+    }),
+  ),
+]
