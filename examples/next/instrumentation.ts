@@ -1,6 +1,7 @@
 export async function register() {
-  if (process.env.NEXT_RUNTIME !== 'nodejs') return
-  const { getCluster } = await import('./session')
-  getCluster.drainOnSignal()
-  await getCluster()
+  if (process.env.NEXT_RUNTIME === 'nodejs') {
+    const { getCluster } = await import('./session')
+    getCluster.drainOnSignal()
+    await getCluster()
+  }
 }

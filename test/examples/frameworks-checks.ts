@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { type ChildProcess, execSync, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
-import { appendFileSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { appendFileSync, cpSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { chromium, type Page, request } from 'playwright-core'
@@ -197,16 +197,76 @@ async function survivesEdits(command: string, file: string, page: Page, group: G
   assert.doesNotMatch(server.output, /TRIBELINE_OPTIONS_CHANGED/)
 }
 
-async function next(): Promise<void> {
+function edit(file: string, from: string, to: string): void {
+  const text = readFileSync(file, 'utf8')
+  assert(text.includes(from), `${file} lacks ${from}`)
+  writeFileSync(file, text.replace(from, to))
+}
+
+/** What applications do beyond the example. It needs `rolling`, and an attribute `local` that is not replicated. */
+async function nextInPractice(server: Program, page: Page): Promise<void> {
+  const { url } = server
+  const visitor = withForms(page)
+  const client = page.request
+  const textAt = async (path: string): Promise<string> => (await client.get(url + path)).text()
+  const hasId = ({ 'set-cookie': cookies = '' }: Record<string, string>): boolean => cookies.includes('tribeline.sid=')
+  await page.context().clearCookies()
+
+  await textAt('/visits')
+  const late = textAt('/waits')
+  await until(() => server.output.includes('waiting request began'))
+  await visitor.login(server)
+  await fetch(`${url}/waits`, { method: 'POST' })
+  assert.equal(await late, 'waited')
+  assert.equal(await visitor.nameAt(server), 'ann', 'after a late response')
+
+  for (const path of ['/news', '/logo.txt']) {
+    const headers = (await client.get(url + path)).headers()
+    assert.match(String(headers['cache-control']), /s-maxage|public/)
+    assert(!hasId(headers), `${path} is for shared caches`)
+  }
+  assert(hasId((await client.get(url)).headers()), 'a page renews the cookie')
+
+  let actions = 0
+  page.on('request', request => request.method() === 'POST' && actions++)
+  await page.goto(`${url}/effect`)
+  await page.getByRole('heading', { name: 'ann' }).waitFor()
+  await page.waitForLoadState('networkidle')
+  assert.equal(actions, 1, 'calls of an action that only reads')
+
+  assert.match(await textAt('/cached'), /^Error: .*unstable_cache/)
+  assert.equal(await textAt('/local'), '1')
+  await textAt('/')
+  assert.equal(await textAt('/local'), '2')
+  await until(async () => (await textAt('/later')) === 'stored')
+
+  assert.equal(await textAt('/leave'), 'bye')
+  const names = (await visitor.cookies()).map(({ name }) => name)
+  assert.deepEqual([names.includes('theme'), names.includes('tribeline.sid')], [true, false])
+}
+
+/** As the manual says for this version. */
+async function next15(): Promise<void> {
+  renameSync('proxy.ts', 'middleware.ts')
+  edit('middleware.ts', 'const proxy', 'const middleware')
+  edit('middleware.ts', '{ matcher', "{ runtime: 'nodejs', matcher")
+  await next('middleware.ts')
+}
+
+async function next(proxy = 'proxy.ts'): Promise<void> {
+  edit('session.ts', 'cluster: getCluster', 'cluster: getCluster, rolling: true')
+  edit('session.ts', "group: 'shop'", "group: 'shop', sessions: { exclude: 'local' }")
   const group = await watch()
   await build(group)
   // The standalone server must have all that it needs.
   renameSync('node_modules', 'hidden')
+  cpSync('public', '.next/standalone/public', { recursive: true })
   const page = await openPage()
   const visitor = withForms(page)
   const two = await failOver(scripts.start, visitor)
   const textAt = async ({ url }: Program, path: string): Promise<unknown> => (await page.goto(url + path))?.text()
 
+  await nextInPractice(two, page)
   assert.match(await two.get('/prerendered'), /next build/)
   assert.match(String(await textAt(two, '/enter')), /Hello bob/)
   assert.equal((await page.goto(`${two.url}/writes`))?.status(), 500)
@@ -229,17 +289,58 @@ async function next(): Promise<void> {
   await three.stop('SIGKILL')
 
   // The proxy is optional.
-  rmSync('proxy.ts')
+  rmSync(proxy)
   renameSync('hidden', 'node_modules')
   await survivesEdits(`${scripts.dev} --hostname 127.0.0.1`, 'session.ts', page, group)
 }
 
+/** What applications do beyond the example. */
+async function sveltekitInPractice({ url }: Program): Promise<void> {
+  const stranger = () =>
+    request.newContext({ baseURL: url, maxRedirects: 0, extraHTTPHeaders: { origin: url, accept: 'text/html' } })
+  for (const path of ['/account', '/account/__data.json']) {
+    for (const way of ['thrown', 'returned']) {
+      const client = await stranger()
+      const response = await client.get(`${path}?redirect=${way}`)
+      if (path === '/account') assert.equal(response.status(), 303)
+      else assert.deepEqual(await response.json(), { type: 'redirect', location: '/shown' })
+      assert.deepEqual(await (await client.get('/shown')).json(), { returnTo: way }, path)
+    }
+  }
+  for (const end of ['logout', 'regenerate']) {
+    const client = await stranger()
+    const act = async (name: string): Promise<string> =>
+      (await client.post(`/account?/${name}`, { form: { some: 'field' } })).text()
+    await client.get('/cart')
+    assert.match(await act('login'), /ann with tea/)
+    assert.deepEqual(await (await client.get('/shown')).json(), {
+      csrf: 'token',
+      cart: 'tea',
+      inner: 'ann',
+      user: 'ann',
+    })
+    assert.match(await act(end), /stranger with nothing/)
+  }
+}
+
 async function sveltekit(): Promise<void> {
+  const hooks = 'src/hooks.server.ts'
+  edit(hooks, 'export const { init, handle }', 'const sessions')
+  appendFileSync(
+    hooks,
+    `import { sequence } from '@sveltejs/kit/hooks'
+    // @ts-ignore
+    import { guard } from './guard.js'
+    export const { init } = sessions
+    export const handle = sequence(sessions.handle, guard)\n`,
+  )
   const group = await watch()
   await build(group)
   const page = await openPage()
-  await stopsCleanly(await failOver(scripts.start, withForms(page)), group)
-  await survivesEdits(`${scripts.dev} --host 127.0.0.1 --port $PORT`, 'src/hooks.server.ts', page, group)
+  const server = await failOver(scripts.start, withForms(page))
+  await sveltekitInPractice(server)
+  await stopsCleanly(server, group)
+  await survivesEdits(`${scripts.dev} --host 127.0.0.1 --port $PORT`, hooks, page, group)
 }
 
 async function nestjs(): Promise<void> {
@@ -270,7 +371,7 @@ async function bun(): Promise<void> {
   }
 }
 
-const check = [next, sveltekit, nestjs, bun].find(({ name }) => name === process.argv[2])
+const check = [next, next15, sveltekit, nestjs, bun].find(({ name }) => name === process.argv[2])
 assert(check, 'There is no such example')
 await check()
 process.exit()

@@ -20,14 +20,19 @@ ip route add 224.0.0.0/4 dev here
 until ip link show here | grep -q 'state UP'; do sleep 0.1; done`
 const GENERATED = /\/(node_modules|\.next|\.svelte-kit|build|dist|package-lock\.json)$/
 
+const NEXT_15 = 'next@15.5.31'
+
 const run = promisify(execFile)
 const [packed = '', ...chosen] = process.argv.slice(2)
 
 async function check(name: string, cwd: string): Promise<void> {
-  for (const source of [`examples/${name}`, `test/fixtures/frameworks/${name}`].filter(existsSync)) {
+  const example = name.replace('next15', 'next')
+  for (const source of [`examples/${example}`, `test/fixtures/frameworks/${example}`].filter(existsSync)) {
     cpSync(source, cwd, { recursive: true, filter: path => !GENERATED.test(path) })
   }
-  await run('npm', ['install', '--no-audit', '--no-fund', resolve(packed)], { cwd })
+  await run('npm', ['install', '--no-audit', '--no-fund', resolve(packed), ...(name === 'next15' ? [NEXT_15] : [])], {
+    cwd,
+  })
   const checks = resolve('dist/test/examples/frameworks-checks.js')
   await run('unshare', [...ISOLATED, 'bash', '-ec', `${NETWORK}\nnode "$0" ${name}`, checks], { cwd })
 }
@@ -57,6 +62,6 @@ for (const page of ['nextjs.md', 'sveltekit.md', 'nestjs.md']) comparePage(page)
 if (spawnSync('unshare', [...ISOLATED, 'ip', 'link', 'add', 'type', 'veth']).status === 0) {
   const folder = mkdtempSync(join(tmpdir(), 'frameworks-'))
   process.on('exit', () => rmSync(folder, { recursive: true }))
-  const names = chosen.length > 0 ? chosen : ['next', 'sveltekit', 'nestjs', 'bun']
+  const names = chosen.length > 0 ? chosen : ['next15', 'next', 'sveltekit', 'nestjs', 'bun']
   await Promise.all([work(names, folder), work(names, folder)])
 } else console.log('SKIP: namespaces cannot be made here')

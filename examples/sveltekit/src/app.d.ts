@@ -1,5 +1,5 @@
 declare namespace App {
   interface Locals {
-    session: import('tribeline/fetch').RequestSession
+    session: import('tribeline/sveltekit').RequestSession
   }
 }

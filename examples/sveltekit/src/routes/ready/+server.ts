@@ -1,4 +1,4 @@
-import { readyResponse } from 'tribeline/fetch'
+import { readyResponse } from 'tribeline/sveltekit'
 import { getCluster } from '../../hooks.server'
 
 export const GET = () => readyResponse(getCluster)
