@@ -1,6 +1,7 @@
 import type { ServerResponse } from 'node:http'
 import createDebug from 'debug'
 import { derive, type Lazy } from '../base/collections/lazy.js'
+import { EagerStart } from '../base/eager-start.js'
 import { InvalidOptionError } from '../base/errors.js'
 import { checkNames } from '../base/options.js'
 import type { AdminChannel, AdminCluster } from './admin-host.js'
@@ -43,20 +44,21 @@ const debug = createDebug('tribeline:admin')
  * }))
  * ```
  *
- * A process that has only a channel can serve the page, too.
+ * `cluster` may be the promise that `createCluster` returns, or the result of `sharedCluster`. Requests wait for its start,
+ * and get status 503 if that fails. A process that has only a channel can serve the page, too.
  *
  * @throws {InvalidOptionError} without `authorize`, for an unknown name, or for a value that is not allowed
  */
 export function adminHandler(
-  cluster: AdminCluster | AdminChannel,
+  cluster: Lazy<AdminCluster | AdminChannel>,
   options: AdminHandlerOptions,
 ): (req: AdminRequest, res: ServerResponse) => void {
   checkOptions(options)
   const { authorize, path: mountPath = '' } = options
-  const service = serviceOf(cluster, options)
+  const start = new EagerStart(cluster, (host: AdminCluster | AdminChannel) => serviceOf(host, options))
   return function handleAdmin(req, res) {
     const { method, url, originalUrl } = req
-    httpResponse(service, {
+    httpResponse(start.now ?? start.wait(), {
       method,
       url,
       originalUrl,

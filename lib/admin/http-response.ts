@@ -38,8 +38,11 @@ interface HttpResponse {
   readonly body: Uint8Array | undefined
 }
 
+/** A promise gives undefined if the cluster does not start. */
+type Service = AdminService | Promise<AdminService | undefined>
+
 /** Never rejects: an error becomes a status. */
-export async function httpResponse(service: AdminService, call: HttpCall): Promise<HttpResponse> {
+export async function httpResponse(service: Service, call: HttpCall): Promise<HttpResponse> {
   const { status = 200, headers, type, bytes } = await responseTo(service, call).catch(refusal)
   return {
     status,
@@ -53,7 +56,7 @@ interface RouteResponse extends PageFile {
   readonly headers?: Readonly<Record<string, string>>
 }
 
-async function responseTo(service: AdminService, call: HttpCall): Promise<RouteResponse> {
+async function responseTo(starting: Service, call: HttpCall): Promise<RouteResponse> {
   const { mountPath } = call
   const [pathname, search] = cut(call.url)
   const permissions = await call.authorize()
@@ -75,6 +78,8 @@ async function responseTo(service: AdminService, call: HttpCall): Promise<RouteR
     if (allow.length === 0) throw new RefusedRequest(404, 'There is nothing here')
     return { ...json({ error: `Use ${allow.join()}` }), status: 405, headers: { allow: allow.join() } }
   }
+  const service = await starting
+  if (service === undefined) throw new RefusedRequest(503, 'The cluster has not started')
   const response = await route.run({ service, req: call.content, query: new URLSearchParams(search), permissions })
   return 'bytes' in response ? (response as PageFile) : json(response)
 }

@@ -1,7 +1,9 @@
 /** Everything that applications import from `tribeline/keyv`. */
 
 import { EventEmitter } from 'node:events'
+import type { Lazy } from '../base/collections/lazy.js'
 import { mapLimited } from '../base/collections/map-limited.js'
+import { EagerStart } from '../base/eager-start.js'
 import { InvalidOptionError } from '../base/errors.js'
 import { checkNames, resolve } from '../base/options.js'
 import { ACK_RULES, type AckOptions, type MapOptions, type ReplicatedMap, TTL_MS_MAX } from './replicated-map.js'
@@ -14,25 +16,37 @@ export interface KeyvTribelineOptions extends MapOptions, AckOptions {
   readonly name?: string
 }
 
+type Host = KeyvTribelineOptions['cluster']
+
+/** {@link KeyvTribelineOptions}, with a cluster that may still be starting. */
+export interface LazyKeyvOptions extends Omit<KeyvTribelineOptions, 'cluster'> {
+  /** The cluster, the promise that `createCluster` returns, or the result of `sharedCluster`. Calls wait for its start. */
+  readonly cluster: Lazy<Host>
+}
+
 /** A store for Keyv 5 in a replicated map: `new Keyv({ store: new KeyvTribeline({ cluster }) })`. Make one for each Keyv. */
 export class KeyvTribeline extends EventEmitter {
   /** Keyv offers `iterator` only for dialects that it knows. */
   opts: Record<string, unknown> = { dialect: 'redis', url: '' }
   /** Keyv sets it. */
   namespace?: string | undefined
-  readonly #open: () => ReplicatedMap<unknown>
+  readonly #start: EagerStart<() => ReplicatedMap<unknown>, Host>
   readonly #ack: AckOptions
 
   /** @throws {InvalidOptionError} if an option is unknown or has a wrong value */
-  constructor(options: KeyvTribelineOptions) {
+  constructor(options: LazyKeyvOptions) {
     super()
     checkNames(options, ['cluster', 'name', 'maxSize', ...Object.keys(ACK_RULES)])
     const { cluster, name = 'keyv', maxSize, ...ack } = options
-    if (typeof cluster?.map !== 'function') throw new InvalidOptionError('cluster', 'a cluster', cluster)
     this.#ack = resolve(ACK_RULES, { ...ack, copies: ack.copies ?? 'all' })
-    // It throws when the cluster has left, so that an old copy is not read.
-    this.#open = () => cluster.map(name, { maxSize })
-    this.#open()
+    const opener = (host: Host): (() => ReplicatedMap<unknown>) => {
+      if (typeof host?.map !== 'function') throw new InvalidOptionError('cluster', 'a cluster', host)
+      // It throws when the cluster has left, so that an old copy is not read.
+      const open = (): ReplicatedMap<unknown> => host.map(name, { maxSize })
+      open()
+      return open
+    }
+    this.#start = new EagerStart(cluster, opener, 'Calls of the store for Keyv fail')
   }
 
   async get<V>(key: string): Promise<V | undefined> {
@@ -81,7 +95,8 @@ export class KeyvTribeline extends EventEmitter {
   }
 
   async #map(): Promise<ReplicatedMap<unknown>> {
-    const map = this.#open()
+    // Calls before and after the start take the same steps, so that none overtakes another.
+    const map = (await this.#start.get())()
     await map.ready
     return map
   }

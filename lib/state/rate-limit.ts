@@ -1,6 +1,8 @@
 /** Everything that applications import from `tribeline/rate-limit`. */
 
 import { createHash } from 'node:crypto'
+import type { Lazy } from '../base/collections/lazy.js'
+import { EagerStart } from '../base/eager-start.js'
 import { InvalidOptionError } from '../base/errors.js'
 import { accepted, checkNames, flag, text } from '../base/options.js'
 import type { Count, Counters, CountersOptions } from './counters.js'
@@ -18,6 +20,14 @@ export interface RateLimitStoreOptions extends CountersOptions {
   readonly exact?: boolean
 }
 
+type Host = RateLimitStoreOptions['cluster']
+
+/** {@link RateLimitStoreOptions}, with a cluster that may still be starting. */
+export interface LazyRateLimitOptions extends Omit<RateLimitStoreOptions, 'cluster'> {
+  /** The cluster, the promise that `createCluster` returns, or the result of `sharedCluster`. Calls wait for its start. */
+  readonly cluster: Lazy<Host>
+}
+
 /** The hits of a client in the present window. */
 export interface RateLimitHits {
   totalHits: number
@@ -31,18 +41,21 @@ export interface RateLimitHits {
 export class RateLimitStore {
   readonly prefix: string
   readonly localKeys: boolean = false
-  readonly #counters: Counters
+  readonly #start: EagerStart<Counters, Host>
   #options: { readonly windowMs: number; readonly exact: boolean }
 
   /** @throws {InvalidOptionError} if an option is unknown or has a wrong value */
-  constructor(options: RateLimitStoreOptions) {
+  constructor(options: LazyRateLimitOptions) {
     checkNames(options, ['cluster', 'prefix', 'exact', 'flushMs', 'maxSize'])
     const { cluster, prefix = 'rl:', exact = false, ...rest } = options
-    if (typeof cluster?.counters !== 'function') throw new InvalidOptionError('cluster', 'a cluster', cluster)
     accepted(text('', /^[\w.:-]{1,64}$/, '1 to 64 letters, digits or -_.:'), prefix, 'prefix')
     accepted(flag(false), exact, 'exact')
     this.prefix = prefix
-    this.#counters = cluster.counters(prefix, rest)
+    const open = (host: Host): Counters => {
+      if (typeof host?.counters !== 'function') throw new InvalidOptionError('cluster', 'a cluster', host)
+      return host.counters(prefix, rest)
+    }
+    this.#start = new EagerStart(cluster, open, 'Calls of the store for rate limits fail')
     this.#options = { windowMs: 60_000, exact }
   }
 
@@ -65,18 +78,21 @@ export class RateLimitStore {
   }
 
   async resetKey(key: string): Promise<void> {
-    await this.#counters.ready
-    await this.#counters.reset(shortened(key))
+    await (await this.#counters()).reset(shortened(key))
   }
 
   async resetAll(): Promise<void> {
-    await this.#counters.ready
-    await this.#counters.clear()
+    await (await this.#counters()).clear()
   }
 
   async #add(key: string, by: number): Promise<Count> {
-    await this.#counters.ready
-    return await this.#counters.add(shortened(key), by, this.#options)
+    return await (await this.#counters()).add(shortened(key), by, this.#options)
+  }
+
+  async #counters(): Promise<Counters> {
+    const counters = this.#start.now ?? (await this.#start.get())
+    await counters.ready
+    return counters
   }
 }
 

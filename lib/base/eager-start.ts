@@ -1,0 +1,32 @@
+import { derive, isReady, type Lazy } from './collections/lazy.js'
+import { Warnings } from './warnings.js'
+
+/** Something that needs a running cluster. The start begins at once, because a server without requests must hold copies too. */
+export class EagerStart<T, Host extends object> {
+  /** Undefined until the cluster has started. */
+  now: T | undefined
+  readonly #get: () => Promise<T>
+  readonly #effect: string
+  readonly #warnings = new Warnings()
+
+  /** Throws what `make` throws, if the cluster is there already. `effect` begins the warning about a failed start. */
+  constructor(cluster: Lazy<Host>, make: (cluster: Host) => T, effect = 'Requests get status 503') {
+    this.#effect = effect
+    this.#get = derive(cluster, (host: Host) => (this.now = make(host)))
+    if (!isReady(cluster)) void this.wait()
+  }
+
+  /** Rejects if the start fails, which a warning reports too. */
+  get(): Promise<T> {
+    return this.#get().catch((error: unknown) => {
+      const reason = error instanceof Error ? error.message : String(error)
+      this.#warnings.emit('TRIBELINE_START_FAILED', `${this.#effect}, because the start failed: ${reason}`, reason)
+      throw error
+    })
+  }
+
+  /** As {@link get}, but resolves with undefined if the start fails. Never rejects. */
+  wait(): Promise<T | undefined> {
+    return this.get().catch(() => undefined)
+  }
+}
