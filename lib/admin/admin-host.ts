@@ -26,7 +26,7 @@ export interface AdminCluster {
     /** Brings a session here that other members own. Unset: every member owns every session. */
     load?: ((id: string) => Promise<unknown> | undefined) | undefined
   }
-  readonly users: Pick<Users, 'end' | 'endAll' | 'sessions'>
+  readonly users: Pick<Users, 'end' | 'endAll' | 'sessions'> & Partial<Pick<Users, 'listPrincipals'>>
   /** The fully replicated records. */
   readonly replication: {
     readonly replica: AdminStore & {

@@ -138,6 +138,11 @@ export class MemberResponder implements Responder {
     }
   }
 
+  async lacksPrincipals(): Promise<boolean> {
+    const list = await this.#host.users.listPrincipals?.({ limit: 1 })
+    return list?.isComplete === true && list.principals.length === 0 && this.#unreached().length === 0
+  }
+
   events({ limit = EVENTS }: AdminQuestions['events']['ask']): AdminQuestions['events']['answer'] {
     return this.#log.last(limit)
   }

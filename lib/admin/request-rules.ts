@@ -22,6 +22,7 @@ const RULES: { readonly [Name in QuestionName]: Readonly<Record<string, OptionRu
     attributes: flag(false),
     limit: wholeNumber(LIMIT, 1, LIMIT_MAX),
   },
+  lacksPrincipals: {},
   events: { limit: wholeNumber(50, 1, 200) },
   history: {},
   endSession: { ref: REF },

@@ -14,6 +14,8 @@ export interface AdminQuestions {
   behind: { readonly ask: { readonly written: readonly WritesOfOrigin[] }; readonly answer: number }
   /** Sessions that the member owns. */
   sessions: { readonly ask: SessionQuery; readonly answer: SessionPage }
+  /** True if it is certain that no session of the cluster has a principal. */
+  lacksPrincipals: { readonly ask: object; readonly answer: boolean }
   /** What happened last, as this member saw it. The newest event is the first. */
   events: { readonly ask: { readonly limit?: number }; readonly answer: readonly MemberEvent[] }
   /** Figures of the last hour. */

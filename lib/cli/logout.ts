@@ -3,6 +3,11 @@ import { CONNECTION_FLAGS, connected } from './connection.js'
 import { countOf } from './figures.js'
 import { printable } from './terminal.js'
 
+const NO_PRINCIPALS = [
+  'None was found because no session has a principal, which is the name of its user.',
+  'If users are logged in, the application must name them: call `login`, or set the option `principalOf`',
+]
+
 /** Ends all sessions of a user. */
 export const logout: Command = {
   name: 'logout',
@@ -21,10 +26,15 @@ export const logout: Command = {
 
 async function logOut(call: Call<Values<typeof CONNECTION_FLAGS>>): Promise<ExitCode> {
   const [user = ''] = call.operands
-  return await connected(call, CONNECTION_FLAGS, 'logout', async ({ admin }) => {
+  return await connected(call, CONNECTION_FLAGS, 'logout', async ({ admin, channel }) => {
     const { sessions, confirmed } = await admin.endUser(user)
     const ended = sessions === 0 ? 'had no session' : `is logged out of ${countOf(sessions, 'session')}`
     call.terminal.print(`${printable(user)} ${ended}`)
+    if (sessions === 0) {
+      // One server responds for all. One of an older release does not know the request.
+      const [first] = await admin.ask('lacksPrincipals', {}, channel.hosts.slice(0, 1))
+      if (first?.answer === true) for (const line of NO_PRINCIPALS) call.terminal.warn(line)
+    }
     if (!confirmed)
       call.terminal.warn('Some servers have not confirmed it. They will learn of it when they can be reached')
     return ExitCode.done

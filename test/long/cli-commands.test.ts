@@ -124,6 +124,21 @@ test.serial('logout ends all sessions of one user', async t => {
   t.deepEqual([web1.users.count('ann'), web1.users.count('bob')], [0, 1])
 })
 
+test.serial('logout says if it finds no session because none has a principal', async t => {
+  const group = new Group(t)
+  const web1 = await group.start('web1')
+  web1.sessions.create({ attributes: [['user', 'ann']] })
+  const logOut = async (): Promise<string> => {
+    const logout = group.run('logout', 'ann')
+    t.is(await logout.ended, 0)
+    t.is(logout.output(), 'ann had no session\n')
+    return logout.errors()
+  }
+  t.regex(await logOut(), /because no session has a principal.*`login`.*`principalOf`/s)
+  await login(web1, 'bob', 'tea')
+  t.is(await logOut(), '')
+})
+
 test.serial('drain lists the ids of servers with the same name', async t => {
   const group = new Group(t)
   const twins = [await group.start('web'), await group.start('web')]
