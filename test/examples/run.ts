@@ -1,7 +1,10 @@
+import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readdirSync, readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { tmpdir } from 'node:os'
+import { dirname, join, resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { freePort } from '../../examples/demo/free-port.js'
@@ -105,9 +108,9 @@ class Browser {
   readonly #cookies = new Map<string, string>()
 
   /** @param heard Called with the text so far whenever more of the answer arrives. */
-  async get(url: string, heard: (text: string) => void): Promise<string> {
+  async ask(url: string, init: RequestInit = {}, heard?: (text: string) => void): Promise<string> {
     const cookie = [...this.#cookies].map(([name, value]) => `${name}=${value}`).join('; ')
-    const response = await fetch(url, { headers: { cookie }, signal: AbortSignal.timeout(PATIENCE_MS) })
+    const response = await fetch(url, { ...init, headers: { cookie }, signal: AbortSignal.timeout(PATIENCE_MS) })
     for (const line of response.headers.getSetCookie()) {
       const [, name = '', value = ''] = /^([^=]*)=([^;]*)/.exec(line) ?? []
       this.#cookies.set(name, value)
@@ -116,7 +119,7 @@ class Browser {
     const decoder = new TextDecoder()
     for await (const chunk of response.body ?? []) {
       text += decoder.decode(chunk, { stream: true })
-      heard(text)
+      heard?.(text)
     }
     return text.trim()
   }
@@ -130,8 +133,12 @@ const CONTAINER = {
 }
 
 /** Starts a file with Node. `said` resolves when its output matches a pattern, and rejects if the program ends before. */
-function start(file: string, ...args: string[]): { child: ChildProcess; said: (pattern: RegExp) => Promise<void> } {
-  const env = { ...process.env, ...CONTAINER }
+function start(
+  file: string,
+  args: readonly string[] = [],
+  more: NodeJS.ProcessEnv = {},
+): { child: ChildProcess; said: (pattern: RegExp) => Promise<void> } {
+  const env = { ...process.env, ...CONTAINER, ...more }
   const child = spawn(process.execPath, [file, ...args], { cwd: dirname(file), env, stdio: ['ignore', 'pipe', 'pipe'] })
   let output = ''
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (text: Buffer) => (output += text))
@@ -169,7 +176,7 @@ async function runServers(file: string, { names = ['node1', 'node2'], steps, mor
   try {
     for (const name of names) {
       const port = await freePort()
-      const { child, said } = start(file, name, String(port))
+      const { child, said } = start(file, [name, String(port)])
       children.push(child)
       urls.push(`http://localhost:${port}`)
       await said(new RegExp(`${name}: http://`))
@@ -177,7 +184,7 @@ async function runServers(file: string, { names = ['node1', 'node2'], steps, mor
     const browser = new Browser()
     for (const [server, path, expected] of steps) {
       let logout: Promise<unknown> | undefined
-      const answer = await browser.get(`${urls[server]}${path}`, text => {
+      const answer = await browser.ask(`${urls[server]}${path}`, {}, text => {
         if (text.includes('is logged in')) logout ??= fetch(`${urls[0]}/end-all/ann`)
       })
       await logout
@@ -188,6 +195,51 @@ async function runServers(file: string, { names = ['node1', 'node2'], steps, mor
     for (const child of children) await endOf(child)
   } finally {
     for (const child of children) child.kill('SIGKILL')
+  }
+}
+
+/** @throws if more than 4 lines of the application are there because of this package, or one of them has no mark */
+function checkChangedLines(app: string): void {
+  const code = ['app.js', 'bin/www', 'routes/index.js'].map(file => readFileSync(join(app, file), 'utf8')).join('')
+  const changed = code
+    .split('\n')
+    .filter(line => !line.startsWith(' *') && /tribeline|cluster|CHANGED|ADDED/i.test(line))
+  assert.ok(changed.length <= 4 && changed.every(line => /\/\/ (CHANGED|ADDED)/.test(line)), changed.join('\n'))
+}
+
+/** A login with Passport survives the kill of its server, and the command `logout` ends it. */
+async function runGenerated(app: string): Promise<void> {
+  checkChangedLines(app)
+  const root = dirname(createRequire(resolve(app)).resolve('tribeline/package.json'))
+  // In the repository, the application's own package.json hides the package.
+  const modules = mkdtempSync(join(tmpdir(), 'examples-'))
+  symlinkSync(root, join(modules, 'tribeline'))
+  const children: ChildProcess[] = []
+  const serve = async (): Promise<string> => {
+    const PORT = String(await freePort())
+    const { child, said } = start(join(app, 'bin/www'), [], { PORT, SESSION_SECRET: 'for cookies', NODE_PATH: modules })
+    children.push(child)
+    await said(/http:\/\//)
+    const url = `http://localhost:${PORT}`
+    // The server listens before it has joined. A request waits for that.
+    assert.equal(await new Browser().ask(url), 'not logged in')
+    return url
+  }
+  try {
+    const browser = new Browser()
+    const [first, second] = [await serve(), await serve()]
+    const body = new URLSearchParams({ username: 'ann', password: 'tea' })
+    assert.equal(await browser.ask(`${first}/login`, { method: 'POST', body }), 'hello ann')
+    children[0]?.kill('SIGKILL')
+    assert.equal(await browser.ask(second), 'ann is logged in')
+    const { child, said } = start(join(root, 'dist/lib/cli/main.js'), ['logout', 'ann', '--group', 'shop'])
+    children.push(child)
+    await said(/ann is logged out of 1 session/)
+    await endOf(child)
+    assert.equal(await browser.ask(second), 'not logged in')
+  } finally {
+    for (const child of children) child.kill('SIGKILL')
+    rmSync(modules, { recursive: true })
   }
 }
 
@@ -208,15 +260,21 @@ async function main(folder: string): Promise<void> {
   const unknown = readdirSync(folder).filter(file => file.endsWith('.mjs') && !(file in EXAMPLES))
   if (unknown.length > 0) throw new Error(`test/examples/run.ts does not know how to try ${unknown.join(', ')}`)
   for (const [name, expected] of Object.entries(EXAMPLES)) {
-    const file = join(folder, name)
-    try {
+    await report(folder, name, file => {
       checkInstallLine(file)
-      await (expected instanceof RegExp ? runProgram(file, expected) : runServers(file, expected))
-      console.log(`PASS ${name}`)
-    } catch (error) {
-      console.log(`FAIL ${name}: ${error instanceof Error ? error.message : error}`)
-      process.exitCode = 1
-    }
+      return expected instanceof RegExp ? runProgram(file, expected) : runServers(file, expected)
+    })
+  }
+  await report(folder, 'express-generator', runGenerated)
+}
+
+async function report(folder: string, name: string, run: (path: string) => Promise<void>): Promise<void> {
+  try {
+    await run(join(folder, name))
+    console.log(`PASS ${name}`)
+  } catch (error) {
+    console.log(`FAIL ${name}: ${error instanceof Error ? error.message : error}`)
+    process.exitCode = 1
   }
 }
 
