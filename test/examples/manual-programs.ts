@@ -56,6 +56,10 @@ const TRIALS: Readonly<Record<string, Trial>> = {
     check: code => assert.match(shell(code), /ann/),
   },
   'express-session.md js 2': {
+    program: code =>
+      `${APP}const require = (await import('node:module')).createRequire(import.meta.url)\n${code}${COUNTER}`,
+  },
+  'express-session.md js 3': {
     program: code => codeOf('express-session.md js 1') + code,
     check: () => {
       const url = 'localhost:8081/socket.io/?EIO=4&transport=polling'
@@ -116,10 +120,13 @@ function curl(rest: string): string {
 }
 
 function tryReadme(): void {
-  const [, , program, ...rest] = blocksOf(ROOT, 'README.md')
+  const [glance, , , program, ...rest] = blocksOf(ROOT, 'README.md')
+  // That block is run with the manual.
+  assert.equal(glance?.code, codeOf('express-session.md js 2'))
   writeFileSync('server.mjs', program?.code ?? '')
   const script = rest.map(({ code }) => code).join('')
-  const output = shell(script)
+  // `wait` fails if SIGTERM has killed the server, in place of a drain.
+  const output = shell(`${script}wait $second`)
   assert.deepEqual(output.match(/^node\d: visit \d$/gm), script.match(/node\d: visit \d$/gm) ?? 'some visits')
   assert.match(output, /^node1 +\S.*\nnode2 +\S/m, '`status` shows both servers')
   console.log('PASS README.md')

@@ -37,9 +37,9 @@ function checkLinks(root: string): void {
 
 function main(folder: string): void {
   const [clone, shop] = [join(folder, 'tribeline'), join(folder, 'shop')]
-  const [first, install] = blocksOf('.', 'README.md')
+  const [, commands, install] = blocksOf('.', 'README.md')
   // These are steps of their own in `.ci/run`.
-  assert.equal(first?.code, 'npm ci && npm run demo\nnpm cit\n')
+  assert.equal(commands?.code, 'npm ci && npm run demo\nnpm cit\n')
   // With `dist`, as `npm ci` leaves it.
   cpSync('.', clone, { recursive: true, filter: path => !/(^|\/)(node_modules|\.git)$/.test(path) })
   symlinkSync(resolve('node_modules'), join(clone, 'node_modules'))
