@@ -23,7 +23,7 @@ for (const [sessions, message] of refused) {
 
 test('a client must be one, and options must be known', t => {
   const client = new Redis({ lazyConnect: true })
-  const message = /client must be a client of the package 'redis' \(5 or later\) or 'ioredis' \(5 or later\)/
+  const message = /client must be a client of the package 'redis' \(5 or later\) or 'ioredis' \(4 or later\)/
   t.throws(() => redisHome({ client: {} as never }), { message })
   t.throws(() => redisHome(undefined as never), { message })
   t.throws(() => redisHome({ client, prefix: 'a{b' }), { message: /prefix must be 1 to 64 characters without/ })

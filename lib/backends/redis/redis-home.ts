@@ -80,7 +80,7 @@ function gridClientOf(client: unknown): GridClient {
   }
   throw new InvalidOptionError(
     'client',
-    "a client of the package 'redis' (5 or later) or 'ioredis' (5 or later)",
+    "a client of the package 'redis' (5 or later) or 'ioredis' (4 or later)",
     client,
   )
 }

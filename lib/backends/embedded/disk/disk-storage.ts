@@ -3,7 +3,7 @@ import { custom, type RulesOf, resolve, wholeNumber } from '../../../base/option
 import { warn } from '../../../base/warnings.js'
 import type { SessionStorage } from '../../../replication/record-persistence.js'
 import { Disk } from './disk.js'
-import { LevelFile } from './level-file.js'
+import { checkLevelVersion, LevelFile } from './level-file.js'
 import { setAside } from './level-folder.js'
 
 /** Options of {@link diskStorage}. */
@@ -74,8 +74,10 @@ const RULES: RulesOf<Required<DiskStorageOptions>> = {
  * ```
  *
  * @throws {InvalidOptionError} for an unknown name or a value that is not allowed
+ * @throws {TribelineError} with the code `MISSING_PACKAGE` if classic-level is older than version 3
  */
 export function diskStorage(options: DiskStorageOptions): SessionStorage {
+  checkLevelVersion()
   const { path, ...limits } = resolve(RULES, options)
   const { accepts, expected } = RULES.path
   if (!accepts(path)) throw new InvalidOptionError('path', expected, path)

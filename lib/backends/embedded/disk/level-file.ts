@@ -3,6 +3,7 @@ import { readdir, realpath, rm, stat, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { crc32 } from 'node:zlib'
 import { ClassicLevel } from 'classic-level'
+import { TribelineError } from '../../../base/errors.js'
 import { checkDatabase, DATA_NAME, missingFile } from './level-check.js'
 import { databaseFolder, makeFolder } from './level-folder.js'
 import { type FileChange, type FileProblem, type PersistedFile, PersistedFileError } from './persisted-file.js'
@@ -22,6 +23,15 @@ const NOTHING: FileChange = ['~', undefined]
 const opened = new Set<string>()
 
 const PROBLEMS: Readonly<Record<string, FileProblem>> = { LEVEL_LOCKED: 'in use', LEVEL_CORRUPTION: 'damaged' }
+
+/** @throws {TribelineError} with the code `MISSING_PACKAGE` if the installed classic-level is too old */
+export function checkLevelVersion(): void {
+  if (typeof ClassicLevel.prototype.getSync === 'function') return
+  throw new TribelineError(
+    'MISSING_PACKAGE',
+    'Sessions on disk need classic-level 3 or later, but version 2 or earlier is installed: npm install classic-level@3',
+  )
+}
 
 /** A folder with a database of LevelDB. */
 export class LevelFile implements PersistedFile {

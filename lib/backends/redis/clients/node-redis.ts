@@ -93,8 +93,13 @@ export function withSentinelOptions(
   return Object.create(client, { duplicate: { value: duplicate } })
 }
 
-/** Opens sockets with the settings of a client of `redis`. */
+/** Opens sockets with the settings of a client of `redis`. @throws {InvalidOptionError} for a version before 5 */
 export function fromNodeRedis(client: NodeRedis): GridClient {
+  // Those versions ignore `typeMapping`, so they would turn the bytes of a session into text. `destroy` came with it.
+  if ('quit' in client && typeof client.destroy !== 'function') {
+    const found = typeof client.connect === 'function' ? 'redis 4' : 'redis 3 or earlier'
+    throw new InvalidOptionError('client', "a client of the package 'redis' 5 or later, or of 'ioredis'", found)
+  }
   const keyPrefix = String(client._keyPrefix ?? '')
   if ('slots' in client) return { ...clusterOf(client), keyPrefix }
   if ('getSentinelNode' in client) return { ...sentinelOf(client), keyPrefix }

@@ -21,6 +21,6 @@ export function forWholeApplication(plugin: object, name: string): void {
   Object.assign(plugin, {
     [Symbol.for('skip-override')]: true,
     [Symbol.for('fastify.display-name')]: name,
-    [Symbol.for('plugin-meta')]: { fastify: '>=5', name },
+    [Symbol.for('plugin-meta')]: { fastify: '>=3', name },
   })
 }
