@@ -220,7 +220,9 @@ test('Hono: the variable takes nothing but null, and what else it is given is re
   t.is((await app.request('/renew')).headers.getSetCookie().length, OURS.length)
   t.deepEqual(told, [])
   t.is((await app.request('/wrong')).status, 200)
-  t.deepEqual(told, ["TypeError: c.set('session', …) takes nothing but null"])
+  t.deepEqual(told, [
+    "TypeError: c.set('session', …) takes nothing but null. If another library uses this name, set the option variable",
+  ])
 })
 
 test('behind express-session on the same request it says so, instead of failing where nobody catches', async t => {

@@ -178,9 +178,9 @@ test('the response ends after other members have acknowledged the write', async 
     ours({ cluster, secret }, (req, res) => {
       req.session.user = 'ada'
       res.end('done')
-      t.false(res.writableEnded)
+      t.is(req.socket.bytesWritten, 0)
       setImmediate(() => {
-        t.false(res.writableEnded)
+        t.is(req.socket.bytesWritten, 0)
         cluster.store.sends.at(-1)?.settled?.({ outcome: 'met', wanted: 1, received: 1, applied: 1, faulty: [] })
       })
     }),

@@ -91,6 +91,7 @@ export async function carryOutInKoa(
   else respondInKoa(ctx, admission)
 }
 
+/** Sends our own response through the context. */
 export function respondInKoa(ctx: Context, { status, headers }: OwnResponse): void {
   ctx.body = ''
   ctx.status = status

@@ -17,6 +17,8 @@ export interface ResponseHeaders extends Pick<Headers, 'get' | 'set' | 'append' 
 const FOR_PROXIES = /^(.+-cache-control|surrogate-control|x-accel-expires)$/
 const PRIVATE = /^(private|no-store)$/i
 const SHARED = /^(public$|s-maxage=|max-age="?0*[1-9])/i
+/** To say "expired", servers send 0, -1 or a date in the last century. */
+const LATER_DATE = / 2\d{3} /
 const ONLY_SHARED = /^(public$|s-maxage=|private=)/i
 
 /** Removes the cookies if the client does not need them and the response is meant for shared caches. Otherwise makes it private. */
@@ -25,7 +27,7 @@ export function keepPrivate(headers: ResponseHeaders, own: PrivateCookies): void
   const directives = headers.get('cache-control')?.match(/([^\s,"]|"[^"]*")+/g) ?? []
   const forProxies = [...headers.keys()].filter(name => FOR_PROXIES.test(name))
   const isPrivate = directives.some(one => PRIVATE.test(one))
-  const hasLifetime = directives.some(one => SHARED.test(one)) || Date.parse(headers.get('expires') ?? '') > Date.now()
+  const hasLifetime = directives.some(one => SHARED.test(one)) || LATER_DATE.test(headers.get('expires') ?? '')
   const isShared = forProxies.some(name => !/no-store|^0$/.test(headers.get(name) ?? '')) || (hasLifetime && !isPrivate)
   if (own.isOutdated || (own.isRenewal && isShared)) return removeCookies(headers, own)
   if (isPrivate && !isShared) return
@@ -35,6 +37,7 @@ export function keepPrivate(headers: ResponseHeaders, own: PrivateCookies): void
   if (isShared) for (const name of forProxies) headers.delete(name)
 }
 
+/** Leaves the other cookies of the response as they are. */
 export function removeCookies(headers: ResponseHeaders, own: Pick<PrivateCookies, 'has'>): void {
   const others = headers.getSetCookie().filter(cookie => !own.has(cookie))
   headers.delete('Set-Cookie')

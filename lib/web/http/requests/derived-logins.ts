@@ -13,6 +13,7 @@ import type { SessionHost } from './session-host.js'
 // biome-ignore lint/suspicious/noExplicitAny: an application's attributes have the application's types.
 export type PrincipalOf = (session: Readonly<Record<string, any>>) => string | number | null | undefined
 
+/** The rule of the option `principalOf`. */
 export const PRINCIPAL_OF: OptionRule<unknown> = custom<unknown>(
   undefined,
   'a function',

@@ -32,6 +32,7 @@ export function guardHeaders(res: ServerResponse, args: unknown[], own: PrivateC
   }
 }
 
+/** The headers of a response in the form of the Fetch API. Later hooks on `setHeader` do not see its changes. */
 export function headersOf(res: ServerResponse): ResponseHeaders {
   const setHeader = res.setHeader.bind(res)
   return {

@@ -1,8 +1,8 @@
 import { Buffer } from 'node:buffer'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Lazy } from '../../../base/collections/lazy.js'
+import { EagerStart } from '../../../base/eager-start.js'
 import { InvalidOptionError } from '../../../base/errors.js'
-import { AfterStart } from '../requests/after-start.js'
 import { Http2Connections } from './http2-connections.js'
 
 /**
@@ -65,7 +65,7 @@ export function readyAnswer({ state, sessions }: ReadinessHost): ReadyAnswer {
  * @throws {InvalidOptionError} if `cluster` is not a cluster
  */
 export function readyHandler(cluster: Lazy<ReadinessHost>): (req: IncomingMessage, res: ServerResponse) => void {
-  const start = new AfterStart(cluster, checked)
+  const start = new EagerStart(cluster, checked)
   return function handleReady(req, res) {
     Http2Connections.note(req)
     if (req.method !== 'GET' && req.method !== 'HEAD') {

@@ -8,7 +8,7 @@ import { nodeResponseOf } from '../requests/node-hooks.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
 import { type Callback, respond, settle } from './callbacks.js'
 import { carriedBy, carry, requestOf } from './fastify-session-object.js'
-import { guarded } from './response-guard.js'
+import { guardCookie, guarded } from './response-guard.js'
 import type { StoredCookie } from './stored-cookie.js'
 import { type LazyStoreOptions, type StoredData, StoredSessions } from './stored-sessions.js'
 import { remember, viewOf } from './stored-view.js'
@@ -117,7 +117,7 @@ export class FastifySessionStore {
     const needed = base === undefined && request !== undefined ? undefined : { sid, view: base }
     newIds.delete(sid)
     const res = visit?.res ?? (request && (nodeResponseOf(request.raw) ?? http2Responses.get(request)))
-    this.#stored.guardCookie(res, sid, base)
+    guardCookie(res, sid, base)
     settle(this.#stored, needed, guarded([res], callback), () => {
       const cookie = this.#cookieOf(data)
       const isReadOnly = this.#isReadOnly(request)

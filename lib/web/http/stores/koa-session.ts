@@ -4,7 +4,7 @@ import type { Session } from '../../../sessions/session/session.js'
 import { pausedTooOften, untilFresh } from '../requests/after-wait.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
 import { settle } from './callbacks.js'
-import { guarded } from './response-guard.js'
+import { guardCookie, guarded } from './response-guard.js'
 import { type StoredCookie, storedCookieOf } from './stored-cookie.js'
 import { type LazyStoreOptions, type Needed, type StoredData, StoredSessions } from './stored-sessions.js'
 
@@ -87,7 +87,7 @@ export class KoaSessionStore {
     const base = ctx === undefined ? undefined : this.#loaded.get(ctx)?.get(key)
     // A session that this request did not load is new, so no other member can have it.
     const needed = base !== undefined || ctx === undefined ? { sid: key, view: base } : undefined
-    this.#stored.guardCookie((ctx as Partial<Context> | undefined)?.res, key, base)
+    guardCookie((ctx as Partial<Context> | undefined)?.res, key, base)
     await this.#write(ctx, needed, () => {
       const data = Object.fromEntries(Object.entries(session).filter(([name]) => !name.startsWith('_')))
       const cookie = cookieOf(session, maxAge, base ?? this.#stored.find(key))

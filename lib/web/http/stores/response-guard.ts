@@ -1,6 +1,7 @@
 import type { ServerResponse } from 'node:http'
 import { SessionUnavailableError } from '../../../base/errors.js'
 import { SendError } from '../../../channel/send-error.js'
+import type { Session } from '../../../sessions/session/session.js'
 import { type PrivateCookies, pairOf } from '../cookies/shared-caches.js'
 import {
   breakResponse,
@@ -47,9 +48,9 @@ export function guardResponse(res: ServerResponse, beforeEarlyHeaders: () => voi
   guardOf(res).beforeEarlyHeaders = beforeEarlyHeaders
 }
 
-/** Call it if the session library may send a cookie with this id. `isOutdated`: whether the session has ended or has another id. */
-export function guardCookie(res: ServerResponse | undefined, sid: string, isOutdated: () => boolean): void {
-  if (res !== undefined && !res.headersSent) guardOf(res).cookie = { sid, isOutdated }
+/** Call it if the session library may send a cookie with this id. `view`: the session, if it was loaded. */
+export function guardCookie(res: ServerResponse | undefined, sid: string, view: Session | undefined): void {
+  if (res !== undefined && !res.headersSent) guardOf(res).cookie = { sid, view }
 }
 
 function guardOf(res: ServerResponse & { [GUARD]?: ResponseGuard }): ResponseGuard {
@@ -59,7 +60,7 @@ function guardOf(res: ServerResponse & { [GUARD]?: ResponseGuard }): ResponseGua
 
 class ResponseGuard {
   beforeEarlyHeaders: (() => void) | undefined
-  cookie: { readonly sid: string; isOutdated(): boolean } | undefined
+  cookie: { readonly sid: string; readonly view: Session | undefined } | undefined
   readonly #res: ServerResponse
   #pending = 0
   #uncork: (() => void) | undefined
@@ -149,10 +150,7 @@ class ResponseGuard {
 }
 
 /** The cookies of a session library: the one with the id, and koa-session's signature of it. */
-function libraryCookies(
-  res: ServerResponse,
-  { sid, isOutdated }: NonNullable<ResponseGuard['cookie']>,
-): PrivateCookies {
+function libraryCookies(res: ServerResponse, { sid, view }: NonNullable<ResponseGuard['cookie']>): PrivateCookies {
   // The value is the id, or the id with a signature after a dot.
   const hasId = (cookie: string): boolean =>
     [sid, encodeURIComponent(sid)].some(id => pairOf(cookie).endsWith(`=${id}`) || pairOf(cookie).includes(`${id}.`))
@@ -170,7 +168,7 @@ function libraryCookies(
     has: cookie => hasId(cookie) || isSignature(cookie),
     isRenewal,
     get isOutdated() {
-      return isRenewal && isOutdated()
+      return isRenewal && view !== undefined && (!view.isValid || view.isRenamed)
     },
   }
 }

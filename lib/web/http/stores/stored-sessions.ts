@@ -24,7 +24,6 @@ import { SessionAccess } from '../requests/session-access.js'
 import type { SessionHost } from '../requests/session-host.js'
 import { refuseTomcat } from '../requests/tomcat-routing.js'
 import { clientWrites } from './client-writes.js'
-import { guardCookie } from './response-guard.js'
 import type { StoredCookie } from './stored-cookie.js'
 import {
   ageOf,
@@ -202,11 +201,6 @@ export class StoredSessions<R = never> {
   get #started(): Started {
     if (this.start.now === undefined) throw startFailed()
     return this.start.now
-  }
-
-  /** Keeps the cookie of this session from shared caches, and out of the response if the session has ended meanwhile. */
-  guardCookie(res: ServerResponse | undefined, sid: string, view: Session | undefined): void {
-    guardCookie(res, sid, () => view !== undefined && (!view.isValid || view.isRenamed))
   }
 
   /**

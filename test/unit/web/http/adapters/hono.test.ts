@@ -1,4 +1,5 @@
 import { once } from 'node:events'
+import type { Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { serve } from '@hono/node-server'
 import test from 'ava'
@@ -18,17 +19,17 @@ test('Hono: responses with immutable headers get their cookies, and a text keeps
   app.get('/redirect', c => Response.redirect(new URL('/plain', c.req.url), 302))
   const server = serve({ fetch: app.fetch, port: 0, hostname: '127.0.0.1' })
   await once(server, 'listening')
-  t.teardown(() => void server.close())
+  t.teardown(() => void (server as Server).close().closeAllConnections())
   const { port } = server.address() as AddressInfo
   for (const [path, status] of [
     ['/proxied', 200],
     ['/redirect', 302],
   ] as const) {
     const browser = new Browser(port)
-    t.is((await browser.get(path, { connection: 'close' })).status, status)
+    t.is((await browser.get(path)).status, status)
     t.true(browser.cookies.has(SID))
   }
-  t.is((await new Browser(port).get('/plain', { connection: 'close' })).headers.get('content-length'), '6')
+  t.is((await new Browser(port).get('/plain')).headers.get('content-length'), '6')
 })
 
 test('Hono: with another name, the variable `session` is left to other libraries', async t => {

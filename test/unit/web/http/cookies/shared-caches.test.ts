@@ -22,6 +22,7 @@ const TABLE: readonly (readonly [Record<string, string>, string, string | undefi
   [{ expires: SOON }, 'private', LEFT_OUT],
   [{ 'cache-control': 'private', 'cdn-cache-control': 'max-age=60' }, 'private', LEFT_OUT],
   [{ 'cache-control': 'no-store', 'surrogate-control': 'max-age=60' }, 'no-store', LEFT_OUT],
+  [{ expires: '0' }, 'private', 'private'],
   [{ 'x-accel-expires': '60' }, 'private', LEFT_OUT],
 ]
 
@@ -33,7 +34,7 @@ for (const [given, ifNeeded, ifRenewal] of TABLE) {
     ] as const) {
       const headers = new Headers([...Object.entries(given), ['set-cookie', 'sid=1'], ['set-cookie', 'other=2']])
       keepPrivate(headers, { has: cookie => cookie === 'sid=1', isRenewal, isOutdated: false })
-      const stays = { ...(given.expires && { expires: SOON }), 'cache-control': expected }
+      const stays = { ...(given.expires && { expires: given.expires }), 'cache-control': expected }
       t.deepEqual(headers.getSetCookie(), expected === LEFT_OUT ? ['other=2'] : ['sid=1', 'other=2'])
       headers.delete('set-cookie')
       t.deepEqual(Object.fromEntries(headers), expected === LEFT_OUT ? given : stays)
