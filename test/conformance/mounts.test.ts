@@ -9,6 +9,13 @@ const hasCart = async (browser: Browser): Promise<boolean> => (await browser.get
 const warnings: string[] = []
 process.on('warning', ({ message }) => warnings.push(message))
 
+/** Fastify takes its options only in a later turn. */
+function rejected(message: string): Promise<never> {
+  const failed = Promise.reject(new Error(message))
+  failed.catch(() => {})
+  return failed
+}
+
 for (const { name, cookie, serve } of mounts) {
   test(`${name}: a shared cache gets no session id`, async t => {
     const [cluster] = userMembers()
@@ -63,6 +70,13 @@ for (const { name, cookie, serve } of mounts) {
     }
   })
 
+  test(`${name}: if the promise of a cluster rejects, a warning says why, and requests get 503`, async t => {
+    const browser = new Browser(await serve(t, { cluster: rejected(`no secret for ${name}.`) }))
+    t.is((await browser.get('/?cart=1')).status, 503)
+    t.true(warnings.some(text => text.endsWith(`the start failed: no secret for ${name}.`)))
+  })
+
+  // `fetchSession` throws the error of a function into the framework.
   if (name !== 'fetch') {
     test(`${name}: a failed start is reported, and the next request tries again`, async t => {
       const [member] = userMembers()

@@ -1,9 +1,10 @@
 import { derive, type Lazy } from '../../../base/collections/lazy.js'
 import { isTemporary } from '../../../sessions/session/temporary.js'
+import { startFailed } from '../requests/after-start.js'
 import { FetchExchange, responseOf } from '../requests/fetch-exchange.js'
 import { refusalOf, UNAVAILABLE } from '../requests/refusal.js'
 import type { RequestSession } from '../requests/request-session.js'
-import { SessionGate } from '../requests/session-gate.js'
+import { gateOf, SessionGate } from '../requests/session-gate.js'
 import type { SessionHost } from '../requests/session-host.js'
 import { checkSessionOptions, type SessionOptions } from '../requests/session-options.js'
 
@@ -87,6 +88,11 @@ export function unlessTemporary(error: unknown): undefined {
 
 /** Checks the options now, as far as that needs no cluster. */
 export function lazyGate(options: FetchSessionOptions): () => Promise<SessionGate<Request>> {
+  if (typeof options?.cluster !== 'function') {
+    const start = gateOf<Request>(options)
+    return async () => start.now ?? (await start.wait()) ?? Promise.reject(startFailed())
+  }
+  // A build loads the module too, and must not join the group.
   checkSessionOptions(options as SessionOptions<Request>)
   return derive<SessionHost, SessionGate<Request>>(options.cluster, cluster => new SessionGate({ ...options, cluster }))
 }

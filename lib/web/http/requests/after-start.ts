@@ -1,6 +1,7 @@
 import type { ServerResponse } from 'node:http'
 import type { Lazy } from '../../../base/collections/lazy.js'
 import { EagerStart } from '../../../base/eager-start.js'
+import { SessionUnavailableError } from '../../../base/errors.js'
 import { callAfter } from './after-wait.js'
 import { isResponseOver, setHead } from './held-response.js'
 import { UNAVAILABLE } from './refusal.js'
@@ -33,4 +34,9 @@ export function gateAfterStart<Options extends { readonly cluster: SessionHost }
 ): AfterStart<Gate> {
   check(options as unknown as Options)
   return new AfterStart(options.cluster, cluster => make({ ...options, cluster } as unknown as Options))
+}
+
+/** The warning `TRIBELINE_START_FAILED` says why. */
+export function startFailed(): SessionUnavailableError {
+  return new SessionUnavailableError('The cluster has not started')
 }

@@ -1,7 +1,8 @@
 import { callWhenFresh } from '../../../replication/repair/fresh-waits.js'
 import { isAtOnce } from '../../../sessions/session/receipts.js'
+import { startFailed } from '../requests/after-start.js'
 import { callAfter, pausedTooOften, waitForFresh } from '../requests/after-wait.js'
-import { type Needed, type StoredSessions, startFailed } from './stored-sessions.js'
+import type { Needed, StoredSessions } from './stored-sessions.js'
 
 /** A callback of a store's method. Optional. */
 export type Callback<T extends unknown[]> = (error?: unknown, ...values: T) => void

@@ -16,7 +16,7 @@ import type { Session } from '../../../sessions/session/session.js'
 import type { CreateSessionOptions, SessionManager, ViewOptions } from '../../../sessions/session/session-manager.js'
 import { MAX_INTERVAL_SECONDS } from '../../../sessions/session/session-numbers.js'
 import { markSuccessor } from '../../../sessions/session/session-room.js'
-import { AfterStart } from '../requests/after-start.js'
+import { AfterStart, startFailed } from '../requests/after-start.js'
 import { DerivedLogins, PRINCIPAL_OF, type PrincipalOf } from '../requests/derived-logins.js'
 import { isNamed, REQUEST_TEST, type RequestTest } from '../requests/request-test.js'
 import { responsesUsing } from '../requests/running-accesses.js'
@@ -422,11 +422,6 @@ export class StoredSessions<R = never> {
 
 function notCluster(given: unknown): InvalidOptionError {
   return new InvalidOptionError('cluster', 'a cluster (or give sessions)', given)
-}
-
-/** The warning `TRIBELINE_START_FAILED` says why. */
-export function startFailed(): SessionUnavailableError {
-  return new SessionUnavailableError('The cluster has not started')
 }
 
 /** express-session's default cookie. */
