@@ -1,10 +1,7 @@
 import { Agent, type IncomingMessage, request } from 'node:http'
 import type { CounterReply } from './counter-node.js'
 
-/** Connections to each port at most. */
-export const CLIENTS_AT_ONCE = 32
-
-const agent = new Agent({ keepAlive: true, maxSockets: CLIENTS_AT_ONCE })
+const agent = new Agent({ keepAlive: true, maxSockets: 128 })
 
 /** Closes the connections of all clients. */
 export function disconnect(): void {

@@ -1,14 +1,7 @@
 import { createServer, type Server, type ServerResponse } from 'node:http'
 import { createRequire } from 'node:module'
-import fastifyCookie from '@fastify/cookie'
-import express from 'express'
-import session from 'express-session'
-import fastify from 'fastify'
-import Koa from 'koa'
-import * as onExpress from '../../lib/web/http/express.js'
-import * as onFastify from '../../lib/web/http/fastify.js'
+import type Koa from 'koa'
 import { type ClusterSessionOptions, clusterSession, type SessionRequest } from '../../lib/web/http/index.js'
-import * as onKoa from '../../lib/web/http/koa.js'
 import type { RouteCookieOptions } from '../../lib/web/http/stores/routed-request.js'
 
 /** A session with a counter in it. */
@@ -24,10 +17,9 @@ export const LIBRARIES = ['express-session', '@fastify/session', 'koa-session'] 
 /** One of them. */
 export type LibraryName = (typeof LIBRARIES)[number]
 
-// Loaded so that their types do not claim `request.session` for the whole program.
+// Each function loads its own packages, because all of them together take longer than most runs.
+// With `require`, their types do not claim `request.session` for the whole program.
 const need = createRequire(import.meta.url)
-const fastifySession = need('@fastify/session')
-const koaSession = need('koa-session').default as (options: object, app: Koa) => Koa.Middleware
 
 /** A server whose sessions hold counters. `undefined` as library: `clusterSession`. */
 export async function counterServer(
@@ -68,7 +60,10 @@ function answer(res: ServerResponse, body: string): void {
   res.end(body)
 }
 
-function withExpress(routing: RouteCookieOptions, secret: string, count: Count): Server {
+async function withExpress(routing: RouteCookieOptions, secret: string, count: Count): Promise<Server> {
+  const { default: express } = await import('express')
+  const { default: session } = await import('express-session')
+  const onExpress = await import('../../lib/web/http/express.js')
   const app = express()
   const store = new onExpress.TribelineStore({ cluster: routing.cluster })
   app.use(onExpress.routeCookie(routing))
@@ -80,11 +75,13 @@ function withExpress(routing: RouteCookieOptions, secret: string, count: Count):
 }
 
 async function withFastify(routing: RouteCookieOptions, secret: string, count: Count): Promise<Server> {
+  const { fastify } = await import('fastify')
+  const onFastify = await import('../../lib/web/http/fastify.js')
   const app = fastify()
   const store = new onFastify.FastifySessionStore({ cluster: routing.cluster })
   await app.register(onFastify.routeCookie, routing)
-  await app.register(fastifyCookie)
-  await app.register(fastifySession, { secret, store, cookieName: 'counter.sid', cookie: { secure: false } })
+  await app.register(need('@fastify/cookie'))
+  await app.register(need('@fastify/session'), { secret, store, cookieName: 'counter.sid', cookie: { secure: false } })
   app.all('/*', async (request, reply) => {
     const { session } = request as unknown as { session: Counted }
     reply.type('application/json')
@@ -94,8 +91,10 @@ async function withFastify(routing: RouteCookieOptions, secret: string, count: C
   return app.server
 }
 
-function withKoa(routing: RouteCookieOptions, count: Count): Server {
-  const app = new Koa()
+async function withKoa(routing: RouteCookieOptions, count: Count): Promise<Server> {
+  const onKoa = await import('../../lib/web/http/koa.js')
+  const koaSession = need('koa-session').default as (options: object, app: Koa) => Koa.Middleware
+  const app = new (await import('koa')).default()
   const store = new onKoa.KoaSessionStore({ cluster: routing.cluster })
   app.use(onKoa.routeCookie(routing))
   app.use(koaSession({ store, key: 'counter.sid', signed: false }, app))

@@ -1,7 +1,5 @@
 import type { Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { createClient } from 'redis'
-import { redisHome } from '../../lib/backends/redis/index.js'
 import type { Timer } from '../../lib/base/runtime/runtime.js'
 import {
   createCluster,
@@ -70,7 +68,7 @@ async function main(config: CounterNodeConfig): Promise<void> {
     group: config.group,
     membership: { bind: '127.0.0.1', port: config.multicastPort },
     receiver: { address: '127.0.0.1', port: 0 },
-    sessions: { ack: config.ack, copies: 1, ...whereabouts(config) },
+    sessions: { ack: config.ack, copies: 1, ...(await whereabouts(config)) },
     ...(config.rebalance === undefined ? {} : { rebalance: config.rebalance }),
     ...(config.delayMs > 0 ? { interceptors: [delaying(config.delayMs)] } : {}),
   })
@@ -107,8 +105,12 @@ async function main(config: CounterNodeConfig): Promise<void> {
   tellIfComplete()
 }
 
-function whereabouts({ name, others, isPartitioned, redisPort }: CounterNodeConfig): SessionsOptions {
+async function whereabouts({ name, others, isPartitioned, redisPort }: CounterNodeConfig): Promise<SessionsOptions> {
   if (redisPort !== undefined) {
+    const [{ createClient }, { redisHome }] = await Promise.all([
+      import('redis'),
+      import('../../lib/backends/redis/index.js'),
+    ])
     return { home: redisHome({ client: createClient({ url: `redis://127.0.0.1:${redisPort}` }) }) }
   }
   if (isPartitioned !== true) return {}

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import { CLIENTS_AT_ONCE, CounterClient, disconnect } from './counter-client.js'
+import { CounterClient, disconnect } from './counter-client.js'
 
 const RETRIES_MAX = 20
 const CONVERGED_WITHIN_MS = 10_000
@@ -8,6 +8,7 @@ const CONVERGED_WITHIN_MS = 10_000
 export interface RoundRobinOptions {
   readonly sessions: number
   readonly requests: number
+  readonly clientsAtOnce?: number
   /** Where to send requests, one after the other, on 127.0.0.1. */
   readonly ports: readonly number[]
   /** The nodes themselves, for the look at the end. */
@@ -38,7 +39,7 @@ export interface RoundRobinOutcome {
  * which it counts: a write reads n and writes n + 1. So a client notices an old state at once.
  */
 export async function roundRobin(options: RoundRobinOptions): Promise<RoundRobinOutcome> {
-  const { sessions, requests, ports, nodePorts } = options
+  const { sessions, requests, ports, nodePorts, clientsAtOnce = 32 } = options
   const each = Math.ceil(requests / sessions)
   const clients = Array.from({ length: sessions }, (_, index) => new Counter(ports, index))
   const waiting = [...clients]
@@ -46,7 +47,7 @@ export async function roundRobin(options: RoundRobinOptions): Promise<RoundRobin
   const work = async (): Promise<void> => {
     for (let client = waiting.pop(); client !== undefined; client = waiting.pop()) await client.run(each)
   }
-  await Promise.all(Array.from({ length: CLIENTS_AT_ONCE }, work))
+  await Promise.all(Array.from({ length: clientsAtOnce }, work))
   const seconds = (performance.now() - startedAt) / 1_000
   const sessionsThatDiffer = await differing(clients, nodePorts)
   const sum = (of: (client: Counter) => number): number => clients.reduce((total, client) => total + of(client), 0)

@@ -149,7 +149,9 @@ async function inTurn(names: readonly string[], settings: RoundRobinSettings): P
     const front = balancer && installed && (await RunningBalancer.start(balancer, installed, nodes.ports))
     try {
       const ports = front ? [front.port] : nodes.ports
-      const outcome = await roundRobin({ ...settings, ports, nodePorts: nodes.httpPorts })
+      // With a delay, most clients only wait.
+      const clientsAtOnce = delayMs > 0 ? 128 : 32
+      const outcome = await roundRobin({ ...settings, clientsAtOnce, ports, nodePorts: nodes.httpPorts })
       const { waits, waitMs, stale, refusedTokens, deltas, bytes } = await nodes.stats()
       const ok = Object.values(outcome.wrong).every(count => count === 0)
       const counted = { waits, waitMs, stale, refusedTokens, deltas, bytes }

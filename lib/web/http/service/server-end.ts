@@ -1,4 +1,4 @@
-import { type IncomingMessage, Server, type ServerResponse } from 'node:http'
+import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { ServerHttp2Session } from 'node:http2'
 import type { Clock } from '../../../base/runtime/runtime.js'
 import { Http2Connections } from './http2-connections.js'
@@ -55,7 +55,9 @@ export class ServerEnd {
         connections(server, count => {
           this.#http2?.destroy()
           // An HTTP/2 server that also accepts HTTP/1 has such connections, but lacks this method.
-          const { closeAllConnections = Server.prototype.closeAllConnections } = server
+          // An `import` of the module would load Node's WebSocket client at each start: 0.3 s on Node 26.
+          const { closeAllConnections = process.getBuiltinModule('node:http').Server.prototype.closeAllConnections } =
+            server
           closeAllConnections.call(server as Server)
           finish(count)
         })
