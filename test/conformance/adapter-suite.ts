@@ -332,6 +332,28 @@ export function adapterSuite(test: Register, adapter: Adapter, place: SessionPla
     )
   }
 
+  check(
+    'the old session object still writes after reload and in a callback of regenerate, and can log out twice',
+    async t => {
+      const [cluster] = await place.members(t, 1)
+      const port = await serve(t, { cluster, secret }, async ({ url, session }) => {
+        if (url === '/reload') await session.reload()
+        if (url === '/regenerate') await new Promise(resolve => session.regenerate(resolve))
+        if (url === '/end') {
+          session.invalidate()
+          await session.logout()
+        }
+        if (url !== '/') session.last = url
+        return String(session.last)
+      })
+      const browser = new Browser(port)
+      for (const path of ['/first', '/reload', '/regenerate', '/end']) {
+        await browser.get(path)
+        t.is((await browser.get('/')).text, path)
+      }
+    },
+  )
+
   check('if an attribute cannot be encoded, onError gets the error and the client status 500', async t => {
     const [cluster] = await place.members(t, 1)
     const errors: unknown[] = []

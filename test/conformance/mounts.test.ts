@@ -1,10 +1,17 @@
 import test from 'ava'
 import { userMembers } from '../helpers/user-members.js'
 import { Browser, gate, named } from './adapter-suite.js'
-import { mounts } from './mounts.js'
+import { call } from './drop-in.js'
+import { type Midway, mounts } from './mounts.js'
 
 const PUBLIC = { 'x-cache': 'public, max-age=60, s-maxage=600' }
 const hasCart = async (browser: Browser): Promise<boolean> => (await browser.get('/')).text.includes('"cart":1')
+
+class ObjectId {
+  toJSON(): string {
+    return '5f1a'
+  }
+}
 
 const warnings: string[] = []
 process.on('warning', ({ message }) => warnings.push(message))
@@ -24,9 +31,10 @@ for (const { name, cookie, serve } of mounts) {
     t.truthy(named(first.set, cookie))
     t.is(first.headers.get('cache-control'), 'private, max-age=60', 'the client needs this cookie')
 
+    browser.cookies.delete('tribeline_route')
     const news = await browser.get('/', PUBLIC)
     t.deepEqual(
-      news.set.filter(one => one.startsWith(cookie)),
+      news.set.filter(one => !one.startsWith('tribeline_seen')),
       [],
       'this one is only a renewal',
     )
@@ -105,6 +113,10 @@ for (const { name, cookie, serve } of mounts) {
       await cluster.users.endAll(principal)
       t.false(await hasCart(browser))
     }
+    await new Browser(await serve(t, { cluster }, (_, session) => (session.passport = { user: new ObjectId() }))).get(
+      '/',
+    )
+    t.is(cluster.users.count('5f1a'), 1)
     t.is((await new Browser(port).get('/?passport={"user":{"name":"no id"}}')).status, 200)
   })
 
@@ -119,4 +131,33 @@ for (const { name, cookie, serve } of mounts) {
     t.deepEqual(await after('/?userId=3'), ['ann'])
     t.deepEqual(await after('/?userId=null'), ['ann'])
   })
+
+  test(`${name}: if a slow request writes its user over a later one, the principal follows`, async t => {
+    const [cluster] = userMembers()
+    const midway = (url: string): unknown => url.startsWith('/slow') && browser.get('/?user={"name":"bob"}')
+    const browser = new Browser(await serve(t, { cluster, principalOf: ({ user }) => user?.name }, midway))
+    await browser.get('/?user={"name":"ann"}')
+    await browser.get('/slow?user={"name":"ann","theme":"dark"}')
+    t.deepEqual(
+      [...cluster.sessions].map(session => [session.principal, session.get('user')]),
+      [['ann', { name: 'ann', theme: 'dark' }]],
+    )
+  })
+
+  if (!/fastify\/session|koa-session/.test(name)) {
+    test(`${name}: a running request that regenerates and copies its user does not undo a logout`, async t => {
+      const [cluster] = userMembers()
+      const midway: Midway = async (url, session, current) => {
+        if (url !== '/refresh') return
+        const { passport } = session
+        await cluster.users.endAll('ann')
+        await call(session, 'regenerate')
+        current().passport = passport
+      }
+      const browser = new Browser(await serve(t, { cluster }, midway))
+      await browser.get('/?passport={"user":"ann"}')
+      await browser.get('/refresh')
+      t.is(cluster.sessions.size, 0)
+    })
+  }
 }

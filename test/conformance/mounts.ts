@@ -12,18 +12,22 @@ interface MountOptions {
   readonly principalOf?: PrincipalOf
 }
 
+/** `current` returns the session after `regenerate`. */
+export type Midway = (url: string, session: Bag, current: () => Bag) => unknown
+
 /** One way to mount sessions, with `rolling`. `/?name=JSON` sets attributes, and each response shows `cart`. */
 interface Mount {
   readonly name: string
   readonly cookie: string
   /** `midway` runs after the session is loaded. Returns the port. */
-  serve(t: ExecutionContext, options: MountOptions, midway?: (url: string) => unknown): Promise<number>
+  serve(t: ExecutionContext, options: MountOptions, midway?: Midway): Promise<number>
 }
 
-async function handle(url: string, session: Bag, midway?: (url: string) => unknown): Promise<unknown> {
+async function handle(url: string, current: () => Bag, midway?: Midway): Promise<unknown> {
+  const session = current()
   for (const [name, value] of new URL(url, 'http://shop').searchParams) session[name] = JSON.parse(value)
   const { cart } = session
-  await midway?.(url)
+  await midway?.(url, session, current)
   return { cart }
 }
 
@@ -35,8 +39,8 @@ export const mounts: readonly Mount[] = [
       name: adapter.name,
       cookie: SID,
       serve: (t, options, midway) =>
-        adapter.serve(t, { ...OURS, ...options } as never, async ({ url, session }) =>
-          JSON.stringify(await handle(url, session, midway)),
+        adapter.serve(t, { ...OURS, ...options } as never, async visit =>
+          JSON.stringify(await handle(visit.url, () => visit.session, midway)),
         ),
     }),
   ),
@@ -44,7 +48,7 @@ export const mounts: readonly Mount[] = [
     name: 'tribeline/express-session',
     cookie: 'connect.sid',
     serve: (t, options, midway) =>
-      serveDropIn(t, { ...OURS, ...options } as never, (req, bag) => handle(req.url, bag, midway)),
+      serveDropIn(t, { ...OURS, ...options } as never, req => handle(req.url, () => req.session as never, midway)),
   },
   ...libraries.map(
     (library): Mount => ({
@@ -54,7 +58,8 @@ export const mounts: readonly Mount[] = [
         library.serve(
           t,
           cluster,
-          async (url, bag) => void (await handle(url, bag, midway)),
+          async (url, bag) =>
+            void (await handle(url, () => (bag.req as { session: Bag } | undefined)?.session ?? bag, midway)),
           { rolling: true, saveUninitialized: false, cookie: { maxAge: 3_600_000, secure: false } },
           storing,
           { cluster },

@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer'
-import { LoginRefusedError } from '../../../base/errors.js'
+import { InvalidOptionError, LoginRefusedError } from '../../../base/errors.js'
 import { custom, type OptionRule } from '../../../base/options.js'
 import type { SendReceipt } from '../../../channel/topic.js'
 import { decodeText } from '../../../channel/wire/text.js'
@@ -27,6 +27,8 @@ export class DerivedLogins {
   readonly #host: Pick<SessionHost, 'sessions' | 'users'>
   readonly #principalOf: PrincipalOf | undefined
   readonly #view: ViewOptions | undefined
+  /** For a new session, the user that another request has logged out of the session before it. */
+  readonly #loggedOut = new WeakMap<Session, string | undefined>()
 
   /** Without `principalOf`, Passport's user counts. `view`: how the application sees its sessions. */
   constructor(
@@ -39,6 +41,11 @@ export class DerivedLogins {
     this.#view = view
   }
 
+  /** Call it if `old` was ended by another request, and `next` takes its place. Copying the user over must not undo that logout. */
+  noteLogout(old: Session, next: Session): void {
+    this.#loggedOut.set(next, principalIn(old))
+  }
+
   /** Whether the next {@link commit} is a login. The other members may have to be asked for that. */
   isLoginDue(session: Session): boolean {
     const user = this.#userOf(session)
@@ -49,6 +56,7 @@ export class DerivedLogins {
   commit(session: Session, options: CommitOptions): Promise<SendReceipt> | undefined {
     const { sessions, users } = this.#host
     const user = this.#userOf(session)
+    if (user !== undefined && session.key === undefined && this.#loggedOut.get(session) === user) return undefined
     if (this.#hasChanged(session, user)) {
       if (user !== undefined && users !== undefined) return this.#login(users, session, user, options)
       session.principal = user
@@ -56,7 +64,18 @@ export class DerivedLogins {
       // The user has logged in under an earlier release. No limit may refuse that now.
       session.principal = user
     }
-    return sessions.commit(session, options)
+    const receipt = sessions.commit(session, options)
+    if (receipt !== undefined && user !== undefined && user === principalIn(session)) this.#reconcile(session, user)
+    return receipt
+  }
+
+  /** A slow request can write its user over that of a later one. Then the principal must follow, or `endAll` would miss the session. */
+  #reconcile({ id }: Session, user: string): void {
+    const { sessions } = this.#host
+    const stored = sessions.find(id, this.#view)
+    if (stored === undefined || principalIn(stored) === user || this.#userOf(stored) !== user) return
+    stored.principal = user
+    sessions.commit(stored, { ack: 'none', detect: 'set' })?.catch(() => {})
   }
 
   #login(
@@ -97,7 +116,14 @@ export class DerivedLogins {
     if (this.#principalOf !== undefined) {
       const get = (_: object, name: string | symbol): unknown =>
         typeof name === 'string' ? pendingDelta.get(name) : undefined
-      return asPrincipal(this.#principalOf(new Proxy({}, { get })))
+      const user = this.#principalOf(new Proxy({}, { get }))
+      const principal = asPrincipal(user)
+      if (principal !== undefined || !user) return principal
+      throw new InvalidOptionError(
+        'principalOf',
+        `a function that returns a number, up to ${PRINCIPAL_BYTES_MAX} bytes of text, or nothing`,
+        typeof user,
+      )
     }
     const user = (pendingDelta.get(PASSPORT) as { user?: { id?: unknown } } | undefined)?.user
     return asPrincipal(user) ?? asPrincipal(user?.id)
@@ -115,6 +141,8 @@ function isWritable(session: Session): boolean {
 }
 
 function asPrincipal(user: unknown): string | undefined {
-  const text = typeof user === 'number' ? String(user) : user
+  // An ObjectId of MongoDB is stored as its JSON.
+  const value = (user as { toJSON?(): unknown } | undefined)?.toJSON?.() ?? user
+  const text = typeof value === 'number' || typeof value === 'bigint' ? String(value) : value
   return typeof text === 'string' && text !== '' && Buffer.byteLength(text) <= PRINCIPAL_BYTES_MAX ? text : undefined
 }

@@ -54,7 +54,6 @@ export interface RequestSessionMethods {
   /**
    * Logs the user out: ends the session on every member, and with a sign-on also those of the other applications.
    * The rest of the request sees an empty session, and a change begins a new one.
-   * Rejects with a {@link SessionInvalidError} if this request has already ended the session.
    */
   logout(): Promise<SendReceipt | undefined>
   /**
@@ -118,6 +117,8 @@ export interface FacadeOwner {
 
 /** Sessions that can still be read after their end, because express-session allows that after the same call. */
 const readable = new WeakSet<Session>()
+/** Views that `reload` has replaced. */
+const reloaded = new WeakSet<Session>()
 
 type Method = (owner: FacadeOwner, session: Session, facade: RequestSession) => unknown
 
@@ -136,8 +137,10 @@ const METHODS: Readonly<Record<string, Method>> = Object.assign(Object.create(nu
     const destroy = async (): Promise<void> => void (await owner.destroy(session))
     return isCallback(callback) ? calledBack(facade, callback, destroy) : ignorable(destroy())
   },
-  reload: (owner, session, facade) => (callback?: unknown) =>
-    isCallback(callback) ? calledBack(facade, callback, () => owner.reload(session)) : owner.reload(session),
+  reload: (owner, session, facade) => (callback?: unknown) => {
+    const reload = (): Promise<void> => owner.reload(session).then(() => void reloaded.add(session))
+    return isCallback(callback) ? calledBack(facade, callback, reload) : reload()
+  },
   touch: (_owner, session, facade) => (callback?: unknown) => {
     session.touch()
     return isCallback(callback) ? calledBack(facade, callback, () => undefined) : facade
@@ -227,12 +230,13 @@ const EMPTY: Readonly<Record<string, unknown>> = Object.freeze(
     names: () => [],
     entries: () => [].values(),
     principal: undefined,
+    logout: async () => undefined,
   }),
 )
 
 /** Whether the attributes of this object are those of its successor now. */
-function hasEnded(session: Session): boolean {
-  return session.isInvalidated && !readable.has(session)
+function isReplaced(session: Session): boolean {
+  return session.isInvalidated ? !readable.has(session) : reloaded.has(session)
 }
 
 /** Whether an application may use this name for an attribute by assignment. */
@@ -254,7 +258,7 @@ class FacadeTraps implements ProxyHandler<Session> {
   }
 
   get(target: Session, name: string | symbol, facade: unknown): unknown {
-    if (hasEnded(target) && typeof name === 'string') {
+    if (isReplaced(target) && typeof name === 'string') {
       if (name === 'set' || name === 'login') {
         return (...args: unknown[]) => Reflect.apply(this.#next()[name], undefined, args)
       }
@@ -275,7 +279,10 @@ class FacadeTraps implements ProxyHandler<Session> {
       if (typeof name === 'string' && !ASSIGNABLE.has(name)) throw ownName(name)
       return Reflect.set(target, name, value, target)
     }
-    ;(hasEnded(target) ? this.#next() : target).set(name, value)
+    if (isReplaced(target)) this.#next().set(name, value)
+    // In the callback of `regenerate` or `destroy`, an error would end the process.
+    else if (target.isInvalidated) (this.#owner.successor(false) ?? target.pendingDelta).set(name, value)
+    else target.set(name, value)
     this.#owner.changed()
     return true
   }
@@ -307,8 +314,8 @@ class FacadeTraps implements ProxyHandler<Session> {
 
   /** After `regenerate` with a callback, Passport copies attributes from the old session. */
   #attributes(session: Session): Attributes {
-    if (!session.isInvalidated) return session
-    return readable.has(session) ? session.pendingDelta : (this.#owner.successor(false) ?? (EMPTY as Attributes))
+    if (isReplaced(session)) return this.#owner.successor(false) ?? (EMPTY as Attributes)
+    return session.isInvalidated ? session.pendingDelta : session
   }
 
   #next(): RequestSession {

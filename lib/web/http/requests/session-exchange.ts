@@ -387,10 +387,12 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
     const names = typeof options.keep === 'object' ? options.keep : []
     const isThere = old.isValid || this.gate.access.needsReload(old)
     const kept = isThere ? names.filter(name => old.has(name)).map(name => [name, old.get(name)] as const) : []
+    const wasEnded = !old.isValid && !old.isInvalidated && !this.gate.access.isUnknown(old.id)
     this.endIfOpen(old)
     this.#isRenewed = true
     const session = this.gate.create(this.#view, this.request, kept, this.#sentCookies().id)
     if (old.key !== undefined) markSuccessor(session)
+    if (wasEnded) this.gate.logins.noteLogout(old, session)
     return this.#replace(old, session)
   }
 

@@ -47,8 +47,8 @@ export interface TribelineStoreOptions extends StoreOptions<IncomingMessage> {}
  */
 export class TribelineStore extends Store {
   readonly #stored: StoredSessions<IncomingMessage>
-  /** Requests that have ended a stored session in order to begin a new one. */
-  readonly #regenerated = new WeakSet<IncomingMessage>()
+  /** Requests that have ended a stored session in order to begin a new one, with that session if it had ended already. */
+  readonly #regenerated = new WeakMap<IncomingMessage, Session | undefined>()
   #generate: ((req: Request) => void) | undefined
 
   /** @throws {InvalidOptionError} without a cluster, or when an option is out of range. */
@@ -88,6 +88,7 @@ export class TribelineStore extends Store {
         base,
         isReadOnly: this.#isReadOnly(data),
         isSuccessor: base === undefined && req !== undefined && this.#regenerated.has(req),
+        ended: req && this.#regenerated.get(req),
       })
       if (view !== undefined) remember(data, view)
       return receipt
@@ -158,7 +159,7 @@ export class TribelineStore extends Store {
     }
     // The session of a new visitor is stored nowhere. Loading it would fail while one of its owners hangs.
     if (req.session && viewOf(req.session) === undefined) return generate(null)
-    this.#regenerated.add(req)
+    this.#regenerated.set(req, this.#stored.ifEnded(viewOf(req.session)))
     this.destroy(req.sessionID, guarded([nodeResponseOf(req)], generate))
   }
 

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { processWide } from '../../../base/library-copies.js'
 import type { Admitted } from '../requests/admission.js'
-import { addCookies, beforeHeaders } from '../requests/node-headers.js'
+import { addCookies, beforeHeaders, guardHeaders } from '../requests/node-headers.js'
 import type { NodeRequest } from '../requests/node-request.js'
 import type { SessionGate } from '../requests/session-gate.js'
 import type { ClusterSessionOptions } from '../requests/session-options.js'
@@ -58,5 +58,8 @@ export function route(
     if (foundId !== undefined) gate.reportMove({ ...sent, id: foundId }, req)
     const routes = gate.routeCookies(sent, client.isSecure, sent.id ?? foundId)
     addCookies(res, args, [...routes, ...gate.seenCookies(unseen, written, client)])
+    // A shared cache would send all visitors to this member.
+    if (routes.length > 0)
+      guardHeaders(res, args, { has: one => routes.includes(one), isRenewal: true, isOutdated: false })
   })
 }

@@ -123,6 +123,8 @@ interface Saving {
   readonly isReadOnly: boolean
   /** Whether the request came with a stored session, so that a new session takes its place. */
   readonly isSuccessor: boolean
+  /** That stored session, if another request has ended it. */
+  readonly ended?: Session | undefined
 }
 
 interface Saved {
@@ -244,6 +246,11 @@ export class StoredSessions<R = never> {
     return view
   }
 
+  /** Returns the view if its session has ended, and was not only evicted from a cache. */
+  ifEnded(view: Session | undefined): Session | undefined {
+    return view?.isValid === false && !this.#access.isUnknown(view.id) ? view : undefined
+  }
+
   /** The running responses whose requests have loaded this session. */
   responsesOf(sid: string): ServerResponse[] {
     return responsesUsing(this.#prefix + sid)
@@ -266,7 +273,7 @@ export class StoredSessions<R = never> {
    * Saves what differs in `data` from `base`, or else from the current session. If there is no session, one begins. If
    * the cookie's lifetime is 0 or less, the session ends. Throws a SessionReadOnlyError if `isReadOnly` and changed.
    */
-  save(sid: string, data: StoredData, cookie: StoredCookie, { base, isReadOnly, isSuccessor }: Saving): Saved {
+  save(sid: string, data: StoredData, cookie: StoredCookie, { base, isReadOnly, isSuccessor, ended }: Saving): Saved {
     if (isReadOnly) return { view: this.#unchanged(sid, data, cookie, base), receipt: undefined }
     const old = base ?? this.find(sid)
     if (this.#isToEnd(old, cookie)) {
@@ -274,6 +281,7 @@ export class StoredSessions<R = never> {
     }
     const view = old ?? this.#begin(sid)
     if (old === undefined && isSuccessor) markSuccessor(view)
+    if (old === undefined && ended !== undefined) this.#started.logins.noteLogout(ended, view)
     this.#merge(view, data, cookie)
     const receipt = this.#started.logins.commit(view, this.#send)
     if (receipt === undefined) view.touch()
