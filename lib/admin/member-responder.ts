@@ -135,10 +135,11 @@ export class MemberResponder implements Responder {
       problems: [...(page.problems ?? []), ...this.#unreached()],
       servers: this.#servers(),
       isInGrid: this.isInGrid,
+      ...(query.checksPrincipals === true && { lacksPrincipals: await this.#lacksPrincipals() }),
     }
   }
 
-  async lacksPrincipals(): Promise<boolean> {
+  async #lacksPrincipals(): Promise<boolean> {
     const list = await this.#host.users.listPrincipals?.({ limit: 1 })
     return list?.isComplete === true && list.principals.length === 0 && this.#unreached().length === 0
   }

@@ -14,8 +14,6 @@ export interface AdminQuestions {
   behind: { readonly ask: { readonly written: readonly WritesOfOrigin[] }; readonly answer: number }
   /** Sessions that the member owns. */
   sessions: { readonly ask: SessionQuery; readonly answer: SessionPage }
-  /** True if it is certain that no session of the cluster has a principal. */
-  lacksPrincipals: { readonly ask: object; readonly answer: boolean }
   /** What happened last, as this member saw it. The newest event is the first. */
   events: { readonly ask: { readonly limit?: number }; readonly answer: readonly MemberEvent[] }
   /** Figures of the last hour. */
@@ -200,6 +198,8 @@ export interface SessionQuery {
   readonly idPrefix?: string
   /** Whether to show the attributes. At most 20 sessions are then listed. Default: false. */
   readonly attributes?: boolean
+  /** Whether the response has `lacksPrincipals`. Default: false. */
+  readonly checksPrincipals?: boolean
   /** 1 to 500 sessions. Default: 50. */
   readonly limit?: number
 }
@@ -215,6 +215,8 @@ export interface SessionPage {
   readonly servers?: readonly string[]
   /** For each session, the names of its owners. */
   readonly holders?: readonly (readonly string[])[]
+  /** True if it is certain that no session of the cluster has a principal. */
+  readonly lacksPrincipals?: boolean
   /** Whether they are stored in Redis or Valkey, and not on the member. */
   readonly isInGrid?: boolean
 }

@@ -31,9 +31,13 @@ async function logOut(call: Call<Values<typeof CONNECTION_FLAGS>>): Promise<Exit
     const ended = sessions === 0 ? 'had no session' : `is logged out of ${countOf(sessions, 'session')}`
     call.terminal.print(`${printable(user)} ${ended}`)
     if (sessions === 0) {
-      // One server responds for all. One of an older release does not know the request.
-      const [first] = await admin.ask('lacksPrincipals', {}, channel.hosts.slice(0, 1))
-      if (first?.answer === true) for (const line of NO_PRINCIPALS) call.terminal.warn(line)
+      // One server responds for all. One of an older release does not know this field.
+      const [first] = await admin.ask(
+        'sessions',
+        { principal: user, checksPrincipals: true },
+        channel.hosts.slice(0, 1),
+      )
+      if (first?.answer?.lacksPrincipals === true) for (const line of NO_PRINCIPALS) call.terminal.warn(line)
     }
     if (!confirmed)
       call.terminal.warn('Some servers have not confirmed it. They will learn of it when they can be reached')

@@ -49,7 +49,7 @@ function awaitedAtStart(
 ): string {
   const { replica } = replicated.scope
   if (storage?.isReading === true) return 'its disk to be read'
-  const disks = replica.persisted.awaited.pending
+  const disks = replica.kept.awaited.pending
   if (disks.length > 0) return `${listed(disks)}, whose disk may have newer sessions (option awaitMembersMs)`
   if (replica.ready && topology.foreign !== undefined) {
     const { product, members } = topology.foreign.status()

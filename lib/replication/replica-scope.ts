@@ -102,7 +102,7 @@ export class ReplicaScope implements Freshness {
       awaits: (phase, awaited) => this.onAwait?.(phase, awaited),
     })
     if (env.persistence === undefined) this.#begin(env)
-    else void env.persistence.open(this.replica.persisted).then(() => this.#begin(env))
+    else void env.persistence.open(this.replica.kept).then(() => this.#begin(env))
   }
 
   /**

@@ -63,7 +63,7 @@ export class Replica implements RecordStore {
   /** Use it before this member leaves. */
   readonly handOver: HandOver
   /** For persistence. Use it before the first message. */
-  readonly persisted: PersistedCopy
+  readonly kept: PersistedCopy
   readonly #copy: LocalCopy
   readonly #peers: Peers
   readonly #repeatedRemovals: RepeatedRemovals
@@ -143,7 +143,7 @@ export class Replica implements RecordStore {
       originRetirement: this.#originRetirement,
     }
     this.#messageHandler = new MessageHandler(deps)
-    this.persisted = new PersistedCopy(deps, this.#messageHandler, waits =>
+    this.kept = new PersistedCopy(deps, this.#messageHandler, waits =>
       this.#becomeReady(() => waits() || this.#awaitedPeers.delaysStart || this.#valueRepair.isPending),
     )
     this.handOver = new HandOver(copy, peers, this.#digestExchange, this.#touches)

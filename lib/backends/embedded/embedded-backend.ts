@@ -79,7 +79,7 @@ export class EmbeddedBackend implements SessionBackend {
     this.#deps = deps
     this.#replicated = replicated.scope
     this.#start = new StartDoubt(deps.clock, channel, replicated.scope)
-    replicated.scope.replica.persisted.awaited.isClient = id => this.#partitioned?.partitions.isClient(id) === true
+    replicated.scope.replica.kept.awaited.isClient = id => this.#partitioned?.partitions.isClient(id) === true
     this.#split = new SplitCheck(deps.clock, channel)
     this.store = replicated.store
     this.topology = new EmbeddedTopology(deps)
@@ -153,8 +153,8 @@ export class EmbeddedBackend implements SessionBackend {
     return isOwner && !this.#start.isInDoubt() ? 'absent' : 'unavailable'
   }
 
-  partitionedId(id: string, key: RecordKey | undefined): string {
-    return this.topology.storeOf(key)?.partitionedId(id, key) ?? id
+  placedId(id: string, key: RecordKey | undefined): string {
+    return this.topology.storeOf(key)?.placedId(id, key) ?? id
   }
 
   watch(key: RecordKey): void {

@@ -23,7 +23,7 @@ export class StartDoubt implements StartKnowledge {
   constructor(clock: Clock, channel: Pick<Channel, 'rpc'>, scope: ReplicaScope) {
     this.#clock = clock
     this.#scope = scope
-    this.#disks = scope.replica.persisted.awaited
+    this.#disks = scope.replica.kept.awaited
     this.#rpc = channel.rpc('~awaited-disks', () => this.#disks.isInDoubt)
   }
 

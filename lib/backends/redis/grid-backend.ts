@@ -101,7 +101,7 @@ export class GridBackend implements SessionBackend {
     return this.#sessions.stateOf(id) ?? (this.#absent.has(id) ? 'absent' : 'unavailable')
   }
 
-  partitionedId(id: string, key: RecordKey | undefined): string {
+  placedId(id: string, key: RecordKey | undefined): string {
     const old = key === undefined ? undefined : this.#sessions.idOf(key)
     return old === undefined ? id : nextId(id, old)
   }

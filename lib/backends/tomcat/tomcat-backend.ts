@@ -104,7 +104,7 @@ export class TomcatBackend implements SessionBackend {
     return !this.#member.hearsAll
   }
 
-  partitionedId(id: string): string {
+  placedId(id: string): string {
     return id
   }
 

@@ -95,7 +95,7 @@ export class FrameSpace {
   }
 
   /** Takes back the last room, if it was not needed. */
-  rollBack({ byteOffset, length }: Uint8Array): void {
+  takeBack({ byteOffset, length }: Uint8Array): void {
     if (this.latest.bytes === this.#chunk.bytes && byteOffset + length === this.#used) this.#used = byteOffset
   }
 

@@ -153,7 +153,7 @@ export class PersistedCopy {
   }
 
   /** Whether a record is passivated, so that its values are not in memory. */
-  isPassivated(key: RecordKey): boolean {
+  rests(key: RecordKey): boolean {
     return this.#deps.copy.records.isPassivated(key)
   }
 
@@ -178,17 +178,17 @@ export class PersistedCopy {
 
   /** How long a record was not accessed, in milliseconds. Undefined if it has ended. */
   idleMsOf(key: RecordKey): number | undefined {
-    const record = this.recordView(key)
+    const record = this.glance(key)
     return record && this.#deps.copy.now() - record.usedAtMs
   }
 
   /** A view of a record that has not expired. */
-  recordView(key: RecordKey): RecordView | undefined {
+  glance(key: RecordKey): RecordView | undefined {
     return this.#deps.copy.recordView(key)
   }
 
   /** Passivates a record. Its entry must be persisted, and `read` of {@link readWith} must find it. Returns the freed bytes. */
-  passivate(key: RecordKey): number {
+  rest(key: RecordKey): number {
     return this.#deps.copy.records.passivate(key)
   }
 
@@ -200,7 +200,7 @@ export class PersistedCopy {
   /** The entry of a passivated record is lost. Asks another member for the record. */
   recover(key: RecordKey): void {
     const { copy, peers, digestExchange } = this.#deps
-    if (!this.isPassivated(key)) return
+    if (!this.rests(key)) return
     copy.blank(key)
     copy.altered(key)
     const [donor] = peers.ready()

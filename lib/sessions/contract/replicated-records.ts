@@ -61,7 +61,7 @@ export class ReplicatedRecords {
     this.scope = new ReplicaScope(environment, replication, { onChange: this.emit })
     const { replica } = this.scope
     const openRpc = (handler: RpcHandler): RpcChannel => channel.rpc(STORED_TOPIC, handler)
-    const deps = { clock, copy: replica.persisted, members: () => channel.members, openRpc }
+    const deps = { clock, copy: replica.kept, members: () => channel.members, openRpc }
     this.stored = persistence && new StoredWrites({ ...deps, persistence }).receipt
     this.store = new CompositeStore(replica, signOnOf)
   }

@@ -54,7 +54,7 @@ export interface SessionBackend {
   /** Whether a record has been unused for too long. Undefined: its idle limit decides. */
   hasExpired?(key: RecordKey): boolean | undefined
   /** Changes a random id so that it leads to the right owners. `key`: the record that gets it, if it is stored. */
-  partitionedId(id: string, key: RecordKey | undefined): string
+  placedId(id: string, key: RecordKey | undefined): string
   /** From now on this member learns when the record ends, wherever it is stored. */
   watch(key: RecordKey): void
   stats(): ScopeStats

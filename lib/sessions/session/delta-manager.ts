@@ -48,7 +48,7 @@ const IDS_TRIED = 32
 export interface ManagerBackend
   extends Pick<
     SessionBackend,
-    'hasAllLocally' | 'mayBeSplit' | 'load' | 'peek' | 'stateOf' | 'hasExpired' | 'partitionedId' | 'watch'
+    'hasAllLocally' | 'mayBeSplit' | 'load' | 'peek' | 'stateOf' | 'hasExpired' | 'placedId' | 'watch'
   > {
   readonly index: Pick<SessionIndex, 'scan'>
 }
@@ -385,7 +385,7 @@ export class DeltaManager implements SessionManager {
       isHex || this.foreignCookie !== undefined
         ? hexId(random)
         : Buffer.from(random.bytes(ID_BYTES)).toString('base64url')
-    const id = this.#backend.partitionedId(randomId(), key)
+    const id = this.#backend.placedId(randomId(), key)
     if (key !== undefined || room === undefined || this.#backend.hasAllLocally || room.hasRoom(id)) return id
     return Array.from({ length: IDS_TRIED }, randomId).find(other => room.hasRoom(other)) ?? id
   }
@@ -432,7 +432,7 @@ function localBackend(index: IdIndex): ManagerBackend {
     load: () => undefined,
     peek: () => undefined,
     stateOf: id => (index.key(id) === undefined ? 'absent' : 'current'),
-    partitionedId: id => id,
+    placedId: id => id,
     watch: () => {},
   }
 }

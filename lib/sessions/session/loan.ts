@@ -45,8 +45,8 @@ export class Loan {
   }
 
   /** Returns the memory of a value that turned out to be unchanged. */
-  rollBack(name: string, bytes: Uint8Array): void {
-    spaceOf(bytes.length).rollBack(bytes)
+  takeBack(name: string, bytes: Uint8Array): void {
+    spaceOf(bytes.length).takeBack(bytes)
     this.#values?.delete(name)
     if (this.#values?.size === 0) this.#values = undefined
   }

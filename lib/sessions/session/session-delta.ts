@@ -255,7 +255,7 @@ export class SessionDelta {
       const lent = loan?.encode(name, value)
       const bytes = stays ? undefined : (lent ?? this.encoded(name, value))
       if (bytes !== undefined && !always && before !== undefined && !this.#differs(name, value, bytes, before)) {
-        if (lent !== undefined) loan?.rollBack(name, lent)
+        if (lent !== undefined) loan?.takeBack(name, lent)
         continue
       }
       if (bytes !== undefined && bytes.length <= maxBytes) {

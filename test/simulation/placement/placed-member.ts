@@ -92,7 +92,7 @@ export class PlacedMember {
           const key = this.sessions.keyOf(id)
           return key === undefined || !this.store.has(key) || absent.has(id, key) ? 'absent' : 'current'
         },
-        partitionedId: (id, key) => this.store.partitionedId(id, key),
+        placedId: (id, key) => this.store.placedId(id, key),
         watch: () => {},
       },
       onChange: listener => {

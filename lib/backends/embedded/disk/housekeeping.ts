@@ -58,7 +58,7 @@ export class Housekeeping {
 
   /** Call with records that have just come from the file, while others are still to come. */
   restored(copy: PersistedCopy, keys: readonly string[]): void {
-    if (this.#isCrowded([copy, ...this.#copies()])) for (const key of keys) copy.passivate(key)
+    if (this.#isCrowded([copy, ...this.#copies()])) for (const key of keys) copy.rest(key)
   }
 
   #copies(): PersistedCopy[] {
@@ -112,7 +112,7 @@ export class Housekeeping {
       if (idleMs === undefined || idleMs < Math.min(this.#passivateAfterMs, ends)) continue
       const key = copy.keyAt(row) ?? ''
       if (idleMs >= ends) copy.expireUnlimited(key, () => isSession(copy, key))
-      if (idleMs >= this.#passivateAfterMs && scope.has(key) && copy.passivate(key) > 0) passivated++
+      if (idleMs >= this.#passivateAfterMs && scope.has(key) && copy.rest(key) > 0) passivated++
     }
   }
 }
@@ -120,7 +120,7 @@ export class Housekeeping {
 /** Whether a record is known to be a session. Limits end no others, such as sign-ons and revocations. */
 export function isSession(copy: PersistedCopy, key: string): boolean {
   try {
-    return copy.recordView(key)?.value(PUBLIC_ID) !== undefined
+    return copy.glance(key)?.value(PUBLIC_ID) !== undefined
   } catch (error) {
     if (error instanceof SessionUnavailableError) return false
     throw error

@@ -199,7 +199,7 @@ export class PartitionedStore implements RecordStore {
    * Changes a random id so that this member leads its partition, and requests find the new record here. If the record exists
    * already, its new id stays in its partition.
    */
-  partitionedId(id: string, existing?: RecordKey): string {
+  placedId(id: string, existing?: RecordKey): string {
     const wanted = existing === undefined ? this.partitions.led : new Set([partitionOfKey(existing)])
     return idWithin(id, wanted, this.partitions.options.partitions)
   }

@@ -21,7 +21,7 @@ function memberWithCopies() {
     load: async id => absent.loaded(id, others.answer, sessions.keyOf(id)),
     peek: () => undefined,
     stateOf: id => (absent.has(id, sessions.keyOf(id)) ? 'absent' : 'current'),
-    partitionedId: id => id,
+    placedId: id => id,
     watch: () => {},
   }
   const sessions: DeltaManager = new DeltaManager({

@@ -20,7 +20,7 @@ test('a folder of format 1 is still read: its sessions are there, and the one th
   await cp(FOLDER, folder, { recursive: true })
   const storage = diskStorage({ path: folder, awaitMembersMs: 0 }).open(createNodeRuntime().clock)
   const { replica } = loneReplica('f'.repeat(32), WRITTEN_MS + 3_600_000)
-  await storage.scope('all').open(replica.persisted)
+  await storage.scope('all').open(replica.kept)
   await storage.close()
   const sessions = [...replica.keys()].flatMap(key => {
     const id = replica.attribute(key, PUBLIC_ID)
@@ -48,7 +48,7 @@ test('of a folder with torn large values, every session and every other attribut
     const storage = diskStorage({ path: folder }).open(createNodeRuntime().clock)
     // Its server never had peers, so its age does not matter.
     const { replica } = loneReplica(id.repeat(32), WRITTEN_MS + 7 * 86_400_000)
-    await storage.scope('all').open(replica.persisted)
+    await storage.scope('all').open(replica.kept)
     await storage.close()
     const sessions = [...replica.keys()].sort().map(key =>
       ['a', 'b', 'c'].map(name => {
