@@ -21,7 +21,7 @@ type Host = KeyvTribelineOptions['cluster']
 /** {@link KeyvTribelineOptions}, with a cluster that may still be starting. */
 export interface LazyKeyvOptions extends Omit<KeyvTribelineOptions, 'cluster'> {
   /** The cluster, the promise that `createCluster` returns, or the result of `sharedCluster`. Calls wait for its start. */
-  readonly cluster: Lazy<Host>
+  readonly cluster: Lazy<KeyvTribelineOptions['cluster']>
 }
 
 /** A store for Keyv 5 in a replicated map: `new Keyv({ store: new KeyvTribeline({ cluster }) })`. Make one for each Keyv. */

@@ -25,7 +25,7 @@ type Host = RateLimitStoreOptions['cluster']
 /** {@link RateLimitStoreOptions}, with a cluster that may still be starting. */
 export interface LazyRateLimitOptions extends Omit<RateLimitStoreOptions, 'cluster'> {
   /** The cluster, the promise that `createCluster` returns, or the result of `sharedCluster`. Calls wait for its start. */
-  readonly cluster: Lazy<Host>
+  readonly cluster: Lazy<RateLimitStoreOptions['cluster']>
 }
 
 /** The hits of a client in the present window. */

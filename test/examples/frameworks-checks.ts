@@ -250,6 +250,8 @@ async function next15(): Promise<void> {
   renameSync('proxy.ts', 'middleware.ts')
   edit('middleware.ts', 'const proxy', 'const middleware')
   edit('middleware.ts', '{ matcher', "{ runtime: 'nodejs', matcher")
+  // The build with Next.js 16 checks the types.
+  edit('next.config.js', '{ output', '{ typescript: { ignoreBuildErrors: true }, output')
   await next('middleware.ts')
 }
 

@@ -2,6 +2,7 @@
 
 export type { SessionCookieOptions } from './cookies/cookie-options.js'
 export type { CookieRouting } from './cookies/cookie-value.js'
+export type { WithLazyCluster } from './requests/after-start.js'
 export type { PrincipalOf } from './requests/derived-logins.js'
 export type { OwnCookie } from './requests/own-cookie.js'
 export type {

@@ -16,7 +16,7 @@ export interface SvelteKitSessionOptions extends FetchSessionOptions {
 }
 
 /** The part of SvelteKit's `RequestEvent` that is used. */
-interface RequestEvent {
+export interface SvelteKitEvent {
   readonly request: Request
   readonly locals: object
   readonly cookies: { set(name: string, value: string, options: never): void }
@@ -30,7 +30,7 @@ export interface SvelteKitHooks {
   /** Joins the group when the server starts, and leaves it when adapter-node stops. */
   init(): Promise<void>
   /** Puts the session on `event.locals.session`. In a `sequence`, put it before the hooks that use the session. */
-  handle<Event extends RequestEvent>(input: {
+  handle<Event extends SvelteKitEvent>(input: {
     event: Event
     resolve: (event: Event) => Response | Promise<Response>
   }): Promise<Response>
@@ -95,7 +95,7 @@ function isSameClient(outer: Request, inner: Request): boolean {
   return inner.credentials !== 'omit' && (inner.headers.has('cookie') || !outer.headers.has('cookie'))
 }
 
-function withLocal<Event extends RequestEvent>(event: Event, exchange: FetchExchange | undefined): Event {
+function withLocal<Event extends SvelteKitEvent>(event: Event, exchange: FetchExchange | undefined): Event {
   if (exchange === undefined) return event
   Object.defineProperty(event.locals, 'session', {
     configurable: true,

@@ -92,6 +92,8 @@ export function cookieFrom(cookie: unknown, wallMs: number, isChecked = false): 
   const given = cookie as { toJSON?: () => unknown } | undefined
   const data = { ...((typeof given?.toJSON === 'function' ? given.toJSON() : given) as Record<string, unknown>) }
   const maxAge = data.originalMaxAge ?? data.maxAge
+  // express-session takes a number as `maxAge`, but turns it into a date only when the response ends.
+  if (typeof data.expires === 'number' && data.expires === data.originalMaxAge) data.expires += wallMs
   const isWritten = typeof data.expires === 'string' || typeof data.expires === 'number'
   const expires = isWritten ? new Date(data.expires as string | number) : data.expires
   if (!(expires instanceof Date)) return { data, lifetimeMs: typeof maxAge === 'number' ? maxAge : null }
