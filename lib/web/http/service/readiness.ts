@@ -82,7 +82,9 @@ export function readyHandler(cluster: Lazy<ReadinessHost>): (req: IncomingMessag
 
 /** {@link readyAnswer} as a `Response`. With the result of `sharedCluster`, the first check joins the group. */
 export async function readyResponse(cluster: Lazy<ReadinessHost>): Promise<Response> {
-  const { body, status, headers } = readyAnswer(checked(await (typeof cluster === 'function' ? cluster() : cluster)))
+  // The middleware reports a promise that has failed.
+  const host = await (typeof cluster === 'function' ? cluster() : Promise.resolve(cluster).catch(() => JOINING))
+  const { body, status, headers } = readyAnswer(checked(host))
   return new Response(body, { status, headers: { ...headers } })
 }
 

@@ -6,6 +6,7 @@ import { Hono } from 'hono'
 import Koa from 'koa'
 import request from 'supertest'
 import { InvalidOptionError } from '../../../../../lib/base/errors.js'
+import { readyResponse } from '../../../../../lib/web/http/fetch.js'
 import { type ClusterState, readyAnswer, readyHandler } from '../../../../../lib/web/http/index.js'
 
 const host = (state: ClusterState, fresh = true): { state: ClusterState; sessions: { fresh: boolean } } => ({
@@ -76,4 +77,8 @@ test('every framework can send the answer', async t => {
 
 test('what is no cluster is refused', t => {
   t.throws(() => readyHandler({} as never), { instanceOf: InvalidOptionError })
+})
+
+test('readyResponse says 503 if the promise of a cluster has failed', async t => {
+  t.is((await readyResponse(Promise.reject(new Error('no port')))).status, 503)
 })
