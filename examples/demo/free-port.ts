@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
-import { createServer } from 'node:net'
+import { connect } from 'node:net'
 
 /** Below the ephemeral ports, which any outgoing connection may take in the meantime. */
 export const PORT_MIN = 20_000
@@ -30,15 +30,16 @@ export async function freePorts(count: number): Promise<number> {
   throw new Error(`No free port between ${FREE_PORT_MIN} and ${PORT_MAX}`)
 }
 
-async function isFree(port: number): Promise<boolean> {
-  const server = createServer()
-  server.listen(port, '127.0.0.1')
-  try {
-    await once(server, 'listening')
-    server.close()
-    await once(server, 'close')
-    return true
-  } catch {
-    return false
-  }
+/**
+ * Whether nobody listens on a port. It does not try to listen itself: a child process that is just starting has a copy of each
+ * socket, so a port can stay taken for a moment after it was closed.
+ */
+export function isFree(port: number): Promise<boolean> {
+  const socket = connect(port, '127.0.0.1')
+  return once(socket, 'connect')
+    .then(
+      () => false,
+      ({ code }) => code === 'ECONNREFUSED',
+    )
+    .finally(() => socket.destroy())
 }

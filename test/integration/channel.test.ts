@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import test from 'ava'
-import { freePort } from '../../examples/demo/free-port.js'
+import { freePort, isFree } from '../../examples/demo/free-port.js'
 import { ListenError } from '../../lib/base/errors.js'
 import type { Runtime } from '../../lib/base/runtime/runtime.js'
 import type { Channel } from '../../lib/channel/channel.js'
@@ -97,6 +97,7 @@ test('after a restart with the same name and port, the old member is gone', asyn
   await Promise.all([a.start(), old.start()])
   await Promise.all([sees(a, 'b'), sees(old, 'a')])
   old.destroy()
+  await until(() => isFree(old.local.port))
   const fresh = testChannel(group, 'b', { port: old.local.port })
   await fresh.start()
   await sees(fresh, 'a')

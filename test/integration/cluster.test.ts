@@ -2,7 +2,7 @@ import { createServer } from 'node:net'
 import test from 'ava'
 import { addExtension, Packr } from 'msgpackr'
 import sinon from 'sinon'
-import { freePort } from '../../examples/demo/free-port.js'
+import { freePort, isFree } from '../../examples/demo/free-port.js'
 import {
   type ClusterOptions,
   createCluster,
@@ -38,6 +38,7 @@ test('a restarted member has all sessions when it has joined, and its old entry 
   const ids = Array.from({ length: 300 }, (_, i) => a.sessions.create({ attributes: [['n', i]] }).id)
   await until(() => b.sessions.size === 300)
   a.channel.destroy()
+  await until(() => isFree(port))
   const again = await join('a', { receiver: { port } })
   t.is(again.channel.local.port, port)
   t.deepEqual(

@@ -1,7 +1,7 @@
 import test from 'ava'
-import { freePorts } from '../../examples/demo/free-port.js'
+import { freePorts, isFree } from '../../examples/demo/free-port.js'
 import { InvalidOptionError } from '../../lib/index.js'
-import { loopbackGroup } from '../helpers/loopback-cluster.js'
+import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
 
 test('processes with one configuration get different names, and a new process the name that is free', async t => {
   const join = loopbackGroup(t)
@@ -13,6 +13,7 @@ test('processes with one configuration get different names, and a new process th
     ['web-0', 'web-1', 'web-2'],
   )
   await second.leave()
+  await until(() => isFree(port + 1))
   t.is((await start()).name, 'web-1')
   t.deepEqual(
     third.members.map(({ name }) => name),
