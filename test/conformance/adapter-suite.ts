@@ -20,6 +20,11 @@ export interface Visit {
 export type VisitHandler = (visit: Visit) => Reply | Promise<Reply>
 export type Reply = string | AsyncIterable<string>
 
+/** A handler throws it, and each adapter makes its framework's redirect from it: one with immutable headers, if there is such a thing. */
+export class Redirect extends Error {
+  readonly location = 'http://shop.test/home'
+}
+
 /** Options that all adapters take alike. */
 export type AdapterOptions = Omit<SessionOptions<IncomingMessage>, 'filter' | 'onError' | 'onMoved' | 'readOnly'> & {
   readonly filter?: RegExp
@@ -127,6 +132,20 @@ export function adapterSuite(test: Register, adapter: Adapter, place: SessionPla
     t.deepEqual([second.text, second.set.length], ['2', 1])
     t.truthy(named(second.set, 'tribeline_seen'), 'the write')
     t.is(cluster.sessions.size, 1)
+  })
+
+  check('a thrown redirect carries the cookie, and its changes are stored', async t => {
+    const [cluster] = await place.members(t, 1)
+    const browser = new Browser(
+      await serve(t, { cluster, secret }, visit => {
+        const reply = counting(visit)
+        if (visit.url === '/away') throw new Redirect()
+        return reply
+      }),
+    )
+    const { status, headers } = await browser.get('/away')
+    t.deepEqual([status, headers.get('location')], [303, new Redirect().location])
+    t.is((await browser.get('/')).text, '2')
   })
 
   check('an unchanged new session is not stored, and no cookie is sent', async t => {

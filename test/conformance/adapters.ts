@@ -12,7 +12,7 @@ import { type HonoSession, honoSession } from '../../lib/web/http/hono.js'
 import { clusterSession, type RequestSession, type SessionRequest } from '../../lib/web/http/index.js'
 import { koaSession } from '../../lib/web/http/koa.js'
 import { portWithoutTimeouts } from '../helpers/http-client.js'
-import type { Adapter, Reply, Visit, VisitHandler } from './adapter-suite.js'
+import { type Adapter, Redirect, type Reply, type Visit, type VisitHandler } from './adapter-suite.js'
 import { wantedCaching, withWantedCaching } from './wanted-caching.js'
 
 interface Holder {
@@ -51,11 +51,21 @@ async function write(res: ServerResponse, reply: Reply): Promise<void> {
   }
 }
 
+function writeThrown(res: ServerResponse, error: unknown): void {
+  if (error instanceof Redirect) res.writeHead(303, { Location: error.location }).end()
+  else res.writeHead(500).end()
+}
+
+/** The headers of this redirect are immutable. */
+function responseTo(error: unknown): Response {
+  return error instanceof Redirect ? Response.redirect(error.location, 303) : new Response('failed', { status: 500 })
+}
+
 async function answer(handler: VisitHandler, req: IncomingMessage, res: ServerResponse): Promise<void> {
   try {
     await write(res, await handler(visitOf(req.url ?? '', req as SessionRequest)))
-  } catch {
-    res.writeHead(500).end()
+  } catch (error) {
+    writeThrown(res, error)
   }
 }
 
@@ -81,6 +91,10 @@ const onExpress: Adapter = {
       if (typeof reply === 'string') res.send(reply)
       else await write(res, reply)
     })
+    app.use(((error, _req, res, next) =>
+      error instanceof Redirect
+        ? res.redirect(303, error.location)
+        : next(error)) satisfies express.ErrorRequestHandler)
     return listen(t, app)
   },
 }
@@ -92,6 +106,9 @@ const onFastify: Adapter = {
     const app = fastify({ trustProxy: trusts, forceCloseConnections: true, pluginTimeout: 0 })
     await app.register(fastifySession, options)
     app.addHook('onSend', async ({ headers }, reply) => void reply.headers(wantedCaching(headers)))
+    app.setErrorHandler((error, _request, reply) =>
+      error instanceof Redirect ? reply.redirect(error.location, 303) : reply.send(error),
+    )
     app.get('/*', async (request, reply) => {
       const body = await handler(visitOf(request.url, request))
       reply.type('text/plain')
@@ -115,8 +132,8 @@ const hijackedFastify: Adapter = {
       const run = async (): Promise<void> => {
         try {
           await write(reply.raw, await handler(visitOf(request.url, request)))
-        } catch {
-          reply.raw.writeHead(500).end()
+        } catch (error) {
+          writeThrown(reply.raw, error)
         }
       }
       void run()
@@ -131,6 +148,13 @@ function koaApp(options: Parameters<typeof koaSession>[0], trusts: boolean): Koa
   const app = new Koa()
   app.proxy = trusts
   app.silent = true
+  app.use((ctx, next) =>
+    next().catch(error => {
+      if (!(error instanceof Redirect)) throw error
+      ctx.status = 303
+      ctx.redirect(error.location)
+    }),
+  )
   app.use(koaSession(options))
   return app
 }
@@ -160,8 +184,8 @@ const bareKoa: Adapter = {
       ctx.res.statusCode = 200
       try {
         await write(ctx.res, await handler(visitOf(ctx.url, ctx)))
-      } catch {
-        ctx.res.writeHead(500).end()
+      } catch (error) {
+        writeThrown(ctx.res, error)
       }
     })
     return listen(t, app.callback())
@@ -204,13 +228,20 @@ const onFetch: Adapter = {
             },
             end: () => void context.session.invalidate(),
           })
-          if (typeof reply === 'string')
-            return new Response(reply, { headers: wantedCaching(Object.fromEntries(request.headers)) })
+          if (typeof reply === 'string') return new Response(reply)
           return new Response(streamOf(reply), { headers: { 'Transfer-Encoding': 'chunked' } })
-        } catch {
-          return new Response('failed', { status: 500 })
+        } catch (error) {
+          if (error instanceof Redirect) throw responseTo(error)
+          return responseTo(error)
         }
-      }),
+      })
+        .catch(thrown => (thrown instanceof Error ? Promise.reject(thrown) : thrown))
+        .then((response: Response) => {
+          // As middleware around ours does.
+          for (const [name, value] of Object.entries(wantedCaching(Object.fromEntries(request.headers))))
+            response.headers.set(name, value)
+          return response
+        }),
     )
   },
 }
@@ -225,7 +256,7 @@ const onHono: Adapter = {
       for (const [name, value] of Object.entries(wantedCaching(c.req.header()))) c.res.headers.set(name, value)
     })
     app.use(honoSession({ ...options, ...(onError === undefined ? {} : { onError: error => onError(error) }) }))
-    app.onError((_, c) => c.text('failed', 500))
+    app.onError(responseTo)
     app.get('*', async c => {
       const { pathname, search } = new URL(c.req.url)
       const holder: Holder = {

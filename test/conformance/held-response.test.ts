@@ -1,14 +1,16 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import fastifyCookie from '@fastify/cookie'
 import test, { type ExecutionContext } from 'ava'
-import fastify from 'fastify'
+import fastify, { type FastifyInstance } from 'fastify'
 import type { Cluster } from '../../lib/index.js'
-import { fastifySession, sessionOf } from '../../lib/web/http/fastify.js'
+import { FastifySessionStore, fastifySession } from '../../lib/web/http/fastify.js'
 import { clusterSession, type SessionRequest } from '../../lib/web/http/index.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
-import { Browser, secret } from './adapter-suite.js'
+import { Browser, SID, secret } from './adapter-suite.js'
 import { compareCarelessHandlers } from './careless-handlers.js'
+import { fastifySession as libraryPlugin } from './session-libraries.js'
 
 async function oneOfTwo(t: ExecutionContext): Promise<Cluster> {
   const start = loopbackGroup(t)
@@ -41,25 +43,38 @@ test('a response that waits has a fixed body, and further writes fail as in Node
   t.deepEqual(errors, ['ERR_STREAM_WRITE_AFTER_END', 'ERR_STREAM_WRITE_AFTER_END'])
 })
 
-test('Fastify ignores what a handler does after a reply that waits', async t => {
-  const app = fastify({ forceCloseConnections: true })
-  await app.register(fastifySession, { cluster: await oneOfTwo(t), secret })
-  app.get('/:slip', async (request, reply) => {
-    sessionOf(request)?.set('n', request.url)
-    reply.code(401).header('set-cookie', 'early=1').send('wrong password')
-    if (request.url === '/send') reply.code(200).type('text/html').header('set-cookie', 'late=1').send('hello')
-    if (request.url === '/redirect') reply.redirect('/home')
-    if (request.url === '/throw') throw new Error('the mail could not be sent')
+const ON_FASTIFY: Record<string, (app: FastifyInstance, cluster: Cluster) => PromiseLike<unknown>> = {
+  fastifySession: (app, cluster) => app.register(fastifySession, { cluster, secret }),
+  '@fastify/session': (app, cluster) =>
+    app.register(fastifyCookie).register(libraryPlugin, {
+      secret: secret.repeat(2),
+      cookieName: SID,
+      cookie: { secure: false },
+      store: new FastifySessionStore({ cluster }),
+    }),
+}
+
+for (const [name, mount] of Object.entries(ON_FASTIFY)) {
+  test(`${name}: Fastify ignores what a handler does after a reply that waits`, async t => {
+    const app = fastify({ forceCloseConnections: true })
+    await mount(app, await oneOfTwo(t))
+    app.get('/:slip', async (request, reply) => {
+      ;(request as unknown as SessionRequest).session.set('n', request.url)
+      reply.code(401).header('set-cookie', 'early=1').send('wrong password')
+      if (request.url === '/send') reply.code(200).type('text/html').header('set-cookie', 'late=1').send('hello')
+      if (request.url === '/redirect') reply.redirect('/home')
+      if (request.url === '/throw') throw new Error('the mail could not be sent')
+    })
+    await app.listen({ port: 0, host: '127.0.0.1' })
+    t.teardown(() => app.close())
+    for (const path of ['/send', '/redirect', '/throw', '/no-return']) {
+      const browser = new Browser((app.server.address() as AddressInfo).port)
+      const { status, text, headers } = await browser.get(path)
+      t.deepEqual(
+        [status, text, headers.get('content-type'), headers.get('location'), [...browser.cookies.keys()].slice(0, 2)],
+        [401, 'wrong password', 'text/plain; charset=utf-8', null, ['early', 'tribeline.sid']],
+        path,
+      )
+    }
   })
-  await app.listen({ port: 0, host: '127.0.0.1' })
-  t.teardown(() => app.close())
-  for (const path of ['/send', '/redirect', '/throw', '/no-return']) {
-    const browser = new Browser((app.server.address() as AddressInfo).port)
-    const { status, text, headers } = await browser.get(path)
-    t.deepEqual(
-      [status, text, headers.get('content-type'), headers.get('location'), [...browser.cookies.keys()].slice(0, 2)],
-      [401, 'wrong password', 'text/plain; charset=utf-8', null, ['early', 'tribeline.sid']],
-      path,
-    )
-  }
-})
+}

@@ -1,8 +1,10 @@
-import test from 'ava'
+import test, { type ExecutionContext } from 'ava'
+import type { Session } from '../../lib/index.js'
 import { userMembers } from '../helpers/user-members.js'
 import { Browser, gate, named } from './adapter-suite.js'
 import { call } from './drop-in.js'
-import { type Midway, mounts } from './mounts.js'
+import { type Midway, type Mount, mounts } from './mounts.js'
+import type { Bag } from './session-libraries.js'
 
 const PUBLIC = { 'x-cache': 'public, max-age=60, s-maxage=600' }
 const hasCart = async (browser: Browser): Promise<boolean> => (await browser.get('/')).text.includes('"cart":1')
@@ -21,6 +23,51 @@ function rejected(message: string): Promise<never> {
   const failed = Promise.reject(new Error(message))
   failed.catch(() => {})
   return failed
+}
+
+type Step = 'regenerate' | 'endAll' | 'endAll except' | 'endAll of bob' | 'destroy' | 'delete user'
+
+/** What happens between the start of a request and the moment in which it sets the user that it came with. */
+const LATE_LOGINS: Record<string, readonly Step[]> = {
+  endAll: ['endAll', 'regenerate'],
+  'the session ends': ['destroy', 'regenerate'],
+  'the user is deleted from the session': ['delete user', 'regenerate'],
+  'it regenerates twice': ['endAll', 'regenerate', 'regenerate'],
+  'it has regenerated already': ['regenerate', 'endAll'],
+  'it regenerates before and after': ['regenerate', 'endAll', 'regenerate'],
+}
+const GOOD_LOGINS: Record<string, readonly Step[]> = {
+  'it regenerates twice': ['regenerate', 'regenerate'],
+  'another user is logged out': ['regenerate', 'endAll of bob'],
+  'it spares its own session': ['endAll except', 'regenerate'],
+}
+
+function regenerate(session: Bag, mount: string): Promise<unknown> {
+  return mount === 'koa-session' ? (session.regenerate as () => Promise<void>)() : call(session, 'regenerate')
+}
+
+async function afterSteps(t: ExecutionContext, { name, serve }: Mount, steps: readonly Step[]) {
+  const [cluster, other] = userMembers()
+  const stored = (): Session => [...other.sessions][0] as Session
+  const midway: Midway = async (url, session, current) => {
+    if (url !== '/refresh') return
+    const { passport } = session
+    for (const step of steps) {
+      if (step === 'regenerate') await regenerate(current(), name)
+      else if (step === 'destroy') await stored().invalidate()
+      else if (step === 'delete user') await new Browser(port, browser.cookies).get('/?passport=null')
+      else if (step === 'endAll except') await other.users.endAll('ann', { except: stored() })
+      else await other.users.endAll(step === 'endAll' ? 'ann' : 'bob')
+    }
+    current().passport = passport
+  }
+  const port = await serve(t, { cluster }, midway)
+  const browser = new Browser(port)
+  // An earlier logout does not matter.
+  await cluster.users.endAll('ann')
+  await browser.get('/?passport={"user":"ann"}')
+  await browser.get('/refresh')
+  return { cluster, browser }
 }
 
 for (const { name, cookie, serve } of mounts) {
@@ -144,20 +191,42 @@ for (const { name, cookie, serve } of mounts) {
     )
   })
 
-  if (!/fastify\/session|koa-session/.test(name)) {
-    test(`${name}: a running request that regenerates and copies its user does not undo a logout`, async t => {
-      const [cluster] = userMembers()
-      const midway: Midway = async (url, session, current) => {
-        if (url !== '/refresh') return
-        const { passport } = session
-        await cluster.users.endAll('ann')
-        await call(session, 'regenerate')
-        current().passport = passport
-      }
-      const browser = new Browser(await serve(t, { cluster }, midway))
-      await browser.get('/?passport={"user":"ann"}')
-      await browser.get('/refresh')
-      t.is(cluster.sessions.size, 0)
+  for (const [title, steps] of Object.entries(LATE_LOGINS)) {
+    test(`${name}: a running request that copies its user does not undo a logout: ${title}`, async t => {
+      const { cluster } = await afterSteps(t, { name, cookie, serve }, steps)
+      t.deepEqual([...cluster.users.principals()], [])
+      t.false([...cluster.sessions].some(session => session.has('passport')))
     })
   }
+
+  for (const [title, steps] of Object.entries(GOOD_LOGINS)) {
+    test(`${name}: a request that copies its user stays logged in: ${title}`, async t => {
+      const { cluster, browser } = await afterSteps(t, { name, cookie, serve }, steps)
+      t.deepEqual([...cluster.users.principals()], ['ann'])
+      await browser.get('/?cart=1')
+      t.deepEqual(
+        [...cluster.sessions].map(session => [session.principal, session.get('cart')]),
+        [['ann', 1]],
+      )
+    })
+  }
+
+  test(`${name}: of two parallel requests that regenerate and copy their user, the client keeps a login`, async t => {
+    const [cluster] = userMembers()
+    const midway: Midway = async (url, session, current) => {
+      if (url === '/slow') await browser.get('/quick')
+      if (url !== '/slow' && url !== '/quick') return
+      const { passport } = session
+      await regenerate(current(), name)
+      current().passport = passport
+    }
+    const browser = new Browser(await serve(t, { cluster }, midway))
+    await browser.get('/?passport={"user":"ann"}')
+    await browser.get('/slow')
+    await browser.get('/?cart=1')
+    t.deepEqual(
+      cluster.users.sessions('ann').map(session => session.get('cart')),
+      [1],
+    )
+  })
 }

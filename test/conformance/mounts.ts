@@ -16,7 +16,7 @@ interface MountOptions {
 export type Midway = (url: string, session: Bag, current: () => Bag) => unknown
 
 /** One way to mount sessions, with `rolling`. `/?name=JSON` sets attributes, and each response shows `cart`. */
-interface Mount {
+export interface Mount {
   readonly name: string
   readonly cookie: string
   /** `midway` runs after the session is loaded. Returns the port. */
@@ -58,8 +58,7 @@ export const mounts: readonly Mount[] = [
         library.serve(
           t,
           cluster,
-          async (url, bag) =>
-            void (await handle(url, () => (bag.req as { session: Bag } | undefined)?.session ?? bag, midway)),
+          async (url, _bag, _isStale, current) => void (await handle(url, current, midway)),
           { rolling: true, saveUninitialized: false, cookie: { maxAge: 3_600_000, secure: false } },
           storing,
           { cluster },

@@ -4,7 +4,7 @@ import fastifyCookie from '@fastify/cookie'
 import type { ExecutionContext } from 'ava'
 import express from 'express'
 import session from 'express-session'
-import fastify, { type FastifyInstance } from 'fastify'
+import fastify, { type FastifyInstance, type FastifyPluginCallback } from 'fastify'
 import Koa from 'koa'
 import type { Lazy } from '../../lib/base/collections/lazy.js'
 import type { SessionManager } from '../../lib/sessions/session/session-manager.js'
@@ -19,7 +19,7 @@ import { portWithoutTimeouts } from '../helpers/http-client.js'
 import { wantedCaching, withWantedCaching } from './wanted-caching.js'
 
 /** Loaded so that its types do not claim `request.session` for the whole program. */
-const fastifySession = createRequire(import.meta.url)('@fastify/session')
+export const fastifySession: FastifyPluginCallback<Bag> = createRequire(import.meta.url)('@fastify/session')
 const koaSession = createRequire(import.meta.url)('koa-session').default as (
   options: object,
   app: Koa,
@@ -37,7 +37,7 @@ export interface Library {
   serve(
     t: ExecutionContext,
     cluster: Lazy<{ sessions: SessionManager }>,
-    handler: (url: string, bag: Bag, isStale: boolean) => Promise<'end' | undefined>,
+    handler: (url: string, bag: Bag, isStale: boolean, current: () => Bag) => Promise<'end' | undefined>,
     more?: object,
     storing?: Omit<StoreOptions, 'cluster' | 'sessions'>,
     /** With `routeCookie` before the library. */
@@ -59,7 +59,8 @@ export const libraries: readonly Library[] = [
       if (routing !== undefined) app.use(onExpressApps.routeCookie({ secret, ...routing }))
       app.use(session({ secret, store, resave: false, saveUninitialized: false, ...more }))
       app.use(async (req, res) => {
-        const verdict = await handler(req.url, req.session as unknown as Bag, onExpressApps.isStale(req))
+        const current = (): Bag => req.session as unknown as Bag
+        const verdict = await handler(req.url, current(), onExpressApps.isStale(req), current)
         if (verdict === 'end') req.session.destroy(() => res.end('bye'))
         else res.send(JSON.stringify(req.session))
       })
@@ -99,7 +100,12 @@ export const libraries: readonly Library[] = [
       )
       app.use(async ctx => {
         const holder = ctx as unknown as { session: Bag | null }
-        const verdict = await handler(ctx.url, holder.session as Bag, onKoaApps.isStale(ctx))
+        const verdict = await handler(
+          ctx.url,
+          holder.session as Bag,
+          onKoaApps.isStale(ctx),
+          () => holder.session as Bag,
+        )
         if (verdict === 'end') holder.session = null
         ctx.body = verdict === 'end' ? 'bye' : JSON.stringify(holder.session)
       })
@@ -124,7 +130,12 @@ async function onFastify(
   app.addHook('onSend', async ({ headers }, reply) => void reply.headers(wantedCaching(headers)))
   app.get('/*', async request => {
     const { session } = request as unknown as { session: Bag & { destroy(): Promise<void> } }
-    const verdict = await handler(request.url, session, onFastifyApps.isStale(request))
+    const verdict = await handler(
+      request.url,
+      session,
+      onFastifyApps.isStale(request),
+      () => (request as unknown as { session: Bag }).session,
+    )
     if (verdict === 'end') await session.destroy()
     return verdict === 'end' ? 'bye' : JSON.stringify(session)
   })

@@ -82,6 +82,7 @@ export class MemoryRecordStore implements RecordStore {
   #waiting: { readonly dot: Dot; readonly done: (here: boolean) => void }[] = []
   #queue: Delta[] = []
   #seq = 0
+  #latest: Stamp | undefined
 
   constructor(clock: Clock, origin: string = 'a'.repeat(32)) {
     this.#clock = clock
@@ -198,8 +199,11 @@ export class MemoryRecordStore implements RecordStore {
     for (const delta of queue) for (const peer of this.#peers) peer.#apply(delta, 'remote')
   }
 
+  /** It is later than all stamps that this store has seen. */
   #stamp(): Stamp {
-    return { wallMs: this.#clock.wall(), counter: 0, origin: this.origin, seq: ++this.#seq }
+    const wallMs = Math.max(this.#clock.wall(), this.#latest?.wallMs ?? 0)
+    const counter = wallMs === this.#latest?.wallMs ? this.#latest.counter + 1 : 0
+    return { wallMs, counter, origin: this.origin, seq: ++this.#seq }
   }
 
   #issue(delta: Delta, send: WriteOptions = {}): IssuedDelta {
@@ -215,6 +219,7 @@ export class MemoryRecordStore implements RecordStore {
 
   #apply(delta: Delta, cause: 'local' | 'remote'): void {
     this.#applied.add(dotName(delta.stamp))
+    if (this.#latest === undefined || later(delta.stamp, this.#latest)) this.#latest = delta.stamp
     this.#merge(delta, cause)
     const here = this.#waiting.filter(({ dot }) => this.seen(dot.origin, dot.seq))
     this.#waiting = this.#waiting.filter(one => !here.includes(one))

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { WithLazyCluster } from '../requests/after-start.js'
-import { HeldResponse } from '../requests/held-response.js'
+import { holdReply } from '../requests/held-reply.js'
 import { NodeExchange } from '../requests/node-exchange.js'
 import { assignSession, attach, exchangeOf } from '../requests/node-hooks.js'
 import { carryOut } from '../requests/node-request.js'
@@ -94,28 +94,11 @@ export async function fastifySession(
       if (release === undefined) send(cookies)
       else release(() => send(cookies))
     })
-    if (!isDone) release = hold(reply)
+    if (!isDone) release = holdReply(reply)
   })
 }
 
 forWholeApplication(fastifySession, 'tribeline')
-
-/** Holds a reply until the returned function is called. Fastify has its own list of headers, which is fixed too. */
-function hold(reply: FastifyReply): (send: () => void) => void {
-  const held = new HeldResponse(reply.raw)
-  const headers = reply.getHeaders()
-  // Fastify adds further cookies to the same list.
-  if (Array.isArray(headers['set-cookie'])) headers['set-cookie'] = [...headers['set-cookie']]
-  return send =>
-    held.release(() => {
-      for (const [name, value] of Object.entries({ ...headers, ...reply.getHeaders() })) {
-        if (value === reply.getHeader(name) && value === headers[name]) continue
-        reply.removeHeader(name)
-        if (headers[name] !== undefined) reply.header(name, headers[name])
-      }
-      send()
-    })
-}
 
 function isStream(payload: unknown): boolean {
   return typeof payload === 'object' && payload !== null && !ArrayBuffer.isView(payload)

@@ -13,6 +13,8 @@ export interface ResponseHeaders extends Pick<Headers, 'get' | 'set' | 'append' 
   keys(): Iterable<string>
 }
 
+/** Matches the names of the headers that say how a response may be cached. */
+export const CACHING: RegExp = /control|expires/i
 /** Headers that a CDN or nginx obeys in place of `Cache-Control`. */
 const FOR_PROXIES = /^(.+-cache-control|surrogate-control|x-accel-expires)$/
 const PRIVATE = /^(private|no-store)$/i

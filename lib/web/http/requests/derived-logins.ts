@@ -1,12 +1,14 @@
 import { Buffer } from 'node:buffer'
 import { InvalidOptionError, LoginRefusedError } from '../../../base/errors.js'
 import { custom, type OptionRule } from '../../../base/options.js'
+import { warn } from '../../../base/warnings.js'
 import type { SendReceipt } from '../../../channel/topic.js'
 import { decodeText } from '../../../channel/wire/text.js'
 import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
 import { PRINCIPAL, PRINCIPAL_BYTES_MAX } from '../../../sessions/session/principal.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { ViewOptions } from '../../../sessions/session/session-manager.js'
+import { markSuccessor } from '../../../sessions/session/session-room.js'
 import type { SessionHost } from './session-host.js'
 
 /** Returns the user that a session with these attributes belongs to, or nothing. It must not change them. */
@@ -22,13 +24,31 @@ export const PRINCIPAL_OF: OptionRule<unknown> = custom<unknown>(
 
 const PASSPORT = 'passport'
 
+const NOT_AGAIN =
+  'A request tried to log a user in again who was logged out while it ran. If the request calls endAll itself, pass its session as except'
+
+/** A login as it was stored when a request ended its session in order to begin another. */
+export interface EndedLogin {
+  readonly user: string
+  /** Whether the user was logged out everywhere since then, so that `next` must not go on with the login. */
+  isRevoked(next: Session): boolean
+}
+
+/** A session that a request has ended in order to begin another. */
+export interface Replaced {
+  /** As the request saw it. */
+  readonly view: Session
+  /** See {@link DerivedLogins.loginOf}. */
+  readonly login: EndedLogin | undefined
+}
+
 /** Keeps the principal of a session equal to the user in its attributes, unless the application has called `login`. */
 export class DerivedLogins {
   readonly #host: Pick<SessionHost, 'sessions' | 'users'>
   readonly #principalOf: PrincipalOf | undefined
   readonly #view: ViewOptions | undefined
-  /** For a new session, the user that another request has logged out of the session before it. */
-  readonly #loggedOut = new WeakMap<Session, string | undefined>()
+  /** For a new session, the login with which its request came. */
+  readonly #inherited = new WeakMap<Session, EndedLogin>()
 
   /** Without `principalOf`, Passport's user counts. `view`: how the application sees its sessions. */
   constructor(
@@ -41,9 +61,28 @@ export class DerivedLogins {
     this.#view = view
   }
 
-  /** Call it if `old` was ended by another request, and `next` takes its place. Copying the user over must not undo that logout. */
-  noteLogout(old: Session, next: Session): void {
-    this.#loggedOut.set(next, principalIn(old))
+  /** Call it before a request ends its session in order to begin another. Undefined if the stored session has no login, or has ended. */
+  loginOf(view: Session): EndedLogin | undefined {
+    const { sessions, users } = this.#host
+    if (!view.isValid && !view.isInvalidated && sessions.stateOf?.(view.id) !== 'unavailable') return undefined
+    const user = principalIn(sessions.find(view.id, this.#view) ?? view)
+    return user === undefined ? undefined : { user, isRevoked: users?.watchEndAll?.(user) ?? (() => false) }
+  }
+
+  /** Call it if `next` takes the place of a session. Applications copy the user over, and that must not undo a logout. */
+  succeed({ view, login }: Replaced, next: Session): void {
+    if (view.key !== undefined) markSuccessor(next)
+    const user = principalIn(view)
+    const inherited =
+      user === undefined ? this.#inherited.get(view) : login?.user === user ? login : { user, isRevoked: () => true }
+    if (inherited !== undefined) this.#inherited.set(next, inherited)
+  }
+
+  /** Whether a {@link commit} stores nothing, because it would log in a user who was logged out while the request ran. */
+  undoesLogout(session: Session): boolean {
+    const inherited = this.#inherited.get(session)
+    if (inherited === undefined || principalIn(session) !== undefined) return false
+    return this.#userOf(session) === inherited.user && inherited.isRevoked(session)
   }
 
   /** Whether the next {@link commit} is a login. The other members may have to be asked for that. */
@@ -56,8 +95,8 @@ export class DerivedLogins {
   commit(session: Session, options: CommitOptions): Promise<SendReceipt> | undefined {
     const { sessions, users } = this.#host
     const user = this.#userOf(session)
-    if (user !== undefined && session.key === undefined && this.#loggedOut.get(session) === user) return undefined
     if (this.#hasChanged(session, user)) {
+      if (this.undoesLogout(session)) return void warn('TRIBELINE_SESSION_NOT_STORED', NOT_AGAIN)
       if (user !== undefined && users !== undefined) return this.#login(users, session, user, options)
       session.principal = user
     } else if (user !== undefined && principalIn(session) === undefined && isWritable(session)) {

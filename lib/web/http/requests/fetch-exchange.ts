@@ -1,7 +1,7 @@
 import type { ServerResponse } from 'node:http'
 import { nextTurn } from '../../../base/runtime/node-clock.js'
 import { type Session, sessionBehind } from '../../../sessions/session/session.js'
-import { keepPrivate, type PrivateCookies } from '../cookies/shared-caches.js'
+import { CACHING, keepPrivate, type PrivateCookies } from '../cookies/shared-caches.js'
 import type { Admission } from './admission.js'
 import { beforeHeaders, guardHeaders } from './node-headers.js'
 import { describesResult, type OwnResponse } from './refusal.js'
@@ -75,8 +75,7 @@ export class FetchExchange<R = Request> extends SessionExchange<R> {
 
   /** Each call needs the cookies, because nobody knows whose response the client gets. */
   override commitAndTakeCookies(occasion: 'head' | 'end'): readonly string[] {
-    this.expectCookies()
-    return super.commitAndTakeCookies(occasion)
+    return this.commitForCookies(occasion)
   }
 
   /** {@link finish} for a response. Returns it with the cookies, or a refusal in its place. */
@@ -95,8 +94,11 @@ export class FetchExchange<R = Request> extends SessionExchange<R> {
   withCookies(response: Response, cookies: readonly string[], body: Response['body'] = response.body): Response {
     const headers = new Headers(response.headers)
     for (const cookie of cookies) headers.append('Set-Cookie', cookie)
-    if (this.privateCookies !== undefined) this.keepPrivate(headers, this.privateCookies)
-    return new Response(body, { status: response.status, statusText: response.statusText, headers })
+    const own = this.privateCookies
+    if (own !== undefined) this.keepPrivate(headers, own)
+    const copy = new Response(body, { status: response.status, statusText: response.statusText, headers })
+    if (own !== undefined) afterCacheHeaders(copy.headers, () => this.keepPrivate(copy.headers, own))
+    return copy
   }
 
   protected keepPrivate(headers: Headers, own: PrivateCookies): void {
@@ -150,6 +152,22 @@ export class FetchExchange<R = Request> extends SessionExchange<R> {
       }),
     )
     if (this.isAwaitingReceipts) await new Promise<void>(resolve => this.afterReceipts(resolve))
+  }
+}
+
+/** Calls `check` whenever code around our handler changes how a response may be cached. */
+function afterCacheHeaders(headers: Headers, check: () => void): void {
+  let isChecking = false
+  for (const method of ['set', 'append', 'delete'] as const) {
+    const change = headers[method].bind(headers)
+    const value = (name: string, text: string): void => {
+      change(name, text)
+      if (isChecking || !CACHING.test(name)) return
+      isChecking = true
+      check()
+      isChecking = false
+    }
+    Object.defineProperty(headers, method, { value, configurable: true, writable: true })
   }
 }
 

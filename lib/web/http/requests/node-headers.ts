@@ -1,5 +1,5 @@
 import type { OutgoingHttpHeader, ServerResponse } from 'node:http'
-import { keepPrivate, type PrivateCookies, type ResponseHeaders } from '../cookies/shared-caches.js'
+import { CACHING, keepPrivate, type PrivateCookies, type ResponseHeaders } from '../cookies/shared-caches.js'
 
 /** Calls `run` once, with the arguments of `writeHead`, which it may change. */
 export function beforeHeaders(res: ServerResponse, run: (args: unknown[]) => void): void {
@@ -27,7 +27,7 @@ export function guardHeaders(res: ServerResponse, args: unknown[], own: PrivateC
   keepPrivate(headers, own)
   res.setHeader = (name, value) => {
     setHeader.call(res, name, value)
-    if (/cookie|control|expires/i.test(name)) keepPrivate(headers, own)
+    if (CACHING.test(name) || /cookie/i.test(name)) keepPrivate(headers, own)
     return res
   }
 }

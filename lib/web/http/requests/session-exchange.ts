@@ -5,7 +5,6 @@ import { callWhenFresh, runWhenFresh } from '../../../replication/repair/fresh-w
 import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { ViewOptions } from '../../../sessions/session/session-manager.js'
-import { markSuccessor } from '../../../sessions/session/session-room.js'
 import { isTemporary } from '../../../sessions/session/temporary.js'
 import type { LoginOptions } from '../../../sessions/users/users.js'
 import { TOKENS_MAX } from '../cookies/seen-cookie.js'
@@ -59,7 +58,6 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
   /** Whether the request gave up waiting for this member to catch up. Its response does not wait for that again. */
   #hasGivenUp = false
   #isClosed = false
-  #lastReceipt: Promise<unknown> | undefined
 
   constructor(gate: SessionGate<R>, header: string | undefined) {
     this.gate = gate
@@ -183,7 +181,11 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
 
   /** Call it just before the headers are sent: writes the changes, and returns the `Set-Cookie` values to add. Works once. */
   commitAndTakeCookies(occasion: Occasion): readonly string[] {
-    if (this.#hasTakenCookies) return NONE
+    return this.#hasTakenCookies ? NONE : this.commitForCookies(occasion)
+  }
+
+  /** As {@link commitAndTakeCookies}, also for a further response to the same request. */
+  protected commitForCookies(occasion: Occasion): readonly string[] {
     this.#hasTakenCookies = true
     this.commit(occasion)
     const { gate } = this
@@ -205,11 +207,6 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
     const own = this.sessionCookies(session, this.#sentCookies())
     const signOn = this.#signOn?.cookies(session, this)
     return signOn === undefined ? own : [...own, ...signOn]
-  }
-
-  /** Lets the next {@link commitAndTakeCookies} work again, for a further response to the same request. */
-  protected expectCookies(): void {
-    this.#hasTakenCookies = false
   }
 
   /** The cookies of the response that no shared cache may keep. Undefined: it has none. */
@@ -263,8 +260,8 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
     return id !== undefined && this.gate.access.isFormerId(id)
   }
 
-  /** Writes the changes. An error is not thrown: it goes to `onError`, and leads to a {@link refusal}. */
-  commit(occasion: Occasion): void {
+  /** Writes the changes, and returns the receipt. An error is not thrown: it goes to `onError`, and leads to a {@link refusal}. */
+  commit(occasion: Occasion): Promise<unknown> | undefined {
     if (this.#isClosed) return
     const { gate } = this
     try {
@@ -280,11 +277,12 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
       if (isTooLate && session.names().length === 0) return
       if (isTooLate)
         throw new Error('A session was begun after the headers were sent; its client cannot get the cookie')
-      if (this.isFresh) this.#lastReceipt = this.#count(gate.logins.commit(session, how))
-      else if (occasion === 'end' && hasChanges(session)) throw pausedTooOften()
+      if (this.isFresh) return this.#count(gate.logins.commit(session, how))
+      if (occasion === 'end' && hasChanges(session)) throw pausedTooOften()
     } catch (error) {
       this.#refuse(error)
     }
+    return undefined
   }
 
   #refuse(error: unknown): void {
@@ -302,10 +300,9 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
       // The commit reports the error of `principalOf`.
       return
     }
-    this.commit('end')
+    const receipt = this.commit('end')
     if (this.#refusal !== undefined) this.close()
-    else if (this.#lastReceipt !== undefined)
-      void this.#holdFor(this.#lastReceipt.catch(error => this.#loginFailed(error)))
+    else if (receipt !== undefined) void this.#holdFor(receipt.catch(error => this.#loginFailed(error)))
   }
 
   #loginFailed(error: unknown): void {
@@ -387,12 +384,11 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
     const names = typeof options.keep === 'object' ? options.keep : []
     const isThere = old.isValid || this.gate.access.needsReload(old)
     const kept = isThere ? names.filter(name => old.has(name)).map(name => [name, old.get(name)] as const) : []
-    const wasEnded = !old.isValid && !old.isInvalidated && !this.gate.access.isUnknown(old.id)
+    const replaced = { view: old, login: this.gate.logins.loginOf(old) }
     this.endIfOpen(old)
     this.#isRenewed = true
     const session = this.gate.create(this.#view, this.request, kept, this.#sentCookies().id)
-    if (old.key !== undefined) markSuccessor(session)
-    if (wasEnded) this.gate.logins.noteLogout(old, session)
+    this.gate.logins.succeed(replaced, session)
     return this.#replace(old, session)
   }
 

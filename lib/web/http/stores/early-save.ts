@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http'
-import { processWide } from '../../../base/library-copies.js'
 import { warnNotStored } from '../requests/refusal.js'
+import { visitOf } from './store-visit.js'
 import { hasAttributes } from './stored-sessions.js'
 import { viewOf } from './stored-view.js'
 
@@ -8,19 +8,12 @@ interface SessionRequest extends IncomingMessage {
   session?: (object & { save?(callback: (error?: unknown) => void): unknown }) | null
 }
 
-const reporters = processWide('early-save.reporters', () => new WeakMap<IncomingMessage, (error: unknown) => void>())
-
-/** Says who gets the error of {@link saveEarly} for a request. Default: a process warning. */
-export function reportEarlySaves(req: IncomingMessage, report: (error: unknown) => void): void {
-  reporters.set(req, report)
-}
-
 /** Saves a session before the headers leave. express-session would save it only at the end, when the client has its success. */
 export function saveEarly(req: SessionRequest): void {
   const { session } = req
   // express-session does not store a new session without attributes.
   if (!session || (viewOf(session) === undefined && !hasAttributes(session))) return
-  const report = reporters.get(req) ?? warnNotStored
+  const report = visitOf(req).report ?? warnNotStored
   try {
     session.save?.(error => {
       if (error !== undefined && error !== null) report(error)

@@ -12,7 +12,8 @@ import { urlOf } from '../requests/node-request.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
 import { type Callback, respond, settle } from './callbacks.js'
 import { saveEarly } from './early-save.js'
-import { guardCookie, guarded, guardResponse } from './response-guard.js'
+import { dropCookie, guardCookie, guarded, guardResponse } from './response-guard.js'
+import { visitOf } from './store-visit.js'
 import { type LazyStoreOptions, type StoredData, StoredSessions, type StoreOptions } from './stored-sessions.js'
 import { remember, viewOf } from './stored-view.js'
 
@@ -47,8 +48,6 @@ export interface TribelineStoreOptions extends StoreOptions<IncomingMessage> {}
  */
 export class TribelineStore extends Store {
   readonly #stored: StoredSessions<IncomingMessage>
-  /** Requests that have ended a stored session in order to begin a new one, with that session if it had ended already. */
-  readonly #regenerated = new WeakMap<IncomingMessage, Session | undefined>()
   #generate: ((req: Request) => void) | undefined
 
   /** @throws {InvalidOptionError} without a cluster, or when an option is out of range. */
@@ -82,14 +81,15 @@ export class TribelineStore extends Store {
     const req = requestOf(data)
     // A session object without a view is new, so no other member can have it.
     const needed = base === undefined && req !== undefined ? undefined : { sid, view: base }
-    settle(this.#stored, needed, guarded([nodeResponseOf(req)], callback), () => {
+    const res = nodeResponseOf(req)
+    settle(this.#stored, needed, guarded([res], callback), () => {
       const cookie = this.#stored.cookieFrom(data?.cookie, true)
-      const { view, receipt } = this.#stored.save(sid, data as never as StoredData, cookie, {
+      const { view, receipt, isRefused } = this.#stored.save(sid, data as never as StoredData, cookie, {
         base,
         isReadOnly: this.#isReadOnly(data),
-        isSuccessor: base === undefined && req !== undefined && this.#regenerated.has(req),
-        ended: req && this.#regenerated.get(req),
+        replaced: base === undefined && req !== undefined ? visitOf(req).replaced : undefined,
       })
+      if (isRefused === true) dropCookie(res, sid)
       if (view !== undefined) remember(data, view)
       return receipt
     })
@@ -159,7 +159,7 @@ export class TribelineStore extends Store {
     }
     // The session of a new visitor is stored nowhere. Loading it would fail while one of its owners hangs.
     if (req.session && viewOf(req.session) === undefined) return generate(null)
-    this.#regenerated.set(req, this.#stored.ifEnded(viewOf(req.session)))
+    visitOf(req).replaced = this.#stored.replacing(viewOf(req.session))
     this.destroy(req.sessionID, guarded([nodeResponseOf(req)], generate))
   }
 

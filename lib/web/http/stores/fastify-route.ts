@@ -4,9 +4,9 @@ import { forWholeApplication, ownOptions } from '../adapters/fastify-plugin.js'
 import type { WithLazyCluster } from '../requests/after-start.js'
 import { carryOut, NodeRequest } from '../requests/node-request.js'
 import { gateOf } from '../requests/session-gate.js'
-import { withClientWrites } from './client-writes.js'
 import { carriedBy } from './fastify-session-object.js'
 import { isStale as isStaleRequest, type LibraryVisit, type RouteCookieOptions, route } from './routed-request.js'
+import { visitOf, withClientWrites } from './store-visit.js'
 import { viewOf } from './stored-view.js'
 
 /** Properties that @fastify/session adds to a request. */
@@ -32,8 +32,6 @@ export function isStale(request: FastifyRequest): boolean {
  */
 export async function routeCookie(app: FastifyInstance, options: WithLazyCluster<RouteCookieOptions>): Promise<void> {
   const start = gateOf<IncomingMessage>({ name: 'sessionId', ...ownOptions(options) }, 'store')
-  /** Ids that sessions had when their requests began. */
-  const ids = new WeakMap<FastifyRequest, string>()
 
   app.addHook('onRequest', function handleRoute(request, reply, next) {
     const gate = start.now
@@ -41,7 +39,7 @@ export async function routeCookie(app: FastifyInstance, options: WithLazyCluster
     const { raw } = request
     const client = new NodeRequest(gate, raw, request.originalUrl, () => request.protocol === 'https')
     carryOut(gate.admit(client), reply.raw, next, admitted => {
-      route(gate, client, reply.raw, admitted, () => visitOf(request, ids.get(request)))
+      route(gate, client, reply.raw, admitted, () => outcomeOf(request))
       withClientWrites(admitted.tokens, raw, next)
     })
   })
@@ -49,15 +47,15 @@ export async function routeCookie(app: FastifyInstance, options: WithLazyCluster
   // The first hook after those in which the session is loaded.
   app.addHook('preParsing', (request, _reply, _payload, next) => {
     const { session } = request as SessionProperties
-    if (session?.sessionId !== undefined) ids.set(request, session.sessionId)
+    visitOf(request.raw).id = session?.sessionId
     next()
   })
 }
 
 forWholeApplication(routeCookie, 'tribeline-route')
 
-/** `id`: that of the session with which the request began. */
-function visitOf(request: FastifyRequest, id: string | undefined): LibraryVisit {
+function outcomeOf(request: FastifyRequest): LibraryVisit {
+  const { id } = visitOf(request.raw)
   const { session, sessionStore } = request as SessionProperties
   const isSame = session?.sessionId === id
   const tokens = [

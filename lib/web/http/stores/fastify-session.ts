@@ -1,23 +1,25 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { subscribe } from 'node:diagnostics_channel'
-import type { ServerResponse } from 'node:http'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { Session } from '../../../sessions/session/session.js'
+import type { EndedLogin } from '../requests/derived-logins.js'
+import { holdReply } from '../requests/held-reply.js'
 import { isResponseOver } from '../requests/held-response.js'
 import { nodeResponseOf } from '../requests/node-hooks.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
 import { type Callback, respond, settle } from './callbacks.js'
 import { carriedBy, carry, requestOf } from './fastify-session-object.js'
-import { guardCookie, guarded } from './response-guard.js'
+import { dropCookie, guardCookie, guarded } from './response-guard.js'
+import { type StoreVisit, visitOf } from './store-visit.js'
 import type { StoredCookie } from './stored-cookie.js'
 import { type LazyStoreOptions, type StoredData, StoredSessions } from './stored-sessions.js'
 import { remember, viewOf } from './stored-view.js'
 
-/** What the store knows of one request, if {@link FastifySessionStore.plugin} is registered. */
-interface Visit {
-  readonly res: ServerResponse
-  readonly request: FastifyRequest
-  readonly views: Map<string, Session>
+/** Fastify's request does not lead to its reply. */
+interface FastifyVisit extends StoreVisit {
+  reply?: FastifyReply
+  /** Whether the application has called `reply.send`. */
+  isSending?: boolean
 }
 
 /** Properties that @fastify/session adds to a request. */
@@ -30,12 +32,8 @@ interface StoreRequest {
 /** Names that @fastify/session uses on its session objects, or does not copy from the stored data. */
 const OWN_NAMES = new Set(['__proto__', 'cookie', 'sessionId', 'encryptedSessionId', 'isModified', 'isSaved', 'save'])
 
-/** Sessions that were loaded without {@link FastifySessionStore.plugin}, so that their request was not known yet. */
-const unattended = new WeakSet<Session>()
 /** Ids of sessions that requests have begun, and that are stored nowhere. Loading one would fail while one of its owners hangs. */
 const newIds = new Set<string>()
-/** A request of HTTP/2 does not lead to its response. */
-const http2Responses = new WeakMap<object, ServerResponse>()
 let isAttending = false
 
 /** Keeps sessions alive while the handlers of their requests run. Fastify publishes every request before its handler. */
@@ -46,16 +44,30 @@ function attendHandlers(): void {
     const { request, reply } = message as { request: StoreRequest; reply: FastifyReply }
     // Other plugins have a `request.session` too, and reading theirs might load it.
     const session = request.sessionStore instanceof FastifySessionStore ? request.session : undefined
-    if (session && 'stream' in reply.raw) http2Responses.set(request, reply.raw)
-    const view = session ? carriedBy(session) : undefined
-    if (view !== undefined && unattended.delete(view)) keepAliveDuring(view, reply.raw)
-    if (!session || view !== undefined || viewOf(session) !== undefined || isResponseOver(reply.raw)) return
+    if (!session) return
+    const view = carriedBy(session)
+    if (attend(reply) && view !== undefined) keepAliveDuring(view, reply.raw)
+    if (view !== undefined || viewOf(session) !== undefined || isResponseOver(reply.raw)) return
     const { sessionId } = session
     // Older releases of @fastify/session lose the view of a stored session. But its id came with the request.
     if (Object.values(request.cookies ?? {}).some(value => String(value).includes(sessionId))) return
     newIds.add(sessionId)
     reply.raw.once('close', () => newIds.delete(sessionId))
   })
+}
+
+/** Lets the store know a reply. Returns false if it knows it already. */
+function attend(reply: FastifyReply): boolean {
+  const visit: FastifyVisit = visitOf(reply.request.raw)
+  if (visit.reply !== undefined) return false
+  visit.reply = reply
+  const { send } = reply
+  reply.send = payload => {
+    // For an error, Fastify calls a handler that still makes the reply.
+    visit.isSending = !(payload instanceof Error)
+    return send.call(reply, payload)
+  }
+  return true
 }
 
 /**
@@ -79,15 +91,21 @@ export class FastifySessionStore {
    */
   readonly plugin: (app: FastifyInstance) => Promise<void>
   readonly #stored: StoredSessions<FastifyRequest>
-  readonly #visits = new AsyncLocalStorage<Visit>()
+  /** The reply to the request that calls, if {@link plugin} is registered. */
+  readonly #replies = new AsyncLocalStorage<FastifyReply>()
+  /** Set while `destroy` calls back. `regenerate` saves the new session in that moment. */
+  #ended: EndedLogin | undefined
 
   /** @throws {InvalidOptionError} without a cluster, or when an option is out of range. */
   constructor(options: LazyStoreOptions<FastifyRequest>) {
     this.#stored = new StoredSessions(options, name => OWN_NAMES.has(name))
     attendHandlers()
-    const visits = this.#visits
+    const replies = this.#replies
     this.plugin = async function tribelineStore(app) {
-      app.addHook('onRequest', (request, { raw: res }, done) => visits.run({ request, res, views: new Map() }, done))
+      app.addHook('onRequest', (_request, reply, done) => {
+        attend(reply)
+        replies.run(reply, done)
+      })
     }
     Object.assign(this.plugin, { [Symbol.for('skip-override')]: true })
   }
@@ -96,10 +114,11 @@ export class FastifySessionStore {
     respond(this.#stored, { sid }, callback, () => {
       const view = this.#stored.findLoaded(sid)
       if (view === undefined) return null
-      const visit = this.#visits.getStore()
-      visit?.views.set(sid, view)
-      if (visit === undefined) unattended.add(view)
-      else keepAliveDuring(view, visit.res)
+      const reply = this.#replies.getStore()
+      if (reply !== undefined) {
+        visitOf(reply.request.raw).views = new Map([[sid, view]])
+        keepAliveDuring(view, reply.raw)
+      }
       const data = this.#stored.dataOf(view)
       carry(data, view)
       // @fastify/session has no `touch` that would say this.
@@ -109,36 +128,61 @@ export class FastifySessionStore {
   }
 
   set(sid: string, data: object, callback?: Callback<[]>): void {
-    // Read it now, because the code below may run outside the request.
-    const visit = this.#visits.getStore()
-    const base = this.#stored.baseOf(viewOf(data) ?? carriedBy(data), sid) ?? visit?.views.get(sid)
-    const request = requestOf(data) ?? visit?.request
+    const request = requestOf(data) ?? this.#replies.getStore()?.request
+    const visit: FastifyVisit = request === undefined ? {} : visitOf(request.raw)
+    const base = this.#stored.baseOf(viewIn(data), sid) ?? visit.views?.get(sid)
     // A session object without a view is new, so no other member can have it.
     const needed = base === undefined && request !== undefined ? undefined : { sid, view: base }
     newIds.delete(sid)
-    const res = visit?.res ?? (request && (nodeResponseOf(request.raw) ?? http2Responses.get(request)))
+    const res = visit.reply?.raw ?? nodeResponseOf(request?.raw)
     guardCookie(res, sid, base)
-    settle(this.#stored, needed, guarded([res], callback), () => {
-      const cookie = this.#cookieOf(data)
-      const isReadOnly = this.#isReadOnly(request)
-      // During `regenerate` the request still has its old session.
-      const isSuccessor =
-        base === undefined && carriedBy((request as StoreRequest | undefined)?.session ?? {}) !== undefined
-      const { view, receipt } = this.#stored.save(sid, data as StoredData, cookie, { base, isReadOnly, isSuccessor })
-      if (view !== undefined) {
-        remember(data, view)
-        visit?.views.set(sid, view)
-      }
-      return receipt
-    })
+    // During `regenerate` the request still has its old session.
+    const old = base === undefined ? viewIn((request as StoreRequest | undefined)?.session) : undefined
+    const login = this.#ended
+    let release = (done: () => void): void => done()
+    let isDone = false
+    const done = guarded([res], callback)
+    settle(
+      this.#stored,
+      needed,
+      error => {
+        isDone = true
+        release(() => done?.(error))
+      },
+      () => {
+        const replaced = old && login ? { view: old, login } : this.#stored.replacing(old)
+        const saving = { base, isReadOnly: this.#isReadOnly(request), replaced }
+        const { view, receipt, isRefused } = this.#stored.save(sid, data as StoredData, this.#cookieOf(data), saving)
+        if (isRefused === true) dropCookie(res, sid)
+        if (view !== undefined) {
+          remember(data, view)
+          visit.views?.set(sid, view)
+        }
+        return receipt
+      },
+    )
+    const { reply, isSending } = visit
+    if (!isDone && isSending === true && reply !== undefined && !isResponseOver(reply.raw)) release = holdReply(reply)
   }
 
   destroy(sid: string, callback?: Callback<[]>): void {
-    const visit = this.#visits.getStore()
-    const isReadOnly = this.#isReadOnly(visit?.request)
+    const reply = this.#replies.getStore()
+    const isReadOnly = this.#isReadOnly(reply?.request)
     if (newIds.has(sid) && !isReadOnly) return callback?.(null)
-    const responses = visit === undefined ? this.#stored.responsesOf(sid) : [visit.res]
-    settle(this.#stored, { sid }, guarded(responses, callback), () => this.#stored.end(sid, isReadOnly))
+    let login: EndedLogin | undefined
+    const ended: Callback<[]> = error => {
+      this.#ended = login
+      try {
+        callback?.(error)
+      } finally {
+        this.#ended = undefined
+      }
+    }
+    const responses = reply === undefined ? this.#stored.responsesOf(sid) : [reply.raw]
+    settle(this.#stored, { sid }, guarded(responses, callback && ended), () => {
+      login = this.#stored.replacing(this.#stored.find(sid))?.login
+      return this.#stored.end(sid, isReadOnly)
+    })
   }
 
   /** Names the write that ended a session, for `SessionManager.whenCaughtUp`. The last 1,000 are remembered. */
@@ -156,4 +200,9 @@ export class FastifySessionStore {
     const { originalExpires: _, ...rest } = cookie
     return { data: rest, lifetimeMs }
   }
+}
+
+/** The view from which a session object was loaded, or to which it was last saved. */
+function viewIn(session: object | null | undefined): Session | undefined {
+  return session ? (viewOf(session) ?? carriedBy(session)) : undefined
 }

@@ -5,9 +5,8 @@ import type { WithLazyCluster } from '../requests/after-start.js'
 import { NodeRequest } from '../requests/node-request.js'
 import { UNAVAILABLE } from '../requests/refusal.js'
 import { gateOf } from '../requests/session-gate.js'
-import { withClientWrites } from './client-writes.js'
-import { visitOf } from './koa-session.js'
 import { isStale as isStaleRequest, type RouteCookieOptions, route } from './routed-request.js'
+import { visitOf, withClientWrites } from './store-visit.js'
 
 /** True if this member still lacks a write that the client made at another one; see {@link routeCookie}. */
 export function isStale(ctx: Pick<Context, 'req'>): boolean {
@@ -36,8 +35,8 @@ export function routeCookie(options: WithLazyCluster<RouteCookieOptions>): Middl
     const client = new NodeRequest(gate, ctx.req, ctx.originalUrl, () => ctx.secure)
     return await carryOutInKoa(gate.admit(client), ctx, next, admitted => {
       route(gate, client, ctx.res, admitted, () => {
-        const { foundKey, written } = visitOf(ctx)
-        return { foundId: foundKey, written: [...written.values()] }
+        const { id, written } = visitOf(ctx.req)
+        return { foundId: id, written: [...(written?.values() ?? [])] }
       })
       return withClientWrites(admitted.tokens, ctx.req, next)
     })

@@ -1,32 +1,12 @@
 import type { Context } from 'koa'
-import { processWide } from '../../../base/library-copies.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { pausedTooOften, untilFresh } from '../requests/after-wait.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
 import { settle } from './callbacks.js'
-import { guardCookie, guarded } from './response-guard.js'
+import { dropCookie, guardCookie, guarded } from './response-guard.js'
+import { type StoreVisit, visitOf } from './store-visit.js'
 import { type StoredCookie, storedCookieOf } from './stored-cookie.js'
 import { type LazyStoreOptions, type Needed, type StoredData, StoredSessions } from './stored-sessions.js'
-
-/** What our stores have done for one request, for `routeCookie`. */
-interface KoaVisit {
-  /** The key of the session that was found. */
-  foundKey?: string
-  /** A token that names the last write, for each session key. */
-  readonly written: Map<string, string>
-}
-
-const visits = processWide('koa-session.visits', () => new WeakMap<object, KoaVisit>())
-
-/** `ctx`: the context of the request. */
-export function visitOf(ctx: object): KoaVisit {
-  let visit = visits.get(ctx)
-  if (visit === undefined) {
-    visit = { written: new Map() }
-    visits.set(ctx, visit)
-  }
-  return visit
-}
 
 /** The last argument that koa-session passes to every method of a store. */
 export interface KoaStoreContext {
@@ -55,7 +35,6 @@ function isOwnName(name: string): boolean {
  */
 export class KoaSessionStore {
   readonly #stored: StoredSessions<Context>
-  readonly #loaded = new WeakMap<object, Map<string, Session>>()
 
   /** @throws {InvalidOptionError} without a cluster, or when an option is out of range. */
   constructor(options: LazyStoreOptions<Context>) {
@@ -69,10 +48,11 @@ export class KoaSessionStore {
     await this.#stored.load(key)
     const view = this.#stored.findLoaded(key)
     if (view === undefined) return undefined
-    this.#remember(ctx, key, view)
+    const visit = visitIn(ctx)
+    remember(visit, key, view)
+    visit.id = key
     const { res } = (ctx ?? {}) as Partial<Context>
     if (res !== undefined) keepAliveDuring(view, res)
-    if (ctx !== undefined) visitOf(ctx).foundKey = key
     const { expires, originalMaxAge } = this.#stored.cookieOf(view) ?? {}
     const data = this.#stored.attributesOf(view)
     view.touch()
@@ -84,21 +64,20 @@ export class KoaSessionStore {
 
   /** Resolves when other members have acknowledged the write as `sessions.ack` of the cluster asks. */
   async set(key: string, session: object, maxAge?: unknown, { ctx }: KoaStoreContext = {}): Promise<void> {
-    const base = ctx === undefined ? undefined : this.#loaded.get(ctx)?.get(key)
+    const visit = visitIn(ctx)
+    const base = this.#stored.baseOf(visit.views?.get(key), key)
+    const { res } = (ctx ?? {}) as Partial<Context>
     // A session that this request did not load is new, so no other member can have it.
     const needed = base !== undefined || ctx === undefined ? { sid: key, view: base } : undefined
-    guardCookie((ctx as Partial<Context> | undefined)?.res, key, base)
+    guardCookie(res, key, base)
     await this.#write(ctx, needed, () => {
       const data = Object.fromEntries(Object.entries(session).filter(([name]) => !name.startsWith('_')))
       const cookie = cookieOf(session, maxAge, base ?? this.#stored.find(key))
-      const saving = {
-        base,
-        isReadOnly: this.#isReadOnly(ctx),
-        isSuccessor: ctx !== undefined && this.#loaded.has(ctx),
-      }
-      const { view, receipt } = this.#stored.save(key, data, cookie, saving)
-      if (view !== undefined) this.#remember(ctx, key, view)
-      this.#emit(ctx, key, view?.writeToken)
+      const saving = { base, isReadOnly: this.#isReadOnly(ctx), replaced: visit.replaced }
+      const { view, receipt, isRefused } = this.#stored.save(key, data, cookie, saving)
+      if (isRefused === true) dropCookie(res, key)
+      if (view !== undefined) remember(visit, key, view)
+      noteWrite(visit, key, view?.writeToken)
       return receipt
     })
   }
@@ -107,14 +86,15 @@ export class KoaSessionStore {
   async destroy(key: string, { ctx }: KoaStoreContext = {}): Promise<void> {
     const isReadOnly = this.#isReadOnly(ctx)
     // The session of a new visitor is stored nowhere. Loading it would fail while one of its owners hangs.
+    const visit = visitIn(ctx)
     const isNew =
-      ctx !== undefined &&
-      !this.#loaded.has(ctx) &&
-      (ctx as { session?: { externalKey?: string } }).session?.externalKey === key
+      visit.views === undefined &&
+      (ctx as { session?: { externalKey?: string } } | undefined)?.session?.externalKey === key
     if (isNew && !isReadOnly) return
     await this.#write(ctx, { sid: key }, () => {
+      visit.replaced = this.#stored.replacing(visit.views?.get(key))
       const receipt = this.#stored.end(key, isReadOnly)
-      this.#emit(ctx, key, this.#stored.endOf(key))
+      noteWrite(visit, key, this.#stored.endOf(key))
       return receipt
     })
   }
@@ -134,20 +114,23 @@ export class KoaSessionStore {
     })
   }
 
-  /** Remembers the write for `routeCookie`, which names it in the response. */
-  #emit(ctx: object | undefined, key: string, token: string | undefined): void {
-    if (ctx !== undefined && token !== undefined) visitOf(ctx).written.set(key, token)
-  }
-
   #isReadOnly(ctx: object | undefined): boolean {
     return ctx !== undefined && this.#stored.isReadOnly((ctx as Context).originalUrl, ctx as Context)
   }
+}
 
-  #remember(ctx: object | undefined, key: string, view: Session): void {
-    if (ctx === undefined) return
-    const views = this.#loaded.get(ctx) ?? new Map<string, Session>()
-    this.#loaded.set(ctx, views.set(key, view))
-  }
+/** A call without a context belongs to no request. */
+function visitIn(ctx: Partial<Context> | undefined): StoreVisit {
+  return ctx === undefined ? {} : visitOf(ctx.req ?? ctx)
+}
+
+function remember(visit: StoreVisit, key: string, view: Session): void {
+  visit.views = (visit.views ?? new Map()).set(key, view)
+}
+
+/** For `routeCookie`, which names the write in the response. */
+function noteWrite(visit: StoreVisit, key: string, token: string | undefined): void {
+  if (token !== undefined) visit.written = (visit.written ?? new Map()).set(key, token)
 }
 
 /** Koa-session's lifetime as all our stores keep it. Keeps what another library stored in the cookie. */

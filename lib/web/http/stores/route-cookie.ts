@@ -3,9 +3,8 @@ import type { SessionHandler } from '../adapters/node.js'
 import type { WithLazyCluster } from '../requests/after-start.js'
 import { carryOut, NodeRequest } from '../requests/node-request.js'
 import { gateOf, NONE } from '../requests/session-gate.js'
-import { withClientWrites } from './client-writes.js'
-import { reportEarlySaves } from './early-save.js'
 import { type RouteCookieOptions, route } from './routed-request.js'
+import { visitOf, withClientWrites } from './store-visit.js'
 import { viewOf } from './stored-view.js'
 
 /** Properties that Express and express-session add to a request. */
@@ -43,7 +42,7 @@ export function routeCookie(options: WithLazyCluster<RouteCookieOptions>): Sessi
     if (gate === undefined) return start.delay(res, () => handleRoute(req, res, next))
     const client = new NodeRequest(gate, req)
     carryOut(gate.admit(client), res, next, admitted => {
-      reportEarlySaves(req, error => gate.report(error, req))
+      visitOf(req).report = error => gate.report(error, req)
       route(gate, client, res, admitted, () => ({ written: writtenBy(req) }))
       gate.reportMove(gate.read(req.headers.cookie), req)
       withClientWrites(admitted.tokens, req, next)

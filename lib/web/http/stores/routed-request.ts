@@ -1,11 +1,10 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { processWide } from '../../../base/library-copies.js'
 import type { Admitted } from '../requests/admission.js'
 import { addCookies, beforeHeaders, guardHeaders } from '../requests/node-headers.js'
 import type { NodeRequest } from '../requests/node-request.js'
 import type { SessionGate } from '../requests/session-gate.js'
 import type { ClusterSessionOptions } from '../requests/session-options.js'
-import { foundStale } from './client-writes.js'
+import { visitOf } from './store-visit.js'
 
 /** Options of `routeCookie`. They mean the same as those of `clusterSession`. */
 export interface RouteCookieOptions
@@ -35,11 +34,9 @@ export interface LibraryVisit {
   readonly written: readonly string[]
 }
 
-const staleRequests = processWide('routed-request.staleRequests', () => new WeakSet<IncomingMessage>())
-
 /** True if this member still lacks a write that the client made at another one; see `routeCookie`. */
 export function isStale(req: IncomingMessage): boolean {
-  return staleRequests.has(req) || foundStale(req)
+  return visitOf(req).isStale === true
 }
 
 /** Adds our cookies when the headers go out. */
@@ -51,7 +48,7 @@ export function route(
   getVisit: () => LibraryVisit,
 ): void {
   const { request: req } = client
-  if (isStale) staleRequests.add(req)
+  if (isStale) visitOf(req).isStale = true
   beforeHeaders(res, args => {
     const sent = gate.read(req.headers.cookie)
     const { foundId, written } = getVisit()

@@ -15,15 +15,14 @@ import { type CommitOptions, overridesOf } from '../../../sessions/session/delta
 import type { Session } from '../../../sessions/session/session.js'
 import type { CreateSessionOptions, SessionManager, ViewOptions } from '../../../sessions/session/session-manager.js'
 import { MAX_INTERVAL_SECONDS } from '../../../sessions/session/session-numbers.js'
-import { markSuccessor } from '../../../sessions/session/session-room.js'
 import { AfterStart, startFailed } from '../requests/after-start.js'
-import { DerivedLogins, PRINCIPAL_OF, type PrincipalOf } from '../requests/derived-logins.js'
+import { DerivedLogins, PRINCIPAL_OF, type PrincipalOf, type Replaced } from '../requests/derived-logins.js'
 import { isNamed, REQUEST_TEST, type RequestTest } from '../requests/request-test.js'
 import { responsesUsing } from '../requests/running-accesses.js'
 import { SessionAccess } from '../requests/session-access.js'
 import type { SessionHost } from '../requests/session-host.js'
 import { refuseTomcat } from '../requests/tomcat-routing.js'
-import { clientWrites } from './client-writes.js'
+import { callingVisit } from './store-visit.js'
 import type { StoredCookie } from './stored-cookie.js'
 import {
   ageOf,
@@ -121,10 +120,8 @@ interface Saving {
   /** The view from which the data was loaded. */
   readonly base: Session | undefined
   readonly isReadOnly: boolean
-  /** Whether the request came with a stored session, so that a new session takes its place. */
-  readonly isSuccessor: boolean
-  /** That stored session, if another request has ended it. */
-  readonly ended?: Session | undefined
+  /** The session whose place a new one takes. */
+  readonly replaced: Replaced | undefined
 }
 
 interface Saved {
@@ -132,6 +129,8 @@ interface Saved {
   readonly view: Session | undefined
   /** Resolves when other members have acknowledged the write. */
   readonly receipt: Promise<unknown> | undefined
+  /** Whether nothing was stored, because that would undo a logout. The client must not get the id. */
+  readonly isRefused?: boolean
 }
 
 /**
@@ -211,9 +210,9 @@ export class StoredSessions<R = never> {
    */
   load(sid: string, view?: Session): Promise<unknown> | undefined {
     if (typeof sid !== 'string' || (view !== undefined && this.#access.isCached(view))) return undefined
-    const writes = clientWrites()
-    return this.#access.load(this.#prefix + sid, writes?.tokens)?.then(result => {
-      if (writes !== undefined) writes.isStale = result === 'stale'
+    const visit = callingVisit()
+    return this.#access.load(this.#prefix + sid, visit?.tokens)?.then(result => {
+      if (visit !== undefined && result === 'stale') visit.isStale = true
     })
   }
 
@@ -246,9 +245,9 @@ export class StoredSessions<R = never> {
     return view
   }
 
-  /** Returns the view if its session has ended, and was not only evicted from a cache. */
-  ifEnded(view: Session | undefined): Session | undefined {
-    return view?.isValid === false && !this.#access.isUnknown(view.id) ? view : undefined
+  /** Call it before a request ends this session in order to begin another. */
+  replacing(view: Session | undefined): Replaced | undefined {
+    return view && { view, login: this.#started.logins.loginOf(view) }
   }
 
   /** The running responses whose requests have loaded this session. */
@@ -273,19 +272,20 @@ export class StoredSessions<R = never> {
    * Saves what differs in `data` from `base`, or else from the current session. If there is no session, one begins. If
    * the cookie's lifetime is 0 or less, the session ends. Throws a SessionReadOnlyError if `isReadOnly` and changed.
    */
-  save(sid: string, data: StoredData, cookie: StoredCookie, { base, isReadOnly, isSuccessor, ended }: Saving): Saved {
+  save(sid: string, data: StoredData, cookie: StoredCookie, { base, isReadOnly, replaced }: Saving): Saved {
     if (isReadOnly) return { view: this.#unchanged(sid, data, cookie, base), receipt: undefined }
     const old = base ?? this.find(sid)
     if (this.#isToEnd(old, cookie)) {
       return { view: undefined, receipt: old?.isInvalidated === false ? old.invalidate() : undefined }
     }
     const view = old ?? this.#begin(sid)
-    if (old === undefined && isSuccessor) markSuccessor(view)
-    if (old === undefined && ended !== undefined) this.#started.logins.noteLogout(ended, view)
+    const { logins } = this.#started
+    if (old === undefined && replaced !== undefined) logins.succeed(replaced, view)
     this.#merge(view, data, cookie)
-    const receipt = this.#started.logins.commit(view, this.#send)
-    if (receipt === undefined) view.touch()
-    return { view, receipt }
+    const receipt = logins.commit(view, this.#send)
+    if (receipt !== undefined) return { view, receipt }
+    view.touch()
+    return { view, receipt, isRefused: logins.undoesLogout(view) }
   }
 
   /** Whether the option `readOnly` selects a request. `url`: its path, with or without the query. */

@@ -1,0 +1,19 @@
+import type { FastifyReply } from 'fastify'
+import { HeldResponse } from './held-response.js'
+
+/** Holds a reply until the returned function is called. Fastify has its own list of headers, which is fixed too. */
+export function holdReply(reply: FastifyReply): (send: () => void) => void {
+  const held = new HeldResponse(reply.raw)
+  const headers = reply.getHeaders()
+  // Fastify adds further cookies to the same list.
+  if (Array.isArray(headers['set-cookie'])) headers['set-cookie'] = [...headers['set-cookie']]
+  return send =>
+    held.release(() => {
+      for (const [name, value] of Object.entries({ ...headers, ...reply.getHeaders() })) {
+        if (value === reply.getHeader(name) && value === headers[name]) continue
+        reply.removeHeader(name)
+        if (headers[name] !== undefined) reply.header(name, headers[name])
+      }
+      send()
+    })
+}

@@ -1,0 +1,46 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { processWide } from '../../../base/library-copies.js'
+import type { Session } from '../../../sessions/session/session.js'
+import type { Replaced } from '../requests/derived-logins.js'
+
+/** What the stores and `routeCookie` know of one request. Session libraries offer no place for that. */
+export interface StoreVisit {
+  /** The id with which the library began the request. */
+  id?: string | undefined
+  /** By id, the sessions that were loaded or saved, if the library's object does not lead to them. */
+  views?: Map<string, Session>
+  /** By id, a token that names the last write, if the library's object does not lead to it. */
+  written?: Map<string, string>
+  /** The stored session that the request has ended in order to begin another. */
+  replaced?: Replaced | undefined
+  /** Tokens that name the client's last writes. */
+  tokens?: readonly string[]
+  /** Whether this member lacks one of these writes. */
+  isStale?: boolean
+  /** Gets the errors that no callback of the application gets. */
+  report?: (error: unknown) => void
+}
+
+/** All copies of the library use the same symbol. A WeakMap would keep each request alive beyond the cheap garbage collections. */
+const VISIT: unique symbol = Symbol.for('tribeline.store-visit')
+
+/** `req`: the request of Node. */
+export function visitOf(req: object & { [VISIT]?: StoreVisit }): StoreVisit {
+  req[VISIT] ??= {}
+  return req[VISIT]
+}
+
+const calling = processWide('store-visit.calling', () => new AsyncLocalStorage<StoreVisit>())
+
+/**
+ * Calls `next`, and lets the stores know the client's last writes. Session libraries do not pass the request to the store.
+ * Without `tokens` that is left out, because on Node 20 and 22 it costs 15 to 20 µs.
+ */
+export function withClientWrites<T>(tokens: readonly string[] | undefined, req: object, next: () => T): T {
+  return tokens === undefined ? next() : calling.run(Object.assign(visitOf(req), { tokens }), next)
+}
+
+/** The request that calls the store, if {@link withClientWrites} has named its writes. */
+export function callingVisit(): StoreVisit | undefined {
+  return calling.getStore()
+}
