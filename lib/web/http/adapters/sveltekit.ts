@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { IncomingMessage } from 'node:http'
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import { parseSetCookie } from 'cookie'
 import { InvalidOptionError } from '../../../base/errors.js'
 import { checkNames } from '../../../base/options.js'
@@ -36,6 +36,23 @@ export interface SvelteKitHooks {
   }): Promise<Response>
 }
 
+/** A request, as its inner requests see it. */
+interface Visit {
+  readonly res: ServerResponse | undefined
+  /** Undefined if the request has no session, because of `filter` or the cookie's path. */
+  admitted?: FetchExchange | undefined
+  /** Then its inner requests share this one. */
+  inner?: FetchExchange
+}
+
+/** It sets no cookies, because SvelteKit would pass them on to the client, in place of the client's own. */
+class StrangerExchange extends FetchExchange {
+  override async finish(): Promise<readonly string[]> {
+    await super.finish()
+    return []
+  }
+}
+
 /**
  * Sessions of the cluster for SvelteKit. In `hooks.server.ts`:
  *
@@ -53,7 +70,7 @@ export function sveltekitSession(options: SvelteKitSessionOptions): SvelteKitHoo
   if (typeof building !== 'boolean')
     throw new InvalidOptionError('building', "`building` of '$app/environment'", building)
   const getGate = lazyGate(others)
-  const running = new AsyncLocalStorage<FetchExchange | undefined>()
+  const running = new AsyncLocalStorage<Visit>()
   return {
     async init() {
       if (building) return
@@ -66,18 +83,27 @@ export function sveltekitSession(options: SvelteKitSessionOptions): SvelteKitHoo
     async handle({ event, resolve }) {
       if (building) return await resolve(event)
       const { request, cookies: jar } = event
-      const outer = event.isSubRequest ? running.getStore() : undefined
-      if (outer !== undefined && isSameClient(outer.request, request)) return await resolve(withLocal(event, outer))
+      // An inner request without credentials is not one of the client.
+      const isStranger = event.isSubRequest && request.credentials === 'omit'
+      const outer = event.isSubRequest && !isStranger ? running.getStore() : undefined
+      if (outer?.admitted !== undefined) return await resolve(withLocal(event, outer.admitted))
       const gate = await getGate().catch(unlessTemporary)
       if (gate === undefined) return responseOf(UNAVAILABLE)
-      const exchange = new FetchExchange(gate, request, request)
-      if (!event.isSubRequest)
-        exchange.nodeResponse = nodeResponseOf((event.platform as { req?: IncomingMessage })?.req)
+      let exchange = new (isStranger ? StrangerExchange : FetchExchange)(gate, request, request)
+      const res = outer?.res ?? nodeResponseOf((event.platform as { req?: IncomingMessage })?.req)
+      if (outer !== undefined && gate.covers(exchange)) exchange = outer.inner ??= exchange
+      if (!isStranger) exchange.nodeResponse = res
+      const visit: Visit = { res }
       // `resolve` replaces this method by one that throws, although a later redirect still gets the cookies.
       const { set } = jar
       const response = await respond(
         exchange,
-        admitted => running.run(admitted, () => resolve(withLocal(event, admitted))),
+        async admitted => {
+          visit.admitted = admitted
+          const made = await running.run(admitted ? visit : (outer ?? visit), () => resolve(withLocal(event, admitted)))
+          // SvelteKit has copied the cookies of the inner requests, and shared caches must not get them.
+          return visit.inner?.withCookies(made, []) ?? made
+        },
         (cookies, error) => {
           if (!isRedirect(error)) return reportLost(gate, request, cookies)
           for (const { name, value = '', ...attributes } of cookies.map(one => parseSetCookie(one))) {
@@ -88,11 +114,6 @@ export function sveltekitSession(options: SvelteKitSessionOptions): SvelteKitHoo
       return event.isDataRequest ? asDataResponse(response) : response
     },
   }
-}
-
-/** With `credentials: 'omit'`, an inner request lacks the cookies of the outer one. */
-function isSameClient(outer: Request, inner: Request): boolean {
-  return inner.credentials !== 'omit' && (inner.headers.has('cookie') || !outer.headers.has('cookie'))
 }
 
 function withLocal<Event extends SvelteKitEvent>(event: Event, exchange: FetchExchange | undefined): Event {

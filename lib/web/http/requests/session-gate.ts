@@ -147,7 +147,7 @@ export class SessionGate<R> {
    * session. Returns no promise if there is nothing to wait for. Never rejects.
    */
   admit(request: GateRequest<R>): Admission | Promise<Admission> {
-    if (!this.#covers(request)) return SKIP
+    if (!this.covers(request)) return SKIP
     const header = request.header('cookie')
     const away =
       this.#betterRoute?.redirects === true && isPageRequest(request) ? this.#awayCookies(header, request) : undefined
@@ -215,7 +215,7 @@ export class SessionGate<R> {
   }
 
   /** Whether a request may have a session. */
-  #covers(request: GateRequest<R>): boolean {
+  covers(request: GateRequest<R>): boolean {
     const { filter } = this.#options
     if (filter === undefined && this.#path === '/') return true
     const path = pathOf(request.url)

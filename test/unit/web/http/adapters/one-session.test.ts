@@ -50,13 +50,17 @@ test('a change after the response is stored, or reported if its client has no se
   )
 })
 
-/** With a stand-in for the event. `.ci/run frameworks` runs SvelteKit itself. */
+/** A stand-in for the event. `.ci/run frameworks` runs SvelteKit itself. */
+const eventOf = (isSubRequest: boolean, init?: RequestInit, path = '/') => ({
+  request: new Request(`http://shop.test${path}`, init),
+  cookies: { set() {} },
+  isDataRequest: false,
+  isSubRequest,
+  locals: {} as { session?: RequestSession },
+})
+
 test('SvelteKit: an inner request shares the session unless it omits its credentials, and a build has none', async t => {
   const [cluster] = userMembers()
-  const eventOf = (isSubRequest: boolean, init?: RequestInit) => ({
-    ...{ request: new Request('http://shop.test/', init), cookies: { set() {} }, isDataRequest: false, isSubRequest },
-    locals: {} as { session?: RequestSession },
-  })
   const { handle } = sveltekitSession({ cluster, secret, building: false })
   const nameFor = async (init?: RequestInit): Promise<string> =>
     (
@@ -76,4 +80,34 @@ test('SvelteKit: an inner request shares the session unless it omits its credent
   await build.handle({ event, resolve: () => new Response(null) })
   t.deepEqual(event.locals, {})
   t.throws(() => sveltekitSession({ cluster } as never), { message: /\$app\/environment/ })
+})
+
+test('SvelteKit: the cookie of an inner request reaches no shared cache, and no client that it is not for', async t => {
+  const [cluster] = userMembers()
+  const { handle } = sveltekitSession({ cluster, secret, building: false, filter: /^\/news/ })
+  /** As SvelteKit, the page takes over the cookies of its inner requests. */
+  const page = (path: string, outer: RequestInit, inner: RequestInit): Promise<Response> =>
+    handle({
+      event: eventOf(false, outer, path),
+      async resolve() {
+        const count = (): Promise<Response> =>
+          handle({
+            event: eventOf(true, inner),
+            resolve: ({ locals: { session } }) =>
+              new Response(null, { status: session?.set('n', (session.n ?? 0) + 1) ? 204 : 500 }),
+          })
+        const cookies = new Set((await Promise.all([count(), count()])).flatMap(idsIn))
+        const headers = new Headers({ 'cache-control': 'public, max-age=60' })
+        for (const cookie of cookies) headers.append('set-cookie', cookie)
+        return new Response(null, { headers })
+      },
+    })
+  const outcomeOf = (response: Response): unknown[] => [idsIn(response).length, response.headers.get('cache-control')]
+  t.deepEqual(outcomeOf(await page('/news', {}, {})), [1, 'private, max-age=60'])
+  t.deepEqual(outcomeOf(await page('/', { headers: { cookie: '' } }, {})), [1, 'private, max-age=60'])
+  t.deepEqual(
+    [...cluster.sessions].map(session => session.get('n')),
+    [2, 2],
+  )
+  t.deepEqual(outcomeOf(await page('/', {}, { credentials: 'omit' })), [0, 'public, max-age=60'])
 })
