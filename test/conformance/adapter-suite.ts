@@ -331,6 +331,22 @@ export function adapterSuite(test: Register, adapter: Adapter, place: SessionPla
     },
   )
 
+  check('a login after the headers breaks the response, and the client keeps its session', async t => {
+    const [cluster] = await place.members(t, 1)
+    const errors: unknown[] = []
+    async function* pieces({ session }: Visit): AsyncIterable<string> {
+      yield 'one '
+      await session.login('ann').catch(() => {})
+      yield 'two'
+    }
+    const handler: VisitHandler = visit => (visit.url === '/login' ? pieces(visit) : counting(visit))
+    const browser = new Browser(await serve(t, { cluster, secret, onError: error => errors.push(error) }, handler))
+    await browser.get('/')
+    await t.throwsAsync(browser.get('/login'), { code: 'ECONNRESET' })
+    t.regex(String(errors), /cannot get a new id after the headers were sent/)
+    t.is((await browser.get('/')).text, '2')
+  })
+
   for (const end of ['invalidate', 'regenerate'] as const) {
     check(
       `after ${end}, the request sees an empty session through the old object too, and can begin a new one`,

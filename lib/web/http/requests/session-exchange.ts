@@ -5,7 +5,7 @@ import { callWhenFresh, runWhenFresh } from '../../../replication/repair/fresh-w
 import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { ViewOptions } from '../../../sessions/session/session-manager.js'
-import { isTemporary } from '../../../sessions/session/temporary.js'
+import { ignorable, isTemporary } from '../../../sessions/session/temporary.js'
 import type { LoginOptions } from '../../../sessions/users/users.js'
 import { TOKENS_MAX } from '../cookies/seen-cookie.js'
 import type { SentCookies } from '../cookies/session-cookie.js'
@@ -275,8 +275,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
       if (how === undefined) return
       const isTooLate = session.key === undefined && this.areHeadersSent
       if (isTooLate && session.names().length === 0) return
-      if (isTooLate)
-        throw new Error('A session was begun after the headers were sent; its client cannot get the cookie')
+      if (isTooLate) throw tooLate('was begun')
       if (this.isFresh) return this.#count(gate.logins.commit(session, how))
       if (occasion === 'end' && hasChanges(session)) throw pausedTooOften()
     } catch (error) {
@@ -449,6 +448,7 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
   }
 
   login(session: Session, principal: string, options: LoginOptions): Promise<SendReceipt | undefined> {
+    if (this.areHeadersSent && (options.keepId !== true || session.key === undefined)) return this.#refuseNewId()
     const signOn = this.#signOn !== undefined
     const succeeded = (): void => {
       this.#signOn?.loggedIn(principal)
@@ -501,8 +501,16 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
   }
 
   changeId(session: Session): Promise<SendReceipt> | undefined {
+    if (this.areHeadersSent && session.key !== undefined) return this.#refuseNewId()
     this.#isRenewed = true
     return this.#write(() => session.changeId(this.gate.send))
+  }
+
+  /** The client would lose its session, because it has only the old id. */
+  #refuseNewId(): Promise<never> {
+    const error = tooLate('cannot get a new id')
+    this.#refuse(error)
+    return ignorable(Promise.reject(error))
   }
 
   #writeWhenFresh(session: Session, write: () => Promise<SendReceipt> | undefined): Promise<SendReceipt | undefined> {
@@ -574,4 +582,8 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
     this.#sent ??= this.gate.read(this.#header)
     return this.#sent
   }
+}
+
+function tooLate(what: string): Error {
+  return new Error(`A session ${what} after the headers were sent; its client cannot get the cookie`)
 }
