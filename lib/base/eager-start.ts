@@ -9,10 +9,24 @@ export class EagerStart<T, Host extends object> {
   readonly #effect: string
   readonly #warnings = new Warnings()
 
-  /** Throws what `make` throws, if the cluster is there already. `effect` begins the warning about a failed start. */
+  /**
+   * Throws what `make` throws. If the cluster comes later, that is an uncaught exception, because a server with a wrong option
+   * must not pass its health check. `effect` begins the warning about a failed start.
+   */
   constructor(cluster: Lazy<Host>, make: (cluster: Host) => T, effect = 'Requests get status 503') {
     this.#effect = effect
-    this.#get = derive(cluster, (host: Host) => (this.now = make(host)))
+    this.#get = derive(cluster, (host: Host) => {
+      try {
+        this.now = make(host)
+        return this.now
+      } catch (error) {
+        if (!isReady(cluster))
+          process.nextTick(() => {
+            throw error
+          })
+        throw error
+      }
+    })
     if (!isReady(cluster)) void this.wait()
   }
 
