@@ -94,6 +94,7 @@ export class MemberResponder implements Responder {
       node: process.version,
       state: host.state,
       fresh: host.sessions.fresh,
+      hasQuorum: host.state === 'joining' ? undefined : host.sessions.hasQuorum,
       uptimeSeconds: Math.round(process.uptime()),
       viewHash: channel.viewHash(),
       silent: [...this.#log.silent],

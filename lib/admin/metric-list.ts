@@ -21,8 +21,8 @@ interface ClusterMetric {
 
 /** A name that ends in `_total` is a counter, any other one a gauge. */
 export const MEMBER_METRICS: readonly MemberMetric[] = [
-  one('ready', 'Whether the member serves and is up to date', ({ state, fresh }) =>
-    state === 'ready' && fresh ? 1 : 0,
+  one('ready', 'Whether the member serves and is up to date', ({ state, fresh, hasQuorum }) =>
+    state === 'ready' && fresh && hasQuorum !== false ? 1 : 0,
   ),
   {
     name: 'info',

@@ -170,6 +170,7 @@ function problemsOf({ name, status, behind = 0 }: MemberReport, writesPerSecond:
   // Without load every member must have every write. Under load, some are always under way.
   if (behind > writesPerSecond && state === 'ready') problems.push(`${name} lacks ${behind} writes of the others`)
   if (!fresh && state !== 'joining') problems.push(`${name} stood still and is catching up`)
+  if (status.hasQuorum === false) problems.push(`${name} has no quorum, so its requests get status 503`)
   problems.push(...storageProblemsOf(status).map(({ text }) => text))
   if (status.waitsFor !== undefined) problems.push(`${name} has not started: it waits for ${status.waitsFor}`)
   for (const other of silent) problems.push(`${name} gets no answer from ${other}`)

@@ -58,6 +58,8 @@ export interface MemberStatus {
   readonly state: ClusterState
   /** False after a pause of the process, until the member has caught up with the others. */
   readonly fresh: boolean
+  /** False while it is not up to date with `sessions.quorum` members. Older versions do not report it. */
+  readonly hasQuorum?: boolean | undefined
   readonly uptimeSeconds: number
   /** Equal on members that see the same members. */
   readonly viewHash: string

@@ -35,6 +35,7 @@ export const WARNINGS = {
   TRIBELINE_MAP_CLOSED: { subjects: 1 },
   TRIBELINE_MESSAGE_DROPPED: { everyMs: 60_000 },
   TRIBELINE_NO_ADDRESSES: {},
+  TRIBELINE_NO_QUORUM: { afterQuietMs: 60_000 },
   TRIBELINE_NOT_DEPLOYED: {},
   TRIBELINE_OPEN_FILES: { subjects: 1, isPerProcess: true },
   TRIBELINE_OPTIONS_CHANGED: {},

@@ -4,6 +4,7 @@ import { limitsOf } from '../backends/embedded/limit/limit-options.js'
 import { SessionLimit } from '../backends/embedded/limit/session-limit.js'
 import type { Clock, Runtime } from '../base/runtime/runtime.js'
 import { sleep } from '../base/runtime/time-limit.js'
+import { Warnings } from '../base/warnings.js'
 import type { Channel } from '../channel/channel.js'
 import type { MemberId } from '../channel/membership/member.js'
 import { decodeText, encodeText } from '../channel/wire/text.js'
@@ -12,6 +13,7 @@ import type { RecordKey } from '../replication/model/record-key.js'
 import { Outbox } from '../replication/outbox.js'
 import type { MemberStorage } from '../replication/record-persistence.js'
 import { FreshWaits } from '../replication/repair/fresh-waits.js'
+import type { Replica } from '../replication/replica.js'
 import { ReplicatedRecords } from '../sessions/contract/replicated-records.js'
 import type { SessionBackend } from '../sessions/contract/session-backend.js'
 import { DeltaManager } from '../sessions/session/delta-manager.js'
@@ -101,6 +103,9 @@ export class SessionLayer {
         sessions: () => this.sessions,
       })
     }
+    const { quorum } = options
+    const { replica } = replicated.scope
+    if (quorum !== undefined) replica.requireQuorum({ size: quorum, counts: id => (topology.weightOf?.(id) ?? 0) > 0 })
     this.sessions = new DeltaManager(
       {
         ...environment,
@@ -109,6 +114,7 @@ export class SessionLayer {
         freshness,
         freshWaits: new FreshWaits(freshness, clock, resolveReplicaOptions(replication)),
         room: this.limit,
+        hasQuorum: quorum === undefined ? undefined : warnedQuorum(clock, channel.local.name, quorum, replica),
         codec,
         copiesMax: topology.copiesMax,
         foreignCookie: topology.foreign?.cookie,
@@ -158,6 +164,17 @@ export class SessionLayer {
       },
     })
     return digest => replaced.send(encodeText(digest))
+  }
+}
+
+/** Returns whether the member has its quorum, and warns if it refuses something for that reason. */
+function warnedQuorum(clock: Clock, name: string, quorum: number, replica: Replica): () => boolean {
+  const warnings = new Warnings(clock)
+  const text = `${name} responds with status 503, because it is not up to date with ${quorum} members (sessions.quorum)`
+  return () => {
+    if (replica.hasQuorum) return true
+    warnings.emit('TRIBELINE_NO_QUORUM', text)
+    return false
   }
 }
 

@@ -6,7 +6,7 @@ import {
   type SessionPlacementOptions,
 } from '../backends/embedded/placement/placement-options.js'
 import { InvalidOptionError } from '../base/errors.js'
-import { checkNames, isBlock, type RulesOf, resolve, wholeNumber } from '../base/options.js'
+import { accepted, checkNames, isBlock, type RulesOf, resolve, wholeNumber } from '../base/options.js'
 import type { OutboxOptions } from '../replication/outbox.js'
 import type { SessionStorage } from '../replication/record-persistence.js'
 import type { SessionHome } from '../sessions/contract/session-backend.js'
@@ -42,6 +42,11 @@ export interface SessionsOptions
    * `tribeline/disk`. Default: memory only.
    */
   readonly storage?: SessionStorage
+  /**
+   * A member serves sessions only while it is up to date with this many members, itself included. Members with `weight` 0 do not
+   * count. A write that is short of `copies` then fails, and `copies` is one less than this by default. Default: 0, it always serves.
+   */
+  readonly quorum?: number
 }
 
 /** The same options, checked and with defaults filled in. */
@@ -55,6 +60,8 @@ export interface ResolvedSessionsOptions {
   readonly home: SessionHome | undefined
   /** Undefined: the sessions end with the last member. */
   readonly storage: SessionStorage | undefined
+  /** Unset: a member always serves. */
+  readonly quorum?: number
 }
 
 const TIME_RULES: RulesOf<Required<BackupTimeOptions>> = {
@@ -63,6 +70,7 @@ const TIME_RULES: RulesOf<Required<BackupTimeOptions>> = {
 }
 /** The defaults of these options. */
 export const BACKUP_TIME_DEFAULTS: Required<BackupTimeOptions> = resolve(TIME_RULES, {})
+const QUORUM_RULE = wholeNumber(0, 0, 1_024)
 const TIME_NAMES = Object.keys(TIME_RULES)
 
 /** Checks the options `sessions`. `hostName`: the default of `location`. Throws an InvalidOptionError. */
@@ -81,7 +89,7 @@ export function resolveSessionsOptions(given: SessionsOptions | undefined, hostN
   }
   checkNames(
     given,
-    [...MANAGER_NAMES, ...PLACEMENT_NAMES, ...TIME_NAMES, ...LIMIT_NAMES, 'home', 'storage'],
+    [...MANAGER_NAMES, ...PLACEMENT_NAMES, ...TIME_NAMES, ...LIMIT_NAMES, 'home', 'storage', 'quorum'],
     'sessions.',
   )
   const home = homeOf(given)
@@ -90,7 +98,9 @@ export function resolveSessionsOptions(given: SessionsOptions | undefined, hostN
     Object.fromEntries(Object.entries(given).filter(([name]) => names.includes(name)))
   const { copies, ack }: SessionsOptions = given
   const collecting = collectingOf(part(TIME_NAMES), ack)
-  const managing = part(MANAGER_NAMES)
+  const quorum = quorumOf(given)
+  // A write that a quorum has is also on a member of any other majority.
+  const managing = { ...part(MANAGER_NAMES), ...(quorum > 1 && { copies: copies ?? quorum - 1 }) }
   const sessions = resolveDeltaManagerOptions(collecting === undefined ? managing : { ...managing, ack: 'none' })
   const placement = resolvePlacement(part(PLACEMENT_NAMES), copies ?? 0, hostName)
   // A given number of copies was checked. The default becomes smaller if there are no backups.
@@ -103,6 +113,7 @@ export function resolveSessionsOptions(given: SessionsOptions | undefined, hostN
     collecting,
     home,
     storage,
+    ...(quorum > 0 && { quorum }),
   }
 }
 
@@ -124,6 +135,17 @@ function homeOf(given: SessionsOptions): SessionHome | undefined {
   if (copies === 'all' && !home.isInMembers)
     throw new InvalidOptionError('sessions.copies', 'a number with sessions.home', copies)
   return home
+}
+
+function quorumOf({ quorum = 0, home, ack, copies, backupIntervalMs }: SessionsOptions): number {
+  if (accepted(QUORUM_RULE, quorum, 'sessions.quorum') === 0) return 0
+  const refuse = (reason: string): never => {
+    throw new InvalidOptionError('sessions.quorum', `left out ${reason}`, quorum)
+  }
+  if (home !== undefined) refuse('with sessions.home, because the members do not decide alone what is stored')
+  if (ack === 'none' || copies === 0 || backupIntervalMs)
+    refuse("if writes wait for no copy (sessions.ack 'none', copies 0 or backupIntervalMs)")
+  return quorum
 }
 
 function storageOf({ storage, home, manager, ack }: SessionsOptions): SessionStorage | undefined {

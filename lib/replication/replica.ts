@@ -37,6 +37,7 @@ import { HandOver } from './repair/hand-over.js'
 import { Joining } from './repair/joining.js'
 import { Participants } from './repair/participants.js'
 import { PersistedCopy } from './repair/persisted-copy.js'
+import type { QuorumRule } from './repair/quorum.js'
 import { StallFence } from './repair/stall-fence.js'
 import { TransferClient } from './repair/transfer-client.js'
 import { TransferDonor } from './repair/transfer-donor.js'
@@ -179,6 +180,17 @@ export class Replica implements RecordStore {
     return !this.#fence.up
   }
 
+  /** From now on, {@link hasQuorum} follows this rule. */
+  requireQuorum(rule: QuorumRule): void {
+    this.#fence.quorum.rule = rule
+  }
+
+  /** Whether this copy is up to date with as many members as it must be. */
+  get hasQuorum(): boolean {
+    if (this.#fence.quorum.rule !== undefined) this.#noticeStall()
+    return this.#fence.quorum.isMet
+  }
+
   /** How often the process stood still. */
   get stalls(): number {
     this.#noticeStall()
@@ -278,6 +290,12 @@ export class Replica implements RecordStore {
 
   present(origin: MemberId): boolean {
     return this.#peers.writer(origin) !== undefined
+  }
+
+  /** A writer that is unknown here belonged to an earlier group, unless it began behind a member that is cut off. */
+  mayArrive(origin: MemberId): boolean {
+    if ((this.#peers.get(origin) ?? this.#peers.writer(origin)) !== undefined || this.isAwaitingPeers) return true
+    return [...this.#peers.all()].some(({ present, gone }) => !present && !gone)
   }
 
   /** Whether another member is known to have opened this scope. */

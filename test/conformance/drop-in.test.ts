@@ -116,7 +116,7 @@ test('a sign-on reaches another application, with a cookie as strict as that of 
   const options = { cluster: await loopbackGroup(t)('a'), signOn: true, cookie: { sameSite: true } }
   const browser = new Browser(await serveDropIn(t, options, req => sessionOf(req)?.login('ann')))
   const other = await serveDropIn(t, { ...options, name: 'other' }, req => sessionOf(req)?.principal)
-  t.is((await browser.get('/')).set.filter(one => one.includes('SameSite=Strict')).length, 4)
+  t.is((await browser.get('/')).set.filter(one => one.includes('SameSite=Strict')).length, 5)
   t.is(await textOf(browser.at(other, '/')), '"ann"')
   t.true(browser.cookies.has('other'))
 })

@@ -337,6 +337,9 @@ test('a copy without what its client wrote begins no session of the sign-on in p
   one.store.held = true
   await browser.at(shop, '/write')
   const sid = browser.cookies.get('tribeline.sid')
+  t.is((await browser.at(same, '/who')).status, 503)
+  // As after a minute.
+  browser.cookies.delete('tribeline_seen.id')
   t.is((await browser.at(same, '/who')).text, 'nobody')
   t.is(browser.cookies.get('tribeline.sid'), sid)
   one.store.flush()

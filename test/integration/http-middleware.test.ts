@@ -35,7 +35,7 @@ function cookieOf(response: request.Response): string {
   return all.map(one => one.split(';')[0]).join('; ')
 }
 
-const OURS = ['tribeline.sid', 'tribeline_route', 'tribeline_seen']
+const OURS = ['tribeline.sid', 'tribeline_route', 'tribeline_seen', 'tribeline_seen.id']
 
 test('every form of writeHead sends its own cookies together with the session cookie', async t => {
   const forms: Record<string, (res: ServerResponse) => ServerResponse> = {

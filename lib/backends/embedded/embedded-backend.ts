@@ -237,6 +237,7 @@ export class EmbeddedBackend implements SessionBackend {
       openTopic: listener => this.#openTopic(listener),
       openRpc: handler => channel.rpc(PARTITIONS_TOPIC, handler),
       mayOpen: () => this.#replicated.replica.ready,
+      hasQuorum: () => this.#replicated.replica.hasQuorum,
       start: this.#start,
       hasEnded: id => channel.hasEnded(id),
       place,

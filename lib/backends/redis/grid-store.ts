@@ -11,7 +11,7 @@ import type {
   RecordStore,
   WriteOptions,
 } from '../../replication/model/record-store.js'
-import type { Dot, Stamp } from '../../replication/model/stamp.js'
+import type { Dot, SeenDot, Stamp } from '../../replication/model/stamp.js'
 import type { LoadOutcome } from '../../sessions/contract/absent-ids.js'
 import type { SessionState } from '../../sessions/contract/session-backend.js'
 import type { SessionSummary } from '../../sessions/contract/session-index.js'
@@ -156,7 +156,7 @@ export class GridStore implements RecordStore {
   }
 
   /** Brings a session here; see `SessionBackend.load`. A current copy needs no request to the grid. */
-  load(id: string, seen: readonly Dot[]): Promise<LoadOutcome> | undefined {
+  load(id: string, seen: readonly SeenDot[]): Promise<LoadOutcome> | undefined {
     const record = this.#cache.find(id)
     if (record?.isCurrent(this.link.epoch) && record.id === id && this.#deps.clock.monotonic() < record.expiresAtMs) {
       let hasAllWrites = true
@@ -166,7 +166,10 @@ export class GridStore implements RecordStore {
         return undefined
       }
     }
-    return this.#load(id, seen)
+    return this.#load(id, seen).then(outcome => {
+      const lacks = (dot: SeenDot): boolean => dot.isDecisive === true && this.#cache.find(id)?.covers(dot) === false
+      return outcome === 'old' && seen.some(lacks) ? 'busy' : outcome
+    })
   }
 
   /** Brings a session here without counting an access. */

@@ -5,7 +5,7 @@ import { NOTHING_WANTED } from '../../channel/receipt-rules.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordStore, WriteOptions } from '../../replication/model/record-store.js'
-import type { Dot } from '../../replication/model/stamp.js'
+import type { SeenDot } from '../../replication/model/stamp.js'
 import type { RecordMemory } from '../../replication/records/record-table.js'
 import type { HandOverReport } from '../../replication/repair/hand-over.js'
 import type { Freshness } from '../../replication/repair/stall-fence.js'
@@ -72,7 +72,7 @@ export class TomcatBackend implements SessionBackend {
   }
 
   /** Waits for an unknown id, because a new cookie would replace the one of the Tomcat. */
-  load(id: string, seen: readonly Dot[]): Promise<SessionState> | undefined {
+  load(id: string, seen: readonly SeenDot[]): Promise<SessionState> | undefined {
     const member = this.#member
     const isMissing = (): boolean =>
       this.stateOf(id) === 'absent' && !member.table.hasEnded(id) && !this.#awaited.has(id)
@@ -82,6 +82,7 @@ export class TomcatBackend implements SessionBackend {
     return pollUntil(this.#context.clock, isHere, this.#catchUpMs).then(() => {
       if (isMissing()) this.#awaited.set(id, true)
       const state = this.stateOf(id)
+      if (seen.some(dot => dot.isDecisive === true && member.lacks(dot))) return 'unavailable'
       return state === 'current' && isBehind() ? 'stale' : state
     })
   }

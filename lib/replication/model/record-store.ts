@@ -71,6 +71,8 @@ export interface ReplicatedStore extends RecordStore {
   seen(origin: MemberId, seq: number): boolean
   /** Whether the member with this id is present, so that its writes will arrive. */
   present(origin: MemberId): boolean
+  /** Whether a missing delta of this origin may still be on some member. Default: as `present`. */
+  mayArrive?(origin: MemberId): boolean
   /** Asks the other members for a missing delta. Calls `done` once: when it is here, or with false after `timeoutMs`. */
   catchUp(dot: Dot, timeoutMs: number, done: (here: boolean) => void): void
 }

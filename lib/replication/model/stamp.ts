@@ -44,3 +44,9 @@ export interface Stamp extends Dot {
   readonly wallMs: number
   readonly counter: number
 }
+
+/** A write that a client knows of. */
+export interface SeenDot extends Dot {
+  /** Whether a copy that lacks it must not be shown, not even as stale. */
+  readonly isDecisive?: boolean
+}

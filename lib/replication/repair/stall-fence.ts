@@ -5,6 +5,7 @@ import { HEARD_WITHIN_MS, type Peer, type Peers } from '../copy/peers.js'
 import type { ReplicationMessage } from '../messages/messages.js'
 import type { Digest } from '../model/seen-set.js'
 import { digestRequest } from './digest-request.js'
+import { Quorum } from './quorum.js'
 
 type DigestMessage = Extract<ReplicationMessage, { kind: 'digest' }>
 
@@ -55,6 +56,8 @@ export class StallFence {
   timeouts = 0
   /** How long fences were closed after stalls, all together. */
   fencedMs = 0
+  /** After a stall, the fence also waits for it. */
+  readonly quorum: Quorum
   readonly #copy: LocalCopy
   readonly #peers: Peers
   readonly #opened: () => void
@@ -64,6 +67,8 @@ export class StallFence {
   #askedAtMs = 0
   #round = 0
   #firstRound = 0
+  /** How often it has asked since the fence closed. */
+  #asks = 0
   #missedChanges = false
   #epoch = 0
   /** Whether the fence is closed because of a state transfer. */
@@ -79,6 +84,7 @@ export class StallFence {
     this.#peers = peers
     this.#opened = opened
     this.#lastTick = new LastTick(copy.env)
+    this.quorum = new Quorum(copy, peers, () => ++this.#round)
   }
 
   get up(): boolean {
@@ -94,6 +100,7 @@ export class StallFence {
     const lateMs = this.#lastTick.agoMs(now) - this.#copy.options.tickMs
     if (lateMs <= this.#copy.options.stallFenceMs) return 0
     this.#lastTick.now(now)
+    this.quorum.stalled(this.#round + 1, now)
     this.#raise(now)
     return lateMs
   }
@@ -118,6 +125,7 @@ export class StallFence {
   tick(): void {
     const now = this.#copy.env.monotonic()
     this.#lastTick.now(now)
+    this.quorum.tick()
     if (this.#upSinceMs === undefined) return
     if (this.#waits()) this.#upSinceMs = now
     if (this.#isOverdue(now, now - this.#upSinceMs)) {
@@ -142,7 +150,9 @@ export class StallFence {
     return round === undefined ? message : { ...message, round, fenced: this.up }
   }
 
-  responded(from: MemberId, { digest, ready, round = 0, fenced = false }: DigestMessage): void {
+  responded(from: MemberId, message: DigestMessage): void {
+    const { digest, ready, round = 0, fenced = false } = message
+    this.quorum.responded(from, message)
     if (this.#upSinceMs === undefined || round < this.#firstRound) return
     // Keep the first response. Later ones name newer deltas, and the wait might never end.
     if (this.#isJoining && this.#responses.has(from)) return
@@ -162,7 +172,7 @@ export class StallFence {
 
   /** Call after a merge, or when a member has left. Opens the fence if nothing is missing any more. */
   judge(): void {
-    if (this.#upSinceMs === undefined || this.#waits()) return
+    if (this.#upSinceMs === undefined || this.#waits() || !(this.#isJoining || this.quorum.isMet)) return
     const now = this.#copy.now()
     let all = true
     for (const peer of this.#peers.all()) {
@@ -190,6 +200,7 @@ export class StallFence {
   #raise(now: number): void {
     this.#upSinceMs = now
     this.#firstRound = this.#round + 1
+    this.#asks = 0
     this.#responses.clear()
     this.#ask(now)
     this.judge()
@@ -198,6 +209,7 @@ export class StallFence {
   #ask(now: number): void {
     this.#askedAtMs = now
     this.#round++
+    this.#asks++
     const seenNow = this.#copy.now()
     const isOpen = (peer: Peer): boolean => isAwaited(peer, seenNow) && !this.#responses.has(peer.id)
     const to = [...this.#peers.all()].filter(isOpen).map(({ id }) => id)
@@ -205,7 +217,7 @@ export class StallFence {
   }
 
   #askAgainMs(): number {
-    return Math.min(ASK_AGAIN_MAX_MS, ASK_AGAIN_MS * 4 ** (this.#round - this.#firstRound))
+    return Math.min(ASK_AGAIN_MAX_MS, ASK_AGAIN_MS * 4 ** (this.#asks - 1))
   }
 
   #fetch(now: number): void {

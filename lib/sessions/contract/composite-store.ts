@@ -100,6 +100,10 @@ export class CompositeStore implements ReplicatedStore {
     return this.#replicated.present(origin) || isOfPartition(origin)
   }
 
+  mayArrive(origin: string): boolean {
+    return this.#replicated.mayArrive?.(origin) ?? this.present(origin)
+  }
+
   catchUp(dot: Dot, timeoutMs: number, done: (here: boolean) => void): void {
     if (this.#isPartitionedWrite(dot.origin)) done(true)
     else this.#replicated.catchUp(dot, timeoutMs, done)

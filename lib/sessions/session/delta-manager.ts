@@ -36,7 +36,7 @@ import type { SessionRoom } from './session-room.js'
 import { SessionSignals } from './session-signals.js'
 import { SessionWriter } from './session-writer.js'
 import { temporary, unavailable } from './temporary.js'
-import { CATCH_UP_MS, readWriteToken } from './write-token.js'
+import { CATCH_UP_MS, readSeenWrite, readWriteToken } from './write-token.js'
 
 /** Those of `create`, because `getOrCreate` passes them to `find`. */
 const VIEW_NAMES = 'deferred scope readOnly attributes id hexId maxInactiveInterval maxLifetime'.split(' ')
@@ -67,6 +67,8 @@ export interface DeltaManagerDeps extends SessionEnvironment {
   readonly stored?: StoredReceipt | undefined
   /** Limits the number of sessions. Default: there is no limit. */
   readonly room?: SessionRoom | undefined
+  /** Whether this member may serve sessions. Default: there is no quorum, so it always may. */
+  readonly hasQuorum?: (() => boolean) | undefined
   /** Called with the digest of a session id that this member has replaced. Other members pass it to `noteFormer`. */
   readonly replaced?: (digest: string) => void
   /** The highest value of the option `copies`. Default: there is none. */
@@ -127,6 +129,7 @@ export class DeltaManager implements SessionManager {
       copiesMax: deps.copiesMax,
       stored: deps.stored,
       room: deps.room,
+      needsCopies: deps.hasQuorum !== undefined,
       isEvicted: ({ id }) => !this.#backend.hasAllLocally && this.#backend.stateOf(id) !== 'absent',
       directory: this.#directory,
       count: this.#count,
@@ -152,7 +155,15 @@ export class DeltaManager implements SessionManager {
   }
 
   get load(): SessionManager['load'] {
-    return this.#backend.hasAllLocally && !this.#isStopped ? undefined : this.#load
+    return this.#backend.hasAllLocally && this.#serves ? undefined : this.#load
+  }
+
+  get hasQuorum(): boolean {
+    return this.#deps.hasQuorum?.() ?? true
+  }
+
+  get #serves(): boolean {
+    return !this.#isStopped && this.hasQuorum
   }
 
   mayBeSplit(): Promise<boolean> {
@@ -164,15 +175,16 @@ export class DeltaManager implements SessionManager {
   }
 
   stateOf(id: string): SessionState {
-    return this.#isStopped ? 'unavailable' : this.#backend.stateOf(id)
+    return this.#serves ? this.#backend.stateOf(id) : 'unavailable'
   }
 
   peek(id: string): Promise<unknown> | undefined {
-    return this.#checked(id, this.#isStopped ? undefined : this.#backend.peek(id))
+    return this.#checked(id, this.#serves ? this.#backend.peek(id) : undefined)
   }
 
   async scan(idPrefix: string): Promise<Iterable<string>> {
     this.#checkStarted()
+    if (!this.hasQuorum) throw new SessionUnavailableError()
     return await scanAll(this.#backend.index, idPrefix)
   }
 
@@ -218,6 +230,13 @@ export class DeltaManager implements SessionManager {
     const dot = readWriteToken(token)
     if (dot === undefined || store.seen(dot.origin, dot.seq)) return 'here'
     return store.present(dot.origin) ? 'coming' : 'missing'
+  }
+
+  isAwaited(token: string): boolean {
+    const { store } = this.#deps
+    const dot = readWriteToken(token)
+    if (dot === undefined || store.seen(dot.origin, dot.seq)) return false
+    return store.mayArrive?.(dot.origin) ?? store.present(dot.origin)
   }
 
   start(): void {
@@ -348,15 +367,15 @@ export class DeltaManager implements SessionManager {
   }
 
   readonly #load = (id: string, tokens: readonly string[] = []): Promise<'current' | 'stale'> | undefined => {
-    const seen = tokens.map(readWriteToken).filter(dot => dot !== undefined)
-    return this.#checked(id, this.#isStopped ? undefined : this.#backend.load(id, seen))
+    const seen = tokens.map(readSeenWrite).filter(dot => dot !== undefined)
+    return this.#checked(id, this.#serves ? this.#backend.load(id, seen) : undefined)
   }
 
   /** Turns the state `unavailable` into a rejection. */
   #checked(id: string, loaded: Promise<SessionState> | undefined): Promise<'current' | 'stale'> | undefined {
     if (loaded === undefined) return this.stateOf(id) === 'unavailable' ? unavailable() : undefined
     return loaded.then(state => {
-      if (state === 'unavailable' || (state === 'stale' && this.#mayHaveBeenUsed(id)))
+      if (state === 'unavailable' || !this.hasQuorum || (state === 'stale' && this.#mayHaveBeenUsed(id)))
         throw new SessionUnavailableError()
       return state === 'stale' ? 'stale' : 'current'
     })

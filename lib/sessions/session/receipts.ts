@@ -32,6 +32,8 @@ interface ReceiptDeps {
   readonly copiesMax?: number | undefined
   /** Undefined: the members persist nothing. */
   readonly stored?: StoredReceipt | undefined
+  /** Whether a write that is short of copies counts as lost. Default: false. */
+  readonly needsCopies?: boolean
 }
 
 /**
@@ -78,6 +80,10 @@ export class Receipts<Subject> {
   /** Called by {@link PendingReceipt} when the receipt is complete. */
   settled(receipt: SendReceipt, subject: Subject, isLost: boolean): void {
     if (receipt.outcome !== 'met') this.#fellShort(receipt, subject, isLost)
+  }
+
+  isLostWith({ outcome }: SendReceipt): boolean {
+    return outcome !== 'met' && this.#deps.needsCopies === true
   }
 
   isGood({ outcome }: SendReceipt): boolean {
@@ -134,6 +140,7 @@ export class PendingReceipt<Subject> implements Required<Omit<WriteOptions, 'ove
   }
 
   #settle(receipt: SendReceipt, subject: Subject): void {
+    this.#isLost ||= this.#receipts.isLostWith(receipt)
     this.#receipts.settled(receipt, subject, this.#isLost)
     if (this.#waiting === undefined) this.#receipt = receipt
     else this.#waiting(receipt)

@@ -210,6 +210,10 @@ export interface SessionManager extends Iterable<Session> {
    * it before you write it. Otherwise, the commit throws a {@link SessionOvertakenError}. If unset, that cannot be.
    */
   isOld?(session: Session): boolean
+  /** False while this member is not up to date with `sessions.quorum` members. `load` rejects then, and `find` may be wrong. */
+  readonly hasQuorum?: boolean
+  /** Whether a token names a write that is missing here, and that another member may have. For this library's HTTP layer. */
+  isAwaited?(token: string): boolean
   /** Whether this member has left the group. For this library's HTTP layer. */
   readonly isStopped?: boolean
   /** What this member knows of a session without asking others. For this library's HTTP layer. */

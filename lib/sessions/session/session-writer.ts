@@ -34,6 +34,8 @@ interface SessionWriterDeps {
   readonly copiesMax: number | undefined
   readonly stored: StoredReceipt | undefined
   readonly room: SessionRoom | undefined
+  /** See `ReceiptDeps`. */
+  readonly needsCopies: boolean
   readonly directory: SessionDirectory
   readonly count: SessionCounters
   /** Selects the values that are not replicated. Undefined: all are. */

@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer'
-import type { Dot } from '../../replication/model/stamp.js'
+import type { Dot, SeenDot } from '../../replication/model/stamp.js'
 
 /** Length of an origin as text, and maximum length of a token. */
 const ORIGIN_LENGTH = 22
@@ -34,6 +34,16 @@ export function readWriteToken(token: string): Dot | undefined {
   const isSame = lastReadText !== '' && token.startsWith(lastReadText)
   const origin = isSame ? lastReadOrigin : readOrigin(token.slice(0, ORIGIN_LENGTH))
   return origin === undefined ? undefined : { origin, seq }
+}
+
+/** Behind a token for `SessionManager.load`, it says that the write is decisive: it began, renamed or ended a session. */
+export const DECISIVE = '!'
+
+/** As {@link readWriteToken}, also for a token with {@link DECISIVE}. */
+export function readSeenWrite(token: string): SeenDot | undefined {
+  if (!token.endsWith(DECISIVE)) return readWriteToken(token)
+  const dot = readWriteToken(token.slice(0, -1))
+  return dot && { ...dot, isDecisive: true }
 }
 
 /** Returns the number after the dot, or NaN. A pattern would create an array for every request. */

@@ -55,6 +55,9 @@ type LoadResponse =
   | { readonly kind: 'lacks'; readonly missing: readonly Dot[] }
   | { readonly kind: 'gone' | 'none' | 'later' | 'elsewhere' }
 
+/** The response of an owner that does not know yet. */
+export const LATER: LoadResponse = { kind: 'later' }
+
 /**
  * The result of a load. `lost`: no owner has these writes, and no member that may have them is unreachable. So too few
  * members had them when they died. `busy`: no member that can know has responded in time.

@@ -26,7 +26,7 @@ import type { Ownership } from '../../../sessions/contract/topology.js'
 import { ClientAccesses, isAccessReport } from './client-accesses.js'
 import type { StartKnowledge } from './doubts.js'
 import { isSliceRequest } from './large-records.js'
-import { isLoadRequest, Loader } from './loader.js'
+import { isLoadRequest, LATER, Loader } from './loader.js'
 import { NearCache } from './near-cache.js'
 import { idWithin, partitionOf, partitionOfKey } from './opening-id.js'
 import type { PartitionCopy } from './partition-copy.js'
@@ -61,6 +61,8 @@ export interface PartitionedStoreDeps {
   openRpc(handler: RpcHandler): RpcChannel
   /** Whether this member has looked for others long enough. Default: it has. */
   mayOpen?(): boolean
+  /** Without its quorum this member may lack a logout, so it gives no record to others. Default: it has it. */
+  hasQuorum?(): boolean
   /** Whether the process of a member that is gone has certainly ended. */
   hasEnded(id: MemberId): boolean
   /** Default: the member started with nothing awaited. */
@@ -352,7 +354,7 @@ export class PartitionedStore implements RecordStore {
 
   /** Responds to a request of another member. If it throws, that member gets the error. */
   #respond(request: unknown): unknown {
-    if (isLoadRequest(request)) return this.#loader.respondSoon(request)
+    if (isLoadRequest(request)) return this.#deps.hasQuorum?.() === false ? LATER : this.#loader.respondSoon(request)
     if (isSliceRequest(request)) return this.#loader.large.slice(request)
     if (isAccessReport(request)) return this.#accesses.respond(request)
     if (isPromiseRequest(request)) return this.#promises.gives(request)

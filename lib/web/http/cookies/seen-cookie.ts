@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { timingSafeEqual } from 'node:crypto'
-import { mayBegin, valueAt } from './cookie-header.js'
+import { cookieIn, mayBegin, valueAt } from './cookie-header.js'
 import { Mac } from './mac.js'
 
 /** How many writes one cookie names at most. */
@@ -13,6 +13,10 @@ const MAC_BYTES = 16
 /** Length of the same bytes in base64url. */
 const MAC_LENGTH = 22
 const VALUE = /^(?:[\w-]{22}\.[0-9a-z]{1,11}~){1,4}[\w-]{22}$/
+const DECISIVE_VALUE = /^([\w-]{22}\.[0-9a-z]{1,11})~([0-9a-z]{1,9})~[\w-]{22}$/
+
+/** For how long a member that lacks a client's decisive write refuses that client. */
+export const DECISIVE_MS = 60_000
 
 interface SeatValue {
   readonly seat: number
@@ -27,9 +31,14 @@ const NO_VALUES: readonly SeatValue[] = []
  *
  * There are four cookies, called seats: `name`, `name.1`, `name.2`, `name.3`. Each member writes only its own one, so
  * parallel responses of several members do not overwrite each other's.
+ *
+ * `name.id` names the client's last decisive write, which began, renamed or ended its session: `<token>~<end>~<HMAC>`. It is a
+ * cookie of its own, because later writes must not replace it, and earlier releases ignore it.
  */
 export class SeenCookie {
   readonly names: readonly string[]
+  readonly decisiveName: string
+  readonly #decisivePrefix: string
   readonly #name: string
   readonly #prefixes: readonly string[]
   readonly #purpose: string
@@ -38,6 +47,8 @@ export class SeenCookie {
   /** The first secret signs, all verify. The signature is good for this `session` cookie only. */
   constructor(name: string, secrets: readonly string[], session: string) {
     this.names = Array.from({ length: SEATS }, (_, seat) => (seat === 0 ? name : `${name}.${seat}`))
+    this.decisiveName = `${name}.id`
+    this.#decisivePrefix = `${this.decisiveName}=`
     this.#name = name
     this.#prefixes = this.names.map(one => `${one}=`)
     this.#purpose = `${name}~${session}~`
@@ -70,6 +81,20 @@ export class SeenCookie {
     const end = value.length - MAC_LENGTH - 1
     const all = value.slice(0, end)
     return value.indexOf('~') === end ? [all] : all.split('~')
+  }
+
+  /** The client's decisive write, unless its time is over. Does not check the signature of `value`. */
+  decisive(header: string, nowMs: () => number): { readonly token: string; readonly value: string } | undefined {
+    const value = cookieIn(header, this.#decisivePrefix)
+    const [, token, end = ''] = (value !== undefined && DECISIVE_VALUE.exec(value)) || []
+    return value !== undefined && token !== undefined && nowMs() < Number.parseInt(end, 36)
+      ? { token, value }
+      : undefined
+  }
+
+  /** The signed value for a decisive write. */
+  decisiveValue(token: string, nowMs: number): string {
+    return this.value([token, Math.floor(nowMs + DECISIVE_MS).toString(36)])
   }
 
   /** Whether the value is signed with one of the secrets. */

@@ -1,5 +1,5 @@
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
-import { CATCH_UP_MS } from '../../../sessions/session/write-token.js'
+import { CATCH_UP_MS, DECISIVE } from '../../../sessions/session/write-token.js'
 import { SEATS, type SeenCookie } from '../cookies/seen-cookie.js'
 import type { SessionHost } from './session-host.js'
 import type { SessionHttpStats } from './session-http-stats.js'
@@ -48,6 +48,7 @@ export class ReadYourWrites {
   readonly #sessions: SessionManager
   readonly #catchUpMs: number
   readonly #stats: SessionHttpStats
+  readonly #nowMs = (): number => this.#sessions.clusterMs?.() ?? this.#sessions.wallMs()
 
   constructor({ cluster, cookie, catchUpMs = CATCH_UP_MS, stats }: ReadYourWritesDeps) {
     this.cookie = cookie
@@ -60,7 +61,26 @@ export class ReadYourWrites {
   /** The writes that the cookies name, if this application signed them. */
   tokens(header: string): readonly string[] {
     const values = this.cookie.find(header).map(({ value }) => value)
-    return values.flatMap(value => (this.cookie.isOurs(value) ? (this.cookie.tokens(value) ?? []) : []))
+    const tokens = values.flatMap(value => (this.cookie.isOurs(value) ? (this.cookie.tokens(value) ?? []) : []))
+    const decisive = this.cookie.decisive(header, this.#nowMs)
+    return decisive !== undefined && this.cookie.isOurs(decisive.value)
+      ? [...tokens, decisive.token + DECISIVE]
+      : tokens
+  }
+
+  /**
+   * The token of a missing write that began, renamed or ended the client's session. Without it this member would show a visitor
+   * as logged out, or as still logged in. A write that died with all members does not count.
+   */
+  awaited(header: string | undefined): string | undefined {
+    const decisive = header === undefined ? undefined : this.cookie.decisive(header, this.#nowMs)
+    if (decisive === undefined || this.#sessions.isAwaited?.(decisive.token) !== true) return undefined
+    return this.cookie.isOurs(decisive.value) ? decisive.token : undefined
+  }
+
+  /** The cookie that names such a write. */
+  decided(token: string): SeenChange {
+    return { name: this.cookie.decisiveName, value: this.cookie.decisiveValue(token, this.#nowMs()) }
   }
 
   /** What the cookies name and this member does not have. Undefined: nothing is missing and nothing to refuse. */
@@ -90,11 +110,12 @@ export class ReadYourWrites {
     return unseen
   }
 
-  /** Waits for missing writes, for `catchUpMs` at most. Returns whether all of them are here now. */
-  async catchUp(lacking: readonly SeenWrite[]): Promise<boolean> {
-    if (this.#catchUpMs > 0) {
+  /** Waits for missing writes, for `catchUpMs` at most. Returns whether all of `lacking` are here now. */
+  async catchUp(lacking: readonly SeenWrite[], awaited: string | undefined): Promise<boolean> {
+    const tokens = new Set([...lacking.map(({ token }) => token), ...(awaited === undefined ? [] : [awaited])])
+    if (this.#catchUpMs > 0 && tokens.size > 0) {
       this.#stats.waits++
-      await Promise.all(lacking.map(({ token }) => this.#sessions.whenCaughtUp(token, this.#catchUpMs)))
+      await Promise.all([...tokens].map(token => this.#sessions.whenCaughtUp(token, this.#catchUpMs)))
     }
     return lacking.every(({ token }) => this.#isHere(token))
   }

@@ -19,8 +19,9 @@ export class SessionAccess {
     return this.#sessions.load === undefined
   }
 
-  get hasLeft(): boolean {
-    return this.#sessions.isStopped === true
+  /** Whether this member serves no sessions, because it has left or has no quorum. */
+  get isOut(): boolean {
+    return this.#sessions.isStopped === true || this.#sessions.hasQuorum === false
   }
 
   async mayBeSplit(): Promise<boolean> {

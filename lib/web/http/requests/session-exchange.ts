@@ -198,7 +198,8 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
     if (session !== undefined && cookies.length > 0) this.#privateCookies = this.#asPrivate(session, cookies)
     const token = session?.writeToken
     const tokens = token === undefined ? this.#earlierTokens : [...this.#earlierTokens, token]
-    const seen = gate.seenCookies(this.#admitted.unseen, tokens, this)
+    const isDecisive = tokens.length > 0 && (session?.isInvalidated === true || session?.id !== this.#sentCookies().id)
+    const seen = gate.seenCookies(this.#admitted.unseen, tokens, isDecisive, this)
     this.#ownCookies = seen.length === 0 ? cookies : [...cookies, ...seen]
     return this.#ownCookies
   }

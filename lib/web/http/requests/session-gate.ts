@@ -12,7 +12,7 @@ import { cookieMaxAge, hasOwnMaxAge, lifetimeSeconds } from '../cookies/cookie-l
 import { checkPrefix, type SessionCookieOptions } from '../cookies/cookie-options.js'
 import type { IdSigner } from '../cookies/id-signer.js'
 import { RouteBinding } from '../cookies/route-binding.js'
-import { SeenCookie } from '../cookies/seen-cookie.js'
+import { DECISIVE_MS, SeenCookie } from '../cookies/seen-cookie.js'
 import {
   type ClientConnection,
   type SentCookies,
@@ -45,6 +45,7 @@ import { refuseTomcat, withTomcatCookie } from './tomcat-routing.js'
 
 /** How often a request loads its session, if other loads evict it from the cache in the same turn. */
 const LOADS_MAX = 3
+const LIFETIME = /; (Max-Age|Expires)=[^;]*/g
 
 /** The sessions of one application, as its options say. Holds everything that is the same for all requests. */
 export class SessionGate<R> {
@@ -124,6 +125,7 @@ export class SessionGate<R> {
       ['name', name, cookie],
       ['routeCookie', this.route.cookie, cookie],
       ...(this.readYourWrites?.cookie.names ?? []).map(one => ['seenCookie', one, cookie] as const),
+      ['seenCookie', this.readYourWrites?.cookie.decisiveName, cookie],
       ['signOn.name', this.signOn?.cookie.name, this.signOn?.cookie.options],
     ])
     this.trustsProxy = trustProxy === true
@@ -154,20 +156,21 @@ export class SessionGate<R> {
     if (away !== undefined) return redirectTo(request.url, away)
     this.stats.requests++
     const unseen = this.readYourWrites?.unseen(header)
-    if (unseen === undefined && this.sessions.whenFresh() === undefined) return this.#load(header, PROCEED)
+    const isComplete = unseen === undefined && this.readYourWrites?.awaited(header) === undefined
+    if (isComplete && this.sessions.whenFresh() === undefined) return this.#load(header, PROCEED)
     return this.#catchUp(header, unseen)
   }
 
   async #catchUp(header: string | undefined, { lacking, refused }: Unseen = ALL_SEEN): Promise<Admission> {
-    const { sessions, stats } = this
-    if (this.access.hasLeft) return this.unavailable()
+    const { readYourWrites, sessions, stats } = this
+    if (sessions.isStopped === true) return this.unavailable()
     const beganMs = steadyMs()
     if (sessions.whenFresh() !== undefined) stats.waits++
     const wasFresh = await untilFresh(sessions)
-    const isStale = wasFresh && lacking.length > 0 && (await this.readYourWrites?.catchUp(lacking)) !== true
+    const isStale = wasFresh && (await readYourWrites?.catchUp(lacking, readYourWrites.awaited(header))) === false
     const isFresh = wasFresh && (await untilFresh(sessions))
     stats.waitMs += Math.max(0, steadyMs() - beganMs)
-    if (!isFresh) return this.unavailable()
+    if (!isFresh || readYourWrites?.awaited(header) !== undefined) return this.unavailable()
     if (isStale) stats.stale++
     return await this.#load(header, {
       kind: 'proceed',
@@ -178,7 +181,7 @@ export class SessionGate<R> {
 
   #load(header: string | undefined, admitted: Admitted): Admission | Promise<Admission> {
     if (this.access.hasAllLocally) return admitted
-    if (this.access.hasLeft) return this.unavailable()
+    if (this.access.isOut) return this.unavailable()
     if (header === undefined) return admitted
     const tokens = this.readYourWrites?.tokens(header) ?? NONE
     if (this.#loader === 'store') return { ...admitted, tokens }
@@ -326,12 +329,21 @@ export class SessionGate<R> {
     return cookies.length === 0 ? undefined : cookies
   }
 
-  /** The `Set-Cookie` values that name the request's writes; see {@link ReadYourWrites.after}. */
-  seenCookies(unseen: Unseen, written: readonly string[], client: ClientConnection): readonly string[] {
+  /** The `Set-Cookie` values that name the request's writes. `isDecisive`: they began, renamed or ended a session. */
+  seenCookies(
+    unseen: Unseen,
+    written: readonly string[],
+    isDecisive: boolean,
+    client: ClientConnection,
+  ): readonly string[] {
     const changes = this.readYourWrites?.after(unseen, written)
     if (changes === undefined || changes.length === 0) return NONE
     const cookies: string[] = []
     for (const one of changes) cookies.push(this.seenCookie(one, client))
+    const last = isDecisive ? written.at(-1) : undefined
+    const decided = last === undefined ? undefined : this.readYourWrites?.decided(last)
+    if (decided !== undefined)
+      cookies.push(`${this.seenCookie(decided, client).replace(LIFETIME, '')}; Max-Age=${DECISIVE_MS / 1_000}`)
     return cookies
   }
 

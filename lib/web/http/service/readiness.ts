@@ -19,7 +19,7 @@ export type ClusterState = 'joining' | 'ready' | 'draining' | 'left'
 export interface ReadinessHost {
   readonly state: ClusterState
   /** `fresh` is false after a pause of the process, until the member has caught up with the others. */
-  readonly sessions: { readonly fresh: boolean }
+  readonly sessions: { readonly fresh: boolean; readonly hasQuorum?: boolean }
 }
 
 /** The response to a readiness check. */
@@ -40,8 +40,8 @@ const HEADERS: ReadyAnswer['headers'] = Object.freeze({
 })
 
 /**
- * Tells a load balancer whether this member wants requests now. If not, the reason is `joining`, `draining`, `left`, or
- * `stalled` (the process was paused and is catching up). For `node:http`, Connect and Express there is {@link
+ * Tells a load balancer whether this member wants requests now. If not, the reason is `joining`, `draining`, `left`,
+ * `stalled` (the process was paused and is catching up), or `no quorum`. For `node:http`, Connect and Express there is {@link
  * readyHandler}.
  *
  * ```ts
@@ -52,7 +52,8 @@ const HEADERS: ReadyAnswer['headers'] = Object.freeze({
  * ```
  */
 export function readyAnswer({ state, sessions }: ReadinessHost): ReadyAnswer {
-  const reason = state !== 'ready' ? state : sessions.fresh ? undefined : 'stalled'
+  const reason =
+    state !== 'ready' ? state : !sessions.fresh ? 'stalled' : sessions.hasQuorum === false ? 'no quorum' : undefined
   const status = reason === undefined ? 200 : 503
   return { status, headers: HEADERS, body: JSON.stringify({ ready: reason === undefined, reason }) }
 }

@@ -58,12 +58,11 @@ function outcomeOf(request: FastifyRequest): LibraryVisit {
   const { id } = visitOf(request.raw)
   const { session, sessionStore } = request as SessionProperties
   const isSame = session?.sessionId === id
-  const tokens = [
-    viewOf(session ?? undefined)?.writeToken,
-    isSame || id === undefined ? undefined : sessionStore?.endOf?.(id),
-  ]
+  const view = viewOf(session ?? undefined)
+  const tokens = [isSame || id === undefined ? undefined : sessionStore?.endOf?.(id), view?.writeToken]
   return {
     foundId: isSame && session && carriedBy(session) !== undefined ? id : undefined,
     written: tokens.filter(token => token !== undefined),
+    isDecisive: !isSame || view?.isNew === true,
   }
 }

@@ -43,7 +43,10 @@ export function routeCookie(options: WithLazyCluster<RouteCookieOptions>): Sessi
     const client = new NodeRequest(gate, req)
     carryOut(gate.admit(client), res, next, admitted => {
       visitOf(req).report = error => gate.report(error, req)
-      route(gate, client, res, admitted, () => ({ written: writtenBy(req) }))
+      route(gate, client, res, admitted, () => ({
+        written: writtenBy(req),
+        isDecisive: !req.session || viewOf(req.session)?.isNew === true,
+      }))
       gate.reportMove(gate.read(req.headers.cookie), req)
       withClientWrites(admitted.tokens, req, next)
     })

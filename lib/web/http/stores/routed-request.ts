@@ -32,6 +32,8 @@ export interface LibraryVisit {
   readonly foundId?: string | undefined
   /** Tokens that name the writes of the library's store for this request. */
   readonly written: readonly string[]
+  /** Whether the last of them began or ended a session. */
+  readonly isDecisive: boolean
 }
 
 /** True if this member still lacks a write that the client made at another one; see `routeCookie`. */
@@ -51,10 +53,10 @@ export function route(
   if (isStale) visitOf(req).isStale = true
   beforeHeaders(res, args => {
     const sent = gate.read(req.headers.cookie)
-    const { foundId, written } = getVisit()
+    const { foundId, written, isDecisive } = getVisit()
     if (foundId !== undefined) gate.reportMove({ ...sent, id: foundId }, req)
     const routes = gate.routeCookies(sent, client.isSecure, sent.id ?? foundId)
-    addCookies(res, args, [...routes, ...gate.seenCookies(unseen, written, client)])
+    addCookies(res, args, [...routes, ...gate.seenCookies(unseen, written, isDecisive, client)])
     // A shared cache would send all visitors to this member.
     if (routes.length > 0)
       guardHeaders(res, args, { has: one => routes.includes(one), isRenewal: true, isOutdated: false })

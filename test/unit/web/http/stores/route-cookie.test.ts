@@ -221,7 +221,7 @@ test('a stream saves early, also where express-session comes late', async t => {
   app.use(routeCookie({ cluster: a, secret }), later)
   app.use(shop(a, { routeCookie: false, seenCookie: false }))
   const first = cookiesOf(await request(app).get('/streamed'))
-  t.deepEqual([...first.keys()].sort(), ['connect.sid', 'tribeline_route', 'tribeline_seen'])
+  t.deepEqual([...first.keys()].sort(), ['connect.sid', 'tribeline_route', 'tribeline_seen', 'tribeline_seen.id'])
   t.true(cookiesOf(await request(app).get('/streamed').set('Cookie', header(first))).has('tribeline_seen'))
 })
 
