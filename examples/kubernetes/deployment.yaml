@@ -63,8 +63,10 @@ spec:
             httpGet:
               path: /ready
               port: http
+            # A busy moment must not take a pod out, because the others would get its load. A pod that stops is taken out anyway.
             periodSeconds: 2
-            failureThreshold: 1
+            timeoutSeconds: 5
+            failureThreshold: 3
           resources:
             requests:
               cpu: 250m
