@@ -268,10 +268,10 @@ for (const [title, subject] of Object.entries(SUBJECTS)) {
 }
 
 test('the manual has the defaults of createCluster', t => {
-  const { channel, replication, sessions, limit, users } = resolveClusterOptions({}, 'node')
+  const { channel, replication, sessions, limit, users, quorum = 0 } = resolveClusterOptions({}, 'node')
   const { interceptors: _interceptors, security: _security, ...plain } = channel
   const { rules: _rules, ...tuning } = replication
-  const spread = { ...sessions, ...limit, ...PLACEMENT_DEFAULTS, ...BACKUP_TIME_DEFAULTS }
+  const spread = { ...sessions, ...limit, ...PLACEMENT_DEFAULTS, ...BACKUP_TIME_DEFAULTS, quorum }
   const all = defaults({ ...plain, replication: tuning, sessions: spread, users, rebalance: REBALANCE_DEFAULTS })
   const table = documented(CLUSTER)
   const others = ['codec', 'secret', 'tls', 'plain', 'interceptors', 'runtime']
