@@ -2,13 +2,15 @@ import { Buffer } from 'node:buffer'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { copyFile, mkdtemp, rm } from 'node:fs/promises'
+import { copyFile, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
 import { freePort } from '../../examples/demo/free-port.js'
+import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
+import type { Stream } from '../../lib/base/runtime/runtime.js'
 import type { Cluster, ClusterOptions } from '../../lib/index.js'
 import { fasterRuntime } from '../helpers/faster-runtime.js'
 import { loopbackGroup, multicastPort, until } from '../helpers/loopback-cluster.js'
@@ -225,6 +227,63 @@ test('members with certificates find each other, and use renewed files for new c
   const b = await start('b', { tls: certificateOf('member'), membership: { members: [addressOf(a)] } })
   await until(() => a.members.length === 1 && b.members.length === 1)
   t.pass()
+})
+
+test('when tls.ca loses an authority, the connections that depend on it end, and the others stay', async t => {
+  const folder = await mkdtemp(join(tmpdir(), 'certificates-'))
+  t.teardown(() => rm(folder, { recursive: true }))
+  const ca = join(folder, 'ca.crt')
+  const both = ['authority', 'stranger-authority'].map(one => readFileSync(`${certificates}${one}.crt`)).join('')
+  await writeFile(ca, both)
+  const start = loopbackGroup(t)
+  const a = await start('a', { tls: { ...certificateOf('member'), ca } })
+  const membership = { members: [addressOf(a)] }
+  await start('b', { tls: { ...certificateOf('renewed'), ca: both }, membership })
+  const stranger = await start('stranger', { tls: { ...certificateOf('stranger'), ca: both }, membership })
+  await until(() => a.members.length === 2 && stranger.members.length === 2)
+  const topic = { receive() {} }
+  const [ofA, ofStranger] = [a, stranger].map(({ channel }) => channel.topic('probe', topic))
+  const reaches = (from: typeof ofA, to: Cluster): Promise<boolean> =>
+    new Promise(done =>
+      from?.send(Uint8Array.of(1), { to: [to.channel.local.id], ack: 'applied', timeoutMs: 5_000 }, ({ outcome }) =>
+        done(outcome === 'met'),
+      ),
+    )
+  t.true(await reaches(ofStranger, a))
+  const gone: string[] = []
+  a.on('memberDisappeared', ({ name }) => gone.push(name))
+  await copyFile(`${certificates}authority.crt`, ca)
+  await until(() => Object.keys(refusedBy(a)).length > 0)
+  t.deepEqual([await reaches(ofStranger, a), await reaches(ofA, stranger)], [false, false])
+  t.false(gone.includes('b'))
+})
+
+test('a peer that ends its connections is not reported as having another secret', async t => {
+  const refusals: string[] = []
+  const security = {
+    keys: [{ id: 'key', key: Buffer.alloc(32) }],
+    acceptsPlain: false,
+    refused: (_: unknown, why: string) => refusals.push(why),
+  }
+  const secured = createNodeRuntime().network.secured!(security as never)
+  let dialled: Stream | undefined
+  const listener = await secured.listen({ host: '127.0.0.1', port: 0 }, accepted => ({
+    data() {
+      accepted.destroy()
+      // The dialler writes twice before it reads again, so it gets EPIPE and no reset.
+      for (const byte of [1, 2]) dialled?.write(Buffer.of(byte))
+    },
+    closed() {},
+  }))
+  t.teardown(() => listener.close())
+  await new Promise<unknown>(closed => {
+    dialled = secured.connect(listener.endpoint, 10_000, {
+      opened: () => dialled?.write(Buffer.of(0)),
+      data() {},
+      closed,
+    })
+  })
+  t.deepEqual(refusals, [])
 })
 
 test('a flood of silent connections keeps no member out', async t => {

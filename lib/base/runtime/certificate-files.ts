@@ -21,6 +21,8 @@ export interface Certificates {
   readonly pem: CertificateFiles
   /** Whether a peer whose chain is valid may join. A root beside an intermediate authority must not admit its other intermediates. */
   admits(peer: X509Certificate): boolean
+  /** Whether a chain that was valid for earlier authorities leads to one of these. The peer's own certificate is first. */
+  stillAdmits(chain: readonly X509Certificate[]): boolean
   /** Why members with the same `ca` would refuse this one. */
   flawAt(wallMs: number): string | undefined
 }
@@ -52,6 +54,7 @@ export function readCertificates(files: CertificateFiles): Certificates {
         .join(''),
     },
     admits: peer => hasOnlyRoots || isIssued(peer),
+    stillAdmits: chain => (hasOnlyRoots ? chain : chain.slice(0, 1)).some(isIssued),
     flawAt(wallMs) {
       const which = `The certificate in ${nameOf(files.cert)}`
       const path = chain.slice(0, chain.findIndex(isIssued) + 1)

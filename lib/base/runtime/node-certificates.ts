@@ -1,6 +1,7 @@
+import { X509Certificate } from 'node:crypto'
 import { statSync } from 'node:fs'
 import { performance } from 'node:perf_hooks'
-import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls'
+import { createSecureContext, type SecureContext, type SecureContextOptions, type TLSSocket } from 'node:tls'
 import { warn } from '../warnings.js'
 import { type Certificates, isPem, readCertificates } from './certificate-files.js'
 import type { CertificateFiles } from './runtime.js'
@@ -23,6 +24,8 @@ export class CertificateLoader {
   #stamp: string
   #checkedMs = Number.NEGATIVE_INFINITY
   #warning: string | undefined
+  /** The open connections, each with the certificates of its peer. */
+  readonly #connections = new Map<TLSSocket, readonly X509Certificate[]>()
 
   /** @throws {InvalidOptionError} if a file cannot be used */
   constructor(files: CertificateFiles, options: SecureContextOptions) {
@@ -46,6 +49,17 @@ export class CertificateLoader {
     return this.#loaded
   }
 
+  /** Ends a connection as soon as the authority of its peer is not in the files any more. Call it after the handshake. */
+  guard(socket: TLSSocket): void {
+    const chain: X509Certificate[] = []
+    let one = socket.getPeerCertificate(true)
+    // A root is its own issuer.
+    for (; one?.raw !== undefined && !chain.some(({ raw }) => raw.equals(one.raw)); one = one.issuerCertificate)
+      chain.push(new X509Certificate(one.raw))
+    this.#connections.set(socket, chain)
+    socket.once('close', () => this.#connections.delete(socket))
+  }
+
   /** Checks the files regularly, until the returned function is called. */
   watch(): () => void {
     const timer = setInterval(() => this.current(), WATCH_MS).unref()
@@ -62,6 +76,7 @@ export class CertificateLoader {
       if (flaw !== undefined && this.#loaded.flawAt(Date.now()) === undefined) return flaw
       this.#loaded = loaded
       this.#stamp = stamp
+      for (const [socket, chain] of this.#connections) if (!loaded.stillAdmits(chain)) socket.destroy()
       return undefined
     } catch (error) {
       return (error as Error).message

@@ -79,7 +79,10 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
     }
     const server = this.#server().on('secureConnection', socket => {
       const error = this.#checkIssuer(socket.getPeerX509Certificate())
-      if (error === undefined) return accepted(socket)
+      if (error === undefined) {
+        this.#certificates?.guard(socket)
+        return accepted(socket)
+      }
       this.#security.refused(remoteOf(socket), this.#whyOf(error))
       socket.destroy()
     })
@@ -133,19 +136,23 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
     let state: 'dialled' | 'reached' | 'proven' = 'dialled'
     const failed = (error: NodeJS.ErrnoException): void => {
       if (state === 'dialled') return
-      if (state === 'reached' && error.code !== 'ECONNRESET') this.#offerNext(name, keyIndex)
+      const isRefusal = !isBroken(error.code)
+      if (state === 'reached' && isRefusal) this.#offerNext(name, keyIndex)
       if (state === 'reached' && this.#security.acceptsPlain) this.#rememberPlain(name)
-      // A process that ends resets its connections, too.
-      else if (error.code !== 'ECONNRESET' && keyIndex + 1 === this.#proofs)
-        this.#security.refused(endpoint, this.#whyOf(error))
+      else if (isRefusal && keyIndex + 1 === this.#proofs) this.#security.refused(endpoint, this.#whyOf(error))
     }
     const stream = new NodeStream(
-      onread =>
-        connect(this.#dialOptions(endpoint, onread, keyIndex))
+      onread => {
+        const socket = connect(this.#dialOptions(endpoint, onread, keyIndex))
+        return socket
           .setNoDelay(true)
           .once('connect', () => (state = 'reached'))
-          .once('secureConnect', () => (state = 'proven'))
-          .once('error', failed),
+          .once('secureConnect', () => {
+            state = 'proven'
+            this.#certificates?.guard(socket)
+          })
+          .once('error', failed)
+      },
       endpoint,
       false,
     )
@@ -198,7 +205,7 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
     return server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
       // If Node does not accept a certificate, it closes the connection first, and its address is not known any more.
       const code = socket.authorizationError ? String(socket.authorizationError) : error.code
-      if (code !== 'ECONNRESET') this.#security.refused(remoteOf(socket), this.#whyOf({ code }))
+      if (!isBroken(code)) this.#security.refused(remoteOf(socket), this.#whyOf({ code }))
       socket.destroy()
     })
   }
@@ -242,6 +249,11 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
     if (code === 'EPROTO' || code.includes('ALERT')) return "does not accept this member's certificate"
     return `has no certificate that is accepted here (${code})`
   }
+}
+
+/** Whether an error only says that the connection broke, as it does when the other process ends. It tells nothing of its secret. */
+function isBroken(code: string | undefined): boolean {
+  return /^(E(?!PROTO$)[A-Z]+|ERR_(STREAM|SOCKET)_\w+)$|UNEXPECTED_EOF/.test(code ?? '')
 }
 
 function dropFirst(sockets: Map<string, Socket>): void {
