@@ -394,6 +394,7 @@ export class Replica implements RecordStore {
     if (!this.#transferDonor.isServing) this.#tombstoneCollector.tick()
     if (!this.#fence.up) this.#originRetirement.tick()
     this.#copy.records.pack()
+    this.#copy.records.compact()
   }
 
   /** Call this instead of `tick` if the copy does not hold everything. Writes are then given the right time. */

@@ -24,3 +24,10 @@ test.serial('under a memory cap, a server with the default options outlives a cr
   t.deepEqual(result.warnings, ['TRIBELINE_SESSION_LIMIT'])
   t.true(result.refused >= 2_000 && result.sessions > 3_000 && result.peakMiB < CAP_MIB)
 })
+
+test.serial('small sessions use less than twice their limit, in and outside of the heap', async t => {
+  const program = fileURLToPath(new URL('../helpers/small-sessions.js', import.meta.url))
+  const result = JSON.parse((await promisify(execFile)(process.execPath, ['--expose-gc', program])).stdout)
+  t.log(result)
+  t.true(result.sessions > 1_000 && result.times < 2)
+})

@@ -105,6 +105,25 @@ export class Attributes implements Iterable<[string, HeldAttribute]> {
     if (shown === this.#snapshot && this.#snapshot.holders === 1) this.#leave(writes)
   }
 
+  /**
+   * Moves the values out of memory that they share with others. A value of a few bytes would otherwise keep a whole piece of a
+   * pool alive: that of Node, of msgpackr or our own.
+   */
+  compact(): void {
+    const isSharing = ({ value }: HeldAttribute): boolean =>
+      value !== undefined && (value.length <= POOLED_BYTES_MAX || value.buffer.byteLength > 2 * value.length)
+    const cells = this.#cells.filter(isSharing)
+    const memory = new ArrayBuffer(cells.reduce((sum, { value }) => sum + (value as Uint8Array).length, 0))
+    let at = 0
+    for (const cell of cells) {
+      const value = cell.value as Uint8Array
+      cell.value = new Uint8Array(memory, at, value.length)
+      cell.value.set(value)
+      cell.room = 0
+      at += value.length
+    }
+  }
+
   keys(): string[] {
     return this.#cells.map(({ name }) => name)
   }

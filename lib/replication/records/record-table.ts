@@ -20,6 +20,9 @@ const HEADER_BYTES = 36
 /** Most records that one call of `pack` checks, which takes less than 2 ms. One message brings fewer. */
 const STEPS_MAX = 512
 
+/** In one tick. That takes about a millisecond. */
+const VISITS_MAX = 2_000
+const COMPACTED_MAX = 300
 /** Measured overheads in bytes: of any record in the indexes, of a record as an object, and of each attribute of that. */
 const INDEX_BYTES = 220
 const OBJECT_BYTES = 950
@@ -63,6 +66,9 @@ export class RecordTable {
   readonly #arena: RecordArena
   readonly #unpacked: ReplicaRecord[] = []
   #hand = 0
+  /** Where {@link compact} is in its round, and how many records it still has to visit. */
+  #visited = 0
+  #toVisit = 0
   /** Reads a record that {@link passivate} has passivated. Throws if that is not possible at present. */
   read: (key: RecordKey) => PackedRecord = () => {
     throw new Error('No record is passivated')
@@ -190,6 +196,27 @@ export class RecordTable {
     const bytes = OBJECT_BYTES + record.attributes.cells.length * ATTRIBUTE_BYTES + record.bytes
     this.#shared.objectBytes += bytes - record.countedBytes
     record.countedBytes = bytes
+    // A record that is written all the time is left alone.
+    record.compactsIn = 2
+    this.#toVisit = 3 * this.#unpacked.length
+  }
+
+  /** Call in each tick. Compacts the records that were written a while ago, so that they use the memory that is counted. */
+  compact(): void {
+    const unpacked = this.#unpacked
+    let compacted = 0
+    for (
+      let step = Math.min(VISITS_MAX, unpacked.length);
+      step > 0 && this.#toVisit > 0 && compacted < COMPACTED_MAX;
+      step--
+    ) {
+      this.#toVisit--
+      this.#visited = (this.#visited + 1) % unpacked.length
+      const record = unpacked[this.#visited]!
+      if (record.compactsIn === 0 || --record.compactsIn > 0) continue
+      record.attributes.compact()
+      compacted++
+    }
   }
 
   /** Adds a new record in packed form, as it arrived. `hash` is the one of its summary. */

@@ -37,6 +37,8 @@ export class ReplicaRecord {
   /** For RecordTable: whether the record was used since the last round, and its place in the table's list. */
   used = true
   place = -1
+  /** For RecordTable: in how many rounds its values are compacted. 0: they are. */
+  compactsIn = 0
   /** For RecordEntries: the row of the key. */
   row = -1
   /** Total size of names and values. */
