@@ -139,7 +139,9 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     })
     backend.ready.then(
       () => {
-        if (this.#state === 'joining') this.#become('ready')
+        if (this.#state !== 'joining') return
+        this.#start.started()
+        this.#become('ready')
       },
       // `createCluster` reports it.
       () => {},

@@ -9,12 +9,16 @@ const NAMED_MAX = 5
 /** Says in process warnings what a slow start waits for, once for each reason, and if the member starts without some peers. */
 export class StartWatch {
   readonly #reason: () => string
+  readonly #member: string
+  readonly #layer: SessionLayer
   #isSlow = false
   #timer: Timer
 
   constructor(clock: Clock, layer: SessionLayer, channel: Channel) {
     const member = `The member ${channel.local.name}`
     const warnings = new Warnings()
+    this.#member = member
+    this.#layer = layer
     this.#reason = () => awaitedAtStart(layer, channel)
     const check = (): void => {
       const awaited = this.#reason()
@@ -36,6 +40,22 @@ export class StartWatch {
     return this.#isSlow ? this.#reason() : undefined
   }
 
+  /** Call when the member starts to serve. */
+  started(): void {
+    const { topology, store } = this.#layer.backend
+    const placement = topology.placement()
+    if (placement === undefined || (store.ready && placement.incomplete === 0)) return
+    const lack =
+      placement.incomplete === 0
+        ? 'its own copies are not complete'
+        : `${placement.incomplete} of ${placement.partitions} partitions lack copies`
+    const effect = 'It serves the sessions that it can reach'
+    warn(
+      'TRIBELINE_INCOMPLETE',
+      `${this.#member} starts although ${lack}. It has waited in vain for ${this.#reason()}. ${effect}`,
+    )
+  }
+
   stop(): void {
     this.#timer.cancel()
     this.#isSlow = false
@@ -55,6 +75,8 @@ function awaitedAtStart(
     const { product, members } = topology.foreign.status()
     return `the sessions of the ${product} cluster${members.length === 0 ? '' : ` (${listed(members.map(({ address }) => address))})`}`
   }
+  const unreached = topology.unreached?.() ?? []
+  if (unreached.length > 0) return `a working link between ${local.name} and ${listed(unreached)}`
   const owners = [local, ...hosts].filter(({ id }) => topology.weightOf?.(id) !== 0)
   if (owners.length === 0) return 'a session server, because every member that it has found has sessions.weight 0'
   const donors = (replica.ready ? owners : hosts).filter(({ id }) => id !== local.id).map(({ name }) => name)

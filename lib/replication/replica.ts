@@ -164,6 +164,11 @@ export class Replica implements RecordStore {
     return this.#isComplete
   }
 
+  /** See `TransferClient.progress`. */
+  get transferProgress(): number {
+    return this.#transferClient.progress
+  }
+
   /** See `ReplicaScope.isAwaitingPeers`. */
   get isAwaitingPeers(): boolean {
     return this.#awaitedPeers.isAwaiting
@@ -510,7 +515,7 @@ export class Replica implements RecordStore {
     const wasComplete = this.#isComplete
     this.#isComplete = this.#copy.ready
     if (this.#isComplete && !wasComplete) {
-      this.#awaitedPeers.started()
+      this.#awaitedPeers.started(this.#joining.hasGivenUp)
       this.#listener.ready?.()
     }
     this.#listener.freshened?.()

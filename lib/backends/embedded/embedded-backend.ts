@@ -9,6 +9,7 @@ import type { Outbox } from '../../replication/outbox.js'
 import type { MemberStorage } from '../../replication/record-persistence.js'
 import type { RecordMemory } from '../../replication/records/record-table.js'
 import type { HandOverReport } from '../../replication/repair/hand-over.js'
+import { STUCK_MS } from '../../replication/repair/joining.js'
 import type { Freshness } from '../../replication/repair/stall-fence.js'
 import type { ReplicaScope, ScopeStats } from '../../replication/replica-scope.js'
 import { untilFlushed } from '../../replication/until-flushed.js'
@@ -61,7 +62,7 @@ export class EmbeddedBackend implements SessionBackend {
   readonly index: MemberIndex
   readonly topology: EmbeddedTopology
   readonly freshness: Freshness
-  /** Resolves when all partitions have as many copies as they should, so that another member may stop. */
+  /** Resolves when all partitions have as many copies as they should, so that another member may stop, or if that is stuck. */
   readonly ready: Promise<void>
   readonly #deps: EmbeddedBackendDeps
   readonly #replicated: ReplicaScope
@@ -294,10 +295,32 @@ export class EmbeddedBackend implements SessionBackend {
     const isInSync = (partitioned = this.#partitioned): boolean =>
       partitioned === undefined || (partitioned.ready && partitioned.partitions.incomplete === 0)
     const difference = (): InvalidOptionError | undefined => this.#partitioned?.partitions.introductions.difference
-    await this.#until(() => difference() !== undefined || (isCopied && isInSync()))
+    const isStuck = this.#stuckCheck()
+    await this.#until(() => difference() !== undefined || (isCopied && (isInSync() || isStuck())))
     const error = difference()
     if (error !== undefined) throw error
     new PersistedPartitions(this.#deps.storage).reportBeyond(this.#partitioned?.partitions.options.partitions ?? 0)
+  }
+
+  /**
+   * Returns a function to poll, which tells whether the partitions have made no progress for too long. If a link is cut, the
+   * members do not agree on the owners, and some copies are never made.
+   */
+  #stuckCheck(): () => boolean {
+    let fewest = Infinity
+    let copied = 0
+    // Polls are counted, so a pause or a busy host does not use up the time.
+    let idlePolls = 0
+    return () => {
+      const { copies, incomplete = 0 } = this.#partitioned?.partitions ?? {}
+      const replicas = [...(copies?.values() ?? [])].map(({ replica }) => replica)
+      const progress = replicas.reduce((sum, { transferProgress }) => sum + transferProgress, 0)
+      const awaitsDisk = this.#deps.storage?.isReading || replicas.some(({ kept }) => kept.awaited.pending.length > 0)
+      idlePolls = incomplete < fewest || progress !== copied || awaitsDisk ? 0 : idlePolls + 1
+      fewest = Math.min(fewest, incomplete)
+      copied = progress
+      return idlePolls * POLL_MS >= STUCK_MS
+    }
   }
 
   /** Asks the others whether they have partitions, and waits until one that does has said which. */
@@ -307,8 +330,10 @@ export class EmbeddedBackend implements SessionBackend {
       new Promise(resolve => {
         this.#partitionWatch?.send(request, { ack: 'applied' }, ({ applied }) => resolve(applied > 0))
       })
-    while (this.#partitionWatch !== undefined && !this.#isClosed && (await isAcknowledged()))
+    const limit = new TimeLimit(this.#deps.clock, STUCK_MS)
+    while (this.#partitionWatch !== undefined && !this.#isClosed && limit.leftMs > 0 && (await isAcknowledged()))
       await sleep(this.#deps.clock, POLL_MS)
+    limit.cancel()
   }
 
   async #until(test: () => boolean): Promise<void> {

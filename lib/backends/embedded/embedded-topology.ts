@@ -84,6 +84,10 @@ export class EmbeddedTopology implements Topology {
     return this.#partitioned === undefined ? 1 : this.#partitioned.partitions.weightOf(id)
   }
 
+  unreached(): string[] {
+    return this.#partitioned?.partitions.unreached ?? []
+  }
+
   placement(): PlacementStats | undefined {
     if (this.#partitioned === undefined) return undefined
     const { partitions, cached } = this.#partitioned

@@ -96,13 +96,14 @@ export class AwaitedPeers {
     return true
   }
 
-  /** Call when the member starts to serve. */
-  started(): void {
+  /** Call when the member starts to serve. `lacksCopy`: it could not get the records of the members that are ready. */
+  started(lacksCopy: boolean): void {
     if (this.#phase !== 'joining') return
+    if (lacksCopy) this.#phase = 'awaiting'
     const awaited = this.#poll()
     if (awaited.length === 0) return this.#end()
     // The wait of a group ends with that of its first member, however many join later.
-    const inheritedMs = this.#peers.ready().map(peer => peer.awaitsSeconds * 1_000)
+    const inheritedMs = lacksCopy ? [] : this.#peers.ready().map(peer => peer.awaitsSeconds * 1_000)
     this.#untilMs = this.#copy.env.monotonic() + Math.min(AWAIT_MS, ...inheritedMs)
     this.#phase = 'awaiting'
     this.#listener('started', awaited)

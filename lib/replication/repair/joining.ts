@@ -4,15 +4,21 @@ import type { TransferClient } from './transfer-client.js'
 
 /** After a failed state transfer a joining member waits this long, and up to as long again, before it tries another. */
 const RETRY_MS = 100
+/** A start that makes no progress for this long goes on without what it waits for. */
+export const STUCK_MS = 30_000
 
 /** Gives a new member its first copy, by a state transfer. If no member is ready, one of them starts with an empty copy. */
 export class Joining {
+  /** Whether this member has started without a copy, although members had one. */
+  hasGivenUp = false
   readonly #copy: LocalCopy
   readonly #peers: Peers
   readonly #transferClient: TransferClient
   readonly #done: () => void
   readonly #startedAtMs: number
   #retryAtMs = 0
+  #progress = 0
+  #progressAtMs: number | undefined
 
   /** @param done - called once, when the copy is complete */
   constructor(copy: LocalCopy, peers: Peers, transferClient: TransferClient, done: () => void) {
@@ -35,6 +41,8 @@ export class Joining {
   tick(mayStartAlone: boolean): void {
     if (!this.#copy.ready) this.try()
     if (!this.#copy.ready && mayStartAlone) this.#tryAlone()
+    // Only a scope with discovery can say afterwards that it lacks records.
+    if (!this.#copy.ready && this.#copy.env.pollDiscovery !== undefined) this.#giveUpIfStuck()
   }
 
   /** Call when messages of a donor were lost: the next try then need not wait. */
@@ -52,6 +60,19 @@ export class Joining {
   startEmpty(): void {
     this.#copy.counters.startedAlone++
     this.#done()
+  }
+
+  /** The heartbeats of a donor can go on arriving while its connections carry nothing. */
+  #giveUpIfStuck(): void {
+    const now = this.#copy.now()
+    const { progress } = this.#transferClient
+    if (progress !== this.#progress || this.#peers.ready().length === 0) this.#progressAtMs = now
+    this.#progress = progress
+    this.#progressAtMs ??= now
+    if (now - this.#progressAtMs < STUCK_MS * (this.#copy.env.heartbeats?.slowdown ?? 1)) return
+    this.#transferClient.abandon()
+    this.hasGivenUp = true
+    this.startEmpty()
   }
 
   #tryAlone(): void {

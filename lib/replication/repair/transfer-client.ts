@@ -77,6 +77,8 @@ class Running {
  * off, the next one skips the buckets that are equal by then.
  */
 export class TransferClient {
+  /** Grows while transfers get on: a donor has sent a piece that could be merged, or serves others first. */
+  progress = 0
   readonly #copy: LocalCopy
   readonly #merger: Merger
   readonly #inherit: (header: Header) => void
@@ -155,6 +157,7 @@ export class TransferClient {
       // This piece has been merged already. It is a late response to a request that was repeated.
       if (part.upTo !== undefined && !isBehind(lane.after, part.upTo)) continue
       this.#merge(part, run)
+      if (!run.isIncomplete) this.progress++
       lane.after = part.upTo
       lane.retries = 0
       lane.activeAtMs = this.#copy.now()
@@ -177,7 +180,9 @@ export class TransferClient {
 
   /** The donor cannot serve this member now. */
   busy(id: number, from: MemberId): void {
-    if (this.#current(id, from) !== undefined) this.abandon()
+    if (this.#current(id, from) === undefined) return
+    this.progress++
+    this.abandon()
   }
 
   memberDisappeared(id: MemberId): void {

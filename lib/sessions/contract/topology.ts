@@ -19,6 +19,8 @@ export interface Topology {
   serve(): void
   /** Changes this member's share of the sessions. */
   setWeight(weight: number): void
+  /** Names of the members that may own sessions, and that this one does not reach. */
+  unreached?(): string[]
   /** Undefined if there are no partitions. */
   placement(): PlacementStats | undefined
   /** The weight of the member with this id, or undefined until it has announced it. Not if the kind is `external`. */

@@ -196,7 +196,8 @@ export class Partitions implements TopicListener {
   /** How many copies of a partition there can be now. Members that leave take no new ones, but keep the last. */
   get copiesMax(): number {
     const owners = this.introductions.present.filter(({ place }) => place.weight > 0)
-    const staying = owners.filter(({ isLeaving }) => !isLeaving).length
+    // Of two processes with one name, only the later one gets copies.
+    const staying = new Set(owners.filter(({ isLeaving }) => !isLeaving).map(({ place }) => place.name)).size
     return Math.min(1 + this.options.backupCopies, owners.length, Math.max(1, staying))
   }
 
@@ -207,6 +208,15 @@ export class Partitions implements TopicListener {
     for (const { open } of this.introductions.present)
       open.forEach(({ isComplete }, partition) => void (isComplete && copies[partition]!++))
     return copies.filter(count => count < wanted).length
+  }
+
+  /** Names of the members that may own partitions, and that this one does not reach or has not heard from. */
+  get unreached(): string[] {
+    const { missing } = this.introductions
+    const away = this.#announcements.away(this.nowMs, 0).filter(({ place }) => place.weight > 0)
+    return [...away.map(({ place }) => place), ...this.topic.members.filter(({ id }) => missing.includes(id))].map(
+      ({ name }) => name,
+    )
   }
 
   /** Who should own a partition, the primary first. */
