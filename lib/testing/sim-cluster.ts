@@ -1,7 +1,10 @@
-import { forgetStreams, SimNetwork, type SimNetworkOptions } from './sim-network.js'
+import { forgetStreams, retireHost, SimNetwork, type SimNetworkOptions } from './sim-network.js'
 import type { SimHost } from './sim-process.js'
 import { createSimRuntime, type SimRuntime } from './sim-runtime.js'
 import { Simulator } from './simulator.js'
+
+/** So many dead processes keep their `node`, for tests that look at it afterwards. Each takes megabytes. */
+const DEAD_KEPT = 32
 
 /** The arguments of `SimClusterOptions.launch`. */
 export interface Launch {
@@ -33,7 +36,7 @@ export class SimMember<Node> {
   readonly runtime: SimRuntime
   /** 1 at the first start of this name. */
   readonly life: number
-  /** The result of `launch`. Undefined until `launch` has finished. */
+  /** The result of `launch`. Undefined until `launch` has finished, and when 32 other processes have died after this one. */
   node: Node | undefined
 
   /** For {@link SimCluster}. */
@@ -71,6 +74,7 @@ export class SimCluster<Node> {
   readonly #hosts = new Map<string, SimHost>()
   readonly #current = new Map<string, SimMember<Node>>()
   readonly #lives: SimMember<Node>[] = []
+  readonly #dead: SimMember<Node>[] = []
 
   constructor(options: SimClusterOptions<Node>) {
     this.sim = new Simulator({ seed: options.seed })
@@ -95,10 +99,10 @@ export class SimCluster<Node> {
     return incarnation
   }
 
-  /** The result of `launch` for a name's present or last process. @throws {RangeError} if that has not finished */
+  /** The result of `launch` for a name's present or last process. @throws {RangeError} if `SimMember.node` is undefined */
   node(name: string): Node {
-    const { node } = this.member(name)
-    if (node === undefined) throw new RangeError(`Member ${name} is still starting`)
+    const { node, state } = this.member(name)
+    if (node === undefined) throw new RangeError(`Member ${name} is ${state === 'dead' ? state : 'still starting'}`)
     return node
   }
 
@@ -123,6 +127,7 @@ export class SimCluster<Node> {
     const incarnation = new SimMember<Node>(name, host, runtime, (before?.life ?? 0) + 1)
     this.#current.set(name, incarnation)
     this.#lives.push(incarnation)
+    runtime.process.atDeath(() => this.#died(incarnation))
     const launched = this.#launch({ name, runtime, life: incarnation.life })
     if (launched instanceof Promise) {
       launched.then(
@@ -230,5 +235,12 @@ export class SimCluster<Node> {
   /** Runs until the predicate holds; see `Simulator.runUntil`. */
   runUntil(predicate: () => boolean, options: { readonly within: number; readonly what?: string }): Promise<number> {
     return this.sim.runUntil(predicate, options)
+  }
+
+  #died(member: SimMember<Node>): void {
+    if (this.#dead.push(member) <= DEAD_KEPT) return
+    const oldest = this.#dead.shift()!
+    oldest.node = undefined
+    if (this.#current.get(oldest.name) === oldest) retireHost(this.network, oldest.host)
   }
 }

@@ -70,6 +70,12 @@ export interface SimNetworkStats {
 }
 
 let streamsOf: (network: SimNetwork) => Iterable<SimStream>
+let retire: (network: SimNetwork, host: SimHost) => void
+
+/** Frees what is kept for a host whose processes have long been dead. It gets no multicast until it has a process again. */
+export function retireHost(network: SimNetwork, host: SimHost): void {
+  retire(network, host)
+}
 
 /** The open streams between the two sides go silent for good, as if a firewall had restarted. New streams work. */
 export function forgetStreams(network: SimNetwork, side: readonly SimHost[], other: readonly SimHost[]): void {
@@ -85,6 +91,7 @@ export function forgetStreams(network: SimNetwork, side: readonly SimHost[], oth
 export class SimNetwork {
   static {
     streamsOf = network => network.#streams
+    retire = (network, host) => network.#retire(host)
   }
 
   /** Counted on and on; not a copy. */
@@ -98,6 +105,7 @@ export class SimNetwork {
   readonly #sim: Simulator
   readonly #random: SimRandom
   readonly #hosts = new Map<string, SimHost>()
+  readonly #retired = new Set<SimHost>()
   readonly #links = new Map<string, SimLink>()
   readonly #listeners = new Map<string, BoundListener>()
   readonly #datagrams = new Map<string, BoundDatagram[]>()
@@ -174,6 +182,7 @@ export class SimNetwork {
   /** The network as one process sees it. */
   forProcess(process: SimProcess): Network {
     const own = process.host.address
+    this.#retired.delete(process.host)
     return {
       addresses: () => [
         { address: LOOPBACK, family: 'IPv4', internal: true },
@@ -307,10 +316,9 @@ export class SimNetwork {
     let open = true
     const close = (): void => {
       open = false
-      this.#datagrams.set(
-        name,
-        (this.#datagrams.get(name) ?? []).filter(other => other !== socket),
-      )
+      const others = (this.#datagrams.get(name) ?? []).filter(other => other !== socket)
+      if (others.length > 0) this.#datagrams.set(name, others)
+      else this.#datagrams.delete(name)
     }
     process.atDeath(close)
     return {
@@ -329,6 +337,7 @@ export class SimNetwork {
       return this.#carry(socket, own, address, to, bytes, isLoopback(to.host))
     }
     for (const host of this.#hosts.values()) {
+      if (this.#retired.has(host)) continue
       if (!socket.loopback || host.address === own) this.#carry(socket, own, host.address, to, bytes, socket.loopback)
     }
   }
@@ -379,6 +388,21 @@ export class SimNetwork {
         if (this.#datagrams.get(`${address}:${to.port}`)?.includes(socket) === true)
           socket.handlers.message(bytes, from)
       })
+    }
+  }
+
+  #retire(host: SimHost): void {
+    this.#retired.add(host)
+    for (const stream of this.#streams) {
+      if (stream.localAddress !== host.address && stream.remote.host !== host.address) continue
+      if (stream.process.state !== 'dead' && stream.peer?.process.state !== 'dead') continue
+      // As the keep-alive of TCP does, if the host went dark.
+      stream.break('timeout')
+      this.#streams.delete(stream)
+    }
+    for (const [name, { cut, clogMs, quality }] of this.#links) {
+      const isPlain = !cut && clogMs === 0 && quality === this.#quality
+      if (isPlain && name.split('>').includes(host.address)) this.#links.delete(name)
     }
   }
 

@@ -18,11 +18,22 @@ export interface SimHost {
 /** Wall time of virtual millisecond 0. */
 const EPOCH_MS = 1_700_000_000_000
 
+let onDeathOf: (process: SimProcess) => Set<() => void>
+
+/** Undoes `atDeath`, so that a process that runs for long does not keep all that it ever had open. */
+export function cancelAtDeath(process: SimProcess, run: () => void): void {
+  onDeathOf(process).delete(run)
+}
+
 /**
  * One run of a process. If it is paused (SIGSTOP), its callbacks run when it goes on. If it is dead, they never run.
  * While its machine is suspended, its monotonic clock and its timers stand still too.
  */
 export class SimProcess {
+  static {
+    onDeathOf = process => process.#onDeath
+  }
+
   readonly host: SimHost
   /** The processor core that it shares with other processes. Without one, code takes no time. */
   core: SimCore | undefined
@@ -30,7 +41,7 @@ export class SimProcess {
   readonly clock: Clock
   readonly #sim: Simulator
   readonly #held: { readonly run: () => void; readonly isFirst: boolean }[] = []
-  readonly #onDeath: (() => void)[] = []
+  readonly #onDeath = new Set<() => void>()
   readonly #monotonicOriginMs: number
   #state: 'running' | 'paused' | 'dead' = 'running'
   /** When the machine was suspended; undefined: it is awake. */
@@ -114,12 +125,13 @@ export class SimProcess {
     if (this.#state === 'dead') return
     this.#state = 'dead'
     this.#held.length = 0
-    for (const run of this.#onDeath.splice(0)) run()
+    for (const run of this.#onDeath) run()
+    this.#onDeath.clear()
   }
 
   /** Has `run` called when the process dies. */
   atDeath(run: () => void): void {
-    this.#onDeath.push(run)
+    if (this.#state !== 'dead') this.#onDeath.add(run)
   }
 
   /** Virtual time without that in which the machine was suspended. */

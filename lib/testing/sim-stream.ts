@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer'
 import type { Endpoint, Stream, StreamEnd, StreamHandlers, Timer } from '../base/runtime/runtime.js'
 import { type SimLink, streamDelayMs } from './sim-link.js'
-import type { SimProcess } from './sim-process.js'
+import { cancelAtDeath, type SimProcess } from './sim-process.js'
 import type { SimRandom } from './sim-random.js'
 import type { Simulator } from './simulator.js'
 
@@ -59,13 +59,14 @@ export class SimStream implements Stream {
   #inbox: Uint8Array[] = []
   #inboxEnd: 'end' | 'reset' | undefined
   #readPending = false
+  readonly #die = (): void => this.die()
 
   constructor(context: StreamContext, process: SimProcess, localAddress: string, remote: Endpoint) {
     this.#context = context
     this.process = process
     this.localAddress = localAddress
     this.remote = remote
-    process.atDeath(() => this.die())
+    process.atDeath(this.#die)
   }
 
   get bufferedBytes(): number {
@@ -147,6 +148,8 @@ export class SimStream implements Stream {
     // What the system has not sent yet is lost with its machine.
     else this.#stalled = []
     this.#state = 'closed'
+    // The other end may outlive this one, and must not keep the dead process in memory.
+    this.#handlers = undefined
     this.#forget()
   }
 
@@ -376,10 +379,13 @@ export class SimStream implements Stream {
 
   #close(end: StreamEnd, later: boolean): void {
     this.#state = 'closed'
+    cancelAtDeath(this.process, this.#die)
     this.#queue = []
     this.#queuedBytes = 0
     this.#inbox = []
-    const emit = (): void => this.#handlers?.closed(end)
+    const handlers = this.#handlers
+    this.#handlers = undefined
+    const emit = (): void => handlers?.closed(end)
     if (later) this.#context.sim.schedule(0, 'closed', this.process.host.name, () => this.process.enter(emit))
     else emit()
     this.#forget()
