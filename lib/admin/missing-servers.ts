@@ -1,10 +1,14 @@
 import type { Clock } from '../base/runtime/runtime.js'
-import type { Member, MemberId } from '../channel/membership/member.js'
-import type { AdminCluster, AdminParts } from './admin-host.js'
+import { type Member, type MemberId, startedAtMs } from '../channel/membership/member.js'
+import type { AdminChannel, AdminCluster, AdminParts } from './admin-host.js'
 import type { MissingServer } from './requests.js'
 
 const LOSSES_MAX = 256
 const FORGET_AFTER_MS = 3_600_000
+/** In a rolling update, a server stops within this time before or after the start of its successor. */
+const SUCCESSION_MS = 120_000
+/** Servers that start within this time have started together, so neither is the successor of the other. */
+const TOGETHER_MS = 1_000
 
 /** A web server without sessions does not replace a session server, nor the other way round. */
 type Role = 'owner' | 'client'
@@ -17,21 +21,26 @@ interface Loss {
 }
 
 /**
- * Remembers the servers that are gone without a goodbye. One is replaced when the group has grown back to its former size.
+ * Remembers the servers that are gone without a goodbye. One is replaced when the group has grown back to its former size,
+ * or if a later server had started shortly before it stopped.
  * `Channel.absent` does not do for this: it forgets a server as soon as any process, even a command, takes its port.
  */
 export class MissingServers {
+  readonly #channel: AdminChannel
   readonly #clock: Clock
   readonly #deps: AdminParts
   /** The other servers, in the order of their arrival. */
   readonly #present: Map<MemberId, Member>
-  /** For each server that does not respond: who was present when that began. Its successor can come before it is dropped. */
-  readonly #beforeSilence = new Map<MemberId, ReadonlySet<MemberId>>()
+  /** The present servers, this one included, that have taken the place of another. */
+  readonly #successors = new Set<MemberId>()
+  /** Servers that have just said goodbye and have no successor yet. The next one to start is theirs. */
+  #farewells: Loss[] = []
   /** How many other servers there should be. Valid only while one of that role is missing. */
   readonly #expected = { owner: 0, client: 0 }
   #losses: Loss[] = []
 
   constructor(host: AdminCluster, clock: Clock, deps: AdminParts) {
+    this.#channel = host.channel
     this.#clock = clock
     this.#deps = deps
     const isOther = ({ name, isGuest }: Member): boolean => isGuest !== true && name !== host.name
@@ -39,42 +48,66 @@ export class MissingServers {
     host.on('memberAdded', member => {
       if (!isOther(member)) return
       this.#present.set(member.id, member)
+      if (this.#losses.some(loss => loss.member.name === member.name)) this.#successors.add(member.id)
       this.#losses = this.#losses.filter(loss => loss.member.name !== member.name)
     })
-    host.on('memberSilent', ({ id }) => this.#beforeSilence.set(id, new Set(this.#present.keys())))
-    host.on('memberAnswers', ({ id }) => this.#beforeSilence.delete(id))
     host.on('memberDisappeared', (member, reason) => {
       this.#update()
-      if (this.#present.delete(member.id) && reason === 'dead') this.#lose(member)
-      this.#beforeSilence.delete(member.id)
+      this.#successors.delete(member.id)
+      if (this.#present.delete(member.id)) this.#lose(member, reason === 'dead')
     })
   }
 
   list(): MissingServer[] {
     this.#update()
-    return this.#losses
-      .filter(({ replacedBy }) => replacedBy === undefined || this.#present.has(replacedBy))
-      .map(({ member: { id, name, host, port }, replacedBy }) => ({ id, name, host, port, replacedBy }))
+    return this.#losses.map(({ member: { id, name, host, port }, replacedBy }) => ({
+      id,
+      name,
+      host,
+      port,
+      replacedBy,
+    }))
   }
 
-  #lose(member: Member): void {
-    if ([...this.#present.values()].some(({ name }) => name === member.name)) return
-    const role = this.#roleOf(member) ?? 'owner'
-    const before = this.#beforeSilence.get(member.id)
-    const others = this.#servers(role).filter(({ id }) => before?.has(id) !== false)
-    if (this.#vacancies(role).length === 0) this.#expected[role] = others.length + 1
-    this.#losses = [...this.#losses, { member, role, atMs: this.#clock.monotonic() }].slice(-LOSSES_MAX)
+  #lose(member: Member, isDead: boolean): void {
+    const namesake = [...this.#present.values()].find(({ name }) => name === member.name)
+    if (namesake !== undefined) return void this.#successors.add(namesake.id)
+    const loss: Loss = { member, role: this.#roleOf(member) ?? 'owner', atMs: this.#clock.monotonic() }
+    const isReplaced = this.#findSuccessor(loss)
+    if (!isDead) return void (isReplaced || this.#farewells.push(loss))
+    if (!isReplaced && this.#vacancies(loss.role).length === 0)
+      this.#expected[loss.role] = this.#servers(loss.role).length + 1
+    this.#losses = [...this.#losses, loss].slice(-LOSSES_MAX)
+  }
+
+  /** Looks for a server that has only just started, later than the lost one, and has taken no other place. */
+  #findSuccessor(loss: Loss): boolean {
+    const { local } = this.#channel
+    const afterMs = Math.max(startedAtMs(loss.member.id) + TOGETHER_MS, this.#channel.clusterTime() - SUCCESSION_MS)
+    loss.replacedBy = [...this.#present.values(), local].find(
+      server =>
+        startedAtMs(server.id) >= afterMs && this.#roleOf(server) === loss.role && !this.#successors.has(server.id),
+    )?.id
+    if (loss.replacedBy !== undefined) this.#successors.add(loss.replacedBy)
+    return loss.replacedBy !== undefined
   }
 
   #update(): void {
-    const sinceMs = this.#clock.monotonic() - (this.#deps.forgetAfterMs ?? FORGET_AFTER_MS)
+    const nowMs = this.#clock.monotonic()
+    const sinceMs = nowMs - (this.#deps.forgetAfterMs ?? FORGET_AFTER_MS)
+    this.#farewells = this.#farewells.filter(loss => nowMs - loss.atMs < SUCCESSION_MS && !this.#findSuccessor(loss))
     for (const role of ['owner', 'client'] as const) {
       const [vacancies, servers] = [this.#vacancies(role), this.#servers(role)]
       const lacking = Math.max(0, this.#expected[role] - servers.length)
-      for (const loss of vacancies.slice(lacking)) loss.replacedBy = servers.pop()?.id
+      for (const loss of vacancies.slice(lacking)) {
+        loss.replacedBy = servers.pop()?.id
+        if (loss.replacedBy !== undefined) this.#successors.add(loss.replacedBy)
+      }
       this.#expected[role] -= this.#vacancies(role).filter(({ atMs }) => atMs <= sinceMs).length
     }
-    this.#losses = this.#losses.filter(({ atMs }) => atMs > sinceMs)
+    this.#losses = this.#losses.filter(
+      ({ atMs, replacedBy }) => atMs > sinceMs && (replacedBy === undefined || this.#present.has(replacedBy)),
+    )
   }
 
   #vacancies(role: Role): Loss[] {

@@ -137,6 +137,38 @@ for (const manager of ['delta', 'backup'] as const) {
   })
 }
 
+for (const manager of ['delta', 'backup'] as const) {
+  for (const order of ['before', 'after'] as const) {
+    test(`${manager}: a rolling update without goodbyes leaves no problem if successors start ${order} the stop`, async t => {
+      const group = new Group(manager)
+      await group.started('old1', 'old2', 'old3')
+      for (const pod of [1, 2, 3]) {
+        if (order === 'before') await group.started(`new${pod}`)
+        await group.kill(`old${pod}`)
+        if (order === 'after') await group.started(`new${pod}`)
+      }
+      await group.run(1_000)
+      t.deepEqual(await group.problems('new1'), [])
+      await group.run(120_000)
+      await group.kill('new2')
+      t.deepEqual(await group.problems('new1'), ['new2 is missing'])
+    })
+  }
+}
+
+test('a new server replaces only one old one, and none that stops much later', async t => {
+  const group = new Group('delta')
+  await group.started('a', 'b', 'c', 'd')
+  await group.done(group.node('b').drain())
+  await group.started('b2')
+  await group.kill('c')
+  t.deepEqual(await group.problems('a'), ['c is missing'])
+  await group.started('c2', 'more')
+  await group.run(130_000)
+  await group.kill('d')
+  t.deepEqual(await group.problems('a'), ['d is missing'])
+})
+
 test('a web server does not replace a session server', async t => {
   const group = new Group('backup')
   await group.started('a', 'b')
