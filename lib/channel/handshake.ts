@@ -6,6 +6,8 @@ import type { ConnectionPurpose, Hello, Refusal, RefusalReason, Welcome } from '
 
 /** Limit for the members that a welcome lists. The receiver learns of the rest from other members. */
 const KNOWN_MAX = 256
+/** Of the members that do not respond, a welcome names only the last ones. */
+const LOST_MAX = 1
 
 /** What a handshake is judged by. */
 export interface HandshakeContext {
@@ -65,12 +67,13 @@ export function judgeHello(context: HandshakeContext, hello: Hello, nowMs: numbe
 /** If every welcome had the whole list, the bytes of a start would grow with the cube of the group. */
 function knownTo({ member: { id: caller }, purpose, hasMembers }: Hello, table: MemberTable): Welcome['known'] {
   if (purpose === 'data' || purpose === 'bulk') return []
-  const absent = table.absent.map(member => ({ member, absent: true }))
   // The caller must learn that it was held for dead, whatever else is cut off.
-  if (hasMembers) return absent.filter(({ member }) => member.id === caller)
+  const own = table.absent.filter(({ id }) => id === caller).map(member => ({ member, absent: true }))
+  if (hasMembers) return own
   const live = table.members.map(member => ({ member, absent: false }))
-  absent.sort((a, b) => Number(b.member.id === caller) - Number(a.member.id === caller))
-  return [...absent.slice(0, 1), ...live, ...absent.slice(1)].slice(0, KNOWN_MAX)
+  // The caller may reach a member that this one has lost. But most are dead hosts, whose dials would hold up the others.
+  const lost = table.absent.filter(({ id }) => id !== caller && !table.hasEnded(id)).slice(-LOST_MAX)
+  return [...own, ...live, ...lost.map(member => ({ member, absent: true }))].slice(0, KNOWN_MAX)
 }
 
 function refusal(reason: RefusalReason, detail: string): Refusal {

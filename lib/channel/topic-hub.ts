@@ -42,7 +42,7 @@ interface TopicHubDeps {
   silent(): ReadonlyMap<MemberId, number>
   clusterTime(): number
   pollDiscovery(): readonly string[]
-  heartbeats(): Required<Pick<Topic, 'isOnRing' | 'slowdown' | 'lastHeartbeat'>>
+  heartbeats(): Required<Pick<Topic, 'isOnRing' | 'slowdown' | 'lastHeartbeat' | 'hasEnded'>>
   running(): boolean
   send(message: ChannelMessage): void
   absent(): readonly Member[]
@@ -99,6 +99,10 @@ class OpenTopic implements Topic {
 
   lastHeartbeat(id: MemberId): number | undefined {
     return this.#deps.heartbeats().lastHeartbeat(id)
+  }
+
+  hasEnded(id: MemberId): boolean {
+    return this.#deps.heartbeats().hasEnded(id)
   }
 
   clusterTime(): number {

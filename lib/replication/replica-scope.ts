@@ -5,7 +5,6 @@ import type { Topic, TopicListener } from '../channel/topic.js'
 import { type ReplicaOptionsInput, resolveReplicaOptions } from './model/options.js'
 import type { RecordChange } from './model/record-store.js'
 import type { ReplicaStats } from './model/stats.js'
-import type { RecordPersistence } from './record-persistence.js'
 import type { AwaitListener } from './repair/awaited-peers.js'
 import type { HandOverReport } from './repair/hand-over.js'
 import type { Freshness } from './repair/stall-fence.js'
@@ -24,8 +23,6 @@ export interface ScopeEnvironment extends SharedEnvironment {
   readonly isOptional?: boolean
   /** Whether another member drains. A hand-over does not count its copy. Default: none does. */
   readonly isLeaving?: ((id: MemberId) => boolean) | undefined
-  /** Persists the records. Default: they are only in memory. */
-  readonly persistence?: RecordPersistence | undefined
 }
 
 /** The callbacks of a scope. If one of them throws, the error goes to `onError`, and nothing else stops. */

@@ -334,7 +334,9 @@ export class Replica implements RecordStore {
   /** Call when a member is gone. If the reason is `dead`, it may only be cut off and come back. */
   memberDisappeared(member: Pick<Member, 'id'>, reason: DisappearedReason = 'dead'): void {
     this.#noticeStall()
-    this.#peers.disappeared(member.id, reason !== 'dead', this.#copy.now())
+    // The next process with its disk may still object to an expiry.
+    const isWiped = this.#peers.get(member.id)?.isInMemory === true && this.#copy.env.heartbeats?.hasEnded?.(member.id)
+    this.#peers.disappeared(member.id, reason !== 'dead' || isWiped === true, this.#copy.now())
     this.#participants?.memberDisappeared(member.id)
     this.#digestExchange.memberDisappeared(member.id)
     this.#transferDonor.finished(member.id)
@@ -423,6 +425,11 @@ export class Replica implements RecordStore {
   forget(key: RecordKey, reason: RemovalReason = 'moved', last?: AttributeWrites): void {
     this.#copy.remove(key, reason, reason === 'moved' ? 'local' : 'remote', last)
     this.#copy.tombstones.delete(key)
+  }
+
+  /** Frees the memory of one expired record; see `LocalCopy.forgetExpired`. */
+  forgetExpired(): boolean {
+    return this.#copy.forgetExpired()
   }
 
   /** For tests: all records as sorted strings. They are equal on all members once their copies are equal. */

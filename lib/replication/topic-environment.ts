@@ -17,6 +17,7 @@ import type { RecordKey } from './model/record-key.js'
 import type { Digest } from './model/seen-set.js'
 import type { Dot } from './model/stamp.js'
 import type { Outbox } from './outbox.js'
+import type { RecordPersistence } from './record-persistence.js'
 
 /** What several scopes of one process can share. */
 export interface SharedEnvironment {
@@ -30,6 +31,10 @@ export interface SharedEnvironment {
   readonly outbox?: Outbox | undefined
   /** The origin of its writes, if this process has had the scope before. Default: the id of the member. */
   readonly origin?: MemberId | undefined
+  /** See `ReplicaEnvironment.runningWriter`. */
+  readonly runningWriter?: ReplicaEnvironment['runningWriter']
+  /** Persists the records. Default: they are only in memory. */
+  readonly persistence?: RecordPersistence | undefined
 }
 
 /** Messages that may overtake collected writes. The deltas among them are urgent, or were pulled. */
@@ -42,6 +47,8 @@ export class TopicEnvironment implements ReplicaEnvironment {
   readonly id: MemberId
   readonly name: string
   readonly origin: MemberId | undefined
+  readonly runningWriter: ReplicaEnvironment['runningWriter']
+  readonly isInMemory: boolean
   readonly lacking: Set<MemberId> | undefined
   readonly wholeBytes: number | undefined
   readonly random: Random
@@ -67,13 +74,15 @@ export class TopicEnvironment implements ReplicaEnvironment {
 
   constructor(
     topic: Topic,
-    { clock, random, hybridClock, limits, outbox, origin }: SharedEnvironment,
+    { clock, random, hybridClock, limits, outbox, origin, runningWriter, persistence }: SharedEnvironment,
     isOptional = false,
   ) {
     this.id = topic.local.id
     this.name = topic.local.name
     this.wholeBytes = topic.payloadBytesMax
     this.origin = origin
+    this.runningWriter = runningWriter
+    this.isInMemory = persistence === undefined
     this.lacking = isOptional ? new Set() : undefined
     this.random = random
     this.hybridClock = hybridClock

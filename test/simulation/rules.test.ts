@@ -212,11 +212,17 @@ const SCENARIOS: { readonly [rule in RuleName]: Scenario } = {
 
   // A member is cut off for so long that the others close its origin, because they know too many.
   renewOrigin: options => {
-    const { network, a, join } = group({ ...options, forgetMemberAfterMs: 1_000, originsMax: 4 })
+    const { network, a, join } = group({
+      ...options,
+      forgetMemberAfterMs: 1_000,
+      retireOriginAfterMs: 16_000,
+      originsMax: 4,
+    })
     const b = join()
     b.invalidate(create(b))
     network.run(1_000)
     network.cutOff(b)
+    network.run(2_000)
     for (let i = 0; i < 5; i++) {
       const other = join()
       other.invalidate(create(other))

@@ -171,6 +171,12 @@ export class EmbeddedBackend implements SessionBackend {
     return { bytes: bytes + replicated.bytes, objectBytes: objectBytes + replicated.objectBytes }
   }
 
+  forgetExpired(): boolean {
+    for (const { replica } of this.#partitioned?.partitions.copies.values() ?? [])
+      if (replica.forgetExpired()) return true
+    return this.#replicated.replica.forgetExpired()
+  }
+
   beginHandOver(): void {
     this.#partitioned?.partitions.leave()
   }

@@ -13,12 +13,12 @@ import type {
   SuspicionVerdict,
   SuspicionWhy,
 } from './member-table-types.js'
-import { RememberedMembers } from './remembered-members.js'
+import { hasEnded, RememberedMembers } from './remembered-members.js'
 
 /** A suspect is asked again this often, so that one lost response does not decide. */
 const VERIFY_AGAIN_MS = 500
-/** Absent members dialled in one round. */
-const REDIALS_MAX = 4
+/** Absent members dialled in one round. Fewer than `dialsMax`, because a dial to a dead host holds its place until its time-out. */
+const REDIALS_MAX = 2
 
 /**
  * Who is in the group, as this member sees it. Takes `nowMs` (monotonic) and returns effects through `emit`.
@@ -104,7 +104,7 @@ export class MemberTable {
   /** Whether the process of a member that is gone has certainly ended. Otherwise it may only be cut off. */
   hasEnded(id: MemberId): boolean {
     const former = this.#remembered.get(id)
-    return former !== undefined && (former.standing !== 'absent' || former.isRefused)
+    return former !== undefined && hasEnded(former)
   }
 
   /** Whether no datagram of a live member came for `dropTime`: multicast is broken between us, or not in use. */

@@ -1,5 +1,11 @@
 import type { Member, MemberId } from './member.js'
 import type { RememberedMember } from './member-table-types.js'
+import { surplusOf } from './past-members.js'
+
+/** Whether the process has certainly ended. Otherwise it may only be cut off. */
+export function hasEnded({ standing, isRefused }: RememberedMember): boolean {
+  return standing !== 'absent' || isRefused
+}
 
 /** Processes that are gone. When full, the oldest absent one goes first: to forget one that left or was superseded could let it return. */
 export class RememberedMembers {
@@ -59,6 +65,10 @@ export class RememberedMembers {
   sweep(nowMs: number): void {
     for (const [id, former] of this.#members)
       if (nowMs - former.sinceMs >= this.#forgetAfterMs) this.#members.delete(id)
+    // Counted apart, so that processes that have ended do not push out one that may come back.
+    const all = [...this.#members.values()]
+    for (const past of [all.filter(hasEnded), all.filter(former => !hasEnded(former))])
+      for (const { member } of surplusOf(past, ({ sinceMs }) => nowMs - sinceMs)) this.#members.delete(member.id)
   }
 
   #dropOne(): void {

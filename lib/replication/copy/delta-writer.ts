@@ -1,4 +1,5 @@
 import { SmallMap } from '../../base/collections/small-map.js'
+import type { MemberId } from '../../channel/membership/member.js'
 import { frames } from '../../channel/wire/frame-space.js'
 import { encodeDelta } from '../messages/delta-codec.js'
 import { bytesOf } from '../messages/fragments.js'
@@ -14,10 +15,12 @@ import type { Merger } from './merger.js'
 export class DeltaWriter {
   readonly #copy: LocalCopy
   readonly #merger: Merger
+  #firstOrigin: (() => MemberId) | undefined
 
   constructor(copy: LocalCopy, merger: Merger) {
     this.#copy = copy
     this.#merger = merger
+    this.#firstOrigin = copy.env.firstOrigin
   }
 
   /** @throws {MessageTooLargeError} */
@@ -25,8 +28,7 @@ export class DeltaWriter {
     const all = SmallMap.of(writes)
     checkLimits(all, undefined)
     this.#copy.records.pack()
-    const { origin, issued } = this.#copy
-    return this.#issue('create', dotText({ origin, seq: issued + 1 }), all, send)
+    return this.#issue('create', dotText({ origin: this.#origin(), seq: this.#copy.issued + 1 }), all, send)
   }
 
   /** Returns undefined if the record is not here or has expired. @throws {MessageTooLargeError} */
@@ -56,6 +58,14 @@ export class DeltaWriter {
     this.#issue('renew', key, NO_WRITES)
   }
 
+  #origin(): MemberId {
+    if (this.#firstOrigin !== undefined) {
+      this.#copy.origin = this.#firstOrigin()
+      this.#firstOrigin = undefined
+    }
+    return this.#copy.origin
+  }
+
   #issue(
     kind: DeltaKind,
     key: RecordKey,
@@ -63,10 +73,10 @@ export class DeltaWriter {
     options: WriteOptions = {},
     expiredUpTo?: AccessStamp,
   ): IssuedDelta {
-    const { env, clock, records, origin, lastNow } = this.#copy
+    const { env, clock, records, lastNow } = this.#copy
     // First, because a failed read of the disk must not use up a number.
     const deps = records.get(key)?.context ?? NO_CONTEXT
-    const stamp = clock.stamp(env.clusterTime(), origin, ++this.#copy.issued)
+    const stamp = clock.stamp(env.clusterTime(), this.#origin(), ++this.#copy.issued)
     const isLent = options.over !== undefined
     const delta: Delta =
       expiredUpTo === undefined

@@ -39,6 +39,12 @@ export interface ReplicaEnvironment {
   readonly lacking?: Set<MemberId> | undefined
   /** The origin of its writes, if this process has had the scope before. Default: `id`. */
   readonly origin?: MemberId | undefined
+  /** Gives the origin at the time of the first write. One from long before may have been closed meanwhile. */
+  readonly firstOrigin?: () => MemberId
+  /** Only if processes write without being members of the scope: the one that an origin belongs to, if it may still run. */
+  readonly runningWriter?: ((origin: MemberId) => MemberId | undefined) | undefined
+  /** Whether the copy has no disk, and so ends with this process. Default: it may have one. */
+  readonly isInMemory?: boolean
   readonly id: MemberId
   /** The member's configured name. It decides in which order members take turns. Default: the id. */
   readonly name?: string
@@ -64,7 +70,7 @@ export interface ReplicaEnvironment {
   /** See `Topic.pollDiscovery`. If it is set, every member is expected to hold this scope. */
   readonly pollDiscovery?: (() => readonly string[]) | undefined
   /** Default: every member's heartbeats come often. */
-  readonly heartbeats?: Pick<Topic, 'isOnRing' | 'slowdown' | 'lastHeartbeat'>
+  readonly heartbeats?: Pick<Topic, 'isOnRing' | 'slowdown' | 'lastHeartbeat' | 'hasEnded'>
   /** If writes to this record are collected and not sent yet, sends them now. */
   flush?(key: RecordKey): void
   readonly random: { uint32(): number }
@@ -382,21 +388,26 @@ export class LocalCopy implements LimitedCopy {
    * "seen and absent" means removed. A dropped expired record is lost for good.
    */
   forgetOldest(): void {
-    const { tombstones, expired, counters } = this
-    counters.tombstonesOverflowed++
+    const { tombstones, counters } = this
     const buried = tombstones.oldest()
-    if (buried !== undefined) {
-      const { origin, seq } = creationDot(buried)
-      this.seen.add(origin, seq)
-      if (tombstones.get(buried)!.early) this.unannouncedRemovals++
-      tombstones.delete(buried)
-      return
-    }
-    const oldest = expired.oldest()!
-    const created = creationDot(oldest)
-    this.seen.add(created.origin, created.seq)
-    counters.expiriesOverflowed++
+    if (buried === undefined) return void this.forgetExpired()
+    counters.tombstonesOverflowed++
+    const { origin, seq } = creationDot(buried)
+    this.seen.add(origin, seq)
+    if (tombstones.get(buried)!.early) this.unannouncedRemovals++
+    tombstones.delete(buried)
+  }
+
+  /** Drops the oldest expired record, although an absent member may still use it. Returns false if there is none. */
+  forgetExpired(): boolean {
+    const oldest = this.expired.oldest()
+    if (oldest === undefined) return false
+    const { origin, seq } = creationDot(oldest)
+    this.seen.add(origin, seq)
+    this.counters.tombstonesOverflowed++
+    this.counters.expiriesOverflowed++
     this.remove(oldest, 'expired', 'local')
+    return true
   }
 
   #count(origin: MemberId, more: number): void {

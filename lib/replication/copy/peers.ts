@@ -1,5 +1,6 @@
 import { hashText } from '../../base/collections/hash64.js'
 import { compareMembers, type Member, type MemberId } from '../../channel/membership/member.js'
+import { surplusOf } from '../../channel/membership/past-members.js'
 import type { KnownMember } from '../messages/messages.js'
 import { type Digest, SeenSet } from '../model/seen-set.js'
 import type { ReplicationRules } from '../model/test-rules.js'
@@ -12,8 +13,10 @@ export class Peer {
   /** How a digest names it while it is present. */
   readonly here: KnownMember
   present = false
-  /** Whether the process has ended: it left, or a later process has its name. No member waits for it. */
+  /** Whether the process has ended: it left, it died without a disk, or a later process has its name. No member waits for it. */
   gone = false
+  /** Whether it has said that it has no disk. */
+  isInMemory = false
   /** Whether its first state transfer was over when it last said so. It then stays ready. */
   ready = false
   /** Whether it has ever sent anything about this scope. Before that, `ready` means nothing. */
@@ -47,10 +50,8 @@ export class Peer {
 export const HEARD_WITHIN_MS = 1_500
 /** A member waits for at most this many members before it, so that work is done soon in a large group, too. */
 const WAITS_MAX = 4
-/** Largest number of absent members remembered. */
+/** Largest number of members that are taken from the list of another member. */
 const KNOWN_MAX = 4_096
-/** Largest number of ended processes remembered. Each digest names them. */
-const GONE_MAX = 256
 
 /** When it is this member's turn to do some work. */
 export interface Turn {
@@ -121,9 +122,22 @@ export class Peers {
 
   /** Whether all known members are present and have seen nothing that this member has not. */
   allAgree(seen: SeenSet, rules: ReplicationRules): boolean {
+    return this.absentSinceMs === Infinity && this.presentAgree(seen, rules)
+  }
+
+  /** When the first of the members disappeared that may come back. Infinity if there is none. */
+  get absentSinceMs(): number {
+    let sinceMs = Infinity
+    for (const { present, gone, lacksScope, awaySinceMs } of this.#peers.values())
+      if (!present && !gone && !lacksScope) sinceMs = Math.min(sinceMs, awaySinceMs)
+    return sinceMs
+  }
+
+  /** Whether the present members have seen nothing that this member has not, and miss the same members. */
+  presentAgree(seen: SeenSet, rules: ReplicationRules): boolean {
     for (const peer of this.#peers.values()) {
-      if (peer.gone || peer.lacksScope) continue
-      if (!peer.present || peer.digest === undefined) return false
+      if (!isPresent(peer)) continue
+      if (peer.digest === undefined) return false
       // This member may know an absent member that is unknown here.
       if (rules.inheritAbsent && peer.membersHash !== this.hash) return false
       if (rules.expiredTombstoneNeedsAgreement && !seen.covers(peer.digest)) return false
@@ -159,6 +173,7 @@ export class Peers {
     peer.present = false
     peer.gone ||= gone || this.#isReplaced(peer, this.present())
     peer.membersHash = undefined
+    peer.digest = peer.seen = undefined
     peer.awaySinceMs = nowMs
     this.#hash = undefined
   }
@@ -180,26 +195,21 @@ export class Peers {
 
   /** Forgets members that were absent for too long, and if there are too many, the ones that have been away longest. */
   forget(nowMs: number, afterMs: number): void {
-    let gone = 0
+    const awayMs = (peer: Peer): number => nowMs - peer.awaySinceMs
+    const ended: Peer[] = []
+    const absent: Peer[] = []
     for (const peer of this.#peers.values()) {
-      if (peer.gone) gone++
-      if (peer.present || nowMs - peer.awaySinceMs <= afterMs) continue
-      if (peer.gone) gone--
-      this.#delete(peer)
+      if (peer.present) continue
+      if (awayMs(peer) > afterMs) this.#delete(peer)
+      else (peer.gone ? ended : absent).push(peer)
     }
-    if (gone > GONE_MAX) this.#oldest(peer => peer.gone, gone - GONE_MAX)
-    const away = this.#peers.size - KNOWN_MAX
-    if (away > 0) this.#oldest(peer => !peer.present, away)
+    // Counted apart, so that processes that have ended do not push out one that may come back.
+    for (const past of [ended, absent]) for (const peer of surplusOf(past, awayMs)) this.#delete(peer)
   }
 
   /** Whether a later process of the same name is present. An earlier one may only have been cut off. */
   #isReplaced({ id, name }: Peer, here: readonly Peer[]): boolean {
     return [this.#self, ...here].some(other => other.name === name && other.id > id)
-  }
-
-  #oldest(wanted: (peer: Peer) => boolean, count: number): void {
-    const found = [...this.#peers.values()].filter(wanted).sort((a, b) => a.awaySinceMs - b.awaySinceMs)
-    for (const peer of found.slice(0, count)) this.#delete(peer)
   }
 
   #delete(peer: Peer): void {

@@ -16,16 +16,22 @@ const MARK_DIGITS = 4
 /** How many times origins are checked within `retireOriginAfterMs`, and the longest time between two checks. */
 const POLLS = 16
 const POLL_MAX_MS = 60_000
+/** If there are too many origins and the members do not agree just now, the next check comes after this. */
+const RETRY_MS = 1_000
+/** The last deltas of a process have reached all members that were present for this long after its end. */
+const SPREAD_MS = 30_000
 
 /**
  * Keeps the seen-set small. Each start of a process is a new origin, so the origins of ended processes are closed: from
  * then on all their deltas count as seen, and their records that are not here count as removed.
  *
- * An origin is closed if none of its records was held for `retireOriginAfterMs`. A process that only disappeared may
- * still run elsewhere, so its origin is closed only if there are more than `originsMax`.
+ * An origin is closed `retireOriginAfterMs` after its process has ended, if none of its records is held. All known members must
+ * be present then. A process that only disappeared may still run elsewhere, so time alone never closes its origin.
  *
- * One member closes an origin, and the others follow. All known members must be present and have seen the same deltas
- * of it, so none of them loses anything.
+ * Of the origins that are out of use, only the last `originsMax` wait. Earlier ones are closed even while a member is absent, if
+ * they were out of use before it disappeared. Otherwise one dead host an hour would keep all origins for ever.
+ *
+ * One member closes an origin, and the others follow. They must have seen the same deltas of it, so none of them loses anything.
  */
 export class OriginRetirement {
   readonly #copy: LocalCopy
@@ -33,6 +39,8 @@ export class OriginRetirement {
   readonly #renewed: () => void
   /** Origins of processes that have ended, and since when (`LocalCopy.now`). */
   readonly #ended = new Map<MemberId, number>()
+  /** The same for origins that are out of use, although their process is not known to have ended. */
+  readonly #lost = new Map<MemberId, number>()
   #nextMs = 0
 
   /** @param renewed - called when this member writes under a new origin, which the other members must know */
@@ -44,12 +52,16 @@ export class OriginRetirement {
 
   /** The origins of ended processes. A new member needs the list, because it was not there when they ended. */
   ended(): EndedIncarnation[] {
-    const now = this.#copy.now()
-    return [...this.#ended].map(([origin, sinceMs]) => ({ origin, ageMs: Math.max(0, Math.floor(now - sinceMs)) }))
+    return agesOf(this.#ended, this.#copy.now())
+  }
+
+  /** The same for the other origins that are out of use. */
+  lost(): EndedIncarnation[] {
+    return agesOf(this.#lost, this.#copy.now())
   }
 
   /** Adds the ended processes that another member knows. If it has closed this member's origin, takes a new one. */
-  inherit({ digest, ended = [], open = [] }: Pick<Known, 'digest' | 'ended' | 'open'>): void {
+  inherit({ digest, ended = [], lost = [], open = [] }: Omit<Known, 'members'>): void {
     if (!isAhead(this.#copy, digest)) this.#renew(digest)
     for (const origin of open) this.#copy.seen.open(origin)
     const now = this.#copy.now()
@@ -57,6 +69,7 @@ export class OriginRetirement {
       const isUs = origin === this.#copy.env.id || origin === this.#copy.origin
       if (!isUs && this.#peers.get(origin)?.present !== true) this.#end(origin, now - ageMs)
     }
+    for (const { origin, ageMs } of lost) keepEarliest(this.#lost, origin, now - ageMs)
   }
 
   /** Call when writers have ended that were no members of this scope. Nobody else notices their end. */
@@ -107,7 +120,7 @@ export class OriginRetirement {
   }
 
   #end(origin: MemberId, sinceMs: number): void {
-    this.#ended.set(origin, Math.min(this.#ended.get(origin) ?? sinceMs, sinceMs))
+    keepEarliest(this.#ended, origin, sinceMs)
   }
 
   /** Notes which processes have ended. All others get an entry, or closing an older origin would close theirs, too. */
@@ -123,23 +136,44 @@ export class OriginRetirement {
     }
     if (!ready) return
     for (const origin of this.#ended.keys()) if (seen.entry(origin) === undefined) this.#ended.delete(origin)
+    const lost = new Set(this.#outOfUse())
+    for (const origin of this.#lost.keys()) if (!lost.has(origin)) this.#lost.delete(origin)
+    for (const origin of lost) keepEarliest(this.#lost, origin, now)
+  }
+
+  /** The origins that are not known to have ended, and under which no known process writes. */
+  #outOfUse(): MemberId[] {
+    const { env, seen, origin: own } = this.#copy
+    const inUse = new Set([env.id, own])
+    for (const { id, gone, origin = id } of this.#peers.all()) if (!gone) inUse.add(id).add(origin)
+    const others = [...seen.origins()].filter(origin => !inUse.has(origin) && !this.#ended.has(origin)).sort()
+    // A writer that is no member takes a new origin now and then, and uses only the last one.
+    const last = new Map(others.map(origin => [env.runningWriter?.(origin), origin]))
+    last.delete(undefined)
+    const written = new Set(last.values())
+    return others.filter(origin => !written.has(origin))
   }
 
   #close(now: number): void {
     const { seen, counters, options } = this.#copy
-    const due: MemberId[] = []
-    for (const [origin, sinceMs] of this.#ended) {
-      if (now - sinceMs >= options.retireOriginAfterMs && this.#isOver(origin, options.retireOriginAfterMs))
-        due.push(origin)
+    const { absentSinceMs } = this.#peers
+    const { retireOriginAfterMs: afterMs } = options
+    const lastFirst = [...this.#ended, ...this.#lost].sort(([a, aMs], [b, bMs]) => bMs - aMs || (a < b ? 1 : -1))
+    const early = lastFirst
+      .slice(options.originsMax)
+      .filter(([origin, sinceMs]) => sinceMs < absentSinceMs - SPREAD_MS && this.#isOver(origin, 0))
+    const due = [...this.#ended].filter(
+      ([origin, sinceMs]) => absentSinceMs === Infinity && now - sinceMs >= afterMs && this.#isOver(origin, afterMs),
+    )
+    const closing = [...new Map([...due, ...early]).keys()].filter(origin => this.#isSameOnAll(origin))
+    if (closing.length === 0 || !this.#mayClose()) {
+      if (early.length > 0) this.#nextMs = Math.min(this.#nextMs, now + RETRY_MS)
+      return
     }
-    const tooMany = seen.size - due.length - options.originsMax
-    const early = tooMany > 0 ? this.#early(new Set(due), tooMany) : []
-    const closing = [...due, ...early].filter(origin => this.#isSameOnAll(origin))
-    if (closing.length === 0 || !this.#mayClose()) return
     seen.close(closing)
     counters.originsClosed += closing.length
-    counters.originsOverflowed += closing.filter(origin => early.includes(origin)).length
-    for (const origin of closing) this.#ended.delete(origin)
+    counters.originsOverflowed += closing.length - due.filter(([origin]) => seen.isClosed(origin)).length
+    for (const origin of closing) if (!this.#ended.delete(origin)) this.#lost.delete(origin)
   }
 
   /** Whether a process started long enough ago on the group's clock, and none of its records is held. */
@@ -148,35 +182,29 @@ export class OriginRetirement {
     return !this.#copy.options.rules.closeUnheldOnly || !this.#copy.holdsOf(origin)
   }
 
-  /** Which origins to close early if there are too many: those of ended processes first, then of those that disappeared. */
-  #early(due: ReadonlySet<MemberId>, count: number): MemberId[] {
-    const inUse = new Set([this.#copy.env.id, this.#copy.origin])
-    for (const { id, gone, origin } of this.#peers.all()) {
-      if (!gone) inUse.add(id)
-      if (!gone && origin !== undefined) inUse.add(origin)
-    }
-    const rank = (origin: MemberId): number => (this.#ended.has(origin) ? 0 : 1)
-    return [...this.#copy.seen.origins()]
-      .filter(origin => !due.has(origin) && !inUse.has(origin) && this.#isOver(origin, 0))
-      .sort((a, b) => rank(a) - rank(b) || startedAtMs(a) - startedAtMs(b))
-      .slice(0, count)
-  }
-
   #isSameOnAll(origin: MemberId): boolean {
     const entry = this.#copy.seen.entry(origin)
     return this.#peers.present().every(peer => sameEntry(entry, peer.seen?.entry(origin)))
   }
 
-  /** Whether all known members are present, know about closed origins, and write under an open one. */
+  /** Whether all present members agree, know about closed origins, and write under an open one. */
   #mayClose(): boolean {
     const { seen, env, options } = this.#copy
     const silent = this.#peers.present().filter(({ origin }) => origin === undefined || seen.isClosed(origin))
-    if (silent.length === 0) return this.#peers.allAgree(seen, options.rules)
+    if (silent.length === 0) return this.#peers.presentAgree(seen, options.rules)
     // Its digest may have been lost, or may have arrived before it was a member here.
     const to = silent.map(peer => peer.id)
     env.send(to, { kind: 'askDigest' })
     return false
   }
+}
+
+function keepEarliest(times: Map<MemberId, number>, origin: MemberId, sinceMs: number): void {
+  times.set(origin, Math.min(times.get(origin) ?? sinceMs, sinceMs))
+}
+
+function agesOf(times: ReadonlyMap<MemberId, number>, now: number): EndedIncarnation[] {
+  return Array.from(times, ([origin, sinceMs]) => ({ origin, ageMs: Math.max(0, Math.floor(now - sinceMs)) }))
 }
 
 /** Whether a digest closes origins of the future. No correct member sends such a digest. */

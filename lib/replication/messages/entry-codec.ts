@@ -96,19 +96,20 @@ function readDots({ origin, base, ranges }: Decoded<DotsFields>, rangesMax: numb
 }
 
 /** What a member knows in addition to its records, to be encoded. */
-export function knownFields({ digest, members, ended = [], open = [] }: Known): Fields[] {
+export function knownFields({ digest, members, ended = [], lost = [], open = [] }: Known): Fields[] {
   return [
     { digest: digest.map(dotsFields), closedBeforeMs: digest.closedBeforeMs ?? 0 },
     {
       members: members.map(({ id, name, awayMs, gone }) => ({ id: idBytes(id), name, awayMs, gone })),
       ended: ended.map(({ origin, ageMs }) => ({ origin: idBytes(origin), ageMs })),
       open: open.map(idBytes),
+      lost: lost.map(({ origin, ageMs }) => ({ origin: idBytes(origin), ageMs })),
     },
   ]
 }
 
 /** Reads what a member knows in addition to its records. The digest gets its normal form, in which equal ones have equal hashes. */
-export function readKnown({ digest, closedBeforeMs, members, ended, open }: Decoded<Fields>): Known {
+export function readKnown({ digest, closedBeforeMs, members, ended, lost, open }: Decoded<Fields>): Known {
   if (closedBeforeMs >= 2 ** 48) throw new ProtocolError('A time is out of range')
   const entries = atMost(digest).map(dots => readDots(dots, SEEN_RANGES_MAX))
   return {
@@ -120,6 +121,7 @@ export function readKnown({ digest, closedBeforeMs, members, ended, open }: Deco
       gone,
     })),
     ...(ended.length > 0 && { ended: atMost(ended).map(({ origin, ageMs }) => ({ origin: readId(origin), ageMs })) }),
+    ...(lost.length > 0 && { lost: atMost(lost).map(({ origin, ageMs }) => ({ origin: readId(origin), ageMs })) }),
     ...(open.length > 0 && { open: atMost(open).map(readId) }),
   }
 }

@@ -80,6 +80,8 @@ export type ReplicationMessage =
       readonly round?: number
       /** Only in a response: the sender has paused as well and has not caught up. */
       readonly fenced?: boolean
+      /** The sender has no disk. Unset: it may have one. */
+      readonly isInMemory?: boolean
       /** How much longer the sender awaits peers that may have records it lacks. Unset: it awaits none. */
       readonly awaitsSeconds?: number
     }
@@ -99,6 +101,8 @@ export type ReplicationMessage =
       readonly buried: readonly number[]
       /** Origins that the sender has not closed although their processes have ended. */
       readonly ended?: readonly EndedIncarnation[]
+      /** The same for processes that are forgotten, but may only be cut off. */
+      readonly lost?: readonly EndedIncarnation[]
       /** Open origins that have written nothing. */
       readonly open?: readonly MemberId[]
     }
@@ -134,7 +138,7 @@ export function keyOf(message: ReplicationMessage): RecordKey | undefined {
 /** What a member knows in addition to its records. */
 export type Known = Pick<
   Extract<ReplicationMessage, { kind: 'reconcileHeader' }>,
-  'digest' | 'members' | 'ended' | 'open'
+  'digest' | 'members' | 'ended' | 'lost' | 'open'
 >
 
 /** The name of a message. */

@@ -68,7 +68,7 @@ export interface ReplicaOptions {
    * partition. Default 86,400,000 (a day).
    */
   readonly retireOriginAfterMs: number
-  /** How many origins are remembered. Above this, the oldest without a record are forgotten early. Default 4,096. */
+  /** How many origins of past processes are remembered. Earlier ones are forgotten once they have no record. Default 128. */
   readonly originsMax: number
   /** An access is announced if the last announced one is older than 5 % of the record's idle limit, and older than this. Default 1,000. */
   readonly granularityMinMs: number
@@ -109,7 +109,7 @@ const RULES: RulesOf<ReplicaOptions> = {
   expiryTurnMs: wholeNumber(2_000, 0, DAY_MS),
   forgetMemberAfterMs: wholeNumber(3_600_000, 1_000, WEEK_MS),
   retireOriginAfterMs: wholeNumber(DAY_MS, 1_000, 4 * WEEK_MS),
-  originsMax: wholeNumber(4_096, 4, 32_768),
+  originsMax: wholeNumber(128, 4, 32_768),
   granularityMinMs: wholeNumber(1_000, 0, DAY_MS),
   granularityMaxMs: wholeNumber(60_000, 0, DAY_MS),
   rules: rulesOf({ ...ALL_RULES, ...RULE_ALIASES }),

@@ -71,13 +71,15 @@ export class DigestExchange {
       ready: this.#copy.ready,
       origin: this.#copy.origin,
       ...(awaitsSeconds > 0 && { awaitsSeconds }),
+      ...(this.#copy.env.isInMemory === true && { isInMemory: true }),
     }
   }
 
   /** What a state transfer brings in addition to the records. */
   known(): Known {
     const { digest, members } = this.digestMessage(true)
-    return { digest, members, ended: this.#originRetirement.ended(), open: this.#copy.seen.unwritten() }
+    const [ended, lost] = [this.#originRetirement.ended(), this.#originRetirement.lost()]
+    return { digest, members, ended, lost, open: this.#copy.seen.unwritten() }
   }
 
   /** The 21 bytes in each heartbeat: whether this member is ready, and hashes of its digest, records and known members. */
@@ -141,6 +143,7 @@ export class DigestExchange {
     peer.ready = message.ready
     peer.heard = true
     peer.origin = message.origin
+    peer.isInMemory = message.isInMemory === true
     peer.membersHash = message.membersHash ?? peer.membersHash
     peer.awaitsSeconds = message.awaitsSeconds ?? 0
     const couldFollow = this.#originRetirement.met(message.digest)

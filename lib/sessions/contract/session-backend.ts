@@ -60,6 +60,8 @@ export interface SessionBackend {
   stats(): ScopeStats
   /** The memory of the records that this member owns. */
   memory(): RecordMemory
+  /** Frees the memory of one expired record that is only kept for absent members. Returns false if there is none. */
+  forgetExpired?(): boolean
   /** This member will leave. It begins to move its sessions to others, while it still serves requests. */
   beginHandOver(): void
   /** Waits until others have everything that only this member has, for `timeoutMs` at most. Never rejects. */

@@ -30,7 +30,7 @@ function hub(
     silent: () => new Map(),
     clusterTime: () => 0,
     pollDiscovery: () => [],
-    heartbeats: () => ({ isOnRing: false, slowdown: 1, lastHeartbeat: () => undefined }),
+    heartbeats: () => ({ isOnRing: false, slowdown: 1, lastHeartbeat: () => undefined, hasEnded: () => false }),
     running: () => true,
     send: message => void sent.push(message),
     failed: error => {

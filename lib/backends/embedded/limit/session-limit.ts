@@ -21,7 +21,7 @@ const REPEAT_MS = 1_000
 
 interface SessionLimitDeps extends Pick<SessionEnvironment, 'clock' | 'onChange'> {
   readonly channel: Pick<Channel, 'topic' | 'local'>
-  readonly backend: Pick<SessionBackend, 'store' | 'topology' | 'freshness' | 'memory'>
+  readonly backend: Pick<SessionBackend, 'store' | 'topology' | 'freshness' | 'memory' | 'forgetExpired'>
   readonly limits: Limits
   readonly isAnonymous: SessionLimitOptions['isAnonymous']
   sessions(): Pick<SessionManager, 'size' | 'find'>
@@ -106,13 +106,20 @@ export class SessionLimit implements SessionRoom {
   #reached(): keyof Limits | undefined {
     if (this.#spare > 0) return undefined
     const { backend, limits } = this.#deps
-    const { bytes, objectBytes } = backend.memory()
+    let bytesLeft = this.#bytesLeft()
+    // An expired session is only kept in case an absent member still uses it. A visitor who is here comes first.
+    while (bytesLeft <= 0 && backend.forgetExpired?.() === true) bytesLeft = this.#bytesLeft()
     const sessions =
       limits.sessions === Infinity ? 0 : this.#deps.sessions().size - (backend.topology.placement()?.cached ?? 0)
-    const bytesLeft = Math.min(limits.bytes - bytes, limits.objectBytes - objectBytes)
     this.#spare = Math.min(limits.sessions - sessions, Math.floor(bytesLeft / RECORD_BYTES_MAX))
-    if (bytesLeft <= 0) return bytes >= limits.bytes ? 'bytes' : 'objectBytes'
+    if (bytesLeft <= 0) return backend.memory().bytes >= limits.bytes ? 'bytes' : 'objectBytes'
     return sessions >= limits.sessions ? 'sessions' : undefined
+  }
+
+  #bytesLeft(): number {
+    const { backend, limits } = this.#deps
+    const { bytes, objectBytes } = backend.memory()
+    return Math.min(limits.bytes - bytes, limits.objectBytes - objectBytes)
   }
 
   #room(): Room {

@@ -87,14 +87,14 @@ export class AnnouncementGossip {
       this.announce([announcements.get(topic.local.id) as Announcement], [id])
       this.#ask(
         id,
-        announcements.versions().filter(([one]) => !missing.includes(one)),
+        announcements.versions(nowMs).filter(([one]) => !missing.includes(one)),
       )
     }
     const own = this.advertise()
     const members = own ? [...this.#hashes].flatMap(([one, hash]) => (own.equals(hash) ? [] : one)) : topic.members
     this.#hashes.clear()
     const member = members[random.uint32() % Math.max(1, members.length)]
-    if (member !== undefined && !this.#asked.has(member.id)) this.#ask(member.id, announcements.versions())
+    if (member !== undefined && !this.#asked.has(member.id)) this.#ask(member.id, announcements.versions(nowMs))
   }
 
   #ask(id: MemberId, versions: ReturnType<Announcements['versions']>): void {

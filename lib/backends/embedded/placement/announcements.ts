@@ -1,6 +1,8 @@
 import { hashText } from '../../../base/collections/hash64.js'
 import type { Member, MemberId } from '../../../channel/membership/member.js'
+import { surplusOf } from '../../../channel/membership/past-members.js'
 import { AWAITED_MS } from '../../../replication/repair/awaited-disks.js'
+import { isOpeningOf } from './opening-id.js'
 import type { Place, PlacementOptions } from './placement.js'
 
 /** One partition that a member has open. */
@@ -49,8 +51,8 @@ interface Known {
   lostAtMs: number
 }
 
-/** How many processes that are not in view are remembered. */
-const KNOWN_MAX = 1_024
+/** After this, no member awaits a process that is out of view, and so none passes its announcement on. */
+export const PASSED_ON_MS: number = 2 * AWAITED_MS
 
 /** Keeps the newest announcement of each member, also of members that are unreachable or have ended. */
 export class Announcements {
@@ -73,8 +75,22 @@ export class Announcements {
     this.#known.delete(announcement.id)
     const hash = hashText(`${announcement.id} ${announcement.version}`, 0)
     this.#known.set(announcement.id, { announcement, hash, lostAtMs: nowMs - announcement.awayMs })
-    if (this.#known.size > KNOWN_MAX) this.#known.delete(this.#known.keys().next().value as MemberId)
     return true
+  }
+
+  /** Forgets past processes. The last ones that may only be cut off stay, so that a repeated announcement of theirs is no news. */
+  forget(nowMs: number): void {
+    const past = [...this.#known.values()].filter(known => this.#isPast(known, nowMs))
+    const ended = past.filter(({ overAtMs }) => overAtMs !== undefined)
+    const lost = past.filter(({ overAtMs }) => overAtMs === undefined)
+    for (const { announcement } of [...ended, ...surplusOf(lost, ({ lostAtMs }) => nowMs - lostAtMs)])
+      this.#known.delete(announcement.id)
+  }
+
+  /** The member that has made an id for one of its openings, unless it has ended or is no longer awaited. */
+  running(origin: MemberId, nowMs: number): MemberId | undefined {
+    for (const [id, known] of this.#known) if (!this.#isOver(known, nowMs, 0) && isOpeningOf(id, origin)) return id
+    return undefined
   }
 
   /** The process has ended, and its memory with it. */
@@ -103,9 +119,10 @@ export class Announcements {
     if (known !== undefined) known.lostAtMs = nowMs
   }
 
-  /** The versions of all known announcements. A member that receives this list sends back the newer announcements. */
-  versions(): [MemberId, number][] {
-    return [...this.#known.values()].map(({ announcement: { id, version } }) => [id, version])
+  /** The versions of the announcements that others may still pass on. A member that receives this list sends back newer ones. */
+  versions(nowMs: number): [MemberId, number][] {
+    const current = [...this.#known.values()].filter(known => !this.#isPast(known, nowMs))
+    return current.map(({ announcement: { id, version } }) => [id, version])
   }
 
   /** Equal on two members if neither has an announcement to pass on to the other. */
@@ -152,6 +169,10 @@ export class Announcements {
     return [...this.#known.values()]
       .filter(known => !this.#present.has(known.announcement.id) && (known.overAtMs ?? known.lostAtMs) >= sinceMs)
       .map(({ announcement }) => announcement)
+  }
+
+  #isPast({ announcement: { id }, overAtMs, lostAtMs }: Known, nowMs: number): boolean {
+    return !this.#present.has(id) && nowMs - (overAtMs ?? lostAtMs) >= PASSED_ON_MS
   }
 
   #isOver({ announcement: { id }, overAtMs, lostAtMs }: Known, nowMs: number, backMs: number): boolean {

@@ -59,7 +59,8 @@ export class Doubts {
     const { announcements, introductions, start } = this.#deps
     if (!introductions.isComplete || this.#awaitsReading || start?.isInDoubt() === true) return true
     if (this.#orphans.has(partition) || introductions.present.some(({ orphans }) => orphans.has(partition))) return true
-    const isUnknown = (origin: MemberId): boolean => !announcements.versions().some(([id]) => isOpeningOf(id, origin))
+    const isUnknown = (origin: MemberId): boolean =>
+      !announcements.versions(this.#deps.clock.monotonic()).some(([id]) => isOpeningOf(id, origin))
     // Ids begin with a time. An unknown writer that is newer than a member unreachable may have joined that member.
     const mayHaveOpened = (id: MemberId): boolean =>
       this.#splitOff.has(id) || seen.some(({ origin }) => isOpeningOf(id, origin) || (origin > id && isUnknown(origin)))

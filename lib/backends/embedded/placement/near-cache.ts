@@ -163,10 +163,12 @@ export class NearCache {
   #create(partition: number): Replica {
     const { clock, random, hybridClock, partitions, replication, changed } = this.#deps
     const { topic } = partitions
-    const openedAtMs = partitions.openingTimes.next(partition, topic.clusterTime())
+    const nextOpening = (): number => partitions.openingTimes.next(partition, topic.clusterTime())
+    const openedAtMs = nextOpening()
     const replica: Replica = new Replica(
       {
         id: openingId(topic.local.id, partition, openedAtMs),
+        firstOrigin: () => openingId(topic.local.id, partition, nextOpening()),
         name: topic.local.name,
         send: (_to, message, options, settled) => {
           if (message.kind !== 'delta') return

@@ -1,6 +1,6 @@
 import type { Clock, Random, Timer } from '../../../base/runtime/runtime.js'
 import { untilTick } from '../../../base/runtime/tick.js'
-import type { Member, MemberId } from '../../../channel/membership/member.js'
+import { type Member, type MemberId, startedAtMs } from '../../../channel/membership/member.js'
 import type { DisappearedReason } from '../../../channel/membership/member-table-types.js'
 import type { DeliveryOutcome, SendReceipt, Topic, TopicListener } from '../../../channel/topic.js'
 import { SharedLimits } from '../../../replication/copy/shared-limits.js'
@@ -12,7 +12,7 @@ import type { RecordChange } from '../../../replication/model/record-store.js'
 import type { Dot } from '../../../replication/model/stamp.js'
 import type { Outbox } from '../../../replication/outbox.js'
 import { AnnouncementGossip } from './announcement-gossip.js'
-import { type Announcement, Announcements, type OpenPartition } from './announcements.js'
+import { type Announcement, Announcements, type OpenPartition, PASSED_ON_MS } from './announcements.js'
 import { Doubts, type StartKnowledge } from './doubts.js'
 import { HashNotes } from './hash-notes.js'
 import { Introductions } from './introductions.js'
@@ -340,8 +340,10 @@ export class Partitions implements TopicListener {
   }
 
   memberAdded(member: Member): void {
-    const hadCopies = (this.#announcements.get(member.id)?.open.size ?? 0) > 0
-    if (hadCopies) this.#returnedAtMs.set(member.id, this.nowMs)
+    const known = this.#announcements.get(member.id)
+    // An old process that is unknown here may have been forgotten.
+    const isOld = this.#hasOpened && this.ageMs(startedAtMs(member.id)) >= PASSED_ON_MS
+    if (known === undefined ? isOld : known.open.size > 0) this.#returnedAtMs.set(member.id, this.nowMs)
     this.#announcements.meet(member.id)
     for (const id of this.#announcements.before(member)) this.#writerEnded(id)
     this.#viewSinceMs = this.nowMs
@@ -450,6 +452,7 @@ export class Partitions implements TopicListener {
   }
 
   #poll(): void {
+    this.#announcements.forget(this.nowMs)
     const isUsing = this.#deps.place.holdsAll !== true || [...this.copies.values()].some(copy => !copy.isEmpty)
     this.#hasNews ||= isUsing !== this.#isUsing
     this.#isUsing = isUsing
@@ -480,6 +483,7 @@ export class Partitions implements TopicListener {
         outbox,
         persistence: persisted.persistence(partition),
         limits: this.#limits,
+        runningWriter: (origin: MemberId) => this.#announcements.running(origin, this.nowMs),
         topic: this.topic,
       }
       const deps = { ...shared, isRestored, replication, changed, completed, everyTick: this.#everyTick }

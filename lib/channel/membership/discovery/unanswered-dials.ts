@@ -5,6 +5,8 @@ import { type DialResult, jitter } from '../dial-book.js'
 const ENTRIES_MAX = 1_024
 /** An address is asked again after this time and up to as long again, multiplied by the number of its failures. */
 const RETRY_MS = 100
+/** Only a member that starts asks again. An address that was due for this long is of no interest any more. */
+const UNASKED_MS = 60_000
 const BACK_OFF_MAX = 8
 const RETRIES_AT_ONCE_MAX = 4
 /**
@@ -38,6 +40,7 @@ export class UnansweredDials {
     const address = addressText(endpoint)
     const before = this.#entries.get(address)
     this.#entries.delete(address)
+    for (const [other, { retryAtMs }] of this.#entries) if (nowMs - retryAtMs > UNASKED_MS) this.#entries.delete(other)
     const isClosed = result.kind === 'failed' && (result.end === 'reset' || result.end === 'end')
     if (!(isClosed || isInconclusive(result)) || this.#entries.size >= ENTRIES_MAX) return
     const failures = (before?.failures ?? 0) + 1

@@ -25,8 +25,9 @@ class Group {
   readonly retirement: OriginRetirement
   renewed = 0
 
-  constructor(options: object = {}) {
+  constructor(options: object = {}, runningWriter?: (origin: MemberId) => MemberId | undefined) {
     const env = {
+      runningWriter,
       id: this.id,
       name: 'a',
       send: (_to: unknown, message: ReplicationMessage): void => void this.sent.push(message),
@@ -158,7 +159,7 @@ test('closing a later origin does not close that of a process that disappeared a
   }
 })
 
-test('origins without writes count towards originsMax, and are closed first', t => {
+test('origins without writes count towards originsMax', t => {
   const group = new Group({ originsMax: 4 })
   for (let n = 10; n < 20; n++) {
     group.peers.added({ ...member(life(n)), name: `n${n}` }, group.nowMs)
@@ -167,7 +168,7 @@ test('origins without writes count towards originsMax, and are closed first', t 
     group.pass(60_000)
   }
   group.pass(2 * HOUR_MS)
-  t.true(group.copy.seen.size <= 4, String(group.copy.seen.size))
+  t.is(group.copy.seen.size, 2 + 4)
 })
 
 test('a new member counts the time for which other members have known that a process ended', t => {
@@ -192,10 +193,52 @@ test('above originsMax the origins of ended processes are closed at once, the ol
   group.peers.disappeared(lives[3]!, true, group.nowMs)
   group.agree()
   group.pass(2 * HOUR_MS)
-  t.true(group.copy.seen.size <= 4, String(group.copy.seen.size))
+  t.is(group.copy.seen.size, 2 + 4)
   t.true(group.isClosed)
   t.true(group.copy.counters.originsOverflowed > 0)
   t.false(group.copy.seen.isClosed(lives[3]!))
+})
+
+/** Ten processes write and leave, one in each minute. */
+function comeAndGo(group: Group, first: number): MemberId[] {
+  return Array.from({ length: 10 }, (_, index) => {
+    const id = life(first + index)
+    group.peers.added({ ...member(id), name: id }, group.nowMs)
+    group.copy.seen.add(id, 1)
+    group.peers.disappeared(id, true, group.nowMs)
+    group.agree()
+    group.pass(60_000)
+    return id
+  })
+}
+
+test('an absent member keeps only those origins open that were in use while it was away', t => {
+  const group = new Group({ originsMax: 4 })
+  const before = comeAndGo(group, 10)
+  group.peers.added({ ...member(life(20)), name: 'c' }, group.nowMs)
+  group.pass(60_000)
+  group.peers.disappeared(life(20), false, group.nowMs)
+  const meanwhile = comeAndGo(group, 30)
+  t.true(before.every(id => group.copy.seen.isClosed(id)))
+  t.false([life(20), ...meanwhile].some(id => group.copy.seen.isClosed(id)))
+})
+
+test('the last origin of a running writer without a copy stays open', t => {
+  const [earlier, last] = [life(3), life(4)]
+  const group = new Group({ originsMax: 4 }, origin => ([earlier, last].includes(origin) ? 'web' : undefined))
+  for (const origin of [earlier, last]) group.copy.seen.add(origin, 1)
+  comeAndGo(group, 10)
+  t.deepEqual([group.copy.seen.isClosed(earlier), group.copy.seen.isClosed(last)], [true, false])
+})
+
+test('a new member learns since when the origin of a forgotten process is out of use', t => {
+  const [group, newcomer] = [new Group(), new Group()]
+  for (const { copy } of [group, newcomer]) copy.seen.add(life(3), 1)
+  group.pass(HOUR_MS)
+  newcomer.nowMs = group.nowMs
+  newcomer.retirement.inherit({ digest: [], lost: group.retirement.lost() })
+  newcomer.pass(60_000)
+  t.deepEqual(newcomer.retirement.lost()[0], { origin: life(3), ageMs: HOUR_MS })
 })
 
 test('an origin that another member closed is closed here after a state transfer', t => {
@@ -242,27 +285,20 @@ test('a digest that closes origins of the future is ignored', t => {
   t.is(group.copy.seen.closedBeforeMs, 0)
 })
 
-test('a digest names at most 256 ended processes', t => {
+test('after a minute only the last 32 ended and the last 32 absent members are remembered', t => {
   const peers = new Peers({ id: life(0), name: 'a' })
   for (let i = 1; i <= 400; i++) {
-    peers.disappeared(life(i - 1), false, i)
-    peers.added(member(life(i)), i)
-    peers.forget(i, HOUR_MS)
-  }
-  t.is(peers.known(400).length, 257)
-  t.is(peers.known(400).find(({ id }) => id === life(399))?.awayMs, 1)
-  t.is(peers.get(life(1)), undefined)
-})
-
-test('at most 4,096 absent members are remembered', t => {
-  const peers = new Peers({ id: life(0), name: 'a' })
-  for (let i = 1; i <= 4_100; i++) {
     peers.added({ ...member(life(i)), name: `n${i}` }, i)
-    peers.disappeared(life(i), false, i)
+    peers.disappeared(life(i), i > 100, i)
   }
-  peers.forget(4_100, HOUR_MS)
-  t.is(peers.known(4_100).length, 4_096)
-  t.is(peers.get(life(4)), undefined)
+  peers.forget(60_000, HOUR_MS)
+  t.is(peers.known(60_000).length, 400)
+  peers.forget(61_000, HOUR_MS)
+  t.is(peers.known(61_000).length, 64)
+  t.deepEqual(
+    [68, 69, 368, 369].map(n => peers.get(life(n))?.gone),
+    [undefined, false, undefined, true],
+  )
 })
 
 function life(n: number): MemberId {

@@ -284,6 +284,13 @@ test('records are sent with their hashes if all are known, and members that do n
   }
 })
 
+test('a digest says that its sender has no disk', t => {
+  const message: ReplicationMessage = { kind: 'digest', digest, members, ready: true, isInMemory: true }
+  const bytes = encodeMessage(message)
+  t.deepEqual(decodeMessage(bytes), message)
+  t.deepEqual([...bytes.subarray(-3)], [...varint(30 << 3), 1])
+})
+
 test('a digest says how long its sender awaits peers', t => {
   const message: ReplicationMessage = { kind: 'digest', digest, members, ready: true, awaitsSeconds: 60 }
   const bytes = encodeMessage(message)
