@@ -1,0 +1,95 @@
+import { getHeapSpaceStatistics } from 'node:v8'
+import { Fleet, type Role, type SetUp } from './fleet.js'
+import { Visitors } from './visitors.js'
+
+/** A run is measured in so many parts of equal length. */
+const PARTS = 10
+const IDLE_MS = 10_000
+/** Nothing is idle right after a change. */
+const CALM_DOWN_MS = 5_000
+
+/** What one part of a run has cost. */
+export interface Figures {
+  readonly lives: number
+  /** Of the whole simulation, after a garbage collection. */
+  readonly heapKiB: number
+  readonly idleBytesPerS: number
+  /** The mean of all bytes that are sent while a server starts. */
+  readonly joinBytes: number
+  /** The mean time until a server is ready. */
+  readonly startMs: number
+}
+
+/** Replaces one server after the other. Returns the figures of each part, and the promises that were broken. */
+export async function runLives(
+  setUp: SetUp,
+  lives: number,
+  seed: number,
+  collectGarbage: () => void,
+): Promise<{ parts: Figures[]; faults: string[] }> {
+  const fleet = new Fleet(setUp, seed)
+  const visitors = new Visitors(fleet)
+  const parts: Figures[] = []
+  await fleet.begin()
+  for (let life = 0; parts.length < PARTS && visitors.faults.length === 0; ) {
+    const starts = { count: 0, bytes: 0, ms: 0 }
+    const start = async (role: Role): Promise<void> => {
+      const { bytes, now } = fleet
+      await fleet.start(role)
+      starts.count++
+      starts.bytes += fleet.bytes - bytes
+      starts.ms += fleet.now - now
+    }
+    for (; life < (lives * (parts.length + 1)) / PARTS; life++) {
+      const old = fleet.next(life)
+      const isSuccessorFirst = fleet.random.chance(0.5)
+      if (isSuccessorFirst) await start(old.role)
+      // Just before the stop, so that a kill meets writes that were only just confirmed.
+      await visitors.round()
+      await fleet.stop(old, fleet.random.pick(['drain', 'drain', 'kill', 'dark'] as const))
+      if (isSuccessorFirst) continue
+      await visitors.round()
+      await start(old.role)
+    }
+    await fleet.sim.run(CALM_DOWN_MS)
+    const { bytes } = fleet
+    await fleet.sim.run(IDLE_MS)
+    collectGarbage()
+    parts.push({
+      lives: life,
+      heapKiB: Math.round(heapBytes() / 1_024),
+      idleBytesPerS: Math.round(((fleet.bytes - bytes) * 1_000) / IDLE_MS),
+      joinBytes: Math.round(starts.bytes / starts.count),
+      startMs: Math.round(starts.ms / starts.count),
+    })
+  }
+  return { parts, faults: visitors.faults }
+}
+
+/** The figures are noisy, because they depend on who was replaced last, and how. */
+const NOISE = 1.25
+/** The simulator keeps each host, its name and a few links. */
+const SIMULATOR_KIB_PER_LIFE = 1
+
+/** Says which figures still grow. The first parts do not count, because the bounded lists fill up in them. */
+export function growthOf(parts: readonly Figures[]): string[] {
+  // The median, because an idle group now and then compares its records.
+  const median = (from: number, name: keyof Figures): number =>
+    parts
+      .slice(from, from + 3)
+      .map(part => part[name])
+      .sort((a, b) => a - b)[1]!
+  const [middle, end] = [PARTS - 6, PARTS - 3]
+  const allowedKiB = SIMULATOR_KIB_PER_LIFE * (median(end, 'lives') - median(middle, 'lives'))
+  return (['heapKiB', 'idleBytesPerS', 'joinBytes', 'startMs'] as const).flatMap(name => {
+    const [before, after] = [median(middle, name), median(end, name)]
+    const limit = name === 'heapKiB' ? before + allowedKiB : before * NOISE
+    return after > limit ? [`${name} grows from ${before} to ${after}`] : []
+  })
+}
+
+/** Without compiled code, and without buffers: they come and go in blocks of a megabyte, and each that stays has an object here. */
+function heapBytes(): number {
+  const spaces = getHeapSpaceStatistics().filter(({ space_name: name }) => !/code|trusted/.test(name))
+  return spaces.reduce((sum, space) => sum + space.space_used_size, 0)
+}
