@@ -92,7 +92,7 @@ const QUICK: Pace = {
 const FORGETFUL: Pace = {
   ...QUICK,
   name: 'forgetful',
-  replica: { ...QUICK.replica, forgetMemberAfterMs: 1_000, originsMax: 4 },
+  replica: { ...QUICK.replica, forgetMemberAfterMs: 1_000, originsMax: 0 },
 }
 
 const BY_NAME: { readonly [name in PaceName]: Pace } = { usual: USUAL, quick: QUICK, forgetful: FORGETFUL }
@@ -127,7 +127,7 @@ function drawBounds(random: SimRandom): ReplicaOptionsInput {
     tombstonesMax: bound(100_000, 1, 5, 20),
     seenRangesMax: bound(1_024, 4, 8, 64),
     unpackedRecordsMax: bound(20_000, 1, 8),
-    originsMax: bound(4_096, 4),
+    originsMax: bound(128, 0),
     fetchesMax: bound(256, 1, 4),
     donationsMax: bound(2, 1),
   }

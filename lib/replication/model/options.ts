@@ -109,7 +109,7 @@ const RULES: RulesOf<ReplicaOptions> = {
   expiryTurnMs: wholeNumber(2_000, 0, DAY_MS),
   forgetMemberAfterMs: wholeNumber(3_600_000, 1_000, WEEK_MS),
   retireOriginAfterMs: wholeNumber(DAY_MS, 1_000, 4 * WEEK_MS),
-  originsMax: wholeNumber(128, 4, 32_768),
+  originsMax: wholeNumber(128, 0, 32_768),
   granularityMinMs: wholeNumber(1_000, 0, DAY_MS),
   granularityMaxMs: wholeNumber(60_000, 0, DAY_MS),
   rules: rulesOf({ ...ALL_RULES, ...RULE_ALIASES }),
