@@ -250,13 +250,16 @@ async function next15(): Promise<void> {
   renameSync('proxy.ts', 'middleware.ts')
   edit('middleware.ts', 'const proxy', 'const middleware')
   edit('middleware.ts', '{ matcher', "{ runtime: 'nodejs', matcher")
-  // The build with Next.js 16 checks the types.
-  edit('next.config.js', '{ output', '{ typescript: { ignoreBuildErrors: true }, output')
   // Its development server compiles slowly.
-  await next('middleware.ts', 1)
+  await next('middleware.ts', 'webpack', 1)
 }
 
-async function next(proxy = 'proxy.ts', edits?: number): Promise<void> {
+async function next(proxy = 'proxy.ts', bundler = 'turbopack', edits?: number): Promise<void> {
+  edit(
+    'next.config.js',
+    'export default {',
+    `import { ${bundler} } from './frugal.js'\nexport default { ...${bundler},`,
+  )
   edit('session.ts', 'cluster: getCluster', 'cluster: getCluster, rolling: true')
   edit('session.ts', "group: 'shop'", "group: 'shop', sessions: { exclude: 'local' }")
   const group = await watch()
