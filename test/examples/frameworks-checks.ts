@@ -104,7 +104,8 @@ interface Visitor {
 }
 
 async function openPage(): Promise<Page> {
-  const browser = await chromium.launch({ executablePath: String(execSync('command -v chromium')).trim() })
+  const program = execSync('command -v chromium-headless-shell || command -v chromium')
+  const browser = await chromium.launch({ executablePath: String(program).trim() })
   const page = await browser.newPage({ httpCredentials: { username: 'admin', password: secret } })
   page.setDefaultTimeout(PATIENCE_MS)
   return page

@@ -14,9 +14,9 @@ import { loopbackGroup, multicastPort, until } from '../helpers/loopback-cluster
 const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
 /** The browser must not call its maker. */
 const ARGS = ['--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update']
-const program = (process.env['PATH'] ?? '')
-  .split(path.delimiter)
-  .flatMap(folder => ['chromium', 'chromium-browser', 'google-chrome'].map(name => path.join(folder, name)))
+const folders = (process.env['PATH'] ?? '').split(path.delimiter)
+const program = ['chromium-headless-shell', 'chromium', 'chromium-browser', 'google-chrome']
+  .flatMap(name => folders.map(folder => path.join(folder, name)))
   .find(file => existsSync(file))
 
 /** Far more than a page takes on a busy machine. */
