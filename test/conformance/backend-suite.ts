@@ -64,6 +64,24 @@ export function backendSuite(test: Register, setUp: SetUp): void {
     await eventually(t, group, () => usersAt(group, c, IDS), ['nobody'])
   })
 
+  check(
+    'logout: a member that is cut off never shows the session to the visitor who has logged out',
+    async (t, group) => {
+      const [, b, c] = group.web
+      const [front] = frontEndsOf(b) as [FrontEnd]
+      const [here, there] = [await front.serve(t, b), await front.serve(t, c)]
+      const browser = new Browser(here)
+      await group.settled(cartAt(browser, there, '/?cart=tea'))
+      t.is(await group.settled(cartAt(browser, here)), 'tea')
+      await group.elapse(200)
+      group.isolate(c)
+      const before = [...browser.cookies]
+      await group.settled(cartAt(browser, here, '/logout'))
+      // With express-session, a visitor keeps the cookie of a session that has ended.
+      t.is(await group.settled(cartAt(new Browser(there, [...before, ...browser.cookies]), there)), '503')
+    },
+  )
+
   check('dropped change: one that is too large gets 500 and changes nothing', async (t, group) => {
     const [a, b] = group.web
     for (const front of frontEndsOf(a)) {
