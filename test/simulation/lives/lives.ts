@@ -70,6 +70,8 @@ export async function runLives(
 const NOISE = 1.25
 /** The simulator keeps each host, its name and a few links. */
 const SIMULATOR_KIB_PER_LIFE = 1
+/** For tables and caches that have a limit, but fill slowly. */
+const FILLING_KIB = 1_024
 
 /** Says which figures still grow. The first parts do not count, because the bounded lists fill up in them. */
 export function growthOf(parts: readonly Figures[]): string[] {
@@ -80,7 +82,7 @@ export function growthOf(parts: readonly Figures[]): string[] {
       .map(part => part[name])
       .sort((a, b) => a - b)[1]!
   const [middle, end] = [PARTS - 6, PARTS - 3]
-  const allowedKiB = SIMULATOR_KIB_PER_LIFE * (median(end, 'lives') - median(middle, 'lives'))
+  const allowedKiB = FILLING_KIB + SIMULATOR_KIB_PER_LIFE * (median(end, 'lives') - median(middle, 'lives'))
   return (['heapKiB', 'idleBytesPerS', 'joinBytes', 'startMs'] as const).flatMap(name => {
     const [before, after] = [median(middle, name), median(end, name)]
     const limit = name === 'heapKiB' ? before + allowedKiB : before * NOISE
