@@ -75,16 +75,17 @@ const FILLING_KIB = 1_024
 
 /** Says which figures still grow. The first parts do not count, because the bounded lists fill up in them. */
 export function growthOf(parts: readonly Figures[]): string[] {
-  // The median, because an idle group now and then compares its records.
-  const median = (from: number, name: keyof Figures): number =>
+  /** Of three parts: 0 gives the least value, 1 the median. */
+  const ranked = (from: number, name: keyof Figures, rank = 1): number =>
     parts
       .slice(from, from + 3)
       .map(part => part[name])
-      .sort((a, b) => a - b)[1]!
+      .sort((a, b) => a - b)[rank]!
   const [middle, end] = [PARTS - 6, PARTS - 3]
-  const allowedKiB = FILLING_KIB + SIMULATOR_KIB_PER_LIFE * (median(end, 'lives') - median(middle, 'lives'))
+  const allowedKiB = FILLING_KIB + SIMULATOR_KIB_PER_LIFE * (ranked(end, 'lives') - ranked(middle, 'lives'))
   return (['heapKiB', 'idleBytesPerS', 'joinBytes', 'startMs'] as const).flatMap(name => {
-    const [before, after] = [median(middle, name), median(end, name)]
+    // An idle group now and then closes origins, and then compares its records.
+    const [before, after] = [ranked(middle, name), ranked(end, name, name === 'idleBytesPerS' ? 0 : 1)]
     const limit = name === 'heapKiB' ? before + allowedKiB : before * NOISE
     return after > limit ? [`${name} grows from ${before} to ${after}`] : []
   })
