@@ -25,13 +25,21 @@ function rejected(message: string): Promise<never> {
   return failed
 }
 
-type Step = 'regenerate' | 'endAll' | 'endAll except' | 'endAll of bob' | 'destroy' | 'delete user'
+type Step =
+  | 'regenerate'
+  | 'endAll'
+  | 'endAll except'
+  | 'endAll of bob'
+  | 'destroy'
+  | 'delete user'
+  | 'other regenerates'
 
 /** What happens between the start of a request and the moment in which it sets the user that it came with. */
 const LATE_LOGINS: Record<string, readonly Step[]> = {
   endAll: ['endAll', 'regenerate'],
   'the session ends': ['destroy', 'regenerate'],
   'the user is deleted from the session': ['delete user', 'regenerate'],
+  'another request has regenerated before': ['other regenerates', 'endAll', 'regenerate'],
   'it regenerates twice': ['endAll', 'regenerate', 'regenerate'],
   'it has regenerated already': ['regenerate', 'endAll'],
   'it regenerates before and after': ['regenerate', 'endAll', 'regenerate'],
@@ -50,10 +58,11 @@ async function afterSteps(t: ExecutionContext, { name, serve }: Mount, steps: re
   const [cluster, other] = userMembers()
   const stored = (): Session => [...other.sessions][0] as Session
   const midway: Midway = async (url, session, current) => {
-    if (url !== '/refresh') return
+    if (url !== '/refresh' && url !== '/other') return
     const { passport } = session
-    for (const step of steps) {
+    for (const step of url === '/other' ? ['regenerate'] : steps) {
       if (step === 'regenerate') await regenerate(current(), name)
+      else if (step === 'other regenerates') await new Browser(port, browser.cookies).get('/other')
       else if (step === 'destroy') await stored().invalidate()
       else if (step === 'delete user') await new Browser(port, browser.cookies).get('/?passport=null')
       else if (step === 'endAll except') await other.users.endAll('ann', { except: stored() })
@@ -211,22 +220,35 @@ for (const { name, cookie, serve } of mounts) {
     })
   }
 
-  test(`${name}: of two parallel requests that regenerate and copy their user, the client keeps a login`, async t => {
+  test(`${name}: of two parallel requests that regenerate and copy their user, each gives the client a login`, async t => {
     const [cluster] = userMembers()
     const midway: Midway = async (url, session, current) => {
-      if (url === '/slow') await browser.get('/quick')
+      // After a double click, a browser drops the first response.
+      if (url === '/slow') await new Browser(port, browser.cookies).get('/quick')
       if (url !== '/slow' && url !== '/quick') return
       const { passport } = session
       await regenerate(current(), name)
       current().passport = passport
     }
-    const browser = new Browser(await serve(t, { cluster }, midway))
+    const port = await serve(t, { cluster }, midway)
+    const browser = new Browser(port)
     await browser.get('/?passport={"user":"ann"}')
     await browser.get('/slow')
     await browser.get('/?cart=1')
     t.deepEqual(
-      cluster.users.sessions('ann').map(session => session.get('cart')),
-      [1],
+      cluster.users
+        .sessions('ann')
+        .map(session => session.get('cart'))
+        .sort(),
+      [1, undefined],
     )
   })
 }
+
+test('endAll says what it takes as except, and ends nothing', t => {
+  const [{ users, sessions }] = userMembers()
+  users.login(sessions.create(), 'ann')
+  for (const except of ['an id', { id: 'of a store' }])
+    t.throws(() => users.endAll('ann', { except } as never), { message: /except.*sessionOf\(req\)/ })
+  t.is(users.count('ann'), 1)
+})

@@ -66,6 +66,27 @@ test('one broken link, one pause or one death takes no quorum away', async t => 
   await holdsFor(['a', 'c'])
 })
 
+test('with backup and a spare copy, one broken link or one paused server fails no write', async t => {
+  const shops = new Shops(1, () => ({ manager: 'backup', partitions: 8, backupCopies: 2, quorum: 2 }))
+  await shops.group.started('a', 'b', 'c')
+  await shops.group.run(2_000)
+  const write = async (names: readonly string[]): Promise<void> => {
+    for (let step = 0; step < 16; step++) {
+      for (const name of names) {
+        const { jar } = await shops.request(name, '/login/ann/plain')
+        t.like(await shops.request(name, '/write/tea/small', jar), { user: 'ann' }, `${name}, ${step}`)
+      }
+      await shops.group.run(1_000)
+    }
+  }
+  shops.group.partition(['a'], ['c'])
+  await write(['a', 'b', 'c'])
+  shops.group.heal()
+  await shops.group.run(20_000)
+  shops.group.pause('c')
+  await write(['a', 'b'])
+})
+
 test('a session server without its quorum shows a web server no session', async t => {
   const shops = new Shops(1, name => ({ manager: 'backup', partitions: 8, quorum: 2, weight: name === 'web' ? 0 : 1 }))
   await shops.group.started('a', 'b', 'c', 'web')

@@ -220,7 +220,7 @@ export class Users {
    * on members that are disconnected now and return within a day. The receipt tells which members know of it. Its outcome is not `met`
    * if the owners of some sessions cannot be reached. The promise rejects with a SessionUnavailableError if Redis does not respond.
    *
-   * @throws {InvalidOptionError} if the principal is not a string of 1 to 256 bytes
+   * @throws {InvalidOptionError} if the principal is not a string of 1 to 256 bytes, or `except` is no session of the cluster
    * @throws {InvalidStateError} if this member has left the group
    */
   endAll(principal: string, options: EndAllOptions = {}): Promise<SendReceipt> {
@@ -228,6 +228,10 @@ export class Users {
     warnOfUnknown(options, [...COMMIT_NAMES, 'except'])
     this.#checkStarted()
     const kept = options.except === undefined ? undefined : sessionBehind(options.except)
+    if (kept !== undefined && typeof kept?.reserved !== 'function') {
+      const expected = 'a session of the cluster, such as sessionOf(req) or cluster.sessions.find(id)'
+      throw new InvalidOptionError('except', expected, typeof kept)
+    }
     if (kept !== undefined) this.#spared.add(kept)
     const except = kept && { id: kept.id, key: kept.key, signOn: signOnOf(kept) }
     const send = this.#receipts.of(undefined, { ...this.#strategy.revocation, ...options })

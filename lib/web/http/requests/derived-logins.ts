@@ -3,10 +3,12 @@ import { InvalidOptionError, LoginRefusedError } from '../../../base/errors.js'
 import { custom, type OptionRule } from '../../../base/options.js'
 import { warn } from '../../../base/warnings.js'
 import type { SendReceipt } from '../../../channel/topic.js'
-import { decodeText } from '../../../channel/wire/text.js'
+import { decodeText, encodeText } from '../../../channel/wire/text.js'
 import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
+import { digestOf, FORMER_ID } from '../../../sessions/session/former-ids.js'
 import { PRINCIPAL, PRINCIPAL_BYTES_MAX } from '../../../sessions/session/principal.js'
 import type { Session } from '../../../sessions/session/session.js'
+import { sameBytes } from '../../../sessions/session/session-delta.js'
 import type { ViewOptions } from '../../../sessions/session/session-manager.js'
 import { markSuccessor } from '../../../sessions/session/session-room.js'
 import type { SessionHost } from './session-host.js'
@@ -71,10 +73,19 @@ export class DerivedLogins {
 
   /** Call it if `next` takes the place of a session. Applications copy the user over, and that must not undo a logout. */
   succeed({ view, login }: Replaced, next: Session): void {
+    const digest = encodeText(digestOf(view.id))
     if (view.key !== undefined) markSuccessor(next)
+    if (view.key !== undefined && next.reserved(FORMER_ID) === undefined) next.setReserved(FORMER_ID, digest)
     const user = principalIn(view)
+    // Another request has ended the login. That was no logout if it goes on under a new id, as after a double click.
+    const goesOn = (name: string): boolean =>
+      this.#host.users?.sessions?.(name).some(other => sameBytes(other.reserved(FORMER_ID), digest)) === true
     const inherited =
-      user === undefined ? this.#inherited.get(view) : login?.user === user ? login : { user, isRevoked: () => true }
+      user === undefined
+        ? this.#inherited.get(view)
+        : login?.user === user
+          ? login
+          : { user, isRevoked: () => !goesOn(user) }
     if (inherited !== undefined) this.#inherited.set(next, inherited)
   }
 
