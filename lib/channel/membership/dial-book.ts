@@ -29,6 +29,8 @@ interface Entry {
   heardMs: number
   /** It was heard again, or dialled us, while a dial was out: the failure of that one says nothing. */
   isBack: boolean
+  /** It has dialled us since our last dial, so it will probably respond at once. */
+  hasGreeted: boolean
 }
 
 /** Two dials to one address are never closer than this, whoever asks. */
@@ -38,7 +40,7 @@ const IN_ORDER_MAX = 8
 /** A member that is heard after this long a silence counts as back. */
 const SILENCE_MS = 2_000
 
-/** Which addresses to dial, and when: at most `atOnceMax` at a time and one for each address, with a back-off after failures. */
+/** Which addresses to dial, and when: about `atOnceMax` at a time and one for each address, with a back-off after failures. */
 export class DialBook {
   readonly #random: Random
   readonly #options: DialBookOptions
@@ -77,10 +79,12 @@ export class DialBook {
         expected: undefined,
         heardMs: Number.NEGATIVE_INFINITY,
         isBack: false,
+        hasGreeted: false,
       }
       this.#entries.set(key, entry)
     }
     entry.wanted = true
+    entry.hasGreeted ||= source === 'greeted'
     if (source === 'greeted' || (source === 'heard' && nowMs - entry.heardMs >= SILENCE_MS)) {
       entry.failures = 0
       entry.notBeforeMs = Math.min(entry.notBeforeMs, nowMs + GAP_MIN_MS)
@@ -97,11 +101,15 @@ export class DialBook {
 
   /** The next address to dial now, marked as being dialled; undefined when there is none or enough are out. */
   take(nowMs: number): Endpoint | undefined {
-    if (this.#active >= this.#options.atOnceMax) return undefined
-    const due = [...this.#entries.values()].filter(entry => entry.wanted && !entry.active && entry.notBeforeMs <= nowMs)
+    const free = this.#options.atOnceMax - this.#active
+    if (free < 0) return undefined
+    // Dials to dead hosts can hold all places for seconds. So a member that has just dialled us gets one more.
+    const due = [...this.#entries.values()].filter(
+      entry => entry.wanted && !entry.active && entry.notBeforeMs <= nowMs && (free > 0 || entry.hasGreeted),
+    )
     const entry = due[due.length > IN_ORDER_MAX ? jitter(this.#random, due.length - 1) : 0]
     if (entry === undefined) return undefined
-    entry.wanted = false
+    entry.wanted = entry.hasGreeted = false
     entry.active = true
     this.#active++
     return entry.endpoint
