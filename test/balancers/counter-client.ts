@@ -8,6 +8,9 @@ export function disconnect(): void {
   agent.destroy()
 }
 
+/** Status 503 for a client whose session has just begun. A server that lacks that write must respond so. */
+export class BehindError extends Error {}
+
 /** A client with its cookies. */
 export class CounterClient {
   readonly #cookies: Map<string, string>
@@ -35,6 +38,8 @@ export class CounterClient {
         text(res).then(body => {
           if (res.statusCode === 307) resolve(this.ask(port, method))
           else if (res.statusCode === 200) resolve(JSON.parse(body) as CounterReply)
+          else if (res.statusCode === 503 && cookie.includes('_seen.id='))
+            reject(new BehindError(`Status 503 for ${method} with ${cookie}`))
           else
             reject(
               new Error(`Status ${res.statusCode} for ${method} with ${cookie || 'no cookie'}: ${body.slice(0, 200)}`),

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import { CounterClient, disconnect } from './counter-client.js'
+import { BehindError, CounterClient, disconnect } from './counter-client.js'
 
 const RETRIES_MAX = 20
 const CONVERGED_WITHIN_MS = 10_000
@@ -20,7 +20,7 @@ export interface RoundRobinOutcome {
   readonly requests: number
   readonly writes: number
   readonly seconds: number
-  /** Answers that said themselves that they are stale; the clients asked again. */
+  /** Answers that said themselves that they are stale, or that the server lacks the new session; the clients asked again. */
   readonly flagged: number
   readonly wrong: {
     /** Reads that showed less, or more, than their client had written, and did not say so. */
@@ -101,7 +101,10 @@ class Counter {
     for (let tries = 0; tries < RETRIES_MAX; tries++) {
       const port = this.#ports[this.#turn++ % this.#ports.length] as number
       this.requests++
-      const { n, stale } = await this.#client.ask(port, writes ? 'POST' : 'GET')
+      const { n, stale } = await this.#client.ask(port, writes ? 'POST' : 'GET').catch(error => {
+        if (error instanceof BehindError) return { n: 0, stale: true }
+        throw error
+      })
       if (stale) {
         this.flagged++
         continue
