@@ -25,30 +25,17 @@ function rejected(message: string): Promise<never> {
   return failed
 }
 
-type Step =
-  | 'regenerate'
-  | 'endAll'
-  | 'endAll except'
-  | 'endAll of bob'
-  | 'destroy'
-  | 'delete user'
-  | 'other regenerates'
+type Step = 'regenerate' | 'endAll' | 'endAll except' | 'endAll of bob' | 'destroy'
 
 /** What happens between the start of a request and the moment in which it sets the user that it came with. */
-const LATE_LOGINS: Record<string, readonly Step[]> = {
-  endAll: ['endAll', 'regenerate'],
-  'the session ends': ['destroy', 'regenerate'],
-  'the user is deleted from the session': ['delete user', 'regenerate'],
-  'another request has regenerated before': ['other regenerates', 'endAll', 'regenerate'],
-  'it regenerates twice': ['endAll', 'regenerate', 'regenerate'],
-  'it has regenerated already': ['regenerate', 'endAll'],
-  'it regenerates before and after': ['regenerate', 'endAll', 'regenerate'],
-}
-const GOOD_LOGINS: Record<string, readonly Step[]> = {
+const BEFORE_LOGIN: Record<string, readonly Step[]> = {
   'it regenerates twice': ['regenerate', 'regenerate'],
   'another user is logged out': ['regenerate', 'endAll of bob'],
   'it spares its own session': ['endAll except', 'regenerate'],
+  'it ends all sessions, as after a change of the password': ['endAll', 'regenerate'],
+  'it ends all sessions after it has regenerated': ['regenerate', 'endAll', 'regenerate'],
 }
+const BEFORE_LATE_WRITE: readonly Step[] = ['endAll', 'destroy']
 
 function regenerate(session: Bag, mount: string): Promise<unknown> {
   return mount === 'koa-session' ? (session.regenerate as () => Promise<void>)() : call(session, 'regenerate')
@@ -58,20 +45,17 @@ async function afterSteps(t: ExecutionContext, { name, serve }: Mount, steps: re
   const [cluster, other] = userMembers()
   const stored = (): Session => [...other.sessions][0] as Session
   const midway: Midway = async (url, session, current) => {
-    if (url !== '/refresh' && url !== '/other') return
+    if (url !== '/refresh') return
     const { passport } = session
-    for (const step of url === '/other' ? ['regenerate'] : steps) {
+    for (const step of steps) {
       if (step === 'regenerate') await regenerate(current(), name)
-      else if (step === 'other regenerates') await new Browser(port, browser.cookies).get('/other')
       else if (step === 'destroy') await stored().invalidate()
-      else if (step === 'delete user') await new Browser(port, browser.cookies).get('/?passport=null')
       else if (step === 'endAll except') await other.users.endAll('ann', { except: stored() })
       else await other.users.endAll(step === 'endAll' ? 'ann' : 'bob')
     }
-    current().passport = passport
+    current().passport = { ...(passport as object), isRefreshed: true }
   }
-  const port = await serve(t, { cluster }, midway)
-  const browser = new Browser(port)
+  const browser = new Browser(await serve(t, { cluster }, midway))
   // An earlier logout does not matter.
   await cluster.users.endAll('ann')
   await browser.get('/?passport={"user":"ann"}')
@@ -200,16 +184,16 @@ for (const { name, cookie, serve } of mounts) {
     )
   })
 
-  for (const [title, steps] of Object.entries(LATE_LOGINS)) {
-    test(`${name}: a running request that copies its user does not undo a logout: ${title}`, async t => {
-      const { cluster } = await afterSteps(t, { name, cookie, serve }, steps)
+  for (const step of BEFORE_LATE_WRITE) {
+    test(`${name}: a running request that writes its user does not undo a logout: ${step}`, async t => {
+      const { cluster } = await afterSteps(t, { name, cookie, serve }, [step])
       t.deepEqual([...cluster.users.principals()], [])
       t.false([...cluster.sessions].some(session => session.has('passport')))
     })
   }
 
-  for (const [title, steps] of Object.entries(GOOD_LOGINS)) {
-    test(`${name}: a request that copies its user stays logged in: ${title}`, async t => {
+  for (const [title, steps] of Object.entries(BEFORE_LOGIN)) {
+    test(`${name}: a user in a new session is a login, which the next endAll ends: ${title}`, async t => {
       const { cluster, browser } = await afterSteps(t, { name, cookie, serve }, steps)
       t.deepEqual([...cluster.users.principals()], ['ann'])
       await browser.get('/?cart=1')
@@ -217,8 +201,28 @@ for (const { name, cookie, serve } of mounts) {
         [...cluster.sessions].map(session => [session.principal, session.get('cart')]),
         [['ann', 1]],
       )
+      await cluster.users.endAll('ann')
+      t.false(await hasCart(browser))
     })
   }
+
+  test(`${name}: if a user logs in again twice at the same moment, both requests succeed`, async t => {
+    const [cluster] = userMembers()
+    const both = gate()
+    let arrived = 0
+    const midway: Midway = async (url, _, current) => {
+      if (url !== '/again') return
+      if (++arrived === 2) both.open()
+      await both.opened
+      await regenerate(current(), name)
+      current().passport = { user: 'ann' }
+    }
+    const port = await serve(t, { cluster }, midway)
+    const browser = new Browser(port)
+    await browser.get('/?passport={"user":"ann"}')
+    await Promise.all([browser, new Browser(port, browser.cookies)].map(one => one.get('/again')))
+    t.is(cluster.users.count('ann'), 2)
+  })
 
   test(`${name}: of two parallel requests that regenerate and copy their user, each gives the client a login`, async t => {
     const [cluster] = userMembers()

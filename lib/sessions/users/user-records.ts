@@ -108,12 +108,6 @@ export class UserRecords {
     })
   }
 
-  /** The stamp of the principal's latest revocation. */
-  lastRevocation(principal: string): Stamp {
-    const stamps = this.revocations.keys(principal).flatMap(key => this.#store.stamp(key, REVOKED) ?? [])
-    return { ...(stamps.sort(compareStamps).at(-1) ?? FIRST) }
-  }
-
   /** Whether a record is a session that a revocation ends. False while its sign-on is not here, because that may be newer. */
   isRevokedSession(key: RecordKey): boolean {
     const principal = this.revocations.size === 0 ? undefined : this.sessions.text(key)

@@ -10,7 +10,6 @@ import type { SendReceipt } from '../../channel/topic.js'
 import { decodeText, encodeText } from '../../channel/wire/text.js'
 import { creationDot, type RecordKey } from '../../replication/model/record-key.js'
 import { MAX_INACTIVE, type RecordChange } from '../../replication/model/record-store.js'
-import { compareStamps } from '../../replication/model/stamp.js'
 import type { StoredReceipt } from '../../replication/stored-writes.js'
 import { PAGE_MAX, type SessionIndex } from '../contract/session-index.js'
 import type { Ownership } from '../contract/topology.js'
@@ -97,8 +96,6 @@ export class Users {
   readonly #enforcement: Enforcement
   readonly #receipts: Receipts<undefined>
   readonly #emitter = new SafeEmitter<UsersEvents>()
-  /** Sessions that were passed to `endAll` as `except`. */
-  readonly #spared = new WeakSet<Session>()
   #unsubscribe: (() => void) | undefined
 
   /** For `Cluster`. Throws an InvalidOptionError. */
@@ -232,7 +229,6 @@ export class Users {
       const expected = 'a session of the cluster, such as sessionOf(req) or cluster.sessions.find(id)'
       throw new InvalidOptionError('except', expected, typeof kept)
     }
-    if (kept !== undefined) this.#spared.add(kept)
     const except = kept && { id: kept.id, key: kept.key, signOn: signOnOf(kept) }
     const send = this.#receipts.of(undefined, { ...this.#strategy.revocation, ...options })
     this.#index.revoke(principal, except, send)
@@ -312,12 +308,6 @@ export class Users {
   /** Ends now, and not at the end of this turn, what must end because of the last changes. For the HTTP layer. */
   settle(): void {
     this.#enforcement.flush()
-  }
-
-  /** Returns a check whether {@link endAll} has come for the principal since now, and has not spared a session. For the HTTP layer. */
-  watchEndAll(principal: string): (session: Session) => boolean {
-    const before = this.#records.lastRevocation(principal)
-    return session => !this.#spared.has(session) && compareStamps(this.#records.lastRevocation(principal), before) > 0
   }
 
   /** Reads the stored sessions and follows all changes from now on. `Cluster` calls it. */

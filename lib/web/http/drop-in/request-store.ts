@@ -40,7 +40,7 @@ export class RequestStore extends EventEmitter {
     const base = stored.baseOf(viewOf(data), sid)
     settle(stored, { sid, view: base }, later(callback), () => {
       const cookie = stored.cookieFrom(data.cookie, true)
-      return stored.save(sid, data, cookie, { base, isReadOnly: false, replaced: undefined }).receipt
+      return stored.save(sid, data, cookie, { base, isReadOnly: false, isSuccessor: false }).receipt
     })
   }
 

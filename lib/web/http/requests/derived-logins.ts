@@ -1,16 +1,12 @@
 import { Buffer } from 'node:buffer'
 import { InvalidOptionError, LoginRefusedError } from '../../../base/errors.js'
 import { custom, type OptionRule } from '../../../base/options.js'
-import { warn } from '../../../base/warnings.js'
 import type { SendReceipt } from '../../../channel/topic.js'
-import { decodeText, encodeText } from '../../../channel/wire/text.js'
+import { decodeText } from '../../../channel/wire/text.js'
 import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
-import { digestOf, FORMER_ID } from '../../../sessions/session/former-ids.js'
 import { PRINCIPAL, PRINCIPAL_BYTES_MAX } from '../../../sessions/session/principal.js'
 import type { Session } from '../../../sessions/session/session.js'
-import { sameBytes } from '../../../sessions/session/session-delta.js'
 import type { ViewOptions } from '../../../sessions/session/session-manager.js'
-import { markSuccessor } from '../../../sessions/session/session-room.js'
 import type { SessionHost } from './session-host.js'
 
 /** Returns the user that a session with these attributes belongs to, or nothing. It must not change them. */
@@ -26,31 +22,11 @@ export const PRINCIPAL_OF: OptionRule<unknown> = custom<unknown>(
 
 const PASSPORT = 'passport'
 
-const NOT_AGAIN =
-  'A request tried to log a user in again who was logged out while it ran. If the request calls endAll itself, pass its session as except'
-
-/** A login as it was stored when a request ended its session in order to begin another. */
-export interface EndedLogin {
-  readonly user: string
-  /** Whether the user was logged out everywhere since then, so that `next` must not go on with the login. */
-  isRevoked(next: Session): boolean
-}
-
-/** A session that a request has ended in order to begin another. */
-export interface Replaced {
-  /** As the request saw it. */
-  readonly view: Session
-  /** See {@link DerivedLogins.loginOf}. */
-  readonly login: EndedLogin | undefined
-}
-
 /** Keeps the principal of a session equal to the user in its attributes, unless the application has called `login`. */
 export class DerivedLogins {
   readonly #host: Pick<SessionHost, 'sessions' | 'users'>
   readonly #principalOf: PrincipalOf | undefined
   readonly #view: ViewOptions | undefined
-  /** For a new session, the login with which its request came. */
-  readonly #inherited = new WeakMap<Session, EndedLogin>()
 
   /** Without `principalOf`, Passport's user counts. `view`: how the application sees its sessions. */
   constructor(
@@ -61,39 +37,6 @@ export class DerivedLogins {
     this.#host = host
     this.#principalOf = principalOf
     this.#view = view
-  }
-
-  /** Call it before a request ends its session in order to begin another. Undefined if the stored session has no login, or has ended. */
-  loginOf(view: Session): EndedLogin | undefined {
-    const { sessions, users } = this.#host
-    if (!view.isValid && !view.isInvalidated && sessions.stateOf?.(view.id) !== 'unavailable') return undefined
-    const user = principalIn(sessions.find(view.id, this.#view) ?? view)
-    return user === undefined ? undefined : { user, isRevoked: users?.watchEndAll?.(user) ?? (() => false) }
-  }
-
-  /** Call it if `next` takes the place of a session. Applications copy the user over, and that must not undo a logout. */
-  succeed({ view, login }: Replaced, next: Session): void {
-    const digest = encodeText(digestOf(view.id))
-    if (view.key !== undefined) markSuccessor(next)
-    if (view.key !== undefined && next.reserved(FORMER_ID) === undefined) next.setReserved(FORMER_ID, digest)
-    const user = principalIn(view)
-    // Another request has ended the login. That was no logout if it goes on under a new id, as after a double click.
-    const goesOn = (name: string): boolean =>
-      this.#host.users?.sessions?.(name).some(other => sameBytes(other.reserved(FORMER_ID), digest)) === true
-    const inherited =
-      user === undefined
-        ? this.#inherited.get(view)
-        : login?.user === user
-          ? login
-          : { user, isRevoked: () => !goesOn(user) }
-    if (inherited !== undefined) this.#inherited.set(next, inherited)
-  }
-
-  /** Whether a {@link commit} stores nothing, because it would log in a user who was logged out while the request ran. */
-  undoesLogout(session: Session): boolean {
-    const inherited = this.#inherited.get(session)
-    if (inherited === undefined || principalIn(session) !== undefined) return false
-    return this.#userOf(session) === inherited.user && inherited.isRevoked(session)
   }
 
   /** Whether the next {@link commit} is a login. The other members may have to be asked for that. */
@@ -107,7 +50,6 @@ export class DerivedLogins {
     const { sessions, users } = this.#host
     const user = this.#userOf(session)
     if (this.#hasChanged(session, user)) {
-      if (this.undoesLogout(session)) return void warn('TRIBELINE_SESSION_NOT_STORED', NOT_AGAIN)
       if (user !== undefined && users !== undefined) return this.#login(users, session, user, options)
       session.principal = user
     } else if (user !== undefined && principalIn(session) === undefined && isWritable(session)) {

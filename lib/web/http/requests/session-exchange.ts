@@ -5,6 +5,7 @@ import { callWhenFresh, runWhenFresh } from '../../../replication/repair/fresh-w
 import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { ViewOptions } from '../../../sessions/session/session-manager.js'
+import { markSuccessor } from '../../../sessions/session/session-room.js'
 import { ignorable, isTemporary } from '../../../sessions/session/temporary.js'
 import type { LoginOptions } from '../../../sessions/users/users.js'
 import { TOKENS_MAX } from '../cookies/seen-cookie.js'
@@ -384,11 +385,10 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
     const names = typeof options.keep === 'object' ? options.keep : []
     const isThere = old.isValid || this.gate.access.needsReload(old)
     const kept = isThere ? names.filter(name => old.has(name)).map(name => [name, old.get(name)] as const) : []
-    const replaced = { view: old, login: this.gate.logins.loginOf(old) }
     this.endIfOpen(old)
     this.#isRenewed = true
     const session = this.gate.create(this.#view, this.request, kept, this.#sentCookies().id)
-    this.gate.logins.succeed(replaced, session)
+    if (old.key !== undefined) markSuccessor(session)
     return this.#replace(old, session)
   }
 

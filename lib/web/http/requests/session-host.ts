@@ -23,5 +23,4 @@ export interface SessionHost {
 }
 
 /** What the HTTP layer needs to know of the users. */
-export type HostUsers = Pick<Users, 'login' | 'logout' | 'signedOn' | 'signOnOf' | 'signOnToken' | 'join' | 'settle'> &
-  Partial<Pick<Users, 'sessions' | 'watchEndAll'>>
+export type HostUsers = Pick<Users, 'login' | 'logout' | 'signedOn' | 'signOnOf' | 'signOnToken' | 'join' | 'settle'>

@@ -12,7 +12,7 @@ import { urlOf } from '../requests/node-request.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
 import { type Callback, respond, settle } from './callbacks.js'
 import { saveEarly } from './early-save.js'
-import { dropCookie, guardCookie, guarded, guardResponse } from './response-guard.js'
+import { guardCookie, guarded, guardResponse } from './response-guard.js'
 import { visitOf } from './store-visit.js'
 import { type LazyStoreOptions, type StoredData, StoredSessions, type StoreOptions } from './stored-sessions.js'
 import { remember, viewOf } from './stored-view.js'
@@ -81,15 +81,13 @@ export class TribelineStore extends Store {
     const req = requestOf(data)
     // A session object without a view is new, so no other member can have it.
     const needed = base === undefined && req !== undefined ? undefined : { sid, view: base }
-    const res = nodeResponseOf(req)
-    settle(this.#stored, needed, guarded([res], callback), () => {
+    settle(this.#stored, needed, guarded([nodeResponseOf(req)], callback), () => {
       const cookie = this.#stored.cookieFrom(data?.cookie, true)
-      const { view, receipt, isRefused } = this.#stored.save(sid, data as never as StoredData, cookie, {
+      const { view, receipt } = this.#stored.save(sid, data as never as StoredData, cookie, {
         base,
         isReadOnly: this.#isReadOnly(data),
-        replaced: base === undefined && req !== undefined ? visitOf(req).replaced : undefined,
+        isSuccessor: base === undefined && req !== undefined && visitOf(req).isRegenerated === true,
       })
-      if (isRefused === true) dropCookie(res, sid)
       if (view !== undefined) remember(data, view)
       return receipt
     })
@@ -159,7 +157,7 @@ export class TribelineStore extends Store {
     }
     // The session of a new visitor is stored nowhere. Loading it would fail while one of its owners hangs.
     if (req.session && viewOf(req.session) === undefined) return generate(null)
-    visitOf(req).replaced = this.#stored.replacing(viewOf(req.session))
+    visitOf(req).isRegenerated = viewOf(req.session) !== undefined
     this.destroy(req.sessionID, guarded([nodeResponseOf(req)], generate))
   }
 

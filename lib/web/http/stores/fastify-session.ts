@@ -2,14 +2,13 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { subscribe } from 'node:diagnostics_channel'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { Session } from '../../../sessions/session/session.js'
-import type { EndedLogin } from '../requests/derived-logins.js'
 import { holdReply } from '../requests/held-reply.js'
 import { isResponseOver } from '../requests/held-response.js'
 import { nodeResponseOf } from '../requests/node-hooks.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
 import { type Callback, respond, settle } from './callbacks.js'
 import { carriedBy, carry, requestOf } from './fastify-session-object.js'
-import { dropCookie, guardCookie, guarded } from './response-guard.js'
+import { guardCookie, guarded } from './response-guard.js'
 import { type StoreVisit, visitOf } from './store-visit.js'
 import type { StoredCookie } from './stored-cookie.js'
 import { type LazyStoreOptions, type StoredData, StoredSessions } from './stored-sessions.js'
@@ -93,8 +92,6 @@ export class FastifySessionStore {
   readonly #stored: StoredSessions<FastifyRequest>
   /** The reply to the request that calls, if {@link plugin} is registered. */
   readonly #replies = new AsyncLocalStorage<FastifyReply>()
-  /** Set while `destroy` calls back. `regenerate` saves the new session in that moment. */
-  #ended: EndedLogin | undefined
 
   /** @throws {InvalidOptionError} without a cluster, or when an option is out of range. */
   constructor(options: LazyStoreOptions<FastifyRequest>) {
@@ -137,30 +134,25 @@ export class FastifySessionStore {
     const res = visit.reply?.raw ?? nodeResponseOf(request?.raw)
     guardCookie(res, sid, base)
     // During `regenerate` the request still has its old session.
-    const old = base === undefined ? viewIn((request as StoreRequest | undefined)?.session) : undefined
-    const login = this.#ended
-    let release = (done: () => void): void => done()
-    let isDone = false
+    const isSuccessor = base === undefined && viewIn((request as StoreRequest | undefined)?.session) !== undefined
+    const save = (): Promise<unknown> | undefined => {
+      const saving = { base, isReadOnly: this.#isReadOnly(request), isSuccessor }
+      const { view, receipt } = this.#stored.save(sid, data as StoredData, this.#cookieOf(data), saving)
+      if (view !== undefined) {
+        remember(data, view)
+        visit.views?.set(sid, view)
+      }
+      return receipt
+    }
     const done = guarded([res], callback)
-    settle(
-      this.#stored,
-      needed,
-      error => {
-        isDone = true
-        release(() => done?.(error))
-      },
-      () => {
-        const replaced = old && login ? { view: old, login } : this.#stored.replacing(old)
-        const saving = { base, isReadOnly: this.#isReadOnly(request), replaced }
-        const { view, receipt, isRefused } = this.#stored.save(sid, data as StoredData, this.#cookieOf(data), saving)
-        if (isRefused === true) dropCookie(res, sid)
-        if (view !== undefined) {
-          remember(data, view)
-          visit.views?.set(sid, view)
-        }
-        return receipt
-      },
-    )
+    // The reply is held only if `settle` does not call back at once.
+    let release = (send: () => void): void => send()
+    let isDone = false
+    const settled: Callback<[]> = error => {
+      isDone = true
+      release(() => done?.(error))
+    }
+    settle(this.#stored, needed, settled, save)
     const { reply, isSending } = visit
     if (!isDone && isSending === true && reply !== undefined && !isResponseOver(reply.raw)) release = holdReply(reply)
   }
@@ -169,20 +161,8 @@ export class FastifySessionStore {
     const reply = this.#replies.getStore()
     const isReadOnly = this.#isReadOnly(reply?.request)
     if (newIds.has(sid) && !isReadOnly) return callback?.(null)
-    let login: EndedLogin | undefined
-    const ended: Callback<[]> = error => {
-      this.#ended = login
-      try {
-        callback?.(error)
-      } finally {
-        this.#ended = undefined
-      }
-    }
     const responses = reply === undefined ? this.#stored.responsesOf(sid) : [reply.raw]
-    settle(this.#stored, { sid }, guarded(responses, callback && ended), () => {
-      login = this.#stored.replacing(this.#stored.find(sid))?.login
-      return this.#stored.end(sid, isReadOnly)
-    })
+    settle(this.#stored, { sid }, guarded(responses, callback), () => this.#stored.end(sid, isReadOnly))
   }
 
   /** Names the write that ended a session, for `SessionManager.whenCaughtUp`. The last 1,000 are remembered. */

@@ -35,11 +35,11 @@ export function routeCookie(options: WithLazyCluster<RouteCookieOptions>): Middl
     const client = new NodeRequest(gate, ctx.req, ctx.originalUrl, () => ctx.secure)
     return await carryOutInKoa(gate.admit(client), ctx, next, admitted => {
       route(gate, client, ctx.res, admitted, () => {
-        const { id, written, replaced } = visitOf(ctx.req)
+        const { id, written, isRegenerated } = visitOf(ctx.req)
         return {
           foundId: id,
           written: [...(written?.values() ?? [])],
-          isDecisive: replaced !== undefined || id === undefined || written?.has(id) !== true,
+          isDecisive: isRegenerated === true || id === undefined || written?.has(id) !== true,
         }
       })
       return withClientWrites(admitted.tokens, ctx.req, next)

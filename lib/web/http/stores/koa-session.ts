@@ -3,7 +3,7 @@ import type { Session } from '../../../sessions/session/session.js'
 import { pausedTooOften, untilFresh } from '../requests/after-wait.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
 import { settle } from './callbacks.js'
-import { dropCookie, guardCookie, guarded } from './response-guard.js'
+import { guardCookie, guarded } from './response-guard.js'
 import { type StoreVisit, visitOf } from './store-visit.js'
 import { type StoredCookie, storedCookieOf } from './stored-cookie.js'
 import { type LazyStoreOptions, type Needed, type StoredData, StoredSessions } from './stored-sessions.js'
@@ -73,9 +73,8 @@ export class KoaSessionStore {
     await this.#write(ctx, needed, () => {
       const data = Object.fromEntries(Object.entries(session).filter(([name]) => !name.startsWith('_')))
       const cookie = cookieOf(session, maxAge, base ?? this.#stored.find(key))
-      const saving = { base, isReadOnly: this.#isReadOnly(ctx), replaced: visit.replaced }
-      const { view, receipt, isRefused } = this.#stored.save(key, data, cookie, saving)
-      if (isRefused === true) dropCookie(res, key)
+      const saving = { base, isReadOnly: this.#isReadOnly(ctx), isSuccessor: visit.isRegenerated === true }
+      const { view, receipt } = this.#stored.save(key, data, cookie, saving)
       if (view !== undefined) remember(visit, key, view)
       noteWrite(visit, key, view?.writeToken)
       return receipt
@@ -92,7 +91,7 @@ export class KoaSessionStore {
       (ctx as { session?: { externalKey?: string } } | undefined)?.session?.externalKey === key
     if (isNew && !isReadOnly) return
     await this.#write(ctx, { sid: key }, () => {
-      visit.replaced = this.#stored.replacing(visit.views?.get(key))
+      visit.isRegenerated = visit.views?.has(key) === true
       const receipt = this.#stored.end(key, isReadOnly)
       noteWrite(visit, key, this.#stored.endOf(key))
       return receipt

@@ -53,11 +53,6 @@ export function guardCookie(res: ServerResponse | undefined, sid: string, view: 
   if (res !== undefined && !res.headersSent) guardOf(res).cookie = { sid, view }
 }
 
-/** Call it if the client must not get the id that the session library sends. */
-export function dropCookie(res: ServerResponse | undefined, sid: string): void {
-  if (res !== undefined && !res.headersSent) guardOf(res).dropped = sid
-}
-
 function guardOf(res: ServerResponse & { [GUARD]?: ResponseGuard }): ResponseGuard {
   res[GUARD] ??= new ResponseGuard(res)
   return res[GUARD]
@@ -66,7 +61,6 @@ function guardOf(res: ServerResponse & { [GUARD]?: ResponseGuard }): ResponseGua
 class ResponseGuard {
   beforeEarlyHeaders: (() => void) | undefined
   cookie: { readonly sid: string; readonly view: Session | undefined } | undefined
-  dropped: string | undefined
   readonly #res: ServerResponse
   #pending = 0
   #uncork: (() => void) | undefined
@@ -132,8 +126,7 @@ class ResponseGuard {
     const refusal = this.#refusalFor(Number(args[0]))
     if (refusal === undefined) {
       const { cookie } = this
-      if (cookie !== undefined && !res.headersSent)
-        guardHeaders(res, args, libraryCookies(res, cookie, cookie.sid === this.dropped))
+      if (cookie !== undefined && !res.headersSent) guardHeaders(res, args, libraryCookies(res, cookie))
       return Reflect.apply(original, res, args)
     }
     replaceResponse(res, refusal)
@@ -158,11 +151,7 @@ class ResponseGuard {
 }
 
 /** The cookies of a session library: the one with the id, and koa-session's signature of it. */
-function libraryCookies(
-  res: ServerResponse,
-  { sid, view }: NonNullable<ResponseGuard['cookie']>,
-  isDropped: boolean,
-): PrivateCookies {
+function libraryCookies(res: ServerResponse, { sid, view }: NonNullable<ResponseGuard['cookie']>): PrivateCookies {
   // The value is the id, or the id with a signature after a dot.
   const hasId = (cookie: string): boolean =>
     [sid, encodeURIComponent(sid)].some(id => pairOf(cookie).endsWith(`=${id}`) || pairOf(cookie).includes(`${id}.`))
@@ -180,7 +169,7 @@ function libraryCookies(
     has: cookie => hasId(cookie) || isSignature(cookie),
     isRenewal,
     get isOutdated() {
-      return isDropped || (isRenewal && view !== undefined && (!view.isValid || view.isRenamed))
+      return isRenewal && view !== undefined && (!view.isValid || view.isRenamed)
     },
   }
 }

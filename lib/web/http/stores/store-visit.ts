@@ -1,7 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { processWide } from '../../../base/library-copies.js'
 import type { Session } from '../../../sessions/session/session.js'
-import type { Replaced } from '../requests/derived-logins.js'
 
 /** What the stores and `routeCookie` know of one request. Session libraries offer no place for that. */
 export interface StoreVisit {
@@ -11,8 +10,8 @@ export interface StoreVisit {
   views?: Map<string, Session>
   /** By id, a token that names the last write, if the library's object does not lead to it. */
   written?: Map<string, string>
-  /** The stored session that the request has ended in order to begin another. */
-  replaced?: Replaced | undefined
+  /** Whether the request has ended its stored session in order to begin another. */
+  isRegenerated?: boolean
   /** Tokens that name the client's last writes. */
   tokens?: readonly string[]
   /** Whether this member lacks one of these writes. */

@@ -15,8 +15,9 @@ import { type CommitOptions, overridesOf } from '../../../sessions/session/delta
 import type { Session } from '../../../sessions/session/session.js'
 import type { CreateSessionOptions, SessionManager, ViewOptions } from '../../../sessions/session/session-manager.js'
 import { MAX_INTERVAL_SECONDS } from '../../../sessions/session/session-numbers.js'
+import { markSuccessor } from '../../../sessions/session/session-room.js'
 import { AfterStart, startFailed } from '../requests/after-start.js'
-import { DerivedLogins, PRINCIPAL_OF, type PrincipalOf, type Replaced } from '../requests/derived-logins.js'
+import { DerivedLogins, PRINCIPAL_OF, type PrincipalOf } from '../requests/derived-logins.js'
 import { isNamed, REQUEST_TEST, type RequestTest } from '../requests/request-test.js'
 import { responsesUsing } from '../requests/running-accesses.js'
 import { SessionAccess } from '../requests/session-access.js'
@@ -120,8 +121,8 @@ interface Saving {
   /** The view from which the data was loaded. */
   readonly base: Session | undefined
   readonly isReadOnly: boolean
-  /** The session whose place a new one takes. */
-  readonly replaced: Replaced | undefined
+  /** Whether a new session takes the place of a stored one. */
+  readonly isSuccessor: boolean
 }
 
 interface Saved {
@@ -129,8 +130,6 @@ interface Saved {
   readonly view: Session | undefined
   /** Resolves when other members have acknowledged the write. */
   readonly receipt: Promise<unknown> | undefined
-  /** Whether nothing was stored, because that would undo a logout. The client must not get the id. */
-  readonly isRefused?: boolean
 }
 
 /**
@@ -245,11 +244,6 @@ export class StoredSessions<R = never> {
     return view
   }
 
-  /** Call it before a request ends this session in order to begin another. */
-  replacing(view: Session | undefined): Replaced | undefined {
-    return view && { view, login: this.#started.logins.loginOf(view) }
-  }
-
   /** The running responses whose requests have loaded this session. */
   responsesOf(sid: string): ServerResponse[] {
     return responsesUsing(this.#prefix + sid)
@@ -272,20 +266,18 @@ export class StoredSessions<R = never> {
    * Saves what differs in `data` from `base`, or else from the current session. If there is no session, one begins. If
    * the cookie's lifetime is 0 or less, the session ends. Throws a SessionReadOnlyError if `isReadOnly` and changed.
    */
-  save(sid: string, data: StoredData, cookie: StoredCookie, { base, isReadOnly, replaced }: Saving): Saved {
+  save(sid: string, data: StoredData, cookie: StoredCookie, { base, isReadOnly, isSuccessor }: Saving): Saved {
     if (isReadOnly) return { view: this.#unchanged(sid, data, cookie, base), receipt: undefined }
     const old = base ?? this.find(sid)
     if (this.#isToEnd(old, cookie)) {
       return { view: undefined, receipt: old?.isInvalidated === false ? old.invalidate() : undefined }
     }
     const view = old ?? this.#begin(sid)
-    const { logins } = this.#started
-    if (old === undefined && replaced !== undefined) logins.succeed(replaced, view)
+    if (old === undefined && isSuccessor) markSuccessor(view)
     this.#merge(view, data, cookie)
-    const receipt = logins.commit(view, this.#send)
-    if (receipt !== undefined) return { view, receipt }
-    view.touch()
-    return { view, receipt, isRefused: logins.undoesLogout(view) }
+    const receipt = this.#started.logins.commit(view, this.#send)
+    if (receipt === undefined) view.touch()
+    return { view, receipt }
   }
 
   /** Whether the option `readOnly` selects a request. `url`: its path, with or without the query. */
