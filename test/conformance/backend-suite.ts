@@ -71,8 +71,8 @@ export function backendSuite(test: Register, setUp: SetUp): void {
       const [front] = frontEndsOf(b) as [FrontEnd]
       const [here, there] = [await front.serve(t, b), await front.serve(t, c)]
       const browser = new Browser(here)
-      await group.settled(cartAt(browser, here, '/?cart=tea'))
-      t.is(await group.settled(cartAt(browser, there)), 'tea')
+      await group.settled(cartAt(browser, there, '/?cart=tea'))
+      t.is(await group.settled(cartAt(browser, here)), 'tea')
       await group.elapse(200)
       group.isolate(c)
       const before = [...browser.cookies]

@@ -4,6 +4,7 @@ import { box, javaMap, javaString, javaStrings } from '../../lib/backends/tomcat
 import { store } from '../../lib/backends/tomcat/java/stored-value.js'
 import type { JavaNode } from '../../lib/backends/tomcat/java/tree.js'
 import { actionOf, encodeDelta } from '../../lib/backends/tomcat/sessions/delta.js'
+import { GREETING } from '../../lib/backends/tomcat/sessions/last-writes.js'
 import {
   encodeMessage,
   encodeNewId,
@@ -33,13 +34,13 @@ async function scripted(options: Partial<TomcatHomeOptions> = {}) {
       if (name !== 'java') return await createCluster({ name, runtime, sessions })
       const message = (object: JavaNode): void => {
         const one = readMessage(object)
-        if (one !== undefined && isChange(one)) heard.push(`${one.kind} ${one.fullId}`)
+        if (one !== undefined && isChange(one) && one.fullId !== GREETING) heard.push(`${one.kind} ${one.fullId}`)
       }
       channel = new TribesChannel(
         runtime,
         settingsOf({ context: '/shop' }),
         { name, context },
-        { message, refused() {}, dropped() {}, returned() {} },
+        { message, refused() {}, dropped() {}, heard() {}, returned() {} },
       )
       await channel.start(sim.host(name).address)
       return true

@@ -13,7 +13,8 @@ import { Problems } from './problems.js'
 import { Attributes } from './sessions/attributes.js'
 import { BacklogOrder } from './sessions/backlog-order.js'
 import { Broadcast } from './sessions/broadcast.js'
-import { CONTEXT_MISSING, readLabel } from './sessions/label.js'
+import { CONTEXT_MISSING } from './sessions/label.js'
+import { LastWrites } from './sessions/last-writes.js'
 import { isChange, readMessage, type SessionMessage } from './sessions/messages.js'
 import { RemoteChanges } from './sessions/remote-changes.js'
 import { SessionTable } from './sessions/session-table.js'
@@ -48,8 +49,9 @@ export class TomcatMember {
   readonly #changes: RemoteChanges
   readonly #donor: StateDonor
   readonly #expiry: Timer
-  /** The members that have shown that they have the context, with the latest write of those that are Node. */
-  readonly #owners = new WeakMap<Peer, Dot | undefined>()
+  readonly #lastWrites: LastWrites
+  /** The members that have shown that they have the context. */
+  readonly #owners = new WeakSet<Peer>()
   /** Also those that have only asked for its sessions. */
   readonly #withContext = new WeakSet<Peer>()
   /** Undefined after the start. */
@@ -81,15 +83,18 @@ export class TomcatMember {
         message: (object, from, body) => this.#receive(readMessage(object), from, body),
         refused: (service, from) => this.#refused(service, from),
         dropped: (sentence, from) => this.#dropped(sentence, from),
+        heard: peer => this.#lastWrites.greet(peer),
         returned: peer => this.#returned(peer),
       },
     )
     const { peers } = this.#channel
+    // From 1 on, because a label cannot name the write 0.
+    let seq = 1
+    this.#lastWrites = new LastWrites(clock, context, () => ({ origin, seq }))
     const broadcast = new Broadcast(clock, peers, context)
     const order = new BacklogOrder(clock, peers.pauses)
     peers.pauses.on(settings.membership.dropTime, pauseMs => this.#resumed(pauseMs))
     const deps = { clock, peers, table, attributes, broadcast, context, maxBytes, order }
-    let seq = 0
     this.#clock = clock
     this.#settings = settings
     this.#problems = problems
@@ -136,11 +141,8 @@ export class TomcatMember {
   }
 
   /** Whether a write of another Node member is still on its way. */
-  lacks({ origin, seq }: Dot): boolean {
-    return this.#channel.peers.all.some(peer => {
-      const latest = this.#owners.get(peer)
-      return latest?.origin === origin && latest.seq < seq
-    })
+  lacks(dot: Dot): boolean {
+    return this.#channel.peers.all.some(peer => this.#lastWrites.isBehind(peer, dot))
   }
 
   status(): ForeignStatus {
@@ -225,20 +227,16 @@ export class TomcatMember {
     const { kind, context } = message
     if (kind === 'getAll') void this.#donor.respond(context, from, body)
     if (context !== this.#settings.context) return void (this.#otherContext = printable(context))
+    if (!this.#lastWrites.note(message, from)) return
     if (kind !== 'noContext' && from.node === undefined) this.#isContextKnown = true
     // A Node member that gives its sessions has checked the name of the context.
     if (kind === 'complete' && message.label !== CONTEXT_MISSING) this.#isContextKnown = true
     if (kind === 'noContext') this.#withContext.delete(from)
     else this.#withContext.add(from)
     if (kind === 'getAll' || kind === 'noContext') this.#owners.delete(from)
-    else this.#noteWrite(from, readLabel(message.label)?.dot)
+    else this.#owners.add(from)
     if (this.#fetch !== undefined) this.#fetch.receive(message, from)
     else if (isChange(message)) this.#changes.receive(message)
-  }
-
-  #noteWrite(from: Peer, dot: Dot | undefined): void {
-    const known = this.#owners.get(from)
-    this.#owners.set(from, dot === undefined || (dot.origin === known?.origin && dot.seq < known.seq) ? known : dot)
   }
 
   #refused(service: string, from: Peer): void {

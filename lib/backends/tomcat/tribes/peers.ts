@@ -16,6 +16,7 @@ const QUEUED_BYTES_MAX = 64 * 2 ** 20
 /** What {@link Peers} needs. */
 export interface PeersDeps extends Pick<LaneDeps, 'runtime' | 'frame'> {
   readonly dropTime: number
+  heard?(peer: Peer): void
   /** A member is here that has been running while it was not known. */
   returned(peer: Peer): void
 }
@@ -73,9 +74,10 @@ export class Peers {
     const isSame = known?.member.uniqueId === member.uniqueId
     if (known !== undefined && isSame === member.isLeaving) this.remove(known, 'left')
     if (member.isLeaving) return undefined
-    if (!isSame) return this.#add(member)
-    known.heard(member)
-    return known
+    if (isSame) known.heard(member)
+    const peer = isSame ? known : this.#add(member)
+    if (peer !== undefined) this.#deps.heard?.(peer)
+    return peer
   }
 
   tick(): void {

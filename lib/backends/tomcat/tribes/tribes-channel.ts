@@ -48,6 +48,8 @@ export interface TribesListener {
   refused(service: string, from: Peer): void
   /** Something was dropped. `from`: undefined if the sender is not known as a member. */
   dropped(sentence: string, from: Peer | undefined): void
+  /** A heartbeat or a message of a member has arrived. */
+  heard(peer: Peer): void
   /** A member is here that has been running while it was not known. */
   returned(peer: Peer): void
 }
@@ -77,7 +79,13 @@ export class TribesChannel {
     this.#self = { host: '', port: 0, uniqueId: '', domain, payload: writeMark(this.#mark), isLeaving: false }
     this.#startedAtMs = runtime.clock.monotonic()
     this.#chain = new Chain(settings.chain, runtime, maxBytes)
-    this.peers = new Peers({ runtime, dropTime, frame: this.#frame, returned: listener.returned })
+    this.peers = new Peers({
+      runtime,
+      dropTime,
+      frame: this.#frame,
+      heard: listener.heard,
+      returned: listener.returned,
+    })
     this.#receiver = new Receiver({
       runtime,
       maxBytes,
