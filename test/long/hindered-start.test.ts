@@ -8,6 +8,7 @@ const BACKUP = { manager: 'backup', partitions: 8 } as const
 const SET_UPS: Record<string, (name: string) => SessionsOptions> = {
   delta: () => ({}),
   backup: () => BACKUP,
+  'delta beside backup': name => (name.length > 1 ? {} : BACKUP),
   'session servers': name => ({ ...BACKUP, weight: name.length > 1 ? 0 : 1 }),
 }
 

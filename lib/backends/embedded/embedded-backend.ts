@@ -1,13 +1,14 @@
 import type { InvalidOptionError } from '../../base/errors.js'
 import { pollUntil, sleep, TimeLimit } from '../../base/runtime/time-limit.js'
 import type { MemberId } from '../../channel/membership/member.js'
-import type { Topic, TopicListener } from '../../channel/topic.js'
+import type { SendReceipt, Topic, TopicListener } from '../../channel/topic.js'
 import type { ReplicaOptionsInput } from '../../replication/model/options.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { Dot } from '../../replication/model/stamp.js'
 import type { Outbox } from '../../replication/outbox.js'
 import type { MemberStorage } from '../../replication/record-persistence.js'
 import type { RecordMemory } from '../../replication/records/record-table.js'
+import { AWAITED_MS } from '../../replication/repair/awaited-disks.js'
 import type { HandOverReport } from '../../replication/repair/hand-over.js'
 import { STUCK_MS } from '../../replication/repair/joining.js'
 import type { Freshness } from '../../replication/repair/stall-fence.js'
@@ -36,6 +37,9 @@ const PARTITIONS_TOPIC = '~partitions'
 const POLL_MS = 50
 /** How often a session is loaded if this process is paused during each load. */
 const LOADS_MAX = 4
+
+/** What the others say if they are asked for partitions. `settled`: there are none, or they are open here. */
+type Introduction = 'partitions' | 'settled' | 'silence'
 
 interface EmbeddedBackendDeps extends BackendContext {
   readonly place: Place
@@ -175,6 +179,12 @@ export class EmbeddedBackend implements SessionBackend {
     for (const { replica } of this.#partitioned?.partitions.copies.values() ?? [])
       if (replica.forgetExpired()) return true
     return this.#replicated.replica.forgetExpired()
+  }
+
+  quorumRegained(): void {
+    const partitions = this.#partitioned?.partitions
+    if (partitions === undefined || partitions.options.backupCopies === 0) return
+    for (const copy of partitions.copies.values()) copy.recheck()
   }
 
   beginHandOver(): void {
@@ -329,17 +339,32 @@ export class EmbeddedBackend implements SessionBackend {
     }
   }
 
-  /** Asks the others whether they have partitions, and waits until one that does has said which. */
+  /** Waits until a member that has partitions has said which. If nobody responds, the start goes on, and so does the asking. */
   async #introduced(): Promise<void> {
-    const request = encodeNote({ kind: 'versions', versions: [] })
-    const isAcknowledged = (): Promise<boolean> =>
-      new Promise(resolve => {
-        this.#partitionWatch?.send(request, { ack: 'applied' }, ({ applied }) => resolve(applied > 0))
-      })
-    const limit = new TimeLimit(this.#deps.clock, STUCK_MS)
-    while (this.#partitionWatch !== undefined && !this.#isClosed && limit.leftMs > 0 && (await isAcknowledged()))
+    if ((await this.#askWhile(STUCK_MS, response => response === 'partitions')) === 'settled') return
+    this.#start.mayLackPartitions = true
+    void this.#askWhile(AWAITED_MS, response => response !== 'settled').then(() => {
+      this.#start.mayLackPartitions = false
+    })
+  }
+
+  async #askWhile(timeoutMs: number, goesOn: (response: Introduction) => boolean): Promise<Introduction> {
+    const limit = new TimeLimit(this.#deps.clock, timeoutMs)
+    let response = await this.#askForPartitions()
+    for (; goesOn(response) && limit.leftMs > 0; response = await this.#askForPartitions())
       await sleep(this.#deps.clock, POLL_MS)
     limit.cancel()
+    return response
+  }
+
+  async #askForPartitions(): Promise<Introduction> {
+    const watch = this.#partitionWatch
+    if (watch === undefined || this.#isClosed) return 'settled'
+    const request = encodeNote({ kind: 'versions', versions: [] })
+    const { applied, faulty } = await new Promise<SendReceipt>(done => watch.send(request, { ack: 'applied' }, done))
+    if (applied > 0) return 'partitions'
+    const isAlone = faulty.length === 0 && !this.#split.hasLostMember
+    return isAlone || faulty.some(({ reason }) => reason === 'rejected') ? 'settled' : 'silence'
   }
 
   async #until(test: () => boolean): Promise<void> {

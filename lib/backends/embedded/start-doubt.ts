@@ -14,6 +14,8 @@ const RESPONSE_MS = 1_000
  * one that awaits disks lacks the same ones, so it shares the doubt.
  */
 export class StartDoubt implements StartKnowledge {
+  /** Whether no member has said yet if it has partitions. Only for a member with `delta`. */
+  mayLackPartitions = false
   readonly #clock: Clock
   readonly #scope: ReplicaScope
   readonly #disks: AwaitedDisks
@@ -28,7 +30,7 @@ export class StartDoubt implements StartKnowledge {
   }
 
   isInDoubt(): boolean {
-    return this.#isShared || this.#disks.isInDoubt || this.#scope.isAwaitingPeers
+    return this.mayLackPartitions || this.#isShared || this.#disks.isInDoubt || this.#scope.isAwaitingPeers
   }
 
   formerName(): string | undefined {
