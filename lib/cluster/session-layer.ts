@@ -105,7 +105,10 @@ export class SessionLayer {
     }
     const { quorum } = options
     const { replica } = replicated.scope
-    if (quorum !== undefined) replica.requireQuorum({ size: quorum, counts: id => (topology.weightOf?.(id) ?? 0) > 0 })
+    if (quorum !== undefined) {
+      const counts = (id: MemberId): boolean => (topology.weightOf?.(id) ?? 0) > 0
+      replica.requireQuorum({ size: quorum, counts, regained: () => this.backend.quorumRegained?.() })
+    }
     this.sessions = new DeltaManager(
       {
         ...environment,

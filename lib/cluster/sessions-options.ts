@@ -1,5 +1,6 @@
 import { LIMIT_NAMES, resolveLimitOptions, type SessionLimitOptions } from '../backends/embedded/limit/limit-options.js'
 import {
+  BACKUP_COPIES_MAX,
   PLACEMENT_NAMES,
   resolvePlacement,
   type SessionPlacement,
@@ -44,7 +45,8 @@ export interface SessionsOptions
   readonly storage?: SessionStorage
   /**
    * A member serves sessions only while it is up to date with this many members, itself included. Members with `weight` 0 do not
-   * count. A write that is short of `copies` then fails, and `copies` is one less than this by default. Default: 0, it always serves.
+   * count. A write that is short of `copies` then fails. By default `copies` is one less than this, and `backupCopies` the same.
+   * Default: 0, it always serves.
    */
   readonly quorum?: number
 }
@@ -96,13 +98,16 @@ export function resolveSessionsOptions(given: SessionsOptions | undefined, hostN
   const storage = storageOf(given)
   const part = (names: readonly string[]): object =>
     Object.fromEntries(Object.entries(given).filter(([name]) => names.includes(name)))
-  const { copies, ack }: SessionsOptions = given
+  const { copies, ack, backupCopies }: SessionsOptions = given
   const collecting = collectingOf(part(TIME_NAMES), ack)
   const quorum = quorumOf(given)
   // A write that a quorum has is also on a member of any other majority.
   const managing = { ...part(MANAGER_NAMES), ...(quorum > 1 && { copies: copies ?? quorum - 1 }) }
   const sessions = resolveDeltaManagerOptions(collecting === undefined ? managing : { ...managing, ack: 'none' })
-  const placement = resolvePlacement(part(PLACEMENT_NAMES), copies ?? 0, hostName)
+  // With one backup more than a write needs, the loss of an owner or a link fails no write.
+  const spare = quorum > 1 &&
+    given.manager === 'backup' && { backupCopies: backupCopies ?? Math.min(quorum, BACKUP_COPIES_MAX) }
+  const placement = resolvePlacement({ ...part(PLACEMENT_NAMES), ...spare }, copies ?? 0, hostName)
   // A given number of copies was checked. The default becomes smaller if there are no backups.
   const copiesMax = placement.options?.backupCopies ?? Infinity
   const isTooMany = sessions.copies !== 'all' && sessions.copies > copiesMax

@@ -59,7 +59,7 @@ export class MessageHandler {
     else if (kind === 'askDigest') {
       const { round, membersHash } = message
       const digest = digestExchange.digestMessage(membersHash !== peers.hash)
-      copy.env.send([from], fence.respond(digest, round), { isRoutine: round === undefined })
+      copy.env.send([from], fence.respond(from, digest, round), { isRoutine: round === undefined })
     } else if (kind === 'touches') touches.received(message.entries)
     else if (kind === 'check') expiry.check(message.round, message.entries, from)
     else if (kind === 'checked') expiry.checked(message.round, message.later, from)

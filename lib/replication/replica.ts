@@ -185,6 +185,11 @@ export class Replica implements RecordStore {
     return !this.#fence.up
   }
 
+  /** Call if this copy may have missed changes. It is not {@link fresh} until it has caught up with another one. */
+  recheck(): void {
+    this.#fence.recheck()
+  }
+
   /** From now on, {@link hasQuorum} follows this rule. */
   requireQuorum(rule: QuorumRule): void {
     this.#fence.quorum.rule = rule

@@ -66,8 +66,8 @@ test('one broken link, one pause or one death takes no quorum away', async t => 
   await holdsFor(['a', 'c'])
 })
 
-test('with backup and a spare copy, one broken link or one paused server fails no write', async t => {
-  const shops = new Shops(1, () => ({ manager: 'backup', partitions: 8, backupCopies: 2, quorum: 2 }))
+test('with backup, one broken link or one paused server fails no write', async t => {
+  const shops = new Shops(1, () => ({ manager: 'backup', partitions: 8, quorum: 2 }))
   await shops.group.started('a', 'b', 'c')
   await shops.group.run(2_000)
   const write = async (names: readonly string[]): Promise<void> => {
@@ -101,6 +101,49 @@ test('a session server without its quorum shows a web server no session', async 
   }
 })
 
+for (const manager of ['delta', 'backup'] as const) {
+  test(`${manager}: a server that has forgotten a logout gives no quorum to one that has missed it`, async t => {
+    const shops = new Shops(1, () => ({ quorum: 2, ...(manager === 'backup' && { manager, partitions: 8 }) }))
+    const { group } = shops
+    await group.started('a', 'b', 'c')
+    await group.run(2_000)
+    const { jar } = await shops.request('c', '/login/ann/plain')
+    const stolen = new Map([...jar].filter(([name]) => name === 'tribeline.sid'))
+    await group.run(500)
+    group.partition(['a', 'b'], ['c'])
+    await group.run(20_000)
+    t.is((await shops.request('b', '/logout', jar)).status, 200)
+    group.crash('a')
+    group.heal()
+    group.partition(['a', 'c'], ['b'])
+    await group.started('a')
+    await group.run(10_000)
+    for (const name of ['a', 'c']) t.is((await shops.request(name, '/read', stolen)).status, 503, name)
+    group.heal()
+    await group.run(20_000)
+    for (const name of ['a', 'b', 'c'])
+      t.like(await shops.request(name, '/read', stolen), { status: 200, user: undefined }, name)
+  })
+}
+
+test('a quorum returns if the servers that were lost are replaced', async t => {
+  const shops = await twoOfThree()
+  const { group } = shops
+  const isReady = (name: string): boolean => readyOf(shops, name) === '{"ready":true}'
+  group.partition(['a'], ['b', 'c', 'd', 'e', 'f'])
+  await group.run(10_000)
+  group.crash('b')
+  await group.started('d')
+  await group.run(5_000)
+  t.true(['c', 'd'].every(isReady), 'after one has fallen silent and one has ended')
+
+  group.partition(['d'], ['c', 'e', 'f'])
+  await group.run(10_000)
+  await group.started('e', 'f')
+  await group.run(5_000)
+  t.true(['c', 'e', 'f'].every(isReady), 'after both have fallen silent')
+})
+
 test('the first server starts without its quorum, and the status says so', async t => {
   const shops = new Shops(1, () => ({ quorum: 2 }))
   const [a] = await shops.group.started('a')
@@ -120,6 +163,6 @@ test('a quorum is refused where it has no meaning, and chooses the default of co
   }
   t.deepEqual(
     [{}, { copies: 'all' as const }, { manager: 'backup' as const }].map(more => copiesOf({ quorum: 3, ...more })),
-    [2, 'all', 1],
+    [2, 'all', 2],
   )
 })

@@ -307,7 +307,7 @@ export class EmbeddedBackend implements SessionBackend {
       if (this.#deps.storage !== undefined) await this.#start.share()
       isCopied = true
     })
-    if (this.#partitionWatch !== undefined) await Promise.all([copied, this.#introduced()])
+    if (this.#partitionWatch !== undefined) await copied.then(() => this.#introduced())
     const isInSync = (partitioned = this.#partitioned): boolean =>
       partitioned === undefined || (partitioned.ready && partitioned.partitions.incomplete === 0)
     const difference = (): InvalidOptionError | undefined => this.#partitioned?.partitions.introductions.difference

@@ -111,7 +111,7 @@ const CODECS: { readonly [Kind in MessageKind]: MessageCodec<MessageOf<Kind>> } 
       { ...rest, ...(origin !== undefined && { origin: idBytes(origin) }) },
     ],
     fields => {
-      const { ready, origin, round, fenced, awaitsSeconds, membersHash, isInMemory } = fields
+      const { ready, origin, round, fenced, awaitsSeconds, membersHash, isInMemory, distrusts } = fields
       const { digest, members } = readKnown(fields)
       return {
         kind: 'digest',
@@ -120,6 +120,7 @@ const CODECS: { readonly [Kind in MessageKind]: MessageCodec<MessageOf<Kind>> } 
         ...(round !== 0 && { round, fenced }),
         ...(awaitsSeconds !== 0 && { awaitsSeconds }),
         ...(isInMemory && { isInMemory }),
+        ...(distrusts && { distrusts }),
         ...(membersHash !== 0 && { membersHash }),
       }
     },

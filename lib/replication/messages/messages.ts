@@ -80,6 +80,8 @@ export type ReplicationMessage =
       readonly round?: number
       /** Only in a response: the sender has paused as well and has not caught up. */
       readonly fenced?: boolean
+      /** Only in a response: see `Quorum.distrusts`. */
+      readonly distrusts?: boolean
       /** The sender has no disk. Unset: it may have one. */
       readonly isInMemory?: boolean
       /** How much longer the sender awaits peers that may have records it lacks. Unset: it awaits none. */

@@ -16,6 +16,8 @@ export interface QuorumRule {
   readonly size: number
   /** Whether a member counts. It is asked for this member, too. */
   counts(id: MemberId): boolean
+  /** Called when the quorum is met after a time without it, and before anybody is told so. */
+  regained?(): void
 }
 
 /** A digest that a member made after `askedAtMs`. */
@@ -30,6 +32,9 @@ interface Response {
  *
  * It asks for their digests, because a heartbeat does not tell how old it is, and does not prove that the link works both ways.
  * The lease counts from the request, so a late response cannot extend it.
+ *
+ * A member that restarts without a disk has forgotten what it confirmed. So it must not give a quorum to a member that has missed
+ * changes; see {@link distrusts}.
  */
 export class Quorum {
   /** Undefined: no quorum is needed. Set it before the first tick. */
@@ -43,6 +48,10 @@ export class Quorum {
   #uncovered: Response[] = []
   /** For each member, the time at which it had nothing that this copy lacks. */
   readonly #coveredAtMs = new Map<MemberId, number>()
+  /** The other members that counted when this one last had its quorum. */
+  readonly #group = new Set<MemberId>()
+  /** The members whose last response said that they distrust this one. */
+  readonly #distrusting = new Set<MemberId>()
   #untilMs = -Infinity
 
   /** @param nextRound - gives a number that no other request for digests has */
@@ -59,6 +68,17 @@ export class Quorum {
     return now < this.#untilMs
   }
 
+  /**
+   * Whether a member is new and has no disk, while the members that this one has lost may have gone on without it. The two then
+   * need one more member for a quorum. That many include one that has kept each confirmed change.
+   */
+  distrusts(id: MemberId): boolean {
+    const { rule } = this
+    if (rule === undefined || this.#group.size < rule.size || this.#copy.env.monotonic() < this.#untilMs) return false
+    if (this.#group.has(id) || this.#peers.get(id)?.isInMemory !== true) return false
+    return [...this.#group].some(lost => this.#peers.get(lost)?.gone === false)
+  }
+
   /** Call after a pause of the process, which the monotonic clock may have left out. `round`: the first one after it. */
   stalled(round: number, nowMs: number): void {
     this.#rounds = [{ round, atMs: nowMs }]
@@ -67,9 +87,14 @@ export class Quorum {
     this.#untilMs = -Infinity
   }
 
-  responded(from: MemberId, { digest, ready, round = 0 }: Extract<ReplicationMessage, { kind: 'digest' }>): void {
+  responded(
+    from: MemberId,
+    { digest, ready, round = 0, distrusts }: Extract<ReplicationMessage, { kind: 'digest' }>,
+  ): void {
     const asked = this.#rounds.findLast(one => one.round <= round)
     if (this.rule === undefined || asked === undefined || !ready) return
+    if (distrusts) this.#distrusting.add(from)
+    else this.#distrusting.delete(from)
     this.#uncovered.push({ from, digest, askedAtMs: asked.atMs })
   }
 
@@ -79,6 +104,8 @@ export class Quorum {
     const { env } = this.#copy
     const now = env.monotonic()
     this.#judge(rule, now)
+    if (now < this.#untilMs) this.#noteGroup(rule)
+    for (const id of this.#distrusting) if (this.#peers.get(id)?.present !== true) this.#distrusting.delete(id)
     const isSafe = this.#untilMs - now > QUORUM_LEASE_MS / 2
     if (now - (this.#rounds.at(-1)?.atMs ?? -Infinity) < (isSafe ? ASK_MS : ASK_AGAIN_MS)) return
     const round = this.#nextRound()
@@ -97,14 +124,32 @@ export class Quorum {
     })
     for (const [id, atMs] of this.#coveredAtMs) if (now - atMs >= QUORUM_LEASE_MS) this.#coveredAtMs.delete(id)
     const latest = this.#latest(rule)
-    const isEnough = ready && latest.length === this.#needed(rule)
+    const isEnough = ready && latest.length >= this.#needed(rule)
+    const wasMet = now < this.#untilMs
     this.#untilMs = isEnough ? (latest.at(-1)?.[1] ?? now) + QUORUM_LEASE_MS : -Infinity
+    if (!wasMet && now < this.#untilMs) rule.regained?.()
   }
 
-  /** The members with the newest responses, as many as are needed. */
+  /** The members with the newest responses, as many as are needed. Fewer if there are too few. */
   #latest(rule: QuorumRule): [MemberId, number][] {
-    const counted = [...this.#coveredAtMs].filter(([id]) => rule.counts(id))
-    return counted.sort(([, a], [, b]) => b - a).slice(0, this.#needed(rule))
+    const needed = this.#needed(rule)
+    const counted = [...this.#coveredAtMs].filter(([id]) => rule.counts(id)).sort(([, a], [, b]) => b - a)
+    const trusted = counted.filter(([id]) => !this.#distrusting.has(id) && !this.distrusts(id))
+    return trusted.length < needed && counted.length > needed ? counted.slice(0, needed + 1) : trusted.slice(0, needed)
+  }
+
+  /** A new member takes the place of an absent one, so the group does not grow with each host that vanishes. */
+  #noteGroup(rule: QuorumRule): void {
+    const group = this.#group
+    // A member that owns nothing gets its sessions from members that have a quorum.
+    if (!rule.counts(this.#copy.env.id)) return
+    for (const id of group) if (this.#peers.get(id)?.gone !== false) group.delete(id)
+    for (const { id, present, ready } of this.#peers.all()) {
+      if (!present || !ready || group.has(id) || !rule.counts(id)) continue
+      const absent = [...group].find(one => this.#peers.get(one)?.present === false)
+      if (absent !== undefined) group.delete(absent)
+      group.add(id)
+    }
   }
 
   #needed(rule: QuorumRule): number {

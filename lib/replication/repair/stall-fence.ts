@@ -121,6 +121,12 @@ export class StallFence {
     this.#raise(now)
   }
 
+  /** Closes the fence as after a stall. It also stays closed while no other member is there to ask. */
+  recheck(): void {
+    this.#waits = () => this.#peers.ready().length === 0
+    this.#raise(this.#copy.env.monotonic())
+  }
+
   /** Call every `tickMs`, after `stall`. */
   tick(): void {
     const now = this.#copy.env.monotonic()
@@ -146,8 +152,9 @@ export class StallFence {
   }
 
   /** This member's response to a request. `round` is the one of the request, if it had one. */
-  respond(message: DigestMessage, round: number | undefined): DigestMessage {
-    return round === undefined ? message : { ...message, round, fenced: this.up }
+  respond(to: MemberId, message: DigestMessage, round: number | undefined): DigestMessage {
+    if (round === undefined) return message
+    return { ...message, round, fenced: this.up, ...(this.quorum.distrusts(to) && { distrusts: true }) }
   }
 
   responded(from: MemberId, message: DigestMessage): void {
@@ -230,6 +237,7 @@ export class StallFence {
   #open(): void {
     if (!this.#isJoining) this.fencedMs += this.#copy.env.monotonic() - (this.#upSinceMs ?? 0)
     this.#isJoining = false
+    this.#waits = () => false
     if (this.#missedChanges) this.#epoch++
     this.#missedChanges = false
     this.#upSinceMs = undefined

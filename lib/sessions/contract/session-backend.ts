@@ -62,6 +62,8 @@ export interface SessionBackend {
   memory(): RecordMemory
   /** Frees the memory of one expired record that is only kept for absent members. Returns false if there is none. */
   forgetExpired?(): boolean
+  /** This member is up to date with `sessions.quorum` members again. That says nothing of records that are not fully replicated. */
+  quorumRegained?(): void
   /** This member will leave. It begins to move its sessions to others, while it still serves requests. */
   beginHandOver(): void
   /** Waits until others have everything that only this member has, for `timeoutMs` at most. Never rejects. */

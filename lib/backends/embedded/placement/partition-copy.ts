@@ -36,6 +36,7 @@ export class PartitionCopy {
   readonly #targets: SyncTargets
   readonly #completed: () => void
   #isComplete = false
+  #isRechecking = false
   readonly #scope: ReplicaScope
   readonly #persistence: RecordPersistence | undefined
 
@@ -85,7 +86,15 @@ export class PartitionCopy {
 
   /** Whether it is still merging a copy that was cut off from it, or came back from a disk. */
   get isBehind(): boolean {
-    return this.#targets.state === 'behind'
+    this.#isRechecking &&= !this.replica.fresh
+    return this.#isRechecking || this.#targets.state === 'behind'
+  }
+
+  /** Call if this member may have missed writes. The copy is behind until it has compared itself with another one. */
+  recheck(): void {
+    if (!this.#isComplete) return
+    this.#isRechecking = true
+    this.replica.recheck()
   }
 
   /** Whether it is still coming back from the disk. It may then have records that no other copy has, and ended ones. */

@@ -44,9 +44,12 @@ type Resolved = Required<SessionPlacementOptions>
 const NAME = /^([^\p{Cc}]{0,64}|[\w.-]{0,253})$/u
 const NAME_EXPECTED = 'a text of 1 to 64 letters, or the name of a host'
 
+/** The limit of `backupCopies`. */
+export const BACKUP_COPIES_MAX = 8
+
 const RULES: RulesOf<Resolved> = {
   manager: oneOf('delta', 'delta', 'backup') as RulesOf<Resolved>['manager'],
-  backupCopies: wholeNumber(1, 0, 8),
+  backupCopies: wholeNumber(1, 0, BACKUP_COPIES_MAX),
   backupChoice: oneOf('spread', 'spread', 'paired') as RulesOf<Resolved>['backupChoice'],
   partitions: wholeNumber(128, 1, 1_024),
   weight: wholeNumber(1, 0, 1_000),

@@ -291,6 +291,13 @@ test('a digest says that its sender has no disk', t => {
   t.deepEqual([...bytes.subarray(-3)], [...varint(30 << 3), 1])
 })
 
+test('a response says that its sender distrusts the receiver', t => {
+  const message: ReplicationMessage = { kind: 'digest', digest, members, ready: true, distrusts: true }
+  const bytes = encodeMessage(message)
+  t.deepEqual(decodeMessage(bytes), message)
+  t.deepEqual([...bytes.subarray(-3)], [...varint(31 << 3), 1])
+})
+
 test('a digest says how long its sender awaits peers', t => {
   const message: ReplicationMessage = { kind: 'digest', digest, members, ready: true, awaitsSeconds: 60 }
   const bytes = encodeMessage(message)

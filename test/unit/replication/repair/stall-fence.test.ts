@@ -246,8 +246,8 @@ test('questions and answers with a round can be encoded and decoded', t => {
 test('an answer contains its round and tells whether this member is fenced', t => {
   const bench = new Bench()
   const digest = { kind: 'digest', digest: [], members: [], ready: true } as const
-  t.deepEqual(bench.fence.respond(digest, undefined), digest)
-  t.deepEqual(bench.fence.respond(digest, 4), { ...digest, round: 4, fenced: false })
+  t.deepEqual(bench.fence.respond('peer', digest, undefined), digest)
+  t.deepEqual(bench.fence.respond('peer', digest, 4), { ...digest, round: 4, fenced: false })
   bench.sleep(12_000)
-  t.deepEqual(bench.fence.respond(digest, 4), { ...digest, round: 4, fenced: true })
+  t.deepEqual(bench.fence.respond('peer', digest, 4), { ...digest, round: 4, fenced: true })
 })
