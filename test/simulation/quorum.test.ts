@@ -101,8 +101,14 @@ test('a session server without its quorum shows a web server no session', async 
   }
 })
 
-for (const manager of ['delta', 'backup'] as const) {
-  test(`${manager}: a server that has forgotten a logout gives no quorum to one that has missed it`, async t => {
+for (const [manager, cutMs] of [
+  ['delta', 0],
+  ['delta', 2_000],
+  ['delta', 20_000],
+  ['backup', 0],
+  ['backup', 20_000],
+] as const) {
+  test(`${manager}: a server that has forgotten a logout gives no quorum to one that was cut off for ${cutMs} ms`, async t => {
     const shops = new Shops(1, () => ({ quorum: 2, ...(manager === 'backup' && { manager, partitions: 8 }) }))
     const { group } = shops
     await group.started('a', 'b', 'c')
@@ -111,7 +117,7 @@ for (const manager of ['delta', 'backup'] as const) {
     const stolen = new Map([...jar].filter(([name]) => name === 'tribeline.sid'))
     await group.run(500)
     group.partition(['a', 'b'], ['c'])
-    await group.run(20_000)
+    await group.run(cutMs)
     t.is((await shops.request('b', '/logout', jar)).status, 200)
     group.crash('a')
     group.heal()

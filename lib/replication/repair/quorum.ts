@@ -48,8 +48,11 @@ export class Quorum {
   #uncovered: Response[] = []
   /** For each member, the time at which it had nothing that this copy lacks. */
   readonly #coveredAtMs = new Map<MemberId, number>()
-  /** The other members that counted when this one last had its quorum. */
-  readonly #group = new Set<MemberId>()
+  /**
+   * The other members that counted when this one was last up to date. Only they can have confirmed changes since. With each is
+   * the time at which another member last had a connection to it.
+   */
+  readonly #group = new Map<MemberId, number>()
   /** The members whose last response said that they distrust this one. */
   readonly #distrusting = new Set<MemberId>()
   #untilMs = -Infinity
@@ -69,14 +72,13 @@ export class Quorum {
   }
 
   /**
-   * Whether a member is new and has no disk, while the members that this one has lost may have gone on without it. The two then
-   * need one more member for a quorum. That many include one that has kept each confirmed change.
+   * Whether a member without a disk has started since this one was last up to date, while the others may have gone on without this
+   * one. The two then need one more member for a quorum. That many include one that has kept each confirmed change.
    */
   distrusts(id: MemberId): boolean {
-    const { rule } = this
-    if (rule === undefined || this.#group.size < rule.size || this.#copy.env.monotonic() < this.#untilMs) return false
-    if (this.#group.has(id) || this.#peers.get(id)?.isInMemory !== true) return false
-    return [...this.#group].some(lost => this.#peers.get(lost)?.gone === false)
+    if (this.#group.size < (this.rule?.size ?? Infinity) || this.#group.has(id)) return false
+    const mayRun = (other: MemberId): boolean => this.#peers.get(other)?.gone === false
+    return this.#peers.get(id)?.isInMemory === true && [...this.#group.keys()].some(mayRun)
   }
 
   /** Call after a pause of the process, which the monotonic clock may have left out. `round`: the first one after it. */
@@ -89,12 +91,13 @@ export class Quorum {
 
   responded(
     from: MemberId,
-    { digest, ready, round = 0, distrusts }: Extract<ReplicationMessage, { kind: 'digest' }>,
+    { digest, members, ready, round = 0, distrusts }: Extract<ReplicationMessage, { kind: 'digest' }>,
   ): void {
     const asked = this.#rounds.findLast(one => one.round <= round)
     if (this.rule === undefined || asked === undefined || !ready) return
     if (distrusts) this.#distrusting.add(from)
     else this.#distrusting.delete(from)
+    for (const { id, awayMs } of members) if (awayMs === 0 && this.#group.has(id)) this.#group.set(id, asked.atMs)
     this.#uncovered.push({ from, digest, askedAtMs: asked.atMs })
   }
 
@@ -104,7 +107,7 @@ export class Quorum {
     const { env } = this.#copy
     const now = env.monotonic()
     this.#judge(rule, now)
-    if (now < this.#untilMs) this.#noteGroup(rule)
+    if (now < this.#untilMs) this.#noteGroup(rule, now)
     for (const id of this.#distrusting) if (this.#peers.get(id)?.present !== true) this.#distrusting.delete(id)
     const isSafe = this.#untilMs - now > QUORUM_LEASE_MS / 2
     if (now - (this.#rounds.at(-1)?.atMs ?? -Infinity) < (isSafe ? ASK_MS : ASK_AGAIN_MS)) return
@@ -138,18 +141,18 @@ export class Quorum {
     return trusted.length < needed && counted.length > needed ? counted.slice(0, needed + 1) : trusted.slice(0, needed)
   }
 
-  /** A new member takes the place of an absent one, so the group does not grow with each host that vanishes. */
-  #noteGroup(rule: QuorumRule): void {
+  #noteGroup(rule: QuorumRule, now: number): void {
     const group = this.#group
     // A member that owns nothing gets its sessions from members that have a quorum.
     if (!rule.counts(this.#copy.env.id)) return
-    for (const id of group) if (this.#peers.get(id)?.gone !== false) group.delete(id)
-    for (const { id, present, ready } of this.#peers.all()) {
-      if (!present || !ready || group.has(id) || !rule.counts(id)) continue
-      const absent = [...group].find(one => this.#peers.get(one)?.present === false)
-      if (absent !== undefined) group.delete(absent)
-      group.add(id)
+    const upToDateAtMs = this.#untilMs - QUORUM_LEASE_MS
+    const isEarlier = (copyMs: number): boolean => this.#copy.now() - copyMs > now - upToDateAtMs
+    for (const [id, connectedAtMs] of group) {
+      const { present = false, awaySinceMs = -Infinity } = this.#peers.get(id) ?? {}
+      if (!present && isEarlier(awaySinceMs) && connectedAtMs < upToDateAtMs) group.delete(id)
     }
+    for (const { id, present, ready, presentSinceMs } of this.#peers.all())
+      if (present && ready && !group.has(id) && isEarlier(presentSinceMs) && rule.counts(id)) group.set(id, -Infinity)
   }
 
   #needed(rule: QuorumRule): number {
