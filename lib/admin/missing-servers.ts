@@ -1,5 +1,7 @@
 import type { Clock } from '../base/runtime/runtime.js'
+import { pollUntil } from '../base/runtime/time-limit.js'
 import { type Member, type MemberId, startedAtMs } from '../channel/membership/member.js'
+import type { RpcChannel } from '../channel/rpc-channel.js'
 import type { AdminChannel, AdminCluster, AdminParts } from './admin-host.js'
 import type { MissingServer } from './requests.js'
 
@@ -31,8 +33,9 @@ export class MissingServers {
   readonly #deps: AdminParts
   /** The other servers, in the order of their arrival. */
   readonly #present: Map<MemberId, Member>
-  /** The present servers, this one included, that have taken the place of another. */
-  readonly #successors = new Set<MemberId>()
+  readonly #rpc: RpcChannel
+  /** The present servers, this one included, that have taken the place of another, and whose. */
+  readonly #successors = new Map<MemberId, MemberId>()
   /** Servers that have just said goodbye and have no successor yet. The next one to start is theirs. */
   #farewells: Loss[] = []
   /** How many other servers there should be. Valid only while one of that role is missing. */
@@ -45,11 +48,14 @@ export class MissingServers {
     this.#deps = deps
     const isOther = ({ name, isGuest }: Member): boolean => isGuest !== true && name !== host.name
     this.#present = new Map(host.channel.hosts.filter(isOther).map(member => [member.id, member]))
+    this.#rpc = host.channel.rpc('~successors', pairs => this.#learn(pairs as [MemberId, MemberId][]))
     host.on('memberAdded', member => {
       if (!isOther(member)) return
       this.#present.set(member.id, member)
-      if (this.#losses.some(loss => loss.member.name === member.name)) this.#successors.add(member.id)
+      for (const { member: lost } of this.#losses)
+        if (lost.name === member.name) this.#successors.set(member.id, lost.id)
       this.#losses = this.#losses.filter(loss => loss.member.name !== member.name)
+      void this.#tellNewServers(member)
     })
     host.on('memberDisappeared', (member, reason) => {
       this.#update()
@@ -69,9 +75,31 @@ export class MissingServers {
     }))
   }
 
+  /** A new server has not seen the stops before its start. It would take the servers that have filled those gaps for spare ones. */
+  async #tellNewServers(added: Member): Promise<void> {
+    if (this.#successors.size + this.#farewells.length + this.#losses.length === 0) return
+    await pollUntil(this.#clock, () => this.#roleOf(added) !== undefined || !this.#present.has(added.id), SUCCESSION_MS)
+    this.#update()
+    const isNew = (id: MemberId): boolean => startedAtMs(id) >= this.#channel.clusterTime() - SUCCESSION_MS
+    const pairs = [...this.#successors].filter(([id]) => isNew(id))
+    // It rejects if this member has left.
+    if (pairs.length > 0)
+      await this.#rpc.request(pairs, { to: [...this.#present.keys()].filter(isNew) }).catch(() => {})
+  }
+
+  /** Only for servers that this one has not known. For the others it chooses successors itself. */
+  #learn(pairs: readonly (readonly [MemberId, MemberId])[]): void {
+    const lost = [...this.#losses, ...this.#farewells].map(({ member }) => member.id)
+    for (const [successor, predecessor] of pairs) {
+      const isKnown = [...this.#present.keys(), ...this.#successors.values(), ...lost].includes(predecessor)
+      const isHere = this.#present.has(successor) || successor === this.#channel.local.id
+      if (isHere && !isKnown && !this.#successors.has(successor)) this.#successors.set(successor, predecessor)
+    }
+  }
+
   #lose(member: Member, isDead: boolean): void {
     const namesake = [...this.#present.values()].find(({ name }) => name === member.name)
-    if (namesake !== undefined) return void this.#successors.add(namesake.id)
+    if (namesake !== undefined) return void this.#successors.set(namesake.id, member.id)
     const loss: Loss = { member, role: this.#roleOf(member) ?? 'owner', atMs: this.#clock.monotonic() }
     const isReplaced = this.#findSuccessor(loss)
     if (!isDead) return void (isReplaced || this.#farewells.push(loss))
@@ -88,7 +116,7 @@ export class MissingServers {
       server =>
         startedAtMs(server.id) >= afterMs && this.#roleOf(server) === loss.role && !this.#successors.has(server.id),
     )?.id
-    if (loss.replacedBy !== undefined) this.#successors.add(loss.replacedBy)
+    if (loss.replacedBy !== undefined) this.#successors.set(loss.replacedBy, loss.member.id)
     return loss.replacedBy !== undefined
   }
 
@@ -101,7 +129,7 @@ export class MissingServers {
       const lacking = Math.max(0, this.#expected[role] - servers.length)
       for (const loss of vacancies.slice(lacking)) {
         loss.replacedBy = servers.pop()?.id
-        if (loss.replacedBy !== undefined) this.#successors.add(loss.replacedBy)
+        if (loss.replacedBy !== undefined) this.#successors.set(loss.replacedBy, loss.member.id)
       }
       this.#expected[role] -= this.#vacancies(role).filter(({ atMs }) => atMs <= sinceMs).length
     }

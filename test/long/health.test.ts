@@ -169,6 +169,23 @@ test('a new server replaces only one old one, and none that stops much later', a
   t.deepEqual(await group.problems('a'), ['d is missing'])
 })
 
+for (const order of ['stop first', 'start first']) {
+  test(`a crash right after a rolling update is a problem: ${order}`, async t => {
+    const group = new Group('backup')
+    await group.started('a', 'b', 'c')
+    await group.run(130_000)
+    for (const name of ['a', 'b', 'c']) {
+      if (order === 'start first') await group.started(`${name}2`)
+      await (name === 'b' ? group.done(group.node(name).drain({ graceMs: 0 })) : group.kill(name))
+      if (order === 'stop first') await group.started(`${name}2`)
+      await group.run(2_000)
+    }
+    t.deepEqual(await group.problems('c2'), [])
+    await group.kill('a2')
+    t.deepEqual(await group.problems('c2'), ['a2 is missing'])
+  })
+}
+
 test('a web server does not replace a session server', async t => {
   const group = new Group('backup')
   await group.started('a', 'b')
