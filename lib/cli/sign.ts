@@ -5,7 +5,7 @@ import { type Call, type Command, ExitCode, UsageError, type Values } from './co
 import { printable } from './terminal.js'
 
 const FLAGS = {
-  key: { value: 'FILE', about: 'The private Ed25519 key, in PEM. Required' },
+  key: { value: 'FILE', about: 'The private Ed25519 key, from OpenSSL or ssh-keygen. Required' },
   version: { value: 'NUMBER', about: 'Higher than every earlier one of this name. Default: the time in milliseconds' },
   remove: { about: 'Signs the removal of the file' },
 } as const

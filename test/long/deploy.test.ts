@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { createHash, generateKeyPairSync, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import {
+  chmodSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -9,11 +10,14 @@ import {
   readFileSync,
   renameSync,
   rmSync,
+  statfsSync,
+  statSync,
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
+import { AdminService } from '../../lib/admin/index.js'
 import { type SignOptions, signFile, startDeployer } from '../../lib/state/deploy/index.js'
 import { signed } from '../../lib/state/deploy/manifest.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
@@ -118,6 +122,46 @@ test('a forgotten signature is reported, and a failure is tried again', async t 
   rmSync(join(a.watchDir, 'app'))
   await a.sees(/Sign its removal/)
   t.is(a.read('app'), 'one')
+})
+
+test('the executable bit is signed, and arrives', async t => {
+  const { start } = farm(t)
+  const [a, b] = await Promise.all([start('a'), start('b')])
+  const isExecutable = (name: string): boolean => (statSync(join(b.deployDir, name)).mode & 0o100) !== 0
+  const put = async (name: string, mode: number, change: object): Promise<void> => {
+    const path = join(a.watchDir, name)
+    writeFileSync(path, 'echo', { mode })
+    await signFile(path, { privateKey })
+    writeFileSync(`${path}.sig`, JSON.stringify({ ...JSON.parse(readFileSync(`${path}.sig`, 'utf8')), ...change }))
+    // A copy often loses the bit, or gets it.
+    chmodSync(path, mode ^ 0o111)
+  }
+  await a.deployer.close()
+  await Promise.all([put('run', 0o755, {}), put('data', 0o644, {})])
+  await Promise.all([put('added', 0o644, { executable: true }), put('taken', 0o755, { executable: undefined })])
+  await a.cluster.leave()
+  const again = await start('a')
+  await Promise.all(['run', 'data'].map(name => b.sees(RegExp(`^deployed ${name}`))))
+  await Promise.all(['added', 'taken'].map(name => again.sees(RegExp(`^refused ${name}: none of the publicKeys`))))
+  t.deepEqual(['run', 'data'].map(isExecutable), [true, false])
+})
+
+test('a file that does not fit fails before it is written, and is a problem until it is withdrawn', async t => {
+  const a = await farm(t).start('a')
+  const report = async () => {
+    const { shared, problems } = await AdminService.of(a.cluster).report()
+    return { shared, problems: problems.filter(text => text.includes('deployed')) }
+  }
+  const { blocks, bsize } = statfsSync(a.deployDir)
+  await a.put('small', 'one', { version: 7 })
+  const manifest = signed({ name: 'large', version: 1, size: blocks * bsize, sha256: '0'.repeat(64) }, privateKey)
+  writeFileSync(join(a.watchDir, 'large.sig'), JSON.stringify(manifest))
+  await Promise.all([a.sees(/^failed large: it needs \d+ free bytes/), a.sees(/^deployed small/)])
+  const { shared, problems } = await report()
+  t.deepEqual(shared, [{ kind: 'file', name: 'small', summary: 'version 7', members: ['a'] }])
+  t.regex(problems.join(), /^On a, large from watchDir is not deployed: it needs/)
+  rmSync(join(a.watchDir, 'large.sig'))
+  await until(async () => (await report()).problems.length === 0)
 })
 
 test('the command signs, and a start repairs a changed file but not a damaged version', async t => {

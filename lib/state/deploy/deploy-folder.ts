@@ -1,11 +1,14 @@
-import { mkdir, open, readdir, rm } from 'node:fs/promises'
+import { mkdir, open, readdir, rm, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import { TribelineError } from '../../base/errors.js'
-import { measure, move, piecesOf, readManifest, writeManifest } from './files.js'
+import { isExecutable, measure, move, piecesOf, readManifest, writeManifest } from './files.js'
 import { DeployRefusedError, type Manifest, SUFFIX } from './manifest.js'
 
 /** How many names a member remembers, those of removed files included. */
 export const NAMES_MAX = 1_000
+/** A file must leave room for other writers: as much as it takes, but no more than these. */
+const SPARE_BYTES_MAX = 64 * 2 ** 20
+const SPARE_SHARE_MAX = 1 / 20
 
 /**
  * The deployed files. Their manifests are stored in `.tribeline` below them, and stay after a removal. A manifest is written before its
@@ -40,7 +43,8 @@ export class DeployFolder {
       const path = this.pathOf(manifest.name)
       if (manifest.sha256 === '') await rm(path, { force: true })
       const { sha256 } = await measure(piecesOf(path)).catch(() => ({ sha256: '' }))
-      if (sha256 === manifest.sha256) this.done.set(manifest.name, manifest)
+      const mustRun = manifest.executable === true && process.platform !== 'win32'
+      if (sha256 === manifest.sha256 && (!mustRun || (await isExecutable(path)))) this.done.set(manifest.name, manifest)
     }
   }
 
@@ -51,12 +55,12 @@ export class DeployFolder {
 
   /** Whether it is not carried out yet. Throws a DeployRefusedError if it may not be. */
   needs(manifest: Manifest): boolean {
-    const { name, version, sha256 } = manifest
+    const { name, version, sha256, executable } = manifest
     const highest = this.#highest.get(name)
     if (highest === undefined && this.#highest.size >= NAMES_MAX)
       throw new DeployRefusedError(`there are ${NAMES_MAX} names already`)
     if (this.isOlder(manifest)) throw new DeployRefusedError(`its version ${version} is older than ${highest?.version}`)
-    if (highest?.version === version && highest.sha256 !== sha256)
+    if (highest?.version === version && (highest.sha256 !== sha256 || highest.executable !== executable))
       throw new DeployRefusedError(`version ${version} exists with another content`)
     return this.done.get(name)?.version !== version
   }
@@ -81,7 +85,8 @@ export class DeployFolder {
 
   async #receive(manifest: Manifest, pieces: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
     const wrong = (): Error => new DeployRefusedError('its content is not the one that was signed')
-    const file = await open(this.#temporary, 'w')
+    await this.#checkRoom(manifest.size)
+    const file = await open(this.#temporary, 'w', manifest.executable ? 0o777 : 0o666)
     try {
       const { sha256 } = await measure(pieces, async (piece, size) => {
         signal.throwIfAborted()
@@ -93,6 +98,13 @@ export class DeployFolder {
     } finally {
       await file.close()
     }
+  }
+
+  async #checkRoom(size: number): Promise<void> {
+    const { bavail, blocks, bsize } = await statfs(this.#own)
+    const needed = size + Math.min(size, SPARE_BYTES_MAX, Math.floor(blocks * bsize * SPARE_SHARE_MAX))
+    // Some network file systems report no size.
+    if (blocks > 0 && bavail * bsize < needed) throw new Error(`it needs ${needed} free bytes in ${this.#folder}`)
   }
 
   async #read(name: string): Promise<Manifest | undefined> {

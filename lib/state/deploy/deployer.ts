@@ -10,8 +10,10 @@ import { createNodeRuntime } from '../../base/runtime/node-runtime.js'
 import type { Timer } from '../../base/runtime/runtime.js'
 import { warn } from '../../base/warnings.js'
 import { DeployFolder } from './deploy-folder.js'
+import { type DeployStatus, deployers } from './deploy-status.js'
 import { type DeployChannel, Exchange } from './exchange.js'
-import { type DeployKey, DeployRefusedError, isSigned, keyOf, type Manifest } from './manifest.js'
+import { type DeployKey, keysOf } from './keys.js'
+import { DeployRefusedError, isSigned, type Manifest } from './manifest.js'
 import type { Offer } from './offer.js'
 import { WatchedFolder } from './watched-folder.js'
 
@@ -20,6 +22,7 @@ const RETRY_ROUNDS = 10
 /** A member may have repaired the file that was refused. */
 const REFUSED_ROUNDS = 600
 const OFFERS_REMEMBERED = 10_000
+const PROBLEMS_MAX = 10
 const FOLDER = text('', /./, 'the path of a folder')
 
 /** Options of {@link startDeployer}. */
@@ -71,16 +74,23 @@ export interface DeployerDeps {
   readonly intervalMs: number
 }
 
+/** An offer that is not looked at for some rounds. */
+interface Skipped {
+  readonly untilRound: number
+  /** Undefined if it was taken. */
+  readonly problem?: DeployProblem
+  /** The last round in which it was on offer. */
+  seenRound: number
+}
+
 /** Brings signed files to all members that run one (Tomcat: FarmWarDeployer). It never unpacks or runs them. */
 export class Deployer extends Emitter<DeployerEvents> {
   readonly #deps: DeployerDeps
   readonly #exchange: Exchange
   readonly #clock = createNodeRuntime().clock
   readonly #closing = new AbortController()
-  /** Offers that were not taken: until which round they are skipped, and what was reported. */
-  readonly #skipped = new LRUCache<string, { readonly until: number; readonly message: string }>(
-    upTo(OFFERS_REMEMBERED),
-  )
+  readonly #channel: DeployChannel
+  readonly #skipped = new LRUCache<string, Skipped>(upTo(OFFERS_REMEMBERED))
   #round = 0
   #timer: Timer | undefined
   #running: Promise<void> | undefined
@@ -90,6 +100,8 @@ export class Deployer extends Emitter<DeployerEvents> {
     super()
     this.#deps = deps
     this.#exchange = new Exchange(channel, deps.folder)
+    this.#channel = channel
+    deployers.set(channel, () => this.#status())
     this.#exchange.announce()
     this.#schedule(0)
     signal.addEventListener('abort', () => this.close(), { signal: this.#closing.signal })
@@ -103,10 +115,25 @@ export class Deployer extends Emitter<DeployerEvents> {
 
   /** Gives up a transfer that is running. The files stay. */
   async close(): Promise<void> {
+    if (!this.#closing.signal.aborted) deployers.delete(this.#channel)
     this.#closing.abort()
     this.#timer?.cancel()
     this.#exchange.close()
     await this.#running
+  }
+
+  #status(): DeployStatus {
+    // Each member is asked once in so many rounds. An offer that has not come since is withdrawn.
+    const sinceRound = (from: string | undefined): number => this.#round - 1 - (from ? this.#channel.members.length : 0)
+    const problems = [...this.#skipped.values()].flatMap(({ problem, seenRound }) =>
+      problem !== undefined && seenRound >= sinceRound(problem.from) ? problem : [],
+    )
+    // All other members offer the same file.
+    const texts = new Map(problems.map(problem => [problem.name, textOf(problem)]))
+    return {
+      files: this.files.map(({ name, version }) => ({ name, version })),
+      problems: [...texts.values()].sort().slice(0, PROBLEMS_MAX),
+    }
   }
 
   #schedule(delayMs: number): void {
@@ -147,34 +174,31 @@ export class Deployer extends Emitter<DeployerEvents> {
     const { signal } = this.#closing
     const key = `${from?.id} ${state} ${name}`
     const before = this.#skipped.get(key)
-    if (signal.aborted || this.#round < (before?.until ?? 0)) return
+    const seenRound = this.#round
+    if (before !== undefined) before.seenRound = seenRound
+    if (signal.aborted || seenRound < (before?.untilRound ?? 0)) return
     try {
       await work()
       // A file in `watchDir` needs no second check while it stays the same.
-      if (from === undefined && name !== '') this.#skipped.set(key, { until: Infinity, message: '' })
+      if (from === undefined && name !== '') this.#skipped.set(key, { untilRound: Infinity, seenRound })
       else this.#skipped.delete(key)
     } catch (caught) {
-      const error = caught as Error
-      const event = error instanceof DeployRefusedError ? 'refused' : 'failed'
-      this.#skipped.set(key, {
-        until: this.#round + (event === 'refused' ? REFUSED_ROUNDS : RETRY_ROUNDS),
-        message: error.message,
-      })
-      if (!signal.aborted && error.message !== before?.message)
-        this.#clock.soon(() => this.#report(event, { name, from: from?.name, error }))
+      const problem = { name, from: from?.name, error: caught as Error }
+      const event = caught instanceof DeployRefusedError ? 'refused' : 'failed'
+      const untilRound = seenRound + (event === 'refused' ? REFUSED_ROUNDS : RETRY_ROUNDS)
+      this.#skipped.set(key, { untilRound, problem, seenRound })
+      if (signal.aborted || problem.error.message === before?.problem?.error.message) return
+      this.#clock.soon(() => this.emit(event, problem) || warn('TRIBELINE_NOT_DEPLOYED', textOf(problem)))
     }
-  }
-
-  #report(event: 'refused' | 'failed', problem: DeployProblem): void {
-    if (this.emit(event, problem)) return
-    const { name, from = 'watchDir', error } = problem
-    const text = `${name || 'What comes'} from ${from} is not deployed: ${error.message}`
-    warn('TRIBELINE_NOT_DEPLOYED', text.replace(/\p{C}/gu, '?'))
   }
 
   #fileOf({ name, version }: Manifest): DeployedFile {
     return { name, version, path: this.#deps.folder.pathOf(name) }
   }
+}
+
+function textOf({ name, from = 'watchDir', error }: DeployProblem): string {
+  return `${name || 'What comes'} from ${from} is not deployed: ${error.message}`.replace(/\p{C}/gu, '?')
 }
 
 /**
@@ -193,7 +217,7 @@ export async function startDeployer(options: DeployOptions): Promise<Deployer> {
       Array.isArray(publicKeys) ? 'none' : typeof publicKeys,
     )
   }
-  const keys = publicKeys.map((key, at) => keyOf(key, 'public', `publicKeys[${at}]`))
+  const keys = publicKeys.flatMap((key, at) => keysOf(key, 'public', `publicKeys[${at}]`))
   accepted(FOLDER, deployDir, 'deployDir')
   accepted(FOLDER, watchDir ?? deployDir, 'watchDir')
   accepted(wholeNumber(0, 10, 3_600_000), intervalMs, 'intervalMs')

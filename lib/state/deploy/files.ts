@@ -26,6 +26,11 @@ export async function* piecesOf(path: string, start = 0): AsyncGenerator<Uint8Ar
   }
 }
 
+/** Whether the owner of a file may run it. Windows has no such bit. */
+export async function isExecutable(path: string): Promise<boolean> {
+  return ((await stat(path)).mode & 0o100) !== 0
+}
+
 /** Size and hash of a content. `each` gets its pieces, with the size so far. */
 export async function measure(
   pieces: AsyncIterable<Uint8Array>,

@@ -9,5 +9,6 @@ export {
   startDeployer,
 } from './deployer.js'
 export type { DeployChannel } from './exchange.js'
-export { type DeployKey, DeployRefusedError } from './manifest.js'
+export type { DeployKey } from './keys.js'
+export { DeployRefusedError } from './manifest.js'
 export { type SignOptions, signFile } from './sign-file.js'

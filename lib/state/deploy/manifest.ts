@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
-import { createPrivateKey, createPublicKey, KeyObject, sign, verify } from 'node:crypto'
-import { InvalidOptionError, TribelineError } from '../../base/errors.js'
+import { type KeyObject, sign, verify } from 'node:crypto'
+import { TribelineError } from '../../base/errors.js'
 import { isBlock } from '../../base/options.js'
 
 /** The end of the name of a file that holds a manifest. */
@@ -16,12 +16,11 @@ export interface Manifest {
   readonly size: number
   /** In hex. Empty for a removal. */
   readonly sha256: string
+  /** Set if the file can be run as a program. */
+  readonly executable?: true
   /** Ed25519, in base64. */
   readonly signature: string
 }
-
-/** An Ed25519 key: PEM text, its bytes, or a KeyObject. */
-export type DeployKey = string | Uint8Array | KeyObject
 
 /** A file is not deployed, and will not be as long as it stays the same. */
 export class DeployRefusedError extends TribelineError {
@@ -38,7 +37,9 @@ export function isFileName(name: unknown): name is string {
 
 /** Checks the form, but not the signature. Throws a DeployRefusedError. */
 export function manifestOf(value: unknown): Manifest {
-  const { name, version, size, sha256, signature } = isBlock(value) ? value : ({} as Record<string, unknown>)
+  const { name, version, size, sha256, executable, signature } = isBlock(value)
+    ? value
+    : ({} as Record<string, unknown>)
   const isCount = (one: unknown): one is number => Number.isSafeInteger(one) && (one as number) >= 0
   const matches = (one: unknown, pattern: RegExp): one is string => typeof one === 'string' && pattern.test(one)
   if (
@@ -50,7 +51,7 @@ export function manifestOf(value: unknown): Manifest {
     throw new DeployRefusedError('its signature is damaged')
   }
   if (!isFileName(name)) throw new DeployRefusedError(`its name must be ${NAMES}`)
-  return { name, version, size, sha256, signature }
+  return { name, version, size, sha256, ...(executable === true && { executable }), signature }
 }
 
 /** Adds the signature. */
@@ -63,20 +64,9 @@ export function isSigned(manifest: Manifest, keys: readonly KeyObject[]): boolea
   return keys.some(key => verify(null, bytesOf(manifest), key, Buffer.from(manifest.signature, 'base64')))
 }
 
-/** Reads a key. A private one is refused in place of a public one, because it must not be stored on the servers. */
-export function keyOf(given: DeployKey, type: 'public' | 'private', option: string): KeyObject {
-  let key: KeyObject | undefined
-  try {
-    const text = given instanceof KeyObject ? '' : Buffer.from(given).toString()
-    key = given instanceof KeyObject ? given : (text.includes('PRIVATE KEY') ? createPrivateKey : createPublicKey)(text)
-  } catch {
-    // The error below says more, and does not show the text.
-  }
-  if (key?.type === type && key.asymmetricKeyType === 'ed25519') return key
-  const got = key === undefined ? 'no key, or one with a passphrase' : `a ${key.type} ${key.asymmetricKeyType} key`
-  throw new InvalidOptionError(option, `a ${type} Ed25519 key in PEM`, got)
-}
-
-function bytesOf({ name, version, size, sha256 }: Omit<Manifest, 'signature'>): Buffer {
-  return Buffer.from(JSON.stringify(['tribeline deploy 1', name, version, size, sha256]))
+/** The signature of a file that is not executable is that of earlier releases. */
+function bytesOf({ name, version, size, sha256, executable }: Omit<Manifest, 'signature'>): Buffer {
+  return Buffer.from(
+    JSON.stringify(['tribeline deploy 1', name, version, size, sha256, ...(executable ? ['executable'] : [])]),
+  )
 }

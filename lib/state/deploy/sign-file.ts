@@ -1,9 +1,11 @@
+import type { KeyObject } from 'node:crypto'
 import { basename, dirname } from 'node:path'
 import { InvalidOptionError } from '../../base/errors.js'
 import { accepted, checkNames, flag, wholeNumber } from '../../base/options.js'
 import { createNodeRuntime } from '../../base/runtime/node-runtime.js'
-import { measure, piecesOf, writeManifest } from './files.js'
-import { type DeployKey, isFileName, keyOf, NAMES, signed } from './manifest.js'
+import { isExecutable, measure, piecesOf, writeManifest } from './files.js'
+import { type DeployKey, keysOf } from './keys.js'
+import { isFileName, NAMES, signed } from './manifest.js'
 
 /** Options of {@link signFile}. */
 export interface SignOptions {
@@ -15,7 +17,7 @@ export interface SignOptions {
 }
 
 /**
- * Signs name, version and content of a file, as `tribeline sign` does. The signature goes into `<file>.sig`.
+ * Signs name, version, content and executable bit of a file, as `tribeline sign` does. The signature goes into `<file>.sig`.
  *
  * @throws {InvalidOptionError} if the name or an option is not allowed
  */
@@ -29,7 +31,8 @@ export async function signFile(
   if (!isFileName(name)) throw new InvalidOptionError('file', NAMES, name)
   accepted(wholeNumber(0, 0, Number.MAX_SAFE_INTEGER), version, 'version')
   accepted(flag(false), remove, 'remove')
-  const key = keyOf(options.privateKey, 'private', 'privateKey')
+  const [key] = keysOf(options.privateKey, 'private', 'privateKey') as [KeyObject]
   const content = remove ? { size: 0, sha256: '' } : await measure(piecesOf(file))
-  return { path: await writeManifest(dirname(file), signed({ name, version, ...content }, key)), version }
+  const mode = !remove && (await isExecutable(file)) && { executable: true as const }
+  return { path: await writeManifest(dirname(file), signed({ name, version, ...content, ...mode }, key)), version }
 }
