@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer'
 import { InvalidOptionError } from '../base/errors.js'
 import { accepted, custom, flag, type OptionRule, oneOf, warnOfUnknown } from '../base/options.js'
 import type { Member, MemberId } from './membership/member.js'
-import type { DeliveryOutcome, TopicSendOptions } from './topic.js'
+import type { DeliveryOutcome, Topic, TopicSendOptions } from './topic.js'
 import { APART_BYTES } from './wire/hot-frames.js'
 
 /** The topic of `Channel.send`. */
@@ -32,6 +32,12 @@ const NAMES = RULES.map(([name]) => name)
 /** Whether the application itself sends and listens on a topic. Nothing that it passes is trusted then. */
 export function isApplicationTopic(name: string): boolean {
   return name === APPLICATION || /^(~rpc:)?[^~]/.test(name)
+}
+
+/** Whom a message for all goes to. Those of the application leave out members that cannot have a listener. */
+export function allOf({ name, members }: Pick<Topic, 'name' | 'members'>): readonly Member[] {
+  const isLeftOut = ({ isSessionServer }: Member): boolean => isSessionServer === true
+  return members.some(isLeftOut) && isApplicationTopic(name) ? members.filter(member => !isLeftOut(member)) : members
 }
 
 /** Throws an InvalidOptionError for a wrong payload or option. */

@@ -43,6 +43,8 @@ export interface ChannelOptions {
   readonly name: string
   /** Whether this is a client member: one that has no sessions. */
   readonly isGuest?: boolean
+  /** See `Member.isSessionServer`. */
+  readonly isSessionServer?: boolean
   /** Only members of one group see each other. */
   readonly group: string
   /** How members find each other and notice each other's end. */

@@ -150,6 +150,7 @@ export class Channel extends Emitter<ChannelEvents> {
         host: receiver.address,
         port: receiver.port,
         ...(options.isGuest === true ? { isGuest: true } : {}),
+        ...(options.isSessionServer === true ? { isSessionServer: true } : {}),
       },
     )
     const send: ChainEnds['send'] = message => this.#coordinator.send(message)

@@ -2,14 +2,14 @@ import { ProtocolError } from '../base/errors.js'
 import { oneOf, pick, warnOfUnknown } from '../base/options.js'
 import type { Clock } from '../base/runtime/runtime.js'
 import { TimeLimit } from '../base/runtime/time-limit.js'
-import { MEMBER_IDS, MILLISECONDS } from './application-topics.js'
+import { allOf, MEMBER_IDS, MILLISECONDS } from './application-topics.js'
 import type { Member, MemberId } from './membership/member.js'
 import type { DeliveryOutcome, Topic, TopicListener } from './topic.js'
 import { decodeValue, encodeValue } from './wire/value-codec.js'
 
 /** How a request is sent. */
 export interface RpcRequestOptions {
-  /** Who is asked; unset: every member. One that is not present counts as one that does not respond. */
+  /** Who is asked; unset: every member but `tribeline server`. One that is not present counts as one that does not respond. */
   readonly to?: readonly MemberId[]
   /** How many responses without error are waited for: one, more than half of those asked, or each. Default `all`. */
   readonly mode?: 'first' | 'majority' | 'all'
@@ -96,7 +96,7 @@ export class RpcChannel {
     pick(RULES, options)
     warnOfUnknown(options, ['to', 'mode', 'timeoutMs', 'signal'])
     const { local, members } = this.#topic
-    const asked = members.filter(({ id }) => !to || to.includes(id))
+    const asked = to === undefined ? allOf(this.#topic) : members.filter(({ id }) => to.includes(id))
     const total = to === undefined ? asked.length : new Set(to.filter(id => id !== local.id)).size
     if (asked.length === 0 || this.#pending.size >= OUTSTANDING_MAX) return { complete: false, replies: [] }
     const id = this.#next

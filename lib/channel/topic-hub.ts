@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer'
 import { InvalidOptionError, InvalidStateError, MessageTooLargeError } from '../base/errors.js'
 import type { Clock } from '../base/runtime/runtime.js'
 import { AdvertisementBoard } from './advertisement-board.js'
-import { checkSend, isApplicationTopic, missingOf, outcomeOf, ownBytes } from './application-topics.js'
+import { allOf, checkSend, isApplicationTopic, missingOf, outcomeOf, ownBytes } from './application-topics.js'
 import { Deadlines } from './deadlines.js'
 import { type ChannelMessage, type IncomingMessage, payloadBytes } from './interceptor.js'
 import type { Member, MemberId } from './membership/member.js'
@@ -252,7 +252,7 @@ export class TopicHub {
     const { name, local } = topic
     const bytes = payloadBytes({ payload, rest })
     const isLarge = bytes > this.#deps.payloadBytesMax
-    const present = receivers(topic, options)
+    const present = options.to === undefined ? allOf(topic) : receivers(topic, options)
     const missing = options.to === undefined ? [] : missingOf(options.to, [local, ...present], this.#deps.absent)
     const hasRoom = ack === 'none' || this.#outstanding.application < TRACKERS_MAX
     const tracker = ack === 'none' ? undefined : this.#tracker(topic, [...present, ...missing], ack, copies, settled)

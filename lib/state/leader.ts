@@ -16,6 +16,8 @@ const LEASE_MS = VOTE_MS - 500
 const JUMP_MS = 250
 const REQUEST = 1
 const RESIGN = 2
+/** Only asks for an acknowledgement, which earlier releases give too. */
+const PROBE = 3
 /** Its kind, the quorum, and the time of the sender. */
 const MESSAGE_BYTES = 11
 
@@ -47,11 +49,15 @@ export interface LeaderDeps {
 /**
  * Chooses one of the members that have opened a name: the oldest (Tribes: the coordinator). It asks all others once a second, and
  * their acknowledgements are their votes. A member that hears an older one stays silent.
+ *
+ * A member that reaches too few for a quorum only probes (Raft: pre-vote). Otherwise it would bind votes that a younger one needs.
  */
 export class Leader extends Emitter<LeaderEvents> {
   readonly #deps: LeaderDeps
   readonly #topic: Topic
   readonly #ballot: Ballot
+  /** When each member that has this name open last responded. */
+  readonly #reachedAtMs = new Map<MemberId, number>()
   /** Responses count only while the campaign lasts in which they were requested. */
   #campaign: object | undefined
   #term: AbortController | undefined
@@ -80,6 +86,11 @@ export class Leader extends Emitter<LeaderEvents> {
   get isLeader(): boolean {
     if (!this.#isLeaseValid) this.#endTerm()
     return this.#term !== undefined
+  }
+
+  /** Whether this member has not had the time to take part in an election. For the status. */
+  get isNew(): boolean {
+    return this.#deps.clock.monotonic() < this.#ballot.openedAtMs + VOTE_MS + RESPONSE_MS
   }
 
   /** Aborts when this member stops leading. It is already aborted if this member does not lead. */
@@ -132,6 +143,7 @@ export class Leader extends Emitter<LeaderEvents> {
     const wallMs = clock.wall()
     const askedAtMs = clock.monotonic()
     if (!mayLead() || this.#ballot.isNew(askedAtMs) || this.#ballot.knowsOlder(local.id, askedAtMs)) return
+    if (!this.#reachesQuorum()) return this.#probe()
     const sentAtMs = this.#nextStamp()
     const campaign = (this.#campaign ??= {})
     // Without a quorum, it leads if no member objects.
@@ -140,11 +152,30 @@ export class Leader extends Emitter<LeaderEvents> {
       if (isFor && --missing === 0 && this.#campaign === campaign) this.#renew(askedAtMs, wallMs)
     }
     for (const { id } of members) {
-      this.#send(REQUEST, sentAtMs, id, ({ applied, faulty }) =>
-        count(quorum > 0 ? applied > 0 : faulty[0]?.reason !== 'deferred'),
-      )
+      this.#send(REQUEST, sentAtMs, id, ({ applied, faulty }) => {
+        const isRefused = faulty[0]?.reason === 'deferred'
+        if (applied > 0 || isRefused) this.#reachedAtMs.set(id, clock.monotonic())
+        count(quorum > 0 ? applied > 0 : !isRefused)
+      })
     }
     count(this.#ballot.vote(local.id, sentAtMs, askedAtMs))
+  }
+
+  #reachesQuorum(): boolean {
+    const nowMs = this.#deps.clock.monotonic()
+    for (const [id, atMs] of this.#reachedAtMs) if (nowMs - atMs >= LEASE_MS) this.#reachedAtMs.delete(id)
+    return this.#reachedAtMs.size + 1 >= this.#deps.quorum
+  }
+
+  #probe(): void {
+    this.resign()
+    for (const { id } of this.#topic.members) {
+      this.#send(PROBE, 0, id, ({ applied }) => {
+        if (applied === 0 || this.#isClosed) return
+        this.#reachedAtMs.set(id, this.#deps.clock.monotonic())
+        if (this.#campaign === undefined && this.#reachesQuorum()) this.#askIn(0)
+      })
+    }
   }
 
   #renew(askedAtMs: number, wallMs: number): void {
@@ -173,8 +204,9 @@ export class Leader extends Emitter<LeaderEvents> {
     if (message.length < MESSAGE_BYTES) return 'rejected'
     const sentAtMs = message.readDoubleBE(3)
     if (message[0] === RESIGN && this.#ballot.resigned(id, sentAtMs)) this.#askIn(1)
-    if (message[0] !== REQUEST) return 'applied'
+    if (message[0] === RESIGN) return 'applied'
     if (message.readUInt16BE(1) !== quorum) return this.#refuseOtherQuorum(name)
+    if (message[0] !== REQUEST) return 'applied'
     if (id < this.#topic.local.id) this.resign()
     else if (quorum === 0 ? mayLead() : this.#campaign !== undefined) return 'deferred'
     return this.#ballot.vote(id, sentAtMs, clock.monotonic()) ? 'applied' : 'deferred'
@@ -200,8 +232,8 @@ export class Leader extends Emitter<LeaderEvents> {
 
 /** One member's vote for a leader. A smaller id is an older member. */
 class Ballot {
+  readonly openedAtMs: number
   readonly #binds: boolean
-  readonly #openedAtMs: number
   /** When each candidate last asked. */
   readonly #candidates = new Map<MemberId, number>()
   /** `sentAtMs` is by the clock of the candidate. */
@@ -210,12 +242,12 @@ class Ballot {
   /** `binds`: false without a quorum. */
   constructor(binds: boolean, nowMs: number) {
     this.#binds = binds
-    this.#openedAtMs = nowMs
+    this.openedAtMs = nowMs
   }
 
   /** A new process does not know the vote of the one that it replaces, so it waits until that has run out. */
   isNew(nowMs: number): boolean {
-    return this.#binds && nowMs < this.#openedAtMs + VOTE_MS
+    return this.#binds && nowMs < this.openedAtMs + VOTE_MS
   }
 
   knowsOlder(id: MemberId, nowMs: number): boolean {

@@ -48,6 +48,8 @@ export interface Member {
   readonly port: number
   /** Set for a client member: it has only a channel, and gets no sessions and no maps. */
   readonly isGuest?: true
+  /** Set for `tribeline server`. It runs none of the application's code, so messages and requests to all leave it out. */
+  readonly isSessionServer?: true
 }
 
 /** Orders members by name, then id: the same on every member. */
