@@ -7,6 +7,7 @@ import type { SessionIndex } from '../sessions/contract/session-index.js'
 import type { ExternalStatus, ForeignStatus } from '../sessions/contract/topology.js'
 import type { SessionManager } from '../sessions/session/session-manager.js'
 import type { Users } from '../sessions/users/users.js'
+import type { SharedStatus } from '../state/shared-status.js'
 import type { Rebalancer } from '../web/balance/rebalancer.js'
 import type { ClusterState } from '../web/http/service/readiness.js'
 import type { MemberStatus, PlacementStatus } from './requests.js'
@@ -111,6 +112,8 @@ export interface AdminParts {
   isForeign?(key: string): boolean
   /** Whether this member has no room for new sessions. */
   isFull?(): boolean | undefined
+  /** Its maps, counters, leaders and deployed files. */
+  shared?(): SharedStatus
   /** What this member waits for, if its start takes long. */
   waitsFor?(): string | undefined
   /** Calls `listener` when `Users.end` or `Users.endAll` has ended a session on this member. */

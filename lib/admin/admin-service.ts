@@ -203,6 +203,7 @@ export class AdminService {
       checkDrain(
         target,
         (await this.ask('status', {})).flatMap(({ answer }) => answer ?? []),
+        this.#members(),
       )
     await this.#act('drain', options, [target])
   }

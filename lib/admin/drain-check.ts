@@ -3,8 +3,9 @@ import { brand } from '../base/library-copies.js'
 import type { Member } from '../channel/membership/member.js'
 import { holdingOf } from './holdings.js'
 import type { MemberStatus } from './requests.js'
+import { onlyCopyOf } from './shared-report.js'
 
-/** A drain with `ifSafe` has not begun, because it would lose sessions. */
+/** A drain with `ifSafe` has not begun, because it would lose sessions or a map. */
 export class DrainRefusedError extends TribelineError {
   constructor(message: string) {
     super('DRAIN_REFUSED', message, { retriable: true })
@@ -13,14 +14,19 @@ export class DrainRefusedError extends TribelineError {
 
 brand({ DrainRefusedError })
 
-/** Throws a DrainRefusedError unless the sessions outlive this member: on other servers, on its disk, or in Redis. */
-export function checkDrain({ id, name }: Member, statuses: readonly MemberStatus[]): void {
+/** Throws a DrainRefusedError unless its sessions outlive this member, on other servers, its disk or Redis, and its maps too. */
+export function checkDrain({ id, name }: Member, statuses: readonly MemberStatus[], members: readonly Member[]): void {
   const own = statuses.find(status => status.id === id)
   if (own === undefined) throw new DrainRefusedError(`${name} does not answer, so sessions may be lost`)
   const { redis, foreign, disk, isInGrid, silent, servers } = own
   if (redis?.problem !== undefined && redis.pending > 0) {
     throw new DrainRefusedError(`${name} would lose changes that Redis has not stored: ${redis.problem}`)
   }
+  const isApplication = (other: string): boolean => !members.some(one => one.id === other && one.isSessionServer)
+  const serving = statuses.filter(other => other !== own && other.state === 'ready' && isApplication(other.id))
+  const only = onlyCopyOf(own, serving)
+  if (only !== undefined)
+    throw new DrainRefusedError(`${name} would lose ${only}, because no other server has copied it`)
   const { sessions } = holdingOf(own)
   if (isInGrid === true || sessions <= 0 || (disk !== undefined && disk.problem === undefined)) return
   const isReached = (other: MemberStatus): boolean =>

@@ -1,5 +1,7 @@
 /** Everything that applications import from `tribeline/admin`. */
 
+export type { DeployStatus } from '../state/deploy/deploy-status.js'
+export type { LeaderStatus, MapStatus, SharedStatus } from '../state/shared-status.js'
 export { type AdminFetchOptions, type AdminHandlerOptions, adminFetch, adminHandler } from './admin-handler.js'
 export type { AdminChannel, AdminCluster, AdminGrid, AdminHost, AdminParts, AdminStore } from './admin-host.js'
 export type { AdminRequest } from './admin-request.js'
@@ -12,3 +14,4 @@ export { type MetricsOptions, type MetricsText, metricsText } from './metrics.js
 export type { ClusterReport, MemberReport } from './report.js'
 export type * from './requests.js'
 export type { AdminPermission } from './routes.js'
+export type { SharedReport } from './shared-report.js'

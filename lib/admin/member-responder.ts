@@ -113,6 +113,7 @@ export class MemberResponder implements Responder {
       placement: placement && placementOf(placement),
       redis,
       foreign,
+      shared: this.#deps.shared?.(),
       rebalancing: host.rebalancer?.stats(),
       clock: { settled: channel.clockSettled, aheadMs: Math.round(host.sessions.wallMs() - channel.clusterTime()) },
       load,

@@ -1,3 +1,4 @@
+import { whyNotReady } from '../web/http/service/readiness.js'
 import type { ClusterReport, MemberReport } from './report.js'
 import type { MemberStatus } from './requests.js'
 
@@ -21,9 +22,10 @@ interface ClusterMetric {
 
 /** A name that ends in `_total` is a counter, any other one a gauge. */
 export const MEMBER_METRICS: readonly MemberMetric[] = [
-  one('ready', 'Whether the member serves and is up to date', ({ state, fresh, hasQuorum }) =>
-    state === 'ready' && fresh && hasQuorum !== false ? 1 : 0,
-  ),
+  one('ready', 'Whether the member serves and is up to date', ({ state, fresh, hasQuorum = true, shared }) => {
+    const isCopying = shared?.maps.some(({ isReady }) => !isReady) === true
+    return Number(whyNotReady({ state, sessions: { fresh, hasQuorum }, isCopying }) === undefined)
+  }),
   {
     name: 'info',
     help: 'Always 1. The labels tell the versions',
@@ -105,6 +107,26 @@ export const MEMBER_METRICS: readonly MemberMetric[] = [
     isFull === undefined ? undefined : Number(isFull),
   ),
   one('disk_up', 'Whether the member can write to its disk', ({ disk }) => disk && Number(disk.problem === undefined)),
+  ofMaps('map_keys', 'Keys of a map, or counts of counters', 'keys'),
+  ofMaps('map_bytes', 'Memory of a map or of counters, estimated', 'bytes'),
+  ofMaps('map_evictions_total', 'Keys that the member has evicted', 'evictions'),
+  {
+    name: 'leader',
+    help: 'Whether the member leads',
+    labels: ['name'],
+    read: ({ shared }) => shared?.leaders.map(({ name, isLeader }) => [Number(isLeader), { name }]) ?? [],
+  },
+  {
+    name: 'deployed_version',
+    help: 'The version of a file that is in place',
+    labels: ['name'],
+    read: ({ shared }) => shared?.deploy?.files.map(({ name, version }) => [version, { name }]) ?? [],
+  },
+  one(
+    'deploy_problems',
+    'Files that are on offer, and refused or failed',
+    ({ shared }) => shared?.deploy?.problems.length,
+  ),
   one('incomplete_partitions', 'Partitions with too few copies', ({ placement }) => placement?.incomplete),
   one(
     'missing_members',
@@ -163,6 +185,15 @@ export const BEHIND: MemberMetric = {
   name: 'writes_behind',
   help: 'Writes of other members that the member does not have',
   read: (_status, { behind }) => (behind === undefined ? [] : [[behind]]),
+}
+
+function ofMaps(name: string, help: string, figure: 'keys' | 'bytes' | 'evictions'): MemberMetric {
+  return {
+    name,
+    help,
+    labels: ['kind', 'name'],
+    read: ({ shared }) => shared?.maps.map(map => [map[figure], { kind: map.kind, name: map.name }]) ?? [],
+  }
 }
 
 function one(name: string, help: string, read: (status: MemberStatus) => number | undefined): MemberMetric {

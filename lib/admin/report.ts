@@ -3,6 +3,7 @@ import { compareMembers, type Member, startedAtMs } from '../channel/membership/
 import { type ForeignReport, foreignReportOf, withoutForeign } from './foreign-servers.js'
 import { holdingOf, totalSessions } from './holdings.js'
 import type { MemberAnswer, MemberStatus } from './requests.js'
+import { type SharedReport, sharedProblemsOf, sharedReportsOf } from './shared-report.js'
 import { storageProblemsOf } from './storage-problems.js'
 
 const CLOCK_OFF_MS = 1_000
@@ -32,6 +33,8 @@ export interface ClusterReport {
   readonly members: readonly MemberReport[]
   /** Missing if no other product shares the sessions. */
   readonly foreign?: ForeignReport
+  /** Maps, counters, leaders and deployed files. Missing if there are none. */
+  readonly shared?: readonly SharedReport[]
 }
 
 /** One member, as it and the others see it. */
@@ -74,6 +77,7 @@ export function reportOf(
   const notReached = `cannot be reached from ${channel.local.name}`
   const problem = 'is missing: it ended without saying goodbye, or the network to it is cut'
   const foreign = foreignReportOf(statuses)
+  const shared = sharedReportsOf(statuses)
   return {
     atMs: channel.clusterTime(),
     askedBy: channel.local.name,
@@ -86,6 +90,7 @@ export function reportOf(
       ...(lacksOwners(statuses) ? [NO_OWNER] : incompleteOf(statuses)),
       ...withoutRedis(statuses),
       ...withoutForeign(statuses),
+      ...sharedProblemsOf(statuses),
       ...duplicateNamesOf(statuses, channel.clusterTime()),
       ...(doViewsDiffer(statuses) ? ['The members do not all see each other'] : []),
     ],
@@ -97,6 +102,7 @@ export function reportOf(
       ...[...unreached].flatMap(name => silent.get(name) ?? []).map(member => withoutStatus(member, notReached)),
     ].sort(compareMembers),
     ...(foreign && { foreign }),
+    ...(shared.length > 0 && { shared }),
   }
 }
 

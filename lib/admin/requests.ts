@@ -1,5 +1,6 @@
 import type { Member } from '../channel/membership/member.js'
 import type { ExternalStatus, ForeignStatus } from '../sessions/contract/topology.js'
+import type { SharedStatus } from '../state/shared-status.js'
 import type { RebalanceStats } from '../web/balance/rebalancer.js'
 import type { ClusterState } from '../web/http/service/readiness.js'
 
@@ -95,6 +96,8 @@ export interface MemberStatus {
   readonly redis?: ExternalStatus | undefined
   /** How it works with the servers of another product. Undefined if none shares the sessions. */
   readonly foreign?: ForeignStatus | undefined
+  /** Its maps, counters, leaders and deployed files. Older versions do not report it. */
+  readonly shared?: SharedStatus | undefined
   /** How clients move between the members. Undefined without the option `rebalance`. */
   readonly rebalancing?: RebalanceStats | undefined
   readonly clock: ClockStatus

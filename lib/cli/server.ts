@@ -5,7 +5,7 @@ import { ListenError } from '../base/errors.js'
 import type { Endpoint } from '../base/runtime/runtime.js'
 import { addressText, parseAddress } from '../channel/membership/address-text.js'
 import type { Member } from '../channel/membership/member.js'
-import { type Cluster, createCluster } from '../cluster/cluster.js'
+import { type Cluster, createSessionServer } from '../cluster/cluster.js'
 import type { ClusterOptions } from '../cluster/cluster-options.js'
 import type { DrainReport } from '../cluster/drain.js'
 import type { SessionsOptions } from '../cluster/sessions-options.js'
@@ -139,7 +139,7 @@ async function runServer(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
   }
   terminal.print(`Joining the group ${options.group ?? 'tribeline'}`)
   const stopped = aborted(stop)
-  const joined = explained(FLAGS, () => createCluster(options))
+  const joined = explained(FLAGS, () => createSessionServer(options))
   const hint = call.runtime.clock.setTimer(HINT_MS, () =>
     terminal.warn(`Still joining. To see what is wrong: ${PROGRAM} status, with the same options`),
   )

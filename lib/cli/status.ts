@@ -1,4 +1,4 @@
-import type { ClusterReport, MemberReport, MemberStatus } from '../admin/index.js'
+import type { ClusterReport, MemberReport, MemberStatus, SharedReport } from '../admin/index.js'
 import { sleep } from '../base/runtime/time-limit.js'
 import { addressText } from '../channel/membership/address-text.js'
 import { type Call, type Command, ExitCode, type Values } from './command.js'
@@ -76,8 +76,15 @@ const COLUMNS: readonly Column<MemberReport>[] = [
   { title: 'VERSION', cell: ({ status: one }) => one?.version ?? '-' },
 ]
 
+const SHARED_COLUMNS: readonly Column<SharedReport>[] = [
+  { title: 'SHARED', cell: ({ kind }) => kind },
+  { title: 'NAME', cell: ({ name }) => name },
+  { title: 'STATE', cell: ({ summary }) => summary },
+  { title: 'ON', cell: ({ members }) => members.join(', ') },
+]
+
 function textOf(report: ClusterReport, terminal: Terminal): string {
-  const { members, problems, sessions, writesPerSecond } = report
+  const { members, problems, sessions, writesPerSecond, shared } = report
   const verdict = problems.length === 0 ? terminal.style('green', 'All is well') : terminal.style('red', 'Problems')
   const rate = `${writesPerSecond.toFixed(1)} changes per second`
   return [
@@ -86,5 +93,6 @@ function textOf(report: ClusterReport, terminal: Terminal): string {
     ...foreignLines(report),
     '',
     ...tableOf(COLUMNS, members, terminal),
+    ...(shared === undefined ? [] : ['', ...tableOf(SHARED_COLUMNS, shared, terminal)]),
   ].join('\n')
 }

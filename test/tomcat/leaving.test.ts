@@ -31,7 +31,7 @@ test('one cookie works in Java and Node, the status shows the Tomcat, and its st
   const admin = AdminService.of(one)
   const report = await admin.report()
   t.regex(foreignLines(report).join(), /^Tomcat servers: 127\.0\.0\.1:\d+$/)
-  t.notThrows(() => checkDrain(one.channel.local, [report.members[0]!.status!]))
+  t.notThrows(() => checkDrain(one.channel.local, [report.members[0]!.status!], []))
   t.notRegex(JSON.stringify([report, await admin.sessions({ attributes: true })]), /password-of-ann/)
   const two = await group.node('node2', { leaving: true })
   t.regex(String(two.stats().foreign?.problem), /still runs/)

@@ -77,6 +77,37 @@ function showReport(report) {
   memberTable.show(members)
   showRebalancing(members.filter(({ status }) => status?.rebalancing !== undefined))
   showForeign(report)
+  showShared(report)
+}
+
+/** @param {Report} report */
+function showShared({ shared = [] }) {
+  part('shared').hidden = shared.length === 0
+  const rows = shared.map(({ kind, name, summary, members }) =>
+    rowOf(name, { Kind: kind, State: summary, On: placesOf(members) }),
+  )
+  part('shared-rows').replaceChildren(...rows)
+}
+
+/**
+ * @param {string} title
+ * @param {Record<string, string | Node>} cells by their labels
+ */
+function rowOf(title, cells) {
+  const head = element('th', title)
+  head.setAttribute('scope', 'row')
+  const row = element('tr', head)
+  for (const [label, content] of Object.entries(cells)) {
+    const cell = element('td', content)
+    cell.dataset.label = label
+    row.append(cell)
+  }
+  return row
+}
+
+/** @param {readonly string[]} members */
+function placesOf(members) {
+  return members.length === memberCount && memberCount > 1 ? 'all members' : members.join(', ')
 }
 
 /** @param {Report} report */
@@ -199,7 +230,7 @@ async function drain({ id, name }) {
       await ask('api/drain', { member: id, ifSafe: true })
     } catch (error) {
       if (!(error instanceof Error) || error.cause !== CONFLICT) throw error
-      await act(`${error.message}. It is still in service.`, 'Take it out and lose sessions', () =>
+      await act(`${error.message}. It is still in service.`, 'Take it out anyway', () =>
         ask('api/drain', { member: id }),
       )
     }
@@ -291,26 +322,17 @@ function showSessions({ sessions, more, problems }, user) {
 /** @param {MergedSession} session */
 function sessionRow(session) {
   const { ref, id, principal = '', idleMs, createdAt, names, attributes, members } = session
-  const head = element('th', id)
-  head.setAttribute('scope', 'row')
   const values = Object.entries(attributes ?? {}).flatMap(([name, value]) => [
     element('dt', name),
     element('dd', value),
   ])
-  /** @type {[string, string | Node][]} */
-  const cells = [
-    ['User', principal],
-    ['Last used', ago(idleMs)],
-    ['Created', time(createdAt)],
-    ['Attributes', attributes === undefined ? names.join(', ') : element('dl', ...values)],
-    ['On', members.length === memberCount && memberCount > 1 ? 'all members' : members.join(', ') || 'Redis'],
-  ]
-  const row = element('tr', head)
-  for (const [label, content] of cells) {
-    const cell = element('td', content)
-    cell.dataset.label = label
-    row.append(cell)
-  }
+  const row = rowOf(id, {
+    User: principal,
+    'Last used': ago(idleMs),
+    Created: time(createdAt),
+    Attributes: attributes === undefined ? names.join(', ') : element('dl', ...values),
+    On: placesOf(members) || 'Redis',
+  })
   if (!permissions.includes('act')) return row
   const end = element('button', 'End')
   end.className = 'danger'

@@ -1,0 +1,115 @@
+import type { MemberStatus } from './requests.js'
+
+/** A map, counters, a leader or a deployed file, as all members together see it. */
+export interface SharedReport {
+  readonly kind: 'map' | 'counters' | 'leader' | 'file'
+  readonly name: string
+  /** Its size, who leads, or its versions, for people. The status of each member has the figures. */
+  readonly summary: string
+  /** Names of the members that have it. */
+  readonly members: readonly string[]
+}
+
+/** Ordered by kind and name. */
+export function sharedReportsOf(statuses: readonly MemberStatus[]): SharedReport[] {
+  const maps = (['map', 'counters'] as const).flatMap(kind =>
+    rowsOf(
+      kind,
+      grouped(statuses, ({ shared }) => shared?.maps.filter(map => map.kind === kind)),
+      copies => {
+        const most = (figure: 'keys' | 'bytes'): number => Math.max(...copies.map(copy => copy[figure]))
+        const evictions = copies.reduce((sum, copy) => sum + copy.evictions, 0)
+        const copying = namesOf(copies.filter(({ isReady }) => !isReady))
+        return [
+          `${most('keys').toLocaleString('en')} ${most('keys') === 1 ? 'key' : 'keys'}`,
+          `${(most('bytes') / 2 ** 20).toFixed(1)} MiB`,
+          ...(evictions > 0 ? [`${evictions.toLocaleString('en')} evicted`] : []),
+          ...(copying === '' ? [] : [`being copied to ${copying}`]),
+        ].join(', ')
+      },
+    ),
+  )
+  const leaders = rowsOf('leader', candidatesOf(statuses), candidates => {
+    const leading = candidates.filter(({ isLeader }) => isLeader)
+    return `${namesOf(leading) || 'nobody'} ${leading.length > 1 ? 'lead' : 'leads'}`
+  })
+  const files = rowsOf(
+    'file',
+    grouped(statuses, ({ shared }) => shared?.deploy?.files),
+    copies => {
+      const versions = [...new Set(copies.map(({ version }) => version))].sort((a, b) => b - a)
+      const on = (version: number): string => ` on ${namesOf(copies.filter(copy => copy.version === version))}`
+      return versions.map(version => `version ${version}${versions.length > 1 ? on(version) : ''}`).join('; ')
+    },
+  )
+  return [...maps, ...leaders, ...files]
+}
+
+/** Names that nobody leads, and files that are not deployed. */
+export function sharedProblemsOf(statuses: readonly MemberStatus[]): string[] {
+  const asked = new Set(statuses.map(({ name }) => name))
+  // A member that has not responded may lead.
+  const haveAllResponded = statuses.every(({ servers = [] }) => servers.every(name => asked.has(name)))
+  // So may one of an earlier release.
+  const isKnown = haveAllResponded && statuses.every(({ shared }) => shared !== undefined)
+  const leaderless = [...(isKnown ? candidatesOf(statuses) : [])].filter(
+    ([, all]) => !all.some(one => one.isLeader) && all.some(one => !one.isNew && one.member.state === 'ready'),
+  )
+  return [
+    ...leaderless.map(
+      ([name]) => `Nobody leads ${name}, so its jobs do not run. Check that its quorum reaches each other`,
+    ),
+    ...statuses.flatMap(({ name, shared }) => shared?.deploy?.problems.map(text => `On ${name}, ${text}`) ?? []),
+  ]
+}
+
+/** Names a map or counters with keys that would end with this member, although other servers go on. */
+export function onlyCopyOf(own: MemberStatus, others: readonly MemberStatus[]): string | undefined {
+  // A member of an earlier release may have any map.
+  if (others.length === 0 || others.some(({ shared }) => shared === undefined)) return undefined
+  const copies = others.flatMap(({ shared }) => shared?.maps.filter(({ isReady }) => isReady) ?? [])
+  const only = own.shared?.maps.find(
+    ({ kind, name, keys }) => keys > 0 && !copies.some(copy => copy.kind === kind && copy.name === name),
+  )
+  return only && `the ${only.kind} ${only.name}`
+}
+
+type OfMember<T> = T & { readonly member: MemberStatus }
+
+function candidatesOf(statuses: readonly MemberStatus[]) {
+  return grouped(statuses, ({ shared }) => shared?.leaders)
+}
+
+function grouped<T extends { readonly name: string }>(
+  statuses: readonly MemberStatus[],
+  partsOf: (status: MemberStatus) => readonly T[] | undefined,
+): Map<string, OfMember<T>[]> {
+  const byName = new Map<string, OfMember<T>[]>()
+  for (const member of statuses) {
+    for (const part of partsOf(member) ?? [])
+      byName.set(part.name, [...(byName.get(part.name) ?? []), { ...part, member }])
+  }
+  return byName
+}
+
+function rowsOf<T>(
+  kind: SharedReport['kind'],
+  byName: ReadonlyMap<string, OfMember<T>[]>,
+  summaryOf: (parts: readonly OfMember<T>[]) => string,
+): SharedReport[] {
+  return [...byName]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([name, parts]) => ({
+      kind,
+      name,
+      summary: summaryOf(parts),
+      members: parts.map(one => one.member.name).sort(),
+    }))
+}
+
+function namesOf(parts: readonly OfMember<unknown>[]): string {
+  return parts
+    .map(({ member }) => member.name)
+    .sort()
+    .join(', ')
+}
