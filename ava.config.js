@@ -75,7 +75,14 @@ const SUITES = {
     workers: {
       commands: [1, 'long/cli-'],
       demo: [1, 'long/demo', 'long/placed-demo'],
-      processes: [4, 'long/deploy', 'long/shared-processes', 'long/round-robin', 'long/package-start'],
+      processes: [
+        4,
+        'long/deploy',
+        'long/shared-processes',
+        'long/state-stores',
+        'long/round-robin',
+        'long/package-start',
+      ],
       logins: [4, 'long/parallel-requests', 'long/sign-on', 'long/unavailable-sessions', 'long/careless-handlers'],
       disks: [4, 'long/disk-', 'long/memory-cap'],
       adapters: [2, 'long/set-ups/adapters'],

@@ -20,6 +20,7 @@ const FOLDERS = [
   'replication/repair',
   'replication',
   'state/deploy',
+  'state/entries',
   'state',
   'sessions/contract',
   'sessions/session',

@@ -1,4 +1,5 @@
 import { once } from 'node:events'
+import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as delay } from 'node:timers/promises'
 import { rateLimit, type Store } from 'express-rate-limit'
 import { Redis } from 'ioredis'
@@ -15,12 +16,23 @@ export interface SharedOrders {
   /** With `redisPort`, the store is rate-limit-redis. */
   limit(config: { redisPort?: number; exact?: boolean }): Promise<void>
   hit(config: { hits: number; together: number; keys: number }): Promise<void>
+  open(nothing: null): Promise<void>
+  /** Sets keys of the map. They all end after `endsInMs`, if that is given. */
+  fill(config: { keys: number; endsInMs?: number }): Promise<void>
+  /** Counts one hit for each of so many new keys. */
+  flood(keys: number): Promise<void>
+  clear(nothing: null): void
+  /** Resolves when the map has this many records, and no memory of removed ones. */
+  holds(records: number): Promise<void>
+  /** The longest turn of the event loop since the last call, in milliseconds. */
+  longestTurn(nothing: null): number
   deploy(config: { deployDir: string; watchDir: string; publicKeys: string[] }): Promise<void>
   deployed(nothing: null): Promise<void>
   /** How far the resident memory has risen since `deploy`, in MiB. */
   peak(nothing: null): number
 }
 
+const turns = monitorEventLoopDelay({ resolution: 2 })
 let cluster: Cluster
 let store: Store
 let deployer: Deployer
@@ -44,6 +56,36 @@ serve<SharedOrders>({
       // Without a pause, our store would send thousands of hits in one message.
       await delay(1)
     }
+  },
+  async open() {
+    await Promise.all([cluster.map('many').ready, cluster.counters('many').ready])
+    turns.enable()
+  },
+  async fill({ keys, endsInMs }) {
+    const map = cluster.map('many')
+    const endMs = performance.now() + (endsInMs ?? Infinity)
+    for (let key = 1; key <= keys; key++) {
+      const options = endMs === Infinity ? {} : { ttlMs: endMs - performance.now() }
+      if (key % 200 === 0) await map.setAcked(`key-${key}`, key, options)
+      else map.set(`key-${key}`, key, options)
+    }
+  },
+  async flood(keys) {
+    for (let key = 1; key <= keys; key++) {
+      cluster.counters('many').add(`key-${key}`, 1, { windowMs: 86_400_000 })
+      if (key % 100 === 0) await delay(4)
+    }
+  },
+  clear: () => cluster.map('many').clear(),
+  async holds(count) {
+    const isThere = ({ records, tombstones } = cluster.map('many').stats()): boolean =>
+      records === count && tombstones === 0
+    while (!isThere()) await delay(100)
+  },
+  longestTurn() {
+    const ms = turns.max / 1e6
+    turns.reset()
+    return ms
   },
   async deploy(config) {
     deployer = await startDeployer({ cluster, ...config })

@@ -11,18 +11,22 @@ import type { SharedOrders } from './shared-member.js'
 
 const NODES = 3
 const KEYS = 1_000
+const MANY = 1_000_000
+const MANY_WITHIN_MS = 900_000
 const FILE_BYTES = 200_000_000
 
-/** What rate limits and deployments cost. */
+/** What rate limits, large maps and deployments cost. */
 export const shared: Bench = {
   name: 'shared',
-  title: 'Rate limits and deployment',
+  title: 'Rate limits, large maps and deployment',
   describe:
     'Three processes count hits of 1,000 clients, with a pause of 1 ms after each hit or after each 32. Ours use a secret, and ' +
-    'Redis clear text. CPU is that of all processes, Redis included. deploy: one file of 200 MB goes to all three.',
+    'Redis clear text. CPU is that of all processes, Redis included. deploy: one file of 200 MB goes to all three. ' +
+    'clear, expire: two processes have a map with a million keys, which all go at once. flood: a million new keys for counters.',
   measures: [
     { key: 'cpuUs', title: 'CPU of a hit', unit: 'µs CPU', better: 'less' },
     { key: 'moreMiB', title: 'more memory', unit: 'MiB', better: 'less' },
+    { key: 'turnMs', title: 'longest turn', unit: 'ms', better: 'less' },
     { key: 'seconds', title: 'time', unit: 's', better: 'less' },
   ],
   run,
@@ -40,6 +44,7 @@ async function run({ quick, passes, progress }: BenchOptions): Promise<BenchResu
       }
       all.push(await withMembers(true, members => deployment(members, quick ? FILE_BYTES / 100 : FILE_BYTES)))
     }
+    all.push(...(await withMembers(true, members => manyKeys(members, quick ? MANY / 200 : MANY), 2)))
   } finally {
     await redis?.stop()
   }
@@ -55,6 +60,12 @@ async function run({ quick, passes, progress }: BenchOptions): Promise<BenchResu
         measured: ratio(single('sum'), single('rate-limit-redis')),
       },
       {
+        what: 'longest turn of the event loop while a million keys go',
+        wanted: { atMost: 50 },
+        unit: 'ms',
+        measured: Math.max(...['clear', 'expire'].map(kind => find(rows, { kind }, 'turnMs') ?? Infinity)),
+      },
+      {
         what: 'more memory for a file of 200 MB',
         wanted: { atMost: 47 },
         unit: 'MiB',
@@ -66,9 +77,9 @@ async function run({ quick, passes, progress }: BenchOptions): Promise<BenchResu
 
 type Members = Worker<SharedOrders>[]
 
-async function withMembers<T>(areJoined: boolean, work: (members: Members) => Promise<T>): Promise<T> {
-  const members = Array.from({ length: NODES }, () => new Worker<SharedOrders>('state/shared-member.js'))
-  const group = loopbackGroup(NODES)
+async function withMembers<T>(areJoined: boolean, work: (members: Members) => Promise<T>, count = NODES): Promise<T> {
+  const members = Array.from({ length: count }, () => new Worker<SharedOrders>('state/shared-member.js'))
+  const group = loopbackGroup(count)
   try {
     if (areJoined) await Promise.all(members.map((one, at) => one.ask('join', { name: `node${at}`, group })))
     return await work(members)
@@ -93,6 +104,31 @@ async function hits(members: Members, kind: string, redis: RedisProcess | undefi
       labels: { kind, together },
       values: { cpuUs: await cpuUs(together > 1 ? count * 8 : count, together) },
     })
+  return rows
+}
+
+async function manyKeys(members: Members, keys: number): Promise<Row[]> {
+  const [writer] = members as [Members[number]]
+  const hold = (records: number): Promise<unknown> =>
+    Promise.all(members.map(one => one.ask('holds', records, MANY_WITHIN_MS)))
+  const longestTurn = async (): Promise<number> =>
+    Math.max(...(await Promise.all(members.map(one => one.ask('longestTurn', null)))))
+  const rows: Row[] = []
+  const measure = async (kind: string, work: () => Promise<unknown>): Promise<number> => {
+    await longestTurn()
+    const startMs = performance.now()
+    await work()
+    const ms = performance.now() - startMs
+    rows.push({ labels: { kind, together: keys }, values: { turnMs: await longestTurn(), seconds: ms / 1_000 } })
+    return ms
+  }
+  await Promise.all(members.map(one => one.ask('open', null)))
+  const fillMs = await measure('fill', () => writer.ask('fill', { keys }, MANY_WITHIN_MS).then(() => hold(keys)))
+  await measure('clear', () => writer.ask('clear', null).then(() => hold(0)))
+  await writer.ask('fill', { keys, endsInMs: 1.4 * fillMs + 2_000 }, MANY_WITHIN_MS)
+  await hold(keys)
+  await measure('expire', () => hold(0))
+  await measure('flood', () => writer.ask('flood', keys, MANY_WITHIN_MS))
   return rows
 }
 

@@ -24,15 +24,20 @@ export const WARNINGS = {
   /** The cause is that the disk has a new problem. */
   TRIBELINE_DISK: {},
   TRIBELINE_DUPLICATE_NAME: { subjects: 1 },
+  /** For each map or counters. */
+  TRIBELINE_EVICTING: { subjects: 100 },
   TRIBELINE_FUNCTION_ATTRIBUTE: { subjects: 100, isPerProcess: true },
   TRIBELINE_INCOMPLETE: {},
   /** The first errors of a scope, counted together with those of its listeners. */
   TRIBELINE_INTERNAL_ERROR: { subjects: 10 },
   /** For each name of an attribute. */
   TRIBELINE_LARGE_ATTRIBUTE: { subjects: 1_000 },
+  /** For each map. */
+  TRIBELINE_LARGE_MAP: { subjects: 100 },
   TRIBELINE_LISTENER_ERROR: { subjects: 10 },
   TRIBELINE_LISTENER_FAILED: { everyMs: 60_000 },
   TRIBELINE_MAP_CLOSED: { subjects: 1 },
+  TRIBELINE_MAP_LOST: {},
   TRIBELINE_MESSAGE_DROPPED: { everyMs: 60_000 },
   TRIBELINE_NO_ADDRESSES: {},
   TRIBELINE_NO_QUORUM: { afterQuietMs: 60_000 },

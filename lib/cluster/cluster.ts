@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { AdminService } from '../admin/admin-service.js'
+import { cacheBytesOf } from '../backends/embedded/limit/limit-options.js'
 import { checkWeight } from '../backends/embedded/placement/placement-options.js'
 import { Emitter } from '../base/emitter.js'
 import { InvalidStateError } from '../base/errors.js'
@@ -78,6 +79,8 @@ export interface ClusterStats {
   readonly replication: ScopeStats
 }
 
+type Role = Pick<Member, 'isGuest' | 'isSessionServer'>
+
 /** This process as a member of its group (Tomcat: SimpleTcpCluster). End it with `drain()` or `leave()`. */
 export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   /** Sends messages to the other members and receives theirs. Do not call its `start` or `stop`. */
@@ -124,7 +127,8 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     this.#departures = new Departures(channel)
     const { isLeaving } = this.#departures
     const hasLeft = (): boolean => this.#left !== undefined
-    this.#shared = new SharedState({ runtime, channel, replication: options.replication, isLeaving, hasLeft })
+    const maxBytes = cacheBytesOf(runtime.memoryLimits)
+    this.#shared = new SharedState({ runtime, channel, replication: options.replication, maxBytes, isLeaving, hasLeft })
     this.#layer = new SessionLayer(runtime, channel, options, isLeaving)
     const { backend } = this.#layer
     this.#backend = backend
@@ -136,6 +140,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
       clock: runtime.clock,
       forgetAfterMs: options.channel.membership.forgetMemberAfterMs,
       waitsFor: () => this.#start.waitsFor,
+      shared: () => this.#shared.status(),
     })
     backend.ready.then(
       () => {
@@ -215,6 +220,11 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   /** This member's state. `readyHandler` of `tribeline/http` reports it to load balancers. */
   get state(): ClusterState {
     return this.#state
+  }
+
+  /** Whether an open map or counters still lack what the other members have. `readyHandler` responds with 503 meanwhile. */
+  get isCopying(): boolean {
+    return this.#shared.isCopying
   }
 
   /** Aborts when WebSockets and event streams must be closed: after the `graceMs` of `drain`, or at `leave`. */
@@ -333,7 +343,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   #become(state: ClusterState): void {
     this.#state = state
     this.#start.stop()
-    if (state === 'draining') this.#shared.stopLeading()
+    if (state === 'draining') this.#shared.beginLeaving()
     try {
       this.emit('stateChanged', state)
     } catch (error) {
@@ -358,7 +368,16 @@ brand({ Cluster })
  *   this host
  */
 export async function createCluster(options: ClusterOptionsInput = {}): Promise<Cluster> {
-  const { runtime, channel, resolved } = channelOf(options)
+  return await join(options, {})
+}
+
+/** As {@link createCluster}, for `tribeline server`. */
+export function createSessionServer(options: ClusterOptionsInput): Promise<Cluster> {
+  return join(options, { isSessionServer: true })
+}
+
+async function join(options: ClusterOptionsInput, role: Role): Promise<Cluster> {
+  const { runtime, channel, resolved } = channelOf(options, role)
   await channel.start()
   const cluster = new Cluster(runtime, channel, resolved)
   try {
@@ -376,12 +395,12 @@ export async function createCluster(options: ClusterOptionsInput = {}): Promise<
  * @throws {InvalidOptionError} for an unknown name or a value that is not allowed
  */
 export function createChannel(options: Omit<ClusterOptionsInput, 'sessions' | 'replication'> = {}): Channel {
-  return channelOf(options, true).channel
+  return channelOf(options, { isGuest: true }).channel
 }
 
 function channelOf(
   input: ClusterOptionsInput,
-  isGuest: boolean = false,
+  role: Role,
 ): { runtime: Runtime; channel: Channel; resolved: ResolvedClusterOptions } {
   // The rules of the options convert strings and bytes.
   const options = input as ClusterOptions
@@ -389,6 +408,6 @@ function channelOf(
   const runtime = options.runtime ?? createNodeRuntime()
   const defaultName = `node-${Buffer.from(runtime.random.bytes(4)).toString('hex')}`
   const resolved = resolveClusterOptions(options, defaultName, runtime.network.hostName)
-  const channel = new Channel({ runtime, isSimulated: options.runtime !== undefined }, { ...resolved.channel, isGuest })
+  const channel = new Channel({ runtime, isSimulated: options.runtime !== undefined }, { ...resolved.channel, ...role })
   return { runtime, channel, resolved }
 }

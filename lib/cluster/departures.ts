@@ -1,12 +1,16 @@
 import type { Member, MemberId } from '../channel/membership/member.js'
+import type { DisappearedReason } from '../channel/membership/member-table-types.js'
 import type { RpcChannel, RpcHandler } from '../channel/rpc-channel.js'
 
 /** A member that has not responded after this counts as one that stays. */
 const RESPONSE_MS = 1_000
+/** So many are remembered after they have left. */
+const GONE_MAX = 16
 
 interface DeparturesChannel {
   readonly members: readonly Member[]
   rpc(name: string, handler: RpcHandler): RpcChannel
+  on(event: 'memberDisappeared', listener: (member: Member, reason: DisappearedReason) => void): unknown
 }
 
 /**
@@ -25,8 +29,10 @@ export class Departures {
       this.#add(from.id)
       return this.#isAnnounced
     })
+    channel.on('memberDisappeared', ({ id }, reason) => reason === 'left' && this.#add(id))
   }
 
+  /** Also true for the members that have said goodbye last. */
   readonly isLeaving = (id: MemberId): boolean => this.#others.has(id)
 
   /** Announces that this member leaves. Resolves when they have responded, or the time is up. Never rejects. */
@@ -39,6 +45,8 @@ export class Departures {
   }
 
   #add(id: MemberId): void {
-    this.#others = new Set([id, ...this.#channel.members.map(member => member.id).filter(this.isLeaving)])
+    const isKept = (other: MemberId, at: number): boolean =>
+      at < GONE_MAX || this.#channel.members.some(member => member.id === other)
+    this.#others = new Set([id, ...this.#others].filter(isKept))
   }
 }

@@ -308,9 +308,14 @@ export class Replica implements RecordStore {
     return [...this.#peers.all()].some(({ present, gone }) => !present && !gone)
   }
 
-  /** Whether another member is known to have opened this scope. */
-  isHeldBy(member: MemberId): boolean {
-    return this.#peers.get(member)?.heard === true
+  /** Whether another member is known to have the whole copy of this scope. */
+  isCopiedBy(member: MemberId): boolean {
+    return this.#peers.get(member)?.ready === true
+  }
+
+  /** Whether this copy began empty because its state transfer was stuck. */
+  get hasGivenUp(): boolean {
+    return this.#joining.hasGivenUp
   }
 
   /** Handles a message of another member, whose receipt depends on the result. `encoded` is the message as bytes. */

@@ -1,29 +1,34 @@
+import { ChunkedMap } from '../base/collections/chunked-map.js'
 import { hashText } from '../base/collections/hash64.js'
-import { mapLimited } from '../base/collections/map-limited.js'
+import { SmallMap } from '../base/collections/small-map.js'
 import { InvalidOptionError, InvalidStateError, TribelineError } from '../base/errors.js'
-import { accepted, checkNames, flag, wholeNumber } from '../base/options.js'
+import { accepted, checkNames, flag, type OptionRule, wholeNumber } from '../base/options.js'
 import type { Timer } from '../base/runtime/runtime.js'
+import { pollUntil } from '../base/runtime/time-limit.js'
 import type { Channel } from '../channel/channel.js'
-import type { Member } from '../channel/membership/member.js'
+import type { Member, MemberId } from '../channel/membership/member.js'
 import type { RpcChannel } from '../channel/rpc-channel.js'
 import { decodeText, encodeText } from '../channel/wire/text.js'
-import { type ReplicaOptionsInput, resolveReplicaOptions } from '../replication/model/options.js'
-import { FreshWaits, runWhenFresh } from '../replication/repair/fresh-waits.js'
+import type { ReplicaOptionsInput } from '../replication/model/options.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
-import { MapEntries, type MapEnvironment } from './map-entries.js'
+import { MapEntries, type MapEnvironment } from './entries/map-entries.js'
+import { inSlices, SLICE } from './entries/slices.js'
 
 const KEY_LENGTH_MAX = 1_024
-const WINDOW = wholeNumber(0, 1, 366 * 86_400_000)
+/** The rule for `windowMs`. */
+export const WINDOW: OptionRule<number> = wholeNumber(0, 1, 366 * 86_400_000)
 const AMOUNT = wholeNumber(0, -(2 ** 40), 2 ** 40)
 const EXACT = flag(false)
 const EXACT_TIMEOUT_MS = 1_000
+/** The response of a member that starts or drains: it has not counted the hit. */
+const ELSEWHERE = 'elsewhere'
 const RESET = { ack: 'applied', copies: 'all' } as const
 
 /** Options of `Cluster.counters`. */
 export interface CountersOptions {
   /** Hits are collected for so many milliseconds, and sent together. 0: each is sent at once. Default 20. */
   readonly flushMs?: number | undefined
-  /** Limit for the counts, of which there is one for each key, window and member. The oldest is evicted. Default 0: no limit. */
+  /** Limit for the counts: one for each key, window and member. The oldest is evicted. Default 0: only memory limits them. */
   readonly maxSize?: number | undefined
 }
 
@@ -57,6 +62,8 @@ export interface CountersDeps {
   readonly replication: ReplicaOptionsInput
   readonly flushMs: number
   readonly maxSize: number
+  /** Whether a member, also this one, drains or has left. */
+  isLeaving(id: MemberId): boolean
 }
 
 /**
@@ -64,12 +71,11 @@ export interface CountersDeps {
  * `<end>/<window> <member> <key>`, and the count is their sum. So no hit counts twice, whatever is repeated or merged.
  */
 export class Counters {
-  readonly #deps: CountersDeps
   readonly #entries: MapEntries
-  readonly #freshWaits: FreshWaits
+  readonly #deps: CountersDeps
   readonly #rpc: RpcChannel
   /** The counts of each key, by the names of their entries. */
-  readonly #counts = new Map<string, Map<string, number>>()
+  readonly #counts = new ChunkedMap<SmallMap<number>>()
   /** Hits that are not sent yet, by the names of their entries. */
   readonly #pending = new Map<string, number>()
   #timer: Timer | undefined
@@ -79,13 +85,16 @@ export class Counters {
   constructor(deps: CountersDeps) {
     this.#deps = deps
     this.#entries = new MapEntries(deps.env, deps.replication, deps.maxSize, {
+      owner: this,
       changed: name => this.#changed(name),
       ready() {},
     })
-    this.#freshWaits = new FreshWaits(this.#entries.scope, deps.env.clock, resolveReplicaOptions(deps.replication))
+    this.#entries.limitMemory()
     this.#rpc = deps.channel.rpc(`~counters:${deps.name}`, request => {
-      const [key, by, windowMs] = request as [string, number, number]
+      const [key, by, windowMs, asksOthers] = request as [string, number, number, true?]
       check(key, by, { windowMs })
+      // A member of an earlier release would fail its request.
+      if (asksOthers === true && !this.#mayOwn) return ELSEWHERE
       return this.#addAsOwner(key, by, windowMs)
     })
   }
@@ -132,27 +141,30 @@ export class Counters {
   /** As `reset`, for all keys. */
   async clear(): Promise<void> {
     this.#send()
-    await mapLimited([...this.#counts.keys()], key => this.reset(key))
+    await inSlices(
+      this.#counts.keys(),
+      key => this.reset(key),
+      next => this.#deps.env.clock.soon(next),
+    )
   }
 
   /** For `Cluster.drain`. */
   handOver(timeoutMs: number, signal?: AbortSignal): Promise<HandOverReport> {
     this.#send()
-    return this.#entries.scope.handOver(timeoutMs, signal)
+    return this.#entries.handOver(timeoutMs, signal)
   }
 
   /** For `Cluster.leave`, which calls it until the last hits have arrived. */
   flush(): boolean {
     this.#send()
-    return this.#entries.scope.replica.handOver.flush()
+    return this.#entries.flush()
   }
 
-  /** For `Cluster.leave`. */
+  /** For `Cluster.leave`. Requests for exact counts are passed on until the channel stops. */
   close(): void {
     this.#isClosed = true
     this.#timer?.cancel()
-    this.#rpc.close()
-    this.#entries.scope.close()
+    this.#entries.close()
   }
 
   /** Returns the count, and the end of its window. */
@@ -166,36 +178,49 @@ export class Counters {
     for (const [name, hits] of this.#counts.get(key) ?? []) if (name.startsWith(window)) count += hits
     if (by === 0) return [count, endMs]
     this.#pending.set(own, pending)
-    if (flushMs === 0) this.#send()
+    if (flushMs === 0 || this.#pending.size >= SLICE) this.#send()
     else this.#timer ??= this.#deps.env.clock.setTimer(flushMs, () => this.#sendIfRunning())
     return [count, endMs]
   }
 
-  async #addAsOwner(key: string, by: number, windowMs: number): Promise<[number, number]> {
-    await this.ready
-    // Another member may have counted the key while this one was paused.
-    return await runWhenFresh(
-      () => this.#entries.scope.fresh,
-      () => this.#freshWaits.wait(),
-      isFresh => {
-        if (!isFresh) throw new CountUnavailableError(this.#deps.channel.local.name)
-        return this.#add(key, by, windowMs, 0)
-      },
-    )
+  /** A member that starts lacks counts, and one that drains will be gone before it responds. */
+  get #mayOwn(): boolean {
+    return this.#entries.isReady && !this.#deps.isLeaving(this.#deps.channel.local.id)
   }
 
-  async #addExactly(key: string, by: number, windowMs: number): Promise<Count> {
+  #addAsOwner(key: string, by: number, windowMs: number): Promise<[number, number]> {
+    // Another member may have counted the key while this one was paused.
+    return this.#entries.afterWait(isFresh => {
+      if (!isFresh) throw new CountUnavailableError(this.#deps.channel.local.name)
+      return this.#add(key, by, windowMs, 0)
+    })
+  }
+
+  /** `refused`: the members that have certainly not counted this hit. */
+  async #addExactly(key: string, by: number, windowMs: number, refused: readonly MemberId[] = []): Promise<Count> {
     await this.ready
-    const { local, hosts } = this.#deps.channel
+    const { channel, env, isLeaving } = this.#deps
     const rank = ({ id }: Member): number => hashText(id + key, 0)
-    const counting = hosts.filter(({ id }) => this.#entries.scope.replica.isHeldBy(id))
-    const owner = counting.reduce((best, one) => (rank(one) > rank(best) ? one : best), local)
-    if (owner === local) return this.#countOf(await this.#addAsOwner(key, by, windowMs))
-    const { replies } = await this.#rpc.request([key, by, windowMs], { to: [owner.id], timeoutMs: EXACT_TIMEOUT_MS })
+    const others = channel.hosts.filter(
+      ({ id }) => this.#entries.isCopiedBy(id) && !isLeaving(id) && !refused.includes(id),
+    )
+    const [owner = channel.local] = (this.#mayOwn ? [channel.local, ...others] : others).sort(
+      (a, b) => rank(b) - rank(a),
+    )
+    if (owner.id === channel.local.id) return this.#countOf(await this.#addAsOwner(key, by, windowMs))
+    const startMs = env.clock.monotonic()
+    const { replies } = await this.#rpc.request([key, by, windowMs, true], {
+      to: [owner.id],
+      timeoutMs: EXACT_TIMEOUT_MS,
+    })
     const value = replies[0]?.value
-    if (!Array.isArray(value) || value.length !== 2 || !value.every(Number.isFinite))
-      throw new CountUnavailableError(owner.name)
-    return this.#countOf(value as [number, number])
+    if (Array.isArray(value) && value.length === 2 && value.every(Number.isFinite))
+      return this.#countOf(value as [number, number])
+    // A member that says goodbye has responded to all that it has counted. Its connection can end before its goodbye arrives.
+    const isGone = (): boolean => !channel.hosts.some(({ id }) => id === owner.id)
+    if (replies.length === 0) await pollUntil(env.clock, isGone, startMs + EXACT_TIMEOUT_MS - env.clock.monotonic())
+    if (value !== ELSEWHERE && !(isGone() && isLeaving(owner.id))) throw new CountUnavailableError(owner.name)
+    return await this.#addExactly(key, by, windowMs, [...refused, owner.id])
   }
 
   #countOf([count, endMs]: readonly [number, number]): Count {
@@ -225,9 +250,11 @@ export class Counters {
     const key = keyIn(name)
     const bytes = this.#entries.get(name)
     const hits = bytes === undefined ? Number.NaN : Number(decodeText(bytes))
-    const counts = this.#counts.get(key) ?? new Map<string, number>()
-    if (Number.isFinite(hits)) this.#counts.set(key, counts.set(name, hits))
-    else if (counts.delete(name) && counts.size === 0) this.#counts.delete(key)
+    const counts = this.#counts.get(key)
+    if (!Number.isFinite(hits)) {
+      if (counts?.delete(name) === true && counts.size === 0) this.#counts.delete(key)
+    } else if (counts === undefined) this.#counts.add(key, new SmallMap([[name, hits]]))
+    else counts.set(name, hits)
   }
 }
 

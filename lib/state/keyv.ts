@@ -2,10 +2,13 @@
 
 import { EventEmitter } from 'node:events'
 import type { Lazy } from '../base/collections/lazy.js'
-import { mapLimited } from '../base/collections/map-limited.js'
 import { EagerStart } from '../base/eager-start.js'
 import { InvalidOptionError } from '../base/errors.js'
-import { checkNames, resolve } from '../base/options.js'
+import { accepted, checkNames, resolve } from '../base/options.js'
+import { nextTurn } from '../base/runtime/node-clock.js'
+import { entriesOf } from './entries/map-entries.js'
+import { inSlices, SLICE } from './entries/slices.js'
+import { MAP_RULES, NAME_RULE } from './option-rules.js'
 import { ACK_RULES, type AckOptions, type MapOptions, type ReplicatedMap, TTL_MS_MAX } from './replicated-map.js'
 
 /** Options of {@link KeyvTribeline}. By default a write waits for all members that have the map, for a second at most. */
@@ -24,66 +27,100 @@ export interface LazyKeyvOptions extends Omit<KeyvTribelineOptions, 'cluster'> {
   readonly cluster: Lazy<KeyvTribelineOptions['cluster']>
 }
 
-/** A store for Keyv 5 in a replicated map: `new Keyv({ store: new KeyvTribeline({ cluster }) })`. Make one for each Keyv. */
+/**
+ * A store for Keyv 5 and 6 in a replicated map: `new Keyv({ store: new KeyvTribeline({ cluster }) })`. If memory gets short, it evicts
+ * the keys that were written longest ago.
+ */
 export class KeyvTribeline extends EventEmitter {
   /** Keyv offers `iterator` only for dialects that it knows. */
   opts: Record<string, unknown> = { dialect: 'redis', url: '' }
-  /** Keyv sets it. */
-  namespace?: string | undefined
   readonly #start: EagerStart<() => ReplicatedMap<unknown>, Host>
   readonly #ack: AckOptions
+  #namespace: string | undefined
+  /** How many Keyvs had this store when the namespace was last set. Each listens for its errors. */
+  #users = 0
 
   /** @throws {InvalidOptionError} if an option is unknown or has a wrong value */
   constructor(options: LazyKeyvOptions) {
     super()
     checkNames(options, ['cluster', 'name', 'maxSize', ...Object.keys(ACK_RULES)])
     const { cluster, name = 'keyv', maxSize, ...ack } = options
+    accepted(NAME_RULE, name, 'name')
+    resolve(MAP_RULES, { maxSize })
     this.#ack = resolve(ACK_RULES, { ...ack, copies: ack.copies ?? 'all' })
     const opener = (host: Host): (() => ReplicatedMap<unknown>) => {
       if (typeof host?.map !== 'function') throw new InvalidOptionError('cluster', 'a cluster', host)
       // It throws when the cluster has left, so that an old copy is not read.
-      const open = (): ReplicatedMap<unknown> => host.map(name, { maxSize })
+      const open = (): ReplicatedMap<unknown> => {
+        const map = host.map(name, { maxSize })
+        entriesOf(map).limitMemory()
+        return map
+      }
       open()
       return open
     }
     this.#start = new EagerStart(cluster, opener, 'Calls of the store for Keyv fail')
   }
 
+  /** Keyv 5 sets it. Keyv 6 puts its namespace into the keys. */
+  get namespace(): string | undefined {
+    return this.#namespace
+  }
+
+  /** @throws {InvalidOptionError} if a second Keyv has another namespace. Its calls could not be told from those of the first */
+  set namespace(namespace: string | undefined) {
+    const users = this.listenerCount('error')
+    if (this.#users > 0 && users > this.#users && namespace !== this.#namespace)
+      throw new InvalidOptionError('store', 'a KeyvTribeline of its own for each namespace', 'one that is in use')
+    this.#users = users
+    this.#namespace = namespace
+  }
+
+  /** If this member cannot catch up after a pause, every key is a miss. */
   async get<V>(key: string): Promise<V | undefined> {
-    return (await this.#map()).get(this.#prefix + key) as V | undefined
+    return await this.#use((map, isFresh) => (isFresh ? (map.get(this.#prefix + key) as V | undefined) : undefined))
   }
 
   async has(key: string): Promise<boolean> {
-    return (await this.#map()).has(this.#prefix + key)
+    return await this.#use((map, isFresh) => isFresh && map.has(this.#prefix + key))
   }
 
+  /** If it fails, the key is deleted, because callers take the old value for replaced. */
   async set(key: string, value: unknown, ttl?: number): Promise<void> {
-    // A time such as `expiresAt - Date.now()` can be over already. To refuse it would keep the old value.
+    // A time such as `expiresAt - Date.now()` can be over already.
     if (ttl !== undefined && ttl < 0) return void (await this.delete(key))
     const ttlMs = !ttl || ttl > TTL_MS_MAX ? undefined : ttl
-    await (await this.#map()).setAcked(this.#prefix + key, value, { ...this.#ack, ttlMs })
+    await this.#use(map =>
+      map.setAcked(this.#prefix + key, value, { ...this.#ack, ttlMs }).catch(async error => {
+        await map.deleteAcked(this.#prefix + key, this.#ack)
+        throw error
+      }),
+    )
   }
 
   async delete(key: string): Promise<boolean> {
-    const map = await this.#map()
-    const wasHere = map.has(this.#prefix + key)
-    await map.deleteAcked(this.#prefix + key, this.#ack)
-    return wasHere
+    return await this.#use(map => this.#delete(map, this.#prefix + key))
   }
 
   async deleteMany(keys: string[]): Promise<boolean> {
-    return (await mapLimited(keys, key => this.delete(key))).includes(true)
+    let wasAnyHere = false
+    await inSlices(keys, key => this.delete(key).then(wasHere => (wasAnyHere ||= wasHere)), nextTurn)
+    return wasAnyHere
   }
 
   /** Only the keys of its own namespace. */
   async clear(): Promise<void> {
-    await this.deleteMany(await this.#keys())
+    const prefix = this.#prefix
+    await this.#use(map => inSlices(map.keys(), key => key.startsWith(prefix) && this.#delete(map, key), nextTurn))
   }
 
   async *iterator<V>(): AsyncGenerator<[string, Awaited<V>], void> {
-    for (const key of await this.#keys()) {
-      const value = await this.get<V>(key)
-      if (value !== undefined) yield [key, value]
+    const prefix = this.#prefix
+    let count = 0
+    for (const key of await this.#use(map => map.keys())) {
+      if (++count % SLICE === 0) await new Promise<void>(nextTurn)
+      const value = key.startsWith(prefix) ? await this.get<V>(key.slice(prefix.length)) : undefined
+      if (value !== undefined) yield [key.slice(prefix.length), value]
     }
   }
 
@@ -91,18 +128,18 @@ export class KeyvTribeline extends EventEmitter {
   async disconnect(): Promise<void> {}
 
   get #prefix(): string {
-    return JSON.stringify(this.namespace ?? '')
+    return JSON.stringify(this.#namespace ?? '')
   }
 
-  async #map(): Promise<ReplicatedMap<unknown>> {
+  async #delete(map: ReplicatedMap<unknown>, key: string): Promise<boolean> {
+    const wasHere = map.has(key)
+    await map.deleteAcked(key, this.#ack)
+    return wasHere
+  }
+
+  async #use<T>(run: (map: ReplicatedMap<unknown>, isFresh: boolean) => T | Promise<T>): Promise<T> {
     // Calls before and after the start take the same steps, so that none overtakes another.
     const map = (await this.#start.get())()
-    await map.ready
-    return map
-  }
-
-  async #keys(): Promise<string[]> {
-    const prefix = this.#prefix
-    return [...(await this.#map()).keys()].filter(key => key.startsWith(prefix)).map(key => key.slice(prefix.length))
+    return await entriesOf(map).afterWait(isFresh => run(map, isFresh))
   }
 }

@@ -4,8 +4,9 @@ import { createHash } from 'node:crypto'
 import type { Lazy } from '../base/collections/lazy.js'
 import { EagerStart } from '../base/eager-start.js'
 import { InvalidOptionError } from '../base/errors.js'
-import { accepted, checkNames, flag, text } from '../base/options.js'
-import type { Count, Counters, CountersOptions } from './counters.js'
+import { accepted, checkNames, flag, resolve } from '../base/options.js'
+import { type Count, type Counters, type CountersOptions, WINDOW } from './counters.js'
+import { COUNTERS_RULES, NAME_RULE } from './option-rules.js'
 
 /** A longer key is replaced by its hash, because clients often choose it. */
 const KEY_LENGTH_MAX = 128
@@ -48,7 +49,8 @@ export class RateLimitStore {
   constructor(options: LazyRateLimitOptions) {
     checkNames(options, ['cluster', 'prefix', 'exact', 'flushMs', 'maxSize'])
     const { cluster, prefix = 'rl:', exact = false, ...rest } = options
-    accepted(text('', /^[\w.:-]{1,64}$/, '1 to 64 letters, digits or -_.:'), prefix, 'prefix')
+    accepted(NAME_RULE, prefix, 'prefix')
+    resolve(COUNTERS_RULES, rest)
     accepted(flag(false), exact, 'exact')
     this.prefix = prefix
     const open = (host: Host): Counters => {
@@ -59,17 +61,24 @@ export class RateLimitStore {
     this.#options = { windowMs: 60_000, exact }
   }
 
+  /** @throws {InvalidOptionError} if the window is not 1 ms to 366 days. Requests fail then, because the limiter may only log this */
   init({ windowMs }: { readonly windowMs: number }): void {
     this.#options = { ...this.#options, windowMs: Math.ceil(windowMs) }
+    accepted(WINDOW, this.#options.windowMs, 'windowMs')
   }
 
   async increment(key: string): Promise<RateLimitHits> {
     return hitsOf(await this.#add(key, 1))
   }
 
+  /** Never rejects, because express-rate-limit 7 calls it after the response and catches nothing. The hit may then stay counted. */
   async decrement(key: string): Promise<void> {
-    // The hit may belong to a window that is over.
-    if ((await this.#add(key, 0)).count > 0) await this.#add(key, -1)
+    try {
+      // The hit may belong to a window that is over.
+      if ((await this.#add(key, 0)).count > 0) await this.#add(key, -1)
+    } catch {
+      // The next `increment` reports the cause, if it lasts.
+    }
   }
 
   async get(key: string): Promise<RateLimitHits | undefined> {

@@ -8,8 +8,8 @@ import { decodeValue, encodeValue } from '../channel/wire/value-codec.js'
 import type { ReplicaOptionsInput } from '../replication/model/options.js'
 import type { WriteOptions } from '../replication/model/record-store.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
-import type { ReplicaScope, ScopeEnvironment, ScopeStats } from '../replication/replica-scope.js'
-import { MapEntries } from './map-entries.js'
+import type { ReplicaScope, ScopeStats } from '../replication/replica-scope.js'
+import { MapEntries, type MapEnvironment } from './entries/map-entries.js'
 
 /** Events of a map. The cause is `remote` if another member made the change. */
 export interface ReplicatedMapEvents<V> {
@@ -91,15 +91,11 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
   #undecodable = 0
 
   /** For `Cluster.map`. Throws an InvalidOptionError. */
-  constructor(
-    env: Omit<ScopeEnvironment, 'limits' | 'outbox'>,
-    options: ReplicaOptionsInput = {},
-    maxSize: number = 0,
-    closed?: () => void,
-  ) {
+  constructor(env: MapEnvironment, options: ReplicaOptionsInput = {}, maxSize: number = 0, closed?: () => void) {
     super()
     this.#closed = closed
     this.#entries = new MapEntries(env, options, maxSize, {
+      owner: this,
       changed: (key, cause) => this.#guarded(() => this.#emitChange(key, cause)),
       ready: () => this.#guarded(() => this.emit('ready')),
     })
@@ -109,6 +105,16 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
   /** Fulfilled once the copy is complete. Never rejected; stays pending if the map is closed before. */
   get ready(): Promise<void> {
     return this.#scope.ready
+  }
+
+  /** False after a pause of this process, until the copy has caught up. Reads may return old values meanwhile. */
+  get fresh(): boolean {
+    return this.#scope.fresh
+  }
+
+  /** Undefined if the copy is {@link fresh}. Otherwise resolves when it is, after `replication.stallFenceTimeoutMs` at most. */
+  whenFresh(): Promise<void> | undefined {
+    return this.#scope.whenFresh()
   }
 
   /** Number of keys, including those with an unreadable value. */
@@ -193,19 +199,19 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
     return receipts.find(({ outcome }) => outcome !== 'met') ?? receipts.at(-1) ?? NOTHING_WANTED
   }
 
-  /** Removes all keys that are here now, as `delete` does. */
+  /** Removes all keys that are here now, as `delete` does. With many keys, the events and the other members follow over some time. */
   clear(): void {
-    for (const key of [...this.keys()]) this.delete(key)
+    this.#changing().clear()
   }
 
   /** Waits until the other members have this copy. `Cluster.drain` calls it. */
   handOver(timeoutMs: number, signal?: AbortSignal): Promise<HandOverReport> {
-    return this.#scope.handOver(timeoutMs, signal)
+    return this.#entries.handOver(timeoutMs, signal)
   }
 
   /** Sends pending writes. Returns whether they have arrived. For `Cluster.leave`, which calls it until they have. */
   flush(): boolean {
-    return this.#scope.replica.handOver.flush()
+    return this.#entries.flush()
   }
 
   /** The current figures. Counters are for this member only, and start when the map is opened. */
@@ -224,7 +230,7 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
    */
   close(): void {
     this.#isClosed = true
-    this.#scope.close()
+    this.#entries.close()
     this.#closed?.()
   }
 

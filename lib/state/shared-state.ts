@@ -1,17 +1,18 @@
 import { InvalidOptionError, InvalidStateError } from '../base/errors.js'
-import { type RulesOf, resolve, wholeNumber } from '../base/options.js'
+import { accepted, type RulesOf, resolve } from '../base/options.js'
 import type { Runtime } from '../base/runtime/runtime.js'
+import { warn } from '../base/warnings.js'
 import type { Channel } from '../channel/channel.js'
 import { MEMBER_ID_RANDOM_BYTES, type MemberId, memberId } from '../channel/membership/member.js'
 import type { ReplicaOptionsInput } from '../replication/model/options.js'
 import { Counters, type CountersOptions } from './counters.js'
+import { deployers } from './deploy/deploy-status.js'
+import { entriesOf, type MapEnvironment } from './entries/map-entries.js'
+import { MemoryBudget } from './entries/memory-budget.js'
 import { Leader, type LeaderOptions } from './leader.js'
-import type { MapEnvironment } from './map-entries.js'
+import { COUNTERS_RULES, LEADER_RULES, MAP_RULES, NAME_RULE } from './option-rules.js'
 import { type MapOptions, ReplicatedMap } from './replicated-map.js'
-
-const maxSize = wholeNumber(0, 0, 10_000_000)
-const flushMs = wholeNumber(20, 0, 60_000)
-const quorum = wholeNumber(0, 0, 1_024)
+import type { SharedStatus } from './shared-status.js'
 
 type Part = ReplicatedMap<unknown> | Counters | Leader
 type Settings = Readonly<Record<string, number>>
@@ -20,6 +21,9 @@ interface SharedStateDeps {
   readonly runtime: Runtime
   readonly channel: Channel
   readonly replication: ReplicaOptionsInput
+  /** The memory for all counters and caches together. */
+  readonly maxBytes: number
+  /** Whether another member drains or has left. */
   isLeaving(id: MemberId): boolean
   hasLeft(): boolean
 }
@@ -28,12 +32,19 @@ interface SharedStateDeps {
 export class SharedState {
   readonly #deps: SharedStateDeps
   /** By the name of the topic. */
-  readonly #open = new Map<string, { readonly part: Part; readonly settings: Settings }>()
+  readonly #open = new Map<string, { readonly name: string; readonly part: Part; readonly settings: Settings }>()
+  readonly #budget: MemoryBudget
   #hasClosedOne = false
-  #mayLead = true
+  #isLeaving = false
 
   constructor(deps: SharedStateDeps) {
     this.#deps = deps
+    this.#budget = new MemoryBudget(deps.maxBytes)
+  }
+
+  /** Whether a map or counters still lack what the other members have. */
+  get isCopying(): boolean {
+    return this.replicated.some(part => !entriesOf(part).isReady)
   }
 
   /** Those that have data to hand over. */
@@ -46,41 +57,70 @@ export class SharedState {
     return this.#part<{ maxSize: number }, ReplicatedMap<unknown>>(
       'map',
       name,
-      { maxSize },
+      MAP_RULES,
       options,
       (env, settings, closed) => new ReplicatedMap(env, replication, settings.maxSize, closed),
     )
   }
 
   counters(name: string, options: CountersOptions | undefined): Counters {
+    const isLeaving = (id: MemberId): boolean =>
+      id === this.#deps.channel.local.id ? this.#isLeaving : this.#deps.isLeaving(id)
     return this.#part<{ maxSize: number; flushMs: number }, Counters>(
       'counters',
       name,
-      { maxSize, flushMs },
+      COUNTERS_RULES,
       options,
-      (env, settings) => new Counters({ ...this.#deps, ...settings, name, env }),
+      (env, settings) => new Counters({ ...this.#deps, ...settings, name, env, isLeaving }),
     )
   }
 
   leader(name: string, options: LeaderOptions | undefined): Leader {
-    const mayLead = (): boolean => this.#mayLead
+    const mayLead = (): boolean => !this.#isLeaving
     return this.#part<{ quorum: number }, Leader>(
       'leader',
       name,
-      { quorum },
+      LEADER_RULES,
       options,
       (env, settings, closed) => new Leader({ ...env, ...settings, mayLead, closed }),
     )
   }
 
-  /** This member will leave. It still votes. */
-  stopLeading(): void {
-    this.#mayLead = false
+  status(): SharedStatus {
+    const open = [...this.#open.values()]
+    return {
+      maps: open.flatMap(({ name, part }) =>
+        part instanceof Leader
+          ? []
+          : { kind: part instanceof Counters ? 'counters' : 'map', name, ...entriesOf(part).status() },
+      ),
+      leaders: open.flatMap(({ name, part }) =>
+        part instanceof Leader ? { name, isLeader: part.isLeader, isNew: part.isNew } : [],
+      ),
+      deploy: deployers.get(this.#deps.channel)?.(),
+    }
+  }
+
+  /** This member will leave. It leads nothing and counts no exact key any more, but it still votes. */
+  beginLeaving(): void {
+    this.#isLeaving = true
     for (const { part } of this.#open.values()) if (part instanceof Leader) part.resign()
   }
 
   close(): void {
+    this.#warnOfLosses()
     for (const { part } of this.#open.values()) part.close()
+  }
+
+  /** If no other server of the application stays, the end of its maps is no surprise. */
+  #warnOfLosses(): void {
+    const { channel, isLeaving } = this.#deps
+    const staying = channel.hosts.filter(({ id, isSessionServer }) => isSessionServer !== true && !isLeaving(id))
+    for (const entries of staying.length === 0 ? [] : this.replicated.map(entriesOf)) {
+      if (entries.size === 0 || staying.some(({ id }) => entries.isCopiedBy(id))) continue
+      const loss = `The keys of ${entries.name} end with ${channel.local.name}, because no member that stays has copied them`
+      warn('TRIBELINE_MAP_LOST', `${loss}. Open it on every server at its start`)
+    }
   }
 
   #part<S extends Settings, P extends Part>(
@@ -90,8 +130,7 @@ export class SharedState {
     options: object | undefined,
     make: (env: MapEnvironment, settings: S, closed: () => void) => P,
   ): P {
-    if (typeof name !== 'string' || !/^[\w.:-]{1,64}$/.test(name))
-      throw new InvalidOptionError('name', '1 to 64 letters, digits or -_.:', name)
+    accepted(NAME_RULE, name, 'name')
     if (this.#deps.hasLeft()) throw new InvalidStateError('a running cluster', 'stopped')
     const topic = `~${kind}:${name}`
     const known = this.#open.get(topic)
@@ -101,7 +140,7 @@ export class SharedState {
         this.#hasClosedOne = true
         if (this.#open.get(topic)?.part === part) this.#open.delete(topic)
       })
-      this.#open.set(topic, { part, settings })
+      this.#open.set(topic, { name, part, settings })
       return part
     }
     for (const [option, value] of Object.entries(options ?? {})) {
@@ -119,6 +158,13 @@ export class SharedState {
     const origin = this.#hasClosedOne
       ? memberId(channel.clusterTime(), random.bytes(MEMBER_ID_RANDOM_BYTES))
       : undefined
-    return { clock, random, isLeaving, origin, openTopic: listener => channel.topic(topic, listener, false) }
+    return {
+      clock,
+      random,
+      isLeaving,
+      origin,
+      budget: this.#budget,
+      openTopic: listener => channel.topic(topic, listener, false),
+    }
   }
 }

@@ -1,9 +1,11 @@
+import { setTimeout as delay } from 'node:timers/promises'
 import { type LoopbackGroup, loopbackOptions } from '../../bench/harness/loopback.js'
 import { serve } from '../../bench/harness/worker.js'
 import { type Cluster, compress, createCluster, dispatch, tcpFailureDetector } from '../../lib/index.js'
 import { startDeployer } from '../../lib/state/deploy/index.js'
 import { KeyvTribeline } from '../../lib/state/keyv.js'
 import { RateLimitStore } from '../../lib/state/rate-limit.js'
+import { readyAnswer } from '../../lib/web/http/index.js'
 
 /** A process that uses everything an application can build on. */
 export interface SharedMember {
@@ -16,6 +18,13 @@ export interface SharedMember {
   }): Promise<void>
   /** Sends a message of this size, and meanwhile writes a session, a cache entry and a hit. Returns the outcomes. */
   write(bytes: number): Promise<(string | undefined)[]>
+  /** Counts one hit for each of so many new keys. */
+  flood(keys: number): Promise<void>
+  /** Makes exact hits until `stop`, and then drains. Returns how many were counted and how many failed. */
+  serve(nothing: null): Promise<[counted: number, failed: number]>
+  stop(nothing: null): void
+  /** The sum of the exact hits. */
+  counted(nothing: null): Promise<number>
   read(nothing: null): Promise<Readonly<Record<'sizes' | 'cached' | 'hits' | 'leads' | 'sessions', unknown>>>
 }
 
@@ -24,6 +33,8 @@ const sizes: number[] = []
 let cluster: Cluster
 let cache: KeyvTribeline
 let limit: RateLimitStore
+let exact: RateLimitStore
+let isStopping = false
 
 serve<SharedMember>({
   async start({ name, group, folder, publicKeys, windowMs }) {
@@ -33,7 +44,8 @@ serve<SharedMember>({
     cluster.leader('jobs', { quorum: 2 })
     cache = new KeyvTribeline({ cluster, ...PATIENT })
     limit = new RateLimitStore({ cluster })
-    limit.init({ windowMs })
+    exact = new RateLimitStore({ cluster, prefix: 'exact', exact: true })
+    for (const store of [limit, exact]) store.init({ windowMs })
     await startDeployer({
       cluster,
       publicKeys,
@@ -41,7 +53,7 @@ serve<SharedMember>({
       watchDir: `${folder}/${name}-watch`,
       intervalMs: 50,
     })
-    await cache.get('page')
+    while (readyAnswer(cluster).status !== 200) await delay(5)
   },
   async write(bytes) {
     const { sessions, channel, name } = cluster
@@ -50,6 +62,30 @@ serve<SharedMember>({
     const written = await sessions.commit(session, { copies: 'all', ackTimeoutMs: PATIENT.timeoutMs })
     await Promise.all([cache.set('page', name, 600_000), limit.increment('ann')])
     return [(await sent).outcome, written?.outcome]
+  },
+  async flood(keys) {
+    for (let key = 1; key <= keys; key++) {
+      await limit.increment(`10.${key}`)
+      if (key % 500 === 0) await new Promise(setImmediate)
+    }
+  },
+  async serve() {
+    const outcomes: [number, number] = [0, 0]
+    while (!isStopping)
+      await exact
+        .increment(`key${outcomes[0] % 10}`)
+        .then(
+          () => outcomes[0]++,
+          () => outcomes[1]++,
+        )
+        .then(() => delay(2))
+    await cluster.drain({ graceMs: 0 })
+    return outcomes
+  },
+  stop: () => void (isStopping = true),
+  async counted() {
+    const counts = await Promise.all(Array.from({ length: 10 }, (_, key) => exact.get(`key${key}`)))
+    return counts.reduce((sum, count) => sum + (count?.totalHits ?? 0), 0)
   },
   read: async () => ({
     sizes,

@@ -92,6 +92,7 @@ test('session servers hold what web servers write, and one that is stopped gives
 
   const writer = await web(t, 'web1', [port, port + 1])
   await first.said(/^web1 at .* joined$/m)
+  t.true(writer.members.every(({ isSessionServer }) => isSessionServer))
   const ids = Array.from({ length: SESSIONS }, (_, n) => writer.sessions.create({ attributes: [['n', n]] }).id)
   for (const id of ids) {
     await load(writer, [id])

@@ -1,7 +1,7 @@
 import { generateKeyPairSync, randomBytes } from 'node:crypto'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import test from 'ava'
+import test, { type ExecutionContext } from 'ava'
 import { loopbackGroup } from '../../bench/harness/loopback.js'
 import { Worker } from '../../bench/harness/worker.js'
 import { signFile } from '../../lib/state/deploy/index.js'
@@ -10,7 +10,7 @@ import type { SharedMember } from '../helpers/shared-member.js'
 
 const LARGE = 64 * 2 ** 20 - 100
 
-test('messages, a cache, a rate limit, the leader and a deployment go on after kill -9', async t => {
+function processes(t: ExecutionContext, flags: readonly string[] = []) {
   const folder = mkdtempSync(`${tmpdir()}/shared-`)
   t.teardown(() => rmSync(folder, { recursive: true }))
   const { publicKey, privateKey } = generateKeyPairSync('ed25519')
@@ -23,11 +23,44 @@ test('messages, a cache, a rate limit, the leader and a deployment go on after k
     publicKeys: [String(publicKey.export({ type: 'spki', format: 'pem' }))],
   }
   const start = async (name: string): Promise<Worker<SharedMember>> => {
-    const member = new Worker<SharedMember>('../test/helpers/shared-member.js')
+    const member = new Worker<SharedMember>('../test/helpers/shared-member.js', flags)
     t.teardown(() => member.stop())
     await member.ask('start', { ...config, name })
     return member
   }
+  return { folder, privateKey, start }
+}
+
+test.serial('a server with a small heap outlives a flood of keys, and so does its session', async t => {
+  const a = await processes(t, ['--max-old-space-size=64', '--no-warnings']).start('a')
+  await a.ask('write', 1)
+  await a.ask('flood', 100_000, 600_000)
+  t.like(await a.ask('read', null), { sessions: 1, cached: 'a' })
+})
+
+test.serial('a rolling restart keeps the cache, and neither fails nor loses an exact hit', async t => {
+  const { start } = processes(t)
+  const serving = async (name: string) => {
+    const member = await start(name)
+    return { member, served: member.ask('serve', null, 600_000) }
+  }
+  const old = [await serving('a'), await serving('b')]
+  await old[0]!.member.ask('write', 1)
+  let counted = 0
+  let successor = old[0]!.member
+  for (const [at, { member, served }] of old.entries()) {
+    successor = await start(`new${at}`)
+    await member.ask('stop', null)
+    const [hits, failed] = await served
+    t.deepEqual([hits > 0, failed], [true, 0])
+    counted += hits
+  }
+  t.like(await successor.ask('read', null), { cached: 'a' })
+  t.is(await successor.ask('counted', null), counted)
+})
+
+test.serial('messages, a cache, a rate limit, the leader and a deployment go on after kill -9', async t => {
+  const { folder, privateKey, start } = processes(t)
   const [a, b, c] = [await start('a'), await start('b'), await start('c')]
   await until(async () => (await a.ask('read', null)).leads === true)
   t.deepEqual(await a.ask('write', LARGE), ['met', 'met'])

@@ -41,8 +41,9 @@ export class Joining {
   tick(mayStartAlone: boolean): void {
     if (!this.#copy.ready) this.try()
     if (!this.#copy.ready && mayStartAlone) this.#tryAlone()
-    // Only a scope with discovery can say afterwards that it lacks records.
-    if (!this.#copy.ready && this.#copy.env.pollDiscovery !== undefined) this.#giveUpIfStuck()
+    const { pollDiscovery, lacking } = this.#copy.env
+    // A partition must not give up, because its other owners would take it for a complete copy.
+    if (!this.#copy.ready && (pollDiscovery ?? lacking) !== undefined) this.#giveUpIfStuck()
   }
 
   /** Call when messages of a donor were lost: the next try then need not wait. */

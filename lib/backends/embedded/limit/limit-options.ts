@@ -60,9 +60,18 @@ export function limitsOf(
 ): Limits {
   const sessions = maxActiveSessions > 0 ? maxActiveSessions : Infinity
   if (maxMemoryBytes !== 'auto') return { sessions, bytes: maxMemoryBytes || Infinity, objectBytes: Infinity }
+  return { sessions, ...autoOf(memory) }
+}
+
+/** The memory for all counters and caches of a process: a quarter of what its sessions get by default. */
+export function cacheBytesOf(memory: Runtime['memoryLimits']): number {
+  const { bytes, objectBytes } = autoOf(memory)
+  return Math.min(bytes, objectBytes) / 4
+}
+
+function autoOf(memory: Runtime['memoryLimits']): RecordMemory {
   const { processBytes = Infinity, heapBytes = Infinity } = memory ?? {}
   return {
-    sessions,
     bytes: Math.max(LEAST_BYTES, Math.floor((processBytes - BASE_BYTES) / 3)),
     objectBytes: Math.max(LEAST_BYTES, Math.floor((heapBytes - BASE_HEAP_BYTES) / 2)),
   }

@@ -20,6 +20,8 @@ export interface ReadinessHost {
   readonly state: ClusterState
   /** `fresh` is false after a pause of the process, until the member has caught up with the others. */
   readonly sessions: { readonly fresh: boolean; readonly hasQuorum?: boolean }
+  /** Whether an open map or counters are not copied yet. */
+  readonly isCopying?: boolean
 }
 
 /** The response to a readiness check. */
@@ -41,8 +43,8 @@ const HEADERS: ReadyAnswer['headers'] = Object.freeze({
 
 /**
  * Tells a load balancer whether this member wants requests now. If not, the reason is `joining`, `draining`, `left`,
- * `stalled` (the process was paused and is catching up), or `no quorum`. For `node:http`, Connect and Express there is {@link
- * readyHandler}.
+ * `stalled` (the process was paused and is catching up), `no quorum`, or `copying` (a map or counters).
+ * For `node:http`, Connect and Express there is {@link readyHandler}.
  *
  * ```ts
  * app.get('/ready', c => {
@@ -51,9 +53,8 @@ const HEADERS: ReadyAnswer['headers'] = Object.freeze({
  * })
  * ```
  */
-export function readyAnswer({ state, sessions }: ReadinessHost): ReadyAnswer {
-  const reason =
-    state !== 'ready' ? state : !sessions.fresh ? 'stalled' : sessions.hasQuorum === false ? 'no quorum' : undefined
+export function readyAnswer(cluster: ReadinessHost): ReadyAnswer {
+  const reason = whyNotReady(cluster)
   const status = reason === undefined ? 200 : 503
   return { status, headers: HEADERS, body: JSON.stringify({ ready: reason === undefined, reason }) }
 }
@@ -87,6 +88,14 @@ export async function readyResponse(cluster: Lazy<ReadinessHost>): Promise<Respo
   const host = await (typeof cluster === 'function' ? cluster() : Promise.resolve(cluster).catch(() => JOINING))
   const { body, status, headers } = readyAnswer(checked(host))
   return new Response(body, { status, headers: { ...headers } })
+}
+
+/** Undefined if the member is ready. */
+export function whyNotReady({ state, sessions, isCopying }: ReadinessHost): string | undefined {
+  if (state !== 'ready') return state
+  if (!sessions.fresh) return 'stalled'
+  if (sessions.hasQuorum === false) return 'no quorum'
+  return isCopying === true ? 'copying' : undefined
 }
 
 function checked(cluster: ReadinessHost): ReadinessHost {

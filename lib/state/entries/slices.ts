@@ -1,0 +1,17 @@
+/** Work on many keys leaves the event loop to others after so many. They take about 5 ms (`npm run bench -- shared`). */
+export const SLICE = 100
+
+/** Calls `run` for all items, a slice in each turn of the event loop. `soon` calls back in a later turn. */
+export async function inSlices<T>(
+  items: Iterable<T>,
+  run: (item: T) => unknown,
+  soon: (next: () => void) => void,
+): Promise<void> {
+  let running: unknown[] = []
+  for (const item of items) {
+    if (running.push(run(item)) < SLICE) continue
+    await Promise.all([...running, new Promise<void>(soon)])
+    running = []
+  }
+  await Promise.all(running)
+}

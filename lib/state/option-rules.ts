@@ -1,0 +1,15 @@
+import { type OptionRule, type RulesOf, text, wholeNumber } from '../base/options.js'
+
+// The stores check these at once, although their cluster may start later.
+
+/** The name of a map, counters or leader. */
+export const NAME_RULE: OptionRule<string> = text('', /^[\w.:-]{1,64}$/, '1 to 64 letters, digits or -_.:')
+/** The options of a map. */
+export const MAP_RULES: RulesOf<{ maxSize: number }> = { maxSize: wholeNumber(0, 0, 10_000_000) }
+/** The options of counters. */
+export const COUNTERS_RULES: RulesOf<{ maxSize: number; flushMs: number }> = {
+  ...MAP_RULES,
+  flushMs: wholeNumber(20, 0, 60_000),
+}
+/** The options of a leader. */
+export const LEADER_RULES: RulesOf<{ quorum: number }> = { quorum: wholeNumber(0, 0, 1_024) }
