@@ -17,8 +17,9 @@ export function sharedReportsOf(statuses: readonly MemberStatus[]): SharedReport
       kind,
       grouped(statuses, ({ shared }) => shared?.maps.filter(map => map.kind === kind)),
       copies => {
-        const most = (figure: 'keys' | 'bytes'): number => Math.max(...copies.map(copy => copy[figure]))
-        const evictions = copies.reduce((sum, copy) => sum + copy.evictions, 0)
+        const most = (figure: 'keys' | 'bytes' | 'evictions'): number => Math.max(...copies.map(copy => copy[figure]))
+        // In a flood, several members evict the same key.
+        const evictions = most('evictions')
         const copying = namesOf(copies.filter(({ isReady }) => !isReady))
         return [
           `${most('keys').toLocaleString('en')} ${most('keys') === 1 ? 'key' : 'keys'}`,
@@ -71,7 +72,7 @@ export function onlyCopyOf(own: MemberStatus, others: readonly MemberStatus[]): 
   const only = own.shared?.maps.find(
     ({ kind, name, keys }) => keys > 0 && !copies.some(copy => copy.kind === kind && copy.name === name),
   )
-  return only && `the ${only.kind} ${only.name}`
+  return only && `the ${only.kind} ${JSON.stringify(only.name)}`
 }
 
 type OfMember<T> = T & { readonly member: MemberStatus }

@@ -175,7 +175,12 @@ export class TopicHub {
     if (bytes < 1 || bytes > NAME_BYTES_MAX) throw new InvalidOptionError('topic', `1 to ${NAME_BYTES_MAX} bytes`, name)
     if (typeof listener?.receive !== 'function')
       throw new InvalidOptionError('listener', 'an object with receive', listener)
-    if (this.#topics.has(name)) throw new InvalidOptionError('topic', 'a name not in use on this channel', name)
+    if (this.#topics.has(name))
+      throw new InvalidOptionError(
+        'topic',
+        'a name not in use on this channel: open a topic or RPC once, and keep it',
+        name,
+      )
     if (this.#topics.size >= TOPICS_MAX) throw new InvalidStateError(`at most ${TOPICS_MAX} topics`, 'full')
     const topic = new OpenTopic(name, listener, this, this.#deps, withClients)
     this.#topics.set(name, topic)

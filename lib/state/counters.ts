@@ -19,6 +19,7 @@ const KEY_LENGTH_MAX = 1_024
 export const WINDOW: OptionRule<number> = wholeNumber(0, 1, 366 * 86_400_000)
 const AMOUNT = wholeNumber(0, -(2 ** 40), 2 ** 40)
 const EXACT = flag(false)
+const CLOCK_STEP_MS = 100
 const EXACT_TIMEOUT_MS = 1_000
 /** The response of a member that starts or drains: it has not counted the hit. */
 const ELSEWHERE = 'elsewhere'
@@ -198,7 +199,8 @@ export class Counters {
 
   /** `refused`: the members that have certainly not counted this hit. */
   async #addExactly(key: string, by: number, windowMs: number, refused: readonly MemberId[] = []): Promise<Count> {
-    await this.ready
+    // After a long pause, the others have taken this member out, and do not respond until it has joined again.
+    await this.#entries.afterWait(() => {})
     const { channel, env, isLeaving } = this.#deps
     const rank = ({ id }: Member): number => hashText(id + key, 0)
     const others = channel.hosts.filter(
@@ -224,7 +226,9 @@ export class Counters {
   }
 
   #countOf([count, endMs]: readonly [number, number]): Count {
-    return { count, resetAt: new Date(Math.round(this.#deps.env.clock.wall() + endMs - this.#entries.now())) }
+    // Without the rounding, each hit would name another millisecond, and a header in seconds could change.
+    const aheadMs = Math.round((this.#deps.env.clock.wall() - this.#entries.now()) / CLOCK_STEP_MS) * CLOCK_STEP_MS
+    return { count, resetAt: new Date(endMs + aheadMs) }
   }
 
   #sendIfRunning(): void {
@@ -272,7 +276,7 @@ function check(key: unknown, by: unknown, options: CountOptions & { readonly exa
     throw new InvalidOptionError(
       'key',
       `a string of up to ${KEY_LENGTH_MAX} characters`,
-      typeof key === 'string' ? key.length : key,
+      typeof key === 'string' ? `${key.length} characters` : key,
     )
   }
   accepted(AMOUNT, by, 'by')

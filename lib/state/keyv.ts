@@ -43,6 +43,7 @@ export class KeyvTribeline extends EventEmitter {
   /** @throws {InvalidOptionError} if an option is unknown or has a wrong value */
   constructor(options: LazyKeyvOptions) {
     super()
+    if (options instanceof EventEmitter) throw new InvalidOptionError('options', '{ cluster }', 'the cluster itself')
     checkNames(options, ['cluster', 'name', 'maxSize', ...Object.keys(ACK_RULES)])
     const { cluster, name = 'keyv', maxSize, ...ack } = options
     accepted(NAME_RULE, name, 'name')

@@ -76,7 +76,7 @@ test('a map that no other server has opened is not lost in silence', async t => 
   await group.run(3_000)
   await t.throwsAsync(group.within(5_000, AdminService.of(b).drain('a', { ifSafe: true })), {
     code: 'DRAIN_REFUSED',
-    message: /a would lose the map a,/,
+    message: /a would lose the map "a",/,
   })
   t.like(await group.within(10_000, a.drain({ graceMs: 0 })), { undelivered: 1 })
   // The last server of the application takes its maps with it, as everybody expects.
@@ -99,6 +99,20 @@ for (const pauseMs of [2_500, 19_000]) {
     const reads = Promise.all([paused!.get('token'), paused!.has('token'), map.whenFresh()?.then(() => map.size)])
     group.resume('b')
     t.deepEqual(await group.within(10_000, reads), [undefined, false, 0])
+  })
+
+  test(`after a pause of ${pauseMs} ms, exact counts wait and do not fail`, async t => {
+    const group = new StateGroup()
+    const counters = (await group.inOrder('a', 'b', 'c')).map(member => member.counters('logins'))
+    await group.run(3_000)
+    group.pause('b')
+    await group.run(pauseMs)
+    const hits = Array.from({ length: 12 }, (_, n) =>
+      counters[1]!.add(`k${n}`, 1, { windowMs: 86_400_000, exact: true }),
+    )
+    group.resume('b')
+    const counts = await group.within(10_000, Promise.all(hits))
+    t.deepEqual([...new Set(counts.map(({ count }) => count))], [1])
   })
 }
 
