@@ -91,6 +91,7 @@ const SUITES = {
   },
   // These files start servers for all their tests, so each has its own worker.
   redis: { concurrency: 1, workers: eachAlone('redis/') },
+  postgres: { concurrency: 2, workers: eachAlone('postgres/') },
   tomcat: { concurrency: 3, workers: eachAlone('tomcat/') },
 }
 

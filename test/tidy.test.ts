@@ -36,6 +36,8 @@ const FOLDERS = [
   'backends/embedded/placement',
   'backends/embedded/disk',
   'backends/embedded',
+  'backends/external',
+  'backends/postgres',
   'backends/redis',
   'backends/tomcat',
   'admin',

@@ -11,14 +11,27 @@ import {
   type Target,
 } from '../harness/bench.js'
 import { loopbackGroup } from '../harness/loopback.js'
+import { PostgresProcess } from '../harness/postgres-process.js'
 import { RedisProcess } from '../harness/redis-process.js'
 import { cpuMsOf, Worker } from '../harness/worker.js'
 import type { LoadOrders } from '../http/http-load.js'
 import type { HttpServerConfig, HttpServerOrders } from '../http/http-server.js'
 
-const HOMES = ['memory', 'connect-redis', 'redisHome', 'redisHome-middleware', 'delta', 'disk', 'backup'] as const
+const IN_POSTGRES = ['connect-pg-simple', 'postgresHome'] as const
+const HOMES = [
+  'memory',
+  'connect-redis',
+  'redisHome',
+  'redisHome-middleware',
+  'delta',
+  'disk',
+  'backup',
+  ...IN_POSTGRES,
+] as const
 type Home = (typeof HOMES)[number]
 const PATHS = ['read', 'write'] as const
+/** Writes of clients that change the server with each request. Only with PostgreSQL. */
+const ANYWHERE = 'write anywhere'
 const NODES = 2
 const CONNECTIONS = 16
 const SESSIONS = 512
@@ -36,6 +49,8 @@ const STACKS: Readonly<Record<Home, Pick<HttpServerConfig, 'stack' | 'home'>>> =
   delta: { stack: 'store' },
   disk: { stack: 'store', home: 'disk' },
   backup: { stack: 'store', home: 'backup' },
+  'connect-pg-simple': { stack: 'postgres' },
+  postgresHome: { stack: 'store', home: 'postgres' },
 }
 
 /** The servers with one home of their sessions, a Redis and a load generator of their own. */
@@ -45,6 +60,7 @@ interface Side {
   readonly load: Worker<LoadOrders>
   readonly redis: RedisProcess
   readonly admin: Redis
+  readonly postgres: PostgresProcess | undefined
 }
 
 /** What the servers and Redis have used since they started. */
@@ -54,15 +70,16 @@ interface Usage {
   readonly bytes: number
 }
 
-/** What it costs to keep sessions in Redis, or on the members. */
+/** What it costs to keep sessions in Redis, in PostgreSQL, or on the members. */
 export const homes: Bench = {
   name: 'homes',
   title: 'Where sessions lie',
   describe:
     `The same Express application with express-session on ${NODES} servers, and sessions of ${BYTES} bytes in ten attributes. ` +
     'read looks at the session, write changes one number in it. memory: express-session with its MemoryStore, which does ' +
-    'next to nothing, so no store can cost much less. CPU is that of all servers and of Redis, without the clients. ' +
-    'Bytes and round trips are those between the servers and Redis. Each connection stays with one server.',
+    'next to nothing, so no store can cost much less. CPU is that of all servers and of the database, without the clients. ' +
+    'Bytes and round trips are those between the servers and Redis. Each client stays with one server, ' +
+    'except in write anywhere. PostgreSQL has its default settings, so it syncs each commit.',
   measures: [
     { key: 'perSecond', title: 'requests', unit: '1/s', better: 'more' },
     { key: 'cpuUs', title: 'CPU per request', unit: 'µs CPU', better: 'less' },
@@ -83,7 +100,7 @@ async function run({ quick, passes, pick, pickNumbers, progress }: BenchOptions)
       progress(`homes: starting ${home}`)
       const side = await start(home, ends)
       if (side === undefined) {
-        const note = 'not installed: redis-server (Debian: apt-get install redis-server)'
+        const note = 'not installed: Redis or PostgreSQL (Debian: apt-get install redis-server postgresql)'
         return { rows: [{ labels: { home }, values: {}, note }] }
       }
       sides.push(side)
@@ -93,8 +110,8 @@ async function run({ quick, passes, pick, pickNumbers, progress }: BenchOptions)
     }
     for (let pass = 0; pass < passes; pass++) {
       progress(`homes: pass ${pass + 1}`)
-      for (const path of PATHS) {
-        for (const side of sides) {
+      for (const path of [...PATHS, ANYWHERE]) {
+        for (const side of sides.filter(({ postgres }) => path !== ANYWHERE || postgres !== undefined)) {
           all.push({ labels: { request: path, home: side.home }, ...(await measure(side, path, requests)) })
         }
       }
@@ -107,11 +124,15 @@ async function run({ quick, passes, pick, pickNumbers, progress }: BenchOptions)
   return { rows, targets: targets(rows) }
 }
 
-/** Undefined without a Redis. */
+/** Undefined without its database. */
 async function start(home: Home, ends: (() => unknown)[]): Promise<Side | undefined> {
   const redis = await RedisProcess.start()
   if (redis === undefined) return undefined
   ends.push(() => redis.stop())
+  const needsPostgres = IN_POSTGRES.some(one => one === home)
+  if (needsPostgres && !PostgresProcess.isInstalled) return undefined
+  const postgres = needsPostgres ? await PostgresProcess.start() : undefined
+  ends.push(() => postgres?.stop())
   const admin = new Redis({ host: '127.0.0.1', port: redis.port })
   ends.push(() => admin.disconnect())
   const load = new Worker<LoadOrders>('http/http-load.js')
@@ -121,19 +142,24 @@ async function start(home: Home, ends: (() => unknown)[]): Promise<Side | undefi
   const ports: number[] = []
   for (const [index, server] of servers.entries()) {
     const config = { framework: 'express', name: `node${index}`, group, redisPort: redis.port, bytes: BYTES } as const
-    const started = await server.ask('start', { ...config, ...STACKS[home] })
+    const started = await server.ask('start', {
+      ...config,
+      ...STACKS[home],
+      ...(postgres && { postgres: postgres.config }),
+    })
     if ('missing' in started) throw new Error(started.missing)
     ports.push(started.port)
   }
   await load.ask('prepare', { ports, connections: CONNECTIONS, sessions: SESSIONS })
-  return { home, servers, load, redis, admin }
+  return { home, servers, load, redis, admin, postgres }
 }
 
 async function measure(side: Side, path: string, requests: number): Promise<Omit<Row, 'labels'>> {
   // What the side before has left behind settles first.
   await delay(50)
   const before = await usage(side)
-  const { elapsedMs, wrong } = await side.load.ask('run', { path: `/${path}`, requests })
+  const hops = path === ANYWHERE
+  const { elapsedMs, wrong } = await side.load.ask('run', { path: hops ? '/write' : `/${path}`, requests, hops })
   const after = await usage(side)
   return {
     values: {
@@ -146,8 +172,8 @@ async function measure(side: Side, path: string, requests: number): Promise<Omit
   }
 }
 
-async function usage({ servers, redis, admin }: Side): Promise<Usage> {
-  const cpuMs = await cpuMsOf([...servers, redis])
+async function usage({ servers, redis, admin, postgres }: Side): Promise<Usage> {
+  const cpuMs = await cpuMsOf([...servers, postgres ?? redis])
   const info = await admin.info('stats', 'commandstats')
   const figure = (name: string): number =>
     Number(new RegExp(`^${name}[:=](?:calls=)?([\\d.]+)`, 'm').exec(info)?.[1] ?? 0)
@@ -176,5 +202,10 @@ function targets(rows: readonly Row[]): Target[] {
         measured: against(path, 'cpuUs'),
       }),
     ),
+    ...Object.entries({ read: 3, write: 1.5, [ANYWHERE]: 1.2 }).map(([request, atLeast]): Target => {
+      const [theirs = null, ours = null] = IN_POSTGRES.map(home => find(rows, { request, home }, 'cpuUs'))
+      const what = `postgresHome against connect-pg-simple, requests for each CPU second, ${request}`
+      return { what, wanted: { atLeast }, unit: 'x', measured: ratio(theirs, ours) }
+    }),
   ]
 }

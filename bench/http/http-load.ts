@@ -25,6 +25,8 @@ export interface LoadRun {
   readonly requests: number
   /** So many requests per second, all connections together. Default: as many as the servers answer. */
   readonly rate?: number | undefined
+  /** Whether each request of a client goes to the next server. Default: all go to one. */
+  readonly hops?: boolean
 }
 
 /** One run. */
@@ -109,9 +111,11 @@ class Connection {
 }
 
 let connections: Connection[] = []
+let allPorts: readonly number[] = []
 
 serve<LoadOrders>({
   async prepare({ ports, connections: count, sessions }) {
+    allPorts = ports
     connections = Array.from({ length: count }, (_, index) => {
       const clients = Array.from({ length: Math.ceil(sessions / count) }, () => newClient())
       return new Connection(ports[index % ports.length] as number, clients)
@@ -119,7 +123,7 @@ serve<LoadOrders>({
     await Promise.all(connections.map(connection => begin(connection)))
     return { cookies: connections.flatMap(({ clients }) => clients).filter(({ cookies }) => cookies.size > 0).length }
   },
-  async run({ path, requests, rate }) {
+  async run({ path, requests, rate, hops }) {
     const waits: number[] = []
     let wrong = 0
     let begun = 0
@@ -127,16 +131,19 @@ serve<LoadOrders>({
     await Promise.all(
       connections.map(async connection => {
         const { clients } = connection
+        const ways = hops ? allPorts.map(port => new Connection(port, [])) : []
         for (let turn = 0; begun < requests; turn++) {
           const number = begun++
           if (rate !== undefined) await delay(startedAt + (number * 1_000) / rate - sharedNow())
           const client = clients[turn % clients.length] as Client
           const asked = path !== '/mixed' ? path : number % WRITES_EVERY === 0 ? '/write' : '/read'
           const askedAt = performance.now()
-          const answer = await connection.ask(client, asked)
+          const answer = await (ways[client.count % ways.length] ?? connection).ask(client, asked)
+          if (hops) keepCookies(client, answer.head)
           waits.push(performance.now() - askedAt)
           if (!isRight(client, asked, answer)) wrong++
         }
+        for (const way of ways) way.close()
       }),
     )
     return { elapsedMs: sharedNow() - startedAt, wrong, waits: waits.sort((a, b) => a - b) }
@@ -157,13 +164,17 @@ async function begin(connection: Connection): Promise<void> {
     for (const path of ['/begin', '/read']) {
       const { status, head } = await connection.ask(client, path)
       if (status !== 200) throw new Error(`${path} answered ${status}`)
-      for (const [, cookie = ''] of head.matchAll(/\r\nset-cookie: ([^;\r]+)/gi)) {
-        const cut = cookie.indexOf('=')
-        client.cookies.set(cookie.slice(0, cut), cookie.slice(cut + 1))
-      }
-      client.requests.clear()
+      keepCookies(client, head)
     }
   }
+}
+
+function keepCookies(client: Client, head: string): void {
+  for (const [, cookie = ''] of head.matchAll(/\r\nset-cookie: ([^;\r]+)/gi)) {
+    const cut = cookie.indexOf('=')
+    client.cookies.set(cookie.slice(0, cut), cookie.slice(cut + 1))
+  }
+  client.requests.clear()
 }
 
 /** Checks an answer. With sessions, each write must have raised the count. */

@@ -7,13 +7,15 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import express, { type Express, type Request } from 'express'
 import session, { type Store } from 'express-session'
+import type { Pool, PoolConfig } from 'pg'
 import { createClient } from 'redis'
 import { AdminService } from '../../lib/admin/index.js'
 import { diskStorage } from '../../lib/backends/embedded/disk/index.js'
+import { postgresHome } from '../../lib/backends/postgres/index.js'
 import { redisHome } from '../../lib/backends/redis/index.js'
 import { type Cluster, createCluster, type SessionsOptions } from '../../lib/index.js'
 import { clusterSession } from '../../lib/web/http/adapters/node.js'
-import { TribelineStore } from '../../lib/web/http/express.js'
+import { routeCookie, TribelineStore } from '../../lib/web/http/express.js'
 import dropIn from '../../lib/web/http/express-session.js'
 import { FastifySessionStore, fastifySession } from '../../lib/web/http/fastify.js'
 import { toDictionaryMode } from '../../lib/web/http/requests/dictionary-mode.js'
@@ -27,7 +29,7 @@ import { DELAYED } from './delay-line.js'
  * The kind of session. `store`: the framework's session with our store.
  * `middleware`: `clusterSession`. `drop-in`: `tribeline/express-session`.
  */
-type HttpStack = 'none' | 'memory' | 'store' | 'middleware' | 'drop-in' | 'redis'
+type HttpStack = 'none' | 'memory' | 'store' | 'middleware' | 'drop-in' | 'redis' | 'postgres'
 
 /** How a server is built. */
 export interface HttpServerConfig {
@@ -36,13 +38,14 @@ export interface HttpServerConfig {
   readonly name: string
   readonly group: LoopbackGroup
   readonly redisPort: number
+  readonly postgres?: PoolConfig
   readonly isRedisEncrypted?: boolean
   /** Whether Express gets the trick that our middleware applies to it. */
   readonly isTuned?: boolean
   /** Whether Redis and the other members are behind the delay line. */
   readonly isDelayed?: boolean
   /** Where our sessions lie. Default: in the memory of all members. */
-  readonly home?: 'redis' | 'disk' | 'backup' | undefined
+  readonly home?: 'redis' | 'postgres' | 'disk' | 'backup' | undefined
   /** Size of a session. Default: 1,000. */
   readonly bytes?: number
 }
@@ -129,6 +132,8 @@ async function expressApp(config: HttpServerConfig): Promise<Express> {
     app.use(dropIn({ cluster: await join(config), secret: SECRET, resave: false, saveUninitialized: false }))
   } else if (config.stack !== 'none') {
     const store = await storeOf(config)
+    // So that a client sees its own writes on every server.
+    if (cluster !== undefined && config.home === 'postgres') app.use(routeCookie({ cluster }))
     app.use(session({ secret: SECRET, resave: false, saveUninitialized: false, ...(store ? { store } : {}) }))
   }
   for (const path of ['/begin', '/read', '/write']) {
@@ -178,6 +183,10 @@ async function mergingStore(app: FastifyApp, config: HttpServerConfig): Promise<
 
 async function storeOf(config: HttpServerConfig): Promise<Store | undefined> {
   if (config.stack === 'store') return new TribelineStore({ cluster: await join(config) })
+  if (config.stack === 'postgres') {
+    const PgStore = (load('connect-pg-simple') as (library: unknown) => new (options: object) => Store)(session)
+    return new PgStore({ pool: poolOf(config), createTableIfMissing: true })
+  }
   if (config.stack !== 'redis') return undefined
   const { RedisStore } = load('connect-redis') as { RedisStore: new (options: { client: unknown }) => Store }
   const address = { host: config.isDelayed ? DELAYED.dial : '127.0.0.1', port: config.redisPort }
@@ -192,16 +201,23 @@ async function storeOf(config: HttpServerConfig): Promise<Store | undefined> {
   return new RedisStore({ client })
 }
 
-async function join({ name, group, home, redisPort, isDelayed }: HttpServerConfig): Promise<Cluster> {
+function poolOf({ postgres }: HttpServerConfig): Pool {
+  return new (load('pg') as { Pool: typeof Pool }).Pool(postgres)
+}
+
+async function join(config: HttpServerConfig): Promise<Cluster> {
+  const { name, group, isDelayed } = config
   cluster = await createCluster({
     ...loopbackOptions(name, group, isDelayed ? DELAYED : undefined),
     secret: SECRET,
-    sessions: sessionsIn(home, redisPort),
+    sessions: sessionsIn(config),
   })
   return cluster
 }
 
-function sessionsIn(home: HttpServerConfig['home'], redisPort: number): SessionsOptions {
+function sessionsIn(config: HttpServerConfig): SessionsOptions {
+  const { home, redisPort } = config
+  if (home === 'postgres') return { home: postgresHome({ pool: poolOf(config) }) }
   if (home === 'backup') return { manager: 'backup' }
   if (home === 'redis') return { home: redisHome({ client: createClient({ url: `redis://127.0.0.1:${redisPort}` }) }) }
   if (home === undefined) return {}

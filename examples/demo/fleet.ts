@@ -48,6 +48,7 @@ export interface FleetOptions {
   readonly servesAjp?: boolean
   /** Which servers hold which sessions. Default: each holds all. */
   readonly placement?: NodeConfig['placement']
+  readonly database?: NodeConfig['database']
   readonly rebalances?: boolean
   /** Names of further processes, which serve no clients. With `placement`, they hold all sessions, and the others none. */
   readonly sessionServers?: readonly string[]
@@ -69,7 +70,7 @@ export class Fleet extends EventEmitter<FleetEvents> {
 
   constructor(names: readonly string[], ack: NodeConfig['ack'], options: FleetOptions = {}) {
     super()
-    const { servesAjp = false, placement, rebalances = false, sessionServers = [] } = options
+    const { servesAjp = false, placement, database, rebalances = false, sessionServers = [] } = options
     this.#servesAjp = servesAjp
     this.nodes = [...sessionServers, ...names].map(name => ({
       name,
@@ -86,6 +87,7 @@ export class Fleet extends EventEmitter<FleetEvents> {
       secret: randomBytes(32).toString('hex'),
       ack,
       placement,
+      database,
       rebalances,
     }
     process.on('exit', () => this.killAll())

@@ -16,6 +16,7 @@ const WARM_MS = 1_000
 async function main(options: DemoOptions): Promise<void> {
   const fleet = new Fleet(NODES, options.ack, {
     ...(options.manager === 'backup' ? { placement: { manager: 'backup' } } : { rebalances: true }),
+    database: options.database,
     sessionServers: Array.from({ length: options.servers }, (_, index) => `store${index + 1}`),
   })
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {

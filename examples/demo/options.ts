@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util'
+import type { NodeConfig } from './protocol.js'
 
 /** The command line of the demo. */
 export interface DemoOptions {
@@ -10,6 +11,8 @@ export interface DemoOptions {
   readonly manager: 'delta' | 'backup'
   /** How many session servers there are besides the three servers. */
   readonly servers: number
+  /** The database that stores the sessions, in place of the servers. */
+  readonly database: NodeConfig['database']
   readonly kills: number
   readonly sessions: number
 }
@@ -17,6 +20,7 @@ export interface DemoOptions {
 /** The flags in words. */
 export const usage = `npm run demo -- [--exit] [--json] [--ack none|received|applied] [--sessions N]
                     [--kills N | --freeze | --restart] [--manager delta|backup] [--servers N]
+                    [--postgres URL | --redis URL]
   --exit      end after the summary; status 1 if anything acknowledged was lost
   --json      the summary as one last line of JSON
   --ack       what a write waits for: nothing, another node has it, another node has merged it (default applied)
@@ -25,6 +29,8 @@ export const usage = `npm run demo -- [--exit] [--json] [--ack none|received|app
   --restart   stop all servers as planned, one after the other, and start each again, instead of killing one
   --manager   which servers hold a session: all (delta, the default) or two of them (backup)
   --servers   so many session servers hold all sessions, and the servers in front of them none (2 to 8)
+  --postgres  this PostgreSQL stores the sessions, in the table tribeline_demo
+  --redis     this Redis stores them, under the prefix tribeline-demo:
   --sessions  clients, each with its own session (default 500, at most 5000)`
 
 /** Reads the flags; throws with a sentence that says what is wrong. */
@@ -38,6 +44,8 @@ export function parseOptions(args: readonly string[]): DemoOptions {
       restart: { type: 'boolean', default: false },
       manager: { type: 'string', default: 'delta' },
       servers: { type: 'string' },
+      postgres: { type: 'string' },
+      redis: { type: 'string' },
       ack: { type: 'string', default: 'applied' },
       kills: { type: 'string', default: '1' },
       sessions: { type: 'string', default: '500' },
@@ -50,7 +58,13 @@ export function parseOptions(args: readonly string[]): DemoOptions {
   const servers = values.servers === undefined ? 0 : wholeNumber('servers', values.servers, 2, 8)
   if (manager !== 'delta' && manager !== 'backup') throw new Error(`--manager must be delta or backup; got ${manager}`)
   if (values.freeze && values.restart) throw new Error('Give --freeze or --restart, not both')
+  const databases = (['postgres', 'redis'] as const).flatMap(kind =>
+    values[kind] ? [{ kind, url: values[kind] }] : [],
+  )
+  if (databases.length + Number(servers > 0 || manager === 'backup') > 1)
+    throw new Error('Give only one of --postgres, --redis and --manager backup or --servers')
   return {
+    database: databases[0],
     exit: values.exit,
     json: values.json,
     freeze: values.freeze,

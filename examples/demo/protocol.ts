@@ -21,6 +21,8 @@ export interface NodeConfig {
   readonly ack: 'none' | 'received' | 'applied'
   /** Which servers hold which sessions. Default: each holds all. */
   readonly placement?: SessionPlacementOptions | undefined
+  /** The database that stores the sessions. Default: the servers do. */
+  readonly database?: { readonly kind: 'postgres' | 'redis'; readonly url: string } | undefined
   /** Whether clients move to servers that have fewer. */
   readonly rebalances?: boolean
   /** Signs the cookies. Default: a key that follows from the secret of the cluster. */

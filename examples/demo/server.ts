@@ -2,7 +2,7 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import express, { type Express } from 'express'
 import session, { type SessionData } from 'express-session'
-import { type Cluster, createCluster } from 'tribeline'
+import { type Cluster, createCluster, type SessionsOptions } from 'tribeline'
 import { type AdminHandlerOptions, type AdminPermission, type AdminRequest, adminHandler } from 'tribeline/admin'
 import { createAjpServer } from 'tribeline/ajp'
 import { isStale, routeCookie, TribelineStore } from 'tribeline/express'
@@ -31,6 +31,18 @@ const CART_MAX = 10
 /** Shorter than the time after which the parent process kills this one. */
 const REQUESTS_END_WITHIN_MS = 1_000
 
+/** The client is imported only if it is needed. */
+async function homeOf({ database }: NodeConfig): Promise<SessionsOptions> {
+  if (database === undefined) return {}
+  const { kind, url } = database
+  if (kind === 'redis') {
+    const [{ redisHome }, { createClient }] = await Promise.all([import('tribeline/redis'), import('redis')])
+    return { home: redisHome({ client: createClient({ url }), prefix: 'tribeline-demo:' }) }
+  }
+  const [{ postgresHome }, { Pool }] = await Promise.all([import('tribeline/postgres'), import('pg')])
+  return { home: postgresHome({ pool: new Pool({ connectionString: url }), table: 'tribeline_demo' }) }
+}
+
 /** One real server: joins the cluster, then serves sessions until it is told to leave, or killed. */
 async function main(config: NodeConfig): Promise<void> {
   const joinStartedAt = Date.now()
@@ -48,7 +60,13 @@ async function main(config: NodeConfig): Promise<void> {
       dropTime: 3_000,
     },
     receiver: { address: '127.0.0.1', port: config.receiverPort, autoBind: AUTO_BIND },
-    sessions: { maxInactiveInterval: 1_800, ack: config.ack, copies: 1, ...config.placement },
+    sessions: {
+      maxInactiveInterval: 1_800,
+      ack: config.ack,
+      copies: 1,
+      ...config.placement,
+      ...(await homeOf(config)),
+    },
   })
   const readyAt = Date.now()
   cluster.on('memberAdded', member => tell({ type: 'memberAdded', member: member.name, at: Date.now() }))

@@ -4,7 +4,7 @@ import type { Member } from '../channel/membership/member.js'
 import type { DisappearedReason } from '../channel/membership/member-table-types.js'
 import type { ReplicaStats } from '../replication/model/stats.js'
 import type { SessionIndex } from '../sessions/contract/session-index.js'
-import type { ExternalStatus, ForeignStatus } from '../sessions/contract/topology.js'
+import type { DatabaseStatus, ExternalStatus, ForeignStatus } from '../sessions/contract/topology.js'
 import type { SessionManager } from '../sessions/session/session-manager.js'
 import type { Users } from '../sessions/users/users.js'
 import type { SharedStatus } from '../state/shared-status.js'
@@ -45,7 +45,9 @@ export interface AdminCluster {
     readonly replication: ReplicaStats
     /** Unset: the sessions are fully replicated. */
     readonly placement?: PlacementStatus | undefined
-    /** Unset: the sessions are not in Redis. */
+    /** Unset: the sessions are not in a database. */
+    readonly database?: DatabaseStatus | undefined
+    /** Unset: they are not in Redis. */
     readonly redis?: ExternalStatus | undefined
     /** Unset: no other product shares the sessions. */
     readonly foreign?: ForeignStatus | undefined

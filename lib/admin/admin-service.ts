@@ -133,7 +133,7 @@ export class AdminService {
   async sessions(query: SessionQuery = {}): Promise<SessionList> {
     const checked = checkedRequest('sessions', query)
     const idPrefix = checked.idPrefix?.trim().replace(/(…|\.{3})$/, '') ?? ''
-    // Also with Redis all members are asked, because only they know the exact time of an access.
+    // Also with a database all members are asked, because only they know the exact time of an access.
     const pages = await this.ask('sessions', { ...checked, idPrefix })
     const sessions = mergedSessions(pages)
     const limit = limitOf(checked)

@@ -4,6 +4,7 @@ import type { Member } from '../channel/membership/member.js'
 import { holdingOf } from './holdings.js'
 import type { MemberStatus } from './requests.js'
 import { onlyCopyOf } from './shared-report.js'
+import { databaseOf } from './storage-problems.js'
 
 /** A drain with `ifSafe` has not begun, because it would lose sessions or a map. */
 export class DrainRefusedError extends TribelineError {
@@ -14,13 +15,16 @@ export class DrainRefusedError extends TribelineError {
 
 brand({ DrainRefusedError })
 
-/** Throws a DrainRefusedError unless its sessions outlive this member, on other servers, its disk or Redis, and its maps too. */
+/** Throws a DrainRefusedError unless its sessions outlive this member, on other servers, its disk or a database, and its maps too. */
 export function checkDrain({ id, name }: Member, statuses: readonly MemberStatus[], members: readonly Member[]): void {
   const own = statuses.find(status => status.id === id)
   if (own === undefined) throw new DrainRefusedError(`${name} does not answer, so sessions may be lost`)
-  const { redis, foreign, disk, isInGrid, silent, servers } = own
-  if (redis?.problem !== undefined && redis.pending > 0) {
-    throw new DrainRefusedError(`${name} would lose changes that Redis has not stored: ${redis.problem}`)
+  const database = databaseOf(own)
+  const { foreign, disk, isInGrid, silent, servers } = own
+  if (database?.problem !== undefined && database.pending > 0) {
+    throw new DrainRefusedError(
+      `${name} would lose changes that ${database.product} has not stored: ${database.problem}`,
+    )
   }
   const isApplication = (other: string): boolean => !members.some(one => one.id === other && one.isSessionServer)
   const serving = statuses.filter(other => other !== own && other.state === 'ready' && isApplication(other.id))

@@ -61,10 +61,12 @@ export class MemberResponder implements Responder {
       clock,
       () => host.channel.clusterTime(),
       () => {
-        const { placement, replication, redis, foreign, disk } = host.stats()
-        // At the start, Redis is not connected yet.
+        const { placement, replication, database, foreign, disk } = host.stats()
+        // At the start, the database is not connected yet.
         if (host.state === 'ready')
-          this.#log.noteStorage(storageProblemsOf({ name: host.name, redis, foreign, disk, isFull: deps.isFull?.() }))
+          this.#log.noteStorage(
+            storageProblemsOf({ name: host.name, database, foreign, disk, isFull: deps.isFull?.() }),
+          )
         this.#log.noteRepairs(repairsOf(replication))
         return {
           ...holdingOf({ sessions: host.sessions.size, placement, isInGrid: this.isInGrid }),
@@ -85,7 +87,7 @@ export class MemberResponder implements Responder {
     const host = this.#host
     const { channel } = host
     const sessions = host.sessions.stats()
-    const { placement, replication, redis, foreign, disk } = host.stats()
+    const { placement, replication, database, redis, foreign, disk } = host.stats()
     const counts = channel.stats()
     return {
       id: channel.local.id,
@@ -111,6 +113,7 @@ export class MemberResponder implements Responder {
       writesPerSecond,
       written: placement === undefined ? this.#written() : undefined,
       placement: placement && placementOf(placement),
+      database,
       redis,
       foreign,
       shared: this.#deps.shared?.(),

@@ -4,7 +4,7 @@ const SAME_EVENT_MS = 10_000
 
 /** A session as the cluster has it. */
 export interface MergedSession extends FoundSession {
-  /** Names of its owners. Empty if it is stored in Redis or Valkey. */
+  /** Names of its owners. Empty if it is stored in a database. */
   readonly members: readonly string[]
 }
 

@@ -81,6 +81,21 @@ export const MEMBER_METRICS: readonly MemberMetric[] = [
           ],
   },
   one(
+    'database_up',
+    'Whether PostgreSQL or Redis responds to the member and does what it asks',
+    ({ database }) => database && Number(database.problem === undefined),
+  ),
+  one(
+    'database_tracking',
+    'Whether the member can show its copies without asking the database for each',
+    ({ database }) => database && Number(database.isTracked),
+  ),
+  one(
+    'database_pending_sessions',
+    'Sessions with changes that the database has not confirmed',
+    ({ database }) => database?.pending,
+  ),
+  one(
     'redis_up',
     'Whether Redis answers the member and takes its commands',
     ({ redis }) => redis && Number(redis.problem === undefined),

@@ -4,7 +4,7 @@ import { type ForeignReport, foreignReportOf, withoutForeign } from './foreign-s
 import { holdingOf, totalSessions } from './holdings.js'
 import type { MemberAnswer, MemberStatus } from './requests.js'
 import { type SharedReport, sharedProblemsOf, sharedReportsOf } from './shared-report.js'
-import { storageProblemsOf } from './storage-problems.js'
+import { databaseOf, storageProblemsOf } from './storage-problems.js'
 
 const CLOCK_OFF_MS = 1_000
 const DELAY_MS = 250
@@ -25,7 +25,7 @@ export interface ClusterReport {
   readonly askedBy: string
   /** What somebody should look at, as plain sentences. Empty: the cluster is well. */
   readonly problems: readonly string[]
-  /** Number of sessions: an estimate if they are partitioned. If they are stored in Redis, there may be more. */
+  /** Number of sessions: an estimate if they are partitioned. If they are stored in a database, there may be more. */
   readonly sessions: number
   /** Session changes per second, of all members together. */
   readonly writesPerSecond: number
@@ -88,7 +88,7 @@ export function reportOf(
       ...responses.filter(({ isSilent }) => isSilent).map(({ member, problem }) => `${member.name} ${problem}`),
       ...members.flatMap(member => problemsOf(member, writesPerSecond)),
       ...(lacksOwners(statuses) ? [NO_OWNER] : incompleteOf(statuses)),
-      ...withoutRedis(statuses),
+      ...withoutDatabase(statuses),
       ...withoutForeign(statuses),
       ...sharedProblemsOf(statuses),
       ...duplicateNamesOf(statuses, channel.clusterTime()),
@@ -143,11 +143,14 @@ function lacksOwners(statuses: readonly MemberStatus[]): boolean {
   )
 }
 
-function withoutRedis(statuses: readonly MemberStatus[]): string[] {
-  if (!statuses.some(({ isInGrid }) => isInGrid === true)) return []
+function withoutDatabase(statuses: readonly MemberStatus[]): string[] {
+  const user = statuses.find(({ isInGrid }) => isInGrid === true)
+  if (user === undefined) return []
+  const productOf = (status: MemberStatus): string => databaseOf(status)?.product ?? 'Redis'
+  const product = productOf(user)
   return statuses
-    .filter(({ isInGrid }) => isInGrid === false)
-    .map(({ name }) => `${name} does not use Redis, but other servers do: it lacks their sessions (sessions.home)`)
+    .filter(status => status.isInGrid === false || (status.isInGrid === true && productOf(status) !== product))
+    .map(({ name }) => `${name} does not use ${product}, but other servers do: it lacks their sessions (sessions.home)`)
 }
 
 function duplicateNamesOf(statuses: readonly MemberStatus[], nowMs: number): string[] {

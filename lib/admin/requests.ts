@@ -1,5 +1,5 @@
 import type { Member } from '../channel/membership/member.js'
-import type { ExternalStatus, ForeignStatus } from '../sessions/contract/topology.js'
+import type { DatabaseStatus, ExternalStatus, ForeignStatus } from '../sessions/contract/topology.js'
 import type { SharedStatus } from '../state/shared-status.js'
 import type { RebalanceStats } from '../web/balance/rebalancer.js'
 import type { ClusterState } from '../web/http/service/readiness.js'
@@ -78,11 +78,11 @@ export interface MemberStatus {
   readonly weight?: number | undefined
   /** Undefined if it persists no sessions on disk. `problem`: why it cannot write there. */
   readonly disk?: { readonly problem: string | undefined } | undefined
-  /** Whether it has no room for new sessions. Undefined with Redis, and while it starts. */
+  /** Whether it has no room for new sessions. Undefined with a database, and while it starts. */
   readonly isFull?: boolean | undefined
   /** Sessions on this member. */
   readonly sessions: number
-  /** Whether the sessions are stored in Redis or Valkey. Those on this member are copies of the ones that it accesses. */
+  /** Whether the sessions are stored in a database. Those on this member are copies of the ones that it accesses. */
   readonly isInGrid?: boolean
   /** Session changes that this member sent. */
   readonly writes: number
@@ -92,7 +92,9 @@ export interface MemberStatus {
   readonly written: WritesOfOrigin | undefined
   /** Undefined if the sessions are fully replicated. */
   readonly placement: PlacementStatus | undefined
-  /** How the member reaches Redis. Undefined if the sessions are not there. */
+  /** How the member reaches PostgreSQL or Redis. Undefined if the sessions are not there, and with older versions. */
+  readonly database?: DatabaseStatus | undefined
+  /** The same, only for Redis. */
   readonly redis?: ExternalStatus | undefined
   /** How it works with the servers of another product. Undefined if none shares the sessions. */
   readonly foreign?: ForeignStatus | undefined
@@ -222,7 +224,7 @@ export interface SessionPage {
   readonly holders?: readonly (readonly string[])[]
   /** True if it is certain that no session of the cluster has a principal. */
   readonly lacksPrincipals?: boolean
-  /** Whether they are stored in Redis or Valkey, and not on the member. */
+  /** Whether they are stored in a database, and not on the member. */
   readonly isInGrid?: boolean
 }
 

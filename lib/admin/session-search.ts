@@ -24,7 +24,7 @@ const REFS_MAX = 10_000
 /** A string in the text of `inspect`, with its name. The logins of other products can hold a password in clear text. */
 const PASSWORD = /((?:password|credentials)'?:\s+)(['"`])(?:\\.|(?!\2)[^\\])*\2/gi
 
-type Host = Pick<AdminCluster, 'name' | 'sessions' | 'users' | 'holders'>
+type Host = Pick<AdminCluster, 'name' | 'sessions' | 'users' | 'holders' | 'stats'>
 
 /** The idle time is read at once, because a cache can evict the session. */
 interface Hit {
@@ -114,7 +114,7 @@ export class SessionSearch {
         .then(resolve, () => resolve(undefined))
         .finally(() => timer.cancel())
     })
-    const problem = `${this.#host.name} cannot search Redis now, and lists only the sessions in its cache`
+    const problem = `${this.#host.name} cannot search ${this.#host.stats().database?.product} now, and lists only the sessions in its cache`
     return found ?? { ...(await this.#open(local)), more: true, problems: [problem] }
   }
 

@@ -7,18 +7,24 @@ export interface StorageProblem {
   readonly over: string
 }
 
+/** How a member reaches its database. Older versions know only Redis. */
+export function databaseOf({ database, redis }: Pick<MemberStatus, 'database' | 'redis'>): MemberStatus['database'] {
+  return database ?? (redis && { ...redis, product: 'Redis' })
+}
+
 /** The report and the event log both show these. */
 export function storageProblemsOf({
   name,
-  redis,
   foreign,
   disk,
   isFull,
-}: Pick<MemberStatus, 'name' | 'redis' | 'foreign' | 'disk' | 'isFull'>): StorageProblem[] {
+  ...rest
+}: Pick<MemberStatus, 'name' | 'database' | 'redis' | 'foreign' | 'disk' | 'isFull'>): StorageProblem[] {
   const problems: StorageProblem[] = []
   const add = (text: string, over: string): number =>
     problems.push({ text: `${name} ${text}`, over: `${name} ${over}` })
-  if (redis?.problem !== undefined) add(`has a problem with Redis: ${redis.problem}`, 'can use Redis again')
+  const { product, problem } = databaseOf(rest) ?? {}
+  if (problem !== undefined) add(`has a problem with ${product}: ${problem}`, `can use ${product} again`)
   if (foreign?.problem !== undefined)
     add(`has a problem with ${foreign.product}: ${foreign.problem}`, `has no problem with ${foreign.product} any more`)
   if (disk?.problem !== undefined) add(`cannot write to its disk: ${disk.problem}`, 'can write to its disk again')

@@ -93,7 +93,7 @@ export class SessionReadOnlyError extends TribelineError {
 }
 
 /**
- * The session cannot be read or written now: no owner has responded, Redis has refused the write, or there is no room for a new
+ * The session cannot be read or written now: no owner has responded, a database has refused the write, or there is no room for a new
  * session. Web frameworks respond with the status of this error.
  */
 export class SessionUnavailableError extends TribelineError {

@@ -44,6 +44,8 @@ export const WARNINGS = {
   TRIBELINE_NOT_DEPLOYED: {},
   TRIBELINE_OPEN_FILES: { subjects: 1, isPerProcess: true },
   TRIBELINE_OPTIONS_CHANGED: {},
+  /** For each kind of failure, until PostgreSQL is available again. */
+  TRIBELINE_POSTGRES: { subjects: 20 },
   TRIBELINE_QUORUM: { subjects: 1 },
   TRIBELINE_REBALANCE_STOPPED: {},
   /** For each kind of failure, until Redis is available again. */

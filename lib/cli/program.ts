@@ -6,13 +6,14 @@ import { doctor } from './doctor/doctor.js'
 import { drain } from './drain.js'
 import { commandHelp, PROGRAM, programHelp } from './help.js'
 import { logout } from './logout.js'
+import { schema } from './schema.js'
 import { server } from './server.js'
 import { sessions } from './sessions.js'
 import { sign } from './sign.js'
 import { status } from './status.js'
 
 /** In the order of the help. */
-const COMMANDS: readonly Command[] = [server, doctor, status, sessions, logout, drain, admin, sign]
+const COMMANDS: readonly Command[] = [server, doctor, status, sessions, logout, drain, admin, sign, schema]
 
 /** Runs the program with these arguments, and resolves with its exit code. */
 export async function run(args: readonly string[], surroundings: Surroundings): Promise<ExitCode> {

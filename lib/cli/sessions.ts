@@ -57,7 +57,7 @@ const COLUMNS: readonly Column<MergedSession>[] = [
   { title: 'ID', cell: ({ id }) => id },
   { title: 'USER', cell: ({ principal }) => principal ?? '-' },
   { title: 'LAST USE', isNumber: true, cell: ({ idleMs }) => durationOf(idleMs / 1_000) },
-  { title: 'ON', cell: ({ members }) => members.join(' ') || 'Redis' },
+  { title: 'ON', cell: ({ members }) => members.join(' ') || 'database' },
 ]
 const NAMES: Column<MergedSession> = { title: 'ATTRIBUTES', cell: ({ names }) => names.join(' ') }
 const VALUES: Column<MergedSession> = {

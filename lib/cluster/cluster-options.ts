@@ -128,7 +128,7 @@ export interface ClusterOptions extends SecurityOptions {
    * const codec = { encode: (value: unknown) => packr.pack(value), decode: (bytes: Uint8Array) => packr.unpack(bytes) }
    * ```
    *
-   * `json`: as JSON, which servers in other languages can read if the sessions are in Redis.
+   * `json`: as JSON, which servers in other languages can read if the sessions are in a database.
    */
   readonly codec?: SessionCodec | 'json'
   /** Clock, random numbers and network. Tests pass a simulated runtime. Default: those of this host. */

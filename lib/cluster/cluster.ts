@@ -13,7 +13,7 @@ import type { Member } from '../channel/membership/member.js'
 import type { ReplicaScope, ScopeStats } from '../replication/replica-scope.js'
 import { untilFlushed } from '../replication/until-flushed.js'
 import type { SessionBackend } from '../sessions/contract/session-backend.js'
-import type { ExternalStatus, ForeignStatus, PlacementStats } from '../sessions/contract/topology.js'
+import type { DatabaseStatus, ExternalStatus, ForeignStatus, PlacementStats } from '../sessions/contract/topology.js'
 import type { DeltaManager } from '../sessions/session/delta-manager.js'
 import type { SessionStats } from '../sessions/session/session-manager.js'
 import type { Users } from '../sessions/users/users.js'
@@ -69,7 +69,9 @@ export interface ClusterStats {
   readonly sessions: SessionStats
   /** Where the sessions are stored. Undefined if they are fully replicated. */
   readonly placement: PlacementStats | undefined
-  /** How this member reaches Redis. Missing if the sessions are not there. */
+  /** How this member reaches PostgreSQL or Redis. Missing if the sessions are not there. */
+  readonly database?: DatabaseStatus
+  /** The same, only for Redis. */
   readonly redis?: ExternalStatus
   /** How this member works with the Tomcats. Missing without `tomcatHome`. */
   readonly foreign?: ForeignStatus
@@ -194,7 +196,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     return this.#backend.ready
   }
 
-  /** Names of the owners of a session with this id, the primary first. Empty if sessions are in Redis. */
+  /** Names of the owners of a session with this id, the primary first. Empty if sessions are in a database. */
   holders(id: string): string[] {
     return this.#backend.topology.owners(id)
   }
@@ -262,7 +264,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
       channel: this.channel.stats(),
       sessions: this.#layer.sessions.stats(),
       placement: this.#backend.topology.placement(),
-      ...(this.#backend.topology.external && { redis: this.#backend.topology.external() }),
+      ...databaseStats(this.#backend.topology.external?.()),
       ...(this.#backend.topology.foreign && { foreign: this.#backend.topology.foreign.status() }),
       ...(this.#layer.storage && { disk: { problem: this.#layer.storage.problem } }),
       replication: this.#backend.stats(),
@@ -410,4 +412,10 @@ function channelOf(
   const resolved = resolveClusterOptions(options, defaultName, runtime.network.hostName)
   const channel = new Channel({ runtime, isSimulated: options.runtime !== undefined }, { ...resolved.channel, ...role })
   return { runtime, channel, resolved }
+}
+
+function databaseStats(database: DatabaseStatus | undefined): Pick<ClusterStats, 'database' | 'redis'> {
+  if (database === undefined) return {}
+  const { product, ...redis } = database
+  return product === 'Redis' ? { database, redis } : { database }
 }

@@ -36,7 +36,7 @@ export interface SessionsOptions
     SessionPlacementOptions,
     SessionLimitOptions,
     BackupTimeOptions {
-  /** The backend: `redisHome` of `tribeline/redis`, or `tomcatHome` of `tribeline/tomcat`. Default: the members store them. */
+  /** The backend: the result of `postgresHome`, `redisHome` or `tomcatHome`. Default: the members store them. */
   readonly home?: SessionHome
   /**
    * Also persists the sessions on this member's disk, so that they outlive the end of all members: `diskStorage` of
@@ -127,7 +127,7 @@ function homeOf(given: SessionsOptions): SessionHome | undefined {
   const { home, copies, expireSessionsOnShutdown } = given
   if (home === undefined) return undefined
   if (typeof home?.open !== 'function')
-    throw new InvalidOptionError('sessions.home', 'the result of redisHome or tomcatHome', home)
+    throw new InvalidOptionError('sessions.home', 'the result of postgresHome, redisHome or tomcatHome', home)
   const odd = [...PLACEMENT_NAMES, ...TIME_NAMES, ...(home.isInMembers ? [] : LIMIT_NAMES)].find(
     name => given[name as keyof SessionsOptions] !== undefined,
   )
@@ -139,6 +139,8 @@ function homeOf(given: SessionsOptions): SessionHome | undefined {
   }
   if (copies === 'all' && !home.isInMembers)
     throw new InvalidOptionError('sessions.copies', 'a number with sessions.home', copies)
+  if (Number(copies) > (home.copiesMax ?? Number.POSITIVE_INFINITY))
+    throw new InvalidOptionError('sessions.copies', `at most ${home.copiesMax} with this sessions.home`, copies)
   return home
 }
 

@@ -21,6 +21,7 @@ const IDS = Array.from({ length: 24 }, (_, n) => `session-${n * 7_919}`)
 export function backendSuite(test: Register, setUp: SetUp): void {
   const { kind, isDurable } = setUp
   const hasAll = kind === 'delta' || kind === 'tomcat'
+  const isExternal = kind === 'redis' || kind === 'postgres'
   const check = (
     title: string,
     body: (t: ExecutionContext, group: Group) => Promise<void>,
@@ -144,9 +145,7 @@ export function backendSuite(test: Register, setUp: SetUp): void {
         )
       // After the wait, a response may replace the cookie.
       const copyOf = ({ cookies }: Browser): Browser => new Browser(0, cookies)
-      const expected = { delta: ['old'], tomcat: ['old'], backup: ['503', 'old'], servers: ['503'], redis: ['503'] }[
-        kind
-      ]
+      const expected = hasAll ? ['old'] : kind === 'backup' ? ['503', 'old'] : ['503']
       t.deepEqual(await carts('/?seen=1'), expected)
       if (kind === 'backup') {
         await group.elapse(65_000)
@@ -174,7 +173,7 @@ export function backendSuite(test: Register, setUp: SetUp): void {
 
   check('ready: a member that starts beside busy ones finds all sessions', async (t, group) => {
     await logIn(group, group.web[0], IDS)
-    group.stall(kind === 'redis' ? 500 : 2_500)
+    group.stall(isExternal ? 500 : 2_500)
     t.deepEqual(await usersAt(group, await group.settled(group.join('new')), IDS), ['ann'])
   })
 
@@ -269,7 +268,7 @@ export function backendSuite(test: Register, setUp: SetUp): void {
     const [a, b] = group.web
     await logIn(group, a, IDS)
     group.isolate(b)
-    await group.elapse(kind === 'redis' ? 0 : 20_000)
+    await group.elapse(isExternal ? 0 : 20_000)
     if (hasAll) t.is([...(await group.settled(b.sessions.scan('')))].length, IDS.length)
     else {
       const store = storeOf(b)
@@ -282,7 +281,7 @@ export function backendSuite(test: Register, setUp: SetUp): void {
       t.not(await group.settled(users.endAll('ann').then(({ outcome }) => outcome, String)), 'met')
   })
 
-  if (kind !== 'redis') {
+  if (!isExternal) {
     check('all sessions: clear fails while a member may be cut off, but not for ever', async (t, group) => {
       const [a, b] = group.web
       await logIn(group, a, IDS)
@@ -301,7 +300,7 @@ export function backendSuite(test: Register, setUp: SetUp): void {
     async (t, group) => {
       const [a, b, c] = group.web
       group.isolate(b)
-      await group.elapse(kind === 'redis' ? 0 : 20_000)
+      await group.elapse(isExternal ? 0 : 20_000)
       const sessions = [a, b].map(member => ({ member, session: member.sessions.create({ deferred: true }) }))
       await group.settled(Promise.allSettled(sessions.map(({ member, session }) => member.users.login(session, 'ann'))))
       await group.elapse(2_500)
@@ -318,7 +317,7 @@ export function backendSuite(test: Register, setUp: SetUp): void {
           ),
         true,
       )
-      await group.elapse(kind === 'redis' ? 0 : 20_000)
+      await group.elapse(isExternal ? 0 : 20_000)
       await eventually(
         t,
         group,

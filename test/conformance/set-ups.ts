@@ -9,11 +9,12 @@ import type { SessionsOptions } from '../../lib/cluster/sessions-options.js'
 import type { SessionStorage } from '../../lib/replication/record-persistence.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { SimFile } from '../simulation/disk/sim-file.js'
+import { MemoryDatabase } from '../simulation/external/memory-database.js'
 
 /** A way to store sessions. */
 export interface SetUp {
   readonly name: string
-  readonly kind: 'delta' | 'backup' | 'servers' | 'redis' | 'tomcat'
+  readonly kind: 'delta' | 'backup' | 'servers' | 'redis' | 'postgres' | 'tomcat'
   /** Whether the sessions outlive all members. */
   readonly isDurable: boolean
   /** Starts a group, which ends with the test. All its members get the options. */
@@ -50,6 +51,7 @@ export interface EmbeddedSetUp extends SetUp {
 interface SimulatedGroup extends Group {
   /** Waits within `settled`. Real sockets get no turn meanwhile. */
   sleep(ms: number): Promise<void>
+  nowMs(): number
 }
 
 /** Time in which each member hears the heartbeats of all others. */
@@ -100,8 +102,28 @@ export const TOMCAT: EmbeddedSetUp = {
   start: (_t, options = {}) => simulated(TOMCAT, options),
 }
 
+/** The cache for external databases, on a database in memory that behaves as Redis or as PostgreSQL. */
+export const EXTERNAL: readonly SetUp[] = (['redis', 'postgres'] as const).map(kind => ({
+  name: `database in memory, as ${kind}`,
+  kind,
+  isDurable: true,
+  async start(_t, options = {}) {
+    let now = (): number => 0
+    const world = { nowMs: () => now(), delayMs: () => 1, losesNotice: () => false, hasLease: kind === 'postgres' }
+    const database = new MemoryDatabase(world)
+    const sessionsOf = (name: string): SessionsOptions => ({ home: database.home(name) })
+    const group = await simulated({ servers: [], isDurable: false, sessionsOf }, options)
+    now = group.nowMs
+    return Object.assign(group, {
+      isolate: ({ name }: Cluster) => void database.cutOff.add(name),
+      heal: () => database.cutOff.clear(),
+      stall: (ms: number) => void (database.stalledUntilMs = now() + ms),
+    })
+  },
+}))
+
 async function simulated(
-  { servers, isDurable, sessionsOf }: EmbeddedSetUp,
+  { servers, isDurable, sessionsOf }: Pick<EmbeddedSetUp, 'servers' | 'isDurable' | 'sessionsOf'>,
   options: ClusterOptions,
 ): Promise<SimulatedGroup> {
   const disks = new Map<string, Map<string, Buffer>>()
@@ -152,6 +174,7 @@ async function simulated(
       return await promise
     },
     elapse: ms => sim.run(ms),
+    nowMs: () => sim.sim.now,
     isolate: ({ name }) =>
       sim.partition(
         [name],

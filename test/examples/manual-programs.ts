@@ -1,9 +1,11 @@
 /** Runs the blocks of the README or of the manual. `manual.ts` starts it in the folder where the package is installed. */
+
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { PostgresProcess } from '../../bench/harness/postgres-process.js'
 import { type Block, blocksOf, manualBlocks } from './manual-blocks.js'
 
 const ROOT = 'node_modules/tribeline'
@@ -92,6 +94,12 @@ const TRIALS: Readonly<Record<string, Trial>> = {
     check: answers('/try', /^done$/),
   },
   'operations.md js 1': { program: code => SHOP + code, check: answers('/ready', /ready/) },
+  'postgres.md js 2': {
+    program: code =>
+      `${APP}import session from 'express-session'\n${codeOf('postgres.md js 1')
+        .match(/^.*\bpg\b.*\n/gm)
+        ?.join('')}${code}${COUNTER}`,
+  },
   'rebalancing.md js 1': { program: code => SHOP + code },
   'redis.md js 1': { beside: REDIS },
   'redis.md js 2': {
@@ -178,6 +186,9 @@ function tryShared({ name, code }: Block): void {
 if (process.argv[2] === 'readme') tryReadme()
 else {
   Object.assign(process.env, { CLUSTER_SECRET: randomUUID(), SESSION_SECRET: randomUUID() })
+  const postgres = await PostgresProcess.start()
+  await postgres.sql('CREATE TABLE session (sid varchar PRIMARY KEY, sess json, expire timestamp)')
+  process.env.DATABASE_URL = `postgres://postgres@127.0.0.1:${postgres.port}/postgres`
   mkdirSync('conf')
   writeFileSync('conf/server.xml', SERVER_XML)
   shell(codeOf('deploy.md sh 1'))
@@ -187,4 +198,5 @@ else {
     if (block.name.startsWith('shared-state.md')) tryShared(block)
     else if (!isPart) await tryBlock(block)
   }
+  await postgres.stop()
 }

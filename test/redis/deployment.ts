@@ -9,8 +9,8 @@ import * as redis5 from 'redis5'
 import { RedisProcess } from '../../bench/harness/redis-process.js'
 import { freePort } from '../../examples/demo/free-port.js'
 import { type AnyRedisClient, withSentinelOptions } from '../../lib/backends/redis/index.js'
+import { Gate } from '../helpers/gate.js'
 import { until } from '../helpers/loopback-cluster.js'
-import { Gate } from './gate.js'
 
 const HOST = '127.0.0.1'
 const SET_UP_MS = 40_000

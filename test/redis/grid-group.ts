@@ -4,8 +4,8 @@ import { createClient } from 'redis'
 import { RedisProcess } from '../../bench/harness/redis-process.js'
 import { type AnyRedisClient, type RedisHomeOptions, redisHome } from '../../lib/backends/redis/index.js'
 import type { Cluster, ClusterOptions, Session, SessionsOptions } from '../../lib/index.js'
+import { Gate } from '../helpers/gate.js'
 import { loopbackGroup } from '../helpers/loopback-cluster.js'
-import { Gate } from './gate.js'
 
 /** The packages that the sessions can use. */
 export const PACKAGES = ['redis', 'ioredis'] as const

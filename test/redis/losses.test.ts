@@ -1,4 +1,5 @@
 import { once } from 'node:events'
+import { setTimeout as delay } from 'node:timers/promises'
 import test from 'ava'
 import { createClient } from 'redis'
 import { RedisProcess } from '../../bench/harness/redis-process.js'
@@ -104,4 +105,25 @@ test.serial('a password that is wrong or missing fails each write, and one that 
   await Promise.all(
     [write('wrong', ':word@'), write('missing', '')].map(one => t.throwsAsync(one, { code: 'SESSION_UNAVAILABLE' })),
   )
+})
+
+test.serial('a logout reaches a member to which Redis sends no notice', async t => {
+  const { member } = await gridGroup(t, ['--tracking-table-max-keys', '10'])
+  const [a, b] = await Promise.all([member('a'), member('b')])
+  const all = Array.from({ length: 50 }, () => a.sessions.create({ deferred: true }).set('user', 'ann'))
+  await Promise.all(all.map(session => a.sessions.commit(session)))
+  await Promise.all(all.map(({ id }) => open(b, id)))
+  await Promise.all(all.map(async ({ id }) => (await open(a, id))?.invalidate()))
+  await delay(2_002)
+  t.deepEqual([...new Set(await Promise.all(all.map(({ id }) => open(b, id))))], [undefined])
+})
+
+test.serial('if Redis refuses writes, a session that needs a renewal can still be read', async t => {
+  const { admin, member } = await gridGroup(t)
+  const [a, b] = await Promise.all([member('a'), member('b', { home: { prefix: 'new:', fallbackPrefix: 'tl:' } })])
+  const session = a.sessions.create({ deferred: true }).set('user', 'ann')
+  await a.sessions.commit(session)
+  for (const key of await admin.keys('tl:{*')) await admin.pexpire(key, 60_000)
+  await admin.config('SET', 'min-replicas-to-write', 1)
+  for (const reader of [b, await member('c')]) t.is((await open(reader, session.id))?.get('user'), 'ann')
 })

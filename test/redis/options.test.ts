@@ -12,7 +12,7 @@ const refused: readonly (readonly [SessionsOptions, RegExp])[] = [
   [{ home, backupIntervalMs: 100 }, /sessions\.backupIntervalMs must be left out/],
   [{ home, copies: 'all' }, /sessions\.copies must be a number with sessions\.home/],
   [{ home, expireSessionsOnShutdown: true }, /sessions\.expireSessionsOnShutdown must be false with sessions\.home/],
-  [{ home: {} as never }, /sessions\.home must be the result of redisHome/],
+  [{ home: {} as never }, /sessions\.home must be the result of postgresHome, redisHome/],
 ]
 
 for (const [sessions, message] of refused) {

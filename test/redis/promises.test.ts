@@ -9,7 +9,7 @@ import { backendSuite } from '../conformance/backend-suite.js'
 import { cartAt, frontEnds } from '../conformance/front-ends.js'
 import { sessionStoreSuite } from '../conformance/session-store-suite.js'
 import type { SetUp } from '../conformance/set-ups.js'
-import { Gate } from './gate.js'
+import { Gate } from '../helpers/gate.js'
 import { clientOf, gridGroup } from './grid-group.js'
 
 const inRedis: SetUp = {

@@ -18,11 +18,11 @@ export interface ClusterServer {
   readonly admin: Redis
 }
 
-/** Servers that have the same part of the sessions each. With `replicas`, each has a replica that can take its place. */
+/** Servers that have the same part of the sessions each. With `replicas`, each has a replica, or an empty server beside it. */
 export async function redisCluster(
   t: ExecutionContext,
   primaries: number,
-  replicas = false,
+  replicas: boolean | 'empty' = false,
 ): Promise<readonly ClusterServer[]> {
   const folder = await mkdtemp(path.join(tmpdir(), 'tribeline-'))
   t.teardown(() => rm(folder, { recursive: true }))
@@ -64,6 +64,8 @@ export async function redisCluster(
     const id = String(await all[index - primaries]?.admin.call('CLUSTER', 'MYID'))
     // It must have heard of the other one first.
     await said(admin, ['CLUSTER', 'NODES'], id)
+    await said(all[0]?.admin ?? admin, ['CLUSTER', 'NODES'], String(await admin.call('CLUSTER', 'MYID')))
+    if (replicas === 'empty') continue
     await admin.call('CLUSTER', 'REPLICATE', id)
     await said(admin, ['INFO', 'replication'], 'master_link_status:up')
   }

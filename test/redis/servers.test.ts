@@ -170,3 +170,38 @@ test.serial('a scan covers every primary of a Redis Cluster, and fails if one is
   await servers[2]?.redis.stop()
   for (const { sessions } of members) await t.throwsAsync(sessions.scan(''), { code: 'SESSION_UNAVAILABLE' })
 })
+
+test.serial('Sentinels that were set up anew count, although their epoch is lower', async t => {
+  const folder = await mkdtemp(path.join(tmpdir(), 'tribeline-'))
+  t.teardown(() => rm(folder, { recursive: true }))
+  const start = async (...args: Parameters<typeof RedisProcess.start>) => {
+    const server = (await RedisProcess.start(...args))!
+    const admin = new Redis({ host: '127.0.0.1', port: server.port }).on('error', () => {})
+    t.teardown(() => server.stop())
+    t.teardown(() => admin.disconnect())
+    return { server, admin }
+  }
+  const [primary, next] = [await start(), await start()]
+  const sentinelOf = async (epoch: number, port?: number) => {
+    const file = path.join(folder, `${epoch}.conf`)
+    const lines = [`monitor shop 127.0.0.1 ${primary.server.port} 1`, `config-epoch shop ${epoch}`]
+    await writeFile(file, lines.map(line => `sentinel ${line}\n`).join(''))
+    return await start(port, ['--sentinel'], [file])
+  }
+  const old = await sentinelOf(3)
+  const home = redisHome({ client: behindSentinel.ioredis!(old.server.port) })
+  const { sessions } = await loopbackGroup(t)('a', { sessions: { home } })
+  await old.server.stop()
+  const { admin } = await sentinelOf(0, old.server.port)
+  await until(async () => /cmd=sentinel\|(get-master|sentinels)/.test(String(await admin.client('LIST'))))
+  // The old primary goes on taking writes, as in the first seconds of a planned failover.
+  await Promise.all([
+    admin.call('SENTINEL', 'REMOVE', 'shop'),
+    admin.call('SENTINEL', 'MONITOR', 'shop', '127.0.0.1', next.server.port, 1),
+  ])
+  await until(async () => {
+    await sessions.commit(sessions.create({ deferred: true }).set('n', 1))
+    return (await next.admin.dbsize()) > 0
+  }, 5_000)
+  t.is((await primary.admin.role())[0], 'master')
+})

@@ -7,6 +7,7 @@ import test from 'ava'
 import { adminHandler } from '../../lib/admin/index.js'
 import { diskStorage } from '../../lib/backends/embedded/disk/index.js'
 import { PLACEMENT_DEFAULTS } from '../../lib/backends/embedded/placement/placement-options.js'
+import { type PostgresHomeOptions, postgresHome } from '../../lib/backends/postgres/index.js'
 import { connectRedisLayout, type RedisHomeOptions, redisHome } from '../../lib/backends/redis/index.js'
 import { fromServerXml, tomcatHome } from '../../lib/backends/tomcat/index.js'
 import { WARNINGS } from '../../lib/base/warnings.js'
@@ -196,6 +197,12 @@ const SUBJECTS: Readonly<Record<string, Subject>> = {
     call: (options: object) => redisHome({ client: unconnectedClient(), ...options }),
     more: ['client', 'reads'] satisfies (keyof RedisHomeOptions)[],
     rules: 'backends/redis',
+  },
+  postgresHome: {
+    ...at('postgres.md', 'Options'),
+    call: (options: object) => postgresHome({ pool: { connect() {}, Client() {} } as never, ...options }),
+    more: ['pool', 'reads'] satisfies (keyof PostgresHomeOptions)[],
+    rules: 'backends/external',
   },
   tomcatHome: {
     ...at('tomcat.md', 'tomcatHome'),

@@ -22,6 +22,8 @@ part('no-charts').hidden = sessionsChart.isShown
 /** @type {readonly string[]} */
 let permissions = []
 let shownProblems = ''
+/** The product that stores the sessions, if the members do not. */
+let database = ''
 let memberCount = 0
 const memberTable = new MemberTable('members', textsOf, finishRow)
 const clientTable = new MemberTable('clients', ({ status }) => {
@@ -67,8 +69,9 @@ function showReport(report) {
   if (problems.length === 0) showHealth('good', `All is well. ${count}`, [])
   else
     showHealth('bad', problems.length === 1 ? 'There is a problem' : `There are ${problems.length} problems`, problems)
-  const isInGrid = members.some(({ status }) => status?.isInGrid === true)
-  part('sessions-label').textContent = isInGrid ? 'Sessions in use (all are in Redis)' : 'Sessions'
+  const inGrid = members.find(({ status }) => status?.isInGrid === true)?.status
+  database = inGrid?.database?.product ?? 'Redis'
+  part('sessions-label').textContent = inGrid ? `Sessions in use (all are in ${database})` : 'Sessions'
   part('sessions').textContent = sessions.toLocaleString()
   part('writes').textContent = rounded(writesPerSecond)
   sessionsChart.add(report.atMs, sessions)
@@ -331,7 +334,7 @@ function sessionRow(session) {
     'Last used': ago(idleMs),
     Created: time(createdAt),
     Attributes: attributes === undefined ? names.join(', ') : element('dl', ...values),
-    On: placesOf(members) || 'Redis',
+    On: placesOf(members) || database,
   })
   if (!permissions.includes('act')) return row
   const end = element('button', 'End')

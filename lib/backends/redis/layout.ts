@@ -1,13 +1,9 @@
-import { decodeText } from '../../channel/wire/text.js'
-import { RESERVED_PREFIX } from '../../sessions/session/attribute-scope.js'
 import type { CommandPart } from './clients/redis-client.js'
 import type { ScriptCall, SessionScript } from './scripts.js'
 
-/** In place of the NUL character with which the names of reserved attributes begin. Other names that begin so get two. */
-const MARK = '~'
 const TAG_LENGTH = 4
 
-/** The names of keys and hash fields in the grid. `lib/docs/redis.md` describes them for programs in other languages. */
+/** The names of keys in Redis. `lib/docs/redis.md` describes them for programs in other languages. */
 export class GridLayout {
   /** All keys of sessions begin with this, and no other keys. */
   readonly sessions: string
@@ -59,17 +55,4 @@ function tagOf(id: string): string {
 /** A new id for a session that is already stored. It keeps the end of the old one, so that both keys are on one server. */
 export function nextId(random: string, old: string): string {
   return random.slice(0, -TAG_LENGTH) + old.slice(-TAG_LENGTH)
-}
-
-/** The hash field for an attribute. */
-export function fieldOf(name: string): string {
-  if (name.startsWith(RESERVED_PREFIX)) return MARK + name.slice(1)
-  return name.startsWith(MARK) ? MARK + name : name
-}
-
-/** The attribute in a hash field. */
-export function nameOf(field: Uint8Array): string {
-  const text = decodeText(field)
-  if (!text.startsWith(MARK)) return text
-  return text.startsWith(MARK, 1) ? text.slice(1) : RESERVED_PREFIX + text.slice(1)
 }

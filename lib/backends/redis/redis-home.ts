@@ -1,13 +1,14 @@
 import { InvalidOptionError } from '../../base/errors.js'
-import { flag, type RulesOf, resolve, text, wholeNumber } from '../../base/options.js'
+import { type RulesOf, resolve, text, wholeNumber } from '../../base/options.js'
 import { warn } from '../../base/warnings.js'
 import type { SessionHome } from '../../sessions/contract/session-backend.js'
+import { CACHE_RULES, GridBackend, QUEUE_BYTES } from '../external/grid-backend.js'
 import { fromIoRedis, type IoRedis } from './clients/ioredis.js'
 import { fromNodeRedis, type NodeRedis } from './clients/node-redis.js'
 import type { AnyRedisClient, GridClient } from './clients/redis-client.js'
 import type { FormerLayout } from './connect-redis.js'
-import { GridBackend } from './grid-backend.js'
 import { GridLayout } from './layout.js'
+import { RedisDatabase } from './redis-database.js'
 
 /** Options of {@link redisHome}. */
 export interface RedisHomeOptions {
@@ -38,9 +39,8 @@ const PREFIX = text('tl:', /^[^{}]{1,64}$/, '1 to 64 characters without { and }'
 const RULES: RulesOf<Omit<Required<RedisHomeOptions>, 'client' | 'reads'>> = {
   prefix: PREFIX,
   fallbackPrefix: { ...PREFIX, fallback: '' },
-  cachedSessions: wholeNumber(10_000, 1, 10_000_000),
-  tracking: flag(true),
-  queueBytes: wholeNumber(16_777_216, 65_536, 1_073_741_824),
+  ...CACHE_RULES,
+  queueBytes: wholeNumber(QUEUE_BYTES, 65_536, 1_073_741_824),
 }
 
 /**
@@ -59,11 +59,18 @@ export function redisHome(options: RedisHomeOptions): SessionHome {
   if (reads !== undefined && typeof reads?.read !== 'function') {
     throw new InvalidOptionError('reads', 'the result of connectRedisLayout', reads)
   }
-  const { prefix, fallbackPrefix, ...settings } = resolve(RULES, rest)
+  const { prefix, fallbackPrefix, tracking, ...settings } = resolve(RULES, rest)
   const layout = new GridLayout(prefix, fallbackPrefix || prefix)
   if (![prefix, fallbackPrefix].some(one => one.startsWith(client.keyPrefix.replace(/[{}]/g, ''))))
     warnOfKeyPrefix(client.keyPrefix, prefix)
-  return { open: context => new GridBackend(context, { ...settings, client, layout, reads }) }
+  return {
+    open: context =>
+      new GridBackend(context, {
+        ...settings,
+        readFormer: reads?.read.bind(reads),
+        open: deps => new RedisDatabase(deps, { client, layout, tracking, reads }),
+      }),
+  }
 }
 
 /** Recognizes the application's client by its methods, so that neither package is needed here. */

@@ -40,18 +40,20 @@ local function ended(why)
 end
 
 -- Uses are only told after a tenth of the interval. So the grid waits a tenth longer.
+-- A read goes on if the server refuses writes. A later access renews the session then.
 local function renew(now, always)
+  local call = always and redis.call or redis.pcall
   local life = redis.call('HMGET', key, '~maxInactive', '~endsAt')
   local idle = tonumber(life[1] or '')
   local ends = tonumber(life[2] or '')
   local ttl = idle and idle * 1100
   if ends and (not ttl or ends - now < ttl) then ttl = ends - now end
   if not ttl then
-    redis.call('PERSIST', key)
+    call('PERSIST', key)
     return
   end
   local left = always and -1 or redis.call('PTTL', key)
-  if left < 0 or ttl - left >= (idle or 0) * 100 then redis.call('PEXPIRE', key, string.format('%d', ttl)) end
+  if left < 0 or ttl - left >= (idle or 0) * 100 then call('PEXPIRE', key, string.format('%d', ttl)) end
 end
 
 -- What others changed since the version that the caller knows. Without the fields in 'own'.
@@ -101,7 +103,8 @@ function sessionScript(isUse: string, body: string): SessionScript {
   const fallback = `
 local key, newKey, fallback = KEYS[1], KEYS[3] and KEYS[2], KEYS[#KEYS]
 if redis.call('EXISTS', key) == 0 and redis.call('EXISTS', fallback) == 1 then
-  if ${isUse} and redis.call('HEXISTS', fallback, '~v') == 1 then redis.call('RENAME', fallback, key) else key = fallback end
+  local moves = ${isUse} and redis.call('HEXISTS', fallback, '~v') == 1
+  if not (moves and redis.pcall('RENAME', fallback, key).ok) then key = fallback end
 end`
   return {
     ...script(`local key, newKey = KEYS[1], KEYS[2]${COMMON}${body}`),

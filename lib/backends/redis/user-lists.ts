@@ -1,38 +1,29 @@
 import { Buffer } from 'node:buffer'
 import { mapLimited } from '../../base/collections/map-limited.js'
-import type { Clock } from '../../base/runtime/runtime.js'
 import { decodeText } from '../../channel/wire/text.js'
-import type { RecordKey } from '../../replication/model/record-key.js'
-import { MAX_INACTIVE } from '../../replication/model/record-store.js'
-import type { Stamp } from '../../replication/model/stamp.js'
 import { PAGE_MAX, type PrincipalCount, type SessionSummary } from '../../sessions/contract/session-index.js'
-import { LOGIN, PRINCIPAL } from '../../sessions/session/principal.js'
-import { CREATED, ENDS_AT } from '../../sessions/session/session.js'
+import { PRINCIPAL } from '../../sessions/session/principal.js'
+import { ENDS_AT } from '../../sessions/session/session.js'
 import { readNumber } from '../../sessions/session/session-numbers.js'
-import { decodeLogin } from '../../sessions/users/login-policy.js'
 import { distinct } from '../../sessions/users/session-summaries.js'
-import { SIGN_ON } from '../../sessions/users/user-records.js'
-import type { GridRecord } from './grid-record.js'
-import { fieldOf, type GridLayout } from './layout.js'
+import type { DatabaseDeps, SessionCopy } from '../external/session-database.js'
+import { fieldOf, SUMMARY_FIELDS, summaryOf } from '../external/stored-session.js'
+import type { GridLayout } from './layout.js'
 import { RESPONSE_MS } from './link/connection.js'
 import type { GridLink } from './link/grid-link.js'
 import { PrincipalNames } from './principal-names.js'
 import { FIELDS, LIST } from './scripts.js'
 
-const SUMMARY = [PRINCIPAL, LOGIN, CREATED, SIGN_ON, MAX_INACTIVE].map(fieldOf).concat('~to')
+const SUMMARY = [fieldOf(PRINCIPAL), '~to', ...SUMMARY_FIELDS]
 
 /** For how many intervals of its session an entry must still be valid after an access. The session lives for 1.1. */
 const NEEDED = 1.2
 /** For how many it is written, so that not every access must write it. */
 const WRITTEN = 1.4
 
-interface UserListsDeps {
-  readonly clock: Clock
+interface UserListsDeps extends Pick<DatabaseDeps, 'clock' | 'clusterMs' | 'keyOf'> {
   readonly link: GridLink
   readonly layout: GridLayout
-  clusterMs(): number
-  /** The key under which this member knows a session. */
-  keyOf(id: string): RecordKey
 }
 
 /**
@@ -42,6 +33,8 @@ interface UserListsDeps {
 export class UserLists {
   readonly #deps: UserListsDeps
   readonly #names: ReadonlyMap<GridLayout, PrincipalNames>
+  /** Until when the list of its principal has a session. */
+  readonly #listedUntilMs = new WeakMap<SessionCopy, number>()
 
   constructor(deps: UserListsDeps) {
     this.#deps = deps
@@ -50,13 +43,14 @@ export class UserLists {
 
   /**
    * Call it whenever the lifetime of a session is extended, so that its entry outlives it. Undefined if there is nothing to do.
-   * Rejects if the grid does not respond.
+   * `isChanged`: the entry so far is not valid any more. Rejects if Redis does not respond.
    */
-  list(record: GridRecord): Promise<void> | undefined {
+  list(record: SessionCopy, isChanged = false): Promise<void> | undefined {
+    if (isChanged) this.#listedUntilMs.delete(record)
     const principal = record.attributes.get(PRINCIPAL)
     if (principal === undefined) return undefined
     const neededMs = this.#deps.clusterMs() + NEEDED * (record.intervalMs ?? Number.POSITIVE_INFINITY)
-    return record.listedUntilMs >= neededMs ? undefined : this.#add(decodeText(principal), record)
+    return (this.#listedUntilMs.get(record) ?? 0) >= neededMs ? undefined : this.#add(decodeText(principal), record)
   }
 
   /** Call it when an id is not valid any more. If this fails, the entry expires. */
@@ -97,11 +91,11 @@ export class UserLists {
     for (const names of this.#names.values()) names.close()
   }
 
-  async #add(principal: string, record: GridRecord): Promise<void> {
+  async #add(principal: string, record: SessionCopy): Promise<void> {
     const untilMs = this.#deps.clusterMs() + WRITTEN * (record.intervalMs ?? Number.POSITIVE_INFINITY)
     const endsAtMs = readNumber(record.attributes.get(ENDS_AT)) ?? Number.POSITIVE_INFINITY
     await this.#write(this.#deps.layout, principal, record.id, Math.min(untilMs, endsAtMs + RESPONSE_MS))
-    record.listedUntilMs = untilMs
+    this.#listedUntilMs.set(record, untilMs)
   }
 
   async #write(layout: GridLayout, principal: string, id: string, untilMs: number): Promise<void> {
@@ -117,20 +111,11 @@ export class UserLists {
 
   async #session(principal: string, id: string, follows = true): Promise<SessionSummary | undefined> {
     const { link, layout, keyOf } = this.#deps
-    const [ttl, ...values] = await link.run(layout.call(FIELDS, id, SUMMARY))
-    const [owner, login, created, signOn, interval, newId] = values as (Buffer | null)[]
+    const [ttl, owner, newId, ...values] = await link.run(layout.call(FIELDS, id, SUMMARY))
     // The session may have got a new id since the list was read.
     if (newId && follows) return await this.#session(principal, String(newId), false)
     if (owner?.toString() !== principal) return undefined
-    const idleMs = Math.max(0, 1_100 * (readNumber(interval ?? undefined) ?? 0) - Number(ttl))
-    const note = login ?? undefined
-    const createdAt = readNumber(created ?? undefined) ?? 0
-    const stamp = loginStamp(id, note, createdAt)
-    return { key: keyOf(id), id, signOn: signOn === null ? undefined : String(signOn), stamp, note, createdAt, idleMs }
+    const bytes = values.map(value => (value ?? undefined) as Buffer | undefined)
+    return summaryOf(keyOf(id), id, Number(ttl), bytes)
   }
-}
-
-/** Orders the logins of a principal. Each member calculates the same from the session itself. */
-export function loginStamp(id: string, note: Uint8Array | undefined, createdAt: number): Stamp {
-  return { wallMs: decodeLogin(note)?.atMs ?? createdAt, counter: 0, origin: id, seq: 0 }
 }

@@ -98,6 +98,8 @@ export interface BackendContext {
 export interface SessionHome {
   /** Whether every member holds all sessions, so that the limits of its memory apply. Default false. */
   readonly isInMembers?: boolean
+  /** The highest `sessions.copies` that it can confirm. Default: any. */
+  readonly copiesMax?: number
   /** For `createCluster`. */
   open(context: BackendContext): SessionBackend
 }

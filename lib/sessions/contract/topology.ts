@@ -28,7 +28,7 @@ export interface Topology {
   /** Whether each partition has an owner that is present and in sync. Not if the kind is `external`. */
   readonly isCovered?: boolean
   /** Only if the kind is `external`. */
-  external?(): ExternalStatus
+  external?(): DatabaseStatus
   /** Only if servers of another product hold the sessions, too. */
   readonly foreign?: {
     status(): ForeignStatus
@@ -81,6 +81,11 @@ export interface ExternalStatus {
   readonly pending: number
   /** Whether the store reports changes, so that reads need no round trip. */
   readonly isTracked: boolean
+}
+
+/** The same, with the name of the store. */
+export interface DatabaseStatus extends ExternalStatus {
+  readonly product: string
 }
 
 /** How a member owns a record. */

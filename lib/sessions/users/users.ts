@@ -215,7 +215,7 @@ export class Users {
   /**
    * Ends all sessions of the principal on every member, except those of logins after this call. This includes sessions
    * on members that are disconnected now and return within a day. The receipt tells which members know of it. Its outcome is not `met`
-   * if the owners of some sessions cannot be reached. The promise rejects with a SessionUnavailableError if Redis does not respond.
+   * if the owners of some sessions cannot be reached. The promise rejects with a SessionUnavailableError if a database is away.
    *
    * @throws {InvalidOptionError} if the principal is not a string of 1 to 256 bytes, or `except` is no session of the cluster
    * @throws {InvalidStateError} if this member has left the group

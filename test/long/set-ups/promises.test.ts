@@ -1,5 +1,5 @@
 import test from 'ava'
 import { backendSuite } from '../../conformance/backend-suite.js'
-import { EMBEDDED } from '../../conformance/set-ups.js'
+import { EMBEDDED, EXTERNAL } from '../../conformance/set-ups.js'
 
-for (const setUp of EMBEDDED) backendSuite(test.serial, setUp)
+for (const setUp of [...EMBEDDED, ...EXTERNAL]) backendSuite(test.serial, setUp)

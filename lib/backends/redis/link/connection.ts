@@ -1,7 +1,8 @@
 import type { Clock, Timer } from '../../../base/runtime/runtime.js'
 import { TimeLimit } from '../../../base/runtime/time-limit.js'
+import { GridAwayError, GridRefusedError } from '../../external/session-database.js'
 import type { ClientSocket, CommandPart, Endpoint } from '../clients/redis-client.js'
-import { GridAwayError, GridRefusedError, gridErrorOf, ignoreRefusal, needsReconnect } from './grid-errors.js'
+import { gridErrorOf, ignoreRefusal, needsReconnect } from './grid-errors.js'
 
 /** A command without a response for so long has failed. */
 export const RESPONSE_MS = 1_000

@@ -1,15 +1,9 @@
 import type { Clock } from '../../../base/runtime/runtime.js'
+import { type CopiesWanted, GridRefusedError } from '../../external/session-database.js'
 import { type Connection, RESPONSE_MS } from './connection.js'
-import { GridRefusedError } from './grid-errors.js'
 
 /** The longest time for which one `WAIT` holds up later writes. */
 const WAIT_MAX_MS = 1_000
-
-/** How many servers must have a write, and how long it waits for them. */
-export interface CopiesWanted {
-  readonly wanted: number
-  readonly timeoutMs: number
-}
 
 interface Waiter extends CopiesWanted {
   readonly endMs: number

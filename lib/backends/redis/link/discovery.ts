@@ -3,6 +3,13 @@ import type { Endpoint } from '../clients/redis-client.js'
 import type { Connection } from './connection.js'
 import type { ConnectionSet } from './connection-set.js'
 
+/** Where the slots of a Redis Cluster are. */
+export interface SlotState {
+  /** Changes when a slot has moved to another server. */
+  readonly digest: number
+  readonly isMoving: boolean
+}
+
 /** Knows which server is the primary for each key. */
 export interface Discovery {
   /** Together they have all keys, unless there is a {@link problem}. */
@@ -12,8 +19,8 @@ export interface Discovery {
   primaryOf(key: string): Endpoint | undefined
   /** Where a command must be repeated after this error. `isAsking`: only this one command, after `ASKING`. */
   redirect?(error: Error, from: Connection): { readonly endpoint: Endpoint; readonly isAsking: boolean } | undefined
-  /** Asks for the primaries now. */
-  refresh?(): Promise<void>
+  /** Asks for the primaries now. Resolves to what a scan must know of the slots. */
+  refresh?(): Promise<SlotState>
   close?(): void
 }
 

@@ -1,6 +1,10 @@
+import { GridAwayError, GridRefusedError } from '../../external/session-database.js'
+
 /** Replies after which another server, or the same one a moment later, can execute the command. */
-const PASSING = /^(CLUSTERDOWN|TRYAGAIN|MOVED|ASK)\b/
-/** The same, if the connection is of no use any more. Redis 6 puts other text before an error in a script. */
+const PASSING = /^(CLUSTERDOWN|MOVED|ASK)\b/
+/** The keys of a script are on two servers, or Redis before version 7.2 has noticed only in the script that one is missing. */
+const SLOT_MOVES = /^TRYAGAIN\b|non local key/
+/** Replies after which the connection is of no use any more. Redis 6 puts other text before an error in a script. */
 const UNUSABLE = /(^| -)(READONLY|LOADING|MASTERDOWN|BUSY|UNBLOCKED)\b/
 /** The key has another type, or a script cannot handle its data. */
 const FINAL = /WRONGTYPE|^ERR (?!.* -[A-Z]{3})(?!.*(ACL|can't)).*user_script/
@@ -11,12 +15,6 @@ const HINTS: readonly (readonly [RegExp, string])[] = [
 ]
 const REPLY = /^-?[A-Z]{3,} /
 
-/** The grid has not responded. If there was a connection, it may still have executed the command. */
-export class GridAwayError extends Error {}
-
-/** The grid has refused a command. It has changed nothing. */
-export class GridRefusedError extends Error {}
-
 /** Classifies an error of a client. The result has no `cause`, because that may contain the command and thus a session id. */
 export function gridErrorOf(error: unknown): Error {
   const { message, code } = Object(error) as NodeJS.ErrnoException
@@ -24,8 +22,8 @@ export function gridErrorOf(error: unknown): Error {
     .replace(/, with args beginning with.*/s, '')
     .replace(/the '.*' key/s, 'a key')
     .replace(/\S*\{.*\}\S*/s, 'a key')
-  const isRefusal = REPLY.test(text) && !PASSING.test(text) && !UNUSABLE.test(text)
-  return isRefusal ? new GridRefusedError(text) : new GridAwayError(text)
+  const isRefusal = REPLY.test(text) && !PASSING.test(text) && !SLOT_MOVES.test(text) && !UNUSABLE.test(text)
+  return isRefusal ? new GridRefusedError(text, FINAL.test(text)) : new GridAwayError(text)
 }
 
 /** Whether a new connection should replace the one that got this error. After a failover it reaches the new primary. */
@@ -33,9 +31,9 @@ export function needsReconnect({ message }: Error): boolean {
   return UNUSABLE.test(message) || message.startsWith('NOAUTH')
 }
 
-/** Whether a refusal is caused by the command itself. Others end when Redis has memory, replicas or other rights. */
-export function isFinal({ message }: Error): boolean {
-  return FINAL.test(message)
+/** Whether a command has failed only because its slot is moving to another server. */
+export function isSlotMoving({ message }: Error): boolean {
+  return SLOT_MOVES.test(message)
 }
 
 /** Adds the remedy to the description of a problem, if one is known. */

@@ -1,14 +1,15 @@
 import type { Buffer } from 'node:buffer'
-import { pollUntil } from '../../../base/runtime/time-limit.js'
+import { pollUntil, sleep } from '../../../base/runtime/time-limit.js'
 import { Warnings } from '../../../base/warnings.js'
+import { type CopiesWanted, GridAwayError, GridRefusedError } from '../../external/session-database.js'
 import type { CommandPart, Endpoint, GridClient } from '../clients/redis-client.js'
 import type { ScriptCall } from '../scripts.js'
 import { ClusterDiscovery } from './cluster-discovery.js'
 import { type Connection, PING, RESPONSE_MS } from './connection.js'
 import { ConnectionSet } from './connection-set.js'
-import { CopiedWrites, type CopiesWanted } from './copied-writes.js'
-import type { Discovery, DiscoveryDeps } from './discovery.js'
-import { GridAwayError, GridRefusedError, withHint } from './grid-errors.js'
+import { CopiedWrites } from './copied-writes.js'
+import type { Discovery, DiscoveryDeps, SlotState } from './discovery.js'
+import { isSlotMoving, withHint } from './grid-errors.js'
 import { SentinelDiscovery } from './sentinel-discovery.js'
 import { Tracking, type TrackingDeps } from './tracking.js'
 
@@ -17,11 +18,19 @@ const CONNECT_MS = 2_000
 /** A command gets more time for each so many bytes. Otherwise a slow link would get it again and again. */
 const LARGE_BYTES = 262_144
 const REDIRECTS_MAX = 5
+/** A command whose slot is moving is repeated after these times. */
+const MOVING_WAITS_MS = [5, 10, 20, 40, 80, 160, 320, 320]
 /** How long an error of the server counts as a problem. */
 const ERROR_MS = 5_000
 
 /** The response to a script: strings as bytes, numbers, and null for what is missing. */
 export type GridResponse = readonly (Buffer | number | null)[]
+
+/** The servers that together have all keys. */
+export interface Primaries extends Partial<SlotState> {
+  /** Sorted. */
+  readonly names: readonly string[]
+}
 
 interface GridLinkDeps extends Omit<TrackingDeps, 'probe'> {
   readonly client: GridClient
@@ -91,11 +100,10 @@ export class GridLink {
     return problem && withHint(problem)
   }
 
-  /** Names of the servers that together have all keys, sorted. */
-  async primaries(): Promise<string[]> {
-    await this.#discovery.refresh?.()
+  async primaries(): Promise<Primaries> {
+    const slots = await this.#discovery.refresh?.()
     if (this.#discovery.problem !== undefined) throw new GridAwayError(this.#discovery.problem)
-    return this.#discovery.primaries.map(({ name }) => name).sort()
+    return { names: this.#discovery.primaries.map(({ name }) => name).sort(), ...slots }
   }
 
   /** Sends a command whose first argument is its key. */
@@ -149,11 +157,18 @@ export class GridLink {
   ): Promise<T> {
     if (first === undefined) throw new GridAwayError('the primary is unknown')
     let target = { endpoint: first, isAsking: false }
-    for (let redirects = 0; ; redirects++) {
+    for (let [redirects, waits] = [0, 0]; ; redirects++) {
       const connection = connections.to(target.endpoint)
       try {
         return await attempt(connection, target.isAsking)
       } catch (error) {
+        const waitMs = isSlotMoving(error as Error) ? MOVING_WAITS_MS[waits++] : undefined
+        if (waitMs !== undefined) {
+          await sleep(this.#deps.clock, waitMs)
+          target = { endpoint: first, isAsking: false }
+          redirects = 0
+          continue
+        }
         const next = this.#discovery.redirect?.(error as Error, connection)
         if (next === undefined || redirects === REDIRECTS_MAX) {
           if (connection.isOpen) this.#failed(error as Error)

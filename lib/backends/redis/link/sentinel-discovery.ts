@@ -82,10 +82,12 @@ export class SentinelDiscovery implements Discovery {
     const current = this.#current
     const all = this.#sentinels.all.flatMap(sentinel => this.#opinions.get(sentinel) ?? [])
     const epoch = Math.max(...all.map(opinion => opinion.epoch))
-    // A Sentinel that was cut off must not lead back to an old primary. But Sentinels that were set up anew begin at 0.
-    if (current !== undefined && epoch < current.epoch && this.#deps.connections.to(current.primary).isOpen) return
     const latest = all.filter(opinion => opinion.epoch === epoch)
-    this.#current = latest.find(({ primary }) => primary.name === current?.primary.name) ?? latest[0] ?? current
+    const same = latest.find(({ primary }) => primary.name === current?.primary.name)
+    // A Sentinel that was cut off must not lead back to an old primary. But Sentinels that were set up anew begin at 0. They show
+    // that by naming the present primary, and their next failover counts.
+    const isOld = current !== undefined && epoch < current.epoch && this.#deps.connections.to(current.primary).isOpen
+    this.#current = same ?? (isOld ? current : (latest[0] ?? current))
     if (this.#current?.primary.name !== current?.primary.name) this.#deps.changed()
   }
 

@@ -1,7 +1,8 @@
 import type { Clock, Timer } from '../../../base/runtime/runtime.js'
 import { warn } from '../../../base/warnings.js'
+import { GridRefusedError } from '../../external/session-database.js'
 import { Connection, PING } from './connection.js'
-import { GridRefusedError, gridErrorOf, ignoreRefusal } from './grid-errors.js'
+import { gridErrorOf, ignoreRefusal } from './grid-errors.js'
 
 const INVALIDATE = '__redis__:invalidate'
 const OUTAGE_MS = 1_000

@@ -1,5 +1,6 @@
 import test from 'ava'
-import { GridRefusedError, gridErrorOf, needsReconnect } from '../../../../lib/backends/redis/link/grid-errors.js'
+import { GridRefusedError } from '../../../../lib/backends/external/session-database.js'
+import { gridErrorOf, needsReconnect } from '../../../../lib/backends/redis/link/grid-errors.js'
 
 const ERRORS = [
   ["NOPERM User shop has no permissions to access the 'tl:{CRET}SECRET' key", 'refused'],

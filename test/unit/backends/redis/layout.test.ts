@@ -1,10 +1,10 @@
-import { Buffer } from 'node:buffer'
 import test from 'ava'
-import { fieldOf, GridLayout, nameOf, nextId } from '../../../../lib/backends/redis/layout.js'
+import { fieldOf, nameOf } from '../../../../lib/backends/external/stored-session.js'
+import { GridLayout, nextId } from '../../../../lib/backends/redis/layout.js'
 
 test('attribute names survive as hash fields, and never look like those of the library', t => {
   for (const name of ['cart', '~v', '~~', '', 'é~', '\u0000principal', '\u0000@shop\u0000cart']) {
-    t.is(nameOf(Buffer.from(fieldOf(name))), name)
+    t.is(nameOf(fieldOf(name)), name)
   }
   t.is(fieldOf('\u0000principal'), '~principal')
   t.is(fieldOf('~v'), '~~v')

@@ -1,4 +1,5 @@
 import type { Buffer } from 'node:buffer'
+import { mapLimited } from '../../base/collections/map-limited.js'
 import type { Clock } from '../../base/runtime/runtime.js'
 import { pollUntil, sleep, TimeLimit } from '../../base/runtime/time-limit.js'
 import { warn } from '../../base/warnings.js'
@@ -21,21 +22,22 @@ import { CREATED, PUBLIC_ID } from '../../sessions/session/session.js'
 import { WHY } from '../../sessions/session/session-invalidation.js'
 import { readNumber } from '../../sessions/session/session-numbers.js'
 import { SIGN_ON } from '../../sessions/users/user-records.js'
-import type { GridClient } from './clients/redis-client.js'
 import { GridReceipt } from './grid-receipt.js'
 import type { GridRecord, Sent } from './grid-record.js'
 import { GridWriter } from './grid-writer.js'
-import type { GridLayout } from './layout.js'
-import { GridLink, type GridResponse } from './link/grid-link.js'
-import { READ } from './scripts.js'
 import { keyOf, SessionCache } from './session-cache.js'
-import { loginStamp, UserLists } from './user-lists.js'
+import type { DatabaseDeps, Reply, SessionDatabase } from './session-database.js'
+import { loginStamp } from './stored-session.js'
 import { isWriteTo, originOf, writerOf } from './write-name.js'
 
 /** How long a request waits for a write that its client has seen and that is still on its way to the grid. */
 const CATCH_UP_MS = 250
+/** A timer of Node can run so much too early. */
+const EARLY_MS = 2
 const FIRST_WAIT_MS = 5
 const WATCH_MS = 1_000
+/** How long a watched copy is trusted. Nobody reads it, and there may be many. */
+const WATCHED_TRUST_MS = 30_000
 /** How long the last writes may take when this member leaves. */
 const CLOSE_MS = 2_000
 /** A session that is missing has expired if no more than this was left. */
@@ -46,14 +48,9 @@ const COMING_MS = 60_000
 /** What a GridStore needs from outside. */
 export interface GridStoreDeps {
   readonly clock: Clock
-  readonly client: GridClient
-  readonly layout: GridLayout
-  /** Whether the server reports which copies are old. Otherwise it is asked each time. */
-  readonly tracking: boolean
-  /** Sessions of another library that are taken over. */
-  readonly former:
-    | { keys(id: string): readonly string[]; read(id: string, text: Buffer): AttributeWrites | undefined }
-    | undefined
+  open(deps: DatabaseDeps): SessionDatabase
+  /** Only if sessions of another library are taken over. */
+  readonly readFormer: ((id: string, text: Buffer) => AttributeWrites | undefined) | undefined
   /** Names this member in the grid. */
   readonly writer: string
   /** Number of sessions in the cache, and bytes of writes that can wait for the grid. */
@@ -68,17 +65,23 @@ export interface GridStoreDeps {
   changed(change: RecordChange): void
 }
 
+/** A request to the grid that others can share. */
+interface Read {
+  readonly outcome: Promise<LoadOutcome>
+  readonly startMs: number
+}
+
 /** The sessions in the grid. A session must be loaded before it is used, unless this member has a current copy. */
 export class GridStore implements RecordStore {
   readonly ready = true
-  readonly link: GridLink
-  readonly users: UserLists
+  readonly database: SessionDatabase
   readonly #deps: GridStoreDeps
   readonly #cache: SessionCache
   readonly #writer: GridWriter
-  readonly #reads = new Map<string, Promise<LoadOutcome>>()
+  readonly #failsFast: boolean
+  readonly #reads = new Map<string, Read>()
   /** Reads that do not count as an access. */
-  readonly #peeks = new Map<string, Promise<LoadOutcome>>()
+  readonly #peeks = new Map<string, Read>()
   /** Sessions that others have changed while this member was reading them for the first time. */
   readonly #missed = new Set<string>()
   /** Number of the last write. It is also the time, so that others know how old a write is. */
@@ -89,32 +92,22 @@ export class GridStore implements RecordStore {
   #isClosed = false
 
   constructor(deps: GridStoreDeps) {
-    const { clock, client, layout } = deps
+    const { clock, writer, clusterMs } = deps
     this.#deps = deps
     this.#cache = new SessionCache(clock, deps.cachedSessions, change => deps.changed(change))
-    this.link = new GridLink({
+    this.database = deps.open({
       clock,
-      client,
-      probeKey: layout.probe,
-      isTracked: deps.tracking,
-      invalid: key => this.#outdate(key),
-      // The grid itself may lose changes now, so that its versions say nothing.
+      writer,
+      clusterMs,
+      keyOf: id => this.keyOf(id),
+      changed: (id, version) => this.#outdate(id, version),
       untracked: () => {
         for (const record of this.#cache.all()) record.known = ''
       },
       back: () => this.#writer?.resume(),
     })
-    const { link } = this
-    const clusterMs = (): number => deps.clusterMs()
-    this.users = new UserLists({ clock, link, layout, clusterMs, keyOf: id => this.keyOf(id) })
-    this.#writer = new GridWriter({
-      ...deps,
-      link,
-      formerKeys: id => deps.former?.keys(id) ?? [],
-      clusterMs,
-      cache: this.#cache,
-      users: this.users,
-    })
+    this.#failsFast = deps.failsFast || this.database.lease !== undefined
+    this.#writer = new GridWriter({ ...deps, database: this.database, cache: this.#cache, failsFast: this.#failsFast })
   }
 
   get size(): number {
@@ -143,7 +136,7 @@ export class GridStore implements RecordStore {
   stateOf(id: string): SessionState | undefined {
     const record = this.#cache.find(id)
     if (record === undefined) return undefined
-    return record.id !== id ? 'absent' : record.isCurrent(this.link.epoch) ? 'current' : 'stale'
+    return record.id !== id ? 'absent' : record.isCurrent(this.database.epoch) ? 'current' : 'stale'
   }
 
   /** The key under which this member knows a session, or will know it. */
@@ -157,19 +150,11 @@ export class GridStore implements RecordStore {
 
   /** Brings a session here; see `SessionBackend.load`. A current copy needs no request to the grid. */
   load(id: string, seen: readonly SeenDot[]): Promise<LoadOutcome> | undefined {
-    const record = this.#cache.find(id)
-    if (record?.isCurrent(this.link.epoch) && record.id === id && this.#deps.clock.monotonic() < record.expiresAtMs) {
-      let hasAllWrites = true
-      for (const dot of seen) hasAllWrites &&= record.covers(dot)
-      if (hasAllWrites) {
-        this.#cache.use(record.key)
-        return undefined
-      }
-    }
-    return this.#load(id, seen).then(outcome => {
-      const lacks = (dot: SeenDot): boolean => dot.isDecisive === true && this.#cache.find(id)?.covers(dot) === false
-      return outcome === 'old' && seen.some(lacks) ? 'busy' : outcome
-    })
+    if (!this.#isTrusted(id, seen)) return this.#load(id, seen)
+    return this.database.lease?.renew()?.then(
+      () => (this.#isTrusted(id, seen) ? 'here' : this.#load(id, seen)),
+      () => this.#load(id, seen),
+    )
   }
 
   /** Brings a session here without counting an access. */
@@ -227,7 +212,7 @@ export class GridStore implements RecordStore {
   invalidate(key: RecordKey, send?: WriteOptions, last?: AttributeWrites): IssuedDelta | undefined {
     const record = this.#cache.get(key)
     if (record === undefined) return undefined
-    const receipt = new GridReceipt(this.#deps.clock, send, this.#deps.failsFast)
+    const receipt = new GridReceipt(this.#deps.clock, send, this.#failsFast)
     const stamp = this.#nextStamp(record.id)
     const issued = { key, dot: stamp, stamp, bytes: 0 }
     if (this.#isRefused(0)) {
@@ -236,22 +221,17 @@ export class GridStore implements RecordStore {
     }
     const bytes = last?.get(WHY)
     const why = bytes === undefined ? undefined : decodeText(bytes)
-    this.#writer.end(record, why ?? 'unknown', receipt)
+    this.#writer.end(record, why ?? 'unknown', receipt, this.#finalMs)
     receipt.queued()
     this.#cache.end(record, 'local', why)
     return issued
   }
 
-  /** Ends a session by its id, whether it is here or not. Resolves to the number of servers that have confirmed it. */
-  end(id: string, why: string, send?: WriteOptions): Promise<number> {
-    const { clock } = this.#deps
-    const known = this.#cache.find(id)
-    return new Promise(resolve => {
-      const settled: WriteOptions['settled'] = ({ applied }) => resolve(applied)
-      const receipt = new GridReceipt(clock, { ...send, ack: 'applied', settled })
-      this.#writer.end(known ?? this.#cache.begin(id, clock.monotonic()), why, receipt)
-      if (known !== undefined) this.#cache.end(known, 'local', why)
-    })
+  /** Ends sessions by their ids, whether they are here or not. Resolves to the number of servers that have confirmed each end. */
+  async endAll(ids: Iterable<string>, why: string, send?: WriteOptions): Promise<number[]> {
+    const copies = await mapLimited(ids, id => this.#end(id, why, send))
+    if (this.#finalMs > 0) await sleep(this.#deps.clock, this.#finalMs)
+    return copies
   }
 
   touch(key: RecordKey): void {
@@ -274,20 +254,37 @@ export class GridStore implements RecordStore {
     this.#isClosed = true
     await pollUntil(this.#deps.clock, () => this.pending === 0, CLOSE_MS)
     if (this.pending > 0) {
+      const { warning, product } = this.database
       warn(
-        'TRIBELINE_REDIS',
-        `This member has left, and Redis has not confirmed the last changes of ${this.pending} sessions.`,
+        warning,
+        `This member has left, and ${product} has not confirmed the last changes of ${this.pending} sessions.`,
       )
     }
     this.#writer.close()
-    this.users.close()
-    this.link.close()
+    this.database.close()
+  }
+
+  /** How long other members may still show a session whose end the grid has. */
+  get #finalMs(): number {
+    const { lease } = this.database
+    return lease === undefined ? 0 : lease.ms + EARLY_MS
+  }
+
+  #end(id: string, why: string, send?: WriteOptions): Promise<number> {
+    const { clock } = this.#deps
+    const known = this.#cache.find(id)
+    return new Promise(resolve => {
+      const settled: WriteOptions['settled'] = ({ applied }) => resolve(applied)
+      const receipt = new GridReceipt(clock, { ...send, ack: 'applied', settled })
+      this.#writer.end(known ?? this.#cache.begin(id, clock.monotonic()), why, receipt)
+      if (known !== undefined) this.#cache.end(known, 'local', why)
+    })
   }
 
   #write(record: GridRecord, writes: AttributeWrites, send: WriteOptions | undefined): IssuedDelta {
     const bytes = checkSize(writes, record.attributes)
     const stamp = this.#nextStamp(record.id)
-    const receipt = new GridReceipt(this.#deps.clock, send, this.#deps.failsFast)
+    const receipt = new GridReceipt(this.#deps.clock, send, this.#failsFast)
     if (this.#isRefused(bytes)) receipt.lost()
     else {
       // The caller may use the memory of its values again.
@@ -309,7 +306,7 @@ export class GridStore implements RecordStore {
   }
 
   #isRefused(bytes: number): boolean {
-    return (this.#deps.failsFast && !this.link.isOpen) || !this.#writer.hasRoom(bytes)
+    return (this.#failsFast && !this.database.isOpen) || !this.#writer.hasRoom(bytes)
   }
 
   #nextStamp(id: string): Stamp {
@@ -319,7 +316,25 @@ export class GridStore implements RecordStore {
     return { wallMs, counter: 0, origin: originOf(this.#deps.writer, id), seq: this.#seq }
   }
 
-  async #load(id: string, seen: readonly Dot[]): Promise<LoadOutcome> {
+  /** Whether the copy may be shown, as far as the notices so far say. If so, it counts as used. */
+  #isTrusted(id: string, seen: readonly Dot[]): boolean {
+    const { epoch, trustMs } = this.database
+    const record = this.#cache.find(id)
+    if (record === undefined || !record.isCurrent(epoch) || record.id !== id) return false
+    if (this.#deps.clock.monotonic() >= Math.min(record.expiresAtMs, record.checkedAtMs + trustMs)) return false
+    for (const dot of seen) if (!record.covers(dot)) return false
+    this.#cache.use(record.key)
+    return true
+  }
+
+  async #load(id: string, seen: readonly SeenDot[]): Promise<LoadOutcome> {
+    const outcome = await this.#readSeen(id, seen)
+    const lacks = (dot: SeenDot): boolean => dot.isDecisive === true && this.#cache.find(id)?.covers(dot) === false
+    return outcome === 'old' && seen.some(lacks) ? 'busy' : outcome
+  }
+
+  /** Reads until the session has the writes that its client has seen, for a limited time. */
+  async #readSeen(id: string, seen: readonly Dot[]): Promise<LoadOutcome> {
     const { clock } = this.#deps
     let limit: TimeLimit | undefined
     for (let waitMs = FIRST_WAIT_MS; ; waitMs *= 2) {
@@ -343,94 +358,88 @@ export class GridStore implements RecordStore {
   /** Asks the grid for what others have changed. `isAccess`: the session lives on. Concurrent calls share one request. */
   #read(id: string, isAccess = true): Promise<LoadOutcome> {
     const reads = isAccess ? this.#reads : this.#peeks
-    let read = reads.get(id)
-    if (read === undefined) {
-      this.#missed.delete(id)
-      read = this.#ask(id, isAccess).finally(() => {
-        reads.delete(id)
-        this.#missed.delete(id)
-      })
-      reads.set(id, read)
+    const startMs = this.#deps.clock.monotonic()
+    const running = reads.get(id)
+    if (running !== undefined) {
+      // A logout may have been confirmed since a slow request began.
+      const isOld = startMs - running.startMs > (this.database.lease?.ms ?? Number.POSITIVE_INFINITY)
+      return isOld ? running.outcome.then(() => this.#read(id, isAccess)) : running.outcome
     }
-    return read
+    this.#missed.delete(id)
+    const outcome = this.#ask(id, isAccess).finally(() => {
+      reads.delete(id)
+      this.#missed.delete(id)
+    })
+    reads.set(id, { outcome, startMs })
+    return outcome
   }
 
-  async #ask(id: string, isAccess: boolean): Promise<LoadOutcome> {
+  async #ask(id: string, isAccess: boolean, takesOver = true): Promise<LoadOutcome> {
     if (this.#writer.isInvalidating(id)) return 'gone'
-    const { layout, clusterMs } = this.#deps
+    const { clock, readFormer } = this.#deps
+    const { database } = this
     const known = this.#cache.find(id)
-    const { epoch } = this.link
-    const sent = known?.sent(epoch)
-    const stored = known?.storedId ?? id
+    const [epoch, atMs] = [database.epoch, clock.monotonic()]
+    const sent = known?.sent(epoch, atMs) ?? { epoch, atMs, marks: 0, version: '' }
     try {
-      const time = isAccess ? String(Math.floor(clusterMs())) : ''
-      const response = await this.link.run(layout.call(READ, stored, [known?.known ?? '', time]))
+      const reply = await database.read(known?.storedId ?? id, known?.known ?? '', isAccess)
       // The copy has ended or was evicted meanwhile. Only the grid knows which, and its response has only the changes.
       if (known !== undefined && this.#cache.get(known.key) !== known) return await this.#ask(id, isAccess)
-      if (known !== undefined && sent !== undefined) return this.#renewed(known, response, sent)
-      return await this.#found(id, response, epoch, isAccess)
+      if (known !== undefined) return this.#renewed(known, reply, sent, isAccess)
+      if (reply.kind !== 'none' || readFormer === undefined || !takesOver) return this.#found(id, reply, sent, isAccess)
+      const text = await database.readFormer(id)
+      const writes = text && readFormer(id, text)
+      // Another member may have taken the session over between the two requests.
+      return writes === undefined ? await this.#ask(id, isAccess, false) : this.#takeOver(id, writes)
     } catch {
-      return this.#cache.find(id)?.survivesOutage(this.#deps.clock.monotonic()) === true ? 'old' : 'busy'
+      return database.lease === undefined && this.#cache.find(id)?.survivesOutage(clock.monotonic()) ? 'old' : 'busy'
     }
   }
 
-  #found(id: string, response: GridResponse, epoch: number, isAccess: boolean): LoadOutcome | Promise<LoadOutcome> {
-    const [kind] = response
-    if (String(kind) === 'none') return this.#takeOver(id)
-    if (String(kind) === 'ended' || this.#writer.isInvalidating(id)) return 'gone'
+  #found(id: string, reply: Reply, sent: Sent, isAccess: boolean): LoadOutcome {
+    if (reply.kind === 'none') return 'none'
+    if (reply.kind !== 'found' || this.#writer.isInvalidating(id)) return 'gone'
     if (this.#cache.find(id) !== undefined) return 'here'
     const nowMs = this.#deps.clock.monotonic()
     const record = this.#cache.begin(id, isAccess ? nowMs : Number.NEGATIVE_INFINITY)
     // Another member may have changed the session while the response was on its way.
     const isMissed = this.#missed.delete(id)
-    record.confirm(response, record.sent(isMissed ? 0 : epoch), false, nowMs)
+    record.confirm(reply, isMissed ? { ...sent, epoch: 0 } : sent, false, nowMs)
     // Of a session that never expires, the grid knows only when it began.
     const ageMs = this.#deps.clock.wall() - (readNumber(record.attributes.get(CREATED)) ?? 0)
     if (!Number.isFinite(record.usedAtMs)) record.usedAtMs = nowMs - Math.max(0, ageMs)
     this.#cache.add(record, 'remote')
-    this.#relist(record)
+    this.database.wasRead(record, isAccess)
     return 'here'
   }
 
   /** Takes over a session that another library has written. */
-  async #takeOver(id: string): Promise<LoadOutcome> {
-    const { former, clock } = this.#deps
-    if (former === undefined) return 'none'
-    const texts = await Promise.all(former.keys(id).map(key => this.link.send(['GET', key]) as Promise<Buffer | null>))
-    const text = texts.find(one => one !== null)
-    const writes = text && former.read(id, text)
-    if (writes === undefined) return 'none'
+  #takeOver(id: string, writes: AttributeWrites): LoadOutcome {
     if (this.#cache.find(id) !== undefined) return 'here'
-    const record = this.#cache.begin(id, clock.monotonic())
+    const record = this.#cache.begin(id, this.#deps.clock.monotonic())
     record.isTakenOver = true
     this.#create(record, writes, { ack: 'applied' })
     return 'here'
   }
 
   /** A response about a session of which this member has a copy. */
-  #renewed(record: GridRecord, response: GridResponse, sent: Sent): LoadOutcome {
-    const [kind, why, to] = response
+  #renewed(record: GridRecord, reply: Reply, sent: Sent, isAccess: boolean): LoadOutcome {
     const nowMs = this.#deps.clock.monotonic()
     this.#cache.use(record.key)
-    if (String(kind) === 'none' && sent.version === '') return 'here'
-    if (String(kind) === 'none')
+    if (reply.kind === 'none' && sent.version === '') return 'here'
+    if (reply.kind === 'none')
       return this.#gone(record, nowMs >= record.expiresAtMs - EXPIRY_MS ? 'expired' : undefined)
     const before = [record.id, record.storedId]
-    if (String(kind) !== 'ended') {
-      this.#cache.changed(record, record.confirm(response, sent, false, nowMs), 'remote', before)
-      this.#relist(record)
+    if (reply.kind === 'found') {
+      this.#cache.changed(record, record.confirm(reply, sent, false, nowMs), 'remote', before)
+      this.database.wasRead(record, isAccess)
       return 'here'
     }
-    if (String(why) !== 'moved') return this.#gone(record, String(why))
-    record.rename(String(to))
+    if (reply.kind === 'ended') return this.#gone(record, reply.why)
+    record.rename(reply.to)
     record.outdate()
     this.#cache.changed(record, [PUBLIC_ID], 'remote', before)
     return 'gone'
-  }
-
-  /** A read may have extended the lifetime of the session. If this fails, the next read or write tries again. */
-  #relist(record: GridRecord): void {
-    this.users.list(record)?.catch(() => {})
   }
 
   #gone(record: GridRecord, why: string | undefined): LoadOutcome {
@@ -439,18 +448,19 @@ export class GridStore implements RecordStore {
     return 'gone'
   }
 
-  /** Another client has changed this key. Undefined: any key may have changed. */
-  #outdate(key: string | undefined): void {
-    if (key === undefined) {
+  /** See {@link DatabaseDeps.changed}. */
+  #outdate(id: string | undefined, version: number | undefined): void {
+    if (id === undefined) {
       for (const record of this.#cache.all()) record.outdate(true)
-      for (const id of [...this.#reads.keys(), ...this.#peeks.keys()]) this.#missed.add(id)
+      for (const read of [...this.#reads.keys(), ...this.#peeks.keys()]) this.#missed.add(read)
       return
     }
-    const id = this.#deps.layout.idOf(key)
     if (this.#reads.has(id) || this.#peeks.has(id)) this.#missed.add(id)
     const record = this.#cache.find(id)
-    record?.outdate()
-    if (record !== undefined && this.#cache.watched.has(record.key)) void this.#read(id, false)
+    if (record === undefined) return
+    if (version === undefined) record.outdate()
+    else record.notice(version)
+    if (this.#cache.watched.has(record.key) && !record.isCurrent(this.database.epoch)) void this.#read(id, false)
   }
 
   /** Asks for the watched sessions that may have changed. */
@@ -459,9 +469,12 @@ export class GridStore implements RecordStore {
     this.#isWatching = true
     this.#deps.clock.setTimer(WATCH_MS, () => {
       this.#isWatching = false
+      this.database.lease?.renew()?.catch(() => {})
+      const oldMs = this.#deps.clock.monotonic() - WATCHED_TRUST_MS
       for (const key of this.#cache.watched.keys()) {
         const record = this.#cache.get(key)
-        if (record !== undefined && !record.isCurrent(this.link.epoch)) void this.#read(record.storedId, false)
+        if (record === undefined || (record.isCurrent(this.database.epoch) && record.checkedAtMs > oldMs)) continue
+        void this.#read(record.storedId, false)
       }
       this.#poll()
     })

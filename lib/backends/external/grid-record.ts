@@ -1,4 +1,3 @@
-import { Buffer } from 'node:buffer'
 import { decodeText, encodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import { type AttributeWrites, MAX_INACTIVE } from '../../replication/model/record-store.js'
@@ -8,14 +7,13 @@ import { PUBLIC_ID } from '../../sessions/session/session.js'
 import { sameBytes } from '../../sessions/session/session-delta.js'
 import { readNumber } from '../../sessions/session/session-numbers.js'
 import type { GridReceipt } from './grid-receipt.js'
-import { nameOf } from './layout.js'
-import type { GridResponse } from './link/grid-link.js'
+import type { Found, SessionCopy } from './session-database.js'
 import { isWriteTo, writerOf } from './write-name.js'
 
 /** A write on its way to the grid. */
 export interface GridWrite {
   readonly seq: number
-  /** Which version this member had seen, and when it wrote; see the script `WRITE`. */
+  /** Which version this member had seen, and when it wrote; see `SessionChange.originOf`. */
   readonly origin: string
   readonly writes: AttributeWrites
   readonly bytes: number
@@ -27,22 +25,21 @@ export interface Sent {
   readonly epoch: number
   readonly marks: number
   readonly version: string
+  readonly atMs: number
 }
 
 type Attributes = ReadonlyMap<string, Uint8Array>
 
 const NO_ATTRIBUTES: Attributes = new Map()
 const NO_NAMES: string[] = []
-/** The index at which the fields begin in a script's response. */
-const FIELDS_AT = 4
 /** The grid remembers only so many writers of a session. */
-const WRITERS_MAX = 12
+export const WRITERS_MAX = 12
 
 /**
  * This member's copy of one session. It shows the state in the grid, and on top of that the own writes that the grid has not
  * confirmed yet. If one of them fails, the rest is left as if it had never been made.
  */
-export class GridRecord {
+export class GridRecord implements SessionCopy {
   readonly key: RecordKey
   /** The id under which the grid has it. */
   storedId: string
@@ -60,8 +57,8 @@ export class GridRecord {
   expiresAtMs: number = Number.POSITIVE_INFINITY
   /** An access after this must be reported to the grid. */
   renewAtMs: number = Number.POSITIVE_INFINITY
-  /** Until when the list of its principal has it. */
-  listedUntilMs = 0
+  /** When the request began with which the database last confirmed the copy. */
+  checkedAtMs: number = Number.NEGATIVE_INFINITY
   /** The id that was decoded last. */
   #idBytes: Uint8Array | undefined
   #id = ''
@@ -69,9 +66,11 @@ export class GridRecord {
   #shown: Attributes = NO_ATTRIBUTES
   readonly #writers = new Map<string, number>()
   readonly #stamps = new Map<string, Stamp>()
-  /** `GridLink.epoch` when the copy was current. 0: others have changed the session since. */
+  /** `SessionDatabase.epoch` when the copy was current. 0: others have changed the session since. */
   #epoch = 0
   #marks = 0
+  /** The highest version that a notice has named. */
+  #noticed = 0
 
   constructor(key: RecordKey, id: string, nowMs: number) {
     this.key = key
@@ -116,7 +115,7 @@ export class GridRecord {
 
   /** Whether nobody else has changed the session, as far as the server of this epoch has reported. */
   isCurrent(epoch: number): boolean {
-    return epoch !== 0 && this.#epoch === epoch
+    return epoch !== 0 && this.#epoch === epoch && this.#noticed <= Number(this.version)
   }
 
   /**
@@ -129,15 +128,22 @@ export class GridRecord {
   }
 
   /** Call before a command whose response may make the copy current. */
-  sent(epoch: number): Sent {
-    return { epoch, marks: this.#marks, version: this.version }
+  sent(epoch: number, atMs: number): Sent {
+    return { epoch, marks: this.#marks, version: this.version, atMs }
   }
 
   /** Others have changed the session. `isLost`: the grid itself may have lost changes, so that its versions say nothing. */
   outdate(isLost = false): void {
     this.#epoch = 0
     this.#marks++
-    if (isLost) this.known = ''
+    if (!isLost) return
+    this.known = ''
+    this.#noticed = 0
+  }
+
+  /** The session has got this version. That may be the result of an own write, whose reply is still on its way. */
+  notice(version: number): void {
+    this.#noticed = Math.max(this.#noticed, version)
   }
 
   /** Whether the copy has a write that a client has seen. Writes to other sessions do not count. */
@@ -161,20 +167,20 @@ export class GridRecord {
   }
 
   /**
-   * Takes over a response of the scripts `READ` or `WRITE`. `isWritten`: it confirms the writes that were being sent. Returns the
-   * names of the attributes that others have changed.
+   * Takes over a reply. `isWritten`: it confirms the writes that were being sent. Returns the names of the attributes that others
+   * have changed.
    */
-  confirm(response: GridResponse, sent: Sent, isWritten: boolean, nowMs: number): string[] {
-    const [kind, version, ttl, writers] = response
+  confirm(reply: Found, sent: Sent, isWritten: boolean, nowMs: number): string[] {
+    const { version, ttlMs, fields, isComplete } = reply
     if (this.version !== sent.version && Number(version) < Number(this.version)) return this.#overtaken(isWritten)
-    const isNext = Number(version) === Number(this.known) + 1 && (this.known !== '' || this.version === '')
-    const isAlone = isWritten && isNext && response.length === FIELDS_AT
-    if (isAlone && this.waiting.length === 0 && this.id === this.storedId) {
-      // The usual case: nobody else wrote, and the grid has what is shown.
-      this.#confirmed = this.#shown
-      this.sending = []
-      this.#noteVersion(String(version), sent)
-      this.#noteTtl(Number(ttl), nowMs)
+    this.#noteVersion(reply, sent)
+    if (!isComplete && fields.size === 0 && (!isWritten || (this.waiting.length === 0 && this.id === this.storedId))) {
+      // The usual case: nobody else wrote. After a write, the grid has what is shown.
+      if (isWritten) {
+        this.#confirmed = this.#shown
+        this.sending = []
+      }
+      this.#noteTtl(ttlMs, nowMs)
       return NO_NAMES
     }
     let confirmed = this.#confirmed
@@ -184,13 +190,10 @@ export class GridRecord {
     }
     const id = confirmed.get(PUBLIC_ID) ?? encodeText(this.storedId)
     if (isWritten) this.storedId = decodeText(id)
-    const fields = fieldsOf(response)
-    if (String(kind) === 'all') confirmed = changed(new Map([[PUBLIC_ID, id]]), fields)
+    if (isComplete) confirmed = changed(new Map([[PUBLIC_ID, id]]), fields)
     else if (fields.size > 0) confirmed = changed(confirmed, fields)
-    this.#noteVersion(String(version), sent)
-    this.#noteWriters(String(writers))
     const names = this.#show(confirmed)
-    this.#noteTtl(Number(ttl), nowMs)
+    this.#noteTtl(ttlMs, nowMs)
     return names
   }
 
@@ -221,14 +224,12 @@ export class GridRecord {
     return others
   }
 
-  #noteVersion(version: string, sent: Sent): void {
+  #noteVersion({ version, writers }: Found, sent: Sent): void {
     this.version = version
     this.known = version
     if (this.#marks === sent.marks) this.#epoch = sent.epoch
-  }
-
-  #noteWriters(text: string): void {
-    for (const one of text.split(' ')) {
+    this.checkedAtMs = sent.atMs
+    for (const one of writers.split(' ')) {
       const [writer = '', seq] = one.split(':')
       if (writer !== '') this.#writers.set(writer, Math.max(Number(seq), this.#writers.get(writer) ?? 0))
     }
@@ -255,20 +256,4 @@ function changed(attributes: Attributes, writes: AttributeWrites): Attributes {
     else all.set(name, bytes)
   }
   return all
-}
-
-/** The fields of a response as attributes. Their bytes are copied, because the client's Buffers are parts of larger ones. */
-function fieldsOf(response: GridResponse): AttributeWrites {
-  const fields = new Map<string, Uint8Array | undefined>()
-  let length = 0
-  for (let at = FIELDS_AT + 1; at < response.length; at += 2) length += (response[at] as Buffer | null)?.length ?? 0
-  const memory = Buffer.allocUnsafeSlow(length)
-  let end = 0
-  for (let at = FIELDS_AT; at < response.length; at += 2) {
-    const bytes = (response[at + 1] ?? undefined) as Buffer | undefined
-    const start = end
-    if (bytes !== undefined) end += bytes.copy(memory, start)
-    fields.set(nameOf(response[at] as Buffer), bytes === undefined ? undefined : memory.subarray(start, end))
-  }
-  return fields
 }

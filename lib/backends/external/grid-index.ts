@@ -1,5 +1,3 @@
-import type { Buffer } from 'node:buffer'
-import { mapLimited } from '../../base/collections/map-limited.js'
 import { decodeText } from '../../channel/wire/text.js'
 import type { RecordChange, WriteOptions } from '../../replication/model/record-store.js'
 import type {
@@ -15,41 +13,36 @@ import { NO_RESPONSE, principalsPage } from '../../sessions/contract/session-ind
 import { whyOf } from '../../sessions/session/session-invalidation.js'
 import { SUBJECT } from '../../sessions/users/user-records.js'
 import type { GridStore } from './grid-store.js'
-import type { GridLayout } from './layout.js'
 
-/** How many keys a server checks in one step. It responds to nobody else meanwhile, for less than a millisecond. */
-const STEP_KEYS = '1000'
-
-/** How far a scan is: all primaries at its start, how many pairs of a prefix and a primary are done, and the cursor of the next. */
-type ScanPosition = [primaries: readonly string[], at: number, cursor: string]
-
-/** Finds sessions in the grid: by the lists of the principals, or by scanning the keys of every primary. */
+/** Finds and ends sessions in the grid. */
 export class GridIndex implements SessionIndex {
   readonly #store: GridStore
-  readonly #layout: GridLayout
   readonly #copies: number
 
   /** `copies`: how many servers must have a write by default. */
-  constructor(store: GridStore, layout: GridLayout, copies: number) {
+  constructor(store: GridStore, copies: number) {
     this.#copies = copies
     this.#store = store
-    this.#layout = layout
   }
 
   scan(query: ScanQuery): Promise<Page<string>> {
-    return this.#scan(query).catch(() => NO_RESPONSE)
+    const { database, hasBacklog } = this.#store
+    return database.scan(query).then(
+      page => ({ ...page, isComplete: page.isComplete && !hasBacklog }),
+      () => NO_RESPONSE,
+    )
   }
 
   byPrincipal(names: readonly string[]): Promise<Page<readonly SessionSummary[]>> {
     const isComplete = !this.#store.hasBacklog
-    return Promise.all(names.map(name => this.#store.users.sessions(name))).then(
+    return Promise.all(names.map(name => this.#store.database.sessionsOf(name))).then(
       items => ({ items, isComplete }),
       () => NO_RESPONSE,
     )
   }
 
   principals({ cursor = '', limit }: PageQuery): Promise<Page<PrincipalCount>> {
-    return this.#store.users.principals(cursor, limit).then(
+    return this.#store.database.principals(cursor, limit).then(
       items => principalsPage(items, limit, true),
       () => NO_RESPONSE,
     )
@@ -88,38 +81,8 @@ export class GridIndex implements SessionIndex {
     selects: (session: Pick<SessionSummary, 'id' | 'signOn'>) => boolean,
     send?: WriteOptions,
   ): Promise<number[]> {
-    // The lists do not have the logins that are still on their way from this member.
-    const all = [...this.#store.unsentOf(principal), ...(await this.#store.users.sessions(principal))]
-    return await mapLimited(new Set(all.filter(selects).map(({ id }) => id)), id => this.#store.end(id, why, send))
+    // The grid does not have the logins that are still on their way from this member.
+    const all = [...this.#store.unsentOf(principal), ...(await this.#store.database.sessionsOf(principal))]
+    return await this.#store.endAll(new Set(all.filter(selects).map(({ id }) => id)), why, send)
   }
-
-  async #scan({ idPrefix, cursor }: ScanQuery): Promise<Page<string>> {
-    const { link, hasBacklog } = this.#store
-    const [primaries, at, from]: ScanPosition =
-      cursor === undefined ? [await link.primaries(), 0, '0'] : JSON.parse(cursor)
-    const { all } = this.#layout
-    const layout = all[Math.floor(at / primaries.length)] ?? this.#layout
-    const pattern = `${escaped(layout.sessions)}*}${escaped(idPrefix)}*`
-    const command = ['SCAN', from, 'MATCH', pattern, 'COUNT', STEP_KEYS]
-    const [next, found] = (await link.sendTo(primaries[at % primaries.length] ?? '', command)) as [
-      Buffer,
-      readonly Buffer[],
-    ]
-    const keys = found.map(String)
-    // The key of a session stays for some time after its end.
-    const exists = await mapLimited(keys, key => link.send(['HEXISTS', key, '~v']))
-    const ids = keys.filter((_, place) => Number(exists[place]) === 1).map(key => this.#layout.idOf(key))
-    const position: ScanPosition = [primaries, String(next) === '0' ? at + 1 : at, String(next)]
-    const isLast = position[1] >= all.length * primaries.length
-    return {
-      items: ids.filter(id => id.startsWith(idPrefix)),
-      cursor: isLast ? undefined : JSON.stringify(position),
-      isComplete: !hasBacklog && (!isLast || (await link.primaries()).join() === primaries.join()),
-    }
-  }
-}
-
-/** A string in which no character stands for others. */
-function escaped(string: string): string {
-  return string.replace(/[\\*?[\]]/g, '\\$&')
 }

@@ -1,3 +1,4 @@
+import { flag, type RulesOf, wholeNumber } from '../../base/options.js'
 import type { Clock } from '../../base/runtime/runtime.js'
 import { pollUntil } from '../../base/runtime/time-limit.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
@@ -11,18 +12,28 @@ import type { CompositeStore } from '../../sessions/contract/composite-store.js'
 import type { BackendContext, SessionBackend, SessionState } from '../../sessions/contract/session-backend.js'
 import type { Topology } from '../../sessions/contract/topology.js'
 import { idIn, PUBLIC_ID } from '../../sessions/session/session.js'
-import type { FormerLayout } from './connect-redis.js'
+import type { ReadFormer } from './former-session.js'
 import { GridIndex } from './grid-index.js'
 import { GridStore, type GridStoreDeps } from './grid-store.js'
-import { nextId } from './layout.js'
 import { writerIn } from './write-name.js'
 
-/** The options of `redisHome`, checked. */
-interface GridSettings extends Pick<GridStoreDeps, 'client' | 'layout' | 'tracking' | 'cachedSessions' | 'queueBytes'> {
-  readonly reads: FormerLayout | undefined
+/** The options that all databases have. */
+export const CACHE_RULES: RulesOf<{ cachedSessions: number; tracking: boolean }> = {
+  cachedSessions: wholeNumber(10_000, 1, 10_000_000),
+  tracking: flag(true),
 }
 
-/** Stores the sessions in Redis or Valkey. Records without a session id, such as sign-ons, stay on every member. */
+/** How many bytes of writes can wait for the database by default. */
+export const QUEUE_BYTES = 16_777_216
+
+interface GridSettings extends Pick<GridStoreDeps, 'open' | 'cachedSessions' | 'queueBytes'> {
+  readonly readFormer: ReadFormer | undefined
+}
+
+/**
+ * Stores the sessions in a database outside of the members, which this folder calls the grid. Records without a session id, such as
+ * sign-ons, stay on every member.
+ */
 export class GridBackend implements SessionBackend {
   readonly store: CompositeStore
   readonly index: GridIndex
@@ -37,9 +48,10 @@ export class GridBackend implements SessionBackend {
     setWeight: () => {},
     placement: () => undefined,
     external: () => ({
-      problem: this.#sessions.link.problem,
+      product: this.#sessions.database.product,
+      problem: this.#sessions.database.problem,
       pending: this.#sessions.pending,
-      isTracked: this.#sessions.link.epoch !== 0,
+      isTracked: this.#sessions.database.epoch !== 0,
     }),
   }
   readonly freshness: Freshness
@@ -50,29 +62,27 @@ export class GridBackend implements SessionBackend {
   readonly #sessions: GridStore
   readonly #absent = new AbsentIds()
 
-  constructor({ clock, channel, replicated, sessions, codec }: BackendContext, { reads, ...settings }: GridSettings) {
+  constructor(
+    { clock, channel, replicated, sessions, codec }: BackendContext,
+    { readFormer, ...settings }: GridSettings,
+  ) {
     this.#clock = clock
     this.#replicated = replicated.scope
     this.#sessions = new GridStore({
       ...settings,
       clock,
       writer: writerIn(channel.local.id),
-      former: reads && {
-        keys: id => prefixed(reads.key(id), settings.client.keyPrefix),
-        read: (id, text) =>
-          reads.read(id, text, { ...sessions, codec, wallMs: clock.wall(), clusterMs: channel.clusterTime() }),
-      },
+      readFormer:
+        readFormer &&
+        ((id, text) =>
+          readFormer(id, text, { ...sessions, codec, wallMs: clock.wall(), clusterMs: channel.clusterTime() })),
       // Otherwise writes wait until the grid responds.
       failsFast: sessions.onShortfall === 'throw',
       clusterMs: () => channel.clusterTime(),
       isPresent: writer => channel.members.some(({ id }) => writerIn(id) === writer),
       changed: replicated.emit,
     })
-    this.index = new GridIndex(
-      this.#sessions,
-      settings.layout,
-      typeof sessions.copies === 'number' ? Math.max(1, sessions.copies) : 1,
-    )
+    this.index = new GridIndex(this.#sessions, typeof sessions.copies === 'number' ? Math.max(1, sessions.copies) : 1)
     replicated.onChange(change => {
       if (change.kind !== 'removed' || change.reason === 'moved') return
       const id = idIn(change.before)
@@ -82,7 +92,7 @@ export class GridBackend implements SessionBackend {
     this.store = replicated.store
     this.store.attach(this.#sessions, writes => writes.has(PUBLIC_ID))
     this.freshness = replicated.scope
-    this.ready = Promise.all([replicated.scope.ready, this.#sessions.link.ready]).then()
+    this.ready = Promise.all([replicated.scope.ready, this.#sessions.database.ready]).then()
   }
 
   load(id: string, seen: readonly Dot[]): Promise<SessionState> | undefined {
@@ -103,7 +113,7 @@ export class GridBackend implements SessionBackend {
 
   placedId(id: string, key: RecordKey | undefined): string {
     const old = key === undefined ? undefined : this.#sessions.idOf(key)
-    return old === undefined ? id : nextId(id, old)
+    return old === undefined ? id : (this.#sessions.database.nextId?.(id, old) ?? id)
   }
 
   watch(key: RecordKey): void {
@@ -134,9 +144,4 @@ export class GridBackend implements SessionBackend {
     this.#replicated.close()
     await this.#sessions.close()
   }
-}
-
-/** The other library has written through the application's client. The application may have put its `keyPrefix` into the key. */
-function prefixed(key: string, keyPrefix: string): string[] {
-  return keyPrefix !== '' && key.startsWith(keyPrefix) ? [keyPrefix + key, key] : [keyPrefix + key]
 }

@@ -13,6 +13,7 @@ export class GridReceipt {
   readonly timeoutMs: number
   /** Whether the writer was promised that its write will be stored. Then it must not be given up. */
   isPromised = false
+  readonly #clock: Clock
   readonly #settled: WriteOptions['settled']
   readonly #timer: Timer | undefined
   readonly #failsFast: boolean
@@ -24,6 +25,7 @@ export class GridReceipt {
     { ack = 'none', copies = 1, timeoutMs = 1_000, settled }: WriteOptions = {},
     failsFast = false,
   ) {
+    this.#clock = clock
     this.#failsFast = failsFast
     this.wanted = ack === 'none' ? 0 : copies === 'all' ? 1 : copies
     this.timeoutMs = timeoutMs
@@ -51,9 +53,11 @@ export class GridReceipt {
     this.#settled?.({ outcome, wanted: this.wanted, received: copies, applied: copies, faulty: [] }, isLost)
   }
 
-  /** So many servers have the write. */
-  stored(copies: number): void {
-    this.settle(copies >= this.wanted ? 'met' : 'short', copies)
+  /** So many servers have the write. `afterMs`: the writer learns it only then, and its time limit does not count that. */
+  stored(copies: number, afterMs = 0): void {
+    this.#timer?.cancel()
+    if (afterMs > 0) this.#clock.setTimer(afterMs, () => this.stored(copies))
+    else this.settle(copies >= this.wanted ? 'met' : 'short', copies)
   }
 
   lost(): void {

@@ -1,18 +1,11 @@
-import { Buffer } from 'node:buffer'
 import type { Clock, Timer } from '../../base/runtime/runtime.js'
 import { decodeText } from '../../channel/wire/text.js'
 import type { AttributeWrites } from '../../replication/model/record-store.js'
-import { PRINCIPAL } from '../../sessions/session/principal.js'
-import { ENDS_AT, PUBLIC_ID } from '../../sessions/session/session.js'
-import type { CommandPart } from './clients/redis-client.js'
+import { PUBLIC_ID } from '../../sessions/session/session.js'
 import type { GridReceipt } from './grid-receipt.js'
 import type { GridRecord, GridWrite } from './grid-record.js'
-import { fieldOf, type GridLayout } from './layout.js'
-import { GridRefusedError, ignoreRefusal, isFinal } from './link/grid-errors.js'
-import type { GridLink } from './link/grid-link.js'
-import { END, type ScriptCall, WRITE } from './scripts.js'
 import type { SessionCache } from './session-cache.js'
-import type { UserLists } from './user-lists.js'
+import { GridRefusedError, type SessionChange, type SessionDatabase } from './session-database.js'
 
 const RETRY_MS = 200
 /** How many sessions are written at the same time when the grid is back. */
@@ -28,29 +21,23 @@ interface Invalidation {
   readonly ids: Set<string>
   readonly why: string
   readonly receipt: GridReceipt
+  /** How long the receipt waits when the grid has the end. */
+  readonly afterMs: number
   isSending: boolean
 }
 
 interface GridWriterDeps {
   readonly clock: Clock
-  readonly link: GridLink
-  readonly layout: GridLayout
+  readonly database: SessionDatabase
   readonly cache: SessionCache
-  readonly users: UserLists
-  /** Names this member in the grid. */
-  readonly writer: string
   readonly queueBytes: number
   /** Whether a write fails if the grid does not respond. Otherwise it is repeated. */
   readonly failsFast: boolean
-  /** Milliseconds on the group's common clock. */
-  clusterMs(): number
-  /** The keys under which another library may have a session. */
-  formerKeys(id: string): readonly string[]
 }
 
 /**
  * Sends writes to the grid. A session sends one write at a time, and what is written meanwhile goes together with the next one. So
- * the writes of this member arrive in their order. If the grid does not respond, they are repeated until it does; the script
+ * the writes of this member arrive in their order. If the grid does not respond, they are repeated until it does; the grid
  * notices a write that it already has.
  */
 export class GridWriter {
@@ -109,10 +96,10 @@ export class GridWriter {
   }
 
   /** Ends a session in the grid. Its writes that have not been sent are dropped. */
-  end(record: GridRecord, why: string, receipt: GridReceipt): void {
+  end(record: GridRecord, why: string, receipt: GridReceipt, afterMs = 0): void {
     this.drop(record)
     const ids = new Set([record.storedId, record.id])
-    const invalidation = { ids, why, receipt, isSending: false }
+    const invalidation = { ids, why, receipt, afterMs, isSending: false }
     for (const id of ids) this.#invalidations.set(id, invalidation)
     void this.#end(invalidation)
   }
@@ -137,7 +124,7 @@ export class GridWriter {
     // Each one once: a server that is still starting refuses all of them.
     const held = [...this.#held]
     this.#wasRefused = false
-    while (held.length > 0 && !this.#wasRefused && this.#deps.link.isOpen) {
+    while (held.length > 0 && !this.#wasRefused && this.#deps.database.isOpen) {
       const some = held.splice(0, portionOf(held)).filter(record => this.#held.has(record))
       for (const record of some) {
         this.#held.delete(record)
@@ -177,37 +164,27 @@ export class GridWriter {
 
   /** Sends writes. Returns false if they must be repeated. */
   async #write(record: GridRecord, batch: readonly GridWrite[]): Promise<boolean> {
-    const { clock, link, cache } = this.#deps
-    const [first] = batch
-    const writes: AttributeWrites =
-      batch.length === 1 && first !== undefined ? first.writes : new Map(batch.flatMap(one => [...one.writes]))
+    const { clock, database, cache } = this.#deps
     const wanted = Math.max(...batch.map(({ receipt }) => receipt.wanted))
     const timeoutMs = Math.max(...batch.map(({ receipt }) => (receipt.wanted > 1 ? receipt.timeoutMs : 0)))
-    const sent = record.sent(wanted > 1 ? 0 : link.epoch)
-    const { storedId, storedPrincipal } = record
+    const sent = record.sent(wanted > 1 ? 0 : database.epoch, clock.monotonic())
     try {
-      await this.#list(record, writes)
-      const call = this.#call(record, writes, batch)
-      const [response, copies] = wanted > 1 ? await link.runCopied(call, { wanted, timeoutMs }) : [await link.run(call)]
-      if (record.isTakenOver && sent.version === '') await this.#deleteFormer(storedId).catch(ignoreRefusal)
+      const [reply, copies] = await database.write(changeOf(record, batch), { wanted, timeoutMs })
       if (record.sending !== batch) return true
-      const [kind, why, to] = response
-      if (String(kind) === 'ended' && String(why) === 'moved') {
+      if (reply.kind === 'moved') {
         // Another member gave it a new id, or this one did and did not get the response.
-        this.#moved(record, String(to))
+        this.#moved(record, reply.to)
         return true
       }
-      if (String(kind) === 'ended' || String(kind) === 'none') {
+      if (reply.kind !== 'found') {
         // A logout overtakes a write. But the write is lost if the session has vanished, or could not begin.
-        this.drop(record, String(kind) === 'none' || (record.version === '' && !record.isTakenOver))
-        cache.end(record, 'remote', String(kind) === 'none' ? 'expired' : String(why))
+        this.drop(record, reply.kind === 'none' || (record.version === '' && !record.isTakenOver))
+        cache.end(record, 'remote', reply.kind === 'none' ? 'expired' : reply.why)
         return true
       }
       const before = [record.id, record.storedId]
-      cache.changed(record, record.confirm(response, sent, true, clock.monotonic()), 'remote', before)
+      cache.changed(record, record.confirm(reply, sent, true, clock.monotonic()), 'remote', before)
       this.#forget(batch)
-      if (storedPrincipal !== undefined && storedId !== record.storedId)
-        this.#deps.users.remove(decodeText(storedPrincipal), storedId)
       if (copies === undefined) for (const { receipt } of batch) receipt.stored(1)
       else void this.#count(batch, copies)
     } catch (error) {
@@ -231,11 +208,6 @@ export class GridWriter {
     for (const { receipt } of batch) receipt.stored(copies)
   }
 
-  /** Otherwise the session would be taken over again after its logout. */
-  async #deleteFormer(id: string): Promise<void> {
-    for (const key of this.#deps.formerKeys(id)) await this.#deps.link.send(['DEL', key])
-  }
-
   #refused(record: GridRecord, batch: readonly GridWrite[]): void {
     const { cache } = this.#deps
     if (record.version === '') {
@@ -255,53 +227,12 @@ export class GridWriter {
     this.#deps.cache.changed(record, [PUBLIC_ID], 'remote', before)
   }
 
-  /** The list of the principal's sessions comes first. An entry without a session does no harm, but one must not be missing. */
-  async #list(record: GridRecord, writes: AttributeWrites): Promise<void> {
-    if (writes.has(PRINCIPAL) || writes.has(PUBLIC_ID) || writes.has(ENDS_AT)) record.listedUntilMs = 0
-    await this.#deps.users.list(record)
-  }
-
-  #call(record: GridRecord, writes: AttributeWrites, batch: readonly GridWrite[]): ScriptCall {
-    const { layout, writer, clusterMs } = this.#deps
-    const id = writes.get(PUBLIC_ID)
-    const newId = id === undefined ? undefined : decodeText(id)
-    const isRename = newId !== undefined && newId !== record.storedId
-    const removed: string[] = []
-    const changed: CommandPart[] = []
-    /** Of the removed fields, and of the changed ones. */
-    const origins: [string, string] = ['', '']
-    for (const [name, bytes] of writes) {
-      if (name === PUBLIC_ID) continue
-      origins[bytes === undefined ? 0 : 1] += `${batch.findLast(write => write.writes.has(name))?.origin} `
-      if (bytes === undefined) removed.push(fieldOf(name))
-      else changed.push(fieldOf(name), Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))
-    }
-    const mode = record.version !== '' ? '' : record.isTakenOver ? 'first' : 'new'
-    // From the first version on, the grid knows what has changed, and need not send everything back.
-    const head = [
-      record.version === '' ? '0' : record.known,
-      String(Math.floor(clusterMs())),
-      writer,
-      String(batch.at(-1)?.seq),
-      mode,
-    ]
-    const args = [
-      ...head,
-      String(removed.length),
-      origins.join(''),
-      ...(isRename ? [newId] : []),
-      ...removed,
-      ...changed,
-    ]
-    return layout.call(WRITE, record.storedId, args, isRename ? newId : undefined)
-  }
-
   async #end(invalidation: Invalidation): Promise<void> {
     if (invalidation.isSending) return
     invalidation.isSending = true
     const { receipt } = invalidation
     try {
-      receipt.stored(await this.#endId(invalidation, [...invalidation.ids][0] ?? ''))
+      receipt.stored(await this.#endId(invalidation, [...invalidation.ids][0] ?? ''), invalidation.afterMs)
     } catch (error) {
       if (isRepeated(error, [invalidation], false)) {
         invalidation.isSending = false
@@ -316,19 +247,11 @@ export class GridWriter {
 
   /** Follows the session to its new ids. Resolves to the number of servers that have its end. */
   async #endId(invalidation: Invalidation, id: string): Promise<number> {
-    const { link, layout, users } = this.#deps
-    const { receipt, why } = invalidation
-    const call = layout.call(END, id, [why])
-    await this.#deleteFormer(id)
-    const [[kind, detail, to], copies] =
-      receipt.wanted > 1 ? await link.runCopied(call, receipt) : [await link.run(call), 1]
-    if (String(kind) === 'ended' && String(detail) === 'moved') {
-      invalidation.ids.add(String(to))
-      this.#invalidations.set(String(to), invalidation)
-      return await this.#endId(invalidation, String(to))
-    }
-    if (String(kind) === 'done' && detail) users.remove(String(detail), id)
-    return await copies
+    const [reply, copies = 1] = await this.#deps.database.end(id, invalidation.why, invalidation.receipt)
+    if (reply.kind !== 'moved') return await copies
+    invalidation.ids.add(reply.to)
+    this.#invalidations.set(reply.to, invalidation)
+    return await this.#endId(invalidation, reply.to)
   }
 
   /** Call when a session has ended. Nobody needs its writes any more. `isLost`: their writers get an error. */
@@ -349,13 +272,32 @@ export class GridWriter {
   }
 }
 
+function changeOf(record: GridRecord, batch: readonly GridWrite[]): SessionChange {
+  const [first] = batch
+  let writes: AttributeWrites =
+    batch.length === 1 && first !== undefined ? first.writes : new Map(batch.flatMap(one => [...one.writes]))
+  const id = writes.get(PUBLIC_ID)
+  const newId = id && decodeText(id)
+  if (id !== undefined) writes = new Map([...writes].filter(([name]) => name !== PUBLIC_ID))
+  return {
+    id: record.storedId,
+    newId: newId === record.storedId ? undefined : newId,
+    mode: record.version !== '' ? '' : record.isTakenOver ? 'first' : 'new',
+    known: record.known,
+    seq: batch.at(-1)?.seq ?? 0,
+    writes,
+    originOf: name => batch.findLast(write => write.writes.has(name))?.origin ?? '',
+    copy: record,
+  }
+}
+
 function isRepeated(
   error: unknown,
   changes: readonly { readonly receipt: GridReceipt }[],
   failsFast: boolean,
 ): boolean {
   const isPromised = changes.some(({ receipt }) => receipt.isPromised)
-  return error instanceof GridRefusedError ? isPromised && !isFinal(error) : isPromised || !failsFast
+  return error instanceof GridRefusedError ? isPromised && !error.isFinal : isPromised || !failsFast
 }
 
 /** How many of the first sessions are written together. */

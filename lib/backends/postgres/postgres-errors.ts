@@ -1,0 +1,48 @@
+import { GridAwayError, GridRefusedError } from '../external/session-database.js'
+
+/** A row of a result. All values are text. */
+export type Row = readonly (string | null)[]
+
+/** Runs SQL. Without values, it may be several statements, which form one transaction. */
+export type Query = (text: string, values?: readonly unknown[]) => Promise<readonly Row[]>
+
+/** The codes are those of SQLSTATE. The connection is lost, or the server starts or stops. */
+const AWAY = /^(08|57P0|53300)/
+/** The server has become a standby or read-only, or the tables have gone. A new connection finds out which. */
+const UNUSABLE = /^(25006|0A000|42P01|3F000)/
+/** Another transaction was in the way, so the statement can be repeated. */
+const CONFLICT = /^40/
+/** One row is the cause. The text of such an error can quote the row. */
+const BAD_ROW = /^(22|23|54|P0)/
+/** The login was refused, or the database does not exist. */
+const WRONG_SETTINGS = /^(28|3D)/
+
+const REMEDIES: readonly (readonly [RegExp, string])[] = [
+  [/^28|^3D|password/, 'Check the user, the password, the database and ssl in the settings of the pool'],
+  [/^53100/, 'Make room on the disk of the database'],
+  [/^53300/, 'Each server needs two connections. Raise max_connections, or use PgBouncer'],
+  [/^25006|^0A000/, 'The pool must lead to the primary, and that must take writes'],
+  [/certificate/, 'Give the pool the authority of the certificate as ssl.ca'],
+  [/^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN)/, 'Check that PostgreSQL runs, and the host and port of the pool'],
+]
+
+/** The database cannot store sessions until somebody changes it, or the options. The message names the remedy. */
+export class SetUpError extends GridRefusedError {}
+
+/** The statement has changed nothing, and may succeed if it is repeated. */
+export class ConflictError extends GridAwayError {}
+
+/** The connection must be replaced. */
+export class LostError extends GridAwayError {}
+
+/** Classifies an error of `pg`. The result has no `cause`, because that can contain a session id or a password. */
+export function errorOf(error: unknown): Error {
+  const { message = '', code = '', severity } = Object(error) as { message?: string; code?: string; severity?: string }
+  if (severity !== undefined && BAD_ROW.test(code))
+    return new GridRefusedError(`it has refused a session with the error code ${code}. See its log`, true)
+  const remedy = REMEDIES.find(([pattern]) => pattern.test(`${code} ${message}`))?.[1]
+  const text = (message || code || String(error)) + (remedy === undefined ? '' : `. ${remedy}`)
+  if (severity === undefined || AWAY.test(code) || UNUSABLE.test(code)) return new LostError(text)
+  if (WRONG_SETTINGS.test(code)) return new SetUpError(text)
+  return CONFLICT.test(code) ? new ConflictError(text) : new GridRefusedError(text)
+}

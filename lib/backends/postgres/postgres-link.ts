@@ -1,0 +1,162 @@
+import { TribelineError } from '../../base/errors.js'
+import type { Timer } from '../../base/runtime/runtime.js'
+import { pollUntil } from '../../base/runtime/time-limit.js'
+import { Warnings } from '../../base/warnings.js'
+import type { DatabaseDeps } from '../external/session-database.js'
+import { ChangeLog } from './change-log.js'
+import { Connection, type PostgresPool, RESPONSE_MS } from './connection.js'
+import { type Query, SetUpError } from './postgres-errors.js'
+import { prepareTables, type Tables } from './schema.js'
+import { StatementQueue } from './statement-queue.js'
+import { type Statements, SWEEP_ROWS, statementsOf } from './statements.js'
+
+/** How often a member checks its connections. So `status` shows an outage also if no request comes. */
+const PROBE_MS = 5_000
+const PROBES_PER_SWEEP = 12
+/** How long a refusal counts as a problem. */
+const ERROR_MS = 5_000
+/** A standby would respond to reads with old rows. This fails there, and does nothing on a primary. */
+const PROBE = 'SELECT CASE WHEN pg_is_in_recovery() THEN pg_current_xact_id() END'
+
+/** The options of `postgresHome` that concern PostgreSQL itself, checked. */
+export interface PostgresSettings {
+  readonly pool: PostgresPool
+  readonly tables: Tables
+  readonly tracking: boolean
+}
+
+/** The two connections of a member: reads do not wait for commits. It keeps them usable, and deletes what has expired. */
+export class PostgresLink {
+  /** See `SessionDatabase.ready`. */
+  readonly ready: Promise<void>
+  readonly reads: StatementQueue
+  readonly writes: StatementQueue
+  readonly log: ChangeLog
+  statements: Statements
+  /** Whether the table of connect-pg-simple is used. It may have been dropped while this member runs. */
+  hasFormer: boolean
+  readonly #deps: DatabaseDeps
+  readonly #settings: PostgresSettings
+  readonly #reader: Connection
+  readonly #writer: Connection
+  /** What was reported since the last connection. */
+  readonly #warnings = new Warnings()
+  #refusal: { readonly message: string; readonly untilMs: number } | undefined
+  #timer: Timer | undefined
+  #opened = 0
+  #state: 'starting' | 'running' | 'closed' = 'starting'
+
+  constructor(deps: DatabaseDeps, settings: PostgresSettings) {
+    const { clock, writer } = deps
+    const { pool, tables } = settings
+    this.#deps = deps
+    this.#settings = settings
+    this.statements = statementsOf(tables)
+    this.hasFormer = tables.former !== undefined
+    const connect = (name: string, down: () => void): Connection =>
+      new Connection({
+        clock,
+        pool,
+        name: `${writer} ${name}`,
+        prepare: query => this.#prepare(query),
+        up: () => this.#up(),
+        down: () => {
+          down()
+          this.#warnOfOutage()
+        },
+      })
+    this.#reader = connect('reads', () => this.log?.reset())
+    this.#writer = connect('writes', () => {})
+    this.reads = new StatementQueue(clock, this.#reader, error => this.failed(error))
+    this.writes = new StatementQueue(clock, this.#writer, error => this.failed(error))
+    this.log = new ChangeLog(deps, tables.changes, this.reads, this.writes)
+    this.ready = this.#start()
+  }
+
+  get isOpen(): boolean {
+    return this.#writer.error === undefined
+  }
+
+  get problem(): string | undefined {
+    const isRecent = this.#deps.clock.monotonic() < (this.#refusal?.untilMs ?? 0)
+    return this.#outage?.message ?? (isRecent ? this.#refusal?.message : undefined)
+  }
+
+  /** Requests only learn that the sessions are unavailable, so the reason is reported here. */
+  failed({ message }: Error): void {
+    if (this.#outage !== undefined) return
+    this.#refusal = { message, untilMs: this.#deps.clock.monotonic() + ERROR_MS }
+    this.#warn(`PostgreSQL has not done what the sessions need: ${message}`)
+  }
+
+  close(): void {
+    this.#state = 'closed'
+    this.#timer?.cancel()
+    this.#reader.close()
+    this.#writer.close()
+  }
+
+  get #outage(): Error | undefined {
+    return this.#writer.error ?? this.#reader.error
+  }
+
+  /** If the database is only away, the member starts, and responds with 503 until it is back. */
+  async #start(): Promise<void> {
+    const isRefused = (): boolean => [this.#reader, this.#writer].every(({ error }) => error instanceof SetUpError)
+    await pollUntil(this.#deps.clock, () => this.#opened >= 2 || isRefused(), RESPONSE_MS * 1.5)
+    if (isRefused())
+      throw new TribelineError('DATABASE_UNUSABLE', `PostgreSQL cannot store the sessions: ${this.problem}`)
+    await this.#track()
+    if (this.#state === 'closed') return
+    this.#state = 'running'
+    this.#warnOfOutage()
+    this.#probeLater(0)
+  }
+
+  async #prepare(query: Query): Promise<void> {
+    const { tables } = this.#settings
+    await query(PROBE)
+    const hasFormer = await prepareTables(query, tables)
+    if (hasFormer === this.hasFormer) return
+    const missing = `the table ${tables.former} of the option reads is missing`
+    if (this.#state === 'starting') throw new SetUpError(`${missing}. Correct its name, or remove the option`)
+    if (!hasFormer) this.#warn(`In PostgreSQL, ${missing}. Remove the option.`)
+    this.hasFormer = hasFormer
+    this.statements = statementsOf(hasFormer ? tables : { ...tables, former: undefined })
+  }
+
+  #up(): void {
+    this.#opened++
+    if (this.#outage !== undefined) return
+    if (this.#refusal === undefined || this.problem === undefined) this.#warnings.reset()
+    this.#deps.back()
+    if (this.#state === 'running') void this.#track()
+  }
+
+  async #track(): Promise<void> {
+    if (this.#settings.tracking && this.log.epoch === 0) await this.log.renew()?.catch(() => {})
+  }
+
+  #probeLater(probes: number): void {
+    if (this.#state === 'closed') return
+    const next = (): void => this.#probeLater(probes + 1)
+    this.#timer = this.#deps.clock.setTimer(PROBE_MS, () => void this.#probe(probes).then(next, next))
+  }
+
+  async #probe(probes: number): Promise<void> {
+    await Promise.all([this.reads, this.writes].map(queue => queue.query(PROBE)))
+    await this.#track()
+    if (probes % PROBES_PER_SWEEP !== 0) return
+    while ((await this.writes.query(this.statements.sweep)).length === SWEEP_ROWS);
+    await this.log.prune()
+  }
+
+  #warnOfOutage(): void {
+    if (this.#state === 'running' && this.#outage !== undefined)
+      this.#warn(`The sessions in PostgreSQL are not available: ${this.problem}`, 'outage')
+  }
+
+  #warn(message: string, kind = message): void {
+    if (this.#state === 'running') this.#warnings.emit('TRIBELINE_POSTGRES', message, kind)
+  }
+}
