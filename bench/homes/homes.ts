@@ -17,7 +17,7 @@ import { cpuMsOf, Worker } from '../harness/worker.js'
 import type { LoadOrders } from '../http/http-load.js'
 import type { HttpServerConfig, HttpServerOrders } from '../http/http-server.js'
 
-const IN_POSTGRES = ['connect-pg-simple', 'postgresHome'] as const
+const IN_POSTGRES = ['connect-pg-simple', 'postgresHome', 'postgresHome-store'] as const
 const HOMES = [
   'memory',
   'connect-redis',
@@ -50,7 +50,8 @@ const STACKS: Readonly<Record<Home, Pick<HttpServerConfig, 'stack' | 'home'>>> =
   disk: { stack: 'store', home: 'disk' },
   backup: { stack: 'store', home: 'backup' },
   'connect-pg-simple': { stack: 'postgres' },
-  postgresHome: { stack: 'store', home: 'postgres' },
+  postgresHome: { stack: 'drop-in', home: 'postgres' },
+  'postgresHome-store': { stack: 'store', home: 'postgres' },
 }
 
 /** The servers with one home of their sessions, a Redis and a load generator of their own. */
@@ -79,7 +80,7 @@ export const homes: Bench = {
     'read looks at the session, write changes one number in it. memory: express-session with its MemoryStore, which does ' +
     'next to nothing, so no store can cost much less. CPU is that of all servers and of the database, without the clients. ' +
     'Bytes and round trips are those between the servers and Redis. Each client stays with one server, ' +
-    'except in write anywhere. PostgreSQL has its default settings, so it syncs each commit.',
+    'except in write anywhere. postgresHome: with tribeline/express-session. PostgreSQL has its default settings, so it syncs each commit.',
   measures: [
     { key: 'perSecond', title: 'requests', unit: '1/s', better: 'more' },
     { key: 'cpuUs', title: 'CPU per request', unit: 'µs CPU', better: 'less' },
@@ -155,7 +156,8 @@ async function start(home: Home, ends: (() => unknown)[]): Promise<Side | undefi
 }
 
 async function measure(side: Side, path: string, requests: number): Promise<Omit<Row, 'labels'>> {
-  // What the side before has left behind settles first.
+  // What the side before has left behind settles first. This side has been idle, so its copies are no longer trusted.
+  await side.load.ask('run', { path: '/read', requests: Math.min(requests, SESSIONS) })
   await delay(50)
   const before = await usage(side)
   const hops = path === ANYWHERE
@@ -165,8 +167,8 @@ async function measure(side: Side, path: string, requests: number): Promise<Omit
     values: {
       perSecond: (requests * 1_000) / elapsedMs,
       cpuUs: ((after.cpuMs - before.cpuMs) * 1_000) / requests,
-      trips: (after.trips - before.trips) / requests,
-      bytes: (after.bytes - before.bytes) / requests,
+      trips: side.postgres ? null : (after.trips - before.trips) / requests,
+      bytes: side.postgres ? null : (after.bytes - before.bytes) / requests,
     },
     ...(wrong > 0 ? { note: `${wrong} wrong answers` } : {}),
   }

@@ -185,7 +185,10 @@ async function storeOf(config: HttpServerConfig): Promise<Store | undefined> {
   if (config.stack === 'store') return new TribelineStore({ cluster: await join(config) })
   if (config.stack === 'postgres') {
     const PgStore = (load('connect-pg-simple') as (library: unknown) => new (options: object) => Store)(session)
-    return new PgStore({ pool: poolOf(config), createTableIfMissing: true })
+    const store = new PgStore({ pool: poolOf(config), createTableIfMissing: true })
+    // It creates its table at the first call, and fails if two servers do that at once.
+    await new Promise(resolve => store.get('none', resolve))
+    return store
   }
   if (config.stack !== 'redis') return undefined
   const { RedisStore } = load('connect-redis') as { RedisStore: new (options: { client: unknown }) => Store }
@@ -202,7 +205,8 @@ async function storeOf(config: HttpServerConfig): Promise<Store | undefined> {
 }
 
 function poolOf({ postgres }: HttpServerConfig): Pool {
-  return new (load('pg') as { Pool: typeof Pool }).Pool(postgres)
+  const pg = load('pg') as { Pool: typeof Pool }
+  return new pg.Pool(postgres)
 }
 
 async function join(config: HttpServerConfig): Promise<Cluster> {

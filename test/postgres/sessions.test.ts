@@ -221,13 +221,15 @@ test('a lock on the table does not pile up connections', async t => {
   const a = await member('a', { pool: { application_name: table }, home: { tracking: false } })
   const id = await begin(a, { n: 0 })
   const other = await transaction(t, `LOCK ${table}`)
+  const connections = "SELECT FROM pg_stat_activity WHERE application_name = 'TABLE_'"
   for (let round = 0; round < 3; round++) {
     t.is(await look(a, id), UNAVAILABLE)
-    await until(() => a.stats().database?.problem === undefined)
+    await until(async () => (await sql(`${connections} AND state = 'idle'`)).length === 2)
+    t.regex(a.stats().database?.problem ?? '', /look for a lock/)
   }
-  await until(async () => (await sql("SELECT FROM pg_stat_activity WHERE application_name = 'TABLE_'")).length === 2)
+  await until(async () => (await sql(connections)).length === 2)
   await other.query('COMMIT')
-  t.is(await look(a, id), 0)
+  await until(async () => (await look(a, id)) === 0)
 })
 
 test('a new id replaces the old one on all members, and a late write follows it', async t => {
@@ -266,6 +268,17 @@ for (const [name, successor] of Object.entries(SUCCESSORS)) {
       t.regex(both.join(), /^pear \d{5},pear \d{5}$/, 'also if two servers take it over at once')
       t.is(await text(browser, there, '/put/fig'), 'pear,fig')
     }
+    const [known, large] = [new Browser(before), new Browser(before)]
+    for (const [browser, more] of [
+      [known, { passport: { user: 'ann' } }],
+      [large, { ['x'.repeat(300)]: 1 }],
+    ] as const) {
+      await text(browser, before, '/put/plum')
+      await sql(`UPDATE "${tableName}" SET sess = sess::jsonb || $1 WHERE sess::text LIKE '%plum%'`, [more])
+      t.regex(await text(browser, here, '/'), browser === known ? /^plum/ : /^undefined/)
+      await until(() => members[0].stats().database?.pending === 0)
+    }
+    t.is((await members[1].users.listSessions('ann')).sessions.length, 1, 'a read gives the session its principal')
     const cookies = [...leaving.cookies]
     await text(leaving, here, '/logout')
     for (const port of [before, ...ports]) t.regex(await text(new Browser(port, cookies), port, '/'), /^undefined/)
@@ -285,15 +298,26 @@ test('a role without the right to create tables is told what to run, step by ste
   const start = (password = 'hunter2') => member('a', { pool: { user: table, password }, home: { schema: table } })
   const refusal = async (password?: string) => (await t.throwsAsync(start(password))).message
   t.regex(await refusal('hunter3'), /^(?!.*hunter).*password authentication failed.*Check the user/)
-  t.regex(await refusal(), new RegExp(`permission denied.*"npx tribeline schema --schema ${table} --table ${table}"`))
+  t.regex(
+    await refusal(),
+    new RegExp(`permission denied.*"npx --no tribeline schema --schema ${table} --table ${table}"`),
+  )
   await sql(postgresSchema({ schema: table, table }))
   await sql(/Run: (.*)/.exec(await refusal())?.[1] ?? '')
   await sql('ALTER TABLE TABLE_.TABLE_ DISABLE TRIGGER deleted')
   t.regex(await refusal(), /a trigger .* is missing or disabled/)
-  await sql('ALTER TABLE TABLE_.TABLE_ ENABLE TRIGGER deleted')
+  await sql(postgresSchema({ schema: table, table }))
   const a = await start()
   t.is(await change(a, await begin(a, { n: 0 }), 1), 'met')
   t.deepEqual(a.stats().database, { product: 'PostgreSQL', problem: undefined, pending: 0, isTracked: true })
+})
+
+test('a table that is dropped is created again', async t => {
+  const { sql, member } = postgresGroup(t, server())
+  const a = await member('a')
+  await sql('DROP TABLE TABLE_')
+  await until(async () => (await change(a, await begin(a, { n: 0 }).catch(() => 'none'), 1)) === 'met')
+  t.is((await sql('SELECT FROM TABLE_')).length, 1)
 })
 
 test('members that start together create a schema and its tables once', async t => {
@@ -312,6 +336,8 @@ test('wrong options and databases are refused at the start', async t => {
   t.throws(() => postgresHome({ pool, tableName: 'a' } as never), { message: /tableName/ })
   await t.throwsAsync(member('a', { sessions: { copies: 2 } }), { message: /copies must be at most 1/ })
   await t.throwsAsync(member('a', { pool: { database: 'none' } }), { message: /does not exist\. Check the user/ })
+  const bounced = { port: await server().bouncer(), options: '-c role=postgres' }
+  await t.throwsAsync(member('a', { pool: bounced }), { message: /startup parameter.*ALTER ROLE/ })
   await sql("CREATE DATABASE TABLE_ ENCODING 'LATIN1' TEMPLATE template0")
   await t.throwsAsync(member('a', { pool: { database: table } }), { message: /LATIN1\. Use a database/ })
   await sql('CREATE TABLE TABLE_ (sid text)')

@@ -2,7 +2,7 @@ import type { Buffer } from 'node:buffer'
 import { mapLimited } from '../../base/collections/map-limited.js'
 import type { Clock } from '../../base/runtime/runtime.js'
 import { pollUntil, sleep, TimeLimit } from '../../base/runtime/time-limit.js'
-import { warn } from '../../base/warnings.js'
+import { Warnings, warn } from '../../base/warnings.js'
 import { decodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type {
@@ -79,6 +79,7 @@ export class GridStore implements RecordStore {
   readonly #cache: SessionCache
   readonly #writer: GridWriter
   readonly #failsFast: boolean
+  readonly #warnings = new Warnings()
   readonly #reads = new Map<string, Read>()
   /** Reads that do not count as an access. */
   readonly #peeks = new Map<string, Read>()
@@ -388,7 +389,7 @@ export class GridStore implements RecordStore {
       if (known !== undefined) return this.#renewed(known, reply, sent, isAccess)
       if (reply.kind !== 'none' || readFormer === undefined || !takesOver) return this.#found(id, reply, sent, isAccess)
       const text = await database.readFormer(id)
-      const writes = text && readFormer(id, text)
+      const writes = text && this.#fitting(() => readFormer(id, text))
       // Another member may have taken the session over between the two requests.
       return writes === undefined ? await this.#ask(id, isAccess, false) : this.#takeOver(id, writes)
     } catch {
@@ -411,6 +412,19 @@ export class GridStore implements RecordStore {
     this.#cache.add(record, 'remote')
     this.database.wasRead(record, isAccess)
     return 'here'
+  }
+
+  /** A session of another library that exceeds our limits counts as ended. Otherwise its visitor would get 503 for ever. */
+  #fitting(read: () => AttributeWrites | undefined): AttributeWrites | undefined {
+    try {
+      const writes = read()
+      if (writes !== undefined) checkSize(writes, new Map())
+      return writes
+    } catch (error) {
+      const text = `A session of the old store cannot be taken over, so its visitor gets a new one: ${(error as Error).message}`
+      this.#warnings.emit(this.database.warning, text)
+      return undefined
+    }
   }
 
   /** Takes over a session that another library has written. */

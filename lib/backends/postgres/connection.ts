@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../base/runtime/runtime.js'
 import { TimeLimit } from '../../base/runtime/time-limit.js'
-import { errorOf, LostError, type Query, type Row } from './postgres-errors.js'
+import { errorOf, LostError, type Query, type Row, SilenceError } from './postgres-errors.js'
 
 /** A statement without a response for so long has failed. */
 export const RESPONSE_MS = 2_000
@@ -93,7 +93,7 @@ export class Connection {
   #openAndHold(): void {
     this.#opening = new Promise<void>(resolve => {
       const limit = new TimeLimit(this.#deps.clock, RESPONSE_MS, () => {
-        this.error ??= silence()
+        this.error ??= new SilenceError()
         resolve()
       })
       void this.#open().then(() => resolve(limit.cancel()))
@@ -146,7 +146,7 @@ export class Connection {
     return new Promise((resolve, reject) => {
       const limit = new TimeLimit(this.#deps.clock, timeoutMs, () => {
         this.#hasAbandoned = true
-        reject(silence())
+        reject(new SilenceError())
       })
       result.then(resolve, cause => reject(errorOf(cause))).finally(() => limit.cancel())
     })
@@ -178,10 +178,4 @@ export class Connection {
     client?.end().catch(() => {})
     this.#deps.clock.soon(() => client?.connection?.stream?.destroy())
   }
-}
-
-function silence(): Error {
-  return new LostError(
-    'it does not respond. If it runs, look for a lock on the tables, or a missing synchronous standby',
-  )
 }

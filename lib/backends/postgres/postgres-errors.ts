@@ -14,11 +14,12 @@ const UNUSABLE = /^(25006|0A000|42P01|3F000)/
 const CONFLICT = /^40/
 /** One row is the cause. The text of such an error can quote the row. */
 const BAD_ROW = /^(22|23|54|P0)/
-/** The login was refused, or the database does not exist. */
-const WRONG_SETTINGS = /^(28|3D)/
+/** The login was refused, the database does not exist, or PgBouncer does not know a setting. */
+const WRONG_SETTINGS = /^(28|3D|08P01 unsupported startup)/
 
 const REMEDIES: readonly (readonly [RegExp, string])[] = [
   [/^28|^3D|password/, 'Check the user, the password, the database and ssl in the settings of the pool'],
+  [/startup parameter/, 'Remove that setting from the pool, and give it to the role with ALTER ROLE'],
   [/^53100/, 'Make room on the disk of the database'],
   [/^53300/, 'Each server needs two connections. Raise max_connections, or use PgBouncer'],
   [/^25006|^0A000/, 'The pool must lead to the primary, and that must take writes'],
@@ -35,6 +36,13 @@ export class ConflictError extends GridAwayError {}
 /** The connection must be replaced. */
 export class LostError extends GridAwayError {}
 
+/** The server has not responded in time. A new connection may work although the next statement hangs again. */
+export class SilenceError extends LostError {
+  constructor() {
+    super('it does not respond. If it runs, look for a lock on the tables, or a missing synchronous standby')
+  }
+}
+
 /** Classifies an error of `pg`. The result has no `cause`, because that can contain a session id or a password. */
 export function errorOf(error: unknown): Error {
   const { message = '', code = '', severity } = Object(error) as { message?: string; code?: string; severity?: string }
@@ -42,7 +50,7 @@ export function errorOf(error: unknown): Error {
     return new GridRefusedError(`it has refused a session with the error code ${code}. See its log`, true)
   const remedy = REMEDIES.find(([pattern]) => pattern.test(`${code} ${message}`))?.[1]
   const text = (message || code || String(error)) + (remedy === undefined ? '' : `. ${remedy}`)
+  if (WRONG_SETTINGS.test(`${code} ${message}`)) return new SetUpError(text)
   if (severity === undefined || AWAY.test(code) || UNUSABLE.test(code)) return new LostError(text)
-  if (WRONG_SETTINGS.test(code)) return new SetUpError(text)
   return CONFLICT.test(code) ? new ConflictError(text) : new GridRefusedError(text)
 }

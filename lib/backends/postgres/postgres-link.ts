@@ -5,7 +5,7 @@ import { Warnings } from '../../base/warnings.js'
 import type { DatabaseDeps } from '../external/session-database.js'
 import { ChangeLog } from './change-log.js'
 import { Connection, type PostgresPool, RESPONSE_MS } from './connection.js'
-import { type Query, SetUpError } from './postgres-errors.js'
+import { type Query, SetUpError, SilenceError } from './postgres-errors.js'
 import { prepareTables, type Tables } from './schema.js'
 import { StatementQueue } from './statement-queue.js'
 import { type Statements, SWEEP_ROWS, statementsOf } from './statements.js'
@@ -13,7 +13,7 @@ import { type Statements, SWEEP_ROWS, statementsOf } from './statements.js'
 /** How often a member checks its connections. So `status` shows an outage also if no request comes. */
 const PROBE_MS = 5_000
 const PROBES_PER_SWEEP = 12
-/** How long a refusal counts as a problem. */
+/** How long a refusal or a statement without a response counts as a problem. */
 const ERROR_MS = 5_000
 /** A standby would respond to reads with old rows. This fails there, and does nothing on a primary. */
 const PROBE = 'SELECT CASE WHEN pg_is_in_recovery() THEN pg_current_xact_id() END'
@@ -83,10 +83,12 @@ export class PostgresLink {
   }
 
   /** Requests only learn that the sessions are unavailable, so the reason is reported here. */
-  failed({ message }: Error): void {
-    if (this.#outage !== undefined) return
+  failed(error: Error): void {
+    const { message } = error
+    const isOutage = this.#outage !== undefined
+    if (isOutage && !(error instanceof SilenceError)) return
     this.#refusal = { message, untilMs: this.#deps.clock.monotonic() + ERROR_MS }
-    this.#warn(`PostgreSQL has not done what the sessions need: ${message}`)
+    if (!isOutage) this.#warn(`PostgreSQL has not done what the sessions need: ${message}`)
   }
 
   close(): void {
@@ -128,7 +130,7 @@ export class PostgresLink {
   #up(): void {
     this.#opened++
     if (this.#outage !== undefined) return
-    if (this.#refusal === undefined || this.problem === undefined) this.#warnings.reset()
+    if (this.problem === undefined) this.#warnings.reset()
     this.#deps.back()
     if (this.#state === 'running') void this.#track()
   }

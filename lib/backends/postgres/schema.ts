@@ -50,14 +50,16 @@ export function tablesOf({ schema, table }: Required<TableOptions>): Tables {
 const NOW_AS_VERSION = '(extract(epoch FROM clock_timestamp()) * 1000000)::bigint'
 
 /**
- * The SQL that creates the tables, for a migration tool. The command `tribeline schema` prints it.
+ * The SQL that creates the tables, for a migration tool. It can run again, and then restores what is missing. The command
+ * `tribeline schema` prints it.
  *
  * @throws {InvalidOptionError} for an unknown name or a value that is not allowed
  */
 export function postgresSchema(options?: TableOptions): string {
+  // With `toast_tuple_target`, a session of 4 KB is not compressed. That halves the time of an update.
   const { schema, table, sessions, changes } = tablesOf(resolve(TABLE_RULES, options))
   const log = `${quoted(schema, `${table}_log`)}()`
-  return `CREATE TABLE ${sessions} (
+  return `CREATE TABLE IF NOT EXISTS ${sessions} (
   id text COLLATE "C" PRIMARY KEY,
   attributes jsonb NOT NULL DEFAULT '{}',
   principal text COLLATE "C" GENERATED ALWAYS AS (attributes->>'~principal') STORED,
@@ -66,18 +68,18 @@ export function postgresSchema(options?: TableOptions): string {
   expires_at timestamptz NOT NULL,
   ended text,
   moved_to text
-) WITH (fillfactor = 70);
-CREATE INDEX ON ${sessions} (expires_at);
-CREATE INDEX ON ${sessions} (principal) WHERE principal IS NOT NULL;
+) WITH (fillfactor = 70, toast_tuple_target = 8160);
+CREATE INDEX IF NOT EXISTS "${table}_expires_at" ON ${sessions} (expires_at);
+CREATE INDEX IF NOT EXISTS "${table}_principal" ON ${sessions} (principal) WHERE principal IS NOT NULL;
 COMMENT ON TABLE ${sessions} IS '${COMMENT}${FORMAT}';
 
 -- The servers learn from this table which of their copies are old.
-CREATE UNLOGGED TABLE ${changes} (
+CREATE UNLOGGED TABLE IF NOT EXISTS ${changes} (
   xid xid8 NOT NULL DEFAULT pg_current_xact_id(),
   id text,
   version bigint
 );
-CREATE INDEX ON ${changes} (xid);
+CREATE INDEX IF NOT EXISTS "${table}_xid" ON ${changes} (xid);
 
 CREATE OR REPLACE FUNCTION ${log} RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
@@ -89,12 +91,15 @@ BEGIN
   RETURN NEW;
 END
 $$;
+DROP TRIGGER IF EXISTS changed ON ${sessions};
 CREATE TRIGGER changed BEFORE UPDATE ON ${sessions} FOR EACH ROW
   WHEN (NEW.writers <> OLD.writers OR NEW.id <> OLD.id OR NEW.ended IS DISTINCT FROM OLD.ended
     OR NEW.expires_at < OLD.expires_at OR NEW.attributes <> OLD.attributes)
   EXECUTE FUNCTION ${log};
+DROP TRIGGER IF EXISTS deleted ON ${sessions};
 CREATE TRIGGER deleted AFTER DELETE ON ${sessions} FOR EACH ROW
   WHEN (OLD.ended IS NULL AND OLD.expires_at > now()) EXECUTE FUNCTION ${log};
+DROP TRIGGER IF EXISTS truncated ON ${sessions};
 CREATE TRIGGER truncated AFTER TRUNCATE ON ${sessions} EXECUTE FUNCTION ${log};
 `
 }
@@ -119,7 +124,7 @@ export async function prepareTables(query: Query, tables: Tables, failure?: Erro
   const flags = Object.entries({ schema, table }).filter(
     ([name, value]) => TABLE_RULES[name as 'table'].fallback !== value,
   )
-  const command = `"${['npx tribeline schema', ...flags.map(([name, value]) => `--${name} ${value}`)].join(' ')}"`
+  const command = `"${['npx --no tribeline schema', ...flags.map(([name, value]) => `--${name} ${value}`)].join(' ')}"`
   if (Number(version) < 130_000) throw new SetUpError(`its version is ${version}. Use PostgreSQL 13 or later`)
   if (encoding !== 'UTF8' && encoding !== 'SQL_ASCII')
     throw new SetUpError(`the encoding of the database is ${encoding}. Use a database with the encoding UTF8`)
@@ -141,9 +146,7 @@ export async function prepareTables(query: Query, tables: Tables, failure?: Erro
   }
   if (hasChanges === 'f' || Number(triggers) !== TRIGGERS) {
     const what = hasChanges === 'f' ? `${changes} is missing` : `a trigger of ${sessions} is missing or disabled`
-    throw new SetUpError(
-      `${what}, so logouts would not reach all servers. Restore it from the SQL that ${command} prints`,
-    )
+    throw new SetUpError(`${what}, so logouts would not reach all servers. Run the SQL that ${command} prints`)
   }
   if (may !== 't')
     throw new SetUpError(`rights are missing. Run: GRANT ${RIGHTS.join(', ')} ON ${sessions}, ${changes} TO "${role}"`)

@@ -61,6 +61,19 @@ export class DerivedLogins {
     return receipt
   }
 
+  /**
+   * Gives a session its principal if the user has logged in under another library or an earlier release. A store needs this, because
+   * a request that only reads commits nothing, and `endAll` would miss its session.
+   */
+  adopt(session: Session): void {
+    try {
+      const user = principalIn(session) === undefined && isWritable(session) ? this.#userOf(session) : undefined
+      if (user !== undefined) this.#reconcile(session, user)
+    } catch {
+      // The next commit reports the error.
+    }
+  }
+
   /** A slow request can write its user over that of a later one. Then the principal must follow, or `endAll` would miss the session. */
   #reconcile({ id }: Session, user: string): void {
     const { sessions } = this.#host

@@ -241,6 +241,7 @@ export class StoredSessions<R = never> {
     const view = this.find(sid)
     if (view === undefined && typeof sid === 'string' && this.#access.isUnknown(this.#prefix + sid))
       throw new SessionUnavailableError()
+    if (view !== undefined) this.#started.logins.adopt(view)
     return view
   }
 
