@@ -308,6 +308,11 @@ export class Replica implements RecordStore {
     return [...this.#peers.all()].some(({ present, gone }) => !present && !gone)
   }
 
+  /** Whether another member is known to have opened this scope. Programs reach it through `cluster.replication`. */
+  isHeldBy(member: MemberId): boolean {
+    return this.#peers.get(member)?.heard === true
+  }
+
   /** Whether another member is known to have the whole copy of this scope. */
   isCopiedBy(member: MemberId): boolean {
     return this.#peers.get(member)?.ready === true

@@ -19,12 +19,13 @@ export interface KeyvTribelineOptions extends MapOptions, AckOptions {
   readonly name?: string
 }
 
-type Host = KeyvTribelineOptions['cluster']
+/** It names no members of the map, so that a type which was written for an earlier release still fits. */
+type Host = { map(name: string, options?: MapOptions): object }
 
 /** {@link KeyvTribelineOptions}, with a cluster that may still be starting. */
 export interface LazyKeyvOptions extends Omit<KeyvTribelineOptions, 'cluster'> {
   /** The cluster, the promise that `createCluster` returns, or the result of `sharedCluster`. Calls wait for its start. */
-  readonly cluster: Lazy<KeyvTribelineOptions['cluster']>
+  readonly cluster: Lazy<Host>
 }
 
 /**
@@ -53,7 +54,7 @@ export class KeyvTribeline extends EventEmitter {
       if (typeof host?.map !== 'function') throw new InvalidOptionError('cluster', 'a cluster', host)
       // It throws when the cluster has left, so that an old copy is not read.
       const open = (): ReplicatedMap<unknown> => {
-        const map = host.map(name, { maxSize })
+        const map = host.map(name, { maxSize }) as ReplicatedMap<unknown>
         entriesOf(map).limitMemory()
         return map
       }
