@@ -42,7 +42,8 @@ interface PostgresOptions {
 /** A PostgreSQL of our own on a free port of 127.0.0.1. The role `postgres` needs no password, and all others need theirs. */
 export class PostgresProcess {
   readonly port: number
-  readonly folder: string = mkdtempSync(path.join(tmpdir(), 'tribeline-postgres-'))
+  /** The temporary folder of root may be closed to others. */
+  readonly folder: string = mkdtempSync(path.join(USER ? '/tmp' : tmpdir(), 'tribeline-postgres-'))
   readonly #options: PostgresOptions
   readonly #bouncers: ChildProcess[] = []
   #child: ChildProcess | undefined
