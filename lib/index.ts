@@ -59,6 +59,7 @@ export type { HandOverReport } from './replication/repair/hand-over.js'
 export type { ScopeStats } from './replication/replica-scope.js'
 export type { SessionHome, SessionState } from './sessions/contract/session-backend.js'
 export type {
+  DatabaseStatus,
   ExternalStatus,
   ForeignCookie,
   ForeignServer,

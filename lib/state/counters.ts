@@ -200,8 +200,9 @@ export class Counters {
   /** `refused`: the members that have certainly not counted this hit. */
   async #addExactly(key: string, by: number, windowMs: number, refused: readonly MemberId[] = []): Promise<Count> {
     // After a long pause, the others have taken this member out, and do not respond until it has joined again.
-    await this.#entries.afterWait(() => {})
+    const isFresh = await this.#entries.afterWait(result => result)
     const { channel, env, isLeaving } = this.#deps
+    if (!isFresh) throw new CountUnavailableError(channel.local.name)
     const rank = ({ id }: Member): number => hashText(id + key, 0)
     const others = channel.hosts.filter(
       ({ id }) => this.#entries.isCopiedBy(id) && !isLeaving(id) && !refused.includes(id),

@@ -25,7 +25,7 @@ type Host = { map(name: string, options?: MapOptions): object }
 /** {@link KeyvTribelineOptions}, with a cluster that may still be starting. */
 export interface LazyKeyvOptions extends Omit<KeyvTribelineOptions, 'cluster'> {
   /** The cluster, the promise that `createCluster` returns, or the result of `sharedCluster`. Calls wait for its start. */
-  readonly cluster: Lazy<Host>
+  readonly cluster: Lazy<{ map(name: string, options?: MapOptions): object }>
 }
 
 /**

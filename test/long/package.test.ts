@@ -220,6 +220,7 @@ const INTERNAL: readonly string[] = [
   'RuleAliases',
   // The base of classes with events: an EventEmitter.
   'Emitter',
+  'MapEnvironment',
 ]
 
 test('every type that a public signature names can be imported', t => {

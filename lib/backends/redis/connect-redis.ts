@@ -1,11 +1,13 @@
+import type { Buffer } from 'node:buffer'
 import { type RulesOf, resolve, text } from '../../base/options.js'
-import { type ReadFormer, readExpressSession } from '../external/former-session.js'
+import type { AttributeWrites } from '../../replication/model/record-store.js'
+import { readExpressSession, type TakeOver } from '../external/former-session.js'
 
 /** How another library keeps sessions in Redis, as strings. */
 export interface FormerLayout {
   key(id: string): string
   /** The session as ours. Undefined if the string is none. */
-  read(...session: Parameters<ReadFormer>): ReturnType<ReadFormer>
+  read(id: string, text: Buffer, how: TakeOver): AttributeWrites | undefined
 }
 
 /** Options of {@link connectRedisLayout}. Use those of the `RedisStore`. */
