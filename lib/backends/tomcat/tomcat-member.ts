@@ -83,7 +83,7 @@ export class TomcatMember {
         message: (object, from, body) => this.#receive(readMessage(object), from, body),
         refused: (service, from) => this.#refused(service, from),
         dropped: (sentence, from) => this.#dropped(sentence, from),
-        heard: peer => this.#lastWrites.greet(peer),
+        heard: peer => this.#greet(peer),
         returned: peer => this.#returned(peer),
       },
     )
@@ -194,6 +194,7 @@ export class TomcatMember {
     this.#fetch = undefined
     for (const change of fetch.changes) this.#changes.receive(change)
     this.#channel.joined()
+    for (const peer of this.#channel.peers.all) this.#greet(peer)
     const { local } = this.#channel
     if (!isLoopback(local.host) && this.#settings.chain.every(link => typeof link === 'string')) {
       this.#problems.warn(
@@ -204,6 +205,14 @@ export class TomcatMember {
     }
     const why = this.#whyAlone()
     if (why !== undefined) this.#problems.warn('TRIBELINE_TOMCAT_ALONE', why)
+  }
+
+  /**
+   * Not during the start. A greeting would make one member send us its changes before the others know us. Such a change is applied
+   * after the state transfer, and could replace a newer value.
+   */
+  #greet(peer: Peer): void {
+    if (this.#fetch === undefined) this.#lastWrites.greet(peer)
   }
 
   #whyAlone(): string | undefined {
