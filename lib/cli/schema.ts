@@ -1,10 +1,10 @@
 import { postgresSchema } from '../backends/postgres/schema.js'
-import { InvalidOptionError } from '../base/errors.js'
-import { type Call, type Command, ExitCode, UsageError, type Values } from './command.js'
+import { explained } from './cluster-flags.js'
+import { type Call, type Command, ExitCode, type Values } from './command.js'
 
 const FLAGS = {
-  schema: { value: 'NAME', about: 'The option schema of postgresHome. Default: public' },
-  table: { value: 'NAME', about: 'The option table of postgresHome. Default: tribeline_sessions' },
+  schema: { value: 'NAME', about: 'The option schema of postgresHome. Default: public', sets: 'schema' },
+  table: { value: 'NAME', about: 'The option table of postgresHome. Default: tribeline_sessions', sets: 'table' },
 } as const
 
 /** The command `schema`. */
@@ -18,11 +18,7 @@ export const schema: Command = {
   exitCodes: {},
   example: '--schema shop > sessions.sql',
   async run({ values, terminal }: Call<Values<typeof FLAGS>>) {
-    try {
-      terminal.print(postgresSchema(values).trimEnd())
-      return ExitCode.done
-    } catch (error) {
-      throw error instanceof InvalidOptionError ? new UsageError(error.message.replace('Option ', '--')) : error
-    }
+    terminal.print((await explained(FLAGS, () => postgresSchema(values))).trimEnd())
+    return ExitCode.done
   },
 }

@@ -62,7 +62,7 @@ export interface CopiesWanted {
 }
 
 /** The reply to a write, and later the number of servers that have it. Without that number, one has it. */
-export type Written = readonly [reply: Reply, copies?: Promise<number>]
+export type Written = readonly [reply: Reply, copies?: Promise<number> | undefined]
 
 /** A database that stores the sessions. All methods reject with a GridAwayError or a GridRefusedError. */
 export interface SessionDatabase {

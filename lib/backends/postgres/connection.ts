@@ -41,7 +41,7 @@ export interface ConnectionDeps {
   prepare(query: Query): Promise<void>
   up(): void
   /** The socket is lost, or an attempt to connect has failed. */
-  down(error: Error): void
+  down(): void
 }
 
 /**
@@ -159,7 +159,7 @@ export class Connection {
     if (this.#hasAbandoned || this.#failures > 0) return this.#retryLater(error)
     this.#failures++
     this.#destroy()
-    this.#deps.down(error)
+    this.#deps.down()
     this.#openAndHold()
   }
 
@@ -168,7 +168,7 @@ export class Connection {
     this.error = error
     const delayMs = Math.min(RETRY_STEP_MS * this.#failures++, RETRY_MAX_MS)
     this.#retry = this.#deps.clock.setTimer(delayMs, () => void this.#open())
-    this.#deps.down(error)
+    this.#deps.down()
   }
 
   /** `end` alone waits for a response, which a dead server never sends. */

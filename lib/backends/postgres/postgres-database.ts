@@ -154,7 +154,10 @@ export class PostgresDatabase implements SessionDatabase {
     let limit: TimeLimit | undefined
     for (let waitMs = 1; limit?.leftMs !== 0; waitMs = Math.min(2 * waitMs, LOCKED_WAIT_MAX_MS)) {
       const reply = await attempt()
-      if (reply !== undefined) return [reply]
+      if (reply !== undefined) {
+        limit?.cancel()
+        return [reply]
+      }
       if (limit !== undefined) await sleep(clock, waitMs)
       limit ??= new TimeLimit(clock, RESPONSE_MS)
     }

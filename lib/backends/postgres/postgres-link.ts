@@ -2,6 +2,7 @@ import { TribelineError } from '../../base/errors.js'
 import type { Timer } from '../../base/runtime/runtime.js'
 import { pollUntil } from '../../base/runtime/time-limit.js'
 import { Warnings } from '../../base/warnings.js'
+import { RecentProblem } from '../external/recent-problem.js'
 import type { DatabaseDeps } from '../external/session-database.js'
 import { ChangeLog } from './change-log.js'
 import { Connection, type PostgresPool, RESPONSE_MS } from './connection.js'
@@ -13,8 +14,6 @@ import { type Statements, SWEEP_ROWS, statementsOf } from './statements.js'
 /** How often a member checks its connections. So `status` shows an outage also if no request comes. */
 const PROBE_MS = 5_000
 const PROBES_PER_SWEEP = 12
-/** How long a refusal or a statement without a response counts as a problem. */
-const ERROR_MS = 5_000
 /** A standby would respond to reads with old rows. This fails there, and does nothing on a primary. */
 const PROBE = 'SELECT CASE WHEN pg_is_in_recovery() THEN pg_current_xact_id() END'
 
@@ -41,7 +40,7 @@ export class PostgresLink {
   readonly #writer: Connection
   /** What was reported since the last connection. */
   readonly #warnings = new Warnings()
-  #refusal: { readonly message: string; readonly untilMs: number } | undefined
+  readonly #recent: RecentProblem
   #timer: Timer | undefined
   #opened = 0
   #state: 'starting' | 'running' | 'closed' = 'starting'
@@ -51,6 +50,7 @@ export class PostgresLink {
     const { pool, tables } = settings
     this.#deps = deps
     this.#settings = settings
+    this.#recent = new RecentProblem(clock)
     this.statements = statementsOf(tables)
     this.hasFormer = tables.former !== undefined
     const connect = (name: string, down: () => void): Connection =>
@@ -78,8 +78,7 @@ export class PostgresLink {
   }
 
   get problem(): string | undefined {
-    const isRecent = this.#deps.clock.monotonic() < (this.#refusal?.untilMs ?? 0)
-    return this.#outage?.message ?? (isRecent ? this.#refusal?.message : undefined)
+    return this.#outage?.message ?? this.#recent.message
   }
 
   /** Requests only learn that the sessions are unavailable, so the reason is reported here. */
@@ -87,7 +86,7 @@ export class PostgresLink {
     const { message } = error
     const isOutage = this.#outage !== undefined
     if (isOutage && !(error instanceof SilenceError)) return
-    this.#refusal = { message, untilMs: this.#deps.clock.monotonic() + ERROR_MS }
+    this.#recent.note(message)
     if (!isOutage) this.#warn(`PostgreSQL has not done what the sessions need: ${message}`)
   }
 

@@ -92,7 +92,7 @@ export class RedisDatabase implements SessionDatabase {
     const reply = replyOf(response)
     if (storedPrincipal !== undefined && newId !== undefined && reply.kind === 'found')
       this.#users.remove(decodeText(storedPrincipal), id)
-    return counted === undefined ? [reply] : [reply, counted]
+    return [reply, counted]
   }
 
   async end(id: string, why: string, copies: CopiesWanted): Promise<Written> {
@@ -102,7 +102,7 @@ export class RedisDatabase implements SessionDatabase {
     const isDone = String(kind) === 'done'
     if (isDone && principal) this.#users.remove(String(principal), id)
     const reply: Reply = isDone ? { kind: 'ended', why } : replyOf(response)
-    return counted === undefined ? [reply] : [reply, counted]
+    return [reply, counted]
   }
 
   async readFormer(id: string): Promise<Buffer | undefined> {

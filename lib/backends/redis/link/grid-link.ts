@@ -1,6 +1,7 @@
 import type { Buffer } from 'node:buffer'
 import { pollUntil, sleep } from '../../../base/runtime/time-limit.js'
 import { Warnings } from '../../../base/warnings.js'
+import { RecentProblem } from '../../external/recent-problem.js'
 import { type CopiesWanted, GridAwayError, GridRefusedError } from '../../external/session-database.js'
 import type { CommandPart, Endpoint, GridClient } from '../clients/redis-client.js'
 import type { ScriptCall } from '../scripts.js'
@@ -20,8 +21,6 @@ const LARGE_BYTES = 262_144
 const REDIRECTS_MAX = 5
 /** A command whose slot is moving is repeated after these times. */
 const MOVING_WAITS_MS = [5, 10, 20, 40, 80, 160, 320, 320]
-/** How long an error of the server counts as a problem. */
-const ERROR_MS = 5_000
 
 /** The response to a script: strings as bytes, numbers, and null for what is missing. */
 export type GridResponse = readonly (Buffer | number | null)[]
@@ -58,12 +57,13 @@ export class GridLink {
   readonly #copied = new WeakMap<Connection, CopiedWrites>()
   /** What was reported since the last connection. */
   readonly #warnings = new Warnings()
-  #error: { readonly message: string; readonly untilMs: number } | undefined
+  readonly #recent: RecentProblem
   #isClosed = false
 
   constructor(deps: GridLinkDeps) {
     const { clock, client } = deps
     this.#deps = deps
+    this.#recent = new RecentProblem(clock)
     // A write that changes nothing. It shows whether a primary has become a replica. In a Redis Cluster, redirects show that.
     const probe = client.kind === 'cluster' ? PING : ['PERSIST', deps.probeKey]
     const tracking = deps.isTracked && client.kind !== 'cluster' ? new Tracking({ ...deps, probe }) : undefined
@@ -93,10 +93,10 @@ export class GridLink {
 
   /** Why some or all sessions cannot be read or written. */
   get problem(): string | undefined {
-    const recent = this.#deps.clock.monotonic() < (this.#error?.untilMs ?? 0) ? this.#error?.message : undefined
     // The right to `PING` is not needed.
     const probed = this.#deps.client.kind === 'cluster' ? undefined : this.#connections.all[0]?.refusal
-    const problem = this.#outage ?? recent ?? probed ?? this.#waiting.all.find(({ isOpen }) => !isOpen)?.problem
+    const problem =
+      this.#outage ?? this.#recent.message ?? probed ?? this.#waiting.all.find(({ isOpen }) => !isOpen)?.problem
     return problem && withHint(problem)
   }
 
@@ -188,7 +188,7 @@ export class GridLink {
 
   #up(connection: Connection): void {
     this.#warnings.reset()
-    this.#error = undefined
+    this.#recent.clear()
     // It may be another server, which does not have the last changes.
     this.#deps.invalid(undefined)
     this.#tracking?.start(connection)
@@ -204,7 +204,7 @@ export class GridLink {
   #failed(error: Error): void {
     const { message } = error
     if (!(error instanceof GridRefusedError) && !/^(CLUSTERDOWN|MOVED) /.test(message)) return
-    this.#error = { message, untilMs: this.#deps.clock.monotonic() + ERROR_MS }
+    this.#recent.note(message)
     this.#warnOnce(message.replace(/ .*/s, ''), `Redis has not done what the sessions need: ${withHint(message)}`)
   }
 
