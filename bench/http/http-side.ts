@@ -30,7 +30,7 @@ export interface SideOrders {
 const CONNECTIONS = 32
 const SESSIONS = 1_024
 const REPLICA_WITHIN_MS = 20_000
-const INSTALL = 'npm install --no-save fastify @fastify/cookie @fastify/session connect-redis redis'
+const INSTALL = 'npm install --no-save fastify @fastify/cookie @fastify/session@11.1 connect-redis redis'
 
 const load = new Worker<LoadOrders>('http/http-load.js')
 const servers: Worker<HttpServerOrders>[] = []

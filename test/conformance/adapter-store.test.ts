@@ -104,7 +104,7 @@ for (const { name, cookie, serve } of libraries) {
     t.deepEqual(await changes('/remove'), ['gone'])
     t.deepEqual(
       Object.keys(JSON.parse((await browser.get('/')).text))
-        .filter(key => key !== 'cookie')
+        .filter(key => key !== 'cookie' && key !== '__fastifySessionMetadata')
         .sort(),
       ['big', 'count'],
     )

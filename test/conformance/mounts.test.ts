@@ -64,6 +64,9 @@ async function afterSteps(t: ExecutionContext, { name, serve }: Mount, steps: re
 }
 
 for (const { name, cookie, serve } of mounts) {
+  // This library demands of its stores that `regenerate` fails if the session has ended.
+  const refusesEnded = name === '@fastify/session 11.2'
+
   test(`${name}: a shared cache gets no session id`, async t => {
     const [cluster] = userMembers()
     const browser = new Browser(await serve(t, { cluster }))
@@ -193,6 +196,13 @@ for (const { name, cookie, serve } of mounts) {
   }
 
   for (const [title, steps] of Object.entries(BEFORE_LOGIN)) {
+    if (refusesEnded && steps[0] === 'endAll') {
+      test(`${name}: a session that has ended is not regenerated: ${title}`, async t => {
+        const { cluster } = await afterSteps(t, { name, cookie, serve }, steps)
+        t.is(cluster.sessions.size, 0)
+      })
+      continue
+    }
     test(`${name}: a user in a new session is a login, which the next endAll ends: ${title}`, async t => {
       const { cluster, browser } = await afterSteps(t, { name, cookie, serve }, steps)
       t.deepEqual([...cluster.users.principals()], ['ann'])
@@ -206,7 +216,7 @@ for (const { name, cookie, serve } of mounts) {
     })
   }
 
-  test(`${name}: if a user logs in again twice at the same moment, both requests succeed`, async t => {
+  test(`${name}: if a user logs in again twice at the same moment, each request that succeeds is a login`, async t => {
     const [cluster] = userMembers()
     const both = gate()
     let arrived = 0
@@ -221,10 +231,10 @@ for (const { name, cookie, serve } of mounts) {
     const browser = new Browser(port)
     await browser.get('/?passport={"user":"ann"}')
     await Promise.all([browser, new Browser(port, browser.cookies)].map(one => one.get('/again')))
-    t.is(cluster.users.count('ann'), 2)
+    t.is(cluster.users.count('ann'), refusesEnded ? 1 : 2)
   })
 
-  test(`${name}: of two parallel requests that regenerate and copy their user, each gives the client a login`, async t => {
+  test(`${name}: of two parallel requests that regenerate and copy their user, each that succeeds gives the client a login`, async t => {
     const [cluster] = userMembers()
     const midway: Midway = async (url, session, current) => {
       // After a double click, a browser drops the first response.
@@ -244,7 +254,7 @@ for (const { name, cookie, serve } of mounts) {
         .sessions('ann')
         .map(session => session.get('cart'))
         .sort(),
-      [1, undefined],
+      refusesEnded ? [undefined] : [1, undefined],
     )
   })
 }

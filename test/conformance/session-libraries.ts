@@ -4,7 +4,7 @@ import fastifyCookie from '@fastify/cookie'
 import type { ExecutionContext } from 'ava'
 import express from 'express'
 import session from 'express-session'
-import fastify, { type FastifyInstance, type FastifyPluginCallback } from 'fastify'
+import fastify, { type FastifyPluginCallback } from 'fastify'
 import Koa from 'koa'
 import type { Lazy } from '../../lib/base/collections/lazy.js'
 import type { SessionManager } from '../../lib/sessions/session/session-manager.js'
@@ -20,6 +20,8 @@ import { wantedCaching, withWantedCaching } from './wanted-caching.js'
 
 /** Loaded so that its types do not claim `request.session` for the whole program. */
 export const fastifySession: FastifyPluginCallback<Bag> = createRequire(import.meta.url)('@fastify/session')
+/** From this release on, it saves with `compareAndSet`, and `regenerate` keeps the key in the store. */
+export const fastifySession112: typeof fastifySession = createRequire(import.meta.url)('fastify-session11.2')
 const koaSession = createRequire(import.meta.url)('koa-session').default as (
   options: object,
   app: Koa,
@@ -74,13 +76,19 @@ export const libraries: readonly Library[] = [
     name: '@fastify/session',
     cookie: 'sessionId',
     tellsWhoEnds: false,
-    serve: (...args) => onFastify(async () => {}, ...args),
+    serve: (...args) => onFastify(fastifySession, false, ...args),
   },
   {
     name: '@fastify/session with the store’s plugin',
     cookie: 'sessionId',
     tellsWhoEnds: true,
-    serve: (...args) => onFastify(async (app, { plugin }) => void (await app.register(plugin)), ...args),
+    serve: (...args) => onFastify(fastifySession, true, ...args),
+  },
+  {
+    name: '@fastify/session 11.2',
+    cookie: 'sessionId',
+    tellsWhoEnds: false,
+    serve: (...args) => onFastify(fastifySession112, false, ...args),
   },
   {
     name: 'koa-session',
@@ -118,15 +126,16 @@ export const libraries: readonly Library[] = [
 ]
 
 async function onFastify(
-  prepare: (app: FastifyInstance, store: onFastifyApps.FastifySessionStore) => Promise<void>,
+  library: typeof fastifySession,
+  hasPlugin: boolean,
   ...[t, cluster, handler, more, storing, routing]: Parameters<Library['serve']>
 ): Promise<number> {
   const app = fastify({ forceCloseConnections: true, pluginTimeout: 0 })
   const store = new onFastifyApps.FastifySessionStore({ ...storing, cluster: cluster as SessionHost })
   if (routing !== undefined) await app.register(onFastifyApps.routeCookie, { secret, ...routing })
-  await prepare(app, store)
+  if (hasPlugin) await app.register(store.plugin)
   await app.register(fastifyCookie)
-  await app.register(fastifySession, { secret, store, cookie: { secure: false }, ...more })
+  await app.register(library, { secret, store, cookie: { secure: false }, ...more })
   app.addHook('onSend', async ({ headers }, reply) => void reply.headers(wantedCaching(headers)))
   app.get('/*', async request => {
     const { session } = request as unknown as { session: Bag & { destroy(): Promise<void> } }

@@ -1,3 +1,4 @@
+import { Buffer } from 'node:buffer'
 import type { FastifyRequest } from 'fastify'
 import type { Session } from '../../../sessions/session/session.js'
 import type { StoredData } from './stored-sessions.js'
@@ -25,6 +26,47 @@ export function carriedBy(session: object): Session | undefined {
 export function requestOf(session: object): FastifyRequest | undefined {
   for (const part of partsOf(session)) if ('originalUrl' in part && 'raw' in part) return part as FastifyRequest
   return undefined
+}
+
+/** The public names of a session object. `sessionStoreId` exists from 11.2 on. */
+interface Ids {
+  readonly sessionId?: string
+  readonly sessionStoreId?: string
+  readonly encryptedSessionId?: string
+}
+
+/** The text that stands for the session in its cookie. From 11.2 on it is not the plain id. */
+export function idInCookie({ encryptedSessionId: signed }: Ids): string | undefined {
+  return signed?.includes('.') ? signed.slice(0, signed.lastIndexOf('.')) : undefined
+}
+
+/**
+ * From 11.2 on, `regenerate` makes a new id but keeps the key in the store. Members merge parallel writes to one key, so
+ * a late request with the old id could write into the new session. So this makes the new id the key too, and returns it.
+ * Undefined if the session was not regenerated.
+ */
+export function moveToOwnKey(session: Ids): string | undefined {
+  const { sessionId: id, sessionStoreId: key } = session
+  if (key === undefined || key === id) return undefined
+  const parts = session as Record<symbol, unknown>
+  const signer = parts[symbolOf(session, 'cookieSignerKey')] as { sign(value: string): string }
+  const value = `@fastify/session:v1.${Buffer.from(JSON.stringify([id, id])).toString('base64url')}`
+  parts[symbolOf(session, 'sessionStoreId')] = id
+  parts[symbolOf(session, 'encryptedSessionId')] = signer.sign(value)
+  return id
+}
+
+/** What there is to store of a session object. Its generation is not stored, because it always equals the key. */
+export function dataIn(session: object): StoredData {
+  if (!('__fastifySessionMetadata' in session)) return session as StoredData
+  const { __fastifySessionMetadata, ...data } = session
+  return data
+}
+
+function symbolOf(session: object, name: string): symbol {
+  const symbol = Object.getOwnPropertySymbols(session).find(({ description }) => description === name)
+  if (symbol !== undefined) return symbol
+  throw new TypeError('FastifySessionStore cannot regenerate a session of this release of @fastify/session. Use 11.2.')
 }
 
 /** The objects that a session object keeps under symbols. */

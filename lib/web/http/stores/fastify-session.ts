@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { subscribe } from 'node:diagnostics_channel'
+import type { ServerResponse } from 'node:http'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { Session } from '../../../sessions/session/session.js'
 import { holdReply } from '../requests/held-reply.js'
@@ -7,7 +8,7 @@ import { isResponseOver } from '../requests/held-response.js'
 import { nodeResponseOf } from '../requests/node-hooks.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
 import { type Callback, respond, settle } from './callbacks.js'
-import { carriedBy, carry, requestOf } from './fastify-session-object.js'
+import { carriedBy, carry, dataIn, idInCookie, moveToOwnKey, requestOf } from './fastify-session-object.js'
 import { guardCookie, guarded } from './response-guard.js'
 import { type StoreVisit, visitOf } from './store-visit.js'
 import type { StoredCookie } from './stored-cookie.js'
@@ -125,19 +126,46 @@ export class FastifySessionStore {
   }
 
   set(sid: string, data: object, callback?: Callback<[]>): void {
+    const key = moveToOwnKey(data) ?? sid
+    // A session that is regenerated before its first save leaves its first id unused.
+    newIds.delete(sid)
+    this.#save(key, data, callback)
+  }
+
+  /**
+   * Saves a session only if it still exists, and else fails with the code `ENOENT`. @fastify/session needs it from 11.2
+   * on. Each `generation` is a session of its own here, so `regenerate` ends one session and begins another.
+   */
+  compareAndSet(sid: string, generation: string, data: object, callback?: Callback<[]>): void {
+    const check = (): void => {
+      if (generation !== sid || this.#stored.findLoaded(sid) === undefined) throw sessionEnded()
+    }
+    const request = requestOf(data)
+    const key = moveToOwnKey(data)
+    if (key !== undefined) {
+      const begin: Callback<[]> = error => (error ? callback?.(error) : this.#save(key, data, callback))
+      return this.#end(sid, request, begin, check)
+    }
+    // After ENOENT, @fastify/session removes the cookie from its reply's client, which may have a newer one by now.
+    const isLast = request !== undefined && !isHandling(visitOf(request.raw)) && this.#stored.baseOf(viewIn(data), sid)
+    this.#save(sid, data, callback, isLast ? undefined : check)
+  }
+
+  /** `check` runs when the session is here, and throws to prevent the write. */
+  #save(sid: string, data: object, callback: Callback<[]> | undefined, check?: () => void): void {
     const request = requestOf(data) ?? this.#replies.getStore()?.request
     const visit: FastifyVisit = request === undefined ? {} : visitOf(request.raw)
     const base = this.#stored.baseOf(viewIn(data), sid) ?? visit.views?.get(sid)
     // A session object without a view is new, so no other member can have it.
-    const needed = base === undefined && request !== undefined ? undefined : { sid, view: base }
-    newIds.delete(sid)
-    const res = visit.reply?.raw ?? nodeResponseOf(request?.raw)
-    guardCookie(res, sid, base)
+    const needed = base === undefined && request !== undefined && check === undefined ? undefined : { sid, view: base }
+    const res = request && responseOf(request)
+    guardCookie(res, idInCookie(data) ?? sid, base)
     // During `regenerate` the request still has its old session.
     const isSuccessor = base === undefined && viewIn((request as StoreRequest | undefined)?.session) !== undefined
     const save = (): Promise<unknown> | undefined => {
+      check?.()
       const saving = { base, isReadOnly: this.#isReadOnly(request), isSuccessor }
-      const { view, receipt } = this.#stored.save(sid, data as StoredData, this.#cookieOf(data), saving)
+      const { view, receipt } = this.#stored.save(sid, dataIn(data), this.#cookieOf(data), saving)
       if (view !== undefined) {
         remember(data, view)
         visit.views?.set(sid, view)
@@ -158,11 +186,17 @@ export class FastifySessionStore {
   }
 
   destroy(sid: string, callback?: Callback<[]>): void {
-    const reply = this.#replies.getStore()
-    const isReadOnly = this.#isReadOnly(reply?.request)
+    this.#end(sid, this.#replies.getStore()?.request, callback)
+  }
+
+  #end(sid: string, request: FastifyRequest | undefined, callback: Callback<[]> | undefined, check?: () => void): void {
+    const isReadOnly = this.#isReadOnly(request)
     if (newIds.has(sid) && !isReadOnly) return callback?.(null)
-    const responses = reply === undefined ? this.#stored.responsesOf(sid) : [reply.raw]
-    settle(this.#stored, { sid }, guarded(responses, callback), () => this.#stored.end(sid, isReadOnly))
+    const responses = request === undefined ? this.#stored.responsesOf(sid) : [responseOf(request)]
+    settle(this.#stored, { sid }, guarded(responses, callback), () => {
+      check?.()
+      return this.#stored.end(sid, isReadOnly)
+    })
   }
 
   /** Names the write that ended a session, for `SessionManager.whenCaughtUp`. The last 1,000 are remembered. */
@@ -185,4 +219,17 @@ export class FastifySessionStore {
 /** The view from which a session object was loaded, or to which it was last saved. */
 function viewIn(session: object | null | undefined): Session | undefined {
   return session ? (viewOf(session) ?? carriedBy(session)) : undefined
+}
+
+function responseOf({ raw }: FastifyRequest): ServerResponse | undefined {
+  return (visitOf(raw) as FastifyVisit).reply?.raw ?? nodeResponseOf(raw)
+}
+
+/** Whether the application's handler has begun, and has not sent its reply yet. */
+function isHandling({ reply, isSending }: FastifyVisit): boolean {
+  return reply !== undefined && isSending !== true
+}
+
+function sessionEnded(): Error {
+  return Object.assign(new Error('The session has ended or was regenerated'), { code: 'ENOENT' })
 }

@@ -1,6 +1,5 @@
 import { once } from 'node:events'
 import { type ClientRequest, type IncomingMessage, request } from 'node:http'
-import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'
 import type { Readable } from 'node:stream'
 import fastifyCookie from '@fastify/cookie'
@@ -8,12 +7,13 @@ import test, { type ExecutionContext } from 'ava'
 import fastify from 'fastify'
 import { FastifySessionStore } from '../../../../../lib/web/http/fastify.js'
 import { Browser } from '../../../../conformance/adapter-suite.js'
+import { fastifySession, fastifySession112 } from '../../../../conformance/session-libraries.js'
 import { type ManagerFixture, oneManager } from '../../../../helpers/session-managers.js'
+import { userMembers } from '../../../../helpers/user-members.js'
 
-const fastifySession = createRequire(import.meta.url)('@fastify/session')
 const secret = 'thirty-two characters at the very least'
 
-type Session = Record<string, unknown> & { destroy(): Promise<void> }
+type Session = Record<string, unknown> & Record<'destroy' | 'regenerate' | 'save', () => Promise<void>>
 
 /** Answers an upload from a callback of its stream, which has the async context of the connection, not of the request. */
 async function serve(t: ExecutionContext, { sessions }: ManagerFixture, hasPlugin: boolean): Promise<number> {
@@ -84,3 +84,66 @@ for (const hasPlugin of [false, true]) {
     t.like(JSON.parse((await browser.get('/')).text), { a: 0, b: 0 })
   })
 }
+
+type Handler = (url: string, current: () => Session) => unknown
+
+/** With @fastify/session 11.2. Without `store` it uses its own, which shows what it expects of a store. */
+async function serve112(
+  t: ExecutionContext,
+  store: FastifySessionStore | undefined,
+  handler: Handler,
+): Promise<number> {
+  const app = fastify({ forceCloseConnections: true })
+  await app.register(fastifyCookie)
+  await app.register(fastifySession112, { secret, store, cookie: { secure: false } })
+  app.get('/*', async one => {
+    const current = (): Session => (one as unknown as { session: Session }).session
+    await handler(one.url, current)
+    return { ...current(), id: current()?.sessionId }
+  })
+  await app.listen({ port: 0, host: '127.0.0.1' })
+  t.teardown(() => app.close())
+  return (app.server.address() as AddressInfo).port
+}
+
+for (const isOurs of [true, false]) {
+  for (const ending of ['destroy', 'regenerate'] as const) {
+    for (const late of ['save', 'regenerate'] as const) {
+      test(`11.2 with ${isOurs ? 'our' : 'its own'} store: a late ${late} after ${ending} gets ENOENT`, async t => {
+        const store = isOurs ? new FastifySessionStore({ sessions: oneManager().sessions }) : undefined
+        const port = await serve112(t, store, async (url, current) => {
+          if (url === '/begin') current().user = 'ann'
+          if (url === '/end') await current()[ending]()
+          if (url !== '/slow') return
+          await browser.get('/end')
+          await current()[late]()
+        })
+        const browser = new Browser(port)
+        await browser.get('/begin')
+        const old = new Map(browser.cookies)
+        t.like(JSON.parse((await new Browser(port, old).get('/slow')).text), { code: 'ENOENT' })
+        for (const one of [browser, new Browser(port, old)]) t.false((await one.get('/')).text.includes('ann'))
+      })
+    }
+  }
+}
+
+test('11.2: a regenerated session has its own key, so a late write at another member cannot reach it', async t => {
+  const [one, other] = userMembers()
+  const handler: Handler = async (url, current) => {
+    if (url === '/login') await current().regenerate()
+    if (url === '/slow') await browser.get('/login')
+    current()[url] = true
+  }
+  const browser = new Browser(await serve112(t, new FastifySessionStore({ cluster: one }), handler))
+  const there = await serve112(t, new FastifySessionStore({ cluster: other }), handler)
+  // The first `regenerate` comes before the session is stored.
+  await browser.get('/login')
+  const late = await new Browser(there, browser.cookies).get('/slow')
+  t.deepEqual(late.set, [], 'the late response neither brings back the old cookie nor removes the new one')
+  const { id } = JSON.parse((await new Browser(there, browser.cookies).get('/')).text)
+  t.deepEqual(
+    [...one.sessions].map(session => [session.id, session.names()]),
+    [[id, ['/login', '/']]],
+  )
+})
