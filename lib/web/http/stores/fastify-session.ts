@@ -12,7 +12,7 @@ import { carriedBy, carry, dataIn, idInCookie, moveToOwnKey, requestOf } from '.
 import { guardCookie, guarded } from './response-guard.js'
 import { type StoreVisit, visitOf } from './store-visit.js'
 import type { StoredCookie } from './stored-cookie.js'
-import { type LazyStoreOptions, type StoredData, StoredSessions } from './stored-sessions.js'
+import { type LazyStoreOptions, StoredSessions } from './stored-sessions.js'
 import { remember, viewOf } from './stored-view.js'
 
 /** Fastify's request does not lead to its reply. */
@@ -108,7 +108,8 @@ export class FastifySessionStore {
     Object.assign(this.plugin, { [Symbol.for('skip-override')]: true })
   }
 
-  get(sid: string, callback?: Callback<[data?: StoredData | null]>): void {
+  // biome-ignore lint/suspicious/noExplicitAny: to fit the library's type of a session, which applications extend.
+  get(sid: string, callback?: Callback<[data?: any]>): void {
     respond(this.#stored, { sid }, callback, () => {
       const view = this.#stored.findLoaded(sid)
       if (view === undefined) return null
