@@ -8,7 +8,8 @@ import expressSession from '../../lib/web/http/express-session.js'
 import { clusterSession, upgradeSession } from '../../lib/web/http/index.js'
 import { Browser, counting, named, secret, signed, type VisitHandler } from '../conformance/adapter-suite.js'
 import { adapters } from '../conformance/adapters.js'
-import { libraries } from '../conformance/session-libraries.js'
+import { serveDropIn } from '../conformance/drop-in.js'
+import { type Bag, libraries } from '../conformance/session-libraries.js'
 import { EMBEDDED, TOMCAT } from '../conformance/set-ups.js'
 import { oneManager } from '../helpers/session-managers.js'
 
@@ -79,6 +80,23 @@ test('an unsigned cookie opens only known ids in the form of Tomcat, and only wi
     t.is(await views(await serve(t, { cluster, secret, routing, name: 'JSESSIONID' }, counting), `${hex}.a`), '1')
   }
   t.is(await views(port, `${hex}.a`), '11')
+})
+
+test('an unsigned cookie does not open a session that was made for a signed one, whatever its id is', async t => {
+  const cluster = oneManager()
+  const port = await serve(t, { cluster, ...routed }, counting)
+  let count = 0
+  const genid = (): string => String(++count).padStart(32, 'A')
+  const begin = async (_: unknown, bag: Bag): Promise<undefined> => void (bag.views = 10)
+  const signedPorts = [await serveDropIn(t, { cluster, genid }, begin)]
+  for (const library of libraries)
+    signedPorts.push(await library.serve(t, cluster, begin, { genid, idGenerator: genid }))
+  for (const signedPort of signedPorts) {
+    await new Browser(signedPort).get('/')
+    const id = String(count).padStart(32, 'A')
+    t.is((await new Browser(port, [['JSESSIONID', id]]).get('/')).text, '1')
+    t.is(cluster.sessions.find(id)?.get('views'), 10)
+  }
 })
 
 test.serial('whatever would replace the cookie of the Tomcats is refused', async t => {

@@ -15,12 +15,13 @@ import { RouteBinding } from '../cookies/route-binding.js'
 import { DECISIVE_MS, SeenCookie } from '../cookies/seen-cookie.js'
 import {
   type ClientConnection,
+  NO_COOKIES,
   type SentCookies,
   SessionCookie,
   secretsOf,
   setCookie,
 } from '../cookies/session-cookie.js'
-import { TomcatCookie } from '../cookies/tomcat-cookie.js'
+import { keepFromUnsigned, opensUnsigned, TomcatCookie } from '../cookies/tomcat-cookie.js'
 import {
   type Admission,
   type Admitted,
@@ -73,7 +74,7 @@ export class SessionGate<R> {
   readonly #readOnlyView: ViewOptions
   /** Of several session cookies, the one whose session exists counts, or else one whose id was replaced. */
   readonly #chooseId = (ids: readonly string[]): string | undefined =>
-    ids.find(id => this.sessions.find(id) !== undefined) ?? ids.find(id => this.access.isFormerId(id))
+    ids.find(id => this.#open(id) !== undefined) ?? ids.find(id => this.access.isFormerId(id))
   /** The attributes of the `seenCookie`, as strings: for plain connections, for TLS. */
   readonly #seenEnds: [string | undefined, string | undefined] = [undefined, undefined]
 
@@ -196,7 +197,7 @@ export class SessionGate<R> {
   ): Admission | Promise<Admission> {
     const open = (isStale: boolean): Admission | Promise<Admission> => {
       for (const id of ids) {
-        const loaded = this.sessions.find(id, this.#usualView)
+        const loaded = this.#open(id, this.#usualView)
         if (loaded !== undefined) return { ...admitted, isStale, loaded }
       }
       if (!ids.some(id => this.access.isUnknown(id))) return admitted
@@ -235,6 +236,7 @@ export class SessionGate<R> {
 
   read(header: string | undefined): SentCookies {
     const sent = this.cookie.read(header, this.route.cookie, this.#chooseId)
+    if (sent.id !== undefined && this.#isClosed(sent.id)) return NO_COOKIES
     const { member } = this.route
     // After the application changed the route cookie's path or domain, browsers send the old one too.
     const isBound = sent.route === undefined || sent.route === member || this.route.isElsewhere(header)
@@ -243,10 +245,20 @@ export class SessionGate<R> {
 
   /** The client's session. Reports it to `onMoved` if the client comes from another member. */
   find(sent: SentCookies, req: R, view: ViewOptions | undefined): Session | undefined {
-    const session = sent.id === undefined ? undefined : this.sessions.find(sent.id, view)
+    const session = sent.id === undefined ? undefined : this.#open(sent.id, view)
     if (session === undefined) return undefined
     this.reportMove(sent, req)
     return session
+  }
+
+  /** The session with this id, if this gate's cookie may open it. */
+  #open(id: string, view?: ViewOptions): Session | undefined {
+    return this.#isClosed(id) ? undefined : this.sessions.find(id, view)
+  }
+
+  #isClosed(id: string): boolean {
+    const session = this.#options.routing === 'tomcat' ? this.sessions.find(id) : undefined
+    return session !== undefined && !opensUnsigned(session, this.sessions)
   }
 
   /** Counts a client that comes from another member, and calls `onMoved`. */
@@ -285,7 +297,7 @@ export class SessionGate<R> {
   ): Session {
     const session = this.sessions.create({ ...this.startOf(req), ...view, attributes, deferred: true })
     if (formerId !== undefined) session.setReserved(FORMER_ID, encodeText(digestOf(formerId)))
-    return session
+    return this.#options.routing === 'tomcat' ? session : keepFromUnsigned(session)
   }
 
   /** The `Set-Cookie` values for the session and the route, if the client does not have them yet. */

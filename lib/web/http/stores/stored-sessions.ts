@@ -16,6 +16,7 @@ import type { Session } from '../../../sessions/session/session.js'
 import type { CreateSessionOptions, SessionManager, ViewOptions } from '../../../sessions/session/session-manager.js'
 import { MAX_INTERVAL_SECONDS } from '../../../sessions/session/session-numbers.js'
 import { markSuccessor } from '../../../sessions/session/session-room.js'
+import { keepFromUnsigned } from '../cookies/tomcat-cookie.js'
 import { AfterStart, startFailed } from '../requests/after-start.js'
 import { DerivedLogins, PRINCIPAL_OF, type PrincipalOf } from '../requests/derived-logins.js'
 import { isNamed, REQUEST_TEST, type RequestTest } from '../requests/request-test.js'
@@ -322,7 +323,7 @@ export class StoredSessions<R = never> {
   }
 
   #begin(sid: string): Session {
-    return this.sessions.create({ ...this.#start, id: this.#prefix + sid })
+    return keepFromUnsigned(this.sessions.create({ ...this.#start, id: this.#prefix + sid }))
   }
 
   /** The ids of all sessions of this store, in the whole cluster. Rejects with a SessionUnavailableError if some may be missing. */
