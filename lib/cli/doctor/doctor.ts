@@ -43,9 +43,12 @@ async function runDoctor(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
   const report = canAsk ? await reportOf(call) : undefined
   if (stop.aborted) return ExitCode.interrupted
   const ofGroup = diagnose(evidence)
-  const diagnosis = { ...ofGroup, findings: [...ofGroup.findings, ...(canAsk ? aboutTomcats(report) : [])] }
+  const tomcats = report?.foreign?.members.map(({ address }) => `the Tomcat at ${address}`) ?? []
+  // One server beside a Tomcat is not alone.
+  const ofServers = ofGroup.findings.filter(({ cause }) => cause !== 'nobody' || tomcats.length === 0)
+  const diagnosis = { ...ofGroup, findings: [...ofServers, ...(canAsk ? aboutTomcats(report) : [])] }
   const isWell = diagnosis.findings.length === 0
-  const [summary = '', ...rest] = linesOf(diagnosis, channel.group).map(printable)
+  const [summary = '', ...rest] = linesOf(diagnosis, channel.group, tomcats).map(printable)
   if (values.json === true) {
     const { findings, others } = diagnosis
     terminal.print(
@@ -68,9 +71,9 @@ async function reportOf(call: Call<Values<typeof FLAGS>>): Promise<ClusterReport
   return report
 }
 
-function linesOf({ findings, others }: Diagnosis, group: string): string[] {
+function linesOf({ findings, others }: Diagnosis, group: string, tomcats: readonly string[]): string[] {
   if (findings.length > 0) return findings.map(({ problem, change }) => `${problem}. ${change}.`)
-  const names = others.map(({ name }) => name).join(', ')
+  const names = [...others.map(({ name }) => name), ...tomcats].join(', ')
   return [`All is well: a server of the group ${JSON.stringify(group)} with these options finds ${names}.`]
 }
 
