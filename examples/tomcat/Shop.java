@@ -14,11 +14,13 @@ public class Shop extends HttpServlet {
     public Object invoke(Object proxy, Method method, Object[] args) { return text; }
   }
 
-  /** Only Java can read it, because it does not write its fields. */
+  /** Only Java can read it, because its fields come after several other values. */
   static class Odd implements Serializable {
     long a, b;
-    private void writeObject(ObjectOutputStream out) throws IOException { out.writeByte(1); }
-    private void readObject(ObjectInputStream in) throws IOException { in.readByte(); }
+    private void writeObject(ObjectOutputStream out) throws IOException {
+      for (int count = 0; count < 4; count++) out.writeObject("");
+      out.defaultWriteObject();
+    }
   }
 
   @Override

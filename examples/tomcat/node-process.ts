@@ -9,23 +9,31 @@ const ENV = {
   CLUSTER_SECRET: randomBytes(32).toString('base64'),
 }
 
+interface NodeSetUp {
+  /** Default: a free one. */
+  readonly tribesPort?: number
+  readonly env?: NodeJS.ProcessEnv
+}
+
 /** Runs `server.mjs`. */
 export class NodeProcess extends ServerProcess {
   readonly prefix = '/shop/node'
   readonly #serverXml: string
+  readonly #env: NodeJS.ProcessEnv
 
-  private constructor(name: string, serverXml: string, firstPort: number) {
-    super(name, firstPort)
+  private constructor(name: string, serverXml: string, firstPort: number, { tribesPort, env }: NodeSetUp) {
+    super(name, firstPort, tribesPort)
+    this.#env = { ...ENV, ...env }
     this.#serverXml = serverXml
   }
 
   /** Chooses its ports. Call `start` next. */
-  static async prepare(name: string, serverXml: string): Promise<NodeProcess> {
-    return new NodeProcess(name, serverXml, await freePorts(3))
+  static async prepare(name: string, serverXml: string, setUp: NodeSetUp = {}): Promise<NodeProcess> {
+    return new NodeProcess(name, serverXml, await freePorts(3), setUp)
   }
 
   start(): Promise<this> {
     const args = [PROGRAM, this.#serverXml, this.name, this.httpPort, this.ajpPort, this.tribesPort]
-    return this.run(process.execPath, args.map(String), `${this.name}: http`, ENV)
+    return this.run(process.execPath, args.map(String), `${this.name}: http`, this.#env)
   }
 }

@@ -11,7 +11,10 @@ import { clusterSession } from 'tribeline/http'
 import { fromServerXml, tomcatHome } from 'tribeline/tomcat'
 
 const [serverXml, name = 'node1', httpPort = 3000, ajpPort = 8010, tribesPort = 4400] = process.argv.slice(2)
-const home = tomcatHome({ ...(await fromServerXml(serverXml, { context: '/shop' })), receiver: { port: tribesPort } })
+const home = tomcatHome({
+  ...(await fromServerXml(serverXml, { context: '/shop', properties: process.env })),
+  receiver: { address: process.env.POD_IP, port: tribesPort },
+})
 const cluster = await createCluster({
   name,
   group: process.env.CLUSTER_GROUP ?? 'shop',

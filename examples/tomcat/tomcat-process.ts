@@ -8,7 +8,7 @@ import { ServerProcess } from './server-process.js'
 const JARS =
   'annotations-api api catalina catalina-ha coyote jaspic-api jni juli servlet-api tribes util util-scan el-api jsp-api'
 /** For a quick start. A benchmark passes its own. */
-const QUICK = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-Xmx512m']
+export const QUICK: readonly string[] = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-Xmx512m']
 
 /** The package of the classes of Tribes. */
 export const TRIBES = 'org.apache.catalina.tribes'
@@ -23,6 +23,8 @@ export interface TomcatSetUp {
   readonly channel: string
   /** The attributes of `<Cluster>`. Default: send option 6. */
   readonly cluster?: string
+  /** That of its receiver. Default: 127.0.0.1. */
+  readonly address?: string
   /** Default: a free one. */
   readonly tribesPort?: number
   /** The source of the servlet, from the root of the repository. Default: `Shop.java` of this folder. */
@@ -30,6 +32,10 @@ export interface TomcatSetUp {
   /** Each has the servlet. Default: `/shop`. */
   readonly contexts?: readonly string[]
   readonly manager?: 'DeltaManager' | 'BackupManager'
+  readonly inManager?: string
+  /** Further files, by their paths in its base folder. */
+  readonly files?: Readonly<Record<string, string>>
+  readonly env?: NodeJS.ProcessEnv
   readonly javaOptions?: readonly string[]
 }
 
@@ -63,6 +69,7 @@ export class TomcatProcess extends ServerProcess {
     )
     write(join(this.#base, 'conf/context.xml'), '<Context><JarScanner scanClassPath="false"/></Context>')
     write(join(this.#base, 'conf/catalina.properties'), 'common.loader=')
+    for (const [path, text] of Object.entries(setUp.files ?? {})) write(join(this.#base, path), text)
     for (const context of setUp.contexts ?? ['/shop'])
       cpSync(application(setUp), join(this.#base, 'webapps', context), { recursive: true })
   }
@@ -80,7 +87,7 @@ export class TomcatProcess extends ServerProcess {
   }
 
   start(): Promise<this> {
-    const { major, javaOptions = QUICK } = this.#setUp
+    const { major, env, javaOptions = QUICK } = this.#setUp
     const properties = {
       'catalina.home': this.#base,
       'catalina.base': this.#base,
@@ -94,7 +101,7 @@ export class TomcatProcess extends ServerProcess {
     )
     const defines = Object.entries(properties).map(([name, value]) => `-D${name}=${value}`)
     const main = ['-cp', classPath(major), 'org.apache.catalina.startup.Bootstrap', 'start']
-    return this.run('java', [...javaOptions, ...opens, ...defines, ...main], 'Server startup in')
+    return this.run('java', [...javaOptions, ...opens, ...defines, ...main], 'Server startup in', env)
   }
 }
 
@@ -146,7 +153,14 @@ function application({ major, servlet = 'examples/tomcat/Shop.java' }: TomcatSet
 }
 
 function serverXml(setUp: TomcatSetUp, { httpPort, ajpPort, tribesPort }: TomcatProcess): string {
-  const { name, channel, cluster = 'channelSendOptions="6"', manager = 'DeltaManager' } = setUp
+  const {
+    name,
+    channel,
+    cluster = 'channelSendOptions="6"',
+    manager = 'DeltaManager',
+    inManager = '',
+    address = '127.0.0.1',
+  } = setUp
   return `<Server port="-1">
   <Service name="Catalina">
     <Connector address="127.0.0.1" port="${httpPort}" maxKeepAliveRequests="-1"/>
@@ -154,9 +168,9 @@ function serverXml(setUp: TomcatSetUp, { httpPort, ajpPort, tribesPort }: Tomcat
     <Engine name="Catalina" defaultHost="localhost" jvmRoute="${name}">
       <Realm className="org.apache.catalina.realm.MemoryRealm"/>
       <Cluster className="org.apache.catalina.ha.tcp.SimpleTcpCluster" ${cluster}>
-        <Manager className="org.apache.catalina.ha.session.${manager}"/>
+        <Manager className="org.apache.catalina.ha.session.${manager}">${inManager}</Manager>
         <Channel className="${TRIBES}.group.GroupChannel">
-          <Receiver className="${TRIBES}.transport.nio.NioReceiver" address="127.0.0.1" port="${tribesPort}" autoBind="1"/>
+          <Receiver className="${TRIBES}.transport.nio.NioReceiver" address="${address}" port="${tribesPort}" autoBind="1"/>
           ${channel}
         </Channel>
       </Cluster>

@@ -112,6 +112,8 @@ export interface AdminParts {
   lacksSessions?(): boolean
   /** Whether another product shares this record, so that its key differs between members. Default: false. */
   isForeign?(key: string): boolean
+  /** Asks the servers of another product whether they still have the sessions. */
+  checkForeign?(): Promise<void>
   /** Whether this member has no room for new sessions. */
   isFull?(): boolean | undefined
   /** Its maps, counters, leaders and deployed files. */

@@ -199,12 +199,16 @@ export class AdminService {
     const target = this.#named(member)
     const { ifSafe = false } = options
     if (typeof ifSafe !== 'boolean') throw new InvalidOptionError('ifSafe', 'true or false', ifSafe)
-    if (ifSafe)
+    if (ifSafe) {
+      const responses = await Promise.all(
+        this.#members().map(one => this.ask('status', { checksForeign: one.id === target.id }, [one])),
+      )
       checkDrain(
         target,
-        (await this.ask('status', {})).flatMap(({ answer }) => answer ?? []),
+        responses.flat().flatMap(({ answer }) => answer ?? []),
         this.#members(),
       )
+    }
     await this.#act('drain', options, [target])
   }
 

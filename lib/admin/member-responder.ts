@@ -82,8 +82,11 @@ export class MemberResponder implements Responder {
     })
   }
 
-  async status(): Promise<MemberStatus> {
-    const { load, writesPerSecond } = await this.#load.read()
+  async status({ checksForeign = false }: AdminQuestions['status']['ask'] = {}): Promise<MemberStatus> {
+    const [{ load, writesPerSecond }] = await Promise.all([
+      this.#load.read(),
+      checksForeign && this.#deps.checkForeign?.(),
+    ])
     const host = this.#host
     const { channel } = host
     const sessions = host.sessions.stats()

@@ -13,7 +13,7 @@ export const LIMIT_MAX = 500
 const WITH_ATTRIBUTES_MAX = 20
 
 const RULES: { readonly [Name in QuestionName]: Readonly<Record<string, OptionRule<unknown>>> } = {
-  status: {},
+  status: { checksForeign: flag(false) },
   behind: { written: custom([], 'a list of origins and numbers', isWritten) },
   sessions: {
     ref: REF,

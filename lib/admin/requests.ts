@@ -9,8 +9,8 @@ import type { ClusterState } from '../web/http/service/readiness.js'
  * release can say that it does not know it. New fields may be added to a response; a field never changes its meaning.
  */
 export interface AdminQuestions {
-  /** The state of the member. */
-  status: { readonly ask: object; readonly answer: MemberStatus }
+  /** The state of the member. With `checksForeign`, it first asks the servers of another product, before a drain. */
+  status: { readonly ask: object & { readonly checksForeign?: boolean }; readonly answer: MemberStatus }
   /** How many of these writes the member does not have. */
   behind: { readonly ask: { readonly written: readonly WritesOfOrigin[] }; readonly answer: number }
   /** Sessions that the member owns. */

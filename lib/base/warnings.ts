@@ -65,6 +65,7 @@ export const WARNINGS = {
   TRIBELINE_TOMCAT_RETURNED: { everyMs: 600_000 },
   TRIBELINE_TOMCAT_SERVER_XML: {},
   TRIBELINE_TOMCAT_UNREADABLE: { everyMs: 600_000 },
+  TRIBELINE_TOMCAT_VERSION: { everyMs: 600_000 },
   TRIBELINE_UNKNOWN_OPTION: { subjects: 100, isPerProcess: true },
   /** For each thing that a start waits for. */
   TRIBELINE_WAITING: { subjects: 10 },

@@ -198,6 +198,7 @@ export function adminDepsOf({ backend, replicated, limit }: SessionLayer): Admin
     weightOf: id => (topology.weightOf === undefined ? 1 : topology.weightOf(id)),
     isFull: () => limit?.isFull,
     isForeign: key => topology.foreign?.has(key) === true,
+    checkForeign: async () => await topology.foreign?.check?.(),
     lacksSessions() {
       if (topology.foreign !== undefined)
         return !store.ready || topology.foreign.status().members.some(({ isSilent }) => isSilent)

@@ -114,7 +114,13 @@ const TRIALS: Readonly<Record<string, Trial>> = {
     program: code => code + served(codeOf('testing.md js 1').replace(/^import \{ createCluster.*/m, '')),
   },
   'tomcat.md js 1': { path: '/shop' },
-  'tomcat.md js 2': { path: '/shop', program: code => codeOf('tomcat.md js 1').replace(/^const home.*/m, code) },
+  'tomcat.md js 2': {
+    path: '/shop',
+    program: code =>
+      codeOf('tomcat.md js 1')
+        .replace('tomcatHome }', 'springPrincipal, tomcatHome }')
+        .replace(/^const home.*/m, code),
+  },
 }
 
 /** On a busy machine, `status` and `doctor` rightly report a problem. Every other command must succeed. */

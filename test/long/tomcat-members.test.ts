@@ -40,7 +40,7 @@ async function scripted(options: Partial<TomcatHomeOptions> = {}) {
         runtime,
         settingsOf({ context: '/shop' }),
         { name, context },
-        { message, refused() {}, dropped() {}, heard() {}, returned() {} },
+        { message, refused() {}, dropped() {}, heard() {}, returned() {}, ticked() {} },
       )
       await channel.start(sim.host(name).address)
       return true

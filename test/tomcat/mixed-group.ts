@@ -81,6 +81,7 @@ export async function mixedGroup(t: ExecutionContext, major: 9 | 10, wiring: Wir
 
 /** A client of the servlet `Shop`, whose session the test also opens in Node. */
 export class Visitor {
+  readonly cookieName: string = 'JSESSIONID'
   fullId = ''
 
   get id(): string {
@@ -89,11 +90,13 @@ export class Visitor {
 
   /** What the servlet shows. It is empty without a session. */
   async java({ httpPort }: { httpPort: number }, path = '/', context = '/shop'): Promise<Record<string, string>> {
-    const headers = { cookie: `JSESSIONID=${this.fullId}`, connection: 'close' }
+    const headers = { cookie: `${this.cookieName}=${this.fullId}`, connection: 'close' }
     const response = await fetch(`http://127.0.0.1:${httpPort}${context}${path}`, { headers })
     const text = await response.text()
     if (!response.ok) throw new Error(text)
-    this.fullId = /JSESSIONID=([^;]+)/.exec(response.headers.getSetCookie().reverse().join(';'))?.[1] ?? this.fullId
+    this.fullId =
+      new RegExp(`${this.cookieName}=([^;]+)`).exec(response.headers.getSetCookie().reverse().join(';'))?.[1] ??
+      this.fullId
     return Object.fromEntries([...text.matchAll(/^(.+?)=(.*)$/gm)].map(match => match.slice(1)))
   }
 

@@ -53,12 +53,14 @@ const SINCE: Readonly<Record<string, readonly [number, number]>> = {
   '11.0': [23, 25],
 }
 
+const STATIC_KINDS = { static: 'service', staticInterceptor: 'interceptor', dns: 'dns' } as const
+
 const RULES = {
   context: text('', /^(\/.*|##.+)?$/, "the path of the web application, such as '/shop', or '' for the root"),
   contextName: optional('a text', value => value.length <= 1_000),
   version: optional("the version of the Tomcats, such as '10.1.60'", value => /^\d+\.\d+\.\d+/.test(value)),
   membership: {
-    service: oneOf('multicast', 'multicast', 'static', 'staticInterceptor'),
+    service: oneOf('multicast', 'multicast', 'static', 'staticInterceptor', 'dns'),
     members: custom<readonly TomcatStaticMember[]>([], 'a list of { host, port, uniqueId }', Array.isArray),
     address: text('228.0.0.4', /^(2(2[4-9]|3\d)(\.\d+){3}|ff[\da-f:]+)$/i, 'a multicast address'),
     port: portNumber(45_564, 1),
@@ -98,26 +100,45 @@ export function settingsOf(options: TomcatHomeOptions): TomcatSettings {
   if ((service === 'multicast') !== (members.length === 0)) {
     throw new InvalidOptionError(
       'membership.members',
-      "set if and only if the service is 'static' or 'staticInterceptor'",
+      "set if and only if the service is 'static', 'staticInterceptor' or 'dns'",
       members,
     )
   }
+  const listed = members.map(listedOf)
+  const receiver =
+    service === 'dns' ? dnsReceiver(listed, rest.receiver, options.receiver?.port !== undefined) : rest.receiver
   for (const [path, type] of Object.entries(types)) accepted(NUMBER_TYPE, type, `types.${path}`)
   const chain = interceptors.flatMap((one, at) => linkOf(one, `interceptors[${at}].`, version))
   const onlyDomain = interceptors.find(one => one.type === 'domainFilter')?.domain
   return {
     ...rest,
+    receiver,
     context: contextName ?? `localhost#${context}`,
     membership: { ...membership, domain: membership.domain ?? onlyDomain ?? '' },
-    listed:
-      service === 'multicast'
-        ? undefined
-        : { kind: service === 'static' ? 'service' : 'interceptor', members: members.map(listedOf) },
+    listed: service === 'multicast' ? undefined : { kind: STATIC_KINDS[service], members: listed },
     chain,
     onlyDomain,
     cookie: { ...cookie, path: cookie.path ?? (encodeURI(context.replace(/##.*/, '')) || '/') },
     types: new Map(Object.entries(types)),
   }
+}
+
+/** A Tomcat assumes its own port for all members. */
+function dnsReceiver(
+  members: readonly ListedMember[],
+  receiver: TribesSettings['receiver'],
+  hasPort: boolean,
+): TribesSettings['receiver'] {
+  const [{ port }, other] = members as [ListedMember, ListedMember?]
+  if (other !== undefined)
+    throw new InvalidOptionError('membership.members', "one { host, port } with the service 'dns'", members)
+  if (hasPort && receiver.port !== port)
+    throw new InvalidOptionError(
+      'receiver.port',
+      `${port}, because Tomcats that use DNS expect their own port`,
+      receiver.port,
+    )
+  return { ...receiver, port }
 }
 
 function listedOf(member: TomcatStaticMember, at: number): ListedMember {

@@ -64,6 +64,7 @@ export class TomcatBackend implements SessionBackend {
       placement: () => undefined,
       foreign: {
         status: () => member.status(),
+        check: () => member.checkTomcats(),
         has: key => member.store.has(key),
         cookie: { ...settings.cookie, fullId: id => member.table.find(id)?.session.fullId },
       },
@@ -91,7 +92,7 @@ export class TomcatBackend implements SessionBackend {
 
   stateOf(id: string): SessionState {
     const key = this.#context.keyOf(id)
-    if (key === undefined) return 'absent'
+    if (key === undefined) return this.#member.otherVersions.has(id) ? 'unavailable' : 'absent'
     return this.#member.table.byKey.get(key)?.isUnreadable === true ? 'unavailable' : 'current'
   }
 
@@ -128,8 +129,9 @@ export class TomcatBackend implements SessionBackend {
     const [report] = await Promise.all([
       this.#replicated.handOver(timeoutMs, signal),
       pollUntil(this.#context.clock, () => broadcast.pending === 0 || signal?.aborted === true, timeoutMs),
+      this.#member.checkTomcats(timeoutMs),
     ])
-    const owners = broadcast.receivers.filter(({ node }) => node?.isReady !== false)
+    const { owners } = this.#member
     const behind = owners.filter(peer => peer.queuedBytes > 0)
     const undelivered = owners.length === 0 ? table.byKey.size : behind.length === owners.length ? broadcast.pending : 0
     return {

@@ -1,5 +1,5 @@
 import type { Buffer } from 'node:buffer'
-import { TribelineError } from '../../base/errors.js'
+import { InvalidOptionError, TribelineError } from '../../base/errors.js'
 import type { Clock, Timer } from '../../base/runtime/runtime.js'
 import { pollUntil } from '../../base/runtime/time-limit.js'
 import { addressText, isLoopback } from '../../channel/membership/address-text.js'
@@ -13,9 +13,11 @@ import { Problems } from './problems.js'
 import { Attributes } from './sessions/attributes.js'
 import { BacklogOrder } from './sessions/backlog-order.js'
 import { Broadcast } from './sessions/broadcast.js'
+import { ContextWatch } from './sessions/context-watch.js'
 import { CONTEXT_MISSING } from './sessions/label.js'
 import { LastWrites } from './sessions/last-writes.js'
 import { isChange, readMessage, type SessionMessage } from './sessions/messages.js'
+import { OtherVersions } from './sessions/other-versions.js'
 import { RemoteChanges } from './sessions/remote-changes.js'
 import { SessionTable } from './sessions/session-table.js'
 import { StateDonor } from './sessions/state-donor.js'
@@ -40,6 +42,7 @@ export class TomcatMember {
   readonly table: SessionTable
   readonly store: TomcatStore
   readonly broadcast: Broadcast
+  readonly otherVersions: OtherVersions
   /** Resolves when this member has the sessions. */
   readonly ready: Promise<void>
   readonly #clock: Clock
@@ -50,10 +53,7 @@ export class TomcatMember {
   readonly #donor: StateDonor
   readonly #expiry: Timer
   readonly #lastWrites: LastWrites
-  /** The members that have shown that they have the context. */
-  readonly #owners = new WeakSet<Peer>()
-  /** Also those that have only asked for its sessions. */
-  readonly #withContext = new WeakSet<Peer>()
+  readonly #contexts: ContextWatch
   /** Undefined after the start. */
   #fetch: StateFetch | undefined
   #isContextKnown = false
@@ -63,7 +63,17 @@ export class TomcatMember {
   constructor({ runtime, channel, replicated, codec, sessions }: BackendContext, settings: TomcatSettings) {
     const { clock, memoryLimits } = runtime
     const { context } = settings
-    const { name, id, host } = channel.local
+    const { name, id, host, port } = channel.local
+    if (
+      settings.listed?.kind === 'dns' &&
+      port === settings.receiver.port &&
+      (settings.receiver.address ?? host) === host
+    )
+      throw new InvalidOptionError(
+        'receiver.port',
+        'another port, because Tomcats that use DNS expect their protocol on this one',
+        port,
+      )
     // The last digits tell `CompositeStore` that a record is not in the replica.
     const origin = `${id.slice(0, -4)}ffff`
     const maxBytes = Math.min(memoryLimits?.heapBytes ?? Infinity, memoryLimits?.processBytes ?? Infinity) / 2
@@ -85,6 +95,7 @@ export class TomcatMember {
         dropped: (sentence, from) => this.#dropped(sentence, from),
         heard: peer => this.#greet(peer),
         returned: peer => this.#returned(peer),
+        ticked: () => this.#fetch ?? this.#contexts.tick(this.#tomcats, table.bytes),
       },
     )
     const { peers } = this.#channel
@@ -94,12 +105,15 @@ export class TomcatMember {
     const broadcast = new Broadcast(clock, peers, context)
     const order = new BacklogOrder(clock, peers.pauses)
     peers.pauses.on(settings.membership.dropTime, pauseMs => this.#resumed(pauseMs))
-    const deps = { clock, peers, table, attributes, broadcast, context, maxBytes, order }
+    const maxIdleSeconds = Math.min(sessions.maxInactiveInterval, 2 ** 31 - 1)
+    const deps = { clock, peers, table, attributes, broadcast, context, maxBytes, maxIdleSeconds, order }
     this.#clock = clock
     this.#settings = settings
     this.#problems = problems
     this.table = table
     this.broadcast = broadcast
+    this.otherVersions = new OtherVersions(clock, context, maxIdleSeconds)
+    this.#contexts = new ContextWatch(clock, context)
     this.store = new TomcatStore({
       ...deps,
       route: name,
@@ -108,7 +122,6 @@ export class TomcatMember {
     })
     this.#changes = new RemoteChanges({
       ...deps,
-      maxIdleSeconds: Math.min(sessions.maxInactiveInterval, 2 ** 31 - 1),
       signedOff: key => replicated.store.invalidate(key, undefined, invalidationWrites('logout')),
       failed: why => this.#missed(`A change of a session cannot be applied, so that session gets status 503: ${why}`),
     })
@@ -117,7 +130,7 @@ export class TomcatMember {
       channel: this.#channel,
       state: () => (this.#fetch !== undefined ? 'joining' : this.#mayHaveMissed ? 'doubtful' : 'complete'),
       isContextMissing: () => this.#tomcats.length > 0 && !this.#isContextKnown,
-      holds: peer => this.#owners.has(peer),
+      holds: peer => this.#contexts.stateOf(peer) === 'holds',
     })
     this.#expiry = startExpiry(clock, table, this.store, () => this.hearsAll)
     this.#fetch = new StateFetch({ ...deps, timeoutMs: settings.stateTransferTimeoutMs })
@@ -140,6 +153,21 @@ export class TomcatMember {
     return this.#silent
   }
 
+  /** Asks the Tomcats whether they still have the context, unless a Node member has the sessions too. */
+  async checkTomcats(timeoutMs?: number): Promise<void> {
+    const { peers } = this.#channel
+    const isKept = this.broadcast.receivers.some(peer => peer.node?.isReady === true && !peers.isSilent(peer))
+    if (this.#fetch === undefined && !isKept && this.table.byKey.size > 0)
+      await this.#contexts.check(this.#tomcats, timeoutMs)
+  }
+
+  /** The members that have the sessions, or may have them. */
+  get owners(): Peer[] {
+    return this.broadcast.receivers.filter(peer =>
+      peer.node === undefined ? this.#contexts.stateOf(peer) !== 'lacks' : peer.node.isReady,
+    )
+  }
+
   /** Whether a write of another Node member is still on its way. */
   lacks(dot: Dot): boolean {
     return this.#channel.peers.all.some(peer => this.#lastWrites.isBehind(peer, dot))
@@ -150,7 +178,7 @@ export class TomcatMember {
     const members = this.#tomcats.map(peer => ({
       address: peer.address,
       isSilent: peers.isSilent(peer),
-      hasSessions: this.#withContext.has(peer),
+      hasSessions: this.#contexts.isRunBy(peer),
     }))
     const [silent] = this.#silent
     return {
@@ -160,7 +188,11 @@ export class TomcatMember {
       sessions: this.table.byKey.size,
       isLeaving: this.#settings.leaving,
       dropped: this.#problems.dropped,
-      problem: (silent && `${silent.address} does not respond`) ?? this.#problems.recent ?? this.#whyAlone(),
+      problem:
+        (silent && `${silent.address} does not respond`) ??
+        this.#problems.recent ??
+        this.#whyAlone() ??
+        this.#channel.problem,
     }
   }
 
@@ -203,7 +235,8 @@ export class TomcatMember {
           "The secret does not protect this port: add Tomcat's EncryptInterceptor",
       )
     }
-    const why = this.#whyAlone()
+    if (fetch.fault !== undefined) this.#missed(`Some sessions cannot be read, so they get status 503: ${fetch.fault}`)
+    const why = this.#whyAlone() ?? this.#channel.problem
     if (why !== undefined) this.#problems.warn('TRIBELINE_TOMCAT_ALONE', why)
   }
 
@@ -219,31 +252,43 @@ export class TomcatMember {
     const { leaving, context } = this.#settings
     if (this.#fetch !== undefined) return undefined
     if (leaving) {
-      const running = this.#tomcats.find(peer => this.#withContext.has(peer))
+      const running = this.#tomcats.find(peer => this.#contexts.isRunBy(peer))
       return (
         running && `The Tomcat at ${running.address} still runs, but gets no new sessions because of the option leaving`
       )
     }
     if (this.#tomcats.length === 0)
       return [`No Tomcat is found ${this.#channel.where}`, this.#problems.hint ?? []].flat().join('. ')
-    if (this.#isContextKnown) return undefined
+    if (this.#isContextKnown) return this.#whyStopped()
     const other = this.#otherContext === undefined ? '' : `, but one has "${this.#otherContext}"`
     return `No Tomcat has the context "${context}"${other}. Check the option contextName, and that web.xml has <distributable/>`
+  }
+
+  #whyStopped(): string | undefined {
+    if (this.#tomcats.some(peer => this.#contexts.stateOf(peer) !== 'lacks')) return undefined
+    return `No Tomcat runs the application "${this.#settings.context}" any more, so only Node has its sessions`
+  }
+
+  #otherContextIs(message: SessionMessage, from: Peer): void {
+    this.#otherContext = printable(message.context)
+    if (!this.otherVersions.note(message) || from.node !== undefined) return
+    this.#problems.report(
+      'TRIBELINE_TOMCAT_VERSION',
+      `A Tomcat runs "${this.#otherContext}", but this process has the sessions of "${this.#settings.context}". ` +
+        'Visitors of that version get status 503 here. Start Node processes with that version in the option context',
+    )
   }
 
   #receive(message: SessionMessage | undefined, from: Peer, body: Buffer): void {
     if (message === undefined) return
     const { kind, context } = message
     if (kind === 'getAll') void this.#donor.respond(context, from, body)
-    if (context !== this.#settings.context) return void (this.#otherContext = printable(context))
+    if (context !== this.#settings.context) return this.#otherContextIs(message, from)
     if (!this.#lastWrites.note(message, from)) return
     if (kind !== 'noContext' && from.node === undefined) this.#isContextKnown = true
     // A Node member that gives its sessions has checked the name of the context.
     if (kind === 'complete' && message.label !== CONTEXT_MISSING) this.#isContextKnown = true
-    if (kind === 'noContext') this.#withContext.delete(from)
-    else this.#withContext.add(from)
-    if (kind === 'getAll' || kind === 'noContext') this.#owners.delete(from)
-    else this.#owners.add(from)
+    this.#contexts.note(message, from)
     if (this.#fetch !== undefined) this.#fetch.receive(message, from)
     else if (isChange(message)) this.#changes.receive(message)
   }

@@ -42,9 +42,12 @@ export interface TomcatHomeOptions {
   /** The version of the Tomcats, such as `10.1.60`. Required with encryption, whose format depends on it. */
   readonly version?: string | undefined
   readonly membership?: {
-    /** `static`: StaticMembershipService. `staticInterceptor`: StaticMembershipInterceptor. Default `multicast`. */
-    readonly service?: 'multicast' | 'static' | 'staticInterceptor'
-    /** All static members. This process must be one of them. */
+    /**
+     * `static`: StaticMembershipService. `staticInterceptor`: StaticMembershipInterceptor. `dns`: DNSMembershipProvider. Default
+     * `multicast`.
+     */
+    readonly service?: 'multicast' | 'static' | 'staticInterceptor' | 'dns'
+    /** All static members. This process must be one of them. With `dns`: one entry with the name, and the port of the Tomcats. */
     readonly members?: readonly TomcatStaticMember[]
     /** The multicast group. Default `228.0.0.4`. */
     readonly address?: string
@@ -65,7 +68,7 @@ export interface TomcatHomeOptions {
   readonly receiver?: {
     /** Default: the address of the cluster's own receiver. */
     readonly address?: string
-    /** Default 4400. */
+    /** Default 4400, or with `dns` the port of the Tomcats. */
     readonly port?: number | string
     /** How many ports are tried, if the members are not static. Default 100. */
     readonly autoBind?: number
@@ -74,9 +77,12 @@ export interface TomcatHomeOptions {
   readonly interceptors?: readonly TomcatInterceptor[]
   /** The session cookie of the Tomcats. Default: `JSESSIONID`, with the path of the context. */
   readonly cookie?: { readonly name?: string; readonly path?: string; readonly domain?: string }
-  /** The Java types of numbers, by attribute or by a path such as `cart.price`. Default: the type of the value that is replaced. */
+  /**
+   * The Java types of numbers, by attribute or by a path such as `cart.price`. For a map, it is the type of the keys. Default: the
+   * type of the value that is replaced.
+   */
   readonly types?: Readonly<Record<string, JavaNumberType>>
-  /** Finds the user of a session that has no principal, as with Spring Security. */
+  /** Finds the user of a session that has no principal, such as `springPrincipal`. */
   readonly principalOf?: PrincipalOf | undefined
   /**
    * Set it when the last Tomcat is gone: new sessions are replicated as without this backend (`home`), and old ones go on. Default

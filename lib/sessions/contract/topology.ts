@@ -32,6 +32,8 @@ export interface Topology {
   /** Only if servers of another product hold the sessions, too. */
   readonly foreign?: {
     status(): ForeignStatus
+    /** Asks its servers whether they still have the sessions, so that `status` is up to date. It is costly. */
+    check?(): Promise<void>
     /** Whether a record is kept in its protocol. Each member has its own key for such a record. */
     has(key: RecordKey): boolean
     readonly cookie: ForeignCookie

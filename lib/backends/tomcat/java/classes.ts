@@ -29,8 +29,10 @@ export function defineClass(
 /** The Java types of numbers. */
 export type JavaNumberType = 'byte' | 'short' | 'int' | 'long' | 'float' | 'double'
 
-const NUMBER = { parent: defineClass('java.lang.Number', '86ac951d0b94e08b') }
-const WRITES = { flags: FLAG.serializable | FLAG.writes }
+/** For a subclass of `Number`. */
+export const NUMBER: { readonly parent: JavaClass } = { parent: defineClass('java.lang.Number', '86ac951d0b94e08b') }
+/** For a class that has `writeObject`. */
+export const WRITES: { readonly flags: number } = { flags: FLAG.serializable | FLAG.writes }
 const BOXES: Readonly<Record<JavaNumberType | 'boolean', JavaClass>> = {
   byte: defineClass('java.lang.Byte', '9c4e6084ee50f51c', { value: 'B' }, NUMBER),
   short: defineClass('java.lang.Short', '684d37133460da52', { value: 'S' }, NUMBER),
@@ -43,9 +45,20 @@ const BOXES: Readonly<Record<JavaNumberType | 'boolean', JavaClass>> = {
 const BOX_TYPES = new Map(Object.entries(BOXES).map(([type, { name }]) => [name, type as keyof typeof BOXES]))
 const BYTES = defineClass('[B', 'acf317f8060854e0')
 const STRINGS = defineClass('[Ljava.lang.String;', 'add256e7e91d7b47')
-const DATE = defineClass('java.util.Date', '686a81014b597419', {}, WRITES)
+/** `java.util.Date`. */
+export const DATE: JavaClass = defineClass('java.util.Date', '686a81014b597419', {}, WRITES)
 const LIST = defineClass('java.util.ArrayList', '7881d21d99c7619d', { size: 'I' }, WRITES)
 const MAP = defineClass('java.util.HashMap', '0507dac1c31660d1', { loadFactor: 'F', threshold: 'I' }, WRITES)
+
+/** Whether JavaScript has a type of its own for the class with this name. */
+export function isPlainClass(name: string): boolean {
+  return BOX_TYPES.has(name) || ['java.lang.String', BYTES.name, DATE.name, LIST.name, MAP.name].includes(name)
+}
+
+/** The type that the class with this name holds, if it is `Integer`, `Boolean` or the like. */
+export function boxTypeOf(name: string): JavaNumberType | 'boolean' | undefined {
+  return BOX_TYPES.get(name)
+}
 
 /** An instance of a class. */
 export function javaObject(type: JavaClass, ...parts: JavaPart[]): JavaObject {
@@ -105,10 +118,16 @@ export function itemsOf(node: JavaNode | undefined, name: string = LIST.name): J
   return node.parts[0]?.written?.filter((one): one is JavaNode => !Buffer.isBuffer(one))
 }
 
+/** The size of a hash table for so many keys. */
+export function bucketsFor(keys: number): number {
+  let buckets = 16
+  while (keys > buckets * 0.75) buckets *= 2
+  return buckets
+}
+
 /** A `HashMap`. */
 export function javaMap(entries: readonly (readonly [JavaNode, JavaNode])[]): JavaObject {
-  let buckets = 16
-  while (entries.length > buckets * 0.75) buckets *= 2
+  const buckets = bucketsFor(entries.length)
   const sizes = new ByteWriter().int(buckets).int(entries.length).done()
   return javaObject(MAP, { values: [0.75, buckets * 0.75], written: [sizes, ...entries.flat()] })
 }

@@ -1,8 +1,9 @@
 import { Buffer } from 'node:buffer'
 import { ByteReader, printable, UnreadableError } from '../bytes.js'
+import { FieldGuesses } from './field-guesses.js'
 import { decodeUtf, shortAscii } from './modified-utf8.js'
+import { Nesting, type Rest } from './nesting.js'
 import {
-  DEPTH_MAX,
   FIRST_HANDLE,
   FLAG,
   isFlat,
@@ -22,6 +23,8 @@ import {
 } from './tree.js'
 
 const ANCESTORS_MAX = 64
+/** Only the descriptions of classes are read by recursion. */
+const CLASS_DEPTH_MAX = 200
 /** How many values a stream may have by default. Each takes up to 200 bytes of memory. */
 const VALUES_MAX = 1_000_000
 const BYTES_MAX = 4_096
@@ -30,6 +33,25 @@ const SLOTS = 256
 
 /** Java gave up writing a value, because a part of it is not serializable. */
 class Aborted extends UnreadableError {}
+
+/** A stream has more values than its reader may hold. */
+export class TooManyValuesError extends UnreadableError {}
+
+/** Calls `read` with a reader of the stream. If the stream makes no sense, it calls it again with other {@link FieldGuesses}. */
+export function readStream<T>(bytes: Buffer, read: (reader: JavaReader) => T, valuesMax?: number): T {
+  for (const guesses = new FieldGuesses(); ; ) {
+    try {
+      return read(new JavaReader(bytes, valuesMax, guesses))
+    } catch (error) {
+      if (!isMisread(error) || !guesses.next()) throw error
+    }
+  }
+}
+
+/** Whether a wrong guess can have caused an error. */
+export function isMisread(error: unknown): error is UnreadableError {
+  return error instanceof UnreadableError && !(error instanceof TooManyValuesError)
+}
 
 /** Reads a stream of Java Object Serialization. Every method can throw an UnreadableError. */
 export class JavaReader {
@@ -41,12 +63,13 @@ export class JavaReader {
   readonly #unfinished = new Set<JavaClass>()
   /** The classes that {@link boxedValue} may read. */
   readonly #boxes = new Set<unknown>()
-  /** The last class that may have skipped its fields, which no reader can know without the class. */
-  #suspect: string | undefined
+  readonly #guesses: FieldGuesses
+  readonly #nesting = new Nesting()
   /** Where the last object began, if no other stands before it. */
   #firstAt: number | undefined
 
-  constructor(bytes: Buffer, valuesMax: number = VALUES_MAX) {
+  constructor(bytes: Buffer, valuesMax: number = VALUES_MAX, guesses: FieldGuesses = new FieldGuesses()) {
+    this.#guesses = guesses
     this.#input = new ByteReader(bytes)
     this.#valuesLeft = valuesMax
     if (this.#input.int() !== MAGIC) throw new UnreadableError('it is no Java stream')
@@ -54,6 +77,11 @@ export class JavaReader {
 
   get isAtEnd(): boolean {
     return this.#input.left === 0
+  }
+
+  /** How many bytes have been read. */
+  get at(): number {
+    return this.#input.at
   }
 
   /** The bytes of the object that was just read, if it cannot refer to an earlier one. */
@@ -69,7 +97,7 @@ export class JavaReader {
       return this.#node(0)
     } catch (error) {
       if (error instanceof Aborted) return undefined
-      throw error instanceof UnreadableError ? this.failure(error.message) : error
+      throw isMisread(error) ? this.failure(error.message) : error
     }
   }
 
@@ -103,8 +131,9 @@ export class JavaReader {
 
   /** An error that names the class which has probably caused it. */
   failure(what: string): UnreadableError {
-    if (this.#suspect === undefined) return new UnreadableError(what)
-    return new UnreadableError(`${what}. Does writeObject of ${printable(this.#suspect)} call defaultWriteObject?`)
+    const { suspect } = this.#guesses
+    if (suspect === undefined) return new UnreadableError(what)
+    return new UnreadableError(`${what}. Does writeObject of ${printable(suspect)} call defaultWriteObject first?`)
   }
 
   get #next(): number | undefined {
@@ -120,7 +149,7 @@ export class JavaReader {
   }
 
   #count(): void {
-    if (--this.#valuesLeft < 0) throw new UnreadableError('it has too many values')
+    if (--this.#valuesLeft < 0) throw new TooManyValuesError('it has too many values')
   }
 
   #block(): Buffer {
@@ -140,8 +169,12 @@ export class JavaReader {
   }
 
   #node(outer: number): JavaNode {
-    const depth = outer + 1
-    if (depth > DEPTH_MAX) throw new UnreadableError(`objects are nested deeper than ${DEPTH_MAX}`)
+    if (outer > CLASS_DEPTH_MAX) unexpected(`classes that are nested deeper than ${CLASS_DEPTH_MAX}`)
+    return this.#nesting.finish(() => this.#begin(outer + 1))
+  }
+
+  /** An object or array is still empty when it is returned. */
+  #begin(depth: number): JavaNode {
     this.#count()
     const input = this.#input
     switch (input.byte()) {
@@ -168,8 +201,7 @@ export class JavaReader {
         return this.#array(this.#type(depth), input.int(), depth)
       case TAG.object: {
         const object = this.#known<JavaObject>({ kind: 'object', type: this.#type(depth), parts: [] })
-        // An array that grows by `push` takes room for 17 items, and a state transfer has a million objects.
-        object.parts = lineageOf(object.type).map(type => this.#part(type, depth))
+        this.#nesting.begin(this.#parts(object, depth))
         return object
       }
       case TAG.aborted:
@@ -244,7 +276,10 @@ export class JavaReader {
       const code = String.fromCharCode(this.#input.byte())
       type.fields.push({ code, name: this.#utf(), signature: code in WIDTHS ? undefined : this.#string(depth) })
     }
-    type.annotation = this.#written(depth)
+    const annotation: JavaContent[] = []
+    this.#nesting.finish(() => this.#nesting.begin(this.#contents(annotation, depth)))
+    this.#input.skip(1)
+    type.annotation = annotation
     if (this.#next === TAG.null) this.#input.skip(1)
     else type.parent = this.#type(depth)
     let ancestors = 0
@@ -259,25 +294,49 @@ export class JavaReader {
     if (width !== undefined) return this.#known({ kind: 'array', type, items: this.#input.bytes(length * width) })
     const items: JavaNode[] = []
     const array = this.#known({ kind: 'array', type, items })
-    while (items.length < length) items.push(this.#node(depth))
+    this.#nesting.begin(this.#elements(items, length, depth))
     return array
   }
 
-  #part({ name, flags, fields }: JavaClass, depth: number): JavaPart {
-    this.#count()
-    if ((flags & FLAG.externalizable) !== 0) {
-      if ((flags & FLAG.blocks) === 0) unexpected(`${printable(name)} in the format of Java 1.1`)
-      return { values: [], written: this.#written(depth) }
+  *#elements(items: JavaNode[], length: number, depth: number): Rest {
+    while (items.length < length) yield void items.push(this.#begin(depth))
+  }
+
+  *#parts(object: JavaObject, depth: number): Rest {
+    const parts: JavaPart[] = []
+    for (const type of lineageOf(object.type)) {
+      this.#count()
+      const { name, flags, fields } = type
+      if ((flags & (FLAG.externalizable | FLAG.blocks)) === FLAG.externalizable)
+        unexpected(`${printable(name)} in the format of Java 1.1`)
+      const writes = (flags & (FLAG.writes | FLAG.externalizable)) !== 0
+      const place = (flags & FLAG.externalizable) !== 0 ? Infinity : this.#placeOfFields(type)
+      const before: JavaContent[] | undefined = place > 0 && place < Infinity ? [] : undefined
+      if (before !== undefined) yield* this.#contents(before, depth, place)
+      const values: JavaFieldValue[] = []
+      for (const field of place < Infinity ? fields : []) {
+        if (field.signature === undefined) values.push(this.#primitive(field))
+        else if (writes && (this.#isAtBlock || this.#next === TAG.end)) break
+        else yield void values.push(this.#begin(depth))
+      }
+      const written: JavaContent[] | undefined = writes ? [] : undefined
+      if (written !== undefined) {
+        yield* this.#contents(written, depth)
+        this.#input.skip(1)
+      }
+      // An array that grows by `push` takes room for 17 items, and a state transfer has a million objects.
+      parts.push({ ...(before && { before }), values: values.slice(), written })
     }
-    const writes = (flags & FLAG.writes) !== 0
-    if (writes && fields.length > 0 && !name.startsWith('java.')) this.#suspect = name
-    const values: JavaFieldValue[] = []
-    for (const field of fields) {
-      if (field.signature === undefined) values.push(this.#primitive(field))
-      else if (writes && (this.#isAtBlock || this.#next === TAG.end)) break
-      else values.push(this.#node(depth))
-    }
-    return { values: values.slice(), written: writes ? this.#written(depth) : undefined }
+    object.parts = parts.slice()
+  }
+
+  #placeOfFields({ name, flags, fields: [first] }: JavaClass): number {
+    // Primitive fields come first. Other fields are read alike, wherever they stand.
+    if ((flags & FLAG.writes) === 0 || first === undefined || first.signature !== undefined) return 0
+    const next = this.#next ?? 0
+    if (next < TAG.null || next > TAG.enum || name.startsWith('java.')) return 0
+    this.#guesses.suspect = name
+    return this.#guesses.placeIn(name)
   }
 
   #primitive({ code }: JavaField): number | bigint {
@@ -285,11 +344,10 @@ export class JavaReader {
     return readPrimitive(code, this.#input.source, this.#input.skip(WIDTHS[code] as number))
   }
 
-  #written(depth: number): JavaContent[] {
-    const contents: JavaContent[] = []
-    while (this.#next !== TAG.end) contents.push(this.#isAtBlock ? this.#block() : this.#node(depth))
-    this.#input.skip(1)
-    return contents
+  /** Stops before the end mark. */
+  *#contents(contents: JavaContent[], depth: number, countMax = Infinity): Rest {
+    while (this.#next !== TAG.end && contents.length < countMax)
+      yield void contents.push(this.#isAtBlock ? this.#block() : this.#begin(depth))
   }
 }
 

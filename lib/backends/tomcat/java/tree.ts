@@ -25,6 +25,8 @@ export interface JavaObject {
 
 /** The data that one class adds to an object. */
 export interface JavaPart {
+  /** What `writeObject` writes before the fields. */
+  readonly before?: readonly JavaContent[] | undefined
   /** In the order of the fields. There can be fewer if `writeObject` skips the fields. */
   readonly values: readonly JavaFieldValue[]
   readonly written?: readonly JavaContent[] | undefined
@@ -95,8 +97,6 @@ export const FLAG = { writes: 1, serializable: 2, externalizable: 4, blocks: 8 }
 export const MAGIC: number = 0xaced0005 | 0
 /** The number by which a stream refers to its first object. */
 export const FIRST_HANDLE = 0x7e0000
-/** How deep objects may be nested. */
-export const DEPTH_MAX = 500
 /** The bytes of each primitive type. */
 export const WIDTHS: Readonly<Record<string, number>> = { B: 1, Z: 1, C: 2, S: 2, I: 4, F: 4, J: 8, D: 8 }
 
@@ -119,6 +119,11 @@ export function fieldsOf({ type, parts }: JavaObject): [JavaField, JavaFieldValu
     parts[level]?.values.forEach((value, at) => void all.push([fields[at] as JavaField, value]))
   })
   return all
+}
+
+/** What the classes of an object write themselves. */
+export function writtenBy({ parts }: JavaObject): JavaContent[] {
+  return parts.flatMap(({ before = [], written = [] }) => [...before, ...written])
 }
 
 /** The values of an object by the names of its fields. */

@@ -1,30 +1,49 @@
 import { Buffer } from 'node:buffer'
-import type { JavaValue } from './to-javascript.js'
+import { readTime } from './java-time.js'
+import { IMMUTABLE } from './jdk-collections.js'
+import { isJavaValue, type JavaValue } from './to-javascript.js'
 
 /** A larger scale is written as an exponent. */
 const SCALE_MAX = 100
-/** The first byte of a `java.time.Ser`. */
-const TIME = { instant: 2, localDate: 3 }
-/** The field `tag` of a `java.util.CollSer`, which stands for `List.of`, `Set.of` and `Map.of`. */
-const IMMUTABLE = { set: 2, map: 3 }
 
 /** By the name of the class. Each returns undefined if it does not know the content. */
 const READERS: readonly (readonly [RegExp, (value: JavaValue) => unknown])[] = [
   [/^\[/, ({ items }) => [...items]],
   [/^java\.util\.(LinkedList|ArrayDeque|concurrent\.CopyOnWriteArrayList)$/, elements],
+  [
+    /^java\.util\.(Vector|Stack)$/,
+    ({ fields: { elementData, elementCount } }) => itemsIn(elementData)?.slice(0, Number(elementCount)),
+  ],
   [/^java\.util\.(Linked)?HashSet$/, value => new Set(elements(value))],
   // Its comparator comes first.
   [/^java\.util\.TreeSet$/, ({ items }) => new Set(items.slice(2))],
-  [/^java\.util\.(LinkedHashMap|TreeMap|Hashtable)$/, value => mapOf(elements(value))],
+  [/^java\.util\.EnumSet\$SerializationProxy$/, ({ fields }) => new Set(itemsIn(fields['elements']))],
+  [/^java\.util\.(LinkedHashMap|TreeMap|EnumMap|Hashtable|Properties)$/, value => mapOf(elements(value))],
   // It has no size, and ends with two nulls.
   [/^java\.util\.concurrent\.ConcurrentHashMap$/, ({ items }) => mapOf(items.slice(0, -2))],
-  [/^java\.util\.CollSer$/, immutable],
+  [/^java\.util\.CollSer$/, value => asKind(IMMUTABLE[Number(value.fields['tag'])], elements(value))],
+  [/^java\.util\.Collections\$(Empty|Singleton)(List|Set|Map)$/, fixed],
   [/^java\.util\.Arrays\$ArrayList$/, ({ fields: { a } }) => unwrapJava(a)],
-  [/^java\.util\.Collections\$(Unmodifiable|Synchronized)/, ({ fields: { c, m } }) => unwrapJava(c ?? m)],
+  [/^java\.util\.Collections\$(Unmodifiable|Synchronized)/, wrapped],
+  [
+    /^java\.(lang\.Character|util\.concurrent\.atomic\.Atomic(Integer|Long|Reference))$/,
+    ({ fields: { value } }) => value,
+  ],
+  [/^java\.util\.concurrent\.atomic\.AtomicBoolean$/, ({ fields: { value } }) => value !== 0],
+  [/^java\.lang\.StringBu(ilder|ffer)$/, builder],
   [/^java\.util\.UUID$/, uuid],
+  [
+    /^java\.util\.Locale$/,
+    ({ fields: { language, script, country, variant } }) =>
+      [language, script, country, variant].filter(Boolean).join('-'),
+  ],
+  [/^java\.util\.Currency$/, ({ fields: { currencyCode } }) => currencyCode],
+  [/^java\.net\.URI$/, ({ fields: { string } }) => string],
   [/^java\.math\.BigInteger$/, integer],
   [/^java\.math\.BigDecimal$/, decimal],
-  [/^java\.time\.Ser$/, time],
+  [/^java\.time\.Ser$/, ({ items: [block] }) => readTime(block)],
+  [/^java\.sql\.(Date|Time|Timestamp)$/, sqlDate],
+  [/^java\.util\.GregorianCalendar$/, ({ fields: { time } }) => new Date(Number(time))],
 ]
 
 /** Reads a JavaValue of a common class of the JDK, such as a HashSet or BigDecimal. Its elements, and any other value, stay as they are. */
@@ -33,24 +52,43 @@ export function unwrapJava(value: unknown): unknown {
   return READERS.find(([name]) => name.test(value.javaClass))?.[1](value) ?? value
 }
 
-function isJavaValue(value: unknown): value is JavaValue {
-  const { javaClass, fields, items } = (value ?? {}) as Partial<JavaValue>
-  return typeof javaClass === 'string' && typeof fields === 'object' && fields !== null && Array.isArray(items)
-}
-
 /** A collection writes its size first. */
 function elements({ items }: JavaValue): unknown[] {
   return items.slice(1)
+}
+
+function itemsIn(array: unknown): readonly unknown[] | undefined {
+  return isJavaValue(array) ? array.items : undefined
 }
 
 function mapOf(items: readonly unknown[]): Map<unknown, unknown> {
   return new Map(Array.from({ length: items.length >> 1 }, (_, at) => [items[2 * at], items[2 * at + 1]]))
 }
 
-function immutable(value: JavaValue): unknown {
-  const { tag } = value.fields
-  const items = elements(value)
-  return tag === IMMUTABLE.map ? mapOf(items) : tag === IMMUTABLE.set ? new Set(items) : items
+function asKind(kind: string | undefined, items: unknown[]): unknown {
+  return kind === 'map' ? mapOf(items) : kind === 'set' ? new Set(items) : items
+}
+
+function fixed({ javaClass, fields }: JavaValue): unknown {
+  return asKind(/(Set|Map)$/.exec(javaClass)?.[0].toLowerCase(), Object.values(fields))
+}
+
+/** A stream can have a wrapper that contains itself. */
+function wrapped(wrapper: JavaValue): unknown {
+  const seen = new Set<unknown>()
+  let inner: unknown = wrapper
+  while (isJavaValue(inner) && /\$(Unmodifiable|Synchronized)/.test(inner.javaClass)) {
+    if (seen.size === seen.add(inner).size) return undefined
+    inner = inner.fields['c'] ?? inner.fields['m']
+  }
+  return unwrapJava(inner)
+}
+
+function builder({ fields: { value, count }, items: [block, characters] }: JavaValue): string | undefined {
+  const length = block instanceof Uint8Array && block.length === 4 ? Buffer.from(block).readInt32BE() : count
+  return itemsIn(value ?? characters)
+    ?.slice(0, Number(length))
+    .join('')
 }
 
 function uuid({ fields: { mostSigBits, leastSigBits } }: JavaValue): string | undefined {
@@ -67,21 +105,15 @@ function integer({ fields: { signum, magnitude } }: JavaValue): bigint | undefin
 }
 
 function decimal({ fields: { intVal, scale } }: JavaValue): string | undefined {
-  const unscaled = unwrapJava(intVal)
-  if (typeof unscaled !== 'bigint' || typeof scale !== 'number') return undefined
+  const unscaled = isJavaValue(intVal) ? integer(intVal) : undefined
+  if (unscaled === undefined || typeof scale !== 'number') return undefined
   if (scale === 0) return String(unscaled)
   if (scale < 0 || scale > SCALE_MAX) return `${unscaled}e${-scale}`
   const digits = String(unscaled < 0n ? -unscaled : unscaled).padStart(scale + 1, '0')
   return `${unscaled < 0n ? '-' : ''}${digits.slice(0, -scale)}.${digits.slice(-scale)}`
 }
 
-function time({ items: [block] }: JavaValue): Date | string | undefined {
-  if (!(block instanceof Uint8Array)) return undefined
-  const bytes = Buffer.from(block)
-  if (bytes[0] === TIME.instant && bytes.length === 13)
-    return new Date(Number(bytes.readBigInt64BE(1)) * 1_000 + Math.floor(bytes.readInt32BE(9) / 1e6))
-  if (bytes[0] !== TIME.localDate || bytes.length !== 7) return undefined
-  const year = bytes.readInt32BE(1)
-  const parts = [Math.abs(year), bytes[5], bytes[6]].map((part, at) => String(part).padStart(at === 0 ? 4 : 2, '0'))
-  return (year < 0 ? '-' : '') + parts.join('-')
+function sqlDate({ fields: { nanos = 0 }, items: [block] }: JavaValue): Date | undefined {
+  if (!(block instanceof Uint8Array) || block.length !== 8) return undefined
+  return new Date(Number(Buffer.from(block).readBigInt64BE()) + Math.floor(Number(nanos) / 1e6))
 }

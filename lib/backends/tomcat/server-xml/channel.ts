@@ -31,6 +31,8 @@ const HARMLESS = [
   'ThroughputInterceptor',
   'SimpleCoordinator',
 ]
+/** The variable from which a Tomcat takes the name of its members. */
+const DNS_NAME = 'DNS_MEMBERSHIP_SERVICE_NAME'
 const REFUSED = ['OrderInterceptor', 'TwoPhaseCommitInterceptor', 'NonBlockingCoordinator']
 
 type Membership = NonNullable<TomcatHomeOptions['membership']>
@@ -113,10 +115,10 @@ function membershipOf(reading: Reading, cluster: Element, channel: Element | und
   if (element !== undefined && isStarted && service === 'StaticMembershipService') {
     return { service: 'static', ...staticMembers(reading, element, channel) }
   }
-  if (element !== undefined && service !== 'McastService' && isStarted) {
-    const how = service === 'CloudMembershipService' ? 'Kubernetes or DNS (CloudMembershipService)' : service
-    reading.error(element, `membership through ${how} is not supported`)
-  }
+  if (element !== undefined && isStarted && service === 'CloudMembershipService')
+    return dnsMembership(reading, element, channel)
+  if (element !== undefined && isStarted && service !== 'McastService')
+    reading.error(element, `membership through ${service} is not supported`)
   // Those who list members do so because multicast does not reach them, even if it is not switched off.
   if (interceptor !== undefined)
     return { service: 'staticInterceptor', ...staticMembers(reading, interceptor, channel) }
@@ -137,6 +139,26 @@ function membershipOf(reading: Reading, cluster: Element, channel: Element | und
     dropTime: reading.number(element, 'dropTime', 2 ** 31) ?? 3_000,
     ...defined({ ttl: reading.number(element, 'ttl', 255), domain: domainOf(reading, element) }),
   }
+}
+
+function dnsMembership(reading: Reading, element: Element, channel: Element | undefined): Membership {
+  const provider = reading.text(element, 'membershipProviderClassName')?.trim() ?? 'kubernetes'
+  if (!/^(dns|org\.apache\.catalina\.tribes\.membership\.cloud\.DNSMembershipProvider)$/.test(provider)) {
+    const how = /kubernetes/i.test(provider) ? 'Kubernetes' : printable(provider)
+    const remedy = `Set membershipProviderClassName="dns", and give all pods a headless Service whose name is in ${DNS_NAME}`
+    return reading.error(element, `membership through ${how} is not supported. ${remedy}`) ?? {}
+  }
+  const host = reading.property(DNS_NAME, 'OPENSHIFT_KUBE_PING_NAMESPACE', 'KUBERNETES_NAMESPACE')
+  if (host === undefined)
+    return reading.error(element, `membership through DNS needs ${DNS_NAME} in the option properties`) ?? {}
+  const interceptors = childrenOf(channel, 'Interceptor').map(one => reading.className(one))
+  // Tomcat adds it to a channel without interceptors.
+  if (interceptors.length > 0 && !interceptors.includes('TcpFailureDetector'))
+    reading.note(
+      element,
+      'Without the TcpFailureDetector, Tomcat sends no changes to a new member at times, until its DNS cache has it',
+    )
+  return { service: 'dns', members: [{ host, port: reading.number(childOf(channel, 'Receiver'), 'port') ?? 4_000 }] }
 }
 
 function staticMembers(reading: Reading, parent: Element, channel: Element | undefined): Membership {

@@ -4,6 +4,7 @@ import { printable } from '../bytes.js'
 import { settingsOf } from '../settings.js'
 import type { ServerXmlFacts, TomcatHomeOptions } from '../tomcat-options.js'
 import { channelOf, defined, sendOptionsOf } from './channel.js'
+import { cookieOf, filesBeside, noteIds } from './context.js'
 import { childOf, childrenOf, Reading } from './reading.js'
 import { type Element, readXml } from './xml-file.js'
 
@@ -41,9 +42,9 @@ const KNOWN = new Map(
 export interface ServerXmlOptions extends Pick<TomcatHomeOptions, 'context' | 'version'> {
   /** The name of the Host that has the application. Default: the only one with a Cluster, or else the `defaultHost`. */
   readonly host?: string
-  /** The values of placeholders. The environment is not read, unless you pass `process.env` here. */
+  /** The values of placeholders, and `DNS_MEMBERSHIP_SERVICE_NAME`. The environment is not read, unless you pass `process.env` here. */
   readonly properties?: Readonly<Record<string, string | number | undefined>>
-  /** The context.xml of the application. Needed if it has a Manager, or changes the session cookie. */
+  /** The context.xml of the application. Needed if it has a Manager or changes the session cookie, and is not in `conf`. */
   readonly contextXml?: string | URL
   /** Where the Cluster stands. Required if the file has nothing but the `<Cluster>`. */
   readonly clusterIn?: 'Engine' | 'Host'
@@ -92,25 +93,30 @@ export async function fromServerXml(
   const inServerXml = childrenOf(host, 'Context').find(
     one => reading.text(one, 'path', false)?.replace(/\/$/, '') === context,
   )
-  const application = inServerXml ?? (contextXml === undefined ? undefined : await read(contextXml))
+  const beside = await filesBeside(
+    reading,
+    pathOf(file),
+    reading.text(engine, 'name', false) ?? 'Catalina',
+    name,
+    context,
+  )
+  const application = inServerXml ?? (contextXml === undefined ? beside.own : await read(contextXml))
+  // Tomcat reads server.xml before the defaults, and the application's own file after them.
+  const defaults = reading.text(application, 'override', false) === 'true' ? [] : beside.defaults
+  const contexts = (inServerXml === undefined ? [...defaults, application] : [inServerXml, ...defaults]).flatMap(
+    one => one ?? [],
+  )
   if (application !== undefined && application.name !== 'Context') reading.error(application, 'this is no context.xml')
   reading.className(cluster)
   noteUnknown(reading, cluster)
-  checkManager(reading, cluster, application)
+  checkManager(reading, cluster, application, defaults)
   noteUnused(reading, cluster, application)
-  const ofCookie = (attribute: string): string | undefined =>
-    reading.text(application, `sessionCookie${attribute}`) || undefined
-  const path = ofCookie('Path') ?? cookie.path
   const result = {
     context,
     contextName: isInEngine ? `${name}#${context}` : context,
     ...defined({ version }),
     ...channelOf(reading, cluster, version),
-    cookie: {
-      name: ofCookie('Name') ?? cookie.name,
-      path: ofCookie('PathUsesTrailingSlash') === 'true' ? path.replace(/\/?$/, '/') : path,
-      ...defined({ domain: ofCookie('Domain') }),
-    },
+    cookie: cookieOf(reading, contexts, beside.webXml, cookie),
     serverXml: {
       sendOptions: sendOptionsOf(reading, cluster),
       jvmRoute: reading.text(engine, 'jvmRoute', false),
@@ -122,8 +128,12 @@ export async function fromServerXml(
   return result
 }
 
+function pathOf(file: string | URL): string {
+  return file instanceof URL ? fileURLToPath(file) : file
+}
+
 function read(file: string | URL): Promise<Element> {
-  return readXml(file instanceof URL ? fileURLToPath(file) : file)
+  return readXml(pathOf(file))
 }
 
 function siteOf(
@@ -165,11 +175,23 @@ function siteOf(
   )
 }
 
-function checkManager(reading: Reading, cluster: Element, application: Element | undefined): void {
-  const manager = childOf(application, 'Manager') ?? childOf(cluster, 'Manager')
+function checkManager(
+  reading: Reading,
+  cluster: Element,
+  application: Element | undefined,
+  defaults: readonly Element[],
+): void {
+  const ofAll = defaults.map(one => childOf(one, 'Manager')).findLast(Boolean)
+  const manager = childOf(application, 'Manager') ?? ofAll ?? childOf(cluster, 'Manager')
   if (manager === undefined) return
+  noteIds(reading, manager)
   const name = reading.className(manager) ?? 'StandardManager'
-  if (name !== 'DeltaManager') {
+  if (name !== 'DeltaManager' && manager === ofAll) {
+    reading.note(
+      manager,
+      `With this ${name}, an application shares no sessions with Node, unless it has a DeltaManager of its own`,
+    )
+  } else if (name !== 'DeltaManager') {
     const hint =
       application === undefined ? '. If the application has a Manager of its own, set the option contextXml' : ''
     reading.error(manager, `${name} cannot be joined, only DeltaManager${hint}`)

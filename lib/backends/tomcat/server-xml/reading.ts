@@ -26,6 +26,11 @@ export class Reading {
     this.#properties = new Map(Object.entries(properties))
   }
 
+  /** The first of these properties that has a value. */
+  property(...names: string[]): string | undefined {
+    return names.map(name => String(this.#properties.get(name) ?? '')).find(Boolean)
+  }
+
   note(element: Element, what: string, attribute?: string): void {
     if (this.notes.length < SENTENCES_MAX) this.notes.push(`${element.place(attribute)}: ${what}`)
   }

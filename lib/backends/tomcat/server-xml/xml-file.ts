@@ -30,6 +30,8 @@ export interface Element {
   readonly name: string
   readonly attributes: Readonly<Record<string, string>>
   readonly children: Element[]
+  /** The text directly in it, without the spaces around it. */
+  readonly text: string
   /** The text of the comments directly in it. */
   readonly comments: string[]
   /** `file:line` of the element, or of one of its attributes. */
@@ -83,7 +85,8 @@ class XmlReader {
         )
       if (depth > DEPTH_MAX) fail(place(), `elements and entities are nested deeper than ${DEPTH_MAX}`)
       for (const [key, value] of Object.entries(attributes)) attributes[key] = value.replaceAll(EMPTY, '')
-      const element: Element = { name, attributes, children: [], comments: [], place }
+      const ownText = children.map(child => (child instanceof XmlText ? child.text : '')).join('')
+      const element: Element = { name, attributes, children: [], comments: [], place, text: ownText.trim() }
       for (const child of children) {
         if (child instanceof XmlElement) element.children.push(await convert(child, depth + 1))
         else if (child instanceof XmlComment) element.comments.push(child.content)

@@ -20,11 +20,11 @@ import {
   javaStrings,
 } from '../java/classes.js'
 import { restore, type StoredValue, store } from '../java/stored-value.js'
-import { toJava } from '../java/to-java.js'
-import { toJavaScript, withoutContent } from '../java/to-javascript.js'
-import { bytesOf, type JavaNode, textOf, valuesOf } from '../java/tree.js'
+import { bytesOf, textOf, valuesOf } from '../java/tree.js'
 import { type Action, actionOf } from './delta.js'
-import type { JavaSession } from './java-session.js'
+import { loginActions } from './form-login.js'
+import { type JavaSession, UNCHECKED } from './java-session.js'
+import { CACHE, JavaValues } from './java-values.js'
 import { idOf } from './messages.js'
 
 /** Our reserved attributes have this prefix in Java, and are `byte[]` there. */
@@ -32,7 +32,6 @@ const JAVA_PREFIX = 'tribeline.'
 const ANONYMOUS_FIELDS: readonly string[] = [PUBLIC_ID, CREATED, MAX_INACTIVE]
 /** The reserved attributes for which Tomcat has a field of its own. */
 const FIELDS: readonly string[] = [...ANONYMOUS_FIELDS, PRINCIPAL, ROLES]
-const CACHE = { max: 20_000, maxSize: 16 * 2 ** 20 }
 const INT_MAX = 2 ** 31 - 1
 /** All versions of Tomcat read it. The fields that it lacks become null. */
 const JAVA_PRINCIPAL = defineClass('org.apache.catalina.realm.GenericPrincipal$SerializablePrincipal', '1', {
@@ -52,18 +51,16 @@ interface AttributesDeps {
   failed(error: unknown): void
 }
 
-/** Translates between a session as Java has it and the attributes of a record. A value is converted when it is first read. */
+/** Translates between a session as Java has it and the attributes of a record. */
 export class Attributes {
   readonly #deps: AttributesDeps
-  readonly #converted = new LRUCache<StoredValue, Uint8Array>({
-    ...CACHE,
-    sizeCalculation: (bytes, value) => bytes.length + value.length,
-  })
+  readonly #values: JavaValues
   /** By the digest of their id. */
   readonly #ended = new LRUCache<string, JavaSession>({ ...CACHE, sizeCalculation: ({ bytes }) => bytes })
 
   constructor(deps: AttributesDeps) {
     this.#deps = deps
+    this.#values = new JavaValues(deps.codec, deps.types)
   }
 
   /** The names that may have a value. */
@@ -96,7 +93,7 @@ export class Attributes {
     }
     const value = session.attributes.get(javaName(name))
     if (value === undefined) return undefined
-    return name.startsWith(RESERVED_PREFIX) ? bytesOf(restore(value)) : this.#encoded(value)
+    return name.startsWith(RESERVED_PREFIX) ? bytesOf(restore(value)) : this.#values.encoded(name, value)
   }
 
   all(session: JavaSession): Map<string, Uint8Array> {
@@ -116,19 +113,40 @@ export class Attributes {
   /** What Java must do for these writes, without a new id. Changes nothing. Throws a SessionValueError. */
   actionsFor(session: JavaSession, writes: AttributeWrites): Action[] {
     const actions: Action[] = []
-    const formerId = writes.get(FORMER_ID) ?? this.get(session, FORMER_ID)
-    const former = formerId && this.#ended.peek(decodeText(formerId))
+    const former = this.#formerOf(session, writes)
+    let isUnchecked = former?.attributes.has(UNCHECKED) === true
+    const unchecked = (): void => void (isUnchecked = true)
     for (const [name, bytes] of writes) {
       if (name === MAX_INACTIVE)
         actions.push(actionOf('maxInterval', store(box('int', Math.min(readNumber(bytes) ?? -1, INT_MAX)))))
       else if (!FIELDS.includes(name))
-        actions.push(actionOf('attribute', bytes && this.#stored(session, former, name, bytes), javaName(name)))
+        actions.push(
+          actionOf('attribute', bytes && this.#stored(session, former, name, bytes, unchecked), javaName(name)),
+        )
     }
+    if (isUnchecked && !session.attributes.has(UNCHECKED))
+      actions.push(actionOf('attribute', store(javaBytes(Buffer.of())), UNCHECKED))
     if (!writes.has(PRINCIPAL) && !writes.has(ROLES)) return actions
     const [name, roles] = [PRINCIPAL, ROLES].map(one => (writes.has(one) ? writes.get(one) : this.get(session, one)))
     // Tomcat finds a role by binary search.
     const values = name && [javaString(decodeText(name)), javaStrings(readRoles(roles).sort())]
-    return [...actions, actionOf('principal', values && store(javaObject(JAVA_PRINCIPAL, { values })))]
+    if (values === undefined) return [...actions, actionOf('principal', undefined), actionOf('authType', undefined)]
+    // An idle limit that the application sets comes later, and so wins.
+    return [...loginActions(session), ...actions, actionOf('principal', store(javaObject(JAVA_PRINCIPAL, { values })))]
+  }
+
+  /** These writes without the values that they take over unchanged from the session that has ended. */
+  withoutTakenOver(session: JavaSession, writes: AttributeWrites): AttributeWrites {
+    const former = this.#formerOf(session, writes)
+    if (former === undefined) return writes
+    return new Map(
+      [...writes].filter(([name, bytes]) => bytes === undefined || !sameBytes(bytes, this.get(former, name))),
+    )
+  }
+
+  #formerOf(session: JavaSession, writes: AttributeWrites): JavaSession | undefined {
+    const formerId = writes.get(FORMER_ID) ?? this.get(session, FORMER_ID)
+    return formerId && this.#ended.peek(decodeText(formerId))
   }
 
   #stored(
@@ -136,36 +154,17 @@ export class Attributes {
     former: JavaSession | undefined,
     name: string,
     bytes: Uint8Array,
+    unchecked: () => void,
   ): StoredValue | undefined {
     if (name.startsWith(RESERVED_PREFIX)) return store(javaBytes(bytes))
-    const { codec, types } = this.#deps
     try {
       if (name.startsWith(JAVA_PREFIX)) throw new TypeError(`names that begin with ${JAVA_PREFIX} are reserved`)
       const model = session.attributes.get(name) ?? former?.attributes.get(name)
-      if (model !== undefined && sameBytes(bytes, this.#encoded(model))) return model
-      const others = (): JavaNode[] =>
-        [...session.attributes.values(), ...(former?.attributes.values() ?? [])].map(restore)
-      const fingerprint = (value: unknown): string => Buffer.from(codec.encode(value)).toString('latin1')
-      const node = toJava(codec.decode(bytes), { name, old: restore(model), others, types, fingerprint })
-      return node === null ? undefined : store(node)
+      if (model !== undefined && sameBytes(bytes, this.#values.encoded(name, model))) return model
+      const others = [...session.attributes.values(), ...(former?.attributes.values() ?? [])]
+      return this.#values.stored(name, bytes, model, others, unchecked)
     } catch (error) {
       throw new SessionValueError(name, error)
-    }
-  }
-
-  #encoded(value: StoredValue): Uint8Array {
-    let bytes = this.#converted.get(value)
-    if (bytes === undefined) this.#converted.set(value, (bytes = new Uint8Array(this.#encode(restore(value)))))
-    return bytes
-  }
-
-  #encode(node: JavaNode): Uint8Array {
-    const { codec } = this.#deps
-    try {
-      return codec.encode(toJavaScript(node))
-    } catch {
-      // The application's codec may lack a type, as JSON lacks bigint.
-      return codec.encode(node && withoutContent(node))
     }
   }
 
@@ -174,7 +173,10 @@ export class Attributes {
     if (principalOf === undefined) return undefined
     const lazy = Object.create(null)
     for (const [name, value] of attributes) {
-      Object.defineProperty(lazy, name, { enumerable: true, get: () => codec.decode(this.#encoded(value)) })
+      Object.defineProperty(lazy, name, {
+        enumerable: true,
+        get: () => codec.decode(this.#values.encoded(name, value)),
+      })
     }
     try {
       const name = principalOf(lazy)

@@ -1,7 +1,7 @@
 import type { Buffer } from 'node:buffer'
 import { ByteWriter, UnreadableError } from '../bytes.js'
-import { restore, type StoredValue, store, storeBytes } from '../java/stored-value.js'
-import { JavaReader, readUtf } from '../java/stream-reader.js'
+import { restore, type StoredValue, storeBytes, storeWithin } from '../java/stored-value.js'
+import { type JavaReader, readStream, readUtf } from '../java/stream-reader.js'
 import { JavaWriter, writeUtf } from '../java/stream-writer.js'
 import { isFlat, type JavaNode } from '../java/tree.js'
 
@@ -11,6 +11,8 @@ const ACTIONS_MAX = 100_000
 /** Each value gets its own copy of the classes and objects that a stream shares. This limits the growth. */
 const GROWTH_MAX = 32
 const GROWTH_BYTES_FREE = 16 * 2 ** 20
+/** Larger values get only half of that room, so that they cannot take it from the others. */
+const USUAL_VALUE_BYTES = 2 ** 16
 
 /** One change of a session. */
 export interface Action {
@@ -45,8 +47,11 @@ export function encodeDelta(fullId: string, actions: readonly Action[]): Buffer 
 
 /** The reverse of {@link encodeDelta}. Throws an UnreadableError. */
 export function decodeDelta(data: Buffer): Action[] {
-  const reader = new JavaReader(data)
-  const keep = storedValueMaker(reader, data.length)
+  return readStream(data, reader => readActions(reader, data.length))
+}
+
+function readActions(reader: JavaReader, length: number): Action[] {
+  const keep = storedValueMaker(reader, length)
   const actions: Action[] = []
   let block = reader.block()
   readUtf(block)
@@ -64,17 +69,18 @@ export function decodeDelta(data: Buffer): Action[] {
   return actions
 }
 
-/** Returns a function that stores the object that was just read from a stream of `length` bytes. */
+/** Returns a function that stores the object that was just read from a stream of `length` bytes, or throws an UnreadableError. */
 export function storedValueMaker(
   reader: JavaReader,
   length: number,
 ): (node: JavaNode | undefined) => StoredValue | undefined {
   let bytesLeft = length * GROWTH_MAX + GROWTH_BYTES_FREE
+  const reserveBytes = bytesLeft / 2
   return node => {
     // Most deltas have one value. Its bytes need not be written again.
     const { wholeObject } = reader
     if (node && wholeObject !== undefined) return storeBytes(wholeObject)
-    const value = node ? store(node) : undefined
+    const value = node ? storeWithin(node, Math.max(bytesLeft - reserveBytes, USUAL_VALUE_BYTES)) : undefined
     bytesLeft -= value?.length ?? 0
     if (bytesLeft < 0) throw new UnreadableError('too many of its values share large objects')
     // The objects of a stream can refer to each other in ways that cannot stand alone. Nothing may fail when it is read later.

@@ -7,10 +7,13 @@ const LISTENERS_MAX = 64
 const SESSION_OVERHEAD = 600
 const ATTRIBUTE_OVERHEAD = 80
 /** The notes of a FORM login, which are the only ones that a state transfer carries. */
-const NOTES = new Map<string, 'expectedId' | 'savedRequest'>([
+export const NOTES: ReadonlyMap<string, 'expectedId' | 'savedRequest'> = new Map([
   ['org.apache.catalina.authenticator.SESSION_ID', 'expectedId'],
   ['org.apache.catalina.authenticator.REQUEST', 'savedRequest'],
 ])
+
+/** The attribute of a session with a value from Node that Java may refuse to read. */
+export const UNCHECKED = 'tribeline.unchecked'
 
 /** A session with everything that a Tomcat keeps of it. */
 export class JavaSession {

@@ -63,6 +63,11 @@ export function encodeMessage({ kind, context, fullId, atMs, label, data }: Sess
   return new JavaWriter().write(javaObject(MESSAGE, { values: [0] }, { values })).done()
 }
 
+/** The request for all sessions of a context. */
+export function requestForAll(context: string, atMs: number): Buffer {
+  return encodeMessage({ kind: 'getAll', context, fullId: 'GET-ALL', atMs, label: 'tribeline' })
+}
+
 /** Undefined for other objects, such as those of FarmWarDeployer, and for unknown events. */
 export function readMessage(object: JavaNode): SessionMessage | undefined {
   if (!isInstance(object, MESSAGE.name)) return undefined

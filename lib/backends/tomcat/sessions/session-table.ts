@@ -31,6 +31,8 @@ export interface HeldSession {
   ownedAtMs: number | undefined
   /** Whether a change of it could not be read. */
   isUnreadable: boolean
+  /** The attributes that this member has written last. Only they count for the limits of a session. */
+  ownNames: Set<string> | undefined
 }
 
 interface SessionTableDeps {
@@ -112,6 +114,7 @@ export class SessionTable {
       usedAtMs: 0,
       ownedAtMs: undefined,
       isUnreadable: false,
+      ownNames: undefined,
     }
     this.used(held, cause)
     held.usedAtMs -= idleMs
@@ -132,6 +135,7 @@ export class SessionTable {
       names.push(PUBLIC_ID)
     }
     session.fullId = fullId
+    if (cause === 'remote') for (const name of names) held.ownNames?.delete(name)
     this.bytes -= session.bytes
     for (const action of actions) session.apply(action)
     this.bytes += session.bytes

@@ -3,6 +3,7 @@ import type { Clock } from '../../../base/runtime/runtime.js'
 import { TimeLimit } from '../../../base/runtime/time-limit.js'
 import type { Peer } from '../tribes/peer.js'
 import type { TribesChannel } from '../tribes/tribes-channel.js'
+import { UNCHECKED } from './java-session.js'
 import { CONTEXT_MISSING } from './label.js'
 import { encodeMessage, type SessionMessage } from './messages.js'
 import type { HeldSession, SessionTable } from './session-table.js'
@@ -74,7 +75,8 @@ export class StateDonor {
         // The change that could not be read may have been a logout.
         if (!table.byKey.has(held.key) || held.isUnreadable || table.hasExpired(held)) continue
         block.push([held.session, Math.max(0, clock.wall() - table.idleMs(held))])
-        bytes += held.session.bytes
+        // If a Tomcat cannot read a session, it loses the rest of the message. So such a session comes last.
+        bytes += asker.node === undefined && held.session.attributes.has(UNCHECKED) ? BLOCK_BYTES : held.session.bytes
       }
       // The next block is encoded while the asker reads this one.
       const before = delivered

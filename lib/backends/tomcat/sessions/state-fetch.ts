@@ -4,9 +4,10 @@ import { UnreadableError } from '../bytes.js'
 import type { Peer } from '../tribes/peer.js'
 import type { Peers } from '../tribes/peers.js'
 import { detached, sizeOf } from './early-messages.js'
-import { dataOf, encodeMessage, isChange, type SessionMessage } from './messages.js'
+import { JavaSession } from './java-session.js'
+import { dataOf, isChange, requestForAll, type SessionMessage } from './messages.js'
 import type { SessionTable } from './session-table.js'
-import { decodeState, SETTLE_MS } from './state.js'
+import { BrokenStateError, decodeState, SETTLE_MS } from './state.js'
 
 const POLL_MS = 10
 /** A member that sends nothing readable for this long probably cannot read us either. */
@@ -24,10 +25,14 @@ interface StateFetchDeps {
   readonly timeoutMs: number
   /** The memory for messages that wait, and for the stream that is being read. */
   readonly maxBytes: number
+  /** The idle limit of a session of which only the id is known. */
+  readonly maxIdleSeconds: number
 }
 
 /** Gets all sessions from the oldest member that has them, and keeps the changes that arrive meanwhile. */
 export class StateFetch {
+  /** Why some of the sessions could not be read. */
+  fault: string | undefined
   readonly #changes: { readonly message: SessionMessage; readonly atMs: number }[] = []
   /** Since when all members send us their changes. */
   #knownSinceMs = -Infinity
@@ -37,6 +42,7 @@ export class StateFetch {
   #responses: SessionMessage[] = []
   #keptBytes = 0
   #isFull = false
+  #isBroken = false
 
   constructor(deps: StateFetchDeps) {
     this.#deps = deps
@@ -54,13 +60,17 @@ export class StateFetch {
     if (this.#knownSinceMs > -Infinity) await sleep(clock, SETTLE_MS)
     const asked = new Set<string>()
     const failures: string[] = []
-    const next = (): Peer | undefined =>
-      peers.oldestFirst.find(({ address, node }) => !asked.has(address) && (node?.context ?? context) === context)
-    while ((this.#donor = next()) !== undefined) {
+    const isOpen = ({ address, node }: Peer): boolean => !asked.has(address) && (node?.context ?? context) === context
+    while ((this.#donor = peers.oldestFirst.find(isOpen)) !== undefined) {
       const donor = this.#donor
       asked.add(donor.address)
       try {
-        if (await this.#fetch(donor)) return donor
+        if (await this.#fetch(donor)) {
+          // Another Node member may have got the sessions behind the unreadable one as changes.
+          const hasBetter = peers.all.some(peer => isOpen(peer) && peer.node?.isReady === true)
+          if (!this.#isBroken || !hasBetter) return donor
+          failures.push(`${donor.address}: ${this.fault}`)
+        }
       } catch (error) {
         if (!(error instanceof UnreadableError)) throw error
         failures.push(`${donor.address}: ${error.message}`)
@@ -89,6 +99,8 @@ export class StateFetch {
   async #fetch(donor: Peer): Promise<boolean> {
     const { clock, peers, context, timeoutMs } = this.#deps
     this.#responses = []
+    this.#isBroken = false
+    this.fault = undefined
     peers.lastLoss = undefined
     peers.ping(donor)
     let isAsked = false
@@ -108,9 +120,7 @@ export class StateFetch {
       }
       if (donor.isGone) return false
       if (donor.isUnderstood && !isAsked) {
-        donor
-          .lane('state')
-          .send(encodeMessage({ kind: 'getAll', context, fullId: 'GET-ALL', atMs: clock.wall(), label: 'tribeline' }))
+        donor.lane('state').send(requestForAll(context, clock.wall()))
         isAsked = true
       }
       if (waitedMs > timeoutMs)
@@ -135,13 +145,27 @@ export class StateFetch {
   }
 
   async #take(message: SessionMessage): Promise<void> {
-    const { clock, table, maxBytes } = this.#deps
+    const { clock, table, maxBytes, maxIdleSeconds } = this.#deps
     let count = 0
-    for (const [session, usedAtMs] of decodeState(dataOf(message), maxBytes / BYTES_PER_VALUE)) {
-      table.checkRoom()
-      table.add(session, 'remote', Math.max(0, message.atMs - usedAtMs))
-      if (++count % SESSIONS_PER_TURN === 0) await sleep(clock, 0)
+    try {
+      for (const one of decodeState(dataOf(message), maxBytes / BYTES_PER_VALUE)) {
+        if (one !== undefined) this.#add(one[0], Math.max(0, message.atMs - one[1]), one[2])
+        if (++count % SESSIONS_PER_TURN === 0) await sleep(clock, 0)
+      }
+    } catch (error) {
+      if (!(error instanceof BrokenStateError) || error.ids.length === 0) throw error
+      this.#isBroken = true
+      // Their visitors get status 503. With an unknown id they would get a new cookie, and be logged out in Java too.
+      for (const id of error.ids)
+        if (table.find(id) === undefined) this.#add(new JavaSession(id, 0, maxIdleSeconds), 0, error.message)
     }
     this.#keptBytes -= sizeOf(message)
+  }
+
+  #add(session: JavaSession, idleMs: number, fault: string | undefined): void {
+    const { table } = this.#deps
+    table.checkRoom()
+    table.add(session, 'remote', idleMs).isUnreadable = fault !== undefined
+    this.fault ??= fault
   }
 }

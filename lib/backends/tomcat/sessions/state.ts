@@ -1,7 +1,9 @@
 import { Buffer } from 'node:buffer'
+import { UnreadableError } from '../bytes.js'
 import { box, javaString, unbox } from '../java/classes.js'
-import { restore } from '../java/stored-value.js'
-import { JavaReader } from '../java/stream-reader.js'
+import { FieldGuesses } from '../java/field-guesses.js'
+import { restore, type StoredValue } from '../java/stored-value.js'
+import { isMisread, JavaReader } from '../java/stream-reader.js'
 import { JavaWriter } from '../java/stream-writer.js'
 import { type JavaNode, textOf } from '../java/tree.js'
 import { actionOf, storedValueMaker } from './delta.js'
@@ -14,8 +16,31 @@ export const SETTLE_MS = 200
 const NO = Buffer.of(0)
 const YES = Buffer.of(1)
 
-/** A session in a state transfer. `usedAtMs` is by the sender's clock. */
-export type SessionInState = readonly [session: JavaSession, usedAtMs: number]
+/** A string with a session id, and the length that stands before it. */
+const ID_IN_STREAM = /t\0(.)[\dA-F]{16}/gs
+
+/** A session in a state transfer. `usedAtMs` is by the sender's clock. `fault`: why it could not be read whole. */
+export type SessionInState = readonly [session: JavaSession, usedAtMs: number, fault?: string]
+
+/** A stream cannot be read from some session on. */
+export class BrokenStateError extends UnreadableError {
+  /** The texts in the rest of the stream that may be ids of sessions. */
+  readonly ids: readonly string[]
+
+  constructor(message: string, rest: Buffer) {
+    super(message)
+    const ids: string[] = []
+    // In pieces, because a string cannot be as long as a stream. They overlap by the length of an id.
+    for (let start = 0; start < rest.length; start += 2 ** 24) {
+      const text = rest.toString('latin1', start, start + 2 ** 24 + 258)
+      for (const { index, 1: length = '' } of text.matchAll(ID_IN_STREAM)) {
+        const from = start + index + 3
+        ids.push(rest.toString('latin1', from, from + length.charCodeAt(0)))
+      }
+    }
+    this.ids = ids
+  }
+}
 
 /** The data of a `state` message. */
 export function encodeState(sessions: readonly SessionInState[]): Buffer {
@@ -49,10 +74,40 @@ function shared<T>(make: (value: T) => JavaNode): (value: T) => JavaNode {
   return value => nodes.get(value) ?? (nodes.set(value, make(value)).get(value) as JavaNode)
 }
 
-/** The reverse of {@link encodeState}, one session at a time. Throws an UnreadableError. */
-export function* decodeState(data: Buffer, valuesMax?: number): Generator<SessionInState> {
-  const reader = new JavaReader(data, valuesMax)
-  const keep = storedValueMaker(reader, data.length)
+/**
+ * The reverse of {@link encodeState}, one session at a time. If it must read the stream again, it yields undefined for the sessions that
+ * it has yielded before. Throws an UnreadableError.
+ */
+export function* decodeState(data: Buffer, valuesMax?: number): Generator<SessionInState | undefined> {
+  let [yielded, restAt] = [0, 0]
+  for (const guesses = new FieldGuesses(); ; ) {
+    const reader = new JavaReader(data, valuesMax, guesses)
+    try {
+      let count = 0
+      for (const session of readSessions(reader, data.length)) {
+        yield ++count > yielded ? session : undefined
+        yielded = Math.max(yielded, count)
+        restAt = Math.max(restAt, reader.at)
+      }
+      return
+    } catch (error) {
+      if (!isMisread(error)) throw error
+      if (!guesses.next()) throw new BrokenStateError(error.message, data.subarray(restAt))
+    }
+  }
+}
+
+function* readSessions(reader: JavaReader, length: number): Generator<SessionInState> {
+  const storeValue = storedValueMaker(reader, length)
+  let fault: string | undefined
+  const keep = (node: JavaNode | undefined): StoredValue | undefined => {
+    try {
+      return fault === undefined ? storeValue(node) : undefined
+    } catch (error) {
+      if (!(error instanceof UnreadableError)) throw error
+      return void (fault = error.message)
+    }
+  }
   const missing = (what: string): never => {
     throw reader.failure(`${what} of a session is missing`)
   }
@@ -64,6 +119,7 @@ export function* decodeState(data: Buffer, valuesMax?: number): Generator<Sessio
   const number = (): number | bigint => reader.boxedValue() ?? numberIn(reader.object())
   const int = (value = number()): number => Number(value) | 0
   for (let left = int(); left > 0; left--) {
+    fault = undefined
     const [createdAt, , maxIdleSeconds, isNew, isValid, usedAt] = [
       number(),
       number(),
@@ -88,6 +144,7 @@ export function* decodeState(data: Buffer, valuesMax?: number): Generator<Sessio
       session.apply(actionOf('attribute', keep(reader.object()), name))
     }
     for (let count = int(); count > 0; count--) session.apply(actionOf('listener', keep(reader.object())))
-    if (isValid !== 0) yield [session, checkedTime(usedAt)]
+    if (isValid !== 0)
+      yield fault === undefined ? [session, checkedTime(usedAt)] : [session, checkedTime(usedAt), fault]
   }
 }

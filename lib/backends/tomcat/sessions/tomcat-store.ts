@@ -25,7 +25,7 @@ import { type Action, actionOf, encodeDelta } from './delta.js'
 import { JavaSession } from './java-session.js'
 import { writeLabel } from './label.js'
 import { encodeNewId, idOf } from './messages.js'
-import { laneOf, type SessionTable } from './session-table.js'
+import { type HeldSession, laneOf, type SessionTable } from './session-table.js'
 
 /** Reserved attribute: the stamp of a login in Node. Tomcat's messages have no stamps, and members must order logins alike. */
 export const LOGIN_STAMP = '\u0000loginStamp'
@@ -102,24 +102,26 @@ export class TomcatStore implements RecordStore {
 
   create(writes: AttributeWrites, send?: WriteOptions): IssuedDelta {
     const { clock, route, table, nextStamp } = this.#deps
-    checkSize(writes, new Map())
     const fullId = `${checkedId(idIn(writes) ?? '')}.${route}`
     const session = new JavaSession(fullId, readNumber(writes.get(CREATED)) ?? Math.round(clock.wall()), 0)
+    const own = this.#checked(session, undefined, writes)
     const stamp = nextStamp()
     // Without a limit in the first delta, Tomcat would use that of its own context.
     const actions = this.#actionsFor(session, new Map([[MAX_INACTIVE, undefined], ...writes]), stamp)
     for (const action of actions) session.apply(action)
     const created: Outgoing = { kind: 'created', fullId, atMs: session.createdAtMs }
     const bytes = this.#deps.broadcast.send(laneOf(fullId), [created, deltaOf(fullId, actions, stamp)], send)
-    return { key: table.add(session, 'local').key, dot: stamp, stamp, bytes }
+    const held = table.add(session, 'local')
+    noteOwn(held, own)
+    return { key: held.key, dot: stamp, stamp, bytes }
   }
 
   write(key: RecordKey, writes: AttributeWrites, send?: WriteOptions): IssuedDelta | undefined {
-    const { clock, table, attributes, broadcast, order, nextStamp } = this.#deps
+    const { clock, table, broadcast, order, nextStamp } = this.#deps
     const held = this.#held.get(key)
     if (held === undefined) return undefined
     const { session } = held
-    checkSize(writes, attributes.all(session))
+    const own = this.#checked(session, held.ownNames, writes)
     const old = session.fullId
     const fullId = checkedId(idIn(writes) ?? idOf(old)) + old.slice(idOf(old).length)
     const stamp = nextStamp()
@@ -128,6 +130,7 @@ export class TomcatStore implements RecordStore {
     const renamed: Outgoing[] = fullId === old ? [] : [{ kind: 'renamed', fullId: old, data: encodeNewId(fullId) }]
     const bytes = broadcast.send(held.lane, [...renamed, deltaOf(fullId, actions, stamp)], send)
     order.admit(key, actions, clock.wall())
+    noteOwn(held, own)
     table.change(held, actions, 'local', fullId)
     return { key, dot: stamp, stamp, bytes }
   }
@@ -158,12 +161,29 @@ export class TomcatStore implements RecordStore {
     broadcast.send(held.lane, [{ kind: 'accessed', fullId }])
   }
 
+  /** Checks the limits of a session, for which the values of Java do not count. Returns the writes that count. */
+  #checked(session: JavaSession, ownNames: ReadonlySet<string> | undefined, writes: AttributeWrites): AttributeWrites {
+    const { attributes } = this.#deps
+    const before = new Map<string, Uint8Array>()
+    for (const name of ownNames ?? []) before.set(name, attributes.get(session, name) ?? new Uint8Array())
+    const own = attributes.withoutTakenOver(session, writes)
+    checkSize(own, before)
+    return own
+  }
+
   #actionsFor(session: JavaSession, writes: AttributeWrites, { wallMs, counter }: Stamp): Action[] {
     const all = writes.has(LOGIN)
       ? new Map(writes).set(LOGIN_STAMP, writes.get(LOGIN) && encodeText(`${wallMs} ${counter}`))
       : writes
     const actions = this.#deps.attributes.actionsFor(session, all)
     return session.isNew ? [NOT_NEW, ...actions] : actions
+  }
+}
+
+function noteOwn(held: HeldSession, writes: AttributeWrites): void {
+  for (const [name, bytes] of writes) {
+    if (bytes === undefined) held.ownNames?.delete(name)
+    else (held.ownNames ??= new Set()).add(name)
   }
 }
 

@@ -9,6 +9,8 @@ import type { Peers } from './peers.js'
 export interface Membership {
   /** Where it looks, as the end of a sentence. */
   readonly where: string
+  /** What keeps others from finding this member. */
+  readonly problem?: string | undefined
   /** Resolves when the running members know this one, and it knows them. */
   start(): Promise<void>
   /** Called at each heartbeat. */

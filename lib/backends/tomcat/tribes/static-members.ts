@@ -24,8 +24,8 @@ export interface ListedMember extends Endpoint {
   readonly uniqueId: string
 }
 
-/** `interceptor`: Tomcat's StaticMembershipInterceptor. `service`: its StaticMembershipService. */
-export type StaticKind = 'interceptor' | 'service'
+/** `interceptor`: Tomcat's StaticMembershipInterceptor. `service`: its StaticMembershipService. `dns`: its DNSMembershipProvider. */
+export type StaticKind = 'interceptor' | 'service' | 'dns'
 
 interface Entry {
   readonly listed: Endpoint
@@ -48,7 +48,7 @@ export class StaticMembers implements Membership {
   readonly where: string
   readonly #deps: MembershipDeps
   readonly #kind: StaticKind
-  readonly #entries: readonly Entry[]
+  #entries: readonly Entry[] = []
   readonly #greetings = new Set<Lane>()
   /** The last request of each Tomcat's service. We respond with its classes, because they differ between versions. */
   readonly #requests = new WeakMap<Peer, JavaObject>()
@@ -57,35 +57,42 @@ export class StaticMembers implements Membership {
   constructor(deps: MembershipDeps, kind: StaticKind, others: readonly Endpoint[]) {
     this.#deps = deps
     this.#kind = kind
-    this.#entries = others.map(listed => ({ listed, endpoints: [], isAsking: false, nextAtMs: -Infinity }))
+    this.replace(others)
     this.where = `at ${others.map(addressText).join(', ')}`
+  }
+
+  /** Changes the list. */
+  replace(others: readonly Endpoint[]): void {
+    const known = new Map(this.#entries.map(entry => [addressText(entry.listed), entry]))
+    this.#entries = others.map(
+      listed => known.get(addressText(listed)) ?? { listed, endpoints: [], isAsking: false, nextAtMs: -Infinity },
+    )
   }
 
   /** Rejects with an UnreadableError if members are running, but none responds. */
   async start(): Promise<void> {
     const isMet = (peer: Peer | undefined): boolean =>
       peer?.isUnderstood === true &&
-      (this.#kind === 'interceptor' || peer.node !== undefined || peer.introducedAtMs !== undefined)
+      (this.#kind !== 'service' || peer.node !== undefined || peer.introducedAtMs !== undefined)
     const open = (): Entry[] => this.#entries.filter(entry => entry.isRunning !== false && !isMet(this.#peerOf(entry)))
     this.tick()
     await pollUntil(this.#deps.runtime.clock, () => open().length === 0, START_MS)
     const mute = open().filter(({ isRunning }) => isRunning === true)
     if (mute.length === 0 || this.#deps.peers.all.some(peer => isMet(peer) && peer.node?.isReady !== false)) return
+    const listing = this.#kind === 'dns' ? '' : `list ${addressText(this.#deps.local())} as a Member, and `
     throw new UnreadableError(
       `${mute.map(({ listed }) => addressText(listed)).join(', ')} takes messages but does not answer. Its server.xml must ` +
-        `list ${addressText(this.#deps.local())} as a Member, and have the same interceptors, key and domain`,
+        `${listing}have the same interceptors, key and domain`,
     )
   }
 
   tick(): void {
     for (const lane of this.#greetings) if (lane.stuckMs > START_MS) lane.close()
     for (const entry of this.#entries) {
-      const peer = this.#peerOf(entry)
-      if (peer?.isUnderstood === true) {
-        entry.nextAtMs = -Infinity
-        this.#deps.peers.ping(peer)
-      } else if (!entry.isAsking && this.#deps.runtime.clock.monotonic() >= entry.nextAtMs) void this.#ask(entry)
+      if (this.#peerOf(entry)?.isUnderstood === true) entry.nextAtMs = -Infinity
+      else if (!entry.isAsking && this.#deps.runtime.clock.monotonic() >= entry.nextAtMs) void this.#ask(entry)
     }
+    for (const peer of this.#deps.peers.all) if (peer.isUnderstood) this.#deps.peers.ping(peer)
   }
 
   admits({ host, port }: TribesMember): boolean {

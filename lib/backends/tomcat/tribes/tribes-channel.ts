@@ -8,9 +8,10 @@ import { printable, UnreadableError } from '../bytes.js'
 import { JavaReader } from '../java/stream-reader.js'
 import type { JavaNode } from '../java/tree.js'
 import { Chain, type ChainLink } from './chain.js'
+import { dnsIdOf, dnsMembers } from './dns-members.js'
 import { type ChannelData, encodeData, frameOf, OPTION } from './frames.js'
 import { decodeMember, encodeMember, SenderDecoder, type TribesMember } from './member-package.js'
-import type { Membership } from './membership.js'
+import type { Membership, MembershipDeps } from './membership.js'
 import { type MulticastSettings, multicast } from './multicast.js'
 import { type NodeMark, writeMark } from './node-mark.js'
 import type { Peer } from './peer.js'
@@ -31,7 +32,7 @@ const FORWARD_TIMEOUT_MS = 3_000
 /** How this member takes part in the Tomcats' channel. */
 export interface TribesSettings {
   readonly membership: MulticastSettings & { readonly dropTime: number; readonly domain: string }
-  /** Undefined: multicast. */
+  /** Undefined: multicast. With DNS, the only member has the name for all. */
   readonly listed: { readonly kind: StaticKind; readonly members: readonly ListedMember[] } | undefined
   readonly receiver: { readonly address: string | undefined; readonly port: number; readonly autoBind: number }
   readonly chain: readonly ChainLink[]
@@ -52,6 +53,8 @@ export interface TribesListener {
   heard(peer: Peer): void
   /** A member is here that has been running while it was not known. */
   returned(peer: Peer): void
+  /** It is time for a heartbeat. */
+  ticked(): void
 }
 
 /** This process as a member of a channel of Apache Tribes. */
@@ -104,15 +107,22 @@ export class TribesChannel {
     return this.#membership?.where ?? ''
   }
 
+  get problem(): string | undefined {
+    return this.#membership?.problem
+  }
+
   /** Listens, and resolves when this member and the running ones know each other. */
   async start(defaultHost: string): Promise<void> {
-    const { listed, membership, receiver } = this.#settings
+    const { listed, receiver } = this.#settings
     const { address = defaultHost, port, autoBind } = receiver
     const found = await endpointsOf({ host: address, port }, this.#runtime.network)
     // Java prefers IPv4, too.
     const { host } = found.find(one => !one.host.includes(':')) ?? found[0] ?? { host: address }
     const tries = listed === undefined && port !== 0 ? Math.max(1, Math.min(autoBind, 65_536 - port)) : 1
-    const own = listed && (await this.#ownEntry(listed.members, { host, port }))
+    const own =
+      listed?.kind === 'dns'
+        ? { host, port, uniqueId: dnsIdOf(host) }
+        : listed && (await this.#ownEntry(listed.members, { host, port }))
     const endpoint = await this.#receiver.listen(
       Array.from({ length: tries }, (_, more) => ({ host, port: port + more })),
     )
@@ -126,13 +136,7 @@ export class TribesChannel {
       frame: this.#frame,
       heartbeat: (bytes: Buffer) => this.#heartbeat(bytes),
     }
-    this.#membership = listed
-      ? new StaticMembers(
-          deps,
-          listed.kind,
-          listed.members.filter(one => one !== own),
-        )
-      : multicast(deps, membership)
+    this.#membership = membershipOf(deps, this.#settings, own)
     this.#tick()
     await this.#membership.start()
   }
@@ -199,6 +203,7 @@ export class TribesChannel {
       this.#membership?.tick()
       this.peers.tick()
       this.#receiver.tick()
+      this.#listener.ticked()
     })
   }
 
@@ -262,4 +267,14 @@ export class TribesChannel {
       this.#listener.dropped(`${what} cannot be read: ${error.message}`, sender && this.peers.at(addressText(sender)))
     }
   }
+}
+
+function membershipOf(
+  deps: MembershipDeps,
+  { listed, membership }: TribesSettings,
+  own: ListedMember | undefined,
+): Membership {
+  if (listed === undefined) return multicast(deps, membership)
+  const others = listed.members.filter(one => one !== own)
+  return listed.kind === 'dns' ? dnsMembers(deps, others[0] as Endpoint) : new StaticMembers(deps, listed.kind, others)
 }

@@ -40,8 +40,9 @@ function decoder<T>(
 
 const attributes = new Attributes({ codec: OWN_CODEC, types: new Map(), principalOf: undefined, failed() {} })
 const dataOf = (pattern: RegExp): Buffer[] => vectorNames(pattern).map(name => messageIn(name).data as Buffer)
+const sessionsIn = (bytes: Buffer): SessionInState[] => [...decodeState(bytes)].filter(one => one !== undefined)
 const serve = (sessions: SessionInState[]): unknown =>
-  [...decodeState(encodeState(sessions))].map(([one]) => attributes.all(one))
+  sessionsIn(encodeState(sessions)).map(([one]) => attributes.all(one))
 
 /** The code that reads what Tomcats send. */
 export const TOMCAT_DECODERS: readonly Decoder[] = [
@@ -74,5 +75,5 @@ export const TOMCAT_DECODERS: readonly Decoder[] = [
     for (const action of actions) session.apply(action)
     serve([[session, 0]])
   }),
-  decoder('the sessions of a Tomcat', dataOf(/^session_all/), bytes => [...decodeState(bytes)], serve),
+  decoder('the sessions of a Tomcat', dataOf(/^session_all/), sessionsIn, serve),
 ]

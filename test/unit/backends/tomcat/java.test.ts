@@ -23,7 +23,7 @@ import { dataIn, vector, vectorNames } from './vectors.js'
 const read = (bytes: Buffer): JavaNode => new JavaReader(bytes).object() ?? null
 const written = (node: JavaNode): Buffer => new JavaWriter().write(node).done()
 const java = (value: unknown, old: JavaNode = null, types: Record<string, JavaNumberType> = {}): JavaNode =>
-  toJava(value, { name: 'a', old, types: new Map(Object.entries(types)), fingerprint: JSON.stringify })
+  toJava(value, { name: 'a', old, types: new Map(Object.entries(types)) })
 const ITEM = defineClass('shop.Item', '1', { n: 'I', next: 'Lshop/Item;' })
 
 test('every stream of Java is written again byte for byte', t => {
@@ -86,15 +86,16 @@ test('a number keeps its type, or is refused', t => {
   }
 })
 
-test('a Java object can be kept or dropped, but not changed or made', t => {
-  const items = [1, 2].map(n => javaObject(ITEM, { values: [n, null] }))
-  const old = javaList(items)
+test('a value never chooses its class', t => {
+  const old = javaList([1, 2].map(n => javaObject(ITEM, { values: [n, null] })))
   const [, second] = toJavaScript(old) as object[]
   t.deepEqual(second, { javaClass: 'shop.Item', fields: { n: 2, next: null }, items: [] })
-  t.is(itemsOf(java([second], old))?.[0], items[1])
-  for (const change of [{ fields: { n: 3, next: null } }, { javaClass: 'shop.Other' }]) {
-    t.throws(() => java([{ ...second, ...change }], old), { message: /changed or made in JavaScript/ })
-  }
+  t.deepEqual(store(java([second], old)), store(javaList([itemsOf(old)?.[1] ?? null])))
+  t.throws(() => java([{ ...second, javaClass: 'shop.Other' }], old), { message: /changed or made in JavaScript/ })
+  const copy = (value: unknown): JavaNode =>
+    toJava(value, { name: 'b', old: null, others: () => [old], types: new Map() })
+  t.deepEqual(toJavaScript(copy(second)), second)
+  t.throws(() => copy({ ...second, fields: { n: 3, next: null } }), { message: /changed or made in JavaScript/ })
   const cycle: unknown[] = []
   cycle.push(cycle)
   for (const value of [second, new Set(), /x/, new Date(Number.NaN), cycle])
@@ -104,11 +105,13 @@ test('a Java object can be kept or dropped, but not changed or made', t => {
 test('cycles, depth and repeated objects have limits', t => {
   const item = javaObject(ITEM)
   item.parts.push({ values: [1, item] })
-  t.like(toJavaScript(restore(store(item))), { fields: { n: 1, next: { javaClass: 'shop.Item', fields: {} } } })
+  t.like(toJavaScript(restore(store(item))), { fields: { next: { fields: { next: { fields: { n: 1 } } } } } })
   let doubled: JavaNode = javaString('x'.repeat(1_000))
   for (let n = 0; n < 60; n++) doubled = javaList([doubled, doubled])
-  t.deepEqual(toJavaScript(restore(store(doubled))), { javaClass: 'java.util.ArrayList', fields: {}, items: [] })
-  t.throws(() => read(Buffer.from(`aced0005${'73'.repeat(100_000)}`, 'hex')), { message: /nested deeper than 500/ })
+  const [left, right] = toJavaScript(restore(store(doubled))) as unknown[]
+  t.true(Array.isArray(left) && left === right)
+  t.deepEqual(toJavaScript(doubled, { isTree: true }), { javaClass: 'java.util.ArrayList', fields: {}, items: [] })
+  t.throws(() => read(Buffer.from(`aced0005${'73'.repeat(100_000)}`, 'hex')), { message: /nested deeper than 200/ })
   t.throws(() => new JavaReader(written(doubled), 100).object(), { message: /too many values/ })
   const ownParent = defineClass('A', '1')
   ownParent.parent = ownParent
@@ -133,7 +136,7 @@ test('unwrapJava reads common classes of the JDK', t => {
     sets: Array(5).fill(new Set(['x'])),
     maps: Array(6).fill(new Map([['a', 1]])),
     others: ['12.50', '-0.05', '0', '1e3', 10n, '00000000-0000-0001-ffff-fffffffffffe', '2020-01-02', new Date(-1_500)],
-    unknown: groups['unknown'],
+    unknown: ['PT0S', null, 1],
   }
   for (const [name, values] of Object.entries(expected)) t.deepEqual(groups[name]?.map(unwrapJava), values, name)
 })

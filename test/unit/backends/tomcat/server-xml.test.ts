@@ -1,8 +1,10 @@
-import { cpSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { createHash } from 'node:crypto'
+import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import test from 'ava'
-import { fromServerXml, type ServerXmlOptions } from '../../../../lib/backends/tomcat/index.js'
+import { fromServerXml, type ServerXmlOptions, tomcatHome } from '../../../../lib/backends/tomcat/index.js'
+import { dnsIdOf } from '../../../../lib/backends/tomcat/tribes/dns-members.js'
 
 const FOLDER = 'test/vectors/server-xml'
 const KEY = '000102030405060708090a0b0c0d0e0f'
@@ -79,7 +81,7 @@ test('the Manager of a Context wins', async t => {
 test('a cluster that cannot be joined is refused with all reasons', async t => {
   const refused: [Partial<ServerXmlOptions>, RegExp][] = [
     [{}, /several clusters.*pods.example, old.example$/],
-    [{ host: 'pods.example' }, /:8: membership through Kubernetes/],
+    [{ host: 'pods.example' }, /:8: membership through Kubernetes.*membershipProviderClassName="dns"/],
     [
       { host: 'OLD.example' },
       /^.*:17: .*example.shop.StampInterceptor is unknown.*\n.*:15: port still has @GROUP_PORT@.*$/,
@@ -121,4 +123,58 @@ test('a broken or boundless file gives an error without the key', async t => {
   writeFileSync(file, '\ufeff<Cluster/>', 'utf16le')
   await t.throwsAsync(read(file), { code, message: /clusterIn/ })
   t.is((await read(file, { clusterIn: 'Engine' })).contextName, 'localhost#/shop')
+})
+
+test('membership by DNS needs its name, and the port of the Tomcats', async t => {
+  const file = resolve('examples/kubernetes/tomcat-server.xml')
+  await t.throwsAsync(read(file), {
+    code,
+    message: /:10: .*needs DNS_MEMBERSHIP_SERVICE_NAME in the option properties/,
+  })
+  const options = await read(file, {
+    properties: { KUBERNETES_NAMESPACE: 'default', DNS_MEMBERSHIP_SERVICE_NAME: 'shop' },
+  })
+  t.deepEqual(
+    [options.membership, options.serverXml.notes],
+    [{ service: 'dns', members: [{ host: 'shop', port: 4_000 }] }, []],
+  )
+  t.throws(() => tomcatHome({ ...options, receiver: { port: 4_400 } }), { message: /receiver.port must be 4000/ })
+  t.is(dnsIdOf('127.0.0.21'), 'b8495da1d3ae0d499de2f15aa9a9ce58')
+  t.is(dnsIdOf('fd00::1'), createHash('md5').update('fd00:0:0:0:0:0:0:1').digest('hex'))
+})
+
+test('the files beside server.xml are read in the order of Tomcat, or named in a note', async t => {
+  const folder = mkdtempSync(join(tmpdir(), 'conf-'))
+  t.teardown(() => rmSync(folder, { recursive: true }))
+  mkdirSync(join(folder, 'Catalina/localhost'), { recursive: true })
+  cpSync('examples/kubernetes/tomcat-server.xml', join(folder, 'server.xml'))
+  const after = (name: string, text: string) => {
+    writeFileSync(join(folder, name), text)
+    return read(join(folder, 'server.xml'), { properties: { KUBERNETES_NAMESPACE: 'shop' } })
+  }
+  const cookies = [
+    [
+      'web.xml',
+      '<web-app><session-config><cookie-config><name> A </name><path>/</path></cookie-config></session-config></web-app>',
+      'A',
+    ],
+    ['context.xml', '<Context sessionCookieName="B"/>', 'B'],
+    ['Catalina/localhost/context.xml.default', '<Context sessionCookieName="C"/>', 'C'],
+    ['Catalina/localhost/shop.xml', '<Context sessionCookieName="D"/>', 'D'],
+  ] as const
+  for (const [file, text, name] of cookies) t.deepEqual((await after(file, text)).cookie, { name, path: '/' })
+  const manager = '<Manager className="org.apache.catalina.ha.session.DeltaManager">'
+  const noted = [
+    ['<Context><Manager pathname=""/></Context>', /StandardManager, an application shares no sessions/],
+    [`<Context>${manager}<SessionIdGenerator sessionIdLength="4"/></Manager></Context>`, /sessionIdLength below 8/],
+    [`<Context>${manager}<SessionIdGenerator className="shop.Ids"/></Manager></Context>`, /ids of shop.Ids only if/],
+    ['<Context><CookieProcessor sameSiteCookies="None"/></Context>', /sameSite: 'none'/],
+    ['<Context cookies="false"/>', /sets no session cookie/],
+    ['<Context', /does not know its settings/],
+  ] as const
+  for (const [text, note] of noted) {
+    const { notes } = (await after('context.xml', text)).serverXml
+    t.regex(String(notes), /context.xml:1: /)
+    t.regex(String(notes), note)
+  }
 })

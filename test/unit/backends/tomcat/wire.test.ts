@@ -118,7 +118,7 @@ test('requests and messages about sessions are written as Tomcat writes them', t
 test('deltas and states keep their content', t => {
   for (const { fullId, data } of vectorNames(/^session_delta/).map(messageIn))
     t.deepEqual(decodeDelta(encodeDelta(fullId, decodeDelta(data!))), decodeDelta(data!))
-  const sessions = [...decodeState(messageIn('session_all_session_data_two').data!)]
+  const sessions = [...decodeState(messageIn('session_all_session_data_two').data!)].filter(one => one !== undefined)
   t.is(sessions.length, 2)
   const [first] = sessions[0]!
   first.expectedId = [...first.attributes.values()][0]

@@ -1,0 +1,110 @@
+import { Buffer } from 'node:buffer'
+import { SER, timeClassOf } from './java-time.js'
+import { IMMUTABLE } from './jdk-collections.js'
+import { classNameOf, DEPTH_MAX, isJavaValue, type JavaValue, toJavaScript } from './to-javascript.js'
+import { fieldsOf, type JavaClass, type JavaNode, ownValue, writtenBy } from './tree.js'
+
+/** The class as Java code knows it. Some classes write another one in their place. */
+export function visibleClassOf(node: NonNullable<JavaNode>): string {
+  const name = classNameOf(node)
+  if (node.kind !== 'object') return name
+  if (name === 'java.util.CollSer') return `immutable ${IMMUTABLE[Number(ownValue(node, 'tag'))]}`
+  return name === SER ? (timeClassOf(writtenBy(node)[0]) ?? name) : name
+}
+
+/** The Java objects in some values of a session. A JavaValue has passed through the codec, so only its content says which one it was. */
+export class KnownObjects {
+  readonly #shapes: Shapes
+  readonly #byShape = new Map<number, JavaNode>()
+  readonly #shapeOf = new Map<JavaNode | undefined, number>()
+  readonly #byClass = new Map<string, NonNullable<JavaNode>>()
+  /** Those that JavaScript got without content. */
+  readonly #cut = new Set<string>()
+  /** The name of a class and a field, and the class of a value that Java has put there. */
+  readonly #contents = new Set<string>()
+
+  constructor(roots: readonly JavaNode[], shapes: Shapes) {
+    this.#shapes = shapes
+    const all: [JavaValue, NonNullable<JavaNode>][] = []
+    for (const root of roots) {
+      toJavaScript(root, {
+        made: (value, node, isCut) => (isCut ? this.#cut.add(value.javaClass) : all.push([value, node])),
+      })
+    }
+    for (const [value, node] of all) {
+      const shape = shapes.of(value)
+      this.#shapeOf.set(node, shape)
+      this.#byShape.set(shape, node)
+      this.#byClass.set(value.javaClass, node)
+      for (const [{ name }, one] of node.kind === 'object' ? fieldsOf(node) : [])
+        if (typeof one === 'object' && one !== null)
+          this.#contents.add(`${value.javaClass} ${name} ${visibleClassOf(one)}`)
+    }
+  }
+
+  /** An object that equals this value, apart from the content of further Java objects in it. It is `likely` if that one does. */
+  equalTo(value: JavaValue, likely: JavaNode | undefined): JavaNode | undefined {
+    const shape = this.#shapes.of(value)
+    return this.#shapeOf.get(likely) === shape ? likely : this.#byShape.get(shape)
+  }
+
+  /** For each JavaValue in a changed list, the one of `olds` that it was. Changed ones get those that are left, in their order. */
+  originsOf(items: readonly unknown[], olds: readonly JavaNode[]): (JavaNode | undefined)[] {
+    const left = new Map<number | undefined, JavaNode[]>()
+    for (const old of olds.toReversed()) {
+      const shape = this.#shapeOf.get(old)
+      left.get(shape)?.push(old) ?? left.set(shape, [old])
+    }
+    const equal = items.map(item => (isJavaValue(item) ? left.get(this.#shapes.of(item))?.pop() : undefined))
+    const taken = new Set(equal)
+    const rest = olds.filter(old => this.#shapeOf.has(old) && !taken.has(old)).reverse()
+    return items.map((item, at) => equal[at] ?? (isJavaValue(item) ? rest.pop() : undefined))
+  }
+
+  /** Some object of this class. */
+  sampleOf(className: string): NonNullable<JavaNode> | undefined {
+    return this.#byClass.get(className)
+  }
+
+  /** Whether this value stands for an object whose content JavaScript did not get. */
+  isCut({ javaClass, fields, items }: JavaValue): boolean {
+    return this.#cut.has(javaClass) && items.length + Object.keys(fields).length === 0
+  }
+
+  /** Whether Java has put an object of this class into this field. The stream does not say which interfaces a class has. */
+  fits(owner: JavaClass, field: string, node: NonNullable<JavaNode>): boolean {
+    return this.#contents.has(`${owner.name} ${field} ${visibleClassOf(node)}`)
+  }
+}
+
+/** Gives equal numbers to JavaValues with equal content. Of the JavaValues within them, only the class counts. */
+export class Shapes {
+  readonly #numbers = new Map<string, number>()
+  /** Lists and maps can be shared by many objects. */
+  readonly #containers = new Map<object, number>()
+
+  of({ javaClass, fields, items }: JavaValue): number {
+    return this.#number([javaClass, this.#part(fields, 0), this.#part(items, 0)])
+  }
+
+  #part(value: unknown, depth: number): unknown {
+    // The codec replaces half of a surrogate pair.
+    if (typeof value === 'string') return `"${Buffer.from(value)}`
+    if (typeof value !== 'object' || value === null) return String(value ?? null)
+    if (value instanceof Uint8Array) return `bytes ${Buffer.from(value).toString('base64')}`
+    if (value instanceof Date) return `date ${value.getTime()}`
+    if (isJavaValue(value)) return `object ${value.javaClass}`
+    const known = this.#containers.get(value)
+    if (known !== undefined || depth > DEPTH_MAX) return known
+    this.#containers.set(value, -1)
+    const content = Array.isArray(value) ? value : (value instanceof Map ? [...value] : Object.entries(value)).flat()
+    const number = this.#number([Array.isArray(value), ...content.map(one => this.#part(one, depth + 1))])
+    this.#containers.set(value, number)
+    return number
+  }
+
+  #number(parts: readonly unknown[]): number {
+    const text = JSON.stringify(parts)
+    return this.#numbers.get(text) ?? this.#numbers.set(text, this.#numbers.size).size - 1
+  }
+}

@@ -1,0 +1,117 @@
+import test from 'ava'
+import fc from 'fast-check'
+import {
+  box,
+  defineClass,
+  javaList,
+  javaMap,
+  javaObject,
+  javaString,
+  WRITES,
+} from '../../../../lib/backends/tomcat/java/classes.js'
+import { restore, type StoredValue, store } from '../../../../lib/backends/tomcat/java/stored-value.js'
+import type { JavaNode, JavaObject } from '../../../../lib/backends/tomcat/java/tree.js'
+import { actionOf } from '../../../../lib/backends/tomcat/sessions/delta.js'
+import { JavaSession } from '../../../../lib/backends/tomcat/sessions/java-session.js'
+import { JavaValues } from '../../../../lib/backends/tomcat/sessions/java-values.js'
+import { BrokenStateError, decodeState, encodeState } from '../../../../lib/backends/tomcat/sessions/state.js'
+import { JSON_CODEC, OWN_CODEC } from '../../../../lib/sessions/session/session-codec.js'
+
+// biome-ignore lint/suspicious/noExplicitAny: the values have generated types.
+type Value = any
+
+const ENTITY = defineClass('shop.Entity', '1', { n: 'I', left: 'Ljava/lang/Object;', right: 'Ljava/lang/Object;' })
+const BAG = defineClass('shop.Bag', '1', {}, WRITES)
+const values = new JavaValues(OWN_CODEC, new Map())
+const read = (stored: StoredValue): Value => OWN_CODEC.decode(values.encoded('a', stored))
+const write = (value: unknown, old: StoredValue): StoredValue | undefined =>
+  values.stored('a', OWN_CODEC.encode(value), old, [old])
+
+const KINDS = ['entity', 'list', 'object', 'Map', 'bag'] as const
+const plans = fc.array(fc.tuple(fc.constantFrom(...KINDS), fc.nat(), fc.nat()), { minLength: 1, maxLength: 40 })
+
+/** Entities refer to anything, and the containers to entities. The first entity is the root, and has the number `n`. */
+function graphOf(plan: readonly (readonly [(typeof KINDS)[number], number, number])[], n: number): JavaNode {
+  const nodes = plan.map(() => ({}) as JavaObject)
+  const kindAt = (at: number) => (at === 0 ? 'entity' : plan[at]?.[0])
+  const entities = nodes.filter((_, at) => kindAt(at) === 'entity')
+  for (const [at, [, left, right]] of plan.entries()) {
+    const targets = kindAt(at) === 'entity' ? nodes : entities
+    const [a, b] = [left, right].map(one => targets[one % targets.length]) as [JavaObject, JavaObject]
+    const node = {
+      entity: () => javaObject(ENTITY, { values: [at === 0 ? n : at, a, b] }),
+      list: () => javaList([a, box('short', at), b]),
+      object: () =>
+        javaMap([
+          [javaString('a'), a],
+          [javaString('b'), b],
+        ]),
+      Map: () =>
+        javaMap([
+          [a, box('long', 1n)],
+          [box('long', 2n), b],
+        ]),
+      bag: () => javaObject(BAG, { values: [], written: [Buffer.of(at), a, b] }),
+    }[kindAt(at) ?? 'entity']()
+    Object.assign(nodes[at] as JavaObject, node)
+  }
+  return nodes[0] as JavaObject
+}
+
+test('a change in a graph leaves its other objects and all references as they are', t => {
+  fc.assert(
+    fc.property(plans, plan => {
+      const old = store(graphOf(plan, 0))
+      const root = read(old)
+      root.fields.n = -1
+      t.is(write(root, old), store(restore(store(graphOf(plan, -1)))))
+    }),
+    { numRuns: Number(process.env['FUZZ_RUNS'] ?? 150) },
+  )
+})
+
+function chainOf(length: number): JavaNode {
+  let last: JavaNode = null
+  for (let n = 0; n < length; n++) last = javaObject(ENTITY, { values: [n, last, null] })
+  return last
+}
+
+test('a chain of any length is kept. JavaScript sees its first 500 objects, and can change it if these are all', t => {
+  const long = store(chainOf(50_000))
+  t.is(store(restore(long)), long)
+  let depth = 0
+  for (let one = read(long); one.fields.n !== undefined; one = one.fields.left) depth++
+  t.is(depth, 500)
+  t.throws(() => write(read(long).fields.left, long), { message: /too large or too deep/ })
+  const short = store(chainOf(500))
+  t.is(write(read(short), short), short)
+})
+
+test('with JSON, shared objects are repeated, and unchanged ones go back as they came', t => {
+  const json = new JavaValues(JSON_CODEC, new Map())
+  const bag = javaObject(BAG, { values: [], written: [Buffer.of(1), graphOf([['entity', 0, 0]], 1)] })
+  const old = store(javaList([bag, bag]))
+  const [first, second] = JSON_CODEC.decode(json.encoded('a', old)) as Value
+  t.deepEqual(first, second)
+  t.deepEqual(first.items[1].fields.left, { javaClass: 'shop.Entity', fields: {}, items: [] })
+  t.is(json.stored('a', JSON_CODEC.encode([second]), old, []), store(javaList([bag])))
+})
+
+function stateOf(...attributes: readonly JavaNode[]): Buffer {
+  return encodeState(
+    attributes.map((node, at) => {
+      const session = new JavaSession(`${String(at).repeat(32)}.java1`, 1, 60)
+      session.apply(actionOf('attribute', store(node), 'a'))
+      return [session, 1]
+    }),
+  )
+}
+
+test('the sessions behind one that cannot be read are known by their ids', t => {
+  const state = stateOf(javaString('a'), javaString('broken'), javaString('c'))
+  state[state.indexOf('broken') - 3] = 0
+  const sessions = decodeState(state)
+  t.is(sessions.next().value?.[0].fullId.at(0), '0')
+  const { ids } = t.throws(() => sessions.next(), { instanceOf: BrokenStateError })
+  t.deepEqual(ids, [`${'1'.repeat(32)}.java1`, `${'2'.repeat(32)}.java1`])
+})
