@@ -16,6 +16,7 @@ import { koaSession, sessionOf as sessionOfKoa } from '../../lib/web/http/koa.js
 import type { SessionHost } from '../../lib/web/http/requests/session-host.js'
 import { loopbackGroup } from '../helpers/loopback-cluster.js'
 import { oneManager, twoManagers } from '../helpers/session-managers.js'
+import { userMembers } from '../helpers/user-members.js'
 import { Browser, SID, secret } from './adapter-suite.js'
 
 /** An application with a login by Passport: `/login`, `/logout`, `/add`, and what a client is shown at `/`. */
@@ -186,6 +187,15 @@ for (const [name, serve] of Object.entries(applications)) {
     t.is((await browser.get('/logout')).status, 302)
     t.deepEqual(await shown(browser), { told: [] })
     t.deepEqual(await shown(thief), { told: [] })
+  })
+
+  test(`${name}: endAll ends a login with Passport`, async t => {
+    const [cluster] = userMembers()
+    const browser = new Browser(await serve(t, cluster))
+    await browser.get('/login?username=ann&password=open')
+    t.is(cluster.users.count('ann'), 1)
+    await cluster.users.endAll('ann')
+    t.deepEqual(await shown(browser), { told: [] })
   })
 
   test(`${name}: a refused login with Passport shows its message once, and an error reaches the application`, async t => {

@@ -130,7 +130,9 @@ export class DerivedLogins {
         typeof user,
       )
     }
-    const user = (pendingDelta.get(PASSPORT) as { user?: { id?: unknown } } | undefined)?.user
+    const stored = pendingDelta.get(PASSPORT) as { user?: unknown } | undefined
+    // @fastify/passport stores the user itself, and not an object with `user`.
+    const user = (stored?.user ?? stored) as { id?: unknown } | undefined
     return asPrincipal(user) ?? asPrincipal(user?.id)
   }
 }
