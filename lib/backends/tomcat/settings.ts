@@ -53,14 +53,13 @@ const SINCE: Readonly<Record<string, readonly [number, number]>> = {
   '11.0': [23, 25],
 }
 
-const STATIC_KINDS = { static: 'service', staticInterceptor: 'interceptor', dns: 'dns' } as const
-
 const RULES = {
   context: text('', /^(\/.*|##.+)?$/, "the path of the web application, such as '/shop', or '' for the root"),
   contextName: optional('a text', value => value.length <= 1_000),
   version: optional("the version of the Tomcats, such as '10.1.60'", value => /^\d+\.\d+\.\d+/.test(value)),
   membership: {
-    service: oneOf('multicast', 'multicast', 'static', 'staticInterceptor', 'dns'),
+    service: oneOf('multicast', 'multicast', 'static', 'staticInterceptor'),
+    dns: optional("a name and a port, such as 'shop:4000'", value => /^[\w.-]+:[1-9]\d{0,4}$/.test(value)),
     members: custom<readonly TomcatStaticMember[]>([], 'a list of { host, port, uniqueId }', Array.isArray),
     address: text('228.0.0.4', /^(2(2[4-9]|3\d)(\.\d+){3}|ff[\da-f:]+)$/i, 'a multicast address'),
     port: portNumber(45_564, 1),
@@ -96,26 +95,23 @@ export function settingsOf(options: TomcatHomeOptions): TomcatSettings {
   )
   accepted(RULES.context, options?.context, 'context')
   const context = rest.context.replace(/\/$/, '')
-  const { service, members } = membership
-  if ((service === 'multicast') !== (members.length === 0)) {
+  const listed = listOf(membership)
+  const port = listed?.kind === 'dns' ? listed.members[0]?.port : undefined
+  if (port !== undefined && options.receiver?.port !== undefined && rest.receiver.port !== port)
     throw new InvalidOptionError(
-      'membership.members',
-      "set if and only if the service is 'static', 'staticInterceptor' or 'dns'",
-      members,
+      'receiver.port',
+      `${port}, because Tomcats that use DNS expect their own port`,
+      rest.receiver.port,
     )
-  }
-  const listed = members.map(listedOf)
-  const receiver =
-    service === 'dns' ? dnsReceiver(listed, rest.receiver, options.receiver?.port !== undefined) : rest.receiver
   for (const [path, type] of Object.entries(types)) accepted(NUMBER_TYPE, type, `types.${path}`)
   const chain = interceptors.flatMap((one, at) => linkOf(one, `interceptors[${at}].`, version))
   const onlyDomain = interceptors.find(one => one.type === 'domainFilter')?.domain
   return {
     ...rest,
-    receiver,
+    receiver: { ...rest.receiver, port: port ?? rest.receiver.port },
     context: contextName ?? `localhost#${context}`,
     membership: { ...membership, domain: membership.domain ?? onlyDomain ?? '' },
-    listed: service === 'multicast' ? undefined : { kind: STATIC_KINDS[service], members: listed },
+    listed,
     chain,
     onlyDomain,
     cookie: { ...cookie, path: cookie.path ?? (encodeURI(context.replace(/##.*/, '')) || '/') },
@@ -123,22 +119,25 @@ export function settingsOf(options: TomcatHomeOptions): TomcatSettings {
   }
 }
 
-/** A Tomcat assumes its own port for all members. */
-function dnsReceiver(
-  members: readonly ListedMember[],
-  receiver: TribesSettings['receiver'],
-  hasPort: boolean,
-): TribesSettings['receiver'] {
-  const [{ port }, other] = members as [ListedMember, ListedMember?]
-  if (other !== undefined)
-    throw new InvalidOptionError('membership.members', "one { host, port } with the service 'dns'", members)
-  if (hasPort && receiver.port !== port)
+function listOf({ service, members, dns }: ValuesOf<typeof RULES>['membership']): TribesSettings['listed'] {
+  if (dns !== undefined) {
+    if (service !== 'static' || members.length > 0)
+      throw new InvalidOptionError('membership.dns', "set only with the service 'static', and without members", dns)
+    const [host = '', port] = dns.split(':')
+    return {
+      kind: 'dns',
+      members: [{ host, port: accepted(portNumber(1, 1), Number(port), 'membership.dns') as number, uniqueId: '' }],
+    }
+  }
+  if ((service === 'multicast') !== (members.length === 0)) {
     throw new InvalidOptionError(
-      'receiver.port',
-      `${port}, because Tomcats that use DNS expect their own port`,
-      receiver.port,
+      'membership.members',
+      "set if and only if the service is 'static' or 'staticInterceptor'",
+      members,
     )
-  return { ...receiver, port }
+  }
+  if (service === 'multicast') return undefined
+  return { kind: service === 'static' ? 'service' : 'interceptor', members: members.map(listedOf) }
 }
 
 function listedOf(member: TomcatStaticMember, at: number): ListedMember {

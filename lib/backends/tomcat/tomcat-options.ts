@@ -42,12 +42,11 @@ export interface TomcatHomeOptions {
   /** The version of the Tomcats, such as `10.1.60`. Required with encryption, whose format depends on it. */
   readonly version?: string | undefined
   readonly membership?: {
-    /**
-     * `static`: StaticMembershipService. `staticInterceptor`: StaticMembershipInterceptor. `dns`: DNSMembershipProvider. Default
-     * `multicast`.
-     */
-    readonly service?: 'multicast' | 'static' | 'staticInterceptor' | 'dns'
-    /** All static members. This process must be one of them. With `dns`: one entry with the name, and the port of the Tomcats. */
+    /** `static`: StaticMembershipService. `staticInterceptor`: StaticMembershipInterceptor. Default `multicast`. */
+    readonly service?: 'multicast' | 'static' | 'staticInterceptor'
+    /** For DNSMembershipProvider, with `static` and in place of `members`: the name and the Tomcats' port, such as `shop:4000`. */
+    readonly dns?: string
+    /** All static members. This process must be one of them. */
     readonly members?: readonly TomcatStaticMember[]
     /** The multicast group. Default `228.0.0.4`. */
     readonly address?: string

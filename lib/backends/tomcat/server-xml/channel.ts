@@ -158,7 +158,7 @@ function dnsMembership(reading: Reading, element: Element, channel: Element | un
       element,
       'Without the TcpFailureDetector, Tomcat sends no changes to a new member at times, until its DNS cache has it',
     )
-  return { service: 'dns', members: [{ host, port: reading.number(childOf(channel, 'Receiver'), 'port') ?? 4_000 }] }
+  return { service: 'static', dns: `${host}:${reading.number(childOf(channel, 'Receiver'), 'port') ?? 4_000}` }
 }
 
 function staticMembers(reading: Reading, parent: Element, channel: Element | undefined): Membership {

@@ -134,10 +134,7 @@ test('membership by DNS needs its name, and the port of the Tomcats', async t =>
   const options = await read(file, {
     properties: { KUBERNETES_NAMESPACE: 'default', DNS_MEMBERSHIP_SERVICE_NAME: 'shop' },
   })
-  t.deepEqual(
-    [options.membership, options.serverXml.notes],
-    [{ service: 'dns', members: [{ host: 'shop', port: 4_000 }] }, []],
-  )
+  t.deepEqual([options.membership, options.serverXml.notes], [{ service: 'static', dns: 'shop:4000' }, []])
   t.throws(() => tomcatHome({ ...options, receiver: { port: 4_400 } }), { message: /receiver.port must be 4000/ })
   t.is(dnsIdOf('127.0.0.21'), 'b8495da1d3ae0d499de2f15aa9a9ce58')
   t.is(dnsIdOf('fd00::1'), createHash('md5').update('fd00:0:0:0:0:0:0:1').digest('hex'))
