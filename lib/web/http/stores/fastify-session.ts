@@ -1,7 +1,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { subscribe } from 'node:diagnostics_channel'
-import type { ServerResponse } from 'node:http'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import { SessionUnavailableError } from '../../../base/errors.js'
+import { isAtOnce } from '../../../sessions/session/receipts.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { holdReply } from '../requests/held-reply.js'
 import { isResponseOver } from '../requests/held-response.js'
@@ -9,7 +10,7 @@ import { nodeResponseOf } from '../requests/node-hooks.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
 import { type Callback, respond, settle } from './callbacks.js'
 import { carriedBy, carry, dataIn, idInCookie, moveToOwnKey, requestOf } from './fastify-session-object.js'
-import { guardCookie, guarded } from './response-guard.js'
+import { guardCookie, guarded, SessionGoneError } from './response-guard.js'
 import { type StoreVisit, visitOf } from './store-visit.js'
 import type { StoredCookie } from './stored-cookie.js'
 import { type LazyStoreOptions, StoredSessions } from './stored-sessions.js'
@@ -24,9 +25,14 @@ interface FastifyVisit extends StoreVisit {
 
 /** Properties that @fastify/session adds to a request. */
 interface StoreRequest {
-  readonly session?: { readonly sessionId: string } | null
+  readonly session?: { readonly sessionId: string; readonly encryptedSessionId?: string } | null
   readonly cookies?: object | null
   readonly sessionStore?: unknown
+}
+
+interface Expected {
+  readonly sid: string
+  readonly generation: string
 }
 
 /** Names that @fastify/session uses on its session objects, or does not copy from the stored data. */
@@ -47,10 +53,14 @@ function attendHandlers(): void {
     if (!session) return
     const view = carriedBy(session)
     if (attend(reply) && view !== undefined) keepAliveDuring(view, reply.raw)
+    const { sessionId, encryptedSessionId = '' } = session
+    const cookies = Object.values(request.cookies ?? {}).map(String)
+    // The library replaces a cookie of an old form or secret without a save.
+    if (view !== undefined && !cookies.some(value => value.endsWith(encryptedSessionId)))
+      guardCookie(reply.raw, sessionId, view, idInCookie(session))
     if (view !== undefined || viewOf(session) !== undefined || isResponseOver(reply.raw)) return
-    const { sessionId } = session
     // Older releases of @fastify/session lose the view of a stored session. But its id came with the request.
-    if (Object.values(request.cookies ?? {}).some(value => String(value).includes(sessionId))) return
+    if (cookies.some(value => value.includes(sessionId))) return
     newIds.add(sessionId)
     reply.raw.once('close', () => newIds.delete(sessionId))
   })
@@ -138,40 +148,44 @@ export class FastifySessionStore {
    * on. Each `generation` is a session of its own here, so `regenerate` ends one session and begins another.
    */
   compareAndSet(sid: string, generation: string, data: object, callback?: Callback<[]>): void {
-    const check = (): void => {
-      if (generation !== sid || this.#stored.findLoaded(sid) === undefined) throw sessionEnded()
-    }
-    const request = requestOf(data)
     const key = moveToOwnKey(data)
-    if (key !== undefined) {
-      const begin: Callback<[]> = error => (error ? callback?.(error) : this.#save(key, data, callback))
-      return this.#end(sid, request, begin, check)
-    }
+    const request = requestOf(data)
     // After ENOENT, @fastify/session removes the cookie from its reply's client, which may have a newer one by now.
-    const isLast = request !== undefined && !isHandling(visitOf(request.raw)) && this.#stored.baseOf(viewIn(data), sid)
-    this.#save(sid, data, callback, isLast ? undefined : check)
+    const isLast = key === undefined && request !== undefined && !isHandling(visitOf(request.raw))
+    this.#save(
+      key ?? sid,
+      data,
+      callback,
+      isLast && this.#stored.baseOf(viewIn(data), sid) ? undefined : { sid, generation },
+    )
   }
 
-  /** `check` runs when the session is here, and throws to prevent the write. */
-  #save(sid: string, data: object, callback: Callback<[]> | undefined, check?: () => void): void {
+  /** `expected`: the session that must exist. If it has another id, it ends. */
+  #save(sid: string, data: object, callback: Callback<[]> | undefined, expected?: Expected): void {
     const request = requestOf(data) ?? this.#replies.getStore()?.request
     const visit: FastifyVisit = request === undefined ? {} : visitOf(request.raw)
     const base = this.#stored.baseOf(viewIn(data), sid) ?? visit.views?.get(sid)
     // A session object without a view is new, so no other member can have it.
-    const needed = base === undefined && request !== undefined && check === undefined ? undefined : { sid, view: base }
-    const res = request && responseOf(request)
-    guardCookie(res, idInCookie(data) ?? sid, base)
+    const isNew = base === undefined && request !== undefined && expected === undefined
+    const formerSid = expected?.sid === sid ? undefined : expected?.sid
+    const needed = isNew ? undefined : { sid: formerSid ?? sid, view: base }
+    const res = visit.reply?.raw ?? nodeResponseOf(request?.raw)
+    guardCookie(res, sid, base, idInCookie(data))
     // During `regenerate` the request still has its old session.
     const isSuccessor = base === undefined && viewIn((request as StoreRequest | undefined)?.session) !== undefined
     const save = (): Promise<unknown> | undefined => {
-      check?.()
-      const saving = { base, isReadOnly: this.#isReadOnly(request), isSuccessor }
+      if (expected !== undefined && (expected.generation !== expected.sid || !this.#stored.findLoaded(expected.sid)))
+        throw new SessionGoneError()
+      const saving = { base, isReadOnly: this.#isReadOnly(request), isSuccessor, formerSid }
+      const ended = formerSid === undefined ? undefined : this.#stored.end(formerSid, saving.isReadOnly)
+      // The save can throw before anybody waits for the end.
+      ended?.catch(() => {})
       const { view, receipt } = this.#stored.save(sid, dataIn(data), this.#cookieOf(data), saving)
       if (view !== undefined) {
         remember(data, view)
         visit.views?.set(sid, view)
       }
-      return receipt
+      return ended === undefined || isAtOnce(ended) ? receipt : Promise.all([ended, receipt])
     }
     const done = guarded([res], callback)
     // The reply is held only if `settle` does not call back at once.
@@ -187,15 +201,16 @@ export class FastifySessionStore {
   }
 
   destroy(sid: string, callback?: Callback<[]>): void {
-    this.#end(sid, this.#replies.getStore()?.request, callback)
-  }
-
-  #end(sid: string, request: FastifyRequest | undefined, callback: Callback<[]> | undefined, check?: () => void): void {
-    const isReadOnly = this.#isReadOnly(request)
+    const reply = this.#replies.getStore()
+    const isReadOnly = this.#isReadOnly(reply?.request)
     if (newIds.has(sid) && !isReadOnly) return callback?.(null)
-    const responses = request === undefined ? this.#stored.responsesOf(sid) : [responseOf(request)]
+    const responses = reply === undefined ? this.#stored.responsesOf(sid) : [reply.raw]
     settle(this.#stored, { sid }, guarded(responses, callback), () => {
-      check?.()
+      // From 11.2 on, applications rely on `destroy` to end a session that another request has regenerated.
+      if (this.#stored.isReplaced(sid) && this.#stored.findLoaded(sid) === undefined)
+        throw new SessionUnavailableError(
+          'Another request has just regenerated the session, so it has not ended. Try again',
+        )
       return this.#stored.end(sid, isReadOnly)
     })
   }
@@ -222,15 +237,7 @@ function viewIn(session: object | null | undefined): Session | undefined {
   return session ? (viewOf(session) ?? carriedBy(session)) : undefined
 }
 
-function responseOf({ raw }: FastifyRequest): ServerResponse | undefined {
-  return (visitOf(raw) as FastifyVisit).reply?.raw ?? nodeResponseOf(raw)
-}
-
 /** Whether the application's handler has begun, and has not sent its reply yet. */
 function isHandling({ reply, isSending }: FastifyVisit): boolean {
-  return reply !== undefined && isSending !== true
-}
-
-function sessionEnded(): Error {
-  return Object.assign(new Error('The session has ended or was regenerated'), { code: 'ENOENT' })
+  return reply !== undefined && isSending === undefined
 }

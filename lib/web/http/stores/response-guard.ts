@@ -15,6 +15,14 @@ import { guardHeaders, headersOf } from '../requests/node-headers.js'
 import { type OwnResponse, refusalOf, replaces } from '../requests/refusal.js'
 import type { Callback } from './callbacks.js'
 
+/** What @fastify/session expects of a store if a session has ended. */
+export class SessionGoneError extends Error {
+  readonly code: string = 'ENOENT'
+  constructor() {
+    super('The session has ended or was regenerated')
+  }
+}
+
 /** Not a WeakMap, whose entries outlive the cheap garbage collections and would keep each response alive: 2 to 10 % more CPU. */
 const GUARD = Symbol('guard')
 
@@ -48,9 +56,15 @@ export function guardResponse(res: ServerResponse, beforeEarlyHeaders: () => voi
   guardOf(res).beforeEarlyHeaders = beforeEarlyHeaders
 }
 
-/** Call it if the session library may send a cookie with this id. `view`: the session, if it was loaded. */
-export function guardCookie(res: ServerResponse | undefined, sid: string, view: Session | undefined): void {
-  if (res !== undefined && !res.headersSent) guardOf(res).cookie = { sid, view }
+/** Call it if the session library may send a cookie with this id, or with its `encoded` form. `view`: the loaded session. */
+export function guardCookie(
+  res: ServerResponse | undefined,
+  sid: string,
+  view: Session | undefined,
+  encoded: string = sid,
+): void {
+  if (res !== undefined && !res.headersSent)
+    guardOf(res).cookie = { ids: encoded === sid ? [sid] : [sid, encoded], view }
 }
 
 function guardOf(res: ServerResponse & { [GUARD]?: ResponseGuard }): ResponseGuard {
@@ -60,7 +74,7 @@ function guardOf(res: ServerResponse & { [GUARD]?: ResponseGuard }): ResponseGua
 
 class ResponseGuard {
   beforeEarlyHeaders: (() => void) | undefined
-  cookie: { readonly sid: string; readonly view: Session | undefined } | undefined
+  cookie: { readonly ids: readonly string[]; readonly view: Session | undefined } | undefined
   readonly #res: ServerResponse
   #pending = 0
   #uncork: (() => void) | undefined
@@ -88,8 +102,9 @@ class ResponseGuard {
 
   settle(error: unknown): void {
     this.#pending--
-    // After a SendError the write is kept, but short of copies.
-    const isDropped = error !== undefined && error !== null && !(error instanceof SendError)
+    // After a SendError the write is kept, but short of copies. A request whose session has ended keeps its response.
+    const isDropped =
+      error !== undefined && error !== null && !(error instanceof SendError || error instanceof SessionGoneError)
     if (!this.#isLost) this.#refusal = isDropped ? refusalOf(error) : undefined
     this.#isLost ||= error instanceof SessionUnavailableError
     if (this.#delayedEnd === undefined) this.#breakIfDropped()
@@ -151,10 +166,11 @@ class ResponseGuard {
 }
 
 /** The cookies of a session library: the one with the id, and koa-session's signature of it. */
-function libraryCookies(res: ServerResponse, { sid, view }: NonNullable<ResponseGuard['cookie']>): PrivateCookies {
+function libraryCookies(res: ServerResponse, { ids, view }: NonNullable<ResponseGuard['cookie']>): PrivateCookies {
+  const forms = ids.flatMap(id => [id, encodeURIComponent(id)])
   // The value is the id, or the id with a signature after a dot.
   const hasId = (cookie: string): boolean =>
-    [sid, encodeURIComponent(sid)].some(id => pairOf(cookie).endsWith(`=${id}`) || pairOf(cookie).includes(`${id}.`))
+    forms.some(id => pairOf(cookie).endsWith(`=${id}`) || pairOf(cookie).includes(`${id}.`))
   const isSignature = (cookie: string): boolean => {
     const name = /^([^=]+)\.sig=/.exec(cookie)?.[1]
     return (

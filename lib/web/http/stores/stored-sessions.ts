@@ -9,9 +9,11 @@ import {
   SessionUnavailableError,
 } from '../../../base/errors.js'
 import { checkNames, pick } from '../../../base/options.js'
+import { encodeText } from '../../../channel/wire/text.js'
 import { encodeValue } from '../../../channel/wire/value-codec.js'
 import { type AttributeScopeOptions, scopeOf } from '../../../sessions/session/attribute-scope.js'
 import { type CommitOptions, overridesOf } from '../../../sessions/session/delta-manager-options.js'
+import { digestOf, FORMER_ID } from '../../../sessions/session/former-ids.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { CreateSessionOptions, SessionManager, ViewOptions } from '../../../sessions/session/session-manager.js'
 import { MAX_INTERVAL_SECONDS } from '../../../sessions/session/session-numbers.js'
@@ -124,6 +126,8 @@ interface Saving {
   readonly isReadOnly: boolean
   /** Whether a new session takes the place of a stored one. */
   readonly isSuccessor: boolean
+  /** The id of that one, if {@link StoredSessions.isReplaced} must know it. */
+  readonly formerSid?: string | undefined
 }
 
 interface Saved {
@@ -268,7 +272,12 @@ export class StoredSessions<R = never> {
    * Saves what differs in `data` from `base`, or else from the current session. If there is no session, one begins. If
    * the cookie's lifetime is 0 or less, the session ends. Throws a SessionReadOnlyError if `isReadOnly` and changed.
    */
-  save(sid: string, data: StoredData, cookie: StoredCookie, { base, isReadOnly, isSuccessor }: Saving): Saved {
+  save(
+    sid: string,
+    data: StoredData,
+    cookie: StoredCookie,
+    { base, isReadOnly, isSuccessor, formerSid }: Saving,
+  ): Saved {
     if (isReadOnly) return { view: this.#unchanged(sid, data, cookie, base), receipt: undefined }
     const old = base ?? this.find(sid)
     if (this.#isToEnd(old, cookie)) {
@@ -276,6 +285,7 @@ export class StoredSessions<R = never> {
     }
     const view = old ?? this.#begin(sid)
     if (old === undefined && isSuccessor) markSuccessor(view)
+    if (formerSid !== undefined) view.setReserved(FORMER_ID, encodeText(digestOf(this.#prefix + formerSid)))
     this.#merge(view, data, cookie)
     const receipt = this.#started.logins.commit(view, this.#send)
     if (receipt === undefined) view.touch()
@@ -294,6 +304,11 @@ export class StoredSessions<R = never> {
     const receipt = view?.invalidate()
     if (view?.writeToken !== undefined) this.#ended.set(sid, view.writeToken)
     return receipt
+  }
+
+  /** Whether another session has taken the place of this one in the last seconds. */
+  isReplaced(sid: string): boolean {
+    return this.#access.isFormerId(this.#prefix + sid)
   }
 
   /** Names the write by which {@link end} ended a session. The last 1,000 are remembered. */

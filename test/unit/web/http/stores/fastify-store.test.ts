@@ -92,11 +92,13 @@ async function serve112(
   t: ExecutionContext,
   store: FastifySessionStore | undefined,
   handler: Handler,
+  more: object = {},
 ): Promise<number> {
   const app = fastify({ forceCloseConnections: true })
   await app.register(fastifyCookie)
-  await app.register(fastifySession112, { secret, store, cookie: { secure: false } })
-  app.get('/*', async one => {
+  await app.register(fastifySession112, { secret, store, cookie: { secure: false }, ...more })
+  app.get('/*', async (one, reply) => {
+    if (one.url === '/public') reply.header('cache-control', 'public, max-age=60')
     const current = (): Session => (one as unknown as { session: Session }).session
     await handler(one.url, current)
     return { ...current(), id: current()?.sessionId }
@@ -146,4 +148,44 @@ test('11.2: a regenerated session has its own key, so a late write at another me
     [...one.sessions].map(session => [session.id, session.names()]),
     [[id, ['/login', '/']]],
   )
+})
+
+const LEAN = { rolling: false, saveUninitialized: false }
+
+test('11.2: a cookie of an old form or secret is not renewed in a public or late response', async t => {
+  for (const isOldForm of [true, false]) {
+    const cluster = oneManager()
+    const store = new FastifySessionStore({ cluster })
+    const handler: Handler = async (url, current) => {
+      if (url === '/begin') current().a = 0
+      if (url === '/slow') await [...cluster.sessions][0]?.invalidate()
+    }
+    const browser = new Browser(isOldForm ? await serve(t, cluster, false) : await serve112(t, store, handler))
+    await browser.get('/begin')
+    const port = await serve112(t, store, handler, { ...LEAN, secret: [`the next of ${secret}`, secret] })
+    const visit = async (path: string): Promise<number> =>
+      (await new Browser(port, browser.cookies).get(path)).set.length
+    t.deepEqual([await visit('/public'), await visit('/'), await visit('/slow')], [0, 1, 0])
+  }
+})
+
+test('11.2: after another request has regenerated the session, destroy fails, and no late request removes the new cookie', async t => {
+  const late: Record<string, [(session: Session) => Promise<unknown>, status: number]> = {
+    '/destroy': [session => session.destroy(), 503],
+    '/regenerate': [session => session.regenerate(), 500],
+    '/caught': [session => session.save().catch(() => {}), 200],
+  }
+  for (const options of [{}, LEAN]) {
+    const handler: Handler = async (url, current) => {
+      if (url === '/login') await current().regenerate()
+      if (late[url] === undefined) return
+      await browser.get('/login')
+      await late[url][0](current())
+    }
+    const port = await serve112(t, new FastifySessionStore({ cluster: oneManager() }), handler, options)
+    const browser = new Browser(port)
+    await browser.get('/login')
+    for (const [path, [, status]] of Object.entries(late))
+      t.like(await new Browser(port, browser.cookies).get(path), { status, set: [] })
+  }
 })
