@@ -12,6 +12,11 @@ export function visibleClassOf(node: NonNullable<JavaNode>): string {
   return name === SER ? (timeClassOf(writtenBy(node)[0]) ?? name) : name
 }
 
+/** Whether a value is a JavaValue, a list or a map. */
+export function hasParts(value: unknown): value is object {
+  return Array.isArray(value) || value instanceof Map || Object.prototype.toString.call(value) === '[object Object]'
+}
+
 /** The Java objects in some values of a session. A JavaValue has passed through the codec, so only its content says which one it was. */
 export class KnownObjects {
   readonly #shapes: Shapes
@@ -26,11 +31,14 @@ export class KnownObjects {
   constructor(roots: readonly JavaNode[], shapes: Shapes) {
     this.#shapes = shapes
     const all: [JavaValue, NonNullable<JavaNode>][] = []
+    const containers: [object, JavaNode][] = []
     for (const root of roots) {
       toJavaScript(root, {
+        madeContainer: (value, node) => containers.push([value, node]),
         made: (value, node, isCut) => (isCut ? this.#cut.add(value.javaClass) : all.push([value, node])),
       })
     }
+    for (const [value, node] of containers) this.#shapeOf.set(node, shapes.of(value))
     for (const [value, node] of all) {
       const shape = shapes.of(value)
       this.#shapeOf.set(node, shape)
@@ -48,17 +56,17 @@ export class KnownObjects {
     return this.#shapeOf.get(likely) === shape ? likely : this.#byShape.get(shape)
   }
 
-  /** For each JavaValue in a changed list, the one of `olds` that it was. Changed ones get those that are left, in their order. */
+  /** For each JavaValue, list and map among `items`, the one of `olds` that it was. Changed ones get the rest, in order. */
   originsOf(items: readonly unknown[], olds: readonly JavaNode[]): (JavaNode | undefined)[] {
     const left = new Map<number | undefined, JavaNode[]>()
     for (const old of olds.toReversed()) {
       const shape = this.#shapeOf.get(old)
       left.get(shape)?.push(old) ?? left.set(shape, [old])
     }
-    const equal = items.map(item => (isJavaValue(item) ? left.get(this.#shapes.of(item))?.pop() : undefined))
+    const equal = items.map(item => (hasParts(item) ? left.get(this.#shapes.of(item))?.pop() : undefined))
     const taken = new Set(equal)
     const rest = olds.filter(old => this.#shapeOf.has(old) && !taken.has(old)).reverse()
-    return items.map((item, at) => equal[at] ?? (isJavaValue(item) ? rest.pop() : undefined))
+    return items.map((item, at) => equal[at] ?? (hasParts(item) ? rest.pop() : undefined))
   }
 
   /** Some object of this class. */
@@ -77,14 +85,15 @@ export class KnownObjects {
   }
 }
 
-/** Gives equal numbers to JavaValues with equal content. Of the JavaValues within them, only the class counts. */
+/** Gives equal numbers to values with equal content. Of the JavaValues within them, only the class counts. */
 export class Shapes {
   readonly #numbers = new Map<string, number>()
   /** Lists and maps can be shared by many objects. */
   readonly #containers = new Map<object, number>()
 
-  of({ javaClass, fields, items }: JavaValue): number {
-    return this.#number([javaClass, this.#part(fields, 0), this.#part(items, 0)])
+  of(value: object): number {
+    if (!isJavaValue(value)) return this.#part(value, 0) as number
+    return this.#number([value.javaClass, this.#part(value.fields, 0), this.#part(value.items, 0)])
   }
 
   #part(value: unknown, depth: number): unknown {

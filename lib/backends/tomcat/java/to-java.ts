@@ -17,12 +17,12 @@ import {
 import { classIn, isAssignable, usualFor } from './declared-types.js'
 import { collectionOf, wrappedBy } from './jdk-collections.js'
 import { JDK_VALUES } from './jdk-values.js'
-import { KnownObjects, Shapes, visibleClassOf } from './known-objects.js'
+import { hasParts, KnownObjects, Shapes, visibleClassOf } from './known-objects.js'
 import { boxed, primitiveName, primitiveOf, typeFor } from './numbers.js'
 import { writePrimitive } from './stream-writer.js'
 import { classNameOf, DEPTH_MAX, isJavaValue, type JavaValue, pathBelow, plainOf } from './to-javascript.js'
 import type { JavaArray, JavaContent, JavaEnum, JavaField, JavaFieldValue, JavaNode, JavaObject } from './tree.js'
-import { FLAG, fieldsOf, lineageOf, WIDTHS } from './tree.js'
+import { FLAG, fieldsOf, lineageOf, textOf, WIDTHS } from './tree.js'
 
 /** For lists and maps within each other. Strangers can choose them, and Java reads them by recursion. */
 const PLAIN_DEPTH_MAX = 100
@@ -139,6 +139,8 @@ class Conversion {
     if (value instanceof Uint8Array) return javaBytes(value)
     if (value instanceof Date && !Number.isNaN(value.getTime())) return javaDate(value)
     if (Array.isArray(value)) return javaList(this.#elements(value, itemsOf(model) ?? [], place))
+    if (tagOf(value) === 'Object' && 'javaClass' in (value as object) && 'fields' in (value as object))
+      refuse(path, 'is a Java object without items. Copy the whole object')
     const entries = entriesIn(value) ?? refuse(path, `is a ${tagOf(value)}, which has no form in Java`)
     return javaMap(this.#entries(entries, entriesOf(model) ?? [], place))
   }
@@ -218,11 +220,14 @@ class Conversion {
     const isUniform = areUniform(olds)
     const last = olds.findLast(one => one !== null)
     const origins = this.#originsOf(items, olds)
+    const moved = new Set(origins)
     const nodes: JavaNode[] = []
     for (const [at, item] of items.entries()) {
       const same = origins[at] ?? (plainOf(olds[at]) === item ? olds[at] : byValue.get(item))
       const near = olds[at] ?? last
-      const isModel = isReplaced || isUniform || typeof item === 'object' || unbox(near) !== undefined
+      // An object that has moved says nothing about the item at its old place.
+      const isGuess = same === undefined && moved.has(near)
+      const isModel = isUniform || (!isGuess && (isReplaced || typeof item === 'object' || unbox(near) !== undefined))
       const model =
         same ?? (isModel ? near : undefined) ?? (declared === undefined ? undefined : this.#sampleOf(declared))
       nodes.push(this.#value(item, { ...inside(place), model, isReplaced, ...(declared && { declared }) }))
@@ -230,9 +235,9 @@ class Conversion {
     return nodes
   }
 
-  /** For each JavaValue among `items`, the old object from which it probably comes. */
+  /** For each JavaValue, list and map among `items`, the old object from which it probably comes. */
   #originsOf(items: readonly unknown[], olds: readonly JavaNode[]): (JavaNode | undefined)[] {
-    return items.some(isJavaValue) ? this.#known.originsOf(items, olds) : []
+    return olds.length > 0 && items.some(hasParts) ? this.#known.originsOf(items, olds) : []
   }
 
   #entries(entries: readonly Entry[], olds: readonly (readonly JavaNode[])[], place: Place): [JavaNode, JavaNode][] {
@@ -252,7 +257,10 @@ class Conversion {
       // The keys of an object are strings, also if they were numbers.
       const key = hasNumbers && typeof given === 'string' && String(Number(given)) === given ? Number(given) : given
       const old = byKey.get(origins[at] ? keyOf(origins[at]) : key)
-      const [oldKey, model] = old ?? neighbour
+      const [oldKey, near] = old ?? neighbour
+      // Names are like fields: one has nothing to do with the class of another.
+      const isField = old === undefined && textOf(oldKey) !== undefined && near && !isPlainClass(classNameOf(near))
+      const model = isField ? undefined : near
       const isReplaced = place.isReplaced && old !== undefined
       const keyModel = old !== undefined || hasOneKind || typeof key !== 'string' ? oldKey : undefined
       pairs.push([
@@ -266,6 +274,9 @@ class Conversion {
   #javaValue(value: JavaValue, place: Place): JavaNode {
     const { path, model } = place
     const { javaClass } = value
+    const stray = Object.keys(value).find(name => !['javaClass', 'fields', 'items'].includes(name))
+    if (stray !== undefined)
+      refuse(path, `is a Java object, so set fields.${printable(stray)} in place of ${printable(stray)}`)
     const original = this.#terms.original?.(value)
     if (original !== undefined) return original
     const known = this.#known

@@ -36,6 +36,8 @@ export interface ToJavaScriptTerms {
   readonly types?: ReadonlyMap<string, unknown>
   /** Gets each JavaValue, which may not be filled yet. `isCut`: it will have no content. */
   made?(value: JavaValue, node: Instance, isCut: boolean): void
+  /** Gets each list and map, which may not be filled yet. */
+  madeContainer?(value: object, node: Instance): void
 }
 
 type Instance = NonNullable<JavaNode>
@@ -95,7 +97,11 @@ class Conversion {
 
   /** A value is known before it is filled, because its parts may refer to it. */
   #whole(node: Instance, path: string): unknown {
-    const known = <T extends object>(value: T): T => (this.#known.set(node, value) && value) as T
+    const known = <T extends object>(value: T): T => {
+      this.#known.set(node, value)
+      if (!isJavaValue(value)) this.#terms.madeContainer?.(value, node)
+      return value
+    }
     const bytes = bytesOf(node)
     if (bytes !== undefined) return this.value(bytes, path)
     const items = itemsOf(node)

@@ -115,3 +115,25 @@ test('the sessions behind one that cannot be read are known by their ids', t => 
   const { ids } = t.throws(() => sessions.next(), { instanceOf: BrokenStateError })
   t.deepEqual(ids, [`${'1'.repeat(32)}.java1`, `${'2'.repeat(32)}.java1`])
 })
+
+const constant: JavaNode = { kind: 'enum', type: defineClass('shop.State', '0'), name: javaString('NEW') }
+const row = (...nodes: JavaNode[]): JavaNode => javaMap(nodes.map((node, at) => [javaString(`key${at}`), node]))
+
+test('a new name in a map does not get the class of another name', t => {
+  const old = store(row(constant))
+  t.is(write({ ...read(old), key1: 'hello' }, old), store(row(constant, javaString('hello'))))
+})
+
+test('maps that move in a list keep the classes of their values', t => {
+  const rows = [row(constant), row(javaString('hi')), row(box('long', 5n)), row(box('double', 2))]
+  const old = store(javaList(rows))
+  t.is(write(read(old).reverse(), old), store(javaList(rows.toReversed())))
+  t.is(write(read(old).slice(1), old), store(javaList(rows.slice(1))))
+})
+
+test('a write beside the fields of a Java object is refused', t => {
+  const old = store(chainOf(1))
+  const { items, ...withoutItems } = read(old)
+  t.throws(() => write({ ...read(old), n: 1 }, old), { message: /set fields.n in place of n/ })
+  t.throws(() => write([withoutItems], store(javaList([]))), { message: /without items/ })
+})
