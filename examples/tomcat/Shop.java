@@ -16,7 +16,8 @@ public class Shop extends HttpServlet {
 
   /** Only Java can read it, because its fields come after several other values. */
   static class Odd implements Serializable {
-    long a, b;
+    /** Its first byte could also begin a string. */
+    long a = 0x74ffL << 48, b;
     private void writeObject(ObjectOutputStream out) throws IOException {
       for (int count = 0; count < 4; count++) out.writeObject("");
       out.defaultWriteObject();

@@ -15,6 +15,10 @@ public class Application extends HttpServlet {
 
   record Line(String name, int count, BigDecimal price, Size size, Object note) implements Serializable {}
 
+  interface Payment extends Serializable {}
+
+  record Card(String number) implements Payment {}
+
   static class Entity implements Serializable { long id = 7; }
 
   static class Cart extends Entity {
@@ -25,6 +29,10 @@ public class Application extends HttpServlet {
     Long owner;
     boolean isGift;
     Cart self = this;
+    Payment usual = new Card("4111"), chosen;
+    List<Line> saved = new ArrayList<>();
+    int[] ratings;
+    String[] notes;
   }
 
   static class Role implements Serializable { Set<User> users = new HashSet<>(); }
@@ -48,6 +56,18 @@ public class Application extends HttpServlet {
     long a = 2;
     private void writeObject(ObjectOutputStream out) throws IOException { out.writeInt(1); out.defaultWriteObject(); }
     private void readObject(ObjectInputStream in) throws Exception { in.readInt(); in.defaultReadObject(); }
+  }
+
+  static class WithFieldsLast implements Serializable {
+    long a = 3;
+    private void writeObject(ObjectOutputStream out) throws IOException {
+      for (int at = 0; at < 9; at++) out.writeObject("");
+      out.defaultWriteObject();
+    }
+    private void readObject(ObjectInputStream in) throws Exception {
+      for (int at = 0; at < 9; at++) in.readObject();
+      in.defaultReadObject();
+    }
   }
 
   @Override
@@ -181,6 +201,7 @@ public class Application extends HttpServlet {
     return List.of(
       cart.lines.equals(lines), cart.id == 8, cart.isGift, cart.self == cart, Long.valueOf(5).equals(cart.owner),
       cart.coupons.equals(Set.of("OLD", "NEW")), Set.of().equals(cart.seen), LocalDate.of(2030, 1, 2).equals(cart.delivery),
+      new Card("4111").equals(cart.chosen), Arrays.equals(cart.ratings, new int[] { 5 }), Arrays.equals(cart.notes, new String[] { "a" }),
       attribute(request, "counts", Map.class).equals(Map.of(17L, 1)));
   }
 
@@ -217,6 +238,7 @@ public class Application extends HttpServlet {
     request.getSession().setAttribute("report", new byte[5 << 20]);
     request.getSession().setAttribute("first", new WithoutFields());
     request.getSession().setAttribute("second", new WithVersion());
+    request.getSession().setAttribute("third", new WithFieldsLast());
     return "";
   }
 
@@ -224,7 +246,7 @@ public class Application extends HttpServlet {
     int steps = 0;
     for (Step step = attribute(request, "history", Step.class); step != null; step = step.before) steps++;
     return List.of(steps, attribute(request, "first", WithoutFields.class).a, attribute(request, "second", WithVersion.class).a,
-      attribute(request, "page", Integer.class));
+      attribute(request, "third", WithFieldsLast.class).a, attribute(request, "page", Integer.class));
   }
 
   Object account(HttpServletRequest request) {

@@ -96,7 +96,7 @@ export function applicationsSuite(test: SerialFn, major: 9 | 10): void {
     await noticesStop(scene)
     t.deepEqual(
       [await unusual.call(java, 'showUnusual'), await user.call(java, 'showUser')],
-      ['[600, 1, 2, 1]', 'ann 10'],
+      ['[600, 1, 2, 3, 1]', 'ann 10'],
     )
     await noticesVersion(scene, ann)
     t.deepEqual(
@@ -155,6 +155,9 @@ async function changesCart({ t, java, node }: Scene): Promise<void> {
     [({ cart }) => (cart.fields.self = {}), /cannot be made from such a value/],
     [({ cart }) => (cart.fields.colour = 1), /has no field colour/],
     [({ cart }) => cart.fields.coupons.items.push('x'), /java.util.HashSet, whose content cannot be changed/],
+    [({ cart }) => cart.fields.lines.push({ name: 'figs' }), /cart.lines has the Java class Application\$Line/],
+    [({ cart }) => cart.fields.saved.push({ name: 'figs' }), /cart.saved is empty/],
+    [({ cart }) => (cart.fields.chosen = cart.fields.lines[0]), /cart.chosen has the Java type Application\$Payment/],
     [({ guarded }) => (guarded.fields.name = 'b'), /Application\$Guarded, whose content cannot be changed/],
   ]
   for (const [change, message] of refused)
@@ -171,6 +174,9 @@ async function changesCart({ t, java, node }: Scene): Promise<void> {
     Object.assign(cart.fields, {
       id: 8,
       isGift: true,
+      chosen: cart.fields.usual,
+      ratings: [5],
+      notes: ['a'],
       owner: 5,
       delivery: '2030-01-02',
       seen: new Set(),
@@ -179,7 +185,7 @@ async function changesCart({ t, java, node }: Scene): Promise<void> {
     })
     counts.set(17, 1)
   })
-  t.is(await visitor.call(java, 'compareCart'), `[${Array(9).fill(true).join(', ')}]`)
+  t.is(await visitor.call(java, 'compareCart'), `[${Array(12).fill(true).join(', ')}]`)
 }
 
 async function keepsReferences({ t, java, node }: Scene): Promise<Customer> {

@@ -13,22 +13,21 @@ export class Problems {
   hint: string | undefined
   readonly #clock: Clock
   readonly #warnings: Warnings
-  #last: { readonly text: string; readonly atMs: number } | undefined
+  readonly #last = new Map<WarningCode, { readonly text: string; readonly atMs: number }>()
 
   constructor(clock: Clock) {
     this.#clock = clock
     this.#warnings = new Warnings(clock)
   }
 
-  get recent(): string | undefined {
-    return this.#last !== undefined && this.#clock.monotonic() - this.#last.atMs < SHOWN_MS
-      ? this.#last.text
-      : undefined
+  /** The last one of each kind. */
+  get recent(): string[] {
+    return [...this.#last.values()].flatMap(({ text, atMs }) => (this.#clock.monotonic() - atMs < SHOWN_MS ? text : []))
   }
 
   /** Warns, and shows it in the status. */
   report(code: WarningCode, text: string): void {
-    this.#last = { text, atMs: this.#clock.monotonic() }
+    this.#last.set(code, { text, atMs: this.#clock.monotonic() })
     this.warn(code, text)
   }
 

@@ -181,6 +181,11 @@ export class TomcatMember {
       hasSessions: this.#contexts.isRunBy(peer),
     }))
     const [silent] = this.#silent
+    const problems = [
+      silent && `${silent.address} does not respond`,
+      this.#whyAlone() ?? this.#channel.problem,
+      ...this.#problems.recent,
+    ]
     return {
       product: 'Tomcat',
       address: addressText(local),
@@ -188,11 +193,7 @@ export class TomcatMember {
       sessions: this.table.byKey.size,
       isLeaving: this.#settings.leaving,
       dropped: this.#problems.dropped,
-      problem:
-        (silent && `${silent.address} does not respond`) ??
-        this.#problems.recent ??
-        this.#whyAlone() ??
-        this.#channel.problem,
+      problem: problems.filter(Boolean).join('. ') || undefined,
     }
   }
 

@@ -1,7 +1,8 @@
-import { box, boxTypeOf, javaList, javaMap } from './classes.js'
+import { Buffer } from 'node:buffer'
+import { box, boxTypeOf, defineClass, javaList, javaMap } from './classes.js'
 import { emptySet } from './jdk-collections.js'
 import { visibleClassOf } from './known-objects.js'
-import type { JavaNode } from './tree.js'
+import { type JavaNode, WIDTHS } from './tree.js'
 
 /** Which classes have an interface. The stream does not say so. */
 const INTERFACES: Readonly<Record<string, RegExp>> = {
@@ -31,10 +32,13 @@ export function isAssignable(node: NonNullable<JavaNode>, declared: string): boo
   return false
 }
 
-/** An object for a field of this type, if it is a number or a usual collection. */
+/** An object for a field of this type, if it is a number, an array or a usual collection. */
 export function usualFor(declared: string): JavaNode | undefined {
   const type = boxTypeOf(declared)
   if (type !== undefined) return box(type, 0)
+  // Java does not compare the serialVersionUID of an array.
+  if (declared.startsWith('['))
+    return { kind: 'array', type: defineClass(declared, '0'), items: declared.charAt(1) in WIDTHS ? Buffer.of() : [] }
   if (/^java\.util\.(Hash)?Set$/.test(declared)) return emptySet()
   if (/^java\.util\.(Hash)?Map$/.test(declared)) return javaMap([])
   return /^java\.util\.((Array)?List|Collection)$/.test(declared) ? javaList([]) : undefined

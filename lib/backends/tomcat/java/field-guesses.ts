@@ -1,4 +1,7 @@
-/** After how many of its own values a class may write its fields, in the order in which they are tried. Infinity: never. */
+/**
+ * After how many of its own values a class may write its fields, in the order in which they are tried. Infinity: at the first byte that
+ * can begin no value, or never.
+ */
 const PLACES = [0, Infinity, 1, 2, 3]
 /** Each try reads the whole stream again. */
 const TRIES_MAX = 12

@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer'
 import { SER, timeClassOf } from './java-time.js'
 import { IMMUTABLE } from './jdk-collections.js'
 import { classNameOf, DEPTH_MAX, isJavaValue, type JavaValue, toJavaScript } from './to-javascript.js'
-import { fieldsOf, type JavaClass, type JavaNode, ownValue, writtenBy } from './tree.js'
+import { fieldsOf, type JavaNode, ownValue, writtenBy } from './tree.js'
 
 /** The class as Java code knows it. Some classes write another one in their place. */
 export function visibleClassOf(node: NonNullable<JavaNode>): string {
@@ -25,7 +25,7 @@ export class KnownObjects {
   readonly #byClass = new Map<string, NonNullable<JavaNode>>()
   /** Those that JavaScript got without content. */
   readonly #cut = new Set<string>()
-  /** The name of a class and a field, and the class of a value that Java has put there. */
+  /** The declared type of a field, and the class of a value that Java has put there. */
   readonly #contents = new Set<string>()
 
   constructor(roots: readonly JavaNode[], shapes: Shapes) {
@@ -44,9 +44,8 @@ export class KnownObjects {
       this.#shapeOf.set(node, shape)
       this.#byShape.set(shape, node)
       this.#byClass.set(value.javaClass, node)
-      for (const [{ name }, one] of node.kind === 'object' ? fieldsOf(node) : [])
-        if (typeof one === 'object' && one !== null)
-          this.#contents.add(`${value.javaClass} ${name} ${visibleClassOf(one)}`)
+      for (const [{ signature }, one] of node.kind === 'object' ? fieldsOf(node) : [])
+        if (typeof one === 'object' && one !== null) this.#contents.add(`${signature?.text} ${visibleClassOf(one)}`)
     }
   }
 
@@ -79,9 +78,9 @@ export class KnownObjects {
     return this.#cut.has(javaClass) && items.length + Object.keys(fields).length === 0
   }
 
-  /** Whether Java has put an object of this class into this field. The stream does not say which interfaces a class has. */
-  fits(owner: JavaClass, field: string, node: NonNullable<JavaNode>): boolean {
-    return this.#contents.has(`${owner.name} ${field} ${visibleClassOf(node)}`)
+  /** Whether Java has put an object of this class into a field of this type. The stream does not say which interfaces a class has. */
+  fits(signature: string, node: NonNullable<JavaNode>): boolean {
+    return this.#contents.has(`${signature} ${visibleClassOf(node)}`)
   }
 }
 

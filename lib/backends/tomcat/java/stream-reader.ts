@@ -133,7 +133,7 @@ export class JavaReader {
   failure(what: string): UnreadableError {
     const { suspect } = this.#guesses
     if (suspect === undefined) return new UnreadableError(what)
-    return new UnreadableError(`${what}. Does writeObject of ${printable(suspect)} call defaultWriteObject first?`)
+    return new UnreadableError(`${what}. Let writeObject of ${printable(suspect)} call defaultWriteObject first`)
   }
 
   get #next(): number | undefined {
@@ -142,6 +142,12 @@ export class JavaReader {
 
   get #isAtBlock(): boolean {
     return this.#next === TAG.block || this.#next === TAG.longBlock
+  }
+
+  /** Whether the next byte can begin an object or a block. */
+  get #isAtContent(): boolean {
+    const next = this.#next ?? 0
+    return next >= TAG.null && next <= TAG.enum && next !== TAG.end
   }
 
   #skipResets(): void {
@@ -310,11 +316,14 @@ export class JavaReader {
       if ((flags & (FLAG.externalizable | FLAG.blocks)) === FLAG.externalizable)
         unexpected(`${printable(name)} in the format of Java 1.1`)
       const writes = (flags & (FLAG.writes | FLAG.externalizable)) !== 0
-      const place = (flags & FLAG.externalizable) !== 0 ? Infinity : this.#placeOfFields(type)
-      const before: JavaContent[] | undefined = place > 0 && place < Infinity ? [] : undefined
-      if (before !== undefined) yield* this.#contents(before, depth, place)
+      const isExternal = (flags & FLAG.externalizable) !== 0
+      const place = isExternal ? 0 : this.#placeOfFields(type)
+      const before: JavaContent[] | undefined = place > 0 ? [] : undefined
+      while (before !== undefined && before.length < place && this.#isAtContent)
+        yield void before.push(this.#content(depth))
+      const hasFields = !isExternal && (place < Infinity || this.#next !== TAG.end)
       const values: JavaFieldValue[] = []
-      for (const field of place < Infinity ? fields : []) {
+      for (const field of hasFields ? fields : []) {
         if (field.signature === undefined) values.push(this.#primitive(field))
         else if (writes && (this.#isAtBlock || this.#next === TAG.end)) break
         else yield void values.push(this.#begin(depth))
@@ -333,8 +342,7 @@ export class JavaReader {
   #placeOfFields({ name, flags, fields: [first] }: JavaClass): number {
     // Primitive fields come first. Other fields are read alike, wherever they stand.
     if ((flags & FLAG.writes) === 0 || first === undefined || first.signature !== undefined) return 0
-    const next = this.#next ?? 0
-    if (next < TAG.null || next > TAG.enum || name.startsWith('java.')) return 0
+    if ((!this.#isAtContent && this.#next !== TAG.end) || name.startsWith('java.')) return 0
     this.#guesses.suspect = name
     return this.#guesses.placeIn(name)
   }
@@ -345,9 +353,12 @@ export class JavaReader {
   }
 
   /** Stops before the end mark. */
-  *#contents(contents: JavaContent[], depth: number, countMax = Infinity): Rest {
-    while (this.#next !== TAG.end && contents.length < countMax)
-      yield void contents.push(this.#isAtBlock ? this.#block() : this.#begin(depth))
+  *#contents(contents: JavaContent[], depth: number): Rest {
+    while (this.#next !== TAG.end) yield void contents.push(this.#content(depth))
+  }
+
+  #content(depth: number): JavaContent {
+    return this.#isAtBlock ? this.#block() : this.#begin(depth)
   }
 }
 

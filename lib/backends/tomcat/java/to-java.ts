@@ -18,7 +18,7 @@ import { classIn, isAssignable, usualFor } from './declared-types.js'
 import { collectionOf, wrappedBy } from './jdk-collections.js'
 import { JDK_VALUES } from './jdk-values.js'
 import { hasParts, KnownObjects, Shapes, visibleClassOf } from './known-objects.js'
-import { boxed, primitiveName, primitiveOf, typeFor } from './numbers.js'
+import { boxed, chosenTypeOf, primitiveName, primitiveOf, typeFor } from './numbers.js'
 import { writePrimitive } from './stream-writer.js'
 import { classNameOf, DEPTH_MAX, isJavaValue, type JavaValue, pathBelow, plainOf } from './to-javascript.js'
 import type { JavaArray, JavaContent, JavaEnum, JavaField, JavaFieldValue, JavaNode, JavaObject } from './tree.js'
@@ -54,6 +54,8 @@ interface Place {
   readonly declared?: string
   /** If the model is only a neighbour in its list or map, the value need not fit. */
   readonly isReplaced: boolean
+  /** Whether it is within a Java object. */
+  readonly isInObject?: boolean | undefined
   readonly depth: number
   /** The lists and maps around it, up to the next JavaValue. */
   readonly within: readonly unknown[]
@@ -127,6 +129,13 @@ class Conversion {
 
   #plain(value: unknown, place: Place): JavaNode {
     const { path, model, isReplaced } = place
+    const old = plainOf(model)
+    // The codec replaces -0 and half of a surrogate pair. That must not change the neighbours of a changed value.
+    if (model && (Object.is(old, -0) ? value === 0 : typeof old === 'string' && value === `${Buffer.from(old)}`))
+      return model
+    const chosen = isReplaced ? chosenTypeOf(model) : undefined
+    if (chosen !== undefined && typeof value !== 'number' && typeof value !== 'bigint')
+      refuse(path, `has the Java type ${chosen}, which takes a number`)
     if (typeof value === 'string') return javaString(value)
     if (typeof value === 'boolean') return box('boolean', Number(value))
     if (typeof value === 'number' || typeof value === 'bigint') {
@@ -216,8 +225,13 @@ class Conversion {
   #elements(items: readonly unknown[], olds: readonly JavaNode[], place: Place, declared?: string): JavaNode[] {
     // An item can move, and keeps its type then.
     const byValue = new Map(olds.map(one => [plainOf(one), one]))
-    const isReplaced = place.isReplaced && items.length === olds.length
+    const isReplaced = place.isReplaced && (items.length === olds.length || haveElementType(olds))
     const isUniform = areUniform(olds)
+    if (place.isInObject && olds.length === 0 && items.some(item => tagOf(item) === 'Object' && !isJavaValue(item)))
+      refuse(
+        place.path,
+        'is empty, so the class of its elements is not known. Add a Java object, or a Map if Java expects one',
+      )
     const last = olds.findLast(one => one !== null)
     const origins = this.#originsOf(items, olds)
     const moved = new Set(origins)
@@ -251,6 +265,8 @@ class Conversion {
       olds[0]?.[0],
       areUniform(olds.map(([, value]) => value)) ? olds.find(([, value]) => value)?.[1] : undefined,
     ]
+    const hasKeyType = place.isReplaced && haveElementType(olds.map(([key = null]) => key))
+    const hasValueType = hasKeyType && haveElementType(olds.map(([, value = null]) => value))
     const hasNumbers = hasOneKind && ['number', 'bigint'].includes(typeof plainOf(neighbour[0]))
     const pairs: [JavaNode, JavaNode][] = []
     for (const [at, [given, value]] of entries.entries()) {
@@ -264,8 +280,13 @@ class Conversion {
       const isReplaced = place.isReplaced && old !== undefined
       const keyModel = old !== undefined || hasOneKind || typeof key !== 'string' ? oldKey : undefined
       pairs.push([
-        this.#value(key, { ...inside(place), model: keyModel, isReplaced }),
-        this.#value(value, { ...inside(place), model, isReplaced, path: pathBelow(place.path, key) }),
+        this.#value(key, { ...inside(place), model: keyModel, isReplaced: isReplaced || hasKeyType }),
+        this.#value(value, {
+          ...inside(place),
+          model,
+          isReplaced: isReplaced || hasValueType,
+          path: pathBelow(place.path, key),
+        }),
       ])
     }
     return pairs
@@ -324,30 +345,24 @@ class Conversion {
       for (const [at, old] of olds.entries()) {
         const field = lineage[level]?.fields[at] as JavaField
         const isHidden = visible.get(field.name) !== field
-        values.push(isHidden || isKept(old) ? old : this.#field(fields[field.name], field, old, source, place))
+        values.push(isHidden || isKept(old) ? old : this.#field(fields[field.name], field, old, place))
       }
       result.parts.push({ ...(before && { before: contents(before) }), values, written: written && contents(written) })
     }
     return result
   }
 
-  #field(
-    value: unknown,
-    { name, code, signature }: JavaField,
-    old: JavaFieldValue,
-    { type }: JavaObject,
-    outer: Place,
-  ): JavaFieldValue {
+  #field(value: unknown, { name, code, signature }: JavaField, old: JavaFieldValue, outer: Place): JavaFieldValue {
     const path = pathBelow(outer.path, name)
     if (signature === undefined) return primitive(value, code, path)
     const declared = classIn(signature.text)
     const model = (old as JavaNode) ?? this.#sampleOf(declared)
-    const node = this.#value(value, { ...inside(outer), path, model, declared, isReplaced: true })
+    const node = this.#value(value, { ...inside(outer), path, model, declared, isReplaced: true, isInObject: true })
     this.#mustFit(
       node,
       declared,
       path,
-      one => this.#known.fits(type, name, one) || this.#copyable.fits(type, name, one),
+      one => this.#known.fits(signature.text, one) || this.#copyable.fits(signature.text, one),
     )
     return node
   }
@@ -362,15 +377,16 @@ class Conversion {
       if (!isAssignable(node, declared) && !isSeen(node))
         refuse(
           path,
-          `has the Java type ${printable(declared)}, but the value would be a ${printable(visibleClassOf(node))}`,
+          `has the Java type ${printable(declared)}, but the value would be a ${printable(visibleClassOf(node))}. ` +
+            'Node does not know that this class has that type',
         )
     })
   }
 }
 
 /** A place within this one, without its declared class. */
-function inside({ path, depth, within }: Place): Pick<Place, 'path' | 'depth' | 'within'> {
-  return { path, depth, within }
+function inside({ path, depth, within, isInObject }: Place): Omit<Place, 'model' | 'isReplaced'> {
+  return { path, depth, within, isInObject }
 }
 
 /** Whether JavaScript may give other content to an object like this one. */
@@ -398,6 +414,13 @@ function primitive(value: unknown, code: string, path: string): number | bigint 
 /** Whether all are of one class. `null` does not count. */
 function areUniform(nodes: readonly (JavaNode | undefined)[]): boolean {
   return new Set(nodes.flatMap(node => (node ? visibleClassOf(node) : []))).size === 1
+}
+
+/** Whether all are of one class that only Java can have chosen. Then Java probably casts each element to it. */
+function haveElementType(nodes: readonly JavaNode[]): boolean {
+  const isChosen = (node: JavaNode): boolean =>
+    node !== null && (!isPlainClass(classNameOf(node)) || chosenTypeOf(node) !== undefined)
+  return nodes.some(isChosen) && areUniform(nodes)
 }
 
 function entriesIn(value: unknown): Entry[] | undefined {

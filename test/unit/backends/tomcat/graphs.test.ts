@@ -137,3 +137,33 @@ test('a write beside the fields of a Java object is refused', t => {
   t.throws(() => write({ ...read(old), n: 1 }, old), { message: /set fields.n in place of n/ })
   t.throws(() => write([withoutItems], store(javaList([]))), { message: /without items/ })
 })
+
+const long = (value: number): JavaNode => box('long', BigInt(value))
+
+for (const [what, node, change, message] of [
+  ['a Long', long(5), () => '6', /a has the Java type long, which takes a number/],
+  ['a list of Longs', javaList([long(1)]), old => [...old, '2'], /takes a number/],
+  ['a list of Longs, also as a fraction', javaList([long(1)]), old => [...old, 0.5], /does not fit/],
+  ['the keys of a map', javaMap([[long(1), box('int', 1)]]), old => old.set('b', 1), /takes a number/],
+  ['the values of a map', javaMap([[long(1), chainOf(1)]]), old => old.set(2, { n: 1 }), /shop.Entity/],
+  ['a list of objects', javaList([chainOf(1)]), old => [...old, 'tea'], /shop.Entity/],
+] satisfies [string, JavaNode, (old: Value) => unknown, RegExp][])
+  test(`a value of another kind is refused for ${what}`, t => {
+    t.throws(() => write(change(read(store(node))), store(node)), { message })
+  })
+
+test('what Node has written itself can get any other kind', t => {
+  const kinds = ['a', true, 1, 2 ** 40, [1, 2], [1, 2, 'a'], [0.5, 2], [0.5, 2, {}], { a: 1 }, new Date(1)]
+  for (const first of kinds)
+    for (const second of kinds.filter(one => typeof one !== typeof first || typeof one !== 'number')) {
+      const old = values.stored('a', OWN_CODEC.encode(first), undefined, []) as StoredValue
+      if (Array.isArray(first) && Array.isArray(second) && first.length === second.length) continue
+      t.deepEqual(read(write(second, old) as StoredValue), second)
+    }
+})
+
+test('-0 and half of a surrogate pair stay beside a changed value', t => {
+  const odd = [box('double', -0), javaString('cut\ud83d')]
+  const old = store(row(box('int', 1), ...odd))
+  t.deepEqual(restore(write({ ...read(old), key0: 2 }, old)), restore(store(row(box('int', 2), ...odd))))
+})
