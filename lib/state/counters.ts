@@ -1,6 +1,4 @@
-import { ChunkedMap } from '../base/collections/chunked-map.js'
 import { hashText } from '../base/collections/hash64.js'
-import { SmallMap } from '../base/collections/small-map.js'
 import { InvalidOptionError, InvalidStateError, TribelineError } from '../base/errors.js'
 import { accepted, checkNames, flag, type OptionRule, wholeNumber } from '../base/options.js'
 import type { Timer } from '../base/runtime/runtime.js'
@@ -8,9 +6,10 @@ import { pollUntil } from '../base/runtime/time-limit.js'
 import type { Channel } from '../channel/channel.js'
 import type { Member, MemberId } from '../channel/membership/member.js'
 import type { RpcChannel } from '../channel/rpc-channel.js'
-import { decodeText, encodeText } from '../channel/wire/text.js'
+import { decodeNumber, decodeText, encodeText } from '../channel/wire/text.js'
 import type { ReplicaOptionsInput } from '../replication/model/options.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
+import { Counts, keyIn } from './entries/counts.js'
 import { MapEntries, type MapEnvironment } from './entries/map-entries.js'
 import { inSlices, SLICE } from './entries/slices.js'
 
@@ -75,8 +74,7 @@ export class Counters {
   readonly #entries: MapEntries
   readonly #deps: CountersDeps
   readonly #rpc: RpcChannel
-  /** The counts of each key, by the names of their entries. */
-  readonly #counts = new ChunkedMap<SmallMap<number>>()
+  readonly #counts: Counts
   /** Hits that are not sent yet, by the names of their entries. */
   readonly #pending = new Map<string, number>()
   #timer: Timer | undefined
@@ -85,9 +83,10 @@ export class Counters {
   /** For `Cluster.counters`. */
   constructor(deps: CountersDeps) {
     this.#deps = deps
+    this.#counts = new Counts(deps.env.random.uint32(), row => this.#entries.keyAt(row))
     this.#entries = new MapEntries(deps.env, deps.replication, deps.maxSize, {
       owner: this,
-      changed: name => this.#changed(name),
+      changed: (name, _cause, row) => this.#counts.set(name, row, hitsIn(this.#entries.valueAt(row))),
       ready() {},
     })
     this.#entries.limitMemory()
@@ -134,17 +133,15 @@ export class Counters {
   /** Removes the counts of a key that this member knows, in all windows. Resolves when the others have done so, or after a second. */
   async reset(key: string): Promise<void> {
     this.#send()
-    await Promise.all(
-      [...(this.#counts.get(wellFormed(key))?.keys() ?? [])].flatMap(name => this.#entries.delete(name, RESET)),
-    )
+    await Promise.all(this.#counts.of(wellFormed(key)).flatMap(([name]) => this.#entries.delete(name, RESET)))
   }
 
   /** As `reset`, for all keys. */
   async clear(): Promise<void> {
     this.#send()
     await inSlices(
-      this.#counts.keys(),
-      key => this.reset(key),
+      this.#entries.keys(),
+      name => this.reset(keyIn(name)),
       next => this.#deps.env.clock.soon(next),
     )
   }
@@ -176,7 +173,7 @@ export class Counters {
     const own = `${window}${this.#deps.channel.local.id} ${key}`
     const pending = (this.#pending.get(own) ?? 0) + by
     let count = pending
-    for (const [name, hits] of this.#counts.get(key) ?? []) if (name.startsWith(window)) count += hits
+    for (const [name, hits] of this.#counts.of(key)) if (name.startsWith(window)) count += hits
     if (by === 0) return [count, endMs]
     this.#pending.set(own, pending)
     if (flushMs === 0 || this.#pending.size >= SLICE) this.#send()
@@ -246,25 +243,16 @@ export class Counters {
     this.#timer = undefined
     for (const [name, hits] of this.#pending) {
       this.#pending.delete(name)
-      const value = encodeText(String((this.#counts.get(keyIn(name))?.get(name) ?? 0) + hits))
+      const value = encodeText(String((hitsIn(this.#entries.get(name)) || 0) + hits))
       if (!this.#entries.update(name, value)) this.#entries.set(name, value, Number.parseInt(name, 10))
     }
   }
-
-  #changed(name: string): void {
-    const key = keyIn(name)
-    const bytes = this.#entries.get(name)
-    const hits = bytes === undefined ? Number.NaN : Number(decodeText(bytes))
-    const counts = this.#counts.get(key)
-    if (!Number.isFinite(hits)) {
-      if (counts?.delete(name) === true && counts.size === 0) this.#counts.delete(key)
-    } else if (counts === undefined) this.#counts.add(key, new SmallMap([[name, hits]]))
-    else counts.set(name, hits)
-  }
 }
 
-function keyIn(name: string): string {
-  return name.slice(name.indexOf(' ', name.indexOf(' ') + 1) + 1)
+/** NaN if an entry is missing or has no number. */
+function hitsIn(bytes: Uint8Array | undefined): number {
+  const hits = bytes === undefined ? Number.NaN : decodeNumber(bytes) || Number(decodeText(bytes))
+  return Number.isFinite(hits) ? hits : Number.NaN
 }
 
 /** A key as it comes back from its bytes. Otherwise a key with half a surrogate pair would never find its count. */

@@ -54,6 +54,11 @@ export interface MapOptions {
   readonly maxSize?: number | undefined
 }
 
+/**
+ * With so few records as objects, a new one is packed before a garbage collection copies it. With the 20,000 of sessions, the longest
+ * turn while keys are cleared was 67 ms instead of 47. Counters keep that many, because they write each record again and again.
+ */
+const UNPACKED_MAX = 1_000
 /** The longest `ttlMs`: 100 years. */
 export const TTL_MS_MAX: number = 100 * 365 * 86_400_000
 const SET_RULES = {
@@ -94,7 +99,8 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
   constructor(env: MapEnvironment, options: ReplicaOptionsInput = {}, maxSize: number = 0, closed?: () => void) {
     super()
     this.#closed = closed
-    this.#entries = new MapEntries(env, options, maxSize, {
+    const unpackedRecordsMax = Math.min(options.unpackedRecordsMax ?? Infinity, UNPACKED_MAX)
+    this.#entries = new MapEntries(env, { ...options, unpackedRecordsMax }, maxSize, {
       owner: this,
       changed: (key, cause) => this.#guarded(() => this.#emitChange(key, cause)),
       ready: () => this.#guarded(() => this.emit('ready')),

@@ -1,48 +1,49 @@
-/** An object that is in one {@link Heap} at most, and remembers its place there. */
-export interface InHeap {
-  heapAt: number
-}
+import { intColumn } from './number-column.js'
 
-/** A binary heap from which any item can be removed. */
-export class Heap<T extends InHeap> {
-  readonly #items: T[] = []
-  readonly #compare: (a: T, b: T) => number
+/** A binary heap of row numbers, from which any row can be removed. It is stored in typed arrays. */
+export class Heap {
+  readonly #rows = intColumn()
+  readonly #placeOf = intColumn()
+  readonly #compare: (a: number, b: number) => number
+  #size = 0
 
   /** `compare` is negative if `a` comes first. */
-  constructor(compare: (a: T, b: T) => number) {
+  constructor(compare: (a: number, b: number) => number) {
     this.#compare = compare
   }
 
-  get first(): T | undefined {
-    return this.#items[0]
+  get first(): number | undefined {
+    return this.#size === 0 ? undefined : this.#rows.get(0)
   }
 
-  add(item: T): void {
-    this.#settle(item, this.#items.push(item) - 1)
+  add(row: number): void {
+    this.#settle(row, this.#size++)
   }
 
-  /** The item must be in this heap. */
-  delete(item: T): void {
-    const last = this.#items.pop() as T
-    if (last !== item) this.#settle(last, item.heapAt)
+  /** The row must be in this heap. */
+  delete(row: number): void {
+    const last = this.#rows.get(--this.#size)
+    if (last !== row) this.#settle(last, this.#placeOf.get(row))
+    if (this.#size === 0) for (const column of [this.#rows, this.#placeOf]) column.shrink()
   }
 
-  /** Moves an item from a free place up or down to where it belongs. */
-  #settle(item: T, from: number): void {
-    const items = this.#items
+  /** Moves a row from a free place up or down to where it belongs. */
+  #settle(row: number, from: number): void {
+    const rows = this.#rows
     let at = from
-    const takeFrom = (other: number): void => {
-      items[at] = items[other] as T
-      ;(items[at] as T).heapAt = at
-      at = other
+    for (; at > 0 && this.#compare(row, rows.get((at - 1) >> 1)) < 0; at = (at - 1) >> 1)
+      this.#put(rows.get((at - 1) >> 1), at)
+    for (let child = 2 * at + 1; child < this.#size; child = 2 * at + 1) {
+      if (child + 1 < this.#size && this.#compare(rows.get(child + 1), rows.get(child)) < 0) child++
+      if (this.#compare(rows.get(child), row) >= 0) break
+      this.#put(rows.get(child), at)
+      at = child
     }
-    while (at > 0 && this.#compare(item, items[(at - 1) >> 1] as T) < 0) takeFrom((at - 1) >> 1)
-    for (let child = 2 * at + 1; child < items.length; child = 2 * at + 1) {
-      if (child + 1 < items.length && this.#compare(items[child + 1] as T, items[child] as T) < 0) child++
-      if (this.#compare(items[child] as T, item) >= 0) break
-      takeFrom(child)
-    }
-    items[at] = item
-    item.heapAt = at
+    this.#put(row, at)
+  }
+
+  #put(row: number, at: number): void {
+    this.#rows.set(at, row)
+    this.#placeOf.set(row, at)
   }
 }

@@ -20,11 +20,10 @@ export class NumberColumn {
     return this.#pages[row >> PAGE_BITS]![row & (PAGE_ROWS - 1)]!
   }
 
-  /** Sets the number in a row: an earlier one, or the next. */
   set(row: number, value: number): void {
     const at = row & (PAGE_ROWS - 1)
     let page = this.#pages[row >> PAGE_BITS]
-    if (page === undefined || at >= page.length) page = this.#grow(row >> PAGE_BITS)
+    while (page === undefined || at >= page.length) page = this.#grow(row >> PAGE_BITS)
     page[at] = value
   }
 
@@ -40,4 +39,14 @@ export class NumberColumn {
     this.#pages[index] = page
     return page
   }
+}
+
+/** A column of whole numbers of 32 bits. */
+export function intColumn(): NumberColumn {
+  return new NumberColumn(rows => new Int32Array(rows))
+}
+
+/** A column of any numbers. */
+export function floatColumn(): NumberColumn {
+  return new NumberColumn(rows => new Float64Array(rows))
 }

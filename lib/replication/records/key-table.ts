@@ -1,6 +1,6 @@
 import { CountedStrings } from '../../base/collections/counted-strings.js'
 import { HashIndex } from '../../base/collections/hash-index.js'
-import { NumberColumn } from '../../base/collections/number-column.js'
+import { floatColumn, intColumn } from '../../base/collections/number-column.js'
 import { keyText, type RecordKey, seqFrom, seqOf } from '../model/record-key.js'
 import { BUCKETS, hashOfKey } from './bucket-index.js'
 
@@ -14,10 +14,10 @@ export class KeyTable {
   readonly #rows = new HashIndex<RecordKey>(BUCKETS, (row, key) => this.#holds(row, key))
   /** The ids of the members that created the records. */
   readonly #origins = new CountedStrings()
-  readonly #originOf = new NumberColumn(rows => new Int32Array(rows))
+  readonly #originOf = intColumn()
   /** For a free row: -2 minus the next free row. */
-  readonly #seqOf = new NumberColumn(rows => new Float64Array(rows))
-  readonly #valueOf = new NumberColumn(rows => new Int32Array(rows))
+  readonly #seqOf = floatColumn()
+  readonly #valueOf = intColumn()
   #end = 0
   #free = -1
   /** The last key of a call and its row, because most calls come in groups for one key. */
@@ -42,18 +42,20 @@ export class KeyTable {
   /** Adds a key, which must be new, and returns its row. */
   add(key: RecordKey, value: number): number {
     const row = this.#takeRow()
-    this.#originOf.set(row, this.#origins.take(key.slice(0, key.lastIndexOf('#'))))
-    this.#seqOf.set(row, seqOf(key))
     this.#valueOf.set(row, value)
-    this.#rows.add(hashOfKey(key), row)
-    this.#remember(key, row)
+    this.#link(key, row)
     return row
+  }
+
+  /** Gives the row of a key, and its value, to a new key. */
+  replace(old: RecordKey, key: RecordKey, row: number): void {
+    this.#unlink(old, row)
+    this.#link(key, row)
   }
 
   /** Deletes a key, whose row the caller knows. */
   delete(key: RecordKey, row: number): void {
-    this.#rows.delete(hashOfKey(key), row)
-    this.#origins.release(this.#originOf.get(row))
+    this.#unlink(key, row)
     this.#seqOf.set(row, -2 - this.#free)
     this.#free = row
     this.#remember(key, -1)
@@ -69,6 +71,7 @@ export class KeyTable {
 
   /** The key in a row, or undefined if the row is free. */
   key(row: number): RecordKey | undefined {
+    if (row === this.#lastRow) return this.#lastKey
     return this.isFree(row) ? undefined : this.#text(row)
   }
 
@@ -94,6 +97,18 @@ export class KeyTable {
   /** The keys of a bucket, in no order. The result is a new array. */
   keysOf(bucket: number): RecordKey[] {
     return this.#rows.numbers(bucket).map(row => this.#text(row))
+  }
+
+  #link(key: RecordKey, row: number): void {
+    this.#originOf.set(row, this.#origins.take(key.slice(0, key.lastIndexOf('#'))))
+    this.#seqOf.set(row, seqOf(key))
+    this.#rows.add(hashOfKey(key), row)
+    this.#remember(key, row)
+  }
+
+  #unlink(key: RecordKey, row: number): void {
+    this.#rows.delete(hashOfKey(key), row)
+    this.#origins.release(this.#originOf.get(row))
   }
 
   #text(row: number): RecordKey {

@@ -1,10 +1,9 @@
-import { Buffer } from 'node:buffer'
 import { HashIndex } from '../../base/collections/hash-index.js'
 import { hashText } from '../../base/collections/hash64.js'
-import { NumberColumn } from '../../base/collections/number-column.js'
+import { intColumn } from '../../base/collections/number-column.js'
 import type { RecordKey } from '../model/record-key.js'
 import { KeyTable } from './key-table.js'
-import { RecordArena } from './record-arena.js'
+import { TextArena } from './text-arena.js'
 
 /** A power of two. */
 const TABLES = 128
@@ -20,14 +19,14 @@ export class TextTable {
   readonly #seed: number
   /** The value of each record is the slot of its string in `#texts`. */
   #records = new KeyTable()
-  #texts = new RecordArena()
+  #texts = new TextArena()
   /** For each string, the row of the first record. */
-  readonly #firsts = new HashIndex<string>(TABLES, (row, text) => this.#holds(row, text))
+  readonly #firsts = new HashIndex<string>(TABLES, (row, text) => this.#texts.holds(this.#records.value(row), text))
   /** The rows with the same string form a circle. */
-  #nextOf = newColumn()
-  #previousOf = newColumn()
+  #nextOf = intColumn()
+  #previousOf = intColumn()
   /** How many rows the circle has, in its first row. In the others: 0. */
-  #countOf = newColumn()
+  #countOf = intColumn()
   /** The last key of a call and its string. Each change of a record asks for it several times. */
   #lastKey: RecordKey | undefined
   #textOfLast: string | undefined
@@ -116,19 +115,17 @@ export class TextTable {
 
   clear(): void {
     this.#records = new KeyTable()
-    this.#texts = new RecordArena()
+    this.#texts = new TextArena()
     this.#firsts.clear()
     this.#lastKey = undefined
-    this.#nextOf = newColumn()
-    this.#previousOf = newColumn()
-    this.#countOf = newColumn()
+    this.#nextOf = intColumn()
+    this.#previousOf = intColumn()
+    this.#countOf = intColumn()
   }
 
   #add(key: RecordKey, text: string): void {
     const first = this.#first(text)
-    const slot = this.#texts.allocate(Buffer.byteLength(text))
-    this.#texts.memory(slot).write(text, this.#texts.start(slot))
-    const row = this.#records.add(key, slot)
+    const row = this.#records.add(key, this.#texts.put(text))
     this.#countOf.set(row, first === -1 ? 1 : 0)
     if (first === -1) {
       this.#join(row, row)
@@ -185,28 +182,7 @@ export class TextTable {
     return this.#lastHash
   }
 
-  /** Compares without making a string. */
-  #holds(row: number, text: string): boolean {
-    const slot = this.#records.value(row)
-    const length = this.#texts.length(slot)
-    if (length !== text.length) return length > text.length && this.#textAt(row) === text
-    // A string with as many bytes as characters is ASCII.
-    const memory = this.#texts.memory(slot)
-    const start = this.#texts.start(slot)
-    for (let at = 0; at < length; at++) {
-      const code = text.charCodeAt(at)
-      if (code > 127 || code !== memory[start + at]) return false
-    }
-    return true
-  }
-
   #textAt(row: number): string {
-    const slot = this.#records.value(row)
-    const start = this.#texts.start(slot)
-    return this.#texts.memory(slot).toString('utf8', start, start + this.#texts.length(slot))
+    return this.#texts.get(this.#records.value(row))
   }
-}
-
-function newColumn(): NumberColumn {
-  return new NumberColumn(rows => new Int32Array(rows))
 }

@@ -1,54 +1,72 @@
+import { intColumn } from '../../base/collections/number-column.js'
+
 const SLOT_MS = 100
 
-/** An entry with a time to live. */
-export interface Ending {
-  /** By the group's clock. Infinity: it has no end. */
-  readonly endMs: number
-  /** Its place in its slot. */
-  slotAt: number
+/** The rows that end in one slot of time. They form a circle. */
+interface Slot {
+  first: number
+  size: number
 }
 
 /** Finds and counts the entries whose time is over. It files them in slots of time, so that neither has to visit them all. */
-export class EndTimes<T extends Ending> {
-  readonly #slots = new Map<number, T[]>()
+export class EndTimes {
+  readonly #endOf: (row: number) => number
+  readonly #slots = new Map<number, Slot>()
+  readonly #nextOf = intColumn()
+  readonly #previousOf = intColumn()
   /** Slots that are over, and still have entries. */
-  readonly #past = new Set<T[]>()
+  readonly #past = new Set<Slot>()
   /** Each earlier slot is in `#past`, or empty. */
   #next = -Infinity
 
-  add(entry: T): void {
-    if (entry.endMs === Infinity) return
-    const at = slotOf(entry.endMs)
-    const slot = this.#slots.get(at) ?? []
-    this.#slots.set(at, slot)
-    this.#next = Math.min(this.#next, at)
-    entry.slotAt = slot.push(entry) - 1
+  /** `endOf` gives the time by the group's clock, or Infinity. It must not change while the row is here. */
+  constructor(endOf: (row: number) => number) {
+    this.#endOf = endOf
   }
 
-  delete(entry: T): void {
-    const slot = this.#slots.get(slotOf(entry.endMs))
+  add(row: number): void {
+    const at = slotOf(this.#endOf(row))
+    if (at === Infinity) return
+    const slot = this.#slots.get(at) ?? { first: row, size: 0 }
+    this.#slots.set(at, slot)
+    this.#next = Math.min(this.#next, at)
+    if (slot.size++ > 0) this.#join(this.#previousOf.get(slot.first), row)
+    this.#join(row, slot.first)
+  }
+
+  delete(row: number): void {
+    const at = slotOf(this.#endOf(row))
+    const slot = this.#slots.get(at)
     if (slot === undefined) return
-    const last = slot.pop() as T
-    if (last !== entry) slot[(last.slotAt = entry.slotAt)] = last
-    if (slot.length > 0) return
-    this.#slots.delete(slotOf(entry.endMs))
+    slot.first = this.#nextOf.get(row)
+    this.#join(this.#previousOf.get(row), slot.first)
+    if (--slot.size > 0) return
+    this.#slots.delete(at)
     this.#past.delete(slot)
+    if (this.#slots.size === 0) for (const column of [this.#nextOf, this.#previousOf]) column.shrink()
   }
 
   /** An entry whose slot is over. So it is found up to a slot late. */
-  ended(nowMs: number): T | undefined {
+  ended(nowMs: number): number | undefined {
     this.#advance(nowMs)
-    return this.#past.values().next().value?.at(-1)
+    return this.#past.values().next().value?.first
   }
 
   /** How many entries are over, exactly. */
   countEnded(nowMs: number): number {
     this.#advance(nowMs)
-    const present = this.#slots.get(slotOf(nowMs)) ?? []
+    const present = this.#slots.get(slotOf(nowMs))
     let count = 0
-    for (const slot of this.#past) count += slot.length
-    if (!this.#past.has(present)) for (const { endMs } of present) if (endMs <= nowMs) count++
+    for (const slot of this.#past) count += slot.size
+    if (present === undefined || this.#past.has(present)) return count
+    for (let left = present.size, row = present.first; left > 0; left--, row = this.#nextOf.get(row))
+      if (this.#endOf(row) <= nowMs) count++
     return count
+  }
+
+  #join(row: number, next: number): void {
+    this.#nextOf.set(row, next)
+    this.#previousOf.set(next, row)
   }
 
   #advance(nowMs: number): void {

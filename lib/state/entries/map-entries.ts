@@ -1,5 +1,4 @@
-import { ChunkedMap } from '../../base/collections/chunked-map.js'
-import { Heap, type InHeap } from '../../base/collections/heap.js'
+import { Heap } from '../../base/collections/heap.js'
 import { SmallMap } from '../../base/collections/small-map.js'
 import { processWide } from '../../base/library-copies.js'
 import type { Clock } from '../../base/runtime/runtime.js'
@@ -11,13 +10,15 @@ import { decodeNumber, decodeText, encodeText } from '../../channel/wire/text.js
 import { type ReplicaOptionsInput, resolveReplicaOptions } from '../../replication/model/options.js'
 import { creationDot, type RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange, WriteOptions } from '../../replication/model/record-store.js'
-import { compareStamps, type Stamp } from '../../replication/model/stamp.js'
+import { compareStamps } from '../../replication/model/stamp.js'
 import { FreshWaits, runWhenFresh } from '../../replication/repair/fresh-waits.js'
 import type { HandOverReport } from '../../replication/repair/hand-over.js'
 import type { Replica } from '../../replication/replica.js'
 import { ReplicaScope, type ScopeEnvironment } from '../../replication/replica-scope.js'
-import { type Ending, EndTimes } from './end-times.js'
+import { EndTimes } from './end-times.js'
+import { EntryTable } from './entry-table.js'
 import { type Evictable, MemoryBudget } from './memory-budget.js'
+import { PlannedRemovals } from './planned-removals.js'
 import { SLICE } from './slices.js'
 
 const KEY = '\u0000key'
@@ -32,14 +33,8 @@ const OTHERS_MS = 60_000
 const REST_MS = 2
 /** A slice also ends after this time, because listeners and code that is not compiled yet can be slow. */
 const SLICE_MS = 5
-/** The heap that a key takes here and in `Counters`, besides its characters and its record. */
+/** About what a key takes besides its value. */
 const ENTRY_BYTES = 500
-/**
- * With so few records as objects, a new one is packed before a garbage collection copies it. With the 20,000 of sessions, the longest
- * turn while keys are cleared was 67 ms instead of 47.
- */
-const UNPACKED_MAX = 1_000
-const NO_STAMP: Stamp = { wallMs: 0, counter: 0, origin: '', seq: 0 }
 
 const owned = processWide('map-entries', () => new WeakMap<object, MapEntries>())
 
@@ -72,39 +67,30 @@ export interface EntriesStatus {
 interface EntriesListener {
   /** The map or counters; see {@link entriesOf}. */
   readonly owner: object
-  /** `get` returns something else now. */
-  changed(key: string, cause: Cause): void
+  /** `get` returns something else now. `row`: the key has it until it is reported as missing; see `keyAt`. */
+  changed(key: string, cause: Cause, row: number): void
   ready(): void
-}
-
-/** The records of one key. */
-interface Entry extends Ending, InHeap {
-  readonly key: string
-  /** The one whose value was written last. It is the same on all members. */
-  winner: RecordKey
-  losers: Set<RecordKey> | undefined
-  endMs: number
-  /** Of the winner's value. Only known if keys can be evicted. */
-  stamp: Stamp
-  /** Whether its end was reported. */
-  isOver: boolean
-  /** The view that shows it. If `clear` has replaced that, the entry only waits for its removal. */
-  view: View
 }
 
 /** The entries that are shown. `clear` replaces it, so that it need not visit them. */
 class View {
   size = 0
-  readonly ends = new EndTimes<Entry>()
+  readonly number: number
+  readonly ends: EndTimes
   /** Only filled if keys can be evicted. */
-  readonly byAge = new Heap<Entry>((a, b) => compareStamps(a.stamp, b.stamp))
-}
+  readonly byAge: Heap
 
-/** An outdated record, and when it is removed. */
-interface Removal extends InHeap {
-  readonly entry: Entry
-  readonly record: RecordKey
-  readonly atMs: number
+  constructor(table: EntryTable, number: number) {
+    const { endMs, wallMs, counter } = table
+    this.number = number
+    this.ends = new EndTimes(row => endMs.get(row))
+    this.byAge = new Heap(
+      (a, b) =>
+        wallMs.get(a) - wallMs.get(b) ||
+        counter.get(a) - counter.get(b) ||
+        (table.winner(a) < table.winner(b) ? -1 : 1),
+    )
+  }
 }
 
 /**
@@ -121,14 +107,14 @@ export class MapEntries implements Evictable {
   readonly #budget: MemoryBudget
   readonly #freshWaits: FreshWaits
   readonly #maxSize: number
-  readonly #entries = new ChunkedMap<Entry>()
-  readonly #removals = new ChunkedMap<Removal>()
-  readonly #dueRemovals = new Heap<Removal>((a, b) => a.atMs - b.atMs)
-  #view = new View()
-  /** The keys that `clear` has not visited yet. */
-  #uncleared: Iterator<string> | undefined
+  readonly #table: EntryTable
+  readonly #removals = new PlannedRemovals()
+  #view: View
+  /** The rows that `clear` has not visited yet. */
+  #uncleared: Iterator<number> | undefined
+  /** Whether keys can be evicted. */
+  #isOrdered: boolean
   #topic!: Topic
-  #entryBytes = 0
   #evictions = 0
   #isReady = false
   #wasTooLarge = false
@@ -141,9 +127,12 @@ export class MapEntries implements Evictable {
     owned.set(listener.owner, this)
     this.#budget = env.budget ?? new MemoryBudget(Infinity)
     this.#maxSize = maxSize || Infinity
+    this.#isOrdered = maxSize > 0
+    this.#table = new EntryTable(env.random.uint32())
+    this.#view = new View(this.#table, 0)
     this.scope = new ReplicaScope(
       { ...env, isOptional: true, openTopic: one => (this.#topic = env.openTopic(one)) },
-      { ...options, unpackedRecordsMax: Math.min(options.unpackedRecordsMax ?? Infinity, UNPACKED_MAX) },
+      options,
       { onChange: change => this.#changed(change), onReady: () => this.#copied(), onTick: () => this.#tick() },
     )
     this.#replica = this.scope.replica
@@ -162,7 +151,7 @@ export class MapEntries implements Evictable {
   }
 
   get bytes(): number {
-    return this.#entryBytes + this.#replica.memory.bytes
+    return this.#table.bytes + this.#replica.memory.bytes
   }
 
   get size(): number {
@@ -184,13 +173,10 @@ export class MapEntries implements Evictable {
 
   /** From now on, keys are evicted if the budget is used up. */
   limitMemory(): void {
-    const wasOrdered = this.#isOrdered
     this.#budget.parts.add(this)
-    if (wasOrdered) return
-    for (const key of this.#entries.keys()) {
-      const entry = this.#entries.get(key) as Entry
-      if (!entry.isOver) this.#order(entry)
-    }
+    if (this.#isOrdered) return
+    this.#isOrdered = true
+    for (const row of this.#table.rows()) if (this.#isShown(row)) this.#order(row)
   }
 
   /** Calls `run` when the copy is complete and has caught up after a pause, or with false if that takes too long. */
@@ -209,27 +195,37 @@ export class MapEntries implements Evictable {
   }
 
   has(key: string): boolean {
-    return this.#live(key) !== undefined
+    return this.#isLive(this.#table.row(key))
   }
 
   get(key: string): Uint8Array | undefined {
-    const entry = this.#live(key)
-    return entry && this.#replica.attribute(entry.winner, VALUE)
+    const row = this.#table.row(key)
+    return row === undefined ? undefined : this.valueAt(row)
+  }
+
+  valueAt(row: number): Uint8Array | undefined {
+    return this.#isLive(row) ? this.#replica.attribute(this.#table.winner(row), VALUE) : undefined
+  }
+
+  keyAt(row: number): string {
+    return this.#table.key(row)
   }
 
   *keys(): IterableIterator<string> {
-    for (const key of this.#entries.keys()) {
+    for (const row of this.#table.rows()) {
       // The rest only waits for its removal.
       if (this.#view.size === 0) return
-      if (this.has(key)) yield key
+      if (this.#isLive(row)) yield this.#table.key(row)
     }
   }
 
   /** `endMs`: by the group's clock, or Infinity. */
   set(key: string, value: Uint8Array, endMs: number, send?: WriteOptions): void {
-    const entry = this.#entries.get(key)
-    if (endMs === Infinity && entry?.endMs === Infinity && this.update(key, value, send)) return
-    if (entry !== undefined && entry.view !== this.#view) this.delete(key)
+    const row = this.#table.row(key)
+    if (row !== undefined) {
+      if (endMs === Infinity && this.#table.endMs.get(row) === Infinity && this.update(key, value, send)) return
+      if (this.#isCleared(row)) this.delete(key)
+    }
     const writes = new SmallMap([
       [KEY, encodeText(key)],
       [VALUE, value],
@@ -241,17 +237,17 @@ export class MapEntries implements Evictable {
 
   /** Writes to the record that the key has, and keeps its end. Returns false if there is none. */
   update(key: string, value: Uint8Array, send?: WriteOptions): boolean {
-    const entry = this.#live(key)
-    if (entry === undefined || !this.#replica.write(entry.winner, new SmallMap([[VALUE, value]]), send)) return false
+    const row = this.#table.row(key)
+    if (row === undefined || !this.#isLive(row)) return false
+    if (!this.#replica.write(this.#table.winner(row), new SmallMap([[VALUE, value]]), send)) return false
     this.#makeRoom(value.length)
     return true
   }
 
   /** With `send`, returns a receipt for each record. */
   delete(key: string, send?: WriteOptions): Promise<SendReceipt>[] {
-    const { winner, losers = [] } = this.#entries.get(key) ?? {}
-    // The winner goes last, so that no older value shows in between.
-    return (winner === undefined ? [] : [...losers, winner]).flatMap(record => {
+    const row = this.#table.row(key)
+    return (row === undefined ? [] : this.#recordsOf(row)).flatMap(record => {
       if (send !== undefined)
         return new Promise<SendReceipt>(settled => this.#replica.invalidate(record, { ...send, settled }))
       this.#replica.invalidate(record)
@@ -261,8 +257,8 @@ export class MapEntries implements Evictable {
 
   /** Hides all keys at once. A slice of them is removed now, and the ticks remove the rest. */
   clear(): void {
-    this.#view = new View()
-    this.#uncleared = this.#entries.keys()
+    this.#view = new View(this.#table, this.#view.number + 1)
+    this.#uncleared = this.#table.rows()
     for (let left = SLICE; left > 0 && this.#removeCleared(); ) left--
   }
 
@@ -284,7 +280,7 @@ export class MapEntries implements Evictable {
     await pollUntil(this.#clock, () => this.#uncleared === undefined || signal?.aborted === true, timeoutMs)
     const report = await this.scope.handOver(limit.leftMs, signal)
     limit.cancel()
-    const uncleared = this.#uncleared === undefined ? 0 : this.#entries.size - this.#view.size
+    const uncleared = this.#uncleared === undefined ? 0 : this.#table.size - this.#view.size
     return { ...report, undelivered: report.undelivered + uncleared }
   }
 
@@ -293,14 +289,24 @@ export class MapEntries implements Evictable {
     this.scope.close()
   }
 
-  get #isOrdered(): boolean {
-    return this.#maxSize !== Infinity || this.#budget.parts.has(this)
+  #isCleared(row: number): boolean {
+    return this.#table.view.get(row) !== this.#view.number
   }
 
-  #live(key: string): Entry | undefined {
-    const entry = this.#entries.get(key)
-    if (entry?.view !== this.#view || entry.isOver) return undefined
-    return entry.endMs === Infinity || entry.endMs > this.now() ? entry : undefined
+  /** Whether the view has it. Its time may be over. */
+  #isShown(row: number): boolean {
+    return this.#table.isOver.get(row) === 0 && !this.#isCleared(row)
+  }
+
+  #isLive(row: number | undefined): boolean {
+    if (row === undefined || !this.#table.has(row) || !this.#isShown(row)) return false
+    const endMs = this.#table.endMs.get(row)
+    return endMs === Infinity || endMs > this.now()
+  }
+
+  /** The winner comes last, so that no older value shows while they are removed. */
+  #recordsOf(row: number): RecordKey[] {
+    return [...(this.#table.losers.get(row) ?? []), this.#table.winner(row)]
   }
 
   #copied(): void {
@@ -309,99 +315,95 @@ export class MapEntries implements Evictable {
   }
 
   #changed({ key: record, kind, cause, before }: RecordChange): void {
+    const table = this.#table
+    const won = kind === 'changed' ? table.rowWonBy(record) : undefined
+    if (won !== undefined && this.#isLive(won)) return this.#updated(won, cause)
     const bytes = kind === 'removed' ? before?.get(KEY) : this.#replica.attribute(record, KEY)
     if (bytes === undefined) return
     const key = decodeText(bytes)
-    const entry = this.#entries.get(key)
-    if (kind === 'removed') return this.#removed(entry, record, cause)
-    if (entry === undefined) return this.#show(this.#add(key, record), record, cause)
-    if (entry.winner === record) return this.#show(entry, record, cause)
-    const winner = this.#later(entry.winner, record)
-    const loser = winner === record ? entry.winner : record
-    entry.losers = (entry.losers ?? new Set<RecordKey>()).add(loser)
-    if (entry.view !== this.#view || this.#endOf(winner) !== Infinity || this.#endOf(loser) !== Infinity)
-      this.#plan(entry, loser, winner)
-    if (winner === record) this.#show(entry, record, cause)
+    const row = table.row(key)
+    if (kind === 'removed') return this.#removed(key, row, record, cause)
+    if (row === undefined) return this.#show(key, table.add(key, record), record, cause)
+    const old = table.winner(row)
+    if (old === record) return this.#show(key, row, record, cause)
+    const winner = this.#later(old, record)
+    const loser = winner === record ? old : record
+    table.losers.set(row, (table.losers.get(row) ?? new Set<RecordKey>()).add(loser))
+    if (this.#isCleared(row) || this.#endOf(winner) !== Infinity || this.#endOf(loser) !== Infinity)
+      this.#plan(row, loser, winner)
+    if (winner === record) this.#show(key, row, record, cause)
   }
 
-  #add(key: string, winner: RecordKey): Entry {
-    const view = this.#view
-    const entry = {
-      key,
-      winner,
-      losers: undefined,
-      endMs: 0,
-      stamp: NO_STAMP,
-      isOver: true,
-      view,
-      slotAt: 0,
-      heapAt: -1,
+  /** The usual write, for which only the order of eviction changes. */
+  #updated(row: number, cause: Cause): void {
+    if (this.#isOrdered) {
+      this.#view.byAge.delete(row)
+      this.#order(row)
     }
-    this.#entries.add(key, entry)
-    this.#entryBytes += bytesOf(key)
-    return entry
+    this.#listener.changed(this.#table.key(row), cause, row)
   }
 
-  #removed(entry: Entry | undefined, record: RecordKey, cause: Cause): void {
-    this.#unplan(record)
-    if (entry?.losers?.delete(record) === true && entry.losers.size === 0) entry.losers = undefined
-    if (entry?.winner !== record) return
-    if (entry.losers?.size) {
-      const next = [...entry.losers].reduce((a, b) => this.#later(a, b))
-      return this.#show(entry, next, cause, entry.view)
+  #removed(key: string, row: number | undefined, record: RecordKey, cause: Cause): void {
+    const table = this.#table
+    this.#removals.delete(record)
+    if (row === undefined) return
+    if (table.winner(row) !== record) return this.#dropLoser(row, record)
+    const losers = table.losers.get(row)
+    if (losers !== undefined) {
+      const next = [...losers].reduce((a, b) => this.#later(a, b))
+      return this.#show(key, row, next, cause, table.view.get(row))
     }
-    this.#entries.delete(entry.key)
-    this.#entryBytes -= bytesOf(entry.key)
-    if (this.#hide(entry)) this.#listener.changed(entry.key, cause)
+    const wasShown = this.#hide(row)
+    table.delete(row, key)
+    if (wasShown) this.#listener.changed(key, cause, row)
   }
 
-  #show(entry: Entry, winner: RecordKey, cause: Cause, view: View = this.#view): void {
-    const wasShown = this.#hide(entry)
-    entry.losers?.delete(winner)
-    entry.winner = winner
-    entry.view = view
-    entry.endMs = this.#endOf(winner)
-    entry.isOver = entry.endMs !== Infinity && entry.endMs <= this.now()
-    if (entry.isOver) this.#plan(entry, winner, winner)
-    else {
-      view.size++
-      view.ends.add(entry)
-      if (this.#isOrdered) this.#order(entry)
+  #dropLoser(row: number, record: RecordKey): void {
+    const losers = this.#table.losers.get(row)
+    if (losers?.delete(record) === true && losers.size === 0) this.#table.losers.delete(row)
+  }
+
+  #show(key: string, row: number, winner: RecordKey, cause: Cause, view: number = this.#view.number): void {
+    const table = this.#table
+    const wasShown = this.#hide(row)
+    const endMs = this.#endOf(winner)
+    const isOver = endMs !== Infinity && endMs <= this.now()
+    this.#dropLoser(row, winner)
+    table.setWinner(row, winner)
+    table.view.set(row, view)
+    table.endMs.set(row, endMs)
+    table.isOver.set(row, Number(isOver))
+    if (isOver) this.#plan(row, winner, winner)
+    else if (view === this.#view.number) {
+      this.#view.size++
+      this.#view.ends.add(row)
+      if (this.#isOrdered) this.#order(row)
     }
-    if (wasShown || !entry.isOver) this.#listener.changed(entry.key, cause)
+    if (wasShown || !isOver) this.#listener.changed(key, cause, row)
   }
 
   /** By the stamp, and not by the arrival, which differs between members and is random in a state transfer. */
-  #order(entry: Entry): void {
-    entry.stamp = this.#replica.stamp(entry.winner, VALUE) ?? NO_STAMP
-    entry.view.byAge.add(entry)
+  #order(row: number): void {
+    const { wallMs = 0, counter = 0 } = this.#replica.stamp(this.#table.winner(row), VALUE) ?? {}
+    this.#table.wallMs.set(row, wallMs)
+    this.#table.counter.set(row, counter)
+    this.#view.byAge.add(row)
   }
 
-  /** Returns whether it was shown. */
-  #hide(entry: Entry): boolean {
-    if (entry.isOver) return false
-    entry.isOver = true
-    entry.view.size--
-    entry.view.ends.delete(entry)
-    if (entry.heapAt >= 0) entry.view.byAge.delete(entry)
-    entry.heapAt = -1
+  /** Returns whether its end was not reported yet. */
+  #hide(row: number): boolean {
+    if (this.#table.isOver.get(row) === 1) return false
+    this.#table.isOver.set(row, 1)
+    if (this.#isCleared(row)) return true
+    this.#view.size--
+    this.#view.ends.delete(row)
+    if (this.#isOrdered) this.#view.byAge.delete(row)
     return true
   }
 
-  #plan(entry: Entry, record: RecordKey, winner: RecordKey): void {
-    const atMs = this.#clock.monotonic() + (creationDot(winner).origin === this.#replica.origin ? OWN_MS : OTHERS_MS)
-    if (atMs >= (this.#removals.get(record)?.atMs ?? Infinity)) return
-    const removal = { entry, record, atMs, heapAt: -1 }
-    this.#unplan(record)
-    this.#removals.add(record, removal)
-    this.#dueRemovals.add(removal)
-  }
-
-  #unplan(record: RecordKey): void {
-    const removal = this.#removals.get(record)
-    if (removal === undefined) return
-    this.#removals.delete(record)
-    this.#dueRemovals.delete(removal)
+  #plan(row: number, record: RecordKey, winner: RecordKey): void {
+    const waitMs = creationDot(winner).origin === this.#replica.origin ? OWN_MS : OTHERS_MS
+    this.#removals.add(record, row, this.#clock.monotonic() + waitMs)
   }
 
   /** A writer makes room for more than it has written, so that no flood outruns the ticks. */
@@ -443,29 +445,28 @@ export class MapEntries implements Evictable {
   // Each of these steps handles one key, and returns false if there is none.
 
   #hideEnded(): boolean {
-    const entry = this.#view.ends.ended(this.now())
-    if (entry === undefined) return false
-    this.#hide(entry)
-    this.#plan(entry, entry.winner, entry.winner)
-    this.#listener.changed(entry.key, 'local')
+    const row = this.#view.ends.ended(this.now())
+    if (row === undefined) return false
+    const winner = this.#table.winner(row)
+    this.#hide(row)
+    this.#plan(row, winner, winner)
+    this.#listener.changed(this.#table.key(row), 'local', row)
     return true
   }
 
   #removeCleared(): boolean {
-    const { done = true, value: key } = this.#uncleared?.next() ?? {}
+    const { done = true, value: row } = this.#uncleared?.next() ?? {}
     if (done) this.#uncleared = undefined
-    const entry = done ? undefined : this.#entries.get(key)
-    if (entry?.isOver === false && entry.view !== this.#view) this.delete(key)
+    else if (this.#table.isOver.get(row) === 0 && this.#isCleared(row)) this.delete(this.#table.key(row))
     return !done
   }
 
   #removeOutdated(untilMs: number): boolean {
-    const removal = this.#dueRemovals.first
-    if (removal === undefined || removal.atMs > untilMs) return false
-    const { record, entry } = removal
-    const { winner, losers = [], isOver } = entry
-    this.#unplan(record)
-    for (const one of record !== winner ? [record] : isOver ? [...losers, winner] : []) {
+    const removal = this.#removals.take(untilMs)
+    if (removal === undefined) return false
+    const { record, entry: row } = removal
+    const isOver = this.#table.isOver.get(row) === 1
+    for (const one of record !== this.#table.winner(row) ? [record] : isOver ? this.#recordsOf(row) : []) {
       // Another member may just be writing to a record without an end.
       if (this.#endOf(one) === Infinity) this.#replica.expire(one)
       else this.#replica.invalidate(one)
@@ -481,7 +482,7 @@ export class MapEntries implements Evictable {
     const oldest = this.#view.byAge.first
     if (oldest === undefined) return false
     this.#evictions++
-    this.delete(oldest.key)
+    this.delete(this.#table.key(oldest))
     return true
   }
 
@@ -495,8 +496,4 @@ export class MapEntries implements Evictable {
     const [first, second] = [this.#replica.stamp(a, VALUE), this.#replica.stamp(b, VALUE)]
     return second !== undefined && (first === undefined || compareStamps(second, first) > 0) ? b : a
   }
-}
-
-function bytesOf(key: string): number {
-  return ENTRY_BYTES + 2 * key.length
 }

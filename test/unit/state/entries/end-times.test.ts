@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { type Ending, EndTimes } from '../../../../lib/state/entries/end-times.js'
+import { EndTimes } from '../../../../lib/state/entries/end-times.js'
 
 test('ended entries are counted exactly, and found within 100 ms', t => {
   const steps = fc.array(fc.tuple(fc.constantFrom('add', 'add', 'delete', 'wait', 'take'), fc.nat(400)), {
@@ -8,25 +8,29 @@ test('ended entries are counted exactly, and found within 100 ms', t => {
   })
   const wrong: string[] = []
   for (const run of fc.sample(steps, { numRuns: 200, seed: 1 })) {
-    const ends = new EndTimes<Ending>()
-    let entries: Ending[] = []
+    const times: number[] = []
+    const ends = new EndTimes(row => times[row]!)
+    let rows: number[] = []
     let nowMs = 1_000
-    const remove = (entry: Ending): void => {
-      ends.delete(entry)
-      entries = entries.filter(one => one !== entry)
+    const remove = (row: number): void => {
+      ends.delete(row)
+      rows = rows.filter(one => one !== row)
     }
     for (const [step, n] of run) {
-      if (step === 'add') ends.add(entries[entries.push({ endMs: n < 20 ? Infinity : nowMs + n, slotAt: 0 }) - 1]!)
-      if (step === 'delete' && entries.length > 0) remove(entries[n % entries.length]!)
+      if (step === 'add') {
+        rows.push(times.push(n < 20 ? Infinity : nowMs + n) - 1)
+        ends.add(times.length - 1)
+      }
+      if (step === 'delete' && rows.length > 0) remove(rows[n % rows.length]!)
       if (step === 'wait') nowMs += n
       if (step === 'take') {
-        for (let entry = ends.ended(nowMs); entry !== undefined; entry = ends.ended(nowMs)) {
-          if (entry.endMs > nowMs) wrong.push('too early')
-          remove(entry)
+        for (let row = ends.ended(nowMs); row !== undefined; row = ends.ended(nowMs)) {
+          if (times[row]! > nowMs) wrong.push('too early')
+          remove(row)
         }
-        if (entries.some(({ endMs }) => endMs <= nowMs - 100)) wrong.push('too late')
+        if (rows.some(row => times[row]! <= nowMs - 100)) wrong.push('too late')
       }
-      if (ends.countEnded(nowMs) !== entries.filter(({ endMs }) => endMs <= nowMs).length) wrong.push('count')
+      if (ends.countEnded(nowMs) !== rows.filter(row => times[row]! <= nowMs).length) wrong.push('count')
     }
   }
   t.deepEqual(wrong, [])
