@@ -107,6 +107,7 @@ async function run({ quick, passes, pick, pickNumbers, progress }: BenchOptions)
       sides.push(side)
       for (let round = 0; round < WARM_ROUNDS; round++) {
         for (const path of PATHS) await side.load.ask('run', { path: `/${path}`, requests })
+        if (side.postgres !== undefined) await side.load.ask('run', { path: '/write', requests, hops: true })
       }
     }
     for (let pass = 0; pass < passes; pass++) {

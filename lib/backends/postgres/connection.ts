@@ -10,6 +10,12 @@ const LARGE_CHARACTERS = 524_288
 const CONNECT_MS = 10_000
 const RETRY_STEP_MS = 100
 const RETRY_MAX_MS = 1_000
+/**
+ * Keeps one plan for each statement, if the server's process has the id that the connection was given. A pooler makes up that id, and its
+ * connections must keep no state. A plan must use the indexes also if the table is still empty.
+ */
+const KEEP_PLANS = `SELECT set_config('plan_cache_mode', 'force_generic_plan', false), set_config('enable_seqscan', 'off', false),
+  set_config('jit', 'off', false) WHERE pg_backend_pid() = $1::bigint`
 const AS_TEXT = { getTypeParser: () => (text: string) => text }
 
 /** A `Pool` of the package `pg`. */
@@ -24,6 +30,7 @@ interface PoolParts {
 }
 
 interface PgClient {
+  readonly processID?: number | null
   readonly connection?: { readonly stream?: { destroy(): void } }
   on(event: 'error', listener: (error: unknown) => void): unknown
   connect(): Promise<unknown>
@@ -45,8 +52,8 @@ export interface ConnectionDeps {
 }
 
 /**
- * A connection of our own, because the application's pool can be exhausted. It replaces a socket that fails or is silent. It keeps no
- * state on the server and uses no named statement, so that it works through PgBouncer. It runs one statement at a time.
+ * A connection of our own, because the application's pool can be exhausted. It replaces a socket that fails or is silent. Through
+ * PgBouncer it keeps no state on the server and uses no named statement. It runs one statement at a time.
  */
 export class Connection {
   /** Why statements fail at once. Undefined: they are sent, or wait for an attempt to connect. */
@@ -54,6 +61,8 @@ export class Connection {
   readonly #deps: ConnectionDeps
   readonly #mark: string
   #client: PgClient | undefined
+  /** The names of the prepared statements, by their text. Undefined through a pooler. */
+  #names: Map<string, string> | undefined
   /** While statements wait for a new socket. */
   #opening: Promise<void> | undefined
   #retry: Timer | undefined
@@ -109,6 +118,7 @@ export class Connection {
       const { Client, options } = pool as unknown as PoolParts
       const opened = new Client(options)
       this.#client = client = opened
+      this.#names = undefined
       let isOpen = false
       // Without a listener, a restart of the database would end the process.
       opened.on('error', cause => isOpen && this.#lost(opened, errorOf(cause)))
@@ -116,6 +126,7 @@ export class Connection {
       const query: Query = (text, values) => this.#run(opened, text, values)
       await prepare(query)
       await this.#cancelAbandoned(query)
+      if ((await query(KEEP_PLANS, [opened.processID ?? 0])).length > 0) this.#names = new Map()
       if (this.#isClosed) return
       isOpen = true
       this.error = undefined
@@ -138,7 +149,14 @@ export class Connection {
   async #run(client: PgClient, text: string, values?: readonly unknown[]): Promise<readonly Row[]> {
     const [first] = values ?? []
     const moreMs = typeof first === 'string' ? Math.floor(first.length / LARGE_CHARACTERS) * 1_000 : 0
-    const result = client.query({ text: this.#mark + text, values, rowMode: 'array', types: AS_TEXT })
+    if (values !== undefined && this.#names?.has(text) === false) this.#names.set(text, `tribeline ${this.#names.size}`)
+    const result = client.query({
+      name: this.#names?.get(text),
+      text: this.#mark + text,
+      values,
+      rowMode: 'array',
+      types: AS_TEXT,
+    })
     return (await this.#limited(result, RESPONSE_MS + moreMs)).rows ?? []
   }
 
