@@ -60,7 +60,10 @@ for (const { name, serve } of adapters) {
 
 test('a request stops keeping its session alive when its client disconnects', async t => {
   const served: string[] = []
-  const use = (name: string, turns: number): RunningUse => ({ keepAlive: () => served.push(name) < turns })
+  const use = (name: string, turns: number): RunningUse => ({
+    runningAt: -1,
+    keepAlive: () => served.push(name) < turns,
+  })
   startUse(use('gone', 1))
   startUse(use('running', 4))
   while (served.length < 4) await pause(10)

@@ -9,8 +9,9 @@ export function holdReply(reply: FastifyReply): (send: () => void) => void {
   if (Array.isArray(headers['set-cookie'])) headers['set-cookie'] = [...headers['set-cookie']]
   return send =>
     held.release(() => {
-      for (const [name, value] of Object.entries({ ...headers, ...reply.getHeaders() })) {
-        if (value === reply.getHeader(name) && value === headers[name]) continue
+      const now = reply.getHeaders()
+      for (const name in { ...headers, ...now }) {
+        if (now[name] === headers[name]) continue
         reply.removeHeader(name)
         if (headers[name] !== undefined) reply.header(name, headers[name])
       }

@@ -5,7 +5,17 @@ import { SessionUnavailableError } from '../../../base/errors.js'
 import { warn } from '../../../base/warnings.js'
 import { describesResult, type OwnResponse } from './refusal.js'
 
-const TRUE: PropertyDescriptor = { value: true, configurable: true }
+const IS_HELD: unique symbol = Symbol('isHeld')
+
+type Holdable = ServerResponse & { [IS_HELD]?: boolean }
+
+/** These getters stay after the release, because V8 needs long to delete a property. */
+const [HEADERS_SENT, WRITABLE_ENDED] = ['headersSent', 'writableEnded'].map(name => ({
+  configurable: true,
+  get(this: Holdable): unknown {
+    return this[IS_HELD] || Reflect.get(Object.getPrototypeOf(this), name, this)
+  },
+})) as [PropertyDescriptor, PropertyDescriptor]
 
 /**
  * A response that the application has ended, and that waits for a write. It behaves like one that has left: its status, headers
@@ -17,25 +27,33 @@ export class HeldResponse {
   /** Calls that came after the end. They are made after the real end, so that they fail as Node lets them fail. */
   readonly #late: (() => unknown)[] = []
 
-  constructor(res: ServerResponse) {
+  constructor(res: Holdable) {
     this.#res = res
     const { statusCode, setHeader, appendHeader, setHeaders, removeHeader, writeHead, flushHeaders, write, end } = res
     // HTTP/2 has no status message, and warns if somebody reads it.
     const statusMessage = streamOf(res) === undefined ? res.statusMessage : undefined
     const restoreSocket = this.#holdSocket()
     this.#restore = () => {
-      Object.assign(res, { statusCode, setHeader, appendHeader, setHeaders, removeHeader, writeHead, flushHeaders })
-      Object.assign(res, { write, end }, streamOf(res) === undefined && { statusMessage })
-      Reflect.deleteProperty(res, 'writableEnded')
-      Reflect.deleteProperty(res, 'headersSent')
+      res[IS_HELD] = false
+      res.statusCode = statusCode
+      if (streamOf(res) === undefined) res.statusMessage = statusMessage as string
+      res.setHeader = setHeader
+      res.appendHeader = appendHeader
+      res.setHeaders = setHeaders
+      res.removeHeader = removeHeader
+      res.writeHead = writeHead
+      res.flushHeaders = flushHeaders
+      res.write = write
+      res.end = end
       restoreSocket?.()
     }
     res.setHeader = res.appendHeader = res.setHeaders = res.removeHeader = res.writeHead = refuseHeaders
     res.flushHeaders = () => {}
     res.write = (...args: unknown[]) => this.#later(() => Reflect.apply(res.write, res, args), false)
     res.end = (...args: unknown[]) => this.#later(() => Reflect.apply(res.end, res, args), res)
-    Object.defineProperty(res, 'headersSent', TRUE)
-    Object.defineProperty(res, 'writableEnded', TRUE)
+    res[IS_HELD] = true
+    Object.defineProperty(res, 'headersSent', HEADERS_SENT)
+    Object.defineProperty(res, 'writableEnded', WRITABLE_ENDED)
   }
 
   /** Calls `send`. Node throws for an invalid status or body. The handler has returned by now, so that would end the process. */

@@ -43,8 +43,8 @@ export class RequestWrites {
   }
 
   /** Resolves when all writes so far are acknowledged as the option `ack` asks. Never rejects. */
-  async acknowledged(): Promise<void> {
-    await this.#receipts
+  acknowledged(): Promise<unknown> {
+    return this.#receipts ?? Promise.resolve()
   }
 }
 

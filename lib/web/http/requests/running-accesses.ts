@@ -9,6 +9,8 @@ const REST_MAX_MS = 10_000
 
 /** A running request, whose session must not expire. */
 export interface RunningUse {
+  /** Its place among the running ones, or -1. */
+  runningAt: number
   /** Keeps the request's session alive. Returns false if the request is over. */
   keepAlive(): boolean
   /** Only if a store has loaded the session. */
@@ -17,12 +19,13 @@ export interface RunningUse {
 }
 
 // One timer serves all requests of the process. Most requests end before it fires.
-const running = new Set<RunningUse>()
+// Not a Set: its old tables keep ended requests alive until the next full garbage collection.
+const running: RunningUse[] = []
 let isPulsing = false
 
 /** Keeps a session alive from now on, until {@link endUse} or until `use.keepAlive` returns false. */
 export function startUse(use: RunningUse): void {
-  running.add(use)
+  if (use.runningAt === -1) use.runningAt = running.push(use) - 1
   if (isPulsing) return
   isPulsing = true
   pulse(PERIOD_MS, keepAllAlive)
@@ -30,12 +33,16 @@ export function startUse(use: RunningUse): void {
 
 /** The request is over. */
 export function endUse(use: RunningUse): void {
-  running.delete(use)
+  if (use.runningAt === -1) return
+  const last = running.pop() as RunningUse
+  if (last !== use) running[(last.runningAt = use.runningAt)] = last
+  use.runningAt = -1
 }
 
 /** Keeps a session alive until the response is over. For stores of other session libraries. */
 export function keepAliveDuring(session: Session, res: ServerResponse): void {
   const use: RunningUse = {
+    runningAt: -1,
     session,
     res,
     keepAlive() {
@@ -61,7 +68,7 @@ export function touchInTime(session: Session): void {
 }
 
 function keepAllAlive(): boolean {
-  for (const use of running) if (!use.keepAlive()) running.delete(use)
-  isPulsing = running.size > 0
+  for (const use of [...running]) if (!use.keepAlive()) endUse(use)
+  isPulsing = running.length > 0
   return isPulsing
 }

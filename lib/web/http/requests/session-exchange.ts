@@ -32,6 +32,7 @@ const NOTHING_PENDING: readonly Promise<void>[] = []
  * changes, and says which cookies the response needs.
  */
 export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>, RunningUse {
+  runningAt = -1
   protected readonly gate: SessionGate<R>
   readonly #header: string | undefined
   readonly #signOn: SignOnVisit | undefined

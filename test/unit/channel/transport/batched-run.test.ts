@@ -106,3 +106,20 @@ test('a clock that knows turns only has it run at their end', t => {
   clock.endOfTurn()
   t.is(runs, 1)
 })
+
+test('while runs at the end of a turn are shared, none goes ahead of them', t => {
+  const clock = new Turns()
+  let runs = 0
+  const prompt = new BatchedRun(clock, () => runs++)
+  const runsInTurn = (askers: number): number => {
+    runs = 0
+    prompt.renew()
+    for (let left = askers; left > 0; left--) {
+      prompt.ask()
+      clock.done()
+    }
+    clock.endOfTurn()
+    return runs
+  }
+  t.deepEqual([3, 3, 2, 1, 2].map(runsInTurn), [2, 1, 1, 1, 2])
+})
