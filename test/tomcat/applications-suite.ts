@@ -242,6 +242,8 @@ async function noticesStop({ t, java, node }: Scene): Promise<void> {
   await manage(java, 'stop', '/shop')
   await t.throwsAsync(AdminService.of(node).drain('node1', { ifSafe: true }), { code: 'DRAIN_REFUSED' })
   t.regex(String(node.stats().foreign?.problem), /^No Tomcat runs the application/)
+  const session = node.sessions.create({ attributes: [['page', 1]], deferred: true })
+  t.like(await node.sessions.commit(session), { outcome: 'short', applied: 0 })
   await manage(java, 'start', '/shop')
   t.is(node.stats().foreign?.problem, undefined)
 }

@@ -33,11 +33,13 @@ export class Broadcast {
   readonly #clock: Clock
   readonly #peers: Peers
   readonly #context: string
+  readonly #lacksContext: (peer: Peer) => boolean
   /** The changes that their donor has not applied yet, oldest first. */
   readonly #underway = new Set<Change>()
   readonly #known = new WeakSet<Peer>()
 
-  constructor(clock: Clock, peers: Peers, context: string) {
+  constructor(clock: Clock, peers: Peers, context: string, lacksContext: (peer: Peer) => boolean) {
+    this.#lacksContext = lacksContext
     this.#clock = clock
     this.#peers = peers
     this.#context = context
@@ -105,7 +107,9 @@ export class Broadcast {
 
   #track(receivers: readonly Peer[], options: WriteOptions): (peer: Peer, isApplied: boolean) => void {
     const { ack = 'none', copies = 1, timeoutMs = 1_000 } = options
-    const wanted = ack === 'none' ? 0 : copies === 'all' ? Math.max(1, receivers.length) : copies
+    // Such a Tomcat acknowledges the change and drops it. It is still awaited, because it may have started the application since.
+    const lacking = receivers.filter(this.#lacksContext)
+    const wanted = ack === 'none' ? 0 : copies === 'all' ? Math.max(1, receivers.length - lacking.length) : copies
     const open = new Set(receivers)
     const awaited = new Set(wanted === 0 ? [] : receivers.filter(peer => this.#peers.isAwaited(peer)))
     let { settled } = options
@@ -124,7 +128,7 @@ export class Broadcast {
     if (awaited.size === 0) settle()
     if (open.size > 0) this.pending++
     return (peer, isApplied) => {
-      if (isApplied) applied++
+      if (isApplied) applied += Number(!lacking.includes(peer))
       else failed.push(peer.fault(peer.isGone ? 'disappeared' : 'rejected'))
       if (open.delete(peer) && open.size === 0) this.pending--
       if (awaited.delete(peer) && awaited.size === 0) settle()

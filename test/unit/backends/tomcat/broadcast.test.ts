@@ -17,7 +17,7 @@ async function group() {
     async launch({ name, runtime }): Promise<true> {
       if (name === 'node') {
         peers = new Peers({ runtime, dropTime: 3_000, frame: frameOf, returned() {} })
-        broadcast = new Broadcast(runtime.clock, peers, '/shop')
+        broadcast = new Broadcast(runtime.clock, peers, '/shop', () => false)
       }
       await runtime.network.listen({ host: sim.host(name).address, port: 4_000 }, stream => {
         const frames = new FrameSplitter(() => 1_000)
