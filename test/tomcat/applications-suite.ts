@@ -146,10 +146,7 @@ async function changesCart({ t, java, node }: Scene): Promise<void> {
   await visitor.call(java, 'putCart')
   const refused: [(all: Value) => unknown, RegExp][] = [
     [({ cart }) => (cart.fields.id = 'x'), /cart.id does not fit the Java type long/],
-    [
-      ({ cart }) => (cart.fields.owner = 'ann'),
-      /cart.owner has the Java type java.lang.Long, but the value would be a java.lang.String/,
-    ],
+    [({ cart }) => (cart.fields.owner = 'ann'), /cart.owner has the Java type long, which takes a number/],
     [({ cart }) => (cart.fields.delivery = '2030-02-30'), /LocalDate, which takes a text such as '2020-01-02'/],
     [({ cart }) => (cart.fields.lines = {}), /cart.lines has the Java type java.util.List/],
     [({ cart }) => (cart.fields.self = {}), /cannot be made from such a value/],
