@@ -7,6 +7,8 @@ import fc from 'fast-check'
 import pg from 'pg'
 import { AdminService } from '../../lib/admin/index.js'
 import { connectPgSimpleLayout, postgresHome, postgresSchema } from '../../lib/backends/postgres/index.js'
+import { tablesOf } from '../../lib/backends/postgres/schema.js'
+import { statementsOf } from '../../lib/backends/postgres/statements.js'
 import { Browser } from '../conformance/adapter-suite.js'
 import { adapters } from '../conformance/adapters.js'
 import { SHOP_OPTIONS, SUCCESSORS, shop } from '../conformance/former-shop.js'
@@ -355,4 +357,22 @@ test('the stored sample of format 1 opens', async t => {
   )
   t.is(await change(a, 'golden-ann', 1), 'met')
   t.is((await a.users.listSessions('ann')).sessions.length, 1)
+})
+
+test('a plan that was made for an empty table does not read all sessions later', async t => {
+  const { table, member } = postgresGroup(t, server())
+  await member('a')
+  const client = await transaction(
+    t,
+    `ANALYZE ${table}; SET plan_cache_mode = force_generic_plan; SET enable_seqscan = off`,
+  )
+  const statements = statementsOf(tablesOf({ schema: 'public', table }))
+  for (const name of ['read', 'update', 'rename', 'renew', 'end', 'scan', 'sessionsOf', 'principals'] as const) {
+    const values = [...new Set(statements[name].match(/\$\d/g))].map(() => 'NULL')
+    await client.query(`PREPARE "${name}" AS ${statements[name]}`)
+    const plan = JSON.stringify((await client.query(`EXPLAIN EXECUTE "${name}"(${values})`)).rows)
+    t.regex(plan, /Index Cond/, name)
+    t.notRegex(plan, /_expires_at|Seq Scan/, name)
+  }
+  await client.query('ROLLBACK')
 })

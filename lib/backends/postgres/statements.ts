@@ -7,8 +7,13 @@ const WRITER_LENGTH = 31
 /** How many rows one statement of a sweep deletes. A larger one could run into the time limit. */
 export const SWEEP_ROWS = 1_000
 
+/**
+ * `IS TRUE` hides the condition from the index of `expires_at`. If the table was empty at its last ANALYZE, the planner would choose that
+ * index in place of the id's, and read all sessions.
+ */
+const UNEXPIRED = '(s.expires_at > now()) IS TRUE'
 /** Whether the row `s` is a session. Rows that have expired stay until the next sweep. */
-const LIVE = 's.ended IS NULL AND s.expires_at > now()'
+const LIVE = `s.ended IS NULL AND ${UNEXPIRED}`
 const TTL = 'CASE WHEN isfinite(s.expires_at) THEN extract(epoch FROM s.expires_at - now()) * 1000 ELSE -1 END'
 /** Until when a row says that its session has ended or moved. */
 const REMEMBERED = "now() + interval '30 s'"
@@ -79,7 +84,7 @@ export function statementsOf({ sessions, former }: Tables): Statements {
   return {
     read: `SELECT s.id, s.version, ${TTL}, s.writers, CASE WHEN s.version IS DISTINCT FROM w.known THEN s.attributes END,
         s.ended, s.moved_to
-      FROM ${INPUT} JOIN ${sessions} s ON s.id = w.id WHERE s.id = ANY($2) AND s.expires_at > now()`,
+      FROM ${INPUT} JOIN ${sessions} s ON s.id = w.id WHERE s.id = ANY($2) AND ${UNEXPIRED}`,
     create: create(''),
     takeOver:
       former === undefined
@@ -97,7 +102,7 @@ export function statementsOf({ sessions, former }: Tables): Statements {
         WHERE (SELECT 1 FROM ${sessions} s WHERE s.id = w.id) IS NULL ORDER BY w.id ON CONFLICT DO NOTHING RETURNING id)
       SELECT id FROM ended UNION ALL SELECT id FROM noted`,
     // `expire` has no time zone. It was written in that of the connection.
-    readFormer: `SELECT sess::text FROM ${former} WHERE sid = $1 AND expire >= now()`,
+    readFormer: `SELECT sess::text FROM ${former} WHERE sid = $1 AND (expire >= now()) IS TRUE`,
     scan: `SELECT s.id, ${LIVE} FROM ${sessions} s WHERE s.id >= $1 AND s.id > $2 AND s.id < $3 ORDER BY s.id LIMIT $4`,
     sessionsOf: `SELECT s.id, ${TTL}, jsonb_build_array(${SUMMARY_FIELDS.map(field => `s.attributes->'${field}'`).join()})
       FROM ${sessions} s WHERE s.principal = $1 AND ${LIVE}`,

@@ -61,6 +61,8 @@ export class HeldResponse {
     this.#restore()
     try {
       send?.()
+      // Node emits no error for a late call once the response has closed. Here they all come before that, and must not end the process.
+      if (this.#late.length > 0) this.#res.on('error', () => {})
       for (const call of this.#late) call()
     } catch (error) {
       breakResponse(this.#res)

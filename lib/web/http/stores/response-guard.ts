@@ -63,8 +63,12 @@ export function guardCookie(
   view: Session | undefined,
   encoded: string = sid,
 ): void {
-  if (res !== undefined && !res.headersSent)
-    guardOf(res).cookie = { ids: encoded === sid ? [sid] : [sid, encoded], view }
+  if (res === undefined || res.headersSent) return
+  const guard = guardOf(res)
+  // If a `regenerate` fails, the library still sends the cookie of the session before it.
+  const [first] = guard.cookies
+  const cookie = { ids: encoded === sid ? [sid] : [sid, encoded], view }
+  guard.cookies = first === undefined || first.ids[0] === sid ? [cookie] : [first, cookie]
 }
 
 function guardOf(res: ServerResponse & { [GUARD]?: ResponseGuard }): ResponseGuard {
@@ -72,9 +76,14 @@ function guardOf(res: ServerResponse & { [GUARD]?: ResponseGuard }): ResponseGua
   return res[GUARD]
 }
 
+interface GuardedCookie {
+  readonly ids: readonly string[]
+  readonly view: Session | undefined
+}
+
 class ResponseGuard {
   beforeEarlyHeaders: (() => void) | undefined
-  cookie: { readonly ids: readonly string[]; readonly view: Session | undefined } | undefined
+  cookies: readonly GuardedCookie[] = []
   readonly #res: ServerResponse
   #pending = 0
   #uncork: (() => void) | undefined
@@ -140,8 +149,7 @@ class ResponseGuard {
     if (!this.#isEnding) this.beforeEarlyHeaders?.()
     const refusal = this.#refusalFor(Number(args[0]))
     if (refusal === undefined) {
-      const { cookie } = this
-      if (cookie !== undefined && !res.headersSent) guardHeaders(res, args, libraryCookies(res, cookie))
+      if (!res.headersSent) for (const cookie of this.cookies) guardHeaders(res, args, libraryCookies(res, cookie))
       return Reflect.apply(original, res, args)
     }
     replaceResponse(res, refusal)
@@ -166,7 +174,7 @@ class ResponseGuard {
 }
 
 /** The cookies of a session library: the one with the id, and koa-session's signature of it. */
-function libraryCookies(res: ServerResponse, { ids, view }: NonNullable<ResponseGuard['cookie']>): PrivateCookies {
+function libraryCookies(res: ServerResponse, { ids, view }: GuardedCookie): PrivateCookies {
   const forms = ids.flatMap(id => [id, encodeURIComponent(id)])
   // The value is the id, or the id with a signature after a dot.
   const hasId = (cookie: string): boolean =>

@@ -158,7 +158,8 @@ test('11.2: a cookie of an old form or secret is not renewed in a public or late
     const store = new FastifySessionStore({ cluster })
     const handler: Handler = async (url, current) => {
       if (url === '/begin') current().a = 0
-      if (url === '/slow') await [...cluster.sessions][0]?.invalidate()
+      if (url === '/slow' || url === '/regenerate') await [...cluster.sessions][0]?.invalidate()
+      if (url === '/regenerate') await t.throwsAsync(current().regenerate(), { code: 'ENOENT' })
     }
     const browser = new Browser(isOldForm ? await serve(t, cluster, false) : await serve112(t, store, handler))
     await browser.get('/begin')
@@ -166,6 +167,9 @@ test('11.2: a cookie of an old form or secret is not renewed in a public or late
     const visit = async (path: string): Promise<number> =>
       (await new Browser(port, browser.cookies).get(path)).set.length
     t.deepEqual([await visit('/public'), await visit('/'), await visit('/slow')], [0, 1, 0])
+    browser.cookies.clear()
+    await browser.get('/begin')
+    t.is(await visit('/regenerate'), 0)
   }
 })
 
