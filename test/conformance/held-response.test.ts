@@ -63,11 +63,12 @@ for (const [name, mount] of Object.entries(ON_FASTIFY)) {
       reply.code(401).header('set-cookie', 'early=1').send('wrong password')
       if (request.url === '/send') reply.code(200).type('text/html').header('set-cookie', 'late=1').send('hello')
       if (request.url === '/redirect') reply.redirect('/home')
+      if (request.url === '/end') process.nextTick(() => reply.raw.end('late'))
       if (request.url === '/throw') throw new Error('the mail could not be sent')
     })
     await app.listen({ port: 0, host: '127.0.0.1' })
     t.teardown(() => app.close())
-    for (const path of ['/send', '/redirect', '/throw', '/no-return']) {
+    for (const path of ['/send', '/redirect', '/throw', '/end', '/no-return']) {
       const browser = new Browser((app.server.address() as AddressInfo).port)
       const { status, text, headers } = await browser.get(path)
       t.deepEqual(
