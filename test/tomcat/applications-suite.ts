@@ -153,7 +153,7 @@ async function changesCart({ t, java, node }: Scene): Promise<void> {
     [({ cart }) => (cart.fields.colour = 1), /has no field colour/],
     [({ cart }) => cart.fields.coupons.items.push('x'), /java.util.HashSet, whose content cannot be changed/],
     [({ cart }) => cart.fields.lines.push({ name: 'figs' }), /cart.lines has the Java class Application\$Line/],
-    [({ cart }) => cart.fields.saved.push({ name: 'figs' }), /cart.saved is empty/],
+    [({ cart }) => cart.fields.saved.push({ name: 'figs' }), /cart.saved would get a HashMap/],
     [({ cart }) => (cart.fields.chosen = cart.fields.lines[0]), /cart.chosen has the Java type Application\$Payment/],
     [({ guarded }) => (guarded.fields.name = 'b'), /Application\$Guarded, whose content cannot be changed/],
   ]

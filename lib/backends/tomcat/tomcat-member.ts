@@ -193,7 +193,7 @@ export class TomcatMember {
       sessions: this.table.byKey.size,
       isLeaving: this.#settings.leaving,
       dropped: this.#problems.dropped,
-      problem: problems.filter(Boolean).join('. ') || undefined,
+      problem: problems.flatMap(text => text?.replace(/\.$/, '') ?? []).join('. ') || undefined,
     }
   }
 

@@ -4,12 +4,21 @@ import { IMMUTABLE } from './jdk-collections.js'
 import { classNameOf, DEPTH_MAX, isJavaValue, type JavaValue, toJavaScript } from './to-javascript.js'
 import { fieldsOf, type JavaNode, ownValue, writtenBy } from './tree.js'
 
+/** With more pairs of changed items and old ones, they are matched by their order. */
+const PAIRS_MAX = 400
+const COMPARED_MAX = 30
+
 /** The class as Java code knows it. Some classes write another one in their place. */
 export function visibleClassOf(node: NonNullable<JavaNode>): string {
   const name = classNameOf(node)
   if (node.kind !== 'object') return name
   if (name === 'java.util.CollSer') return `immutable ${IMMUTABLE[Number(ownValue(node, 'tag'))]}`
   return name === SER ? (timeClassOf(writtenBy(node)[0]) ?? name) : name
+}
+
+/** A codec replaces half of a surrogate pair by one or three U+FFFD. This gives the same text before and after that. */
+export function asDecoded(text: string): string {
+  return text.replace(/[\p{Surrogate}\uFFFD]+/gu, '\uFFFD')
 }
 
 /** Whether a value is a JavaValue, a list or a map. */
@@ -22,6 +31,7 @@ export class KnownObjects {
   readonly #shapes: Shapes
   readonly #byShape = new Map<number, JavaNode>()
   readonly #shapeOf = new Map<JavaNode | undefined, number>()
+  readonly #valueOf = new Map<JavaNode | undefined, object>()
   readonly #byClass = new Map<string, NonNullable<JavaNode>>()
   /** Those that JavaScript got without content. */
   readonly #cut = new Set<string>()
@@ -38,6 +48,7 @@ export class KnownObjects {
         made: (value, node, isCut) => (isCut ? this.#cut.add(value.javaClass) : all.push([value, node])),
       })
     }
+    for (const [value, node] of [...containers, ...all]) this.#valueOf.set(node, value)
     for (const [value, node] of containers) this.#shapeOf.set(node, shapes.of(value))
     for (const [value, node] of all) {
       const shape = shapes.of(value)
@@ -55,7 +66,7 @@ export class KnownObjects {
     return this.#shapeOf.get(likely) === shape ? likely : this.#byShape.get(shape)
   }
 
-  /** For each JavaValue, list and map among `items`, the one of `olds` that it was. Changed ones get the rest, in order. */
+  /** For each JavaValue, list and map among `items`, the one of `olds` that it was. A changed one gets the most similar of the rest. */
   originsOf(items: readonly unknown[], olds: readonly JavaNode[]): (JavaNode | undefined)[] {
     const left = new Map<number | undefined, JavaNode[]>()
     for (const old of olds.toReversed()) {
@@ -64,8 +75,21 @@ export class KnownObjects {
     }
     const equal = items.map(item => (hasParts(item) ? left.get(this.#shapes.of(item))?.pop() : undefined))
     const taken = new Set(equal)
-    const rest = olds.filter(old => this.#shapeOf.has(old) && !taken.has(old)).reverse()
-    return items.map((item, at) => equal[at] ?? (hasParts(item) ? rest.pop() : undefined))
+    const rest = olds.filter(old => this.#shapeOf.has(old) && !taken.has(old))
+    const changed = [...items.keys()].filter(at => equal[at] === undefined && hasParts(items[at]))
+    const pairs =
+      changed.length * rest.length > PAIRS_MAX
+        ? changed.map((at, place) => ({ at, old: rest[place], common: 0 }))
+        : changed.flatMap(at =>
+            rest.map(old => ({
+              at,
+              old,
+              common: this.#shapes.common(items[at] as object, this.#valueOf.get(old) as object),
+            })),
+          )
+    for (const { at, old } of pairs.sort((a, b) => b.common - a.common))
+      if (equal[at] === undefined && !taken.has(old)) taken.add((equal[at] = old))
+    return equal
   }
 
   /** Some object of this class. */
@@ -95,9 +119,17 @@ export class Shapes {
     return this.#number([value.javaClass, this.#part(value.fields, 0), this.#part(value.items, 0)])
   }
 
+  /** How many fields, entries or elements are equal. */
+  common(a: object, b: object): number {
+    const [first, second] = [a, b].map(value => {
+      const entries = value instanceof Map ? [...value] : Object.entries(isJavaValue(value) ? value.fields : value)
+      return entries.slice(0, COMPARED_MAX).map(entry => entry.map(one => this.#part(one, 0)).join())
+    }) as [string[], string[]]
+    return first.filter(entry => second.includes(entry)).length
+  }
+
   #part(value: unknown, depth: number): unknown {
-    // The codec replaces half of a surrogate pair.
-    if (typeof value === 'string') return `"${Buffer.from(value)}`
+    if (typeof value === 'string') return `"${asDecoded(value)}`
     if (typeof value !== 'object' || value === null) return String(value ?? null)
     if (value instanceof Uint8Array) return `bytes ${Buffer.from(value).toString('base64')}`
     if (value instanceof Date) return `date ${value.getTime()}`

@@ -20,17 +20,15 @@ export function typeFor(
 ): JavaNumberType {
   const old = unbox(model)?.type
   const kept = old !== undefined && old !== 'boolean' && (mustKeep || fits(value, old)) ? old : undefined
-  return wanted ?? kept ?? usualType(value)
+  const usual =
+    typeof value === 'bigint' ? 'long' : fits(value, 'int') ? 'int' : fits(value, 'long') ? 'long' : 'double'
+  return wanted ?? kept ?? usual
 }
 
 /** The type of a boxed number, if only Java or the option `types` can have chosen it. A Double may once have been a fraction. */
 export function chosenTypeOf(node: JavaNode | undefined): JavaNumberType | undefined {
   const { type, value = 0 } = unbox(node) ?? {}
-  return type === 'boolean' || type === 'double' || type === usualType(Number(value)) ? undefined : type
-}
-
-function usualType(value: number | bigint): JavaNumberType {
-  return typeof value === 'bigint' ? 'long' : fits(value, 'int') ? 'int' : fits(value, 'long') ? 'long' : 'double'
+  return type === 'boolean' || type === 'double' || type === (fits(value, 'int') ? 'int' : 'long') ? undefined : type
 }
 
 /** Undefined if the number does not fit. */

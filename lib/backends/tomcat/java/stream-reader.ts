@@ -40,10 +40,11 @@ export class TooManyValuesError extends UnreadableError {}
 /** Calls `read` with a reader of the stream. If the stream makes no sense, it calls it again with other {@link FieldGuesses}. */
 export function readStream<T>(bytes: Buffer, read: (reader: JavaReader) => T, valuesMax?: number): T {
   for (const guesses = new FieldGuesses(); ; ) {
+    const reader = new JavaReader(bytes, valuesMax, guesses)
     try {
-      return read(new JavaReader(bytes, valuesMax, guesses))
+      return read(reader)
     } catch (error) {
-      if (!isMisread(error) || !guesses.next()) throw error
+      if (!isMisread(error) || !guesses.next(reader.at)) throw error
     }
   }
 }
@@ -343,7 +344,6 @@ export class JavaReader {
     // Primitive fields come first. Other fields are read alike, wherever they stand.
     if ((flags & FLAG.writes) === 0 || first === undefined || first.signature !== undefined) return 0
     if ((!this.#isAtContent && this.#next !== TAG.end) || name.startsWith('java.')) return 0
-    this.#guesses.suspect = name
     return this.#guesses.placeIn(name)
   }
 

@@ -17,7 +17,7 @@ import {
 import { classIn, isAssignable, usualFor } from './declared-types.js'
 import { collectionOf, wrappedBy } from './jdk-collections.js'
 import { JDK_VALUES } from './jdk-values.js'
-import { hasParts, KnownObjects, Shapes, visibleClassOf } from './known-objects.js'
+import { asDecoded, hasParts, KnownObjects, Shapes, visibleClassOf } from './known-objects.js'
 import { boxed, chosenTypeOf, primitiveName, primitiveOf, typeFor } from './numbers.js'
 import { writePrimitive } from './stream-writer.js'
 import { classNameOf, DEPTH_MAX, isJavaValue, type JavaValue, pathBelow, plainOf } from './to-javascript.js'
@@ -129,10 +129,7 @@ class Conversion {
 
   #plain(value: unknown, place: Place): JavaNode {
     const { path, model, isReplaced } = place
-    const old = plainOf(model)
-    // The codec replaces -0 and half of a surrogate pair. That must not change the neighbours of a changed value.
-    if (model && (Object.is(old, -0) ? value === 0 : typeof old === 'string' && value === `${Buffer.from(old)}`))
-      return model
+    if (model && isUnchanged(value, plainOf(model))) return model
     const chosen = isReplaced ? chosenTypeOf(model) : undefined
     if (chosen !== undefined && typeof value !== 'number' && typeof value !== 'bigint')
       refuse(path, `has the Java type ${chosen}, which takes a number`)
@@ -150,6 +147,8 @@ class Conversion {
     if (Array.isArray(value)) return javaList(this.#elements(value, itemsOf(model) ?? [], place))
     if (tagOf(value) === 'Object' && 'javaClass' in (value as object) && 'fields' in (value as object))
       refuse(path, 'is a Java object without items. Copy the whole object')
+    if (place.isInObject && place.declared === undefined && tagOf(value) === 'Object' && !entriesOf(model))
+      refuse(path, 'would get a HashMap. Add a Java object, or a Map if Java expects one')
     const entries = entriesIn(value) ?? refuse(path, `is a ${tagOf(value)}, which has no form in Java`)
     return javaMap(this.#entries(entries, entriesOf(model) ?? [], place))
   }
@@ -227,11 +226,6 @@ class Conversion {
     const byValue = new Map(olds.map(one => [plainOf(one), one]))
     const isReplaced = place.isReplaced && (items.length === olds.length || haveElementType(olds))
     const isUniform = areUniform(olds)
-    if (place.isInObject && olds.length === 0 && items.some(item => tagOf(item) === 'Object' && !isJavaValue(item)))
-      refuse(
-        place.path,
-        'is empty, so the class of its elements is not known. Add a Java object, or a Map if Java expects one',
-      )
     const last = olds.findLast(one => one !== null)
     const origins = this.#originsOf(items, olds)
     const moved = new Set(origins)
@@ -400,6 +394,12 @@ function isChangeable(node: JavaNode | undefined): boolean {
 function constantOf({ type }: JavaEnum, name: unknown): JavaEnum | undefined {
   const isName = typeof name === 'string' && /^[\p{L}_$][\p{L}\p{N}_$]*$/u.test(name)
   return isName ? { kind: 'enum', type, name: javaString(name) } : undefined
+}
+
+/** Whether only the codec has changed a value. It replaces -0 and half of a surrogate pair. */
+function isUnchanged(value: unknown, old: unknown): boolean {
+  if (typeof old !== 'string' || typeof value !== 'string') return Object.is(old, -0) && value === 0
+  return /\p{Surrogate}/u.test(old) && asDecoded(old) === asDecoded(value)
 }
 
 /** JavaScript can name a constant of an enum by a string. */

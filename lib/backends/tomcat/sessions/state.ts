@@ -92,7 +92,7 @@ export function* decodeState(data: Buffer, valuesMax?: number): Generator<Sessio
       return
     } catch (error) {
       if (!isMisread(error)) throw error
-      if (!guesses.next()) throw new BrokenStateError(error.message, data.subarray(restAt))
+      if (!guesses.next(reader.at)) throw new BrokenStateError(error.message, data.subarray(restAt))
     }
   }
 }

@@ -116,6 +116,21 @@ test('the sessions behind one that cannot be read are known by their ids', t => 
   t.deepEqual(ids, [`${'1'.repeat(32)}.java1`, `${'2'.repeat(32)}.java1`])
 })
 
+test('classes that write their fields late are read in any order', t => {
+  const late = (name: string, count: number, first: number): JavaNode =>
+    javaObject(defineClass(name, '1', { a: 'I', b: 'J' }, WRITES), {
+      before: Array.from({ length: count }, (_, at) => javaString(`${name}${at}`)),
+      values: [first, 2n],
+      written: [],
+    })
+  // The first field of E could also be a `null`.
+  const nodes = [late('A', 5, 1), late('E', 3, 0x70000000), late('B', 1, 7), javaString('plain')]
+  for (const order of fc.sample(fc.array(fc.constantFrom(...nodes), { maxLength: 9 }), { numRuns: 60, seed: 1 })) {
+    const sessions = [...decodeState(stateOf(...order))].flatMap(one => one?.[0].attributes.get('a') ?? [])
+    t.deepEqual(sessions, order.map(store))
+  }
+})
+
 const constant: JavaNode = { kind: 'enum', type: defineClass('shop.State', '0'), name: javaString('NEW') }
 const row = (...nodes: JavaNode[]): JavaNode => javaMap(nodes.map((node, at) => [javaString(`key${at}`), node]))
 
@@ -129,6 +144,9 @@ test('maps that move in a list keep the classes of their values', t => {
   const old = store(javaList(rows))
   t.is(write(read(old).reverse(), old), store(javaList(rows.toReversed())))
   t.is(write(read(old).slice(1), old), store(javaList(rows.slice(1))))
+  const named = (name: string, node: JavaNode): JavaNode => row(javaString(name), node)
+  const two = store(javaList([named('a', constant), named('b', javaString('007'))]))
+  t.is(write([{ ...read(two)[1], key0: 'c' }], two), store(javaList([named('c', javaString('007'))])))
 })
 
 test('a write beside the fields of a Java object is refused', t => {
@@ -152,10 +170,12 @@ for (const [what, node, change, message] of [
     t.throws(() => write(change(read(store(node))), store(node)), { message })
   })
 
+const isNumeric = (value: unknown): boolean => typeof value === 'number' || typeof value === 'bigint'
+
 test('what Node has written itself can get any other kind', t => {
-  const kinds = ['a', true, 1, 2 ** 40, [1, 2], [1, 2, 'a'], [0.5, 2], [0.5, 2, {}], { a: 1 }, new Date(1)]
+  const kinds = ['a', true, 1, 2 ** 40, 2n ** 60n, [1, 2], [1, 2, 'a'], [0.5, 2], [0.5, 2, {}], { a: 1 }, new Date(1)]
   for (const first of kinds)
-    for (const second of kinds.filter(one => typeof one !== typeof first || typeof one !== 'number')) {
+    for (const second of kinds.filter(one => ![one, first].every(isNumeric))) {
       const old = values.stored('a', OWN_CODEC.encode(first), undefined, []) as StoredValue
       if (Array.isArray(first) && Array.isArray(second) && first.length === second.length) continue
       t.deepEqual(read(write(second, old) as StoredValue), second)
