@@ -155,6 +155,7 @@ async function changesCart({ t, java, node }: Scene): Promise<void> {
     [({ cart }) => cart.fields.lines.push({ name: 'figs' }), /cart.lines has the Java class Application\$Line/],
     [({ cart }) => cart.fields.saved.push({ name: 'figs' }), /cart.saved would get a HashMap/],
     [({ cart }) => (cart.fields.chosen = cart.fields.lines[0]), /cart.chosen has the Java type Application\$Payment/],
+    [({ cart }) => (cart.fields.coupons = ['OLD', 5]), /cart.coupons has elements of the Java class java.lang.String/],
     [({ guarded }) => (guarded.fields.name = 'b'), /Application\$Guarded, whose content cannot be changed/],
   ]
   for (const [change, message] of refused)

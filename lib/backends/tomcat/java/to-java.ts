@@ -240,6 +240,11 @@ class Conversion {
         same ?? (isModel ? near : undefined) ?? (declared === undefined ? undefined : this.#sampleOf(declared))
       nodes.push(this.#value(item, { ...inside(place), model, isReplaced, ...(declared && { declared }) }))
     }
+    // In a Java object, not even strings can be Node's own.
+    if (place.isInObject && isUniform && last && isPlainClass(classNameOf(last)))
+      this.#checks.push(() => {
+        if (!areUniform([last, ...nodes])) refuse(place.path, `has elements of the Java class ${classNameOf(last)}`)
+      })
     return nodes
   }
 
