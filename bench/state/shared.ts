@@ -125,7 +125,7 @@ async function manyKeys(members: Members, keys: number): Promise<Row[]> {
   await Promise.all(members.map(one => one.ask('open', null)))
   const fillMs = await measure('fill', () => writer.ask('fill', { keys }, MANY_WITHIN_MS).then(() => hold(keys)))
   await measure('clear', () => writer.ask('clear', null).then(() => hold(0)))
-  await writer.ask('fill', { keys, endsInMs: 1.4 * fillMs + 2_000 }, MANY_WITHIN_MS)
+  await writer.ask('fill', { keys, endsInMs: 1.7 * fillMs + 2_000 }, MANY_WITHIN_MS)
   await hold(keys)
   await measure('expire', () => hold(0))
   await measure('flood', () => writer.ask('flood', keys, MANY_WITHIN_MS))
