@@ -6,7 +6,7 @@ import type { Clock } from '../../base/runtime/runtime.js'
  *
  * It does not watch for the end of each turn, which would cost as much as a small message. A caller that knows the turn
  * is over calls {@link renew}. While the runs at the end of a turn are shared, none goes ahead of them: a server under load then needs
- * 0.8 instead of 1.15 writes to its two peers for each request.
+ * 0.9 instead of 1.15 writes to its two peers for each request.
  */
 export class BatchedRun {
   readonly #clock: Clock
