@@ -102,7 +102,12 @@ export class TomcatMember {
     // From 1 on, because a label cannot name the write 0.
     let seq = 1
     this.#lastWrites = new LastWrites(clock, context, () => ({ origin, seq }))
-    const broadcast = new Broadcast(clock, peers, context, peer => this.#contexts.stateOf(peer) === 'lacks')
+    const broadcast = new Broadcast(
+      clock,
+      peers,
+      context,
+      peer => peer.node === undefined && this.#contexts.stateOf(peer) === 'lacks',
+    )
     const order = new BacklogOrder(clock, peers.pauses)
     peers.pauses.on(settings.membership.dropTime, pauseMs => this.#resumed(pauseMs))
     const maxIdleSeconds = Math.min(sessions.maxInactiveInterval, 2 ** 31 - 1)

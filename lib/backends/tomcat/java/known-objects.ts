@@ -4,7 +4,7 @@ import { IMMUTABLE } from './jdk-collections.js'
 import { classNameOf, DEPTH_MAX, isJavaValue, type JavaValue, toJavaScript } from './to-javascript.js'
 import { fieldsOf, type JavaNode, ownValue, writtenBy } from './tree.js'
 
-/** With more pairs of changed items and old ones, they are matched by their order. */
+/** After so many pairs of a changed item and an old one, the others are matched by their order. */
 const PAIRS_MAX = 400
 const COMPARED_MAX = 30
 
@@ -66,7 +66,7 @@ export class KnownObjects {
     return this.#shapeOf.get(likely) === shape ? likely : this.#byShape.get(shape)
   }
 
-  /** For each JavaValue, list and map among `items`, the one of `olds` that it was. A changed one gets the most similar of the rest. */
+  /** For each JavaValue, list and map among `items`, the one of `olds` that it was. A changed one gets the most similar, or else the next that is left. */
   originsOf(items: readonly unknown[], olds: readonly JavaNode[]): (JavaNode | undefined)[] {
     const left = new Map<number | undefined, JavaNode[]>()
     for (const old of olds.toReversed()) {
@@ -75,21 +75,21 @@ export class KnownObjects {
     }
     const equal = items.map(item => (hasParts(item) ? left.get(this.#shapes.of(item))?.pop() : undefined))
     const taken = new Set(equal)
-    const rest = olds.filter(old => this.#shapeOf.has(old) && !taken.has(old))
-    const changed = [...items.keys()].filter(at => equal[at] === undefined && hasParts(items[at]))
-    const pairs =
-      changed.length * rest.length > PAIRS_MAX
-        ? changed.map((at, place) => ({ at, old: rest[place], common: 0 }))
-        : changed.flatMap(at =>
-            rest.map(old => ({
-              at,
-              old,
-              common: this.#shapes.common(items[at] as object, this.#valueOf.get(old) as object),
-            })),
-          )
-    for (const { at, old } of pairs.sort((a, b) => b.common - a.common))
-      if (equal[at] === undefined && !taken.has(old)) taken.add((equal[at] = old))
-    return equal
+    const candidates = olds.filter(old => this.#shapeOf.has(old))
+    const rest = new Set(candidates.filter(old => !taken.has(old)))
+    let pairsLeft = PAIRS_MAX
+    return items.map((item, at) => {
+      if (equal[at] !== undefined || !hasParts(item)) return equal[at]
+      let [best] = rest
+      let most = 0
+      pairsLeft -= candidates.length
+      for (const old of pairsLeft < 0 ? [] : [...rest, ...candidates]) {
+        const common = this.#shapes.common(item, this.#valueOf.get(old) as object)
+        if (common > most) [best, most] = [old, common]
+      }
+      rest.delete(best as JavaNode)
+      return best
+    })
   }
 
   /** Some object of this class. */

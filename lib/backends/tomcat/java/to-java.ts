@@ -224,8 +224,10 @@ class Conversion {
   #elements(items: readonly unknown[], olds: readonly JavaNode[], place: Place, declared?: string): JavaNode[] {
     // An item can move, and keeps its type then.
     const byValue = new Map(olds.map(one => [plainOf(one), one]))
-    const isReplaced = place.isReplaced && (items.length === olds.length || haveElementType(olds))
     const isUniform = areUniform(olds)
+    // Java probably casts each element of a field. Other lists may be mixed by intent.
+    const hasOneClass = place.isInObject === true && isUniform
+    const isReplaced = place.isReplaced && (items.length === olds.length || hasOneClass)
     const last = olds.findLast(one => one !== null)
     const origins = this.#originsOf(items, olds)
     const moved = new Set(origins)
@@ -240,8 +242,7 @@ class Conversion {
         same ?? (isModel ? near : undefined) ?? (declared === undefined ? undefined : this.#sampleOf(declared))
       nodes.push(this.#value(item, { ...inside(place), model, isReplaced, ...(declared && { declared }) }))
     }
-    // In a Java object, not even strings can be Node's own.
-    if (place.isInObject && isUniform && last && isPlainClass(classNameOf(last)))
+    if (hasOneClass && last && isPlainClass(classNameOf(last)))
       this.#checks.push(() => {
         if (!areUniform([last, ...nodes])) refuse(place.path, `has elements of the Java class ${classNameOf(last)}`)
       })
@@ -264,8 +265,8 @@ class Conversion {
       olds[0]?.[0],
       areUniform(olds.map(([, value]) => value)) ? olds.find(([, value]) => value)?.[1] : undefined,
     ]
-    const hasKeyType = place.isReplaced && haveElementType(olds.map(([key = null]) => key))
-    const hasValueType = hasKeyType && haveElementType(olds.map(([, value = null]) => value))
+    const hasKeyType = place.isReplaced && place.isInObject === true && hasOneKind && textOf(neighbour[0]) === undefined
+    const hasValueType = hasKeyType && neighbour[1] !== undefined
     const hasNumbers = hasOneKind && ['number', 'bigint'].includes(typeof plainOf(neighbour[0]))
     const pairs: [JavaNode, JavaNode][] = []
     for (const [at, [given, value]] of entries.entries()) {
@@ -419,13 +420,6 @@ function primitive(value: unknown, code: string, path: string): number | bigint 
 /** Whether all are of one class. `null` does not count. */
 function areUniform(nodes: readonly (JavaNode | undefined)[]): boolean {
   return new Set(nodes.flatMap(node => (node ? visibleClassOf(node) : []))).size === 1
-}
-
-/** Whether all are of one class that only Java can have chosen. Then Java probably casts each element to it. */
-function haveElementType(nodes: readonly JavaNode[]): boolean {
-  const isChosen = (node: JavaNode): boolean =>
-    node !== null && (!isPlainClass(classNameOf(node)) || chosenTypeOf(node) !== undefined)
-  return nodes.some(isChosen) && areUniform(nodes)
 }
 
 function entriesIn(value: unknown): Entry[] | undefined {

@@ -158,16 +158,23 @@ test('a write beside the fields of a Java object is refused', t => {
 
 const long = (value: number): JavaNode => box('long', BigInt(value))
 
+test('a string in place of a Long is refused', t => {
+  t.throws(() => write('6', store(long(5))), { message: /a has the Java type long, which takes a number/ })
+})
+
 for (const [what, node, change, message] of [
-  ['a Long', long(5), () => '6', /a has the Java type long, which takes a number/],
   ['a list of Longs', javaList([long(1)]), old => [...old, '2'], /takes a number/],
-  ['a list of Longs, also as a fraction', javaList([long(1)]), old => [...old, 0.5], /does not fit/],
+  ['a list of Longs, also a fraction', javaList([long(1)]), old => [...old, 0.5], /does not fit/],
   ['the keys of a map', javaMap([[long(1), box('int', 1)]]), old => old.set('b', 1), /takes a number/],
   ['the values of a map', javaMap([[long(1), chainOf(1)]]), old => old.set(2, { n: 1 }), /shop.Entity/],
   ['a list of objects', javaList([chainOf(1)]), old => [...old, 'tea'], /shop.Entity/],
 ] satisfies [string, JavaNode, (old: Value) => unknown, RegExp][])
-  test(`a value of another kind is refused for ${what}`, t => {
-    t.throws(() => write(change(read(store(node))), store(node)), { message })
+  test(`${what}: another kind is refused in a field, and allowed outside`, t => {
+    const old = store(javaObject(ENTITY, { values: [0, node, null] }))
+    const entity = read(old)
+    entity.fields.left = change(entity.fields.left)
+    t.throws(() => write(entity, old), { message })
+    t.deepEqual(read(write(change(read(store(node))), store(node)) as StoredValue), change(read(store(node))))
   })
 
 const isNumeric = (value: unknown): boolean => typeof value === 'number' || typeof value === 'bigint'

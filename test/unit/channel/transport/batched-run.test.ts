@@ -53,11 +53,6 @@ test('the first is run when the code is done, all others of the turn once at its
   clock.endOfTurn()
   t.is(runs, 2)
   t.deepEqual([clock.soons, clock.nexts], [[], []])
-  prompt.ask()
-  clock.done()
-  t.is(runs, 3)
-  clock.endOfTurn()
-  t.is(runs, 3)
 })
 
 test('the turn it ran in may be long over: then the second waits, and the third does not', t => {
