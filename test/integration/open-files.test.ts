@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import test from 'ava'
 
-/** Uses up all file descriptors, and then dials twice. No packet leaves, because there is no socket. */
+/** Uses up all file descriptors before each of two dials, because Node may close one of its own late. No packet leaves, because there is no socket. */
 const PROGRAM = `
   import { openSync } from 'node:fs'
   import { createNodeRuntime } from '${new URL('../../lib/base/runtime/node-runtime.js', import.meta.url)}'
@@ -10,10 +10,12 @@ const PROGRAM = `
   const { endpoint, close } = await network.listen({ host: '127.0.0.1', port: 0 }, () => ({ data() {}, closed() {} }))
   process.on('warning', ({ code, message }) => console.log(code, message))
   console.log('start')
-  try {
-    for (;;) openSync('/dev/null')
-  } catch {}
-  for (const _ of [1, 2]) console.log(await new Promise(closed => network.connect(endpoint, 1000, { data() {}, closed })))
+  for (const _ of [1, 2]) {
+    try {
+      for (;;) openSync('/dev/null')
+    } catch {}
+    console.log(await new Promise(closed => network.connect(endpoint, 1000, { data() {}, closed })))
+  }
   close()
 `
 
