@@ -2,7 +2,10 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import test from 'ava'
 
-/** Uses up all file descriptors before each of two dials, because Node may close one of its own late. No packet leaves, because there is no socket. */
+/**
+ * Uses up all file descriptors before each of two dials, because Node may close one of its own late. No packet leaves, because
+ * there is no socket.
+ */
 const PROGRAM = `
   import { openSync } from 'node:fs'
   import { createNodeRuntime } from '${new URL('../../lib/base/runtime/node-runtime.js', import.meta.url)}'

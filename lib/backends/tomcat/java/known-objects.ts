@@ -66,7 +66,10 @@ export class KnownObjects {
     return this.#shapeOf.get(likely) === shape ? likely : this.#byShape.get(shape)
   }
 
-  /** For each JavaValue, list and map among `items`, the one of `olds` that it was. A changed one gets the most similar, or else the next that is left. */
+  /**
+   * For each JavaValue, list and map among `items`, the one of `olds` that it was. A changed one gets the most similar, or else the
+   * next that is left.
+   */
   originsOf(items: readonly unknown[], olds: readonly JavaNode[]): (JavaNode | undefined)[] {
     const left = new Map<number | undefined, JavaNode[]>()
     for (const old of olds.toReversed()) {
