@@ -6,7 +6,7 @@ import { pollUntil } from '../base/runtime/time-limit.js'
 import type { Channel } from '../channel/channel.js'
 import type { Member, MemberId } from '../channel/membership/member.js'
 import type { RpcChannel } from '../channel/rpc-channel.js'
-import { decodeNumber, decodeText, encodeText } from '../channel/wire/text.js'
+import { decodeText, encodeText } from '../channel/wire/text.js'
 import type { ReplicaOptionsInput } from '../replication/model/options.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
 import { Counts, keyIn } from './entries/counts.js'
@@ -251,7 +251,7 @@ export class Counters {
 
 /** NaN if an entry is missing or has no number. */
 function hitsIn(bytes: Uint8Array | undefined): number {
-  const hits = bytes === undefined ? Number.NaN : decodeNumber(bytes) || Number(decodeText(bytes))
+  const hits = bytes === undefined ? Number.NaN : Number(decodeText(bytes))
   return Number.isFinite(hits) ? hits : Number.NaN
 }
 

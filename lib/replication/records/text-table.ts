@@ -1,6 +1,7 @@
 import { HashIndex } from '../../base/collections/hash-index.js'
 import { hashText } from '../../base/collections/hash64.js'
 import { intColumn } from '../../base/collections/number-column.js'
+import { RowCircles } from '../../base/collections/row-circles.js'
 import type { RecordKey } from '../model/record-key.js'
 import { KeyTable } from './key-table.js'
 import { TextArena } from './text-arena.js'
@@ -23,8 +24,7 @@ export class TextTable {
   /** For each string, the row of the first record. */
   readonly #firsts = new HashIndex<string>(TABLES, (row, text) => this.#texts.holds(this.#records.value(row), text))
   /** The rows with the same string form a circle. */
-  #nextOf = intColumn()
-  #previousOf = intColumn()
+  #circles = new RowCircles()
   /** How many rows the circle has, in its first row. In the others: 0. */
   #countOf = intColumn()
   /** The last key of a call and its string. Each change of a record asks for it several times. */
@@ -78,7 +78,7 @@ export class TextTable {
     let row = first
     do {
       keys.push(this.#records.key(row)!)
-      row = this.#nextOf.get(row)
+      row = this.#circles.next(row)
     } while (row !== first)
     return keys
   }
@@ -118,8 +118,7 @@ export class TextTable {
     this.#texts = new TextArena()
     this.#firsts.clear()
     this.#lastKey = undefined
-    this.#nextOf = intColumn()
-    this.#previousOf = intColumn()
+    this.#circles = new RowCircles()
     this.#countOf = intColumn()
   }
 
@@ -128,22 +127,21 @@ export class TextTable {
     const row = this.#records.add(key, this.#texts.put(text))
     this.#countOf.set(row, first === -1 ? 1 : 0)
     if (first === -1) {
-      this.#join(row, row)
+      this.#circles.add(row, row)
       this.#firsts.add(this.#hash(text), row)
       return
     }
-    this.#join(this.#previousOf.get(first), row)
-    this.#join(row, first)
+    this.#circles.add(row, first)
     this.#countOf.set(first, this.#countOf.get(first) + 1)
   }
 
   #remove(key: RecordKey, text: string): void {
     const row = this.#records.row(key)
-    const next = this.#nextOf.get(row)
+    const next = this.#circles.next(row)
     if (next === row) this.#firsts.delete(this.#hash(text), row)
     else {
       const first = this.#first(text)
-      this.#join(this.#previousOf.get(row), next)
+      this.#circles.delete(row)
       this.#countOf.set(first, this.#countOf.get(first) - 1)
       if (first === row) this.#begin(text, row, next)
     }
@@ -159,11 +157,6 @@ export class TextTable {
     const hash = this.#hash(text)
     this.#firsts.delete(hash, before)
     this.#firsts.add(hash, row)
-  }
-
-  #join(row: number, next: number): void {
-    this.#nextOf.set(row, next)
-    this.#previousOf.set(next, row)
   }
 
   #row(key: RecordKey): number {

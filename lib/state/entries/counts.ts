@@ -12,7 +12,10 @@ export function keyIn(name: string): string {
 export class Counts {
   readonly #hits = floatColumn()
   /** It accepts no row, so a search visits all rows with the hash. */
-  readonly #rows = new HashIndex<number[]>(TABLES, (row, found) => found.push(row) === 0)
+  readonly #rows = new HashIndex<number[]>(TABLES, (row, found) => {
+    found.push(row)
+    return false
+  })
   readonly #seed: number
   readonly #nameAt: (row: number) => string
 

@@ -1,4 +1,4 @@
-import { intColumn } from '../../base/collections/number-column.js'
+import { RowCircles } from '../../base/collections/row-circles.js'
 
 const SLOT_MS = 100
 
@@ -12,8 +12,7 @@ interface Slot {
 export class EndTimes {
   readonly #endOf: (row: number) => number
   readonly #slots = new Map<number, Slot>()
-  readonly #nextOf = intColumn()
-  readonly #previousOf = intColumn()
+  readonly #circles = new RowCircles()
   /** Slots that are over, and still have entries. */
   readonly #past = new Set<Slot>()
   /** Each earlier slot is in `#past`, or empty. */
@@ -30,20 +29,20 @@ export class EndTimes {
     const slot = this.#slots.get(at) ?? { first: row, size: 0 }
     this.#slots.set(at, slot)
     this.#next = Math.min(this.#next, at)
-    if (slot.size++ > 0) this.#join(this.#previousOf.get(slot.first), row)
-    this.#join(row, slot.first)
+    slot.size++
+    this.#circles.add(row, slot.first)
   }
 
   delete(row: number): void {
     const at = slotOf(this.#endOf(row))
     const slot = this.#slots.get(at)
     if (slot === undefined) return
-    slot.first = this.#nextOf.get(row)
-    this.#join(this.#previousOf.get(row), slot.first)
+    slot.first = this.#circles.next(row)
+    this.#circles.delete(row)
     if (--slot.size > 0) return
     this.#slots.delete(at)
     this.#past.delete(slot)
-    if (this.#slots.size === 0) for (const column of [this.#nextOf, this.#previousOf]) column.shrink()
+    if (this.#slots.size === 0) this.#circles.shrink()
   }
 
   /** An entry whose slot is over. So it is found up to a slot late. */
@@ -59,14 +58,9 @@ export class EndTimes {
     let count = 0
     for (const slot of this.#past) count += slot.size
     if (present === undefined || this.#past.has(present)) return count
-    for (let left = present.size, row = present.first; left > 0; left--, row = this.#nextOf.get(row))
+    for (let left = present.size, row = present.first; left > 0; left--, row = this.#circles.next(row))
       if (this.#endOf(row) <= nowMs) count++
     return count
-  }
-
-  #join(row: number, next: number): void {
-    this.#nextOf.set(row, next)
-    this.#previousOf.set(next, row)
   }
 
   #advance(nowMs: number): void {
