@@ -59,7 +59,7 @@ test.serial('a member says why it cannot share the sessions', async t => {
   await t.throwsAsync(async () => node.sessions.load?.(visitor.id), { code: 'SESSION_UNAVAILABLE' })
   await node.leave()
   const restarted = await group.node('node1')
-  t.regex(String(restarted.stats().foreign?.problem), /Some sessions cannot be read.*writeObject of Shop\$Odd/)
+  t.regex(String(restarted.stats().foreign?.problem), /^Some sessions cannot be read.*writeObject of Shop\$Odd/)
   await t.throwsAsync(async () => restarted.sessions.load?.(visitor.id), { code: 'SESSION_UNAVAILABLE' })
   await restarted.leave()
   await t.throwsAsync(group.node('node1', { interceptors: [{ type: 'encrypt', key: KEY }] }), {

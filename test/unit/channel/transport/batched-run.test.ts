@@ -53,6 +53,17 @@ test('the first is run when the code is done, all others of the turn once at its
   clock.endOfTurn()
   t.is(runs, 2)
   t.deepEqual([clock.soons, clock.nexts], [[], []])
+  // That run was shared, so the next one waits once.
+  prompt.ask()
+  clock.done()
+  t.is(runs, 2)
+  clock.endOfTurn()
+  t.is(runs, 3)
+  prompt.ask()
+  clock.done()
+  t.is(runs, 4)
+  clock.endOfTurn()
+  t.is(runs, 4)
 })
 
 test('the turn it ran in may be long over: then the second waits, and the third does not', t => {
