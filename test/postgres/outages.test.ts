@@ -79,6 +79,8 @@ test('a standby is refused until it is promoted, and what it lacks is not shown'
   t.deepEqual([await look(a, id), await look(b, id)], [UNAVAILABLE, UNAVAILABLE])
   await standby.sql('SELECT pg_promote()')
   await until(async () => (await look(a, id)) === 1)
+  // The connection for writes comes back on its own timer.
+  await until(() => !/must lead to the primary/.test(problemOf(a)))
   t.is(await change(a, id, 2), 'met')
   await until(async () => (await look(b, id)) !== UNAVAILABLE)
   t.is(await look(b, id), 2)
