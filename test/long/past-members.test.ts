@@ -27,6 +27,37 @@ for (const manager of ['delta', 'backup'] as const) {
   }
 }
 
+// This is why members remember the names of ended processes.
+test('a member that was cut off learns that a process has ended meanwhile, and keeps no session for it', async t => {
+  const group = groupOf(() => ({}))
+  const [a, b, cutOff] = await group.started('a', 'b', 'c', 'killed')
+  group.partition(['c'], ['a', 'b', 'killed'])
+  await group.run(10_000)
+  group.crash('killed')
+  await group.run(180_000)
+  group.heal()
+  await group.run(30_000)
+  a!.sessions.create({ maxInactiveInterval: 1 })
+  await group.run(30_000)
+  for (const one of [a!, b!, cutOff!]) t.like(one.stats().replication, { records: 0, expiredKept: 0 }, one.name)
+})
+
+// This is why members do not close the origin of an ended process at once.
+test('a restart in one group loses no session of another group that it meets later', async t => {
+  const group = groupOf(() => ({}))
+  group.partition(['a', 'b', 'restarted'], ['far'])
+  const [far] = await group.started('far')
+  const { id } = far!.sessions.create()
+  const [a, , restarted] = await group.started('a', 'b', 'restarted')
+  void restarted!.sessions.create().invalidate()
+  await group.run(1_000)
+  group.crash('restarted')
+  await group.run(300_000)
+  group.heal()
+  await group.run(60_000)
+  t.deepEqual([far!.sessions.find(id)?.id, a!.sessions.find(id)?.id], [id, id])
+})
+
 test('expired sessions wait for a killed server that has a disk', async t => {
   // This seed has `delta` with disks.
   const { group, names } = new Site(3)
