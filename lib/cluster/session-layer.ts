@@ -22,12 +22,14 @@ import { idIn } from '../sessions/session/session.js'
 import { OWN_CODEC } from '../sessions/session/session-codec.js'
 import { idIndexOf } from '../sessions/session/session-directory.js'
 import { whyOf } from '../sessions/session/session-invalidation.js'
+import { ignorable } from '../sessions/session/temporary.js'
 import { LocalIndex } from '../sessions/users/local-index.js'
 import { UserRecords } from '../sessions/users/user-records.js'
 import { Users } from '../sessions/users/users.js'
 import type { ResolvedClusterOptions } from './cluster-options.js'
 
 const REPLACED_TOPIC = '~replaced'
+const SUCCESSORS_TOPIC = '~end-successors'
 /** How long the last collected changes are on their way before this member leaves. */
 const LAST_CHANGES_MS = 100
 
@@ -121,7 +123,11 @@ export class SessionLayer {
         codec,
         copiesMax: topology.copiesMax,
         foreignCookie: topology.foreign?.cookie,
-        ...(topology.kind === 'replicated' ? {} : { replaced: this.#announceReplaced(channel) }),
+        // Members that do not own a session do not see that its id was replaced.
+        ...(topology.kind !== 'replicated' && {
+          replaced: notices(channel, REPLACED_TOPIC, digest => this.sessions.noteFormer(digest)),
+        }),
+        endSuccessors: notices(channel, SUCCESSORS_TOPIC, digest => ignorable(this.sessions.endOwnSuccessor(digest))),
       },
       options.sessions,
     )
@@ -157,17 +163,17 @@ export class SessionLayer {
     }
     await this.backend.close()
   }
+}
 
-  /** Lets members that do not own a session know that its id was replaced. */
-  #announceReplaced(channel: Channel): (digest: string) => void {
-    const replaced = channel.topic(REPLACED_TOPIC, {
-      receive: payload => {
-        this.sessions.noteFormer(decodeText(payload))
-        return 'applied'
-      },
-    })
-    return digest => replaced.send(encodeText(digest))
-  }
+/** Returns a function that passes a text to `heard` on all other members. */
+function notices(channel: Channel, name: string, heard: (text: string) => void): (text: string) => void {
+  const topic = channel.topic(name, {
+    receive: payload => {
+      heard(decodeText(payload))
+      return 'applied'
+    },
+  })
+  return text => topic.send(encodeText(text))
 }
 
 /** Returns whether the member has its quorum, and warns if it refuses something for that reason. */

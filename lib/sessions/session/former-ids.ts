@@ -17,20 +17,20 @@ export function digestOf(id: string): string {
 /** Remembers ids for which clients have got new ones: for 10 seconds, and 10,000 at most. */
 export class FormerIds {
   readonly #nowMs: () => number
-  /** Maps each digest to the time until which it is remembered. The oldest is first. */
-  readonly #known = new Map<string, number>()
+  /** By digest. The oldest is first. */
+  readonly #known = new Map<string, { readonly untilMs: number; readonly successor: string | undefined }>()
 
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs
   }
 
-  /** `digest`: from {@link digestOf}, on any member. */
-  add(digest: string): void {
+  /** `digest`: from {@link digestOf}, on any member. `successor`: the new id, if this member has given it. */
+  add(digest: string, successor: string | undefined = this.successorOf(digest)): void {
     if (digest.length !== DIGEST_LENGTH) return
     const nowMs = this.#nowMs()
     this.#known.delete(digest)
-    this.#known.set(digest, nowMs + KNOWN_MS)
-    for (const [oldest, untilMs] of this.#known) {
+    this.#known.set(digest, { untilMs: nowMs + KNOWN_MS, successor })
+    for (const [oldest, { untilMs }] of this.#known) {
       if (untilMs > nowMs && this.#known.size <= KNOWN_MAX) break
       this.#known.delete(oldest)
     }
@@ -38,7 +38,11 @@ export class FormerIds {
 
   has(id: string): boolean {
     if (this.#known.size === 0) return false
-    const untilMs = this.#known.get(digestOf(id))
-    return untilMs !== undefined && untilMs > this.#nowMs()
+    return (this.#known.get(digestOf(id))?.untilMs ?? -Infinity) > this.#nowMs()
+  }
+
+  successorOf(digest: string): string | undefined {
+    const known = this.#known.get(digest)
+    return known !== undefined && known.untilMs > this.#nowMs() ? known.successor : undefined
   }
 }

@@ -211,7 +211,7 @@ export class FastifySessionStore {
         throw new SessionUnavailableError(
           'Another request has just regenerated the session, so it may go on with a new id. Try again',
         )
-      return this.#stored.end(sid, isReadOnly)
+      return this.#stored.endWithSuccessors(sid, isReadOnly)
     })
   }
 

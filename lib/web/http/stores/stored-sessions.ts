@@ -306,6 +306,15 @@ export class StoredSessions<R = never> {
     return receipt
   }
 
+  /** As {@link end}. It also ends a session that another member is putting in place of this one at the same time. */
+  endWithSuccessors(sid: string, isReadOnly: boolean): Promise<unknown> | undefined {
+    const receipt = this.end(sid, isReadOnly)
+    // A member that has the end makes no more successors, so the request must not overtake the end.
+    const ask = (): void => this.sessions.endSuccessors?.(this.#prefix + sid)
+    receipt?.then(ask, ask)
+    return receipt
+  }
+
   /** Whether another session has taken the place of this one in the last seconds. */
   isReplaced(sid: string): boolean {
     return this.#access.isFormerId(this.#prefix + sid)
