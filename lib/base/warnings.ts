@@ -59,6 +59,7 @@ export const WARNINGS = {
   /** For each reason. */
   TRIBELINE_START_FAILED: { subjects: 10 },
   TRIBELINE_TOMCAT_ALONE: { everyMs: 600_000 },
+  TRIBELINE_TOMCAT_CLASS_CHANGED: { subjects: 100, isPerProcess: true },
   TRIBELINE_TOMCAT_CLEAR_TEXT: { everyMs: 600_000 },
   TRIBELINE_TOMCAT_PAUSED: { everyMs: 600_000 },
   TRIBELINE_TOMCAT_PRINCIPAL: { everyMs: 600_000 },

@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer'
+import { warn } from '../../../base/warnings.js'
 import { ByteWriter, printable } from '../bytes.js'
 import type { JavaNumberType } from './classes.js'
 import {
@@ -80,6 +81,8 @@ class Conversion {
   #own: KnownObjects | undefined
   #others: KnownObjects | undefined
   #valuesLeft = VALUES_MAX
+  /** Describes the first value that has got another class. */
+  #changed: string | undefined
 
   constructor(terms: ToJavaTerms) {
     this.#terms = terms
@@ -89,6 +92,11 @@ class Conversion {
     const { name, old } = this.#terms
     const node = this.#value(root, { path: name, model: old, isReplaced: true, depth: 0, within: [] })
     for (const check of this.#checks) check()
+    if (this.#changed !== undefined)
+      warn(
+        'TRIBELINE_TOMCAT_CLASS_CHANGED',
+        `In the session attribute "${printable(name)}", ${this.#changed}. If Java casts it, assign a value of the same kind`,
+      )
     return node
   }
 
@@ -119,12 +127,19 @@ class Conversion {
   #build(value: unknown, place: Place, self?: JavaNode): JavaNode {
     const { model, declared, isReplaced, path } = place
     const className = model ? visibleClassOf(model) : declared
-    if (className === undefined || isPlainClass(className)) return this.#plain(value, place)
+    if (className === undefined || isPlainClass(className)) return this.#compared(this.#plain(value, place), place)
     const result = this.#inClass(value, className, place, self)
     if (typeof result !== 'string') return result
     if (isReplaced && (model || JDK_VALUES.has(className)))
       refuse(path, `has the Java class ${printable(className)}, which ${result}`)
     return this.#plain(value, place)
+  }
+
+  /** Another class is not refused, because the attribute may be one that only Node uses. */
+  #compared(node: JavaNode, { model, isReplaced }: Place): JavaNode {
+    if (isReplaced && model && node && classNameOf(node) !== classNameOf(model))
+      this.#changed ??= `a ${classNameOf(node)} has replaced a ${printable(classNameOf(model))}`
+    return node
   }
 
   #plain(value: unknown, place: Place): JavaNode {

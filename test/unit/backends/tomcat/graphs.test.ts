@@ -1,5 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
+import sinon from 'sinon'
 import {
   box,
   defineClass,
@@ -176,6 +177,20 @@ for (const [what, node, change, message] of [
     t.throws(() => write(entity, old), { message })
     t.deepEqual(read(write(change(read(store(node))), store(node)) as StoredValue), change(read(store(node))))
   })
+
+test.serial('a replaced value of another class gives one warning, and a new element none', t => {
+  const warn = sinon.stub(process, 'emitWarning')
+  t.teardown(() => warn.restore())
+  const put = (value: unknown, old: JavaNode): unknown =>
+    values.stored('count', OWN_CODEC.encode(value), store(old), [])
+  put(6, box('int', 5))
+  put([5, 'six'], javaList([box('int', 5)]))
+  t.false(warn.called)
+  put('6', box('int', 5))
+  put('7', box('int', 5))
+  t.is(warn.callCount, 1)
+  t.regex(String(warn.firstCall.args[0]), /"count", a java.lang.String has replaced a java.lang.Integer/)
+})
 
 const isNumeric = (value: unknown): boolean => typeof value === 'number' || typeof value === 'bigint'
 
