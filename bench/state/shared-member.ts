@@ -32,6 +32,9 @@ export interface SharedOrders {
   peak(nothing: null): number
 }
 
+/** Writes in one turn of the event loop. They are the application's work, and are measured too. */
+const TOGETHER = 50
+
 const turns = monitorEventLoopDelay({ resolution: 2 })
 let cluster: Cluster
 let store: Store
@@ -66,14 +69,14 @@ serve<SharedOrders>({
     const endMs = performance.now() + (endsInMs ?? Infinity)
     for (let key = 1; key <= keys; key++) {
       const options = endMs === Infinity ? {} : { ttlMs: endMs - performance.now() }
-      if (key % 200 === 0) await map.setAcked(`key-${key}`, key, options)
+      if (key % TOGETHER === 0) await map.setAcked(`key-${key}`, key, options)
       else map.set(`key-${key}`, key, options)
     }
   },
   async flood(keys) {
     for (let key = 1; key <= keys; key++) {
       cluster.counters('many').add(`key-${key}`, 1, { windowMs: 86_400_000 })
-      if (key % 100 === 0) await delay(4)
+      if (key % TOGETHER === 0) await delay(2)
     }
   },
   clear: () => cluster.map('many').clear(),

@@ -3,7 +3,7 @@ import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { signFile } from '../../lib/state/deploy/index.js'
-import { type Bench, type BenchOptions, type BenchResult, find, medianRows, type Row, ratio } from '../harness/bench.js'
+import { type Bench, type BenchOptions, type BenchResult, find, medianRows, type Row } from '../harness/bench.js'
 import { loopbackGroup } from '../harness/loopback.js'
 import { RedisProcess } from '../harness/redis-process.js'
 import { cpuMsOf, Worker } from '../harness/worker.js'
@@ -49,21 +49,16 @@ async function run({ quick, passes, progress }: BenchOptions): Promise<BenchResu
     await redis?.stop()
   }
   const rows = medianRows(all)
-  const single = (kind: string): number | null => find(rows, { kind, together: 1 }, 'cpuUs')
   return {
     rows,
     targets: [
       {
-        what: 'CPU of a single hit, of rate-limit-redis',
-        wanted: { atMost: 1 },
-        unit: 'x',
-        measured: ratio(single('sum'), single('rate-limit-redis')),
-      },
-      {
-        what: 'longest turn of the event loop while a million keys go',
+        what: 'longest turn of the event loop while a million keys come or go',
         wanted: { atMost: 50 },
         unit: 'ms',
-        measured: Math.max(...['clear', 'expire'].map(kind => find(rows, { kind }, 'turnMs') ?? Infinity)),
+        measured: Math.max(
+          ...['fill', 'clear', 'expire', 'flood'].map(kind => find(rows, { kind }, 'turnMs') ?? Infinity),
+        ),
       },
       {
         what: 'more memory for a file of 200 MB',

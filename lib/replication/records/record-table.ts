@@ -65,6 +65,8 @@ export class RecordTable {
   readonly #entries = new RecordEntries()
   readonly #arena: RecordArena
   readonly #unpacked: ReplicaRecord[] = []
+  /** Records that were added since the last `pack`, while there was no room for them. */
+  readonly #newest: ReplicaRecord[] = []
   #hand = 0
   /** Where {@link compact} is in its round, and how many records it still has to visit. */
   #visited = 0
@@ -140,7 +142,7 @@ export class RecordTable {
     }
     const record = this.#unpack(key, entry)
     this.#arena.delete(entry)
-    this.set(key, record)
+    this.#list(key, record)
     return record
   }
 
@@ -181,6 +183,11 @@ export class RecordTable {
 
   /** Adds a record as an object, or replaces the packed one. */
   set(key: RecordKey, record: ReplicaRecord): void {
+    if (this.#shared.unpacked >= this.#unpackedMax && this.#newest.length < STEPS_MAX) this.#newest.push(record)
+    this.#list(key, record)
+  }
+
+  #list(key: RecordKey, record: ReplicaRecord): void {
     record.used = true
     record.place = this.#unpacked.length
     this.#entries.set(key, record)
@@ -241,6 +248,10 @@ export class RecordTable {
   /** Packs records if there are too many objects. Call it only when no code uses a record from `get`. */
   pack(): void {
     const unpacked = this.#unpacked
+    // New records go first, or a flood of them would evict those in use. They also die young then, so the garbage collector
+    // need not copy them (`npm run bench -- shared`).
+    for (let record = this.#newest.pop(); record !== undefined; record = this.#newest.pop())
+      if (unpacked[record.place] === record) this.#pack(record)
     // At most one round: a record used since the last call is packed only if it is still unused in the next round.
     const steps = Math.min(STEPS_MAX, unpacked.length)
     for (let step = 0; step < steps && this.#shared.unpacked > this.#unpackedMax; step++) {
@@ -251,9 +262,13 @@ export class RecordTable {
         this.#hand++
         continue
       }
-      this.#entries.pack(record, this.#put(record))
-      this.#unlist(record)
+      this.#pack(record)
     }
+  }
+
+  #pack(record: ReplicaRecord): void {
+    this.#entries.pack(record, this.#put(record))
+    this.#unlist(record)
   }
 
   /**

@@ -60,6 +60,20 @@ test('a record in use stays the same object', t => {
   }
 })
 
+test('a flood of new records evicts none that were there before', t => {
+  const table = new RecordTable(20)
+  const all = Array.from({ length: 500 }, (_, at) => record(at + 1, Buffer.from('x')))
+  for (const one of all) {
+    table.set(one.key, one)
+    table.pack()
+  }
+  t.is(table.unpacked, 20)
+  for (const one of all.slice(0, 20)) t.is(table.peek(one.key), one)
+  const usedAgain = table.get(all[99]!.key)!
+  table.pack()
+  t.is(table.peek(usedAgain.key), usedAgain)
+})
+
 test('a table behaves like a map, whichever records are packed', t => {
   const step = fc.record({
     kind: fc.constantFrom('set', 'get', 'change', 'delete', 'tick'),
