@@ -1,5 +1,5 @@
 /** Work on many keys leaves the event loop to others after so many. They take about 5 ms (`npm run bench -- shared`). */
-export const SLICE = 100
+export const SLICE = 50
 
 /** Calls `run` for all items, a slice in each turn of the event loop. `soon` calls back in a later turn. */
 export async function inSlices<T>(
