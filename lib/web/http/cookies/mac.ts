@@ -17,23 +17,20 @@ export class Mac {
 
   constructor(secret: string) {
     const whole = Buffer.from(secret)
-    const key = whole.length > BLOCK_BYTES ? digestOf(whole) : whole
+    const key = whole.length > BLOCK_BYTES ? hash('sha256', whole, 'buffer') : whole
     this.#inner = padded(key, 0x36, 0)
     this.#outer = padded(key, 0x5c, DIGEST_BYTES)
   }
 
-  of(text: string): Buffer {
+  /** In base64url. */
+  of(text: string): string {
     const length = BLOCK_BYTES + Buffer.byteLength(text)
     if (length > this.#inner.length) this.#inner = Buffer.concat([this.#inner], length)
     this.#inner.write(text, BLOCK_BYTES)
-    this.#outer.set(digestOf(this.#inner.subarray(0, length)), BLOCK_BYTES)
-    return digestOf(this.#outer)
+    // Node gives a digest faster as a string than as a Buffer.
+    this.#outer.write(hash('sha256', this.#inner.subarray(0, length), 'binary'), BLOCK_BYTES, 'binary')
+    return hash('sha256', this.#outer, 'base64url')
   }
-}
-
-/** Node needs 0.4 µs less to give the digest as a string than as a Buffer. */
-function digestOf(bytes: Buffer): Buffer {
-  return Buffer.from(hash('sha256', bytes, 'binary'), 'binary')
 }
 
 function padded(key: Buffer, pad: number, more: number): Buffer {

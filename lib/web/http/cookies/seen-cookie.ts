@@ -9,11 +9,12 @@ export const TOKENS_MAX = 4
 export const SEATS = 4
 /** How many of these cookies are read in one request. */
 const FOUND_MAX = 16
-const MAC_BYTES = 16
-/** Length of the same bytes in base64url. */
+/** A signature has 16 bytes. In base64url these are 21 letters and two bits of a further one. */
 const MAC_LENGTH = 22
+const BASE64URL = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
+const FIRST_TWO_BITS = 0b110000
 const VALUE = /^(?:[\w-]{22}\.[0-9a-z]{1,11}~){1,4}[\w-]{22}$/
-const DECISIVE_VALUE = /^([\w-]{22}\.[0-9a-z]{1,11})~([0-9a-z]{1,9})~[\w-]{22}$/
+const DECISIVE_VALUE = /^[\w-]{22}\.[0-9a-z]{1,11}~[0-9a-z]{1,9}~[\w-]{22}$/
 
 /** For how long a member that lacks a client's decisive write refuses that client. */
 export const DECISIVE_MS = 60_000
@@ -86,10 +87,9 @@ export class SeenCookie {
   /** The client's decisive write, unless its time is over. Does not check the signature of `value`. */
   decisive(header: string, nowMs: () => number): { readonly token: string; readonly value: string } | undefined {
     const value = cookieIn(header, this.#decisivePrefix)
-    const [, token, end = ''] = (value !== undefined && DECISIVE_VALUE.exec(value)) || []
-    return value !== undefined && token !== undefined && nowMs() < Number.parseInt(end, 36)
-      ? { token, value }
-      : undefined
+    if (value === undefined || !DECISIVE_VALUE.test(value)) return undefined
+    const cut = value.indexOf('~')
+    return nowMs() < Number.parseInt(value.slice(cut + 1), 36) ? { token: value.slice(0, cut), value } : undefined
   }
 
   /** The signed value for a decisive write. */
@@ -100,18 +100,22 @@ export class SeenCookie {
   /** Whether the value is signed with one of the secrets. */
   isOurs(value: string): boolean {
     const end = value.lastIndexOf('~')
-    const mac = Buffer.from(value.slice(end + 1), 'base64url')
+    const mac = Buffer.from(value.slice(end + 1))
     const tokens = value.slice(0, end)
-    return mac.length === MAC_BYTES && this.#macs.some(one => timingSafeEqual(mac, this.#sign(tokens, one)))
+    return (
+      mac.length === MAC_LENGTH && this.#macs.some(one => timingSafeEqual(mac, Buffer.from(this.#sign(tokens, one))))
+    )
   }
 
   /** The signed value for these tokens, oldest first. If there are more than {@link TOKENS_MAX}, the newest count. */
   value(tokens: readonly string[]): string {
     const text = tokens.slice(-TOKENS_MAX).join('~')
-    return `${text}~${this.#sign(text, this.#macs[0] as Mac).toString('base64url')}`
+    return `${text}~${this.#sign(text, this.#macs[0] as Mac)}`
   }
 
-  #sign(tokens: string, mac: Mac): Buffer {
-    return mac.of(this.#purpose + tokens).subarray(0, MAC_BYTES)
+  #sign(tokens: string, mac: Mac): string {
+    const whole = mac.of(this.#purpose + tokens)
+    const last = BASE64URL.indexOf(whole.charAt(MAC_LENGTH - 1)) & FIRST_TWO_BITS
+    return whole.slice(0, MAC_LENGTH - 1) + BASE64URL.charAt(last)
   }
 }

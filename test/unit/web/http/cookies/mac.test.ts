@@ -9,7 +9,7 @@ test('it gives the same as the HMAC of Node, for keys and texts of any length an
   fc.assert(
     fc.property(text, fc.array(text, { minLength: 1, maxLength: 5 }), (secret, texts) => {
       const mac = new Mac(secret)
-      for (const one of texts) t.deepEqual(mac.of(one), createHmac('sha256', secret).update(one).digest())
+      for (const one of texts) t.is(mac.of(one), createHmac('sha256', secret).update(one).digest('base64url'))
     }),
   )
 })

@@ -1,3 +1,4 @@
+import { createHmac } from 'node:crypto'
 import test from 'ava'
 import fc from 'fast-check'
 import { writeToken } from '../../../../../lib/sessions/session/write-token.js'
@@ -67,4 +68,13 @@ test('all of them are found, also several of one name, of many the first sixteen
     { seat: 1, value: '' },
   ])
   t.is(cookie.find('seen=a; '.repeat(100)).length, 16)
+})
+
+test('the signature is the first half of an HMAC, as earlier releases expect', t => {
+  fc.assert(
+    fc.property(token, one => {
+      const half = createHmac('sha256', 'new').update(`seen~sid~${one}`).digest().subarray(0, 16)
+      t.is(cookie.value([one]), `${one}~${half.toString('base64url')}`)
+    }),
+  )
 })
