@@ -3,8 +3,10 @@ import type { AddressInfo } from 'node:net'
 import anyTest from 'ava'
 import express from 'express'
 import session from 'express-session'
+import sinon from 'sinon'
+import { SeenCookie } from '../../lib/web/http/cookies/seen-cookie.js'
 import { TribelineStore } from '../../lib/web/http/express.js'
-import { Browser, secret, type VisitHandler } from '../conformance/adapter-suite.js'
+import { Browser, counting, secret, type VisitHandler } from '../conformance/adapter-suite.js'
 import { adapters } from '../conformance/adapters.js'
 import { visitTwoServers } from '../conformance/two-servers.js'
 import { until } from '../helpers/loopback-cluster.js'
@@ -39,6 +41,19 @@ test('parallel requests on several servers lose nothing', async t => {
   await browser.get('/first')
   await Promise.all(Array.from({ length: 20 }, (_, index) => browser.at(ports[index % 2]!, `/n${index}`)))
   for (const port of ports) t.is((await browser.at(port, '/')).text, '21')
+})
+
+test('an owner checks the signature of the last write only if it lacks that write', async t => {
+  const isOurs = sinon.spy(SeenCookie.prototype, 'isOurs')
+  t.teardown(() => isOurs.restore())
+  const browser = new Browser(await adapters[0]!.serve(t, { cluster: servers.holder, secret }, counting))
+  await browser.get('/')
+  t.is((await browser.get('/')).text, '2')
+  t.false(isOurs.called)
+  for (const [name, value] of browser.cookies)
+    if (name.startsWith('tribeline_seen')) browser.cookies.set(name, value.replace(/\.\w+~/, '.zzzz~'))
+  t.like(await browser.get('/'), { status: 200, text: '3' })
+  t.true(isOurs.alwaysReturned(false))
 })
 
 test('a server that holds no sessions learns when a session ends that it uses', async t => {

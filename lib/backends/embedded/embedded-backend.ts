@@ -130,9 +130,7 @@ export class EmbeddedBackend implements SessionBackend {
     const { keyOf } = this.#deps
     const store = this.topology.storeOf(keyOf(id))
     if (store === undefined) return undefined
-    // The client may also know of writes to its earlier sessions.
-    const partition = store.partitionOf(id)
-    const own = seen.filter(({ origin }) => isOfPartition(origin) && partitionOfOrigin(origin) === partition)
+    const own = writesTo(store.partitionOf(id), seen)
     // A pause that is noticed only after the load would make the new record count as old.
     const { epoch } = this.freshness
     return store.load(id, own, isPeek)?.then(outcome => {
@@ -140,6 +138,14 @@ export class EmbeddedBackend implements SessionBackend {
       // The process was paused meanwhile, so the response may be old.
       return loadsLeft > 1 ? (this.#load(id, seen, isPeek, loadsLeft - 1) ?? this.stateOf(id)) : 'unavailable'
     })
+  }
+
+  isCurrent(id: string, seen: readonly Dot[]): boolean {
+    const key = this.#deps.keyOf(id)
+    const store = this.topology.storeOf(key)
+    if (key === undefined || store === undefined) return false
+    const partition = store.partitionOf(id)
+    return store.copyWith(partition, writesTo(partition, seen))?.replica.has(key) === true
   }
 
   peek(id: string): Promise<SessionState> | undefined {
@@ -396,4 +402,9 @@ async function handOverPartitions(
   // Without time to wait, each copy reports at once.
   for (const { replica } of copies.values()) replica.handOver.start(0, report => reports.push(report), isLeaving)
   return reports
+}
+
+/** A client may also know of writes to its earlier sessions, in other partitions. */
+function writesTo(partition: number, seen: readonly Dot[]): Dot[] {
+  return seen.filter(({ origin }) => isOfPartition(origin) && partitionOfOrigin(origin) === partition)
 }

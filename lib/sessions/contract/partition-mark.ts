@@ -1,15 +1,27 @@
 import type { MemberId } from '../../channel/membership/member.js'
-import { creationDot, type RecordKey } from '../../replication/model/record-key.js'
+import type { RecordKey } from '../../replication/model/record-key.js'
 
 /** This bit is set in the last four digits of an origin that writes to a partition. The ids of members do not have it. */
 export const PARTITION_MARK = 0x8000
 
 /** Whether a write was made in a partition or an external store, and not in the scope that all members share. */
 export function isOfPartition(origin: MemberId): boolean {
-  return Number.parseInt(origin.slice(-4), 16) >= PARTITION_MARK
+  return markOf(origin) >= PARTITION_MARK
 }
 
 /** The same for a record. */
 export function isPartitioned(key: RecordKey): boolean {
-  return isOfPartition(creationDot(key).origin)
+  return markOf(key) >= PARTITION_MARK
+}
+
+/** The number in the last four digits of an origin, also within a key. One request asks many times, so it makes no strings. */
+export function markOf(text: MemberId | RecordKey): number {
+  const cut = text.indexOf('#')
+  const end = cut === -1 ? text.length : cut
+  let mark = 0
+  for (let at = Math.max(0, end - 4); at < end; at++) {
+    const code = text.charCodeAt(at)
+    mark = mark * 16 + (code <= 57 ? code - 48 : (code | 32) - 87)
+  }
+  return mark
 }

@@ -1,7 +1,7 @@
 import type { Clock, Random, Runtime } from '../../base/runtime/runtime.js'
 import type { Channel } from '../../channel/channel.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
-import type { SeenDot } from '../../replication/model/stamp.js'
+import type { Dot, SeenDot } from '../../replication/model/stamp.js'
 import type { RecordMemory } from '../../replication/records/record-table.js'
 import type { HandOverReport } from '../../replication/repair/hand-over.js'
 import type { Freshness } from '../../replication/repair/stall-fence.js'
@@ -47,6 +47,8 @@ export interface SessionBackend {
    * Never rejects.
    */
   load(id: string, seen: readonly SeenDot[]): Promise<SessionState> | undefined
+  /** Whether this member owns the session and has these writes. Then `load` has nothing to do. */
+  isCurrent?(id: string, seen: readonly Dot[]): boolean
   /** As `load`, but it is no access, so the session does not live longer. */
   peek(id: string): Promise<SessionState> | undefined
   /** What this member knows without a request to others. Never remember it: a cache can evict the session at any time. */

@@ -4,6 +4,7 @@ import { warnOfUnknown } from '../../base/options.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange } from '../../replication/model/record-store.js'
+import type { SeenDot } from '../../replication/model/stamp.js'
 import { type FreshWaits, untilCaughtUp } from '../../replication/repair/fresh-waits.js'
 import type { Freshness } from '../../replication/repair/stall-fence.js'
 import type { StoredReceipt } from '../../replication/stored-writes.js'
@@ -49,7 +50,7 @@ const IDS_TRIED = 32
 export interface ManagerBackend
   extends Pick<
     SessionBackend,
-    'hasAllLocally' | 'mayBeSplit' | 'load' | 'peek' | 'stateOf' | 'hasExpired' | 'placedId' | 'watch'
+    'hasAllLocally' | 'mayBeSplit' | 'load' | 'isCurrent' | 'peek' | 'stateOf' | 'hasExpired' | 'placedId' | 'watch'
   > {
   readonly index: Pick<SessionIndex, 'scan'>
 }
@@ -179,6 +180,10 @@ export class DeltaManager implements SessionManager {
 
   stateOf(id: string): SessionState {
     return this.#serves ? this.#backend.stateOf(id) : 'unavailable'
+  }
+
+  isCurrent(id: string, tokens: readonly string[]): boolean {
+    return this.#serves && this.#backend.isCurrent?.(id, writesOf(tokens)) === true
   }
 
   peek(id: string): Promise<unknown> | undefined {
@@ -387,8 +392,7 @@ export class DeltaManager implements SessionManager {
   }
 
   readonly #load = (id: string, tokens: readonly string[] = []): Promise<'current' | 'stale'> | undefined => {
-    const seen = tokens.map(readSeenWrite).filter(dot => dot !== undefined)
-    return this.#checked(id, this.#serves ? this.#backend.load(id, seen) : undefined)
+    return this.#checked(id, this.#serves ? this.#backend.load(id, writesOf(tokens)) : undefined)
   }
 
   /** Turns the state `unavailable` into a rejection. */
@@ -455,6 +459,10 @@ export class DeltaManager implements SessionManager {
     this.#deps.store.invalidate(key, {}, invalidationWrites('expired'))
     this.#count.committed++
   }
+}
+
+function writesOf(tokens: readonly string[]): SeenDot[] {
+  return tokens.map(readSeenWrite).filter(dot => dot !== undefined)
 }
 
 /** The backend of a manager without a cluster. */

@@ -1,8 +1,8 @@
 import { hashText } from '../../../base/collections/hash64.js'
 import { firstIdAt, type MemberId } from '../../../channel/membership/member.js'
-import { creationDot, type RecordKey } from '../../../replication/model/record-key.js'
+import type { RecordKey } from '../../../replication/model/record-key.js'
 import { isHexId } from '../../../sessions/contract/hex-ids.js'
-import { PARTITION_MARK } from '../../../sessions/contract/partition-mark.js'
+import { markOf, PARTITION_MARK } from '../../../sessions/contract/partition-mark.js'
 
 /** Digits of the time in an id, and of the part that two openings of one process share. */
 const TIME_DIGITS = 12
@@ -39,12 +39,12 @@ export function isOpeningOf(process: MemberId, origin: MemberId): boolean {
 
 /** The partition in which something was written under this id. */
 export function partitionOfOrigin(origin: MemberId): number {
-  return Number.parseInt(origin.slice(-4), 16) & ~PARTITION_MARK
+  return markOf(origin) & ~PARTITION_MARK
 }
 
 /** The partition in which a record was created, and stays. */
 export function partitionOfKey(key: RecordKey): number {
-  return partitionOfOrigin(creationDot(key).origin)
+  return markOf(key) & ~PARTITION_MARK
 }
 
 /** The partition of a session id, or of any other string that decides where a record is stored. */

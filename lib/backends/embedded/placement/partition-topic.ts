@@ -51,8 +51,13 @@ export function headOf(kind: number, { partition, fromMs, toMs }: Head): Buffer 
 /** Reads the head of a replica's message. Undefined if it is too short. */
 export function readHead(payload: Uint8Array): Head | undefined {
   if (payload.length < HEAD_BYTES) return undefined
-  const bytes = Buffer.from(payload.buffer, payload.byteOffset, HEAD_BYTES)
-  return { partition: bytes.readUInt16BE(1), fromMs: bytes.readUIntBE(3, 6), toMs: bytes.readUIntBE(9, 6) }
+  return { partition: numberIn(payload, 1, 3), fromMs: numberIn(payload, 3, 9), toMs: numberIn(payload, 9, HEAD_BYTES) }
+}
+
+function numberIn(bytes: Uint8Array, start: number, end: number): number {
+  let number = 0
+  for (let at = start; at < end; at++) number = number * 256 + (bytes[at] as number)
+  return number
 }
 
 /** What follows the head. */
@@ -76,13 +81,18 @@ export class PartitionTopic implements Topic {
   readonly #openedAtMs: number
   #listener: TopicListener | undefined
   #fellows: readonly Fellow[] = []
+  /** The same, as the replica knows them. */
   #members: readonly Member[] = []
+  /** The receivers and the head of a message to all of them. */
+  #all: readonly MemberId[] = []
+  readonly #headToAll: Buffer
 
   constructor(outer: Topic, partition: number, openedAtMs: number) {
     this.#outer = outer
     this.#throttle = new RepairThrottle(outer)
     this.#partition = partition
     this.#openedAtMs = openedAtMs
+    this.#headToAll = this.#head(0)
     this.name = `${outer.name}:${partition}`
     this.local = this.#known({ member: outer.local, openedAtMs })
     this.payloadBytesMax = (outer.payloadBytesMax ?? 60_000 + HEAD_BYTES) - HEAD_BYTES
@@ -107,6 +117,7 @@ export class PartitionTopic implements Topic {
     if (sameFellows(before, fellows)) return
     this.#fellows = fellows
     this.#members = fellows.map(fellow => this.#known(fellow))
+    this.#all = fellows.map(({ member }) => member.id)
     for (const fellow of before) {
       if (!has(fellows, fellow)) this.#listener?.memberDisappeared?.(this.#known(fellow), why(fellow))
     }
@@ -118,9 +129,9 @@ export class PartitionTopic implements Topic {
   /** A message for this replica. `isWrite`: it would be acknowledged as merged. */
   receive(body: Uint8Array, from: Member, { fromMs, toMs }: Head, isWrite: boolean): DeliveryOutcome {
     if (this.#listener === undefined || (toMs !== 0 && toMs !== this.#openedAtMs)) return 'rejected'
-    const fellow = this.#fellows.find(({ member, openedAtMs }) => member.id === from.id && openedAtMs === fromMs)
-    if (fellow === undefined || (isWrite && this.isSilent)) return 'deferred'
-    return this.#listener.receive(body, this.#known(fellow))
+    const at = this.#fellows.findIndex(({ member, openedAtMs }) => member.id === from.id && openedAtMs === fromMs)
+    if (at === -1 || (isWrite && this.isSilent)) return 'deferred'
+    return this.#listener.receive(body, this.#members[at] as Member)
   }
 
   /** A write by a member that does not own the partition. */
@@ -145,19 +156,18 @@ export class PartitionTopic implements Topic {
   }
 
   send(payload: Uint8Array, options: TopicSendOptions = {}, settled?: (receipt: SendReceipt) => void): void {
-    const { to, rest = [] } = options
-    const targets = to === undefined ? this.#fellows : this.#fellows.filter(fellow => to.includes(this.idOf(fellow)))
-    const only = to !== undefined && targets.length === 1 ? targets[0] : undefined
-    const head = headOf(TO_REPLICA, {
-      partition: this.#partition,
-      fromMs: this.#openedAtMs,
-      toMs: only?.openedAtMs ?? 0,
-    })
-    const ids = targets.map(({ member }) => member.id)
+    const { to, rest = [], ack, copies, timeoutMs, key, bulk } = options
+    const chosen = to && this.#fellows.filter(fellow => to.includes(this.idOf(fellow)))
+    const head = chosen?.length === 1 ? this.#head((chosen[0] as Fellow).openedAtMs) : this.#headToAll
+    const ids = chosen?.map(({ member }) => member.id) ?? this.#all
     const message = Buffer.concat([head, payload, ...rest])
     const kind = rest.length === 0 ? repeatedKind(payload) : undefined
-    if (kind === undefined) this.#outer.send(message, { ...options, rest: undefined, to: ids }, settled)
+    if (kind === undefined) this.#outer.send(message, { to: ids, ack, copies, timeoutMs, key, bulk }, settled)
     else for (const id of ids) this.#throttle.send(message, kind, id)
+  }
+
+  #head(toMs: number): Buffer {
+    return headOf(TO_REPLICA, { partition: this.#partition, fromMs: this.#openedAtMs, toMs })
   }
 
   close(): void {

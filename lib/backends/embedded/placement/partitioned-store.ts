@@ -184,9 +184,8 @@ export class PartitionedStore implements RecordStore {
   load(id: string, all: readonly Dot[], isPeek = false): Promise<LoadOutcome> | undefined {
     const seen = this.#lost.size === 0 ? all : all.filter(dot => !this.#lost.has(dotText(dot)))
     const partition = this.partitionOf(id)
-    const copy = this.partitions.copies.get(partition)
-    const isHere = copy?.serves === true && !copy.isBehind && copy.covers(seen)
-    if (!isHere) return this.#load(partition, id, seen, isPeek)
+    const copy = this.copyWith(partition, seen)
+    if (copy === undefined) return this.#load(partition, id, seen, isPeek)
     const key = this.#deps.keyOf(id)
     if (key !== undefined && copy.replica.has(key)) return undefined
     // A member with all partitions believes its own copy, as it does without any.
@@ -195,6 +194,12 @@ export class PartitionedStore implements RecordStore {
     // It has ended, because this copy has everything that the client has seen.
     if (key !== undefined) this.#nearCache.forget(partition, key)
     return undefined
+  }
+
+  /** This member's copy of a partition, if it is in sync and has these writes. */
+  copyWith(partition: number, seen: readonly Dot[]): PartitionCopy | undefined {
+    const copy = this.partitions.copies.get(partition)
+    return copy?.serves === true && !copy.isBehind && copy.covers(seen) ? copy : undefined
   }
 
   /**

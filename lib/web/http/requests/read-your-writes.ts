@@ -58,14 +58,15 @@ export class ReadYourWrites {
     this.#stats = stats
   }
 
-  /** The writes that the cookies name, if this application signed them. */
-  tokens(header: string): readonly string[] {
-    const values = this.cookie.find(header).map(({ value }) => value)
-    const tokens = values.flatMap(value => (this.cookie.isOurs(value) ? (this.cookie.tokens(value) ?? []) : []))
-    const decisive = this.cookie.decisive(header, this.#nowMs)
-    return decisive !== undefined && this.cookie.isOurs(decisive.value)
-      ? [...tokens, decisive.token + DECISIVE]
-      : tokens
+  /** The writes that the cookies name, if this application signed them. `isTrusted`: without that check. */
+  tokens(header: string, isTrusted = false): readonly string[] {
+    const { cookie } = this
+    const tokens: string[] = []
+    for (const { value } of cookie.find(header))
+      if (isTrusted || cookie.isOurs(value)) tokens.push(...(cookie.tokens(value) ?? []))
+    const decisive = cookie.decisive(header, this.#nowMs)
+    if (decisive !== undefined && (isTrusted || cookie.isOurs(decisive.value))) tokens.push(decisive.token + DECISIVE)
+    return tokens
   }
 
   /**

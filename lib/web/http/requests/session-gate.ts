@@ -184,9 +184,17 @@ export class SessionGate<R> {
     if (this.access.hasAllLocally) return admitted
     if (this.access.isOut) return this.unavailable()
     if (header === undefined) return admitted
-    const tokens = this.readYourWrites?.tokens(header) ?? NONE
-    if (this.#loader === 'store') return { ...admitted, tokens }
-    return this.#loadIds(this.cookie.ids(header, this.route.cookie), tokens, admitted, LOADS_MAX)
+    if (this.#loader === 'store') return { ...admitted, tokens: this.readYourWrites?.tokens(header) ?? NONE }
+    const ids = this.cookie.ids(header, this.route.cookie)
+    const loaded = ids.length === 1 ? this.#ownSession(ids[0] as string, header) : undefined
+    if (loaded !== undefined) return { kind: 'proceed', unseen: admitted.unseen, isStale: admitted.isStale, loaded }
+    return this.#loadIds(ids, this.readYourWrites?.tokens(header) ?? NONE, admitted, LOADS_MAX)
+  }
+
+  /** A session that is here with all writes that the cookies name. Nobody waits for these, so their signatures do not matter. */
+  #ownSession(id: string, header: string): Session | undefined {
+    const isCurrent = this.sessions.isCurrent?.(id, this.readYourWrites?.tokens(header, true) ?? NONE)
+    return isCurrent === true ? this.#open(id, this.#usualView) : undefined
   }
 
   #loadIds(
