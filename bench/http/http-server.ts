@@ -19,17 +19,19 @@ import { routeCookie, TribelineStore } from '../../lib/web/http/express.js'
 import dropIn from '../../lib/web/http/express-session.js'
 import { FastifySessionStore, fastifySession } from '../../lib/web/http/fastify.js'
 import { toDictionaryMode } from '../../lib/web/http/requests/dictionary-mode.js'
+import type { ClusterSessionOptions } from '../../lib/web/http/requests/session-options.js'
 import { type LoopbackGroup, loopbackOptions } from '../harness/loopback.js'
 import { certificate } from '../harness/redis-process.js'
 import { attributesOf } from '../harness/sessions.js'
 import { serve } from '../harness/worker.js'
 import { DELAYED } from './delay-line.js'
+import { Floor } from './floor.js'
 
 /**
  * The kind of session. `store`: the framework's session with our store.
  * `middleware`: `clusterSession`. `drop-in`: `tribeline/express-session`.
  */
-type HttpStack = 'none' | 'memory' | 'store' | 'middleware' | 'drop-in' | 'redis' | 'postgres'
+type HttpStack = 'none' | 'floor' | 'memory' | 'store' | 'middleware' | 'drop-in' | 'redis' | 'postgres'
 
 /** How a server is built. */
 export interface HttpServerConfig {
@@ -42,6 +44,8 @@ export interface HttpServerConfig {
   readonly isRedisEncrypted?: boolean
   /** Whether Express gets the trick that our middleware applies to it. */
   readonly isTuned?: boolean
+  /** The duties that our middleware leaves out. */
+  readonly lacks?: readonly ('peers' | 'encryption' | 'ack' | 'seenCookie')[]
   /** Whether Redis and the other members are behind the delay line. */
   readonly isDelayed?: boolean
   /** Where our sessions lie. Default: in the memory of all members. */
@@ -55,6 +59,9 @@ export interface HttpServerOrders {
   /** The port, or why there is none. */
   start(config: HttpServerConfig): Promise<{ port: number } | { missing: string }>
   members(): number
+  /** For the floor: returns the port for its peers. */
+  listen(): Promise<number>
+  dial(port: number): Promise<void>
   /** Asks the cluster so many times for all that an open page of an administrator shows. */
   refresh(times: number): Promise<void>
   /** Opens such a page, which asks every two seconds, or closes it. */
@@ -69,6 +76,7 @@ let shape = { sessions: 1, bytes: 1_000, attributes: 10 }
 type Bag = Record<string, unknown>
 
 let cluster: Cluster | undefined
+let floor: Floor
 let pageTimer: NodeJS.Timeout | undefined
 
 serve<HttpServerOrders>({
@@ -90,6 +98,8 @@ serve<HttpServerOrders>({
     }
   },
   members: () => cluster?.members.length ?? 0,
+  listen: () => floor.listen(),
+  dial: port => floor.dial(port),
   async refresh(times) {
     for (let n = 0; n < times; n++) await refresh()
   },
@@ -127,7 +137,7 @@ async function expressApp(config: HttpServerConfig): Promise<Express> {
     })
   }
   if (config.stack === 'middleware') {
-    app.use(clusterSession({ cluster: await join(config), secret: SECRET }))
+    app.use(clusterSession(await middlewareOptions(config)))
   } else if (config.stack === 'drop-in') {
     app.use(dropIn({ cluster: await join(config), secret: SECRET, resave: false, saveUninitialized: false }))
   } else if (config.stack !== 'none') {
@@ -155,9 +165,12 @@ interface FastifyApp {
 async function fastifyServer(config: HttpServerConfig): Promise<Server> {
   const app = (load('fastify') as (options?: object) => FastifyApp)()
   if (config.stack === 'middleware') {
-    await app.register(fastifySession, { cluster: await join(config), secret: SECRET })
+    await app.register(fastifySession, await middlewareOptions(config))
+  } else if (config.stack === 'floor') {
+    floor = new Floor(app as never)
   } else if (config.stack !== 'none') {
-    const store = config.stack === 'store' ? await mergingStore(app, config) : await storeOf(config)
+    const store =
+      config.stack === 'store' ? new FastifySessionStore({ cluster: await join(config) }) : await storeOf(config)
     await app.register(load('@fastify/cookie'))
     const more = store ? { store } : {}
     await app.register(load('@fastify/session'), {
@@ -175,10 +188,14 @@ async function fastifyServer(config: HttpServerConfig): Promise<Server> {
   return app.server
 }
 
-async function mergingStore(app: FastifyApp, config: HttpServerConfig): Promise<FastifySessionStore> {
-  const store = new FastifySessionStore({ cluster: await join(config) })
-  await app.register(store.plugin)
-  return store
+async function middlewareOptions(config: HttpServerConfig): Promise<ClusterSessionOptions> {
+  const { lacks = [] } = config
+  return {
+    cluster: await join(config),
+    secret: SECRET,
+    ...(lacks.includes('ack') && { ack: 'none' }),
+    ...(lacks.includes('seenCookie') && { seenCookie: false }),
+  }
 }
 
 async function storeOf(config: HttpServerConfig): Promise<Store | undefined> {
@@ -210,10 +227,11 @@ function poolOf({ postgres }: HttpServerConfig): Pool {
 }
 
 async function join(config: HttpServerConfig): Promise<Cluster> {
-  const { name, group, isDelayed } = config
+  const { name, group, isDelayed, lacks = [] } = config
   cluster = await createCluster({
     ...loopbackOptions(name, group, isDelayed ? DELAYED : undefined),
-    secret: SECRET,
+    ...(lacks.includes('peers') && { group: `${group.group}-${name}` }),
+    ...(!lacks.includes('encryption') && { secret: SECRET }),
     sessions: sessionsIn(config),
   })
   return cluster

@@ -38,7 +38,8 @@ const redises: RedisProcess[] = []
 
 serve<SideOrders>({
   async start({ stack, nodes, ...config }) {
-    const kind = serverOf(stack)
+    const kind = serverOf(stack, config.framework)
+    if (kind === undefined) return `not with ${config.framework}`
     const redisPort = kind.stack === 'redis' ? await startRedis(kind.isRedisEncrypted === true, config.isDelayed) : 0
     if (redisPort === undefined) return 'not installed: redis-server (Debian: apt-get install redis-server)'
     servers.push(...Array.from({ length: nodes }, () => new Worker<HttpServerOrders>('http/http-server.js')))
@@ -49,8 +50,12 @@ serve<SideOrders>({
       if ('missing' in started) return `not installed: ${started.missing}; ${INSTALL}`
       ports.push(started.port)
     }
+    for (const server of stack === 'floor' ? servers : []) {
+      const port = await server.ask('listen', undefined)
+      for (const other of servers) if (other !== server) await other.ask('dial', port)
+    }
     await load.ask('prepare', { ports, connections: CONNECTIONS, sessions: SESSIONS })
-    if (['none', 'memory', 'redis'].includes(kind.stack)) return undefined
+    if (['none', 'floor', 'memory', 'redis'].includes(kind.stack) || stack === 'alone') return undefined
     const members = await Promise.all(servers.map(server => server.ask('members', undefined)))
     if (members.some(count => count !== nodes - 1)) throw new Error(`Members see ${members} others of ${nodes - 1}`)
     return undefined

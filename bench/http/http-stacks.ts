@@ -1,22 +1,41 @@
 import type { HttpServerConfig } from './http-server.js'
 
+type Server = Pick<HttpServerConfig, 'stack' | 'home' | 'isRedisEncrypted' | 'isTuned' | 'lacks'>
+
 /** The kinds of session that `bench http` compares. */
 export const STACKS = [
   'none',
+  'floor',
   'memory',
   'redis',
   'redis-tls',
   'redis-tuned',
   'drop-in',
-  'backup',
   'middleware',
+  'backup',
   'store',
 ] as const
-export type Stack = (typeof STACKS)[number]
 
-/** How the servers of a stack are built. */
-export function serverOf(stack: Stack): Pick<HttpServerConfig, 'stack' | 'home' | 'isRedisEncrypted' | 'isTuned'> {
-  if (stack === 'backup') return { stack: 'drop-in', home: 'backup' }
-  if (stack === 'redis-tuned') return { stack: 'redis', isTuned: true }
-  return stack === 'redis-tls' ? { stack: 'redis', isRedisEncrypted: true } : { stack }
+/** Our middleware, with one more duty in each step. After the last one, only the cookie that names the last write is missing. */
+export const STEPS = ['alone', 'copied', 'encrypted', 'confirmed'] as const
+
+export type Stack = (typeof STACKS)[number] | (typeof STEPS)[number]
+
+const LACKS: Partial<Record<Stack, Server['lacks']>> = {
+  alone: ['peers', 'encryption', 'ack', 'seenCookie'],
+  copied: ['encryption', 'ack', 'seenCookie'],
+  encrypted: ['ack', 'seenCookie'],
+  confirmed: ['seenCookie'],
+}
+
+/** How the servers of a stack are built. Undefined if the framework does not have it. */
+export function serverOf(stack: Stack, framework: HttpServerConfig['framework']): Server | undefined {
+  const isExpress = framework === 'express'
+  if (stack === 'floor') return isExpress ? undefined : { stack }
+  if (stack === 'drop-in') return isExpress ? { stack } : undefined
+  if (stack === 'redis-tuned') return isExpress ? { stack: 'redis', isTuned: true } : undefined
+  if (stack === 'redis-tls') return { stack: 'redis', isRedisEncrypted: true }
+  if (stack === 'backup') return { stack: isExpress ? 'drop-in' : 'middleware', home: 'backup' }
+  const lacks = LACKS[stack]
+  return lacks === undefined ? { stack: stack as Server['stack'] } : { stack: 'middleware', lacks }
 }

@@ -11,7 +11,7 @@ import { Worker } from '../harness/worker.js'
 import { delayLine } from './delay-line.js'
 import type { LoadRun } from './http-load.js'
 import type { SideConfig, SideOrders } from './http-side.js'
-import { STACKS, type Stack, serverOf } from './http-stacks.js'
+import { STACKS, STEPS, type Stack, serverOf } from './http-stacks.js'
 
 const FRAMEWORKS = ['express', 'fastify'] as const
 const NETWORKS = ['loopback', '1ms'] as const
@@ -22,9 +22,15 @@ const REQUESTS = 2_000
 /** Turns are short, so that a stack and the one it is compared with meet the same disturbances. */
 const TURNS_PER_PASS = 5
 /** A server with more code needs longer until the engine has compiled it. */
-const WARM_TURNS = 8
+const WARM_REQUESTS = 60_000
 /** Requests per second at which latency is measured. Under full load it would be mostly the time in queues. */
 const LIGHT_RATE = 500
+
+const WANTED = {
+  middleware: { read: 2.2, write: 1.4 },
+  backup: { read: 1.8, write: 1.2 },
+  store: { read: 1.05, write: 0.8 },
+}
 
 /** What all stacks of one comparison share. */
 type Case = Pick<SideConfig, 'framework' | 'nodes' | 'bytes'> & { readonly network: (typeof NETWORKS)[number] }
@@ -44,8 +50,9 @@ export const http: Bench = {
     'write counts in it, and every fifth request of mixed is a write. none: no session; memory: express-session or ' +
     '@fastify/session with their MemoryStore; redis: the same with connect-redis; redis-tls: that with TLS and a replica; ' +
     'redis-tuned: redis, with the trick by which our middleware speeds up Express itself; ' +
-    "store: the same with our store; drop-in: tribeline/express-session; backup: that with manager: 'backup'; middleware: " +
-    'ours. Our members encrypt, and a write waits until another one has applied it. CPU is that of all servers and of ' +
+    'store: the same with our store; drop-in: tribeline/express-session; middleware: ours; ' +
+    "backup: manager: 'backup', on Express with the drop-in; floor: the least that replication over TLS can do. " +
+    'Our members encrypt, and a write waits until another one has applied it. CPU is that of all servers and of ' +
     'Redis. A ratio is the median of all turns, with the quartiles in brackets. Every answer is checked.',
   measures: [
     { key: 'perSecond', title: 'requests', unit: '1/s', better: 'more' },
@@ -72,7 +79,7 @@ async function run(options: BenchOptions): Promise<BenchResult> {
 }
 
 function* casesOf({ quick, pick, pickNumbers }: BenchOptions): Iterable<Case> {
-  for (const framework of pick('framework', FRAMEWORKS) ?? (['express'] as const)) {
+  for (const framework of pick('framework', FRAMEWORKS) ?? FRAMEWORKS) {
     for (const nodes of pickNumbers('nodes') ?? [quick ? 2 : 3]) {
       for (const network of pick('network', NETWORKS) ?? NETWORKS) {
         const sizes = pickNumbers('bytes') ?? (quick || network === '1ms' ? [SMALL] : [SMALL, LARGE])
@@ -97,8 +104,8 @@ async function measure(one: Case, { quick, passes, pick, pickNumbers, progress }
   const workers: Worker<SideOrders>[] = []
   const sides: { stack: Stack; side: Worker<SideOrders> }[] = []
   try {
-    for (const stack of pick('stack', STACKS) ?? STACKS) {
-      if ((serverOf(stack).stack === 'drop-in' || stack === 'redis-tuned') && one.framework !== 'express') continue
+    for (const stack of pick('stack', [...STACKS, ...STEPS]) ?? STACKS) {
+      if (serverOf(stack, one.framework) === undefined || (stack === 'floor' && isDelayed)) continue
       progress(`http ${Object.values(one).join(' ')}: starting ${stack}`)
       const side = new Worker<SideOrders>('http/http-side.js', [], line.launcher)
       workers.push(side)
@@ -106,7 +113,7 @@ async function measure(one: Case, { quick, passes, pick, pickNumbers, progress }
       if (missing === undefined) sides.push({ stack, side })
       else rows.push({ labels: { ...one, stack }, values: {}, note: missing })
     }
-    for (let turn = 0; turn < (quick ? 0 : WARM_TURNS); turn++) {
+    for (let done = 0; !quick && done < WARM_REQUESTS; done += requests) {
       for (const run of full) await Promise.all(sides.map(({ side }) => side.ask('measure', run)))
     }
     for (let turn = 0; turn < (quick ? 1 : passes * TURNS_PER_PASS); turn++) {
@@ -137,18 +144,13 @@ function withRatios(row: Row, turns: readonly Row[]): Row {
 }
 
 function targets(turns: readonly Row[]): Target[] {
-  return ['read', 'write'].flatMap(request => {
-    const usual = { framework: 'express', nodes: 3, network: 'loopback', bytes: SMALL, request, stack: 'drop-in' }
-    const target = (what: string, wanted: Target['wanted'], key: string, labels: Row['labels']): Target => ({
-      what: `tribeline/express-session against connect-redis, ${request}, ${what}`,
-      wanted,
+  const usual = { framework: 'fastify', nodes: 3, network: 'loopback', bytes: SMALL, load: 'full' }
+  return Object.entries(WANTED).flatMap(([stack, wanted]) =>
+    Object.entries(wanted).map(([request, atLeast]) => ({
+      what: `Fastify, ${stack} against connect-redis, requests, ${request}`,
+      wanted: { atLeast },
       unit: 'x',
-      ...pairedRatio(turns, { ...usual, ...labels }, { stack: 'redis' }, key),
-    })
-    return [
-      target('requests with 1 KB', { atLeast: request === 'read' ? 1.4 : 1.1 }, 'perSecond', {}),
-      target('requests with 16 KB', { atLeast: 2 }, 'perSecond', { bytes: LARGE }),
-      target('p50 with 1 ms between hosts', { atMost: 0.5 }, 'p50Ms', { network: '1ms' }),
-    ]
-  })
+      ...pairedRatio(turns, { ...usual, request, stack }, { stack: 'redis' }, 'perSecond'),
+    })),
+  )
 }

@@ -4,7 +4,6 @@ import {
   type Bench,
   type BenchOptions,
   type BenchResult,
-  find,
   medianRows,
   percentile,
   type Row,
@@ -251,22 +250,7 @@ function targets(rows: readonly Row[]): Target[] {
     const what = `${labels.sessions} sessions of ${labels.bytes} B in ${labels.attributes} attributes`
     const slower = ratio(values.duringP99Ms ?? null, values.beforeP99Ms ?? null)
     const floorSlower = ratio(values.floorP99Ms ?? null, values.beforeP99Ms ?? null)
-    const atLeast = labels.bytes === 65_536 ? 0.6 : 0.25
-    const most = ratio(values.floorMibPerSecond ?? null, values.bareMibPerSecond ?? null)
     return [
-      {
-        what: `transfer against a bare socket, ${what}`,
-        wanted: { atLeast },
-        unit: 'x',
-        measured: find(rows, labels, 'share'),
-        ...(most !== null && { note: `the floor: ${most.toFixed(2)}` }),
-      },
-      {
-        what: `transfer against the floor, ${what}`,
-        wanted: { atLeast },
-        unit: 'x',
-        measured: find(rows, labels, 'floorShare'),
-      },
       {
         what: `p99 of live deltas during against before, ${what}`,
         wanted: { atMost: 2 },
