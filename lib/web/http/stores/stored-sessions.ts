@@ -311,7 +311,8 @@ export class StoredSessions<R = never> {
     const receipt = this.end(sid, isReadOnly)
     // A member that has the end makes no more successors, so the request must not overtake the end.
     const ask = (): void => this.sessions.endSuccessors?.(this.#prefix + sid)
-    receipt?.then(ask, ask)
+    if (receipt === undefined) ask()
+    else receipt.then(ask, ask)
     return receipt
   }
 

@@ -5,6 +5,7 @@ import type { Readable } from 'node:stream'
 import fastifyCookie from '@fastify/cookie'
 import test, { type ExecutionContext } from 'ava'
 import fastify from 'fastify'
+import sinon from 'sinon'
 import { FastifySessionStore } from '../../../../../lib/web/http/fastify.js'
 import { Browser } from '../../../../conformance/adapter-suite.js'
 import { fastifySession, fastifySession112 } from '../../../../conformance/session-libraries.js'
@@ -109,6 +110,21 @@ async function serve112(
 }
 
 for (const isOurs of [true, false]) {
+  test(`11.2 with ${isOurs ? 'our' : 'its own'} store: the old cookie cannot end a regenerated session`, async t => {
+    const store = isOurs ? new FastifySessionStore({ sessions: oneManager().sessions }) : undefined
+    const port = await serve112(t, store, async (url, current) => {
+      if (url === '/login') await current().regenerate()
+      if (url === '/login') current().user = 'ann'
+      if (url === '/logout') await current().destroy()
+    })
+    const browser = new Browser(port)
+    await browser.get('/login')
+    const old = new Browser(port, browser.cookies)
+    await browser.get('/login')
+    t.is((await old.get('/logout')).status, 200)
+    t.regex((await browser.get('/')).text, /ann/)
+  })
+
   for (const ending of ['destroy', 'regenerate'] as const) {
     for (const late of ['save', 'regenerate'] as const) {
       test(`11.2 with ${isOurs ? 'our' : 'its own'} store: a late ${late} after ${ending} gets ENOENT`, async t => {
@@ -148,6 +164,20 @@ test('11.2: a regenerated session has its own key, so a late write at another me
     [...one.sessions].map(session => [session.id, session.names()]),
     [[id, ['/login', '/']]],
   )
+})
+
+test('11.2: a destroy that has heard only of the end of its session still asks to end the successor', async t => {
+  const { sessions } = oneManager()
+  const endSuccessors = sinon.spy(sessions, 'endSuccessors')
+  const port = await serve112(t, new FastifySessionStore({ sessions }), async (url, current) => {
+    if (url !== '/logout') return
+    await [...sessions][0]?.invalidate()
+    await current().destroy()
+  })
+  const browser = new Browser(port)
+  const { id } = JSON.parse((await browser.get('/')).text)
+  await browser.get('/logout')
+  t.deepEqual(endSuccessors.args, [[id]])
 })
 
 const LEAN = { rolling: false, saveUninitialized: false }
