@@ -1,6 +1,6 @@
-import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { connect } from 'node:net'
+import { threadId } from 'node:worker_threads'
 
 /** Below the ephemeral ports, which any outgoing connection may take in the meantime. */
 export const PORT_MIN = 20_000
@@ -11,8 +11,8 @@ export const PORT_MAX = 30_000
 
 const TRIES_MAX = 50
 
-/** It begins at random, so that two runs at the same time rarely choose the same port. */
-let next = randomInt(FREE_PORT_MIN, PORT_MAX)
+/** A port counts as free until its server has started. So the threads of a process begin far apart, and so do most processes. */
+let next = FREE_PORT_MIN + ((process.pid * 7_919 + threadId * 310) % (PORT_MAX - FREE_PORT_MIN))
 
 /** A free port of 127.0.0.1. Each call gives another one, also if nobody listens on the earlier ones yet. */
 export function freePort(): Promise<number> {
