@@ -55,6 +55,8 @@ interface Place {
   readonly declared?: string
   /** If the model is only a neighbour in its list or map, the value need not fit. */
   readonly isReplaced: boolean
+  /** An object whose class Java probably expects, if that is not certain. Default: the model, if it is replaced. */
+  readonly expected?: JavaNode | undefined
   /** Whether it is within a Java object. */
   readonly isInObject?: boolean | undefined
   readonly depth: number
@@ -132,13 +134,13 @@ class Conversion {
     if (typeof result !== 'string') return result
     if (isReplaced && (model || JDK_VALUES.has(className)))
       refuse(path, `has the Java class ${printable(className)}, which ${result}`)
-    return this.#plain(value, place)
+    return this.#compared(this.#plain(value, place), place)
   }
 
   /** Another class is not refused, because the attribute may be one that only Node uses. */
-  #compared(node: JavaNode, { model, isReplaced }: Place): JavaNode {
-    if (isReplaced && model && node && classNameOf(node) !== classNameOf(model))
-      this.#changed ??= `a ${classNameOf(node)} has replaced a ${printable(classNameOf(model))}`
+  #compared(node: JavaNode, { model, isReplaced, expected = isReplaced ? model : undefined }: Place): JavaNode {
+    if (expected && node && classNameOf(node) !== classNameOf(expected))
+      this.#changed ??= `a ${classNameOf(node)} is where Java may expect a ${printable(classNameOf(expected))}`
     return node
   }
 
@@ -214,7 +216,10 @@ class Conversion {
     } else {
       if (!Array.isArray(value) && !(value instanceof Set)) return 'takes an array or a Set'
       const items = kind === 'set' ? [...new Set(value)] : [...value]
-      keys = all = this.#elements(items, keySample ? [keySample] : content, place)
+      all = this.#elements(items, keySample ? [keySample] : content, place)
+      // A Set of JavaScript can hold a constant both as an object and by its name.
+      if (kind === 'set') all = [...new Map(all.map(one => [one?.kind === 'enum' ? keyOf(one) : {}, one])).values()]
+      keys = all
     }
     if (keySample && keys.some(key => !key || classNameOf(key) !== classNameOf(keySample)))
       return 'takes only constants of its enum'
@@ -255,7 +260,8 @@ class Conversion {
       const isModel = isUniform || (!isGuess && (isReplaced || typeof item === 'object' || unbox(near) !== undefined))
       const model =
         same ?? (isModel ? near : undefined) ?? (declared === undefined ? undefined : this.#sampleOf(declared))
-      nodes.push(this.#value(item, { ...inside(place), model, isReplaced, ...(declared && { declared }) }))
+      const expected = same ?? (isUniform ? near : undefined)
+      nodes.push(this.#value(item, { ...inside(place), model, isReplaced, expected, ...(declared && { declared }) }))
     }
     if (hasOneClass && last && isPlainClass(classNameOf(last)))
       this.#checks.push(() => {
@@ -289,9 +295,10 @@ class Conversion {
       const key = hasNumbers && typeof given === 'string' && String(Number(given)) === given ? Number(given) : given
       const old = byKey.get(origins[at] ? keyOf(origins[at]) : key)
       const [oldKey, near] = old ?? neighbour
-      // Names are like fields: one has nothing to do with the class of another.
-      const isField = old === undefined && textOf(oldKey) !== undefined && near && !isPlainClass(classNameOf(near))
-      const model = isField ? undefined : near
+      // Outside of Java objects, names are like fields: one has nothing to do with the class of another.
+      const isName = old === undefined && textOf(oldKey) !== undefined && place.isInObject !== true
+      const isPlain = !near || isPlainClass(classNameOf(near))
+      const model = isName && !isPlain ? undefined : near
       const isReplaced = place.isReplaced && old !== undefined
       const keyModel = old !== undefined || hasOneKind || typeof key !== 'string' ? oldKey : undefined
       pairs.push([
@@ -300,6 +307,7 @@ class Conversion {
           ...inside(place),
           model,
           isReplaced: isReplaced || hasValueType,
+          expected: isName && isPlain ? undefined : near,
           path: pathBelow(place.path, key),
         }),
       ])

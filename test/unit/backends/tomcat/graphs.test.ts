@@ -10,8 +10,11 @@ import {
   javaString,
   WRITES,
 } from '../../../../lib/backends/tomcat/java/classes.js'
+import { collectionOf, emptySet } from '../../../../lib/backends/tomcat/java/jdk-collections.js'
+import { JDK_VALUES } from '../../../../lib/backends/tomcat/java/jdk-values.js'
 import { restore, type StoredValue, store } from '../../../../lib/backends/tomcat/java/stored-value.js'
-import type { JavaNode, JavaObject } from '../../../../lib/backends/tomcat/java/tree.js'
+import { FLAG, type JavaNode, type JavaObject } from '../../../../lib/backends/tomcat/java/tree.js'
+import { unwrapJava } from '../../../../lib/backends/tomcat/java/unwrap-java.js'
 import { actionOf } from '../../../../lib/backends/tomcat/sessions/delta.js'
 import { JavaSession } from '../../../../lib/backends/tomcat/sessions/java-session.js'
 import { JavaValues } from '../../../../lib/backends/tomcat/sessions/java-values.js'
@@ -178,18 +181,51 @@ for (const [what, node, change, message] of [
     t.deepEqual(read(write(change(read(store(node))), store(node)) as StoredValue), change(read(store(node))))
   })
 
-test.serial('a replaced value of another class gives one warning, and a new element none', t => {
-  const warn = sinon.stub(process, 'emitWarning')
-  t.teardown(() => warn.restore())
-  const put = (value: unknown, old: JavaNode): unknown =>
-    values.stored('count', OWN_CODEC.encode(value), store(old), [])
-  put(6, box('int', 5))
-  put([5, 'six'], javaList([box('int', 5)]))
-  t.false(warn.called)
-  put('6', box('int', 5))
-  put('7', box('int', 5))
-  t.is(warn.callCount, 1)
-  t.regex(String(warn.firstCall.args[0]), /"count", a java.lang.String has replaced a java.lang.Integer/)
+const PRICE = JDK_VALUES.get('java.math.BigDecimal')?.write('1.50') as JavaNode
+const named = (value: JavaNode): JavaNode => javaMap([[javaString('a'), value]])
+const line = (id: number): JavaNode =>
+  javaMap([
+    [javaString('id'), long(id)],
+    [javaString('name'), javaString(`n${id}`)],
+  ])
+
+for (const [what, old, value, classes] of [
+  ['the same class', box('int', 5), 6, undefined],
+  ['a further name', named(box('int', 5)), { a: 5, b: 'six' }, undefined],
+  ['a further element of a mixed list', javaList([box('int', 5), javaString('a')]), [5, 'a', {}], undefined],
+  ['a replaced value', box('int', 5), '6', /String is .* java.lang.Integer/],
+  ['a further element', javaList([long(5)]), [5, 'six'], /String is .* java.lang.Long/],
+  ['an element that has moved', javaList([line(1), line(2)]), [{ id: '5', name: 'n2' }], /String is .* java.lang.Long/],
+  ['a further price', named(PRICE), { a: '1.50', b: '2' }, /String is .* java.math.BigDecimal/],
+] satisfies [string, JavaNode, unknown, RegExp | undefined][])
+  test.serial(`${what} gives ${classes ? 'one' : 'no'} warning of another class`, t => {
+    const warn = sinon.stub(process, 'emitWarning')
+    t.teardown(() => warn.restore())
+    for (const _ of [1, 2]) values.stored(what, OWN_CODEC.encode(value), store(old), [])
+    t.is(warn.callCount, classes ? 1 : 0)
+    if (classes) t.regex(String(warn.firstCall.args[0]), classes)
+  })
+
+test('in a field, the value of a new string key gets the class of the others', t => {
+  const old = store(javaObject(ENTITY, { values: [0, named(PRICE), null] }))
+  const entity = read(old)
+  entity.fields.left.b = '1.50'
+  t.deepEqual(read(write(entity, old) as StoredValue).fields.left.b, entity.fields.left.a)
+})
+
+test('a set holds a constant once, although it is added again by its name', t => {
+  const constant: JavaNode = {
+    kind: 'enum',
+    type: defineClass('shop.Size', '0', {}, FLAG.enum),
+    name: javaString('SMALL'),
+  }
+  const old = store(collectionOf(emptySet())?.with([constant]) as JavaNode)
+  const sizes = (unwrapJava(read(old)) as Set<unknown>).add('SMALL').add('LARGE')
+  const written = unwrapJava(read(write(sizes, old) as StoredValue)) as Set<Value>
+  t.deepEqual(
+    [...written].map(one => one.fields.name),
+    ['SMALL', 'LARGE'],
+  )
 })
 
 const isNumeric = (value: unknown): boolean => typeof value === 'number' || typeof value === 'bigint'
