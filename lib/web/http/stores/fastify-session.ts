@@ -209,7 +209,7 @@ export class FastifySessionStore {
       // From 11.2 on, applications rely on `destroy` to end a session that another request has regenerated.
       if (this.#stored.isReplaced(sid) && this.#stored.findLoaded(sid) === undefined)
         throw new SessionUnavailableError(
-          'Another request has just regenerated the session, so it may go on with a new id. Try again',
+          'Another request has just regenerated the session, so it may go on. Try again with its new cookie',
         )
       return this.#stored.endWithSuccessors(sid, isReadOnly)
     })

@@ -13,7 +13,7 @@ import {
 import { collectionOf, emptySet } from '../../../../lib/backends/tomcat/java/jdk-collections.js'
 import { JDK_VALUES } from '../../../../lib/backends/tomcat/java/jdk-values.js'
 import { restore, type StoredValue, store } from '../../../../lib/backends/tomcat/java/stored-value.js'
-import { FLAG, type JavaNode, type JavaObject } from '../../../../lib/backends/tomcat/java/tree.js'
+import type { JavaNode, JavaObject } from '../../../../lib/backends/tomcat/java/tree.js'
 import { unwrapJava } from '../../../../lib/backends/tomcat/java/unwrap-java.js'
 import { actionOf } from '../../../../lib/backends/tomcat/sessions/delta.js'
 import { JavaSession } from '../../../../lib/backends/tomcat/sessions/java-session.js'
@@ -216,7 +216,7 @@ test('in a field, the value of a new string key gets the class of the others', t
 test('a set holds a constant once, although it is added again by its name', t => {
   const constant: JavaNode = {
     kind: 'enum',
-    type: defineClass('shop.Size', '0', {}, FLAG.enum),
+    type: defineClass('shop.Size', '0', {}),
     name: javaString('SMALL'),
   }
   const old = store(collectionOf(emptySet())?.with([constant]) as JavaNode)
