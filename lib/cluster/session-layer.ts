@@ -2,6 +2,7 @@ import type { AdminParts } from '../admin/admin-host.js'
 import { EmbeddedBackend } from '../backends/embedded/embedded-backend.js'
 import { limitsOf } from '../backends/embedded/limit/limit-options.js'
 import { SessionLimit } from '../backends/embedded/limit/session-limit.js'
+import { InvalidStateError } from '../base/errors.js'
 import type { Clock, Runtime } from '../base/runtime/runtime.js'
 import { sleep } from '../base/runtime/time-limit.js'
 import { Warnings } from '../base/warnings.js'
@@ -173,7 +174,14 @@ function notices(channel: Channel, name: string, heard: (text: string) => void):
       return 'applied'
     },
   })
-  return text => topic.send(encodeText(text))
+  return text => {
+    try {
+      topic.send(encodeText(text))
+    } catch (error) {
+      // A request can outlast the channel.
+      if (!(error instanceof InvalidStateError)) throw error
+    }
+  }
 }
 
 /** Returns whether the member has its quorum, and warns if it refuses something for that reason. */

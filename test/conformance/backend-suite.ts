@@ -54,6 +54,9 @@ export function backendSuite(test: Register, setUp: SetUp): void {
   if (kind !== 'tomcat') {
     check('logout: it also ends the session that another member regenerates at the same time', async (t, group) => {
       await eventually(t, group, await regenerateBesideDestroy(t, group), 'nobody')
+      const [a] = group.web
+      await group.settled(a.leave())
+      t.notThrows(() => a.sessions.endSuccessors('of a logout that outlasts its member'))
     })
   }
 
