@@ -1,4 +1,5 @@
 import { once } from 'node:events'
+import { existsSync, readFileSync } from 'node:fs'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as delay } from 'node:timers/promises'
 import { rateLimit, type Store } from 'express-rate-limit'
@@ -24,8 +25,8 @@ export interface SharedOrders {
   clear(nothing: null): void
   /** Resolves when the map has this many records, and no memory of removed ones. */
   holds(records: number): Promise<void>
-  /** The longest turn of the event loop since the last call, in milliseconds. */
-  longestTurn(nothing: null): number
+  /** The longest turn of the event loop since the last call. `runningMs`: the longest without its waits for a core. */
+  longestTurn(nothing: null): { turnMs: number; runningMs: number }
   deploy(config: { deployDir: string; watchDir: string; publicKeys: string[] }): Promise<void>
   deployed(nothing: null): Promise<void>
   /** How far the resident memory has risen since `deploy`, in MiB. */
@@ -35,10 +36,14 @@ export interface SharedOrders {
 /** Writes in one turn of the event loop. They are the application's work, and are measured too. */
 const TOGETHER = 50
 
+/** Linux: the second number is how many nanoseconds this thread has waited for a core. */
+const THREAD_TIMES = '/proc/thread-self/schedstat'
+
 const turns = monitorEventLoopDelay({ resolution: 2 })
 let cluster: Cluster
 let store: Store
 let deployer: Deployer
+let runningMs = 0
 let startBytes = 0
 let peakBytes = 0
 
@@ -63,6 +68,7 @@ serve<SharedOrders>({
   async open() {
     await Promise.all([cluster.map('many').ready, cluster.counters('many').ready])
     turns.enable()
+    if (existsSync(THREAD_TIMES)) watchRunning()
   },
   async fill({ keys, endsInMs }) {
     const map = cluster.map('many')
@@ -86,9 +92,10 @@ serve<SharedOrders>({
     while (!isThere()) await delay(100)
   },
   longestTurn() {
-    const ms = turns.max / 1e6
+    const longest = { turnMs: turns.max / 1e6, runningMs }
     turns.reset()
-    return ms
+    runningMs = 0
+    return longest
   },
   async deploy(config) {
     deployer = await startDeployer({ cluster, ...config })
@@ -100,3 +107,14 @@ serve<SharedOrders>({
   },
   peak: () => (peakBytes - startBytes) / 2 ** 20,
 })
+
+/** Two busy members and the threads of their engines share the cores, so a turn can also be long because it was interrupted. */
+function watchRunning(): void {
+  const ownMs = (): number => performance.now() - Number(readFileSync(THREAD_TIMES, 'latin1').split(' ')[1]) / 1e6
+  let lastMs = ownMs()
+  setInterval(() => {
+    const nowMs = ownMs()
+    runningMs = Math.max(runningMs, nowMs - lastMs)
+    lastMs = nowMs
+  }, 2)
+}
