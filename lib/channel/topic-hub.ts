@@ -435,7 +435,6 @@ export class TopicHub {
 
 function receivers({ members }: Topic, { to }: TopicSendOptions): readonly Member[] {
   if (!to) return members
-  if (to.length === 1) return members.filter(({ id }) => id === to[0])
   const wanted = new Set(to)
   return members.filter(({ id }) => wanted.has(id))
 }

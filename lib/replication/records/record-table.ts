@@ -248,10 +248,7 @@ export class RecordTable {
   /** Packs records if there are too many objects. Call it only when no code uses a record from `get`. */
   pack(): void {
     const unpacked = this.#unpacked
-    // New records go first, or a flood of them would evict those in use. They also die young then, so the garbage collector
-    // need not copy them (`npm run bench -- shared`).
-    for (let record = this.#newest.pop(); record !== undefined; record = this.#newest.pop())
-      if (unpacked[record.place] === record) this.#pack(record)
+    if (this.#newest.length > 0) this.#packNewest()
     // At most one round: a record used since the last call is packed only if it is still unused in the next round.
     const steps = Math.min(STEPS_MAX, unpacked.length)
     for (let step = 0; step < steps && this.#shared.unpacked > this.#unpackedMax; step++) {
@@ -264,6 +261,15 @@ export class RecordTable {
       }
       this.#pack(record)
     }
+  }
+
+  /**
+   * New records go first, or a flood of them would evict those in use. They also die young then, so the garbage collector need not
+   * copy them. While a million keys are set, its pauses would otherwise be 15 to 35 ms, several times a second.
+   */
+  #packNewest(): void {
+    for (let record = this.#newest.pop(); record !== undefined; record = this.#newest.pop())
+      if (this.#unpacked[record.place] === record) this.#pack(record)
   }
 
   #pack(record: ReplicaRecord): void {
