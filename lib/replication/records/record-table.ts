@@ -264,7 +264,7 @@ export class RecordTable {
   }
 
   /**
-   * New records go first, or a flood of them would evict those in use. They also die young then, so the garbage collector need not
+   * New records go first, or a flood of them would evict those in use. The garbage collector then also need not
    * copy them. While a million keys are set, its pauses would otherwise be 15 to 35 ms, several times a second.
    */
   #packNewest(): void {

@@ -18,7 +18,7 @@ test('a request and a response of Express keep all their properties, also an acc
   const before = [req, res].map(Object.getOwnPropertyDescriptors)
   toDictionaryMode(req, res)
   t.deepEqual([req, res].map(Object.getOwnPropertyDescriptors), before)
-  t.is(Object.keys(res).at(-1), 'sendDate')
+  t.is(Object.keys(res).at(-1) === 'sendDate', /^2[0-3]\./.test(process.versions.node), 'it acts only before Node 24')
 })
 
 test('those of node:http are left alone', t => {
