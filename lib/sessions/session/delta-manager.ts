@@ -182,8 +182,9 @@ export class DeltaManager implements SessionManager {
     return this.#serves ? this.#backend.stateOf(id) : 'unavailable'
   }
 
-  isCurrent(id: string, tokens: readonly string[]): boolean {
-    return this.#serves && this.#backend.isCurrent?.(id, writesOf(tokens)) === true
+  /** Undefined if the backend owns no sessions, so that a request need not read its tokens for this. */
+  get isCurrent(): SessionManager['isCurrent'] {
+    return this.#backend.isCurrent === undefined ? undefined : this.#isCurrent
   }
 
   peek(id: string): Promise<unknown> | undefined {
@@ -394,6 +395,9 @@ export class DeltaManager implements SessionManager {
   readonly #load = (id: string, tokens: readonly string[] = []): Promise<'current' | 'stale'> | undefined => {
     return this.#checked(id, this.#serves ? this.#backend.load(id, writesOf(tokens)) : undefined)
   }
+
+  readonly #isCurrent = (id: string, tokens: readonly string[]): boolean =>
+    this.#serves && this.#backend.isCurrent?.(id, writesOf(tokens)) === true
 
   /** Turns the state `unavailable` into a rejection. */
   #checked(id: string, loaded: Promise<SessionState> | undefined): Promise<'current' | 'stale'> | undefined {

@@ -219,7 +219,7 @@ export interface SessionManager extends Iterable<Session> {
   /** What this member knows of a session without asking others. For this library's HTTP layer. */
   stateOf?(id: string): SessionState
   /** Whether this member owns a session and has these writes, so that `load` has nothing to do. For this library's HTTP layer. */
-  isCurrent?(id: string, tokens: readonly string[]): boolean
+  readonly isCurrent?: ((id: string, tokens: readonly string[]) => boolean) | undefined
   /** As `load`, but the session does not live longer because of it. */
   peek?(id: string): Promise<unknown> | undefined
   /**
