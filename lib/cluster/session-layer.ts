@@ -2,12 +2,12 @@ import type { AdminParts } from '../admin/admin-host.js'
 import { EmbeddedBackend } from '../backends/embedded/embedded-backend.js'
 import { limitsOf } from '../backends/embedded/limit/limit-options.js'
 import { SessionLimit } from '../backends/embedded/limit/session-limit.js'
-import { InvalidStateError } from '../base/errors.js'
 import type { Clock, Runtime } from '../base/runtime/runtime.js'
 import { sleep } from '../base/runtime/time-limit.js'
 import { Warnings } from '../base/warnings.js'
 import type { Channel } from '../channel/channel.js'
 import type { MemberId } from '../channel/membership/member.js'
+import { unlessStopped } from '../channel/unless-stopped.js'
 import { decodeText, encodeText } from '../channel/wire/text.js'
 import { resolveReplicaOptions } from '../replication/model/options.js'
 import type { RecordKey } from '../replication/model/record-key.js'
@@ -174,14 +174,7 @@ function notices(channel: Channel, name: string, heard: (text: string) => void):
       return 'applied'
     },
   })
-  return text => {
-    try {
-      topic.send(encodeText(text))
-    } catch (error) {
-      // A request can outlast the channel.
-      if (!(error instanceof InvalidStateError)) throw error
-    }
-  }
+  return text => unlessStopped(() => topic.send(encodeText(text)))
 }
 
 /** Returns whether the member has its quorum, and warns if it refuses something for that reason. */

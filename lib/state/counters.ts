@@ -6,6 +6,7 @@ import { pollUntil } from '../base/runtime/time-limit.js'
 import type { Channel } from '../channel/channel.js'
 import type { Member, MemberId } from '../channel/membership/member.js'
 import type { RpcChannel } from '../channel/rpc-channel.js'
+import { unlessStopped } from '../channel/unless-stopped.js'
 import { decodeText, encodeText } from '../channel/wire/text.js'
 import type { ReplicaOptionsInput } from '../replication/model/options.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
@@ -177,7 +178,7 @@ export class Counters {
     if (by === 0) return [count, endMs]
     this.#pending.set(own, pending)
     if (flushMs === 0 || this.#pending.size >= SLICE) this.#send()
-    else this.#timer ??= this.#deps.env.clock.setTimer(flushMs, () => this.#sendIfRunning())
+    else this.#timer ??= this.#deps.env.clock.setTimer(flushMs, () => unlessStopped(() => this.#send()))
     return [count, endMs]
   }
 
@@ -227,15 +228,6 @@ export class Counters {
     // Without the rounding, each hit would name another millisecond, and a header in seconds could change.
     const aheadMs = Math.round((this.#deps.env.clock.wall() - this.#entries.now()) / CLOCK_STEP_MS) * CLOCK_STEP_MS
     return { count, resetAt: new Date(endMs + aheadMs) }
-  }
-
-  #sendIfRunning(): void {
-    try {
-      this.#send()
-    } catch (error) {
-      // The channel was destroyed.
-      if (!(error instanceof InvalidStateError)) throw error
-    }
   }
 
   #send(): void {

@@ -1,10 +1,10 @@
 import { Buffer } from 'node:buffer'
 import { Emitter } from '../base/emitter.js'
-import { InvalidStateError } from '../base/errors.js'
 import type { Clock, Timer } from '../base/runtime/runtime.js'
 import { Warnings } from '../base/warnings.js'
 import type { Member, MemberId } from '../channel/membership/member.js'
 import type { DeliveryOutcome, SendReceipt, Topic, TopicListener } from '../channel/topic.js'
+import { unlessStopped } from '../channel/unless-stopped.js'
 
 const ASK_EVERY_MS = 1_000
 const RESPONSE_MS = 2_000
@@ -221,12 +221,10 @@ export class Leader extends Emitter<LeaderEvents> {
   #send(kind: number, atMs: number, to?: MemberId, settled?: (receipt: SendReceipt) => void): void {
     const message = Buffer.alloc(MESSAGE_BYTES, kind)
     message.writeDoubleBE(atMs, message.writeUInt16BE(this.#deps.quorum, 1))
-    try {
-      this.#topic.send(message, to === undefined ? {} : { to: [to], ack: 'applied', timeoutMs: RESPONSE_MS }, settled)
-    } catch (error) {
-      // The channel was destroyed, and the lease runs out.
-      if (!(error instanceof InvalidStateError)) throw error
-    }
+    // If the channel was destroyed, the lease runs out.
+    unlessStopped(() =>
+      this.#topic.send(message, to === undefined ? {} : { to: [to], ack: 'applied', timeoutMs: RESPONSE_MS }, settled),
+    )
   }
 }
 

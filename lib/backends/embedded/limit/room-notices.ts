@@ -1,8 +1,8 @@
-import { InvalidStateError } from '../../../base/errors.js'
 import type { Clock } from '../../../base/runtime/runtime.js'
 import type { Channel } from '../../../channel/channel.js'
 import type { MemberId } from '../../../channel/membership/member.js'
 import type { Topic, TopicListener } from '../../../channel/topic.js'
+import { unlessStopped } from '../../../channel/unless-stopped.js'
 import { decodeText, encodeText } from '../../../channel/wire/text.js'
 
 const TOPIC = '~room'
@@ -47,12 +47,7 @@ export class RoomNotices {
   }
 
   announce(room: Room): void {
-    try {
-      this.#topic.send(encodeText(room))
-    } catch (error) {
-      // The application may have destroyed the channel without leaving.
-      if (!(error instanceof InvalidStateError)) throw error
-    }
+    unlessStopped(() => this.#topic.send(encodeText(room)))
   }
 
   requestRoom(names: readonly string[], bytes: number): void {
