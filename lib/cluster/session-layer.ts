@@ -16,21 +16,20 @@ import type { MemberStorage } from '../replication/record-persistence.js'
 import { FreshWaits } from '../replication/repair/fresh-waits.js'
 import type { Replica } from '../replication/replica.js'
 import { ReplicatedRecords } from '../sessions/contract/replicated-records.js'
-import type { SessionBackend } from '../sessions/contract/session-backend.js'
+import type { BackendContext, SessionBackend } from '../sessions/contract/session-backend.js'
 import { DeltaManager } from '../sessions/session/delta-manager.js'
+import { Lineages } from '../sessions/session/lineages.js'
 import { PRINCIPAL } from '../sessions/session/principal.js'
 import { idIn } from '../sessions/session/session.js'
 import { OWN_CODEC } from '../sessions/session/session-codec.js'
 import { idIndexOf } from '../sessions/session/session-directory.js'
 import { whyOf } from '../sessions/session/session-invalidation.js'
-import { ignorable } from '../sessions/session/temporary.js'
 import { LocalIndex } from '../sessions/users/local-index.js'
 import { UserRecords } from '../sessions/users/user-records.js'
 import { Users } from '../sessions/users/users.js'
 import type { ResolvedClusterOptions } from './cluster-options.js'
 
 const REPLACED_TOPIC = '~replaced'
-const SUCCESSORS_TOPIC = '~end-successors'
 /** How long the last collected changes are on their way before this member leaves. */
 const LAST_CHANGES_MS = 100
 
@@ -45,6 +44,7 @@ export class SessionLayer {
   /** Undefined if the members own no sessions. */
   readonly limit: SessionLimit | undefined
   readonly #clock: Clock
+  readonly #lineages: Lineages
   /** Undefined if changes are sent at once. */
   readonly #outbox: Outbox | undefined
 
@@ -67,7 +67,8 @@ export class SessionLayer {
     })
     const { store, stored, onChange } = replicated
     const records = new UserRecords(store, random.uint32())
-    const ids = idIndexOf(store, random.uint32())
+    const seed = random.uint32()
+    const ids = idIndexOf(store, seed)
     const localIndex = new LocalIndex({
       clock,
       store,
@@ -77,7 +78,8 @@ export class SessionLayer {
       ownership: key => this.backend.topology.ownership(key),
     })
     const keyOf = (id: string): RecordKey | undefined => ids.key(id)
-    const context = { ...base, runtime, replicated, localIndex, keyOf, codec, sessions: options.sessions }
+    const endedBefore: BackendContext['endedBefore'] = (key, attributes) => this.#lineages.endOf(key, attributes)
+    const context = { ...base, runtime, replicated, localIndex, keyOf, endedBefore, codec, sessions: options.sessions }
     const backend: SessionBackend =
       options.home?.open(context) ??
       new EmbeddedBackend({
@@ -94,6 +96,8 @@ export class SessionLayer {
     this.#outbox = outbox
     this.replicated = replicated
     this.backend = backend
+    const hasSharedKeys = topology.kind !== 'external' && topology.foreign === undefined
+    this.#lineages = new Lineages({ clock, seed, channel, store, onChange, hasSharedKeys })
     if (topology.kind !== 'external') {
       const limits = limitsOf(options.limit, memoryLimits)
       this.limit = new SessionLimit({
@@ -128,7 +132,7 @@ export class SessionLayer {
         ...(topology.kind !== 'replicated' && {
           replaced: notices(channel, REPLACED_TOPIC, digest => this.sessions.noteFormer(digest)),
         }),
-        endSuccessors: notices(channel, SUCCESSORS_TOPIC, digest => ignorable(this.sessions.endOwnSuccessor(digest))),
+        lineages: this.#lineages,
       },
       options.sessions,
     )
@@ -157,6 +161,7 @@ export class SessionLayer {
     // A member that the others do not accept must not end their sessions.
     if (hasJoined) await this.sessions.stop()
     this.users.stop()
+    this.#lineages.stop()
     this.limit?.close()
     if (this.#outbox !== undefined) {
       this.#outbox.flush()

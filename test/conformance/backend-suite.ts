@@ -9,7 +9,7 @@ import { TribelineStore } from '../../lib/web/http/stores/express-session.js'
 import { Browser, gate, type Register } from './adapter-suite.js'
 import type { FrontEnd } from './front-ends.js'
 import { cartAt, frontEndsOf, nextId } from './front-ends.js'
-import { regenerateBesideDestroy } from './regenerate-race.js'
+import { regenerateRaces } from './regenerate-race.js'
 import type { Group, SetUp } from './set-ups.js'
 
 const UNAVAILABLE = { code: 'SESSION_UNAVAILABLE' }
@@ -50,15 +50,7 @@ export function backendSuite(test: Register, setUp: SetUp): void {
     await eventually(t, group, () => usersAt(group, c, IDS), ['nobody'])
   })
 
-  // Beside Tomcat there are no stores for other libraries.
-  if (kind !== 'tomcat') {
-    check('logout: it also ends the session that another member regenerates at the same time', async (t, group) => {
-      await eventually(t, group, await regenerateBesideDestroy(t, group), 'nobody')
-      const [a] = group.web
-      await group.settled(a.leave())
-      t.notThrows(() => a.sessions.endSuccessors('of a logout that outlasts its member'))
-    })
-  }
+  regenerateRaces(test, setUp)
 
   check('logout: a member that is cut off shows only the copies that the manual names', async (t, group) => {
     const [a, b, c] = group.web

@@ -63,7 +63,7 @@ export class GridBackend implements SessionBackend {
   readonly #absent = new AbsentIds()
 
   constructor(
-    { clock, channel, replicated, sessions, codec }: BackendContext,
+    { clock, channel, replicated, sessions, codec, endedBefore }: BackendContext,
     { readFormer, ...settings }: GridSettings,
   ) {
     this.#clock = clock
@@ -81,6 +81,7 @@ export class GridBackend implements SessionBackend {
       clusterMs: () => channel.clusterTime(),
       isPresent: writer => channel.members.some(({ id }) => writerIn(id) === writer),
       changed: replicated.emit,
+      endedBefore,
     })
     this.index = new GridIndex(this.#sessions, typeof sessions.copies === 'number' ? Math.max(1, sessions.copies) : 1)
     replicated.onChange(change => {

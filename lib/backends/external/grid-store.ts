@@ -19,14 +19,14 @@ import type { SessionSummary } from '../../sessions/contract/session-index.js'
 import { checkSize } from '../../sessions/contract/size-limits.js'
 import { LOGIN, PRINCIPAL } from '../../sessions/session/principal.js'
 import { CREATED, PUBLIC_ID } from '../../sessions/session/session.js'
-import { WHY } from '../../sessions/session/session-invalidation.js'
+import { CONTINUED, WHY } from '../../sessions/session/session-invalidation.js'
 import { readNumber } from '../../sessions/session/session-numbers.js'
 import { SIGN_ON } from '../../sessions/users/user-records.js'
 import { GridReceipt } from './grid-receipt.js'
 import type { GridRecord, Sent } from './grid-record.js'
 import { GridWriter } from './grid-writer.js'
 import { keyOf, SessionCache } from './session-cache.js'
-import type { DatabaseDeps, Reply, SessionDatabase } from './session-database.js'
+import { CONTINUED_MARK, type DatabaseDeps, type Reply, type SessionDatabase } from './session-database.js'
 import { loginStamp } from './stored-session.js'
 import { isWriteTo, originOf, writerOf } from './write-name.js'
 
@@ -63,6 +63,8 @@ export interface GridStoreDeps {
   /** Whether another member with this name is in the group, so that its writes will arrive. */
   isPresent(writer: string): boolean
   changed(change: RecordChange): void
+  /** See `BackendContext`. */
+  readonly endedBefore?: ((key: RecordKey, attributes: AttributeWrites) => void) | undefined
 }
 
 /** A request to the grid that others can share. */
@@ -222,7 +224,8 @@ export class GridStore implements RecordStore {
     }
     const bytes = last?.get(WHY)
     const why = bytes === undefined ? undefined : decodeText(bytes)
-    this.#writer.end(record, why ?? 'unknown', receipt, this.#finalMs)
+    const mark = last?.has(CONTINUED) === true ? CONTINUED_MARK : ''
+    this.#writer.end(record, (why ?? 'unknown') + mark, receipt, this.#finalMs)
     receipt.queued()
     this.#cache.end(record, 'local', why)
     return issued

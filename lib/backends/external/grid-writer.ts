@@ -1,11 +1,12 @@
 import type { Clock, Timer } from '../../base/runtime/runtime.js'
 import { decodeText } from '../../channel/wire/text.js'
+import type { RecordKey } from '../../replication/model/record-key.js'
 import type { AttributeWrites } from '../../replication/model/record-store.js'
 import { PUBLIC_ID } from '../../sessions/session/session.js'
 import type { GridReceipt } from './grid-receipt.js'
 import type { GridRecord, GridWrite } from './grid-record.js'
 import type { SessionCache } from './session-cache.js'
-import { GridRefusedError, type SessionChange, type SessionDatabase } from './session-database.js'
+import { CONTINUED_MARK, GridRefusedError, type SessionChange, type SessionDatabase } from './session-database.js'
 
 const RETRY_MS = 200
 /** How many sessions are written at the same time when the grid is back. */
@@ -23,6 +24,8 @@ interface Invalidation {
   readonly receipt: GridReceipt
   /** How long the receipt waits when the grid has the end. */
   readonly afterMs: number
+  /** Only if another session continues this one: call it if this one had ended for good before. */
+  readonly endedBefore: (() => void) | undefined
   isSending: boolean
 }
 
@@ -33,6 +36,7 @@ interface GridWriterDeps {
   readonly queueBytes: number
   /** Whether a write fails if the grid does not respond. Otherwise it is repeated. */
   readonly failsFast: boolean
+  readonly endedBefore?: ((key: RecordKey, attributes: AttributeWrites) => void) | undefined
 }
 
 /**
@@ -99,7 +103,11 @@ export class GridWriter {
   end(record: GridRecord, why: string, receipt: GridReceipt, afterMs = 0): void {
     this.drop(record)
     const ids = new Set([record.storedId, record.id])
-    const invalidation = { ids, why, receipt, afterMs, isSending: false }
+    const { key, attributes, version } = record
+    // Without a version, the grid may not have the session yet.
+    const isChecked = why.endsWith(CONTINUED_MARK) && version !== ''
+    const endedBefore = isChecked ? () => this.#deps.endedBefore?.(key, attributes) : undefined
+    const invalidation = { ids, why, receipt, afterMs, endedBefore, isSending: false }
     for (const id of ids) this.#invalidations.set(id, invalidation)
     void this.#end(invalidation)
   }
@@ -248,6 +256,8 @@ export class GridWriter {
   /** Follows the session to its new ids. Resolves to the number of servers that have its end. */
   async #endId(invalidation: Invalidation, id: string): Promise<number> {
     const [reply, copies = 1] = await this.#deps.database.end(id, invalidation.why, invalidation.receipt)
+    if (reply.kind === 'none' || (reply.kind === 'ended' && !reply.why.endsWith(CONTINUED_MARK)))
+      invalidation.endedBefore?.()
     if (reply.kind !== 'moved') return await copies
     invalidation.ids.add(reply.to)
     this.#invalidations.set(reply.to, invalidation)

@@ -6,6 +6,7 @@ import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange } from '../../replication/model/record-store.js'
 import { WHY } from '../../sessions/session/session-invalidation.js'
 import { GridRecord } from './grid-record.js'
+import { CONTINUED_MARK } from './session-database.js'
 
 /** How many sessions are kept because somebody waits for their end. Above it, the first ones are given up. */
 const WATCHED_MAX = 10_000
@@ -78,7 +79,7 @@ export class SessionCache {
 
   end(record: GridRecord, cause: 'local' | 'remote', why: string | undefined): void {
     const before = new Map(record.attributes)
-    if (why !== undefined) before.set(WHY, encodeText(why))
+    if (why !== undefined) before.set(WHY, encodeText(why.replace(CONTINUED_MARK, '')))
     this.#remove(record, { cause, reason: why === 'expired' ? 'expired' : 'invalidated', before })
   }
 

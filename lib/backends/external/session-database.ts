@@ -26,6 +26,9 @@ export type Reply =
   | { readonly kind: 'ended'; readonly why: string }
   | { readonly kind: 'none' }
 
+/** Follows the reason of an end if another session continues the one that has ended. */
+export const CONTINUED_MARK = '+'
+
 /** This member's copy of a session, own writes included. */
 export interface SessionCopy {
   readonly id: string
@@ -93,7 +96,10 @@ export interface SessionDatabase {
   /** The reply to a read is in the copy now. If it was an access, the session must live on. */
   wasRead(copy: SessionCopy, isAccess: boolean): void
   write(change: SessionChange, copies: CopiesWanted): Promise<Written>
-  /** The reply is `ended` or `moved`. The end also stops a creation that arrives late. */
+  /**
+   * The reply is `ended` with the first reason, `moved`, or `none` if there was no session. The end also stops a creation that
+   * arrives late.
+   */
   end(id: string, why: string, copies: CopiesWanted): Promise<Written>
   /** What another library has stored for this id. */
   readFormer(id: string): Promise<Buffer | undefined>

@@ -105,7 +105,9 @@ export class PostgresDatabase implements SessionDatabase {
     return this.#whileLocked(async () => {
       const { writes, statements } = this.#link
       const row = await writes.row(statements.end, stored(id), `"more":${JSON.stringify(stored(why))}`)
-      const reply: Reply = row === undefined ? await this.read(id, '') : { kind: 'ended', why }
+      // The second column is null if the row was a session.
+      if (row !== undefined) return row[1] === null ? { kind: 'ended', why } : { kind: 'none' }
+      const reply = await this.read(id, '')
       return reply.kind === 'ended' || reply.kind === 'moved' ? reply : undefined
     })
   }

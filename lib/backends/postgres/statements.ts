@@ -97,10 +97,10 @@ export function statementsOf({ sessions, former }: Tables): Statements {
     renew: `UPDATE ${sessions} s SET expires_at = l.due FROM ${locked(lifetime(storedField), LIVE)} AND l.due > s.expires_at`,
     end: `WITH ${former === undefined ? '' : `${deleteFormer},`}
       ended AS (UPDATE ${sessions} s SET attributes = '{}', ended = w.more, moved_to = NULL, expires_at = ${REMEMBERED}
-        FROM ${locked('1', '(s.ended IS NULL OR s.expires_at <= now())')} RETURNING s.id),
+        FROM ${locked('s.ended', '(s.ended IS NULL OR s.expires_at <= now())')} RETURNING s.id, l.ended),
       noted AS (INSERT INTO ${sessions} (id, ended, expires_at) SELECT w.id, w.more, ${REMEMBERED} FROM ${INPUT}
         WHERE (SELECT 1 FROM ${sessions} s WHERE s.id = w.id) IS NULL ORDER BY w.id ON CONFLICT DO NOTHING RETURNING id)
-      SELECT id FROM ended UNION ALL SELECT id FROM noted`,
+      SELECT id, ended FROM ended UNION ALL SELECT id, 'none' FROM noted`,
     // `expire` has no time zone. It was written in that of the connection.
     readFormer: `SELECT sess::text FROM ${former} WHERE sid = $1 AND (expire >= now()) IS TRUE`,
     scan: `SELECT s.id, ${LIVE} FROM ${sessions} s WHERE s.id >= $1 AND s.id > $2 AND s.id < $3 ORDER BY s.id LIMIT $4`,

@@ -216,9 +216,10 @@ if head[1] then
   redis.call('HSET', key, '~end', head[1])
   return ended(head[1])
 end
-redis.call('DEL', key)
+local deleted = redis.call('DEL', key)
 redis.call('HSET', key, '~end', ARGV[1])
 redis.call('PEXPIRE', key, 30000)
+if deleted == 0 then return {'none'} end
 return {'done', head[2]}
 `,
 )

@@ -1,6 +1,7 @@
 import type { Clock, Random, Runtime } from '../../base/runtime/runtime.js'
 import type { Channel } from '../../channel/channel.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
+import type { AttributeWrites } from '../../replication/model/record-store.js'
 import type { Dot, SeenDot } from '../../replication/model/stamp.js'
 import type { RecordMemory } from '../../replication/records/record-table.js'
 import type { HandOverReport } from '../../replication/repair/hand-over.js'
@@ -86,6 +87,8 @@ export interface BackendContext {
   readonly localIndex: SessionIndex
   /** The record in the store that has this session id. */
   keyOf(id: string): RecordKey | undefined
+  /** Call it if `regenerate` ends a record that had ended for good before. Then the new session ends too. */
+  endedBefore?(key: RecordKey, attributes: AttributeWrites): void
   /** The cluster's options `sessions`. */
   readonly sessions: {
     readonly copies: number | 'all'

@@ -15,8 +15,8 @@ import type { ForeignCookie } from '../contract/topology.js'
 import { AttributeScope } from './attribute-scope.js'
 import type { CommitOptions } from './delta-manager-options.js'
 import { checkOverride, type DeltaManagerOptions, resolveDeltaManagerOptions } from './delta-manager-options.js'
-import { digestOf } from './former-ids.js'
 import type { IdIndex } from './id-index.js'
+import type { Lineages } from './lineages.js'
 import { LocalAttributes } from './local-attributes.js'
 import { LocalRule } from './local-rule.js'
 import { CREATED, ENDS_AT, Session, type SessionBacking, sessionBehind } from './session.js'
@@ -73,8 +73,8 @@ export interface DeltaManagerDeps extends SessionEnvironment {
   readonly hasQuorum?: (() => boolean) | undefined
   /** Called with the digest of a session id that this member has replaced. Other members pass it to `noteFormer`. */
   readonly replaced?: (digest: string) => void
-  /** Called with the digest of a session id whose successors must end. Other members pass it to `endOwnSuccessor`. */
-  readonly endSuccessors?: (digest: string) => void
+  /** Default: a logout ends only its own session. */
+  readonly lineages?: Lineages
   /** The highest value of the option `copies`. Default: there is none. */
   readonly copiesMax?: number | undefined
   readonly foreignCookie?: ForeignCookie | undefined
@@ -133,6 +133,7 @@ export class DeltaManager implements SessionManager {
       copiesMax: deps.copiesMax,
       stored: deps.stored,
       room: deps.room,
+      lineages: deps.lineages,
       needsCopies: deps.hasQuorum !== undefined,
       isEvicted: ({ id }) => !this.#backend.hasAllLocally && this.#backend.stateOf(id) !== 'absent',
       directory: this.#directory,
@@ -344,21 +345,12 @@ export class DeltaManager implements SessionManager {
     this.#directory.former.add(digest)
   }
 
-  endSuccessors(id: string): void {
-    this.#deps.endSuccessors?.(digestOf(id))
+  handOn(session: Session): Uint8Array | undefined {
+    return this.#writer.handOn(sessionBehind(session))
   }
 
-  /** Ends the session that this member has just put in place of another one. `digest`: of the id of that one. */
-  async endOwnSuccessor(digest: string): Promise<void> {
-    const { former } = this.#directory
-    // The successor may have been replaced too. The set also ends a circle, if an application has used an id again.
-    const ids = new Set([former.successorOf(digest)])
-    for (const id of ids) {
-      if (id === undefined) return
-      await this.#load(id)
-      void this.find(id)?.invalidate()
-      ids.add(former.successorOf(digestOf(id)))
-    }
+  endLineage(session: Session): void {
+    this.#writer.endLineage(sessionBehind(session))
   }
 
   discard(session: Session): void {

@@ -14,35 +14,51 @@ export function digestOf(id: string): string {
   return createHash('sha256').update(id).digest('base64url').slice(0, DIGEST_LENGTH)
 }
 
-/** Remembers ids for which clients have got new ones: for 10 seconds, and 10,000 at most. */
-export class FormerIds {
+/** Remembers texts for a limited time, and 10,000 at most. */
+export class RecentTexts {
   readonly #nowMs: () => number
-  /** By digest. The oldest is first. */
-  readonly #known = new Map<string, { readonly untilMs: number; readonly successor: string | undefined }>()
+  readonly #knownMs: number
+  /** The oldest is first. */
+  readonly #untilMs = new Map<string, number>()
 
-  constructor(nowMs: () => number) {
+  constructor(nowMs: () => number, knownMs: number) {
     this.#nowMs = nowMs
+    this.#knownMs = knownMs
   }
 
-  /** `digest`: from {@link digestOf}, on any member. `successor`: the new id, if this member has given it. */
-  add(digest: string, successor: string | undefined = this.successorOf(digest)): void {
-    if (digest.length !== DIGEST_LENGTH) return
+  get isEmpty(): boolean {
+    return this.#untilMs.size === 0
+  }
+
+  add(text: string): void {
     const nowMs = this.#nowMs()
-    this.#known.delete(digest)
-    this.#known.set(digest, { untilMs: nowMs + KNOWN_MS, successor })
-    for (const [oldest, { untilMs }] of this.#known) {
-      if (untilMs > nowMs && this.#known.size <= KNOWN_MAX) break
-      this.#known.delete(oldest)
+    this.#untilMs.delete(text)
+    this.#untilMs.set(text, nowMs + this.#knownMs)
+    for (const [oldest, untilMs] of this.#untilMs) {
+      if (untilMs > nowMs && this.#untilMs.size <= KNOWN_MAX) break
+      this.#untilMs.delete(oldest)
     }
   }
 
-  has(id: string): boolean {
-    if (this.#known.size === 0) return false
-    return (this.#known.get(digestOf(id))?.untilMs ?? -Infinity) > this.#nowMs()
+  has(text: string): boolean {
+    return (this.#untilMs.get(text) ?? -Infinity) > this.#nowMs()
+  }
+}
+
+/** Remembers for 10 seconds the ids for which clients have got new ones. */
+export class FormerIds {
+  readonly #digests: RecentTexts
+
+  constructor(nowMs: () => number) {
+    this.#digests = new RecentTexts(nowMs, KNOWN_MS)
   }
 
-  successorOf(digest: string): string | undefined {
-    const known = this.#known.get(digest)
-    return known !== undefined && known.untilMs > this.#nowMs() ? known.successor : undefined
+  /** `digest`: from {@link digestOf}, on any member. */
+  add(digest: string): void {
+    if (digest.length === DIGEST_LENGTH) this.#digests.add(digest)
+  }
+
+  has(id: string): boolean {
+    return !this.#digests.isEmpty && this.#digests.has(digestOf(id))
   }
 }

@@ -82,7 +82,7 @@ export class SessionDirectory {
   #noteFormer(change: RecordChange, previousId: string | undefined, id: string | undefined): void {
     const { key, kind, record, cause } = change
     const note = (digest: string): void => {
-      this.former.add(digest, cause === 'local' ? id : undefined)
+      this.former.add(digest)
       if (cause === 'local') this.#deps.replaced?.(digest)
     }
     if (previousId !== undefined && previousId !== id) note(digestOf(previousId))

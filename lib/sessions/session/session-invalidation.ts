@@ -5,6 +5,12 @@ import type { CommitOptions } from './delta-manager-options.js'
 /** Reserved attribute in the last write of a record: why the session ended. */
 export const WHY = '\u0000why'
 
+/** Reserved attribute in the last write of a record: another session continues this one, so its end is no logout. */
+export const CONTINUED = '\u0000continued'
+
+/** For how long an end still reaches the sessions of members that return after a disconnection: one day. */
+export const REVOCATION_SECONDS = 86_400
+
 /** Reasons that a caller of `invalidate` can give; see {@link SessionWhy}. */
 export type ToldWhy = 'logout' | 'limit' | 'forced' | 'signOff' | 'expired'
 

@@ -231,8 +231,13 @@ export interface SessionManager extends Iterable<Session> {
   mayBeSplit?(): Promise<boolean>
   /** Whether a client got a new id for this one in the last 10 seconds. For this library's HTTP layer. */
   isFormerId?(id: string): boolean
-  /** Ends the sessions that other members have put in place of this one, before they knew of its end. For this library's HTTP layer. */
-  endSuccessors?(id: string): void
+  /**
+   * Call it before a session ends that another one continues. Returns the reserved attribute `LINEAGE` for that one. For this library's
+   * HTTP layer.
+   */
+  handOn?(session: Session): Uint8Array | undefined
+  /** For a logout that finds its session ended: ends the sessions that continue it. For this library's HTTP layer. */
+  endLineage?(session: Session): void
   /** Drops the changes of a new session's view, and emits `discarded`. For this library's HTTP layer. */
   discard?(session: Session): void
   /** Milliseconds since the epoch on the group's common clock. For this library's HTTP layer. */

@@ -3,6 +3,7 @@ import { SmallMap } from '../../base/collections/small-map.js'
 import { SessionOvertakenError } from '../../base/errors.js'
 import { warnOfUnknown } from '../../base/options.js'
 import type { SendReceipt } from '../../channel/topic.js'
+import { encodeText } from '../../channel/wire/text.js'
 import type { DeltaWrites } from '../../replication/model/delta.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { IssuedDelta, RecordStore } from '../../replication/model/record-store.js'
@@ -11,6 +12,7 @@ import type { StoredReceipt } from '../../replication/stored-writes.js'
 import { isAttribute } from './attribute-scope.js'
 import { COMMIT_NAMES, type CommitOptions, checkOverride, type DeltaManagerOptions } from './delta-manager-options.js'
 import { LargeAttributes } from './large-attributes.js'
+import type { Lineages } from './lineages.js'
 import { Loan } from './loan.js'
 import type { LocalAttributes } from './local-attributes.js'
 import type { LocalRule } from './local-rule.js'
@@ -22,7 +24,7 @@ import { PUBLIC_ID, type Session } from './session.js'
 import { OWN_CODEC, type SessionCodec } from './session-codec.js'
 import type { SessionCounters } from './session-counters.js'
 import type { SessionDirectory } from './session-directory.js'
-import { type InvalidateOptions, invalidationWrites } from './session-invalidation.js'
+import { CONTINUED, type InvalidateOptions, invalidationWrites } from './session-invalidation.js'
 import { isSuccessor, type SessionRoom } from './session-room.js'
 import { unavailable } from './temporary.js'
 
@@ -34,6 +36,7 @@ interface SessionWriterDeps {
   readonly copiesMax: number | undefined
   readonly stored: StoredReceipt | undefined
   readonly room: SessionRoom | undefined
+  readonly lineages: Lineages | undefined
   /** See `ReceiptDeps`. */
   readonly needsCopies: boolean
   readonly directory: SessionDirectory
@@ -52,6 +55,7 @@ export class SessionWriter {
   readonly #deps: SessionWriterDeps
   readonly #large: LargeAttributes
   readonly #receipts: Receipts<Session>
+  readonly #continued = new WeakSet<Session>()
 
   constructor(deps: SessionWriterDeps) {
     const { options, count, directory } = deps
@@ -88,7 +92,9 @@ export class SessionWriter {
     warnOfUnknown(options, COMMIT_NAMES)
     const { key } = session
     if (key === undefined) return undefined
-    const last = invalidationWrites(options.why ?? (session.principal === undefined ? undefined : 'logout'))
+    const why = options.why ?? (session.principal === undefined ? undefined : 'logout')
+    const told = invalidationWrites(why)
+    const last = this.#continued.has(session) ? new Map([...(told ?? []), [CONTINUED, Uint8Array.of(1)]]) : told
     const { directory, store } = this.#deps
     const send = this.#sending(session, options)
     // Other records with the same id are hidden behind this one. They must end too, or one of them would appear now.
@@ -96,7 +102,19 @@ export class SessionWriter {
       ? directory.index.claimants(session.id).filter(other => other !== key)
       : []
     for (const rival of rivals) store.invalidate(rival)
+    if (why === undefined || why === 'logout' || why === 'forced') this.endLineage(session)
     return this.#sent(session, store.invalidate(key, send, last), send)
+  }
+
+  handOn(session: Session): Uint8Array | undefined {
+    this.#continued.add(session)
+    const lineage = this.#deps.lineages?.of(session)
+    return lineage === undefined ? undefined : encodeText(lineage)
+  }
+
+  endLineage(session: Session): void {
+    const { lineages } = this.#deps
+    if (session.key !== undefined && !this.#continued.has(session)) lineages?.end(lineages.of(session))
   }
 
   changeId(session: Session, id: string, options: CommitOptions): Promise<SendReceipt> | undefined {

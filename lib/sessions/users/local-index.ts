@@ -22,12 +22,11 @@ import {
   type SparedSession,
 } from '../contract/session-index.js'
 import type { Ownership } from '../contract/topology.js'
+import { REVOCATION_SECONDS } from '../session/session-invalidation.js'
 import { writeNumber } from '../session/session-numbers.js'
 import { latestFirst } from './session-summaries.js'
 import { EXCEPT, REVOKED, type UserRecords } from './user-records.js'
 
-/** How long a revocation also ends sessions of members that return after a disconnection: one day. */
-const REVOCATION_SECONDS = 86_400
 /** How long a scan may block the event loop in one turn, and how long one page may take. */
 const TURN_MS = 0.5
 const PAGE_MS = 200

@@ -144,7 +144,12 @@ export class MemoryDatabase {
       read: (id, known, isAccess) => ask(() => this.#read(id, known, isAccess)),
       wasRead() {},
       write: change => ask((): Written => [this.#write(change, deps.writer)]),
-      end: (id, why) => ask((): Written => [this.#row(id)?.reply ?? this.#end(id, { kind: 'ended', why })]),
+      end: (id, why) =>
+        ask((): Written => {
+          const row = this.#row(id)
+          const reply = row?.reply ?? this.#end(id, { kind: 'ended', why })
+          return [row === undefined ? { kind: 'none' } : reply]
+        }),
       readFormer: async () => undefined,
       scan: ({ idPrefix }) =>
         ask(() => ({ items: live().flatMap(([id]) => (id.startsWith(idPrefix) ? [id] : [])), isComplete: true })),

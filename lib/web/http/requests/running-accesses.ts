@@ -61,6 +61,11 @@ export function responsesUsing(id: string): ServerResponse[] {
   return [...responses]
 }
 
+/** The view that a store has loaded for a running request. */
+export function viewInUse(id: string): Session | undefined {
+  return running.find(({ session }) => session?.id === id)?.session
+}
+
 /** Marks a session as accessed, if a quarter of its lifetime has passed since its last access. */
 export function touchInTime(session: Session): void {
   const { idleMs, maxInactiveInterval } = session

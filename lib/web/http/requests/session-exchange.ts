@@ -3,6 +3,7 @@ import { SendError } from '../../../channel/send-error.js'
 import type { SendReceipt } from '../../../channel/topic.js'
 import { callWhenFresh, runWhenFresh } from '../../../replication/repair/fresh-waits.js'
 import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
+import { LINEAGE } from '../../../sessions/session/lineages.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { ViewOptions } from '../../../sessions/session/session-manager.js'
 import { markSuccessor } from '../../../sessions/session/session-room.js'
@@ -383,13 +384,18 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
       this.changeId(old)
       return this.facade
     }
+    const { gate } = this
     const names = typeof options.keep === 'object' ? options.keep : []
-    const isThere = old.isValid || this.gate.access.needsReload(old)
+    const lineage = typeof options.keep === 'object' ? gate.access.handOn(old) : undefined
+    const isThere = old.isValid || (!old.isInvalidated && gate.access.isUnknown(old.id))
     const kept = isThere ? names.filter(name => old.has(name)).map(name => [name, old.get(name)] as const) : []
-    this.endIfOpen(old)
+    const ended = this.endIfOpen(old)
     this.#isRenewed = true
-    const session = this.gate.create(this.#view, this.request, kept, this.#sentCookies().id)
+    const session = gate.create(this.#view, this.request, kept, this.#sentCookies().id)
     if (old.key !== undefined) markSuccessor(session)
+    if (isThere && lineage !== undefined && !session.isReadOnly) session.setReserved(LINEAGE, lineage)
+    if (kept.length > 0 && ended !== undefined && !old.isInvalidated)
+      void this.#holdFor(dropIfGone(ended, session, kept))
     return this.#replace(old, session)
   }
 
@@ -451,6 +457,8 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
 
   login(session: Session, principal: string, options: LoginOptions): Promise<SendReceipt | undefined> {
     if (this.areHeadersSent && (options.keepId !== true || session.key === undefined)) return this.#refuseNewId()
+    // A logout of the session before this one must not end a new login.
+    if (session.isValid && !session.isReadOnly) session.setReserved(LINEAGE, undefined)
     const signOn = this.#signOn !== undefined
     const succeeded = (): void => {
       this.#signOn?.loggedIn(principal)
@@ -496,7 +504,8 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
   protected endIfOpen(session: Session): Promise<unknown> | undefined {
     if (session.isValid) return this.endSession(session)
     const { access } = this.gate
-    if (session.isInvalidated || !(access.needsReload(session) || access.isUnknown(session.id))) return undefined
+    if (session.isInvalidated) return undefined
+    if (!access.needsReload(session) && !access.isUnknown(session.id)) return access.endLineage(session)
     return this.#holdFor(
       this.#writeWhenFresh(session, () => (session.isInvalidated ? undefined : this.#invalidate(session))),
     )
@@ -584,6 +593,16 @@ export abstract class SessionExchange<R> implements FacadeOwner, GateRequest<R>,
     this.#sent ??= this.gate.read(this.#header)
     return this.#sent
   }
+}
+
+/** Takes the kept attributes from a new session, if the old one was evicted from the cache and turns out to have ended. */
+async function dropIfGone(
+  ended: Promise<unknown>,
+  session: Session,
+  kept: readonly (readonly [string, unknown])[],
+): Promise<void> {
+  if ((await ended.catch(() => 'failed')) !== undefined || session.isInvalidated) return
+  for (const [name, value] of kept) if (session.get(name) === value) session.delete(name)
 }
 
 function tooLate(what: string): Error {

@@ -176,8 +176,10 @@ export class FastifySessionStore {
     const save = (): Promise<unknown> | undefined => {
       if (expected !== undefined && (expected.generation !== expected.sid || !this.#stored.findLoaded(expected.sid)))
         throw new SessionGoneError()
-      const saving = { base, isReadOnly: this.#isReadOnly(request), isSuccessor, formerSid }
-      const ended = formerSid === undefined ? undefined : this.#stored.end(formerSid, saving.isReadOnly)
+      const isReadOnly = this.#isReadOnly(request)
+      const former = formerSid === undefined ? undefined : this.#stored.handOn(formerSid, isReadOnly)
+      const saving = { base, isReadOnly, isSuccessor, former }
+      const ended = former?.receipt
       // The save can throw before anybody waits for the end.
       ended?.catch(() => {})
       const { view, receipt } = this.#stored.save(sid, dataIn(data), this.#cookieOf(data), saving)
@@ -211,7 +213,7 @@ export class FastifySessionStore {
         throw new SessionUnavailableError(
           'Another request has just regenerated the session, so it may go on. Try again with its new cookie',
         )
-      return this.#stored.endWithSuccessors(sid, isReadOnly)
+      return this.#stored.end(sid, isReadOnly)
     })
   }
 

@@ -14,6 +14,7 @@ import { encodeValue } from '../../../channel/wire/value-codec.js'
 import { type AttributeScopeOptions, scopeOf } from '../../../sessions/session/attribute-scope.js'
 import { type CommitOptions, overridesOf } from '../../../sessions/session/delta-manager-options.js'
 import { digestOf, FORMER_ID } from '../../../sessions/session/former-ids.js'
+import { LINEAGE } from '../../../sessions/session/lineages.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { CreateSessionOptions, SessionManager, ViewOptions } from '../../../sessions/session/session-manager.js'
 import { MAX_INTERVAL_SECONDS } from '../../../sessions/session/session-numbers.js'
@@ -22,7 +23,7 @@ import { keepFromUnsigned } from '../cookies/tomcat-cookie.js'
 import { AfterStart, startFailed } from '../requests/after-start.js'
 import { DerivedLogins, PRINCIPAL_OF, type PrincipalOf } from '../requests/derived-logins.js'
 import { isNamed, REQUEST_TEST, type RequestTest } from '../requests/request-test.js'
-import { responsesUsing } from '../requests/running-accesses.js'
+import { responsesUsing, viewInUse } from '../requests/running-accesses.js'
 import { SessionAccess } from '../requests/session-access.js'
 import type { SessionHost } from '../requests/session-host.js'
 import { refuseTomcat } from '../requests/tomcat-routing.js'
@@ -126,8 +127,15 @@ interface Saving {
   readonly isReadOnly: boolean
   /** Whether a new session takes the place of a stored one. */
   readonly isSuccessor: boolean
-  /** The id of that one, if {@link StoredSessions.isReplaced} must know it. */
-  readonly formerSid?: string | undefined
+  /** That one, if the new session continues it. */
+  readonly former?: Former | undefined
+}
+
+/** A session that has ended so that another one continues it. */
+interface Former {
+  readonly sid: string
+  readonly lineage: Uint8Array | undefined
+  readonly receipt: Promise<unknown> | undefined
 }
 
 interface Saved {
@@ -272,12 +280,7 @@ export class StoredSessions<R = never> {
    * Saves what differs in `data` from `base`, or else from the current session. If there is no session, one begins. If
    * the cookie's lifetime is 0 or less, the session ends. Throws a SessionReadOnlyError if `isReadOnly` and changed.
    */
-  save(
-    sid: string,
-    data: StoredData,
-    cookie: StoredCookie,
-    { base, isReadOnly, isSuccessor, formerSid }: Saving,
-  ): Saved {
+  save(sid: string, data: StoredData, cookie: StoredCookie, { base, isReadOnly, isSuccessor, former }: Saving): Saved {
     if (isReadOnly) return { view: this.#unchanged(sid, data, cookie, base), receipt: undefined }
     const old = base ?? this.find(sid)
     if (this.#isToEnd(old, cookie)) {
@@ -285,7 +288,10 @@ export class StoredSessions<R = never> {
     }
     const view = old ?? this.#begin(sid)
     if (old === undefined && isSuccessor) markSuccessor(view)
-    if (formerSid !== undefined) view.setReserved(FORMER_ID, encodeText(digestOf(this.#prefix + formerSid)))
+    if (former !== undefined) {
+      view.setReserved(FORMER_ID, encodeText(digestOf(this.#prefix + former.sid)))
+      view.setReserved(LINEAGE, former.lineage)
+    }
     this.#merge(view, data, cookie)
     const receipt = this.#started.logins.commit(view, this.#send)
     if (receipt === undefined) view.touch()
@@ -301,18 +307,22 @@ export class StoredSessions<R = never> {
   end(sid: string, isReadOnly = false): Promise<unknown> | undefined {
     if (isReadOnly) throw new SessionReadOnlyError(sid)
     const view = this.findLoaded(sid)
-    const receipt = view?.invalidate()
-    if (view?.writeToken !== undefined) this.#ended.set(sid, view.writeToken)
-    return receipt
+    if (view !== undefined) return this.#end(sid, view)
+    // The session has ended during the request. Another member may have regenerated it.
+    const loaded = viewInUse(this.#prefix + sid)
+    return loaded && this.#access.endLineage(loaded)
   }
 
-  /** As {@link end}. It also ends a session that another member is putting in place of this one at the same time. */
-  endWithSuccessors(sid: string, isReadOnly: boolean): Promise<unknown> | undefined {
-    const receipt = this.end(sid, isReadOnly)
-    // A member that has the end makes no more successors, so the request must not overtake the end.
-    const ask = (): void => this.sessions.endSuccessors?.(this.#prefix + sid)
-    if (receipt === undefined) ask()
-    else receipt.then(ask, ask)
+  /** As {@link end}, for a session that another one continues. */
+  handOn(sid: string, isReadOnly: boolean): Former {
+    if (isReadOnly) throw new SessionReadOnlyError(sid)
+    const view = this.findLoaded(sid)
+    return { sid, lineage: view && this.#access.handOn(view), receipt: view && this.#end(sid, view) }
+  }
+
+  #end(sid: string, view: Session): Promise<unknown> | undefined {
+    const receipt = view.invalidate()
+    if (view.writeToken !== undefined) this.#ended.set(sid, view.writeToken)
     return receipt
   }
 

@@ -168,7 +168,7 @@ test('11.2: a regenerated session has its own key, so a late write at another me
 
 test('11.2: a destroy that has heard only of the end of its session still asks to end the successor', async t => {
   const { sessions } = oneManager()
-  const endSuccessors = sinon.spy(sessions, 'endSuccessors')
+  const endLineage = sinon.spy(sessions, 'endLineage')
   const port = await serve112(t, new FastifySessionStore({ sessions }), async (url, current) => {
     if (url !== '/logout') return
     await [...sessions][0]?.invalidate()
@@ -177,7 +177,10 @@ test('11.2: a destroy that has heard only of the end of its session still asks t
   const browser = new Browser(port)
   const { id } = JSON.parse((await browser.get('/')).text)
   await browser.get('/logout')
-  t.deepEqual(endSuccessors.args, [[id]])
+  t.deepEqual(
+    endLineage.args.map(([view]) => view.id),
+    [id],
+  )
 })
 
 const LEAN = { rolling: false, saveUninitialized: false }

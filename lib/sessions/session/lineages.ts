@@ -1,0 +1,198 @@
+import type { Clock } from '../../base/runtime/runtime.js'
+import type { Channel } from '../../channel/channel.js'
+import type { MemberId } from '../../channel/membership/member.js'
+import type { SendReceipt, Topic } from '../../channel/topic.js'
+import { unlessStopped } from '../../channel/unless-stopped.js'
+import { decodeText, encodeText } from '../../channel/wire/text.js'
+import type { RecordKey } from '../../replication/model/record-key.js'
+import { type AttributeWrites, MAX_INACTIVE, type RecordChange } from '../../replication/model/record-store.js'
+import { TextTable } from '../../replication/records/text-table.js'
+import { digestOf, RecentTexts } from './former-ids.js'
+import { CREATED, idIn, type Session } from './session.js'
+import type { SessionEnvironment } from './session-environment.js'
+import { invalidationWrites, REVOCATION_SECONDS, whyOf } from './session-invalidation.js'
+import { readNumber, writeNumber } from './session-numbers.js'
+
+/** Reserved attribute of a session that `regenerate` has made from another one: the lineage of that one. */
+export const LINEAGE = '\u0000lineage'
+/** Reserved attribute of a record without a session id: a lineage whose end some member may have missed. */
+const ENDED = '\u0000endedLineage'
+
+/** When the first session was created, in base 36, and a digest that names it. */
+const FORM = /^[0-9a-z]{1,11}\.[\w-]{12}$/
+const TOPIC = '~ended-lineages'
+const NOTICE_MAX = 500
+/** A request that has made a session may store it so much later. This is Node's default `requestTimeout`. */
+const RECENT_MS = 300_000
+/** Allows for clocks that differ, and for the time until a cut is noticed. */
+const MARGIN_MS = 600_000
+
+interface LineagesDeps extends Pick<SessionEnvironment, 'store' | 'onChange'> {
+  readonly clock: Clock
+  /** See `TextTable`. */
+  readonly seed: number
+  readonly channel: Channel
+  /** Whether a record has the same key on all members. Otherwise the id names a session, although it can change. */
+  readonly hasSharedKeys: boolean
+}
+
+/**
+ * A lineage is a session together with those that `regenerate` makes from it with some of its attributes. A logout ends the whole
+ * lineage, because a member that does not know of it yet can still regenerate the session.
+ *
+ * The member of the logout tells all others. If one may have missed that, it also writes a record, which anti-entropy delivers.
+ */
+export class Lineages {
+  readonly #deps: LineagesDeps
+  readonly #topic: Topic
+  /** The regenerated sessions on this member, by lineage. */
+  readonly #sessions: TextTable
+  /** The records of ended lineages. */
+  readonly #ended: TextTable
+  readonly #recent: RecentTexts
+  /** Since when members may have missed notices, by the wall clock. */
+  readonly #missingSinceMs = new Map<MemberId, number>()
+  readonly #toTell = new Set<string>()
+  readonly #toEnd = new Set<string>()
+  #isDue = false
+  #isStopped = false
+
+  /** The store must still be empty. */
+  constructor(deps: LineagesDeps) {
+    const { clock, seed, channel } = deps
+    this.#deps = deps
+    this.#sessions = new TextTable(seed)
+    this.#ended = new TextTable(seed)
+    this.#recent = new RecentTexts(() => clock.monotonic(), RECENT_MS)
+    this.#topic = channel.topic(
+      TOPIC,
+      {
+        receive: payload => {
+          const lineages = decodeText(payload).split(' ', NOTICE_MAX)
+          if (!lineages.every(one => FORM.test(one))) return 'rejected'
+          for (const lineage of lineages) this.#endHere(lineage)
+          return 'applied'
+        },
+        memberAdded: ({ id }) => void this.#missingSinceMs.delete(id),
+        memberDisappeared: ({ id }, reason) => {
+          if (reason === 'dead') this.#miss(id)
+          else this.#missingSinceMs.delete(id)
+          this.#forgetEnded()
+        },
+      },
+      false,
+    )
+    deps.onChange(change => this.#changed(change))
+  }
+
+  /** The lineage of a session. Undefined if it is new and not stored. */
+  of(session: Session): string | undefined {
+    return this.#lineage(session.key, session.id, name => session.reserved(name))
+  }
+
+  /** Ends a lineage on all members. */
+  end(lineage: string | undefined): void {
+    if (lineage === undefined) return
+    this.#toTell.add(lineage)
+    this.#endHere(lineage)
+  }
+
+  /** As {@link end}, for a record that has ended with these attributes. */
+  endOf(key: RecordKey, attributes: AttributeWrites | undefined): void {
+    const id = idIn(attributes)
+    if (id !== undefined) this.end(this.#lineage(key, id, name => attributes?.get(name)))
+  }
+
+  /** Sends the last notices. */
+  stop(): void {
+    this.#flush()
+    this.#isStopped = true
+  }
+
+  #lineage(key: RecordKey | undefined, id: string, read: (name: string) => Uint8Array | undefined): string | undefined {
+    const inherited = textOf(read(LINEAGE))
+    if (inherited !== undefined || key === undefined) return inherited
+    const createdMs = Math.max(0, Math.round(readNumber(read(CREATED)) ?? 0))
+    return textOf(encodeText(`${createdMs.toString(36)}.${digestOf(this.#deps.hasSharedKeys ? key : id)}`))
+  }
+
+  #changed(change: RecordChange): void {
+    const { key, kind, names } = change
+    if (kind === 'removed') {
+      if (this.#sessions.size > 0) this.#sessions.file(key, undefined)
+      if (this.#ended.size > 0) this.#ended.file(key, undefined)
+      // `Users.endAll` ends records without their views.
+      if (change.cause === 'local' && whyOf(change) === 'forced') this.endOf(key, change.before)
+    } else if (names.includes(LINEAGE)) {
+      const lineage = this.#file(this.#sessions, change, LINEAGE)
+      if (lineage !== undefined && (this.#recent.has(lineage) || this.#ended.count(lineage) > 0)) this.#endHere(lineage)
+    } else if (kind === 'created' && names.includes(ENDED)) {
+      const lineage = this.#file(this.#ended, change, ENDED)
+      if (lineage !== undefined) this.#endHere(lineage)
+    }
+  }
+
+  #file(table: TextTable, { key, record }: RecordChange, name: string): string | undefined {
+    const lineage = textOf(record === undefined ? this.#deps.store.attribute(key, name) : record.value(name))
+    table.file(key, lineage)
+    return lineage
+  }
+
+  /** The work waits for the end of the turn, because a listener of the store must not write. */
+  #endHere(lineage: string): void {
+    this.#recent.add(lineage)
+    this.#toEnd.add(lineage)
+    if (!this.#isDue) this.#deps.clock.soon(() => this.#flush())
+    this.#isDue = true
+  }
+
+  #flush(): void {
+    const [toEnd, toTell] = [[...this.#toEnd], [...this.#toTell]]
+    this.#toEnd.clear()
+    this.#toTell.clear()
+    this.#isDue = false
+    if (this.#isStopped) return
+    for (const key of toEnd.flatMap(lineage => this.#sessions.keys(lineage)))
+      this.#deps.store.invalidate(key, undefined, invalidationWrites('logout'))
+    for (let at = 0; at < toTell.length; at += NOTICE_MAX) {
+      const some = toTell.slice(at, at + NOTICE_MAX)
+      const settled = (receipt: SendReceipt): void => this.#recordIfMissed(some, receipt)
+      unlessStopped(() => this.#topic.send(encodeText(some.join(' ')), { ack: 'received' }, settled))
+    }
+  }
+
+  #recordIfMissed(lineages: readonly string[], { faulty }: SendReceipt): void {
+    // A member of an earlier release rejects the notice. It would not read the record either.
+    const silent = new Set(faulty.filter(({ reason }) => reason !== 'rejected').map(({ member }) => member.id))
+    for (const id of silent) this.#miss(id)
+    if (this.#missingSinceMs.size === 0 || this.#isStopped) return
+    for (const { id } of this.#topic.members) if (!silent.has(id)) this.#missingSinceMs.delete(id)
+    this.#forgetEnded()
+    // A member cannot have a session that began after its cut. So visitors cannot make these records without end.
+    const untilMs = Math.max(...this.#missingSinceMs.values()) + MARGIN_MS
+    for (const lineage of lineages) {
+      if (Number.parseInt(lineage, 36) > untilMs || this.#ended.count(lineage) > 0) continue
+      this.#deps.store.create(
+        new Map([
+          [ENDED, encodeText(lineage)],
+          [MAX_INACTIVE, writeNumber(REVOCATION_SECONDS)],
+        ]),
+      )
+    }
+  }
+
+  #miss(id: MemberId): void {
+    if (!this.#missingSinceMs.has(id)) this.#missingSinceMs.set(id, this.#deps.clock.wall())
+  }
+
+  #forgetEnded(): void {
+    const { channel, clock } = this.#deps
+    for (const [id, sinceMs] of this.#missingSinceMs)
+      if (channel.hasEnded(id) || clock.wall() - sinceMs > REVOCATION_SECONDS * 1_000) this.#missingSinceMs.delete(id)
+  }
+}
+
+function textOf(bytes: Uint8Array | undefined): string | undefined {
+  const text = bytes === undefined || bytes.length > 24 ? '' : decodeText(bytes)
+  return FORM.test(text) ? text : undefined
+}
