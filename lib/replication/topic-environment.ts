@@ -27,6 +27,8 @@ export interface SharedEnvironment {
   readonly hybridClock?: HybridClock | undefined
   /** Limits for several scopes together. Default: they hold for each scope. */
   readonly limits?: SharedLimits | undefined
+  /** See `ReplicaEnvironment.packsNew`. */
+  readonly packsNew?: boolean | undefined
   /** Collects writes that nobody waits for. Default: they are sent at once. */
   readonly outbox?: Outbox | undefined
   /** The origin of its writes, if this process has had the scope before. Default: the id of the member. */
@@ -54,6 +56,7 @@ export class TopicEnvironment implements ReplicaEnvironment {
   readonly random: Random
   readonly hybridClock: HybridClock | undefined
   readonly limits: SharedLimits | undefined
+  readonly packsNew: boolean | undefined
   readonly pollDiscovery: (() => readonly string[]) | undefined
   // Fields and not methods, because some callers pass these functions on without this object.
   readonly wall: () => number = () => recentWallOf(this.#clock)
@@ -74,7 +77,7 @@ export class TopicEnvironment implements ReplicaEnvironment {
 
   constructor(
     topic: Topic,
-    { clock, random, hybridClock, limits, outbox, origin, runningWriter, persistence }: SharedEnvironment,
+    { clock, random, hybridClock, limits, packsNew, outbox, origin, runningWriter, persistence }: SharedEnvironment,
     isOptional = false,
   ) {
     this.id = topic.local.id
@@ -87,6 +90,7 @@ export class TopicEnvironment implements ReplicaEnvironment {
     this.random = random
     this.hybridClock = hybridClock
     this.limits = limits
+    this.packsNew = packsNew
     this.pollDiscovery = isOptional ? undefined : topic.pollDiscovery?.bind(topic)
     this.#topic = topic
     this.#clock = clock

@@ -78,6 +78,8 @@ export interface ReplicaEnvironment {
   readonly hybridClock?: HybridClock | undefined
   /** If several replicas of a process share limits. Default: this replica has them for itself. */
   readonly limits?: SharedLimits | undefined
+  /** Whether a new record is packed at once, because most are never written again. Default: only if there is no room for it. */
+  readonly packsNew?: boolean | undefined
 }
 
 /** A state transfer to another member. */
@@ -170,7 +172,7 @@ export class LocalCopy implements LimitedCopy {
     this.limits = env.limits ?? new SharedLimits(options)
     this.limits.add(this)
     this.#firstDelta = this.limits.recentDeltas.added
-    this.records = new RecordTable(options.unpackedRecordsMax, this.limits.records)
+    this.records = new RecordTable(options.unpackedRecordsMax, this.limits.records, env.packsNew)
     this.emit = emit
   }
 

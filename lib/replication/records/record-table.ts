@@ -62,6 +62,7 @@ export class TableMemory implements RecordMemory {
 export class RecordTable {
   readonly #unpackedMax: number
   readonly #shared: TableMemory
+  readonly #packsNew: boolean
   readonly #entries = new RecordEntries()
   readonly #arena: RecordArena
   readonly #unpacked: ReplicaRecord[] = []
@@ -78,8 +79,9 @@ export class RecordTable {
   /** The record of the last lookup. One request looks up the same record several times. */
   #last: ReplicaRecord | undefined
 
-  /** If several tables share a memory, the limit holds for all of them together. */
-  constructor(unpackedMax: number, shared: TableMemory = new TableMemory()) {
+  /** If several tables share a memory, the limit holds for all of them together. `packsNew`: see `ReplicaEnvironment`. */
+  constructor(unpackedMax: number, shared: TableMemory = new TableMemory(), packsNew = false) {
+    this.#packsNew = packsNew
     this.#unpackedMax = unpackedMax
     this.#shared = shared
     this.#arena = shared.arena
@@ -183,7 +185,8 @@ export class RecordTable {
 
   /** Adds a record as an object, or replaces the packed one. */
   set(key: RecordKey, record: ReplicaRecord): void {
-    if (this.#shared.unpacked >= this.#unpackedMax && this.#newest.length < STEPS_MAX) this.#newest.push(record)
+    const isFull = this.#packsNew || this.#shared.unpacked >= this.#unpackedMax
+    if (isFull && this.#newest.length < STEPS_MAX) this.#newest.push(record)
     this.#list(key, record)
   }
 

@@ -131,7 +131,7 @@ export class MapEntries implements Evictable {
     this.#table = new EntryTable(env.random.uint32())
     this.#view = new View(this.#table, 0)
     this.scope = new ReplicaScope(
-      { ...env, isOptional: true, openTopic: one => (this.#topic = env.openTopic(one)) },
+      { ...env, isOptional: true, packsNew: true, openTopic: one => (this.#topic = env.openTopic(one)) },
       options,
       { onChange: change => this.#changed(change), onReady: () => this.#copied(), onTick: () => this.#tick() },
     )
