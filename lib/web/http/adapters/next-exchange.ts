@@ -44,7 +44,7 @@ export class NextExchange extends FetchExchange {
   /** A cookie in the jar makes Next.js render the page again, which may call the action again. So an action that only reads avoids it. */
   sendFromAction(jar: CookieJar, cookies: readonly string[]): void {
     const res = this.nodeResponse
-    if (this.hasWritten) setCookies(jar, cookies)
+    if (this.writes.hasWritten) setCookies(jar, cookies)
     else if (res !== undefined) beforeHeaders(res, args => addCookies(res, args, cookies))
   }
 

@@ -3,15 +3,15 @@ import { nextTurn } from '../../../base/runtime/node-clock.js'
 import { type Session, sessionBehind } from '../../../sessions/session/session.js'
 import { CACHING, keepPrivate, type PrivateCookies } from '../cookies/shared-caches.js'
 import type { Admission } from './admission.js'
+import { ExchangeWithMethods } from './exchange-methods.js'
 import { beforeHeaders, guardHeaders } from './node-headers.js'
 import { describesResult, type OwnResponse } from './refusal.js'
 import { hasChanges } from './request-writes.js'
 import { endUse, startUse } from './running-accesses.js'
-import { SessionExchange } from './session-exchange.js'
 import type { SessionGate } from './session-gate.js'
 
 /** A `Request` of the Fetch API and its session. `R`: what the application's callbacks get. */
-export class FetchExchange<R = Request> extends SessionExchange<R> {
+export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
   override readonly request: R
   protected override areHeadersSent = false
   readonly #raw: Request
@@ -145,13 +145,13 @@ export class FetchExchange<R = Request> extends SessionExchange<R> {
   async #commitLate(): Promise<void> {
     this.#commitsLate = false
     await new Promise<void>(resolve =>
-      this.whenFresh(() => {
+      this.writes.whenFresh(() => {
         // With `detect: 'get'` or `'all'`, a second commit would write everything again.
         if (hasChanges(this.#current)) this.commit('end')
         resolve()
       }),
     )
-    if (this.isAwaitingReceipts) await new Promise<void>(resolve => this.afterReceipts(resolve))
+    if (this.writes.isAwaitingReceipts) await new Promise<void>(resolve => this.writes.afterReceipts(resolve))
   }
 }
 

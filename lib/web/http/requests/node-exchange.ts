@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { removeCookies } from '../cookies/shared-caches.js'
 import { Http2Connections } from '../service/http2-connections.js'
+import { ExchangeWithMethods } from './exchange-methods.js'
 import {
   breakResponse,
   corkOutput,
@@ -13,11 +14,10 @@ import {
 import { addCookies, guardHeaders, headersOf } from './node-headers.js'
 import { isSecureRequest, urlOf } from './node-request.js'
 import { endUse } from './running-accesses.js'
-import { SessionExchange } from './session-exchange.js'
 import type { SessionGate } from './session-gate.js'
 
 /** A request and response of `node:http`. `attach` has it called when the response is written. */
-export class NodeExchange extends SessionExchange<IncomingMessage> {
+export class NodeExchange extends ExchangeWithMethods<IncomingMessage> {
   override readonly request: IncomingMessage
   protected readonly response: ServerResponse
   /** Whether `end` was called and waits. */
@@ -64,11 +64,11 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
     const refusal = this.refusal(Number(args[0]))
     if (refusal !== undefined) {
       replaceResponse(res, refusal)
-      addCookies(res, [], this.withoutOutdated(cookies))
+      addCookies(res, [], this.cookies.withoutOutdated(cookies, this.loaded))
       return original.call(res, refusal.status)
     }
     addCookies(res, args, cookies)
-    if (this.isAwaitingReceipts) this.#corkUntilReceipts()
+    if (this.writes.isAwaitingReceipts) this.#corkUntilReceipts()
     return this.#sendHead(original, args)
   }
 
@@ -83,7 +83,7 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
   #corkUntilReceipts(): void {
     const res = this.response
     const uncork = corkOutput(res)
-    this.afterReceipts(() => {
+    this.writes.afterReceipts(() => {
       if (this.refusal(res.statusCode) === undefined) uncork()
       else breakResponse(res)
     })
@@ -99,13 +99,13 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
       return Reflect.apply(original, res, args) as ServerResponse
     }
     this.beginLogin()
-    if (this.isFresh) this.#finish(original, args)
+    if (this.writes.isFresh) this.#finish(original, args)
     else this.#finishLater(original, fixedBody(args))
     return res
   }
 
   #finishLater(original: ServerResponse['end'], args: unknown[]): void {
-    this.whenFresh(this.#hold(() => this.#finish(original, args)))
+    this.writes.whenFresh(this.#hold(() => this.#finish(original, args)))
   }
 
   /** Holds the response until the returned function is called. */
@@ -125,18 +125,18 @@ export class NodeExchange extends SessionExchange<IncomingMessage> {
       if (!res.writableEnded) this.commit('end')
     } else addCookies(res, [], this.commitAndTakeCookies('end'))
     this.#isEnding = true
-    if (!this.isAwaitingReceipts || res.writableEnded) return this.#send(original, args)
+    if (!this.writes.isAwaitingReceipts || res.writableEnded) return this.#send(original, args)
     this.#endAfterReceipts(original, fixedBody(args))
   }
 
   #endAfterReceipts(original: ServerResponse['end'], args: unknown[]): void {
     const res = this.response
     const send = (): void => {
-      const outdated = res.headersSent ? [] : this.outdatedCookies()
+      const outdated = res.headersSent ? [] : this.cookies.outdated(this.loaded)
       if (outdated.length > 0) removeCookies(headersOf(res), { has: cookie => outdated.includes(cookie) })
       this.#send(original, args)
     }
-    this.afterReceipts(this.#hold(send))
+    this.writes.afterReceipts(this.#hold(send))
   }
 
   /** Ends the response. If a change was dropped, the client gets an error status, or else a broken response. */

@@ -1,50 +1,143 @@
+import { SessionOvertakenError } from '../../../base/errors.js'
+import type { SendReceipt } from '../../../channel/topic.js'
+import { callWhenFresh, runWhenFresh } from '../../../replication/repair/fresh-waits.js'
 import { isAtOnce } from '../../../sessions/session/receipts.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { isTemporary } from '../../../sessions/session/temporary.js'
+import { callAfter, pausedTooOften } from './after-wait.js'
+import type { SessionAccess } from './session-access.js'
 import type { SessionHttpStats } from './session-http-stats.js'
 
-/** The writes of one request: counts them, and knows when other members have acknowledged them. Made at the first write. */
+type Receipt = Promise<SendReceipt> | undefined
+
+interface WritesDeps {
+  readonly access: SessionAccess
+  readonly stats: SessionHttpStats
+}
+
+const NOTHING_PENDING: readonly Promise<void>[] = []
+
+/**
+ * The writes of one request, and all that its response waits for: for this member to catch up, for logins and logouts, and for
+ * acknowledgements. The waits are methods of their own, because V8 would otherwise allocate their closures in every request.
+ */
 export class RequestWrites {
-  readonly #stats: SessionHttpStats
+  readonly #deps: WritesDeps
+  readonly #request: { readonly loaded: Session | undefined }
+  #hasWritten = false
   /** The session that was written last, and how many of its bytes are counted. */
-  #session: Session | undefined
+  #counted: Session | undefined
   #countedBytes = 0
   /** Writes that were not acknowledged at once. Not a list, because the request of a WebSocket can write without end. */
   #receipts: Promise<unknown> | undefined
-  /** Whether no member has stored one of the writes. */
   #isLost = false
+  /** Logins and logouts that are not decided yet. The response waits, because its cookies depend on them. */
+  #pending: readonly Promise<void>[] = NOTHING_PENDING
+  /** Whether the request gave up waiting for this member to catch up. Its response does not wait for that again. */
+  #hasGivenUp = false
 
-  constructor(stats: SessionHttpStats) {
-    this.#stats = stats
-    stats.writes++
+  /** `request.loaded`: its present session. */
+  constructor(deps: WritesDeps, request: { readonly loaded: Session | undefined }) {
+    this.#deps = deps
+    this.#request = request
   }
 
-  add(receipt: Promise<unknown>, session: Session | undefined): void {
-    if (session !== this.#session) this.#countedBytes = 0
-    this.#session = session
-    const bytes = session?.writtenBytes ?? 0
-    this.#stats.deltas++
-    this.#stats.bytes += bytes - this.#countedBytes
-    this.#countedBytes = bytes
-    if (isAtOnce(receipt)) return
-    const settled = receipt.catch(error => {
-      if (isTemporary(error)) this.#isLost = true
-    })
-    this.#receipts = this.#receipts?.then(() => settled) ?? settled
+  get hasWritten(): boolean {
+    return this.#hasWritten
   }
 
-  /** Whether a write was lost, so that the response must not say that it was stored. */
+  /** Whether no member has stored one of the writes, so that the response must not say that it was stored. */
   get isLost(): boolean {
     return this.#isLost
   }
 
-  get isPending(): boolean {
+  get isAwaitingReceipts(): boolean {
     return this.#receipts !== undefined
   }
 
-  /** Resolves when all writes so far are acknowledged as the option `ack` asks. Never rejects. */
-  acknowledged(): Promise<unknown> {
-    return this.#receipts ?? Promise.resolve()
+  /** Whether the request may write now: this member is up to date, or the session is new and cannot conflict. */
+  get isFresh(): boolean {
+    if (this.#pending.length > 0) return false
+    const session = this.#request.loaded
+    return session?.key === undefined || this.#deps.access.isWritable(session)
+  }
+
+  /** Counts a write, and has the response wait until it is acknowledged. Returns the receipt. */
+  add(receipt: Receipt): Receipt {
+    if (receipt === undefined) return undefined
+    this.#count()
+    if (isAtOnce(receipt)) return receipt
+    const settled = receipt.catch(error => {
+      if (isTemporary(error)) this.#isLost = true
+    })
+    this.#receipts = this.#receipts?.then(() => settled) ?? settled
+    return receipt
+  }
+
+  /** Writes for the application. A temporary failure is not thrown into its handler. It is a lost write like any other. */
+  run(write: () => Receipt): Receipt {
+    try {
+      return this.add(write())
+    } catch (error) {
+      if (!isTemporary(error) || error instanceof SessionOvertakenError) throw error
+      return this.add(Promise.reject(error))
+    }
+  }
+
+  /** As {@link run}, as soon as the session can be written. It does not wait otherwise, because `login()` may not be awaited. */
+  runWhenFresh(session: Session, write: () => Receipt): Promise<SendReceipt | undefined> {
+    const { access } = this.#deps
+    return runWhenFresh(
+      () => access.isWritable(session),
+      () => access.waitForWritable(session),
+      isWritable => {
+        if (isWritable) return this.run(write)
+        this.#hasGivenUp = true
+        return this.add(Promise.reject(pausedTooOften()))
+      },
+    )
+  }
+
+  /** Has the response wait for a promise, which is returned. */
+  holdFor<T>(promise: Promise<T>): Promise<T> {
+    const release = (): void => {
+      this.#pending = this.#pending.filter(one => one !== released)
+    }
+    const released = promise.then(release, release)
+    this.#pending = [...this.#pending, released]
+    return promise
+  }
+
+  /** Calls `run` in a moment in which {@link isFresh} is true, or when the request gives up. Then a commit of changes fails. */
+  whenFresh(run: () => void): void {
+    if (this.#pending.length > 0) return callAfter(Promise.all(this.#pending), () => this.whenFresh(run))
+    callWhenFresh(
+      () => this.isFresh || this.#hasGivenUp || this.#pending.length > 0,
+      () => this.#deps.access.waitForWritable(this.#request.loaded),
+      isInTime => {
+        // A login or logout has begun meanwhile.
+        if (this.#pending.length > 0) return this.whenFresh(run)
+        if (!isInTime) this.#hasGivenUp = true
+        run()
+      },
+    )
+  }
+
+  /** Calls `run` when all writes so far are acknowledged as the option `ack` asks. */
+  afterReceipts(run: () => void): void {
+    callAfter(this.#receipts ?? Promise.resolve(), run)
+  }
+
+  #count(): void {
+    const { stats } = this.#deps
+    const session = this.#request.loaded
+    const bytes = session?.writtenBytes ?? 0
+    if (!this.#hasWritten) stats.writes++
+    stats.deltas++
+    stats.bytes += session === this.#counted ? bytes - this.#countedBytes : bytes
+    this.#hasWritten = true
+    this.#counted = session
+    this.#countedBytes = bytes
   }
 }
 

@@ -1,5 +1,4 @@
 import { InvalidOptionError } from '../../../base/errors.js'
-import { steadyMs } from '../../../base/runtime/node-clock.js'
 import { encodeText } from '../../../channel/wire/text.js'
 import { scopeOf } from '../../../sessions/session/attribute-scope.js'
 import { type CommitOptions, overridesOf } from '../../../sessions/session/delta-manager-options.js'
@@ -22,21 +21,13 @@ import {
   setCookie,
 } from '../cookies/session-cookie.js'
 import { keepFromUnsigned, opensUnsigned, TomcatCookie } from '../cookies/tomcat-cookie.js'
-import {
-  type Admission,
-  type Admitted,
-  type GateRequest,
-  isPageRequest,
-  PROCEED,
-  redirectTo,
-  SKIP,
-} from './admission.js'
+import { type Admission, type GateRequest, isPageRequest, redirectTo, SKIP } from './admission.js'
 import { type AfterStart, gateAfterStart, type WithLazyCluster } from './after-start.js'
-import { untilFresh } from './after-wait.js'
 import { DerivedLogins } from './derived-logins.js'
-import { ALL_SEEN, ReadYourWrites, type SeenChange, type Unseen } from './read-your-writes.js'
-import { UNAVAILABLE, warnNotStored } from './refusal.js'
+import { ReadYourWrites, type SeenChange, type Unseen } from './read-your-writes.js'
+import { warnNotStored } from './refusal.js'
 import { isNamed, matches, pathOf } from './request-test.js'
+import { RequestWaits } from './request-waits.js'
 import { SessionAccess } from './session-access.js'
 import type { HostUsers } from './session-host.js'
 import { SessionHttpStats } from './session-http-stats.js'
@@ -44,8 +35,6 @@ import { checkSessionOptions, type SessionOptions } from './session-options.js'
 import { SignOnGate } from './sign-on.js'
 import { refuseTomcat, withTomcatCookie } from './tomcat-routing.js'
 
-/** How often a request loads its session, if other loads evict it from the cache in the same turn. */
-const LOADS_MAX = 3
 const LIFETIME = /; (Max-Age|Expires)=[^;]*/g
 
 /** The sessions of one application, as its options say. Holds everything that is the same for all requests. */
@@ -63,7 +52,7 @@ export class SessionGate<R> {
   /** Options for the writes of a request. */
   readonly send: CommitOptions
   readonly #options: SessionOptions<R>
-  readonly #loader: 'gate' | 'store'
+  readonly #waits: RequestWaits
   readonly #path: string
   readonly route: RouteBinding
   /** Undefined if clients can stay at this member. */
@@ -96,7 +85,6 @@ export class SessionGate<R> {
     this.#options = options
     this.sessions = cluster.sessions
     this.access = new SessionAccess(cluster.sessions)
-    this.#loader = loader
     this.route = new RouteBinding(cluster.name, name, options, isShared)
     const Cookie = routing === 'tomcat' ? TomcatCookie : SessionCookie
     this.cookie = new Cookie(name, secrets, cookie, this.route.routing, signers)
@@ -143,87 +131,24 @@ export class SessionGate<R> {
     this.#usualView = scope === undefined ? undefined : { scope }
     this.#readOnlyView = { ...this.#usualView, readOnly: true }
     this.logins = new DerivedLogins(cluster, options.principalOf, this.#usualView)
+    const { sessions, access, readYourWrites, stats, route } = this
+    const open = (id: string): Session | undefined => this.#open(id, this.#usualView)
+    const deps = { sessions, access, readYourWrites, stats, loader, open }
+    this.#waits = new RequestWaits({ ...deps, cookie: this.cookie, routeCookie: route.cookie })
   }
 
-  /**
-   * Decides what happens to a request. Waits until this member is up to date, has the client's last writes, and has loaded the
-   * session. Returns no promise if there is nothing to wait for. Never rejects.
-   */
+  /** Decides what happens to a request; see {@link RequestWaits}. Returns no promise if there is nothing to wait for. Never rejects. */
   admit(request: GateRequest<R>): Admission | Promise<Admission> {
     if (!this.covers(request)) return SKIP
     const header = request.header('cookie')
     const away =
       this.#betterRoute?.redirects === true && isPageRequest(request) ? this.#awayCookies(header, request) : undefined
     if (away !== undefined) return redirectTo(request.url, away)
-    this.stats.requests++
-    const unseen = this.readYourWrites?.unseen(header)
-    const isComplete = unseen === undefined && this.readYourWrites?.awaited(header) === undefined
-    if (isComplete && this.sessions.whenFresh() === undefined) return this.#load(header, PROCEED)
-    return this.#catchUp(header, unseen)
-  }
-
-  async #catchUp(header: string | undefined, { lacking, refused }: Unseen = ALL_SEEN): Promise<Admission> {
-    const { readYourWrites, sessions, stats } = this
-    if (sessions.isStopped === true) return this.unavailable()
-    const beganMs = steadyMs()
-    if (sessions.whenFresh() !== undefined) stats.waits++
-    const wasFresh = await untilFresh(sessions)
-    const isStale = wasFresh && (await readYourWrites?.catchUp(lacking, readYourWrites.awaited(header))) === false
-    const isFresh = wasFresh && (await untilFresh(sessions))
-    stats.waitMs += Math.max(0, steadyMs() - beganMs)
-    if (!isFresh || readYourWrites?.awaited(header) !== undefined) return this.unavailable()
-    if (isStale) stats.stale++
-    return await this.#load(header, {
-      kind: 'proceed',
-      unseen: { lacking: isStale ? lacking : ALL_SEEN.lacking, refused },
-      isStale,
-    })
-  }
-
-  #load(header: string | undefined, admitted: Admitted): Admission | Promise<Admission> {
-    if (this.access.hasAllLocally) return admitted
-    if (this.access.isOut) return this.unavailable()
-    if (header === undefined) return admitted
-    if (this.#loader === 'store') return { ...admitted, tokens: this.readYourWrites?.tokens(header) ?? NONE }
-    const ids = this.cookie.ids(header, this.route.cookie)
-    const loaded = ids.length === 1 ? this.#ownSession(ids[0] as string, header) : undefined
-    if (loaded !== undefined) return { kind: 'proceed', unseen: admitted.unseen, isStale: admitted.isStale, loaded }
-    return this.#loadIds(ids, this.readYourWrites?.tokens(header) ?? NONE, admitted, LOADS_MAX)
-  }
-
-  /** A session that is here with all writes that the cookies name. Nobody waits for these, so their signatures do not matter. */
-  #ownSession(id: string, header: string): Session | undefined {
-    const isCurrent = this.sessions.isCurrent?.(id, this.readYourWrites?.tokens(header, true) ?? NONE)
-    return isCurrent === true ? this.#open(id, this.#usualView) : undefined
-  }
-
-  #loadIds(
-    ids: readonly string[],
-    tokens: readonly string[],
-    admitted: Admitted,
-    loadsLeft: number,
-  ): Admission | Promise<Admission> {
-    const open = (isStale: boolean): Admission | Promise<Admission> => {
-      for (const id of ids) {
-        const loaded = this.#open(id, this.#usualView)
-        if (loaded !== undefined) return { ...admitted, isStale, loaded }
-      }
-      if (!ids.some(id => this.access.isUnknown(id))) return admitted
-      return loadsLeft > 1 ? this.#loadIds(ids, tokens, admitted, loadsLeft - 1) : this.unavailable()
-    }
-    const loads = ids.map(id => this.access.load(id, tokens)).filter(load => load !== undefined)
-    if (loads.length === 0) return open(admitted.isStale)
-    this.stats.waits++
-    const beganMs = steadyMs()
-    return Promise.all(loads.map(load => load.catch(() => 'unavailable'))).then(states => {
-      this.stats.waitMs += Math.max(0, steadyMs() - beganMs)
-      return states.includes('unavailable') ? this.unavailable() : open(admitted.isStale || states.includes('stale'))
-    })
+    return this.#waits.admit(header)
   }
 
   unavailable(): Admission {
-    this.stats.unavailable = (this.stats.unavailable ?? 0) + 1
-    return { kind: 'unavailable', ...UNAVAILABLE }
+    return this.#waits.unavailable()
   }
 
   /** Whether a request may have a session. */

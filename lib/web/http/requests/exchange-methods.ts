@@ -1,0 +1,184 @@
+import { InvalidStateError, SessionInvalidError } from '../../../base/errors.js'
+import { SendError } from '../../../channel/send-error.js'
+import type { SendReceipt } from '../../../channel/topic.js'
+import { LINEAGE } from '../../../sessions/session/lineages.js'
+import type { Session } from '../../../sessions/session/session.js'
+import { markSuccessor } from '../../../sessions/session/session-room.js'
+import { ignorable } from '../../../sessions/session/temporary.js'
+import type { LoginOptions } from '../../../sessions/users/users.js'
+import { pausedTooOften, untilFresh } from './after-wait.js'
+import { type OwnCookie, ownCookie } from './own-cookie.js'
+import { type FacadeOwner, facadeOf, type RegenerateOptions, type RequestSession } from './request-session.js'
+import { SessionExchange, tooLate } from './session-exchange.js'
+import type { HostUsers } from './session-host.js'
+
+/** Adds `req.session` to an exchange, and carries out those of its methods that need the request. */
+export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implements FacadeOwner {
+  #facade: RequestSession | undefined
+  #isDestroyed = false
+
+  /** The session as the application sees it; loads it. Undefined after {@link destroy}, although the type does not say so. */
+  get facade(): RequestSession {
+    if (this.#isDestroyed) return undefined as never
+    if (this.#facade === undefined) this.#facade = facadeOf(this.current, this)
+    return this.#facade
+  }
+
+  /** Called if the application has to see another session object, or none. For frameworks that keep the object. */
+  protected facadeReplaced(_facade: RequestSession | undefined): void {}
+
+  invalidate(): void {
+    this.endIfOpen(this.current)
+  }
+
+  regenerate(old: Session, options: RegenerateOptions): RequestSession {
+    if (options.keep === true) {
+      this.changeId(old)
+      return this.facade
+    }
+    const { gate } = this
+    const names = typeof options.keep === 'object' ? options.keep : []
+    const lineage = typeof options.keep === 'object' ? gate.access.handOn(old) : undefined
+    const isThere = old.isValid || (!old.isInvalidated && gate.access.isUnknown(old.id))
+    const kept = isThere ? names.filter(name => old.has(name)).map(name => [name, old.get(name)] as const) : []
+    const ended = this.endIfOpen(old)
+    this.cookies.isRenewed = true
+    const session = gate.create(this.view, this.request, kept, this.cookies.sent.id)
+    if (old.key !== undefined) markSuccessor(session)
+    if (isThere && lineage !== undefined && !session.isReadOnly) session.setReserved(LINEAGE, lineage)
+    if (kept.length > 0 && ended !== undefined && !old.isInvalidated)
+      void this.writes.holdFor(dropIfGone(ended, session, kept))
+    return this.#replace(old, session)
+  }
+
+  successor(begins: boolean): RequestSession | undefined {
+    const session = this.current
+    if (!session.isInvalidated) return this.facade
+    return begins ? this.regenerate(session, {}) : undefined
+  }
+
+  changed(): void {}
+
+  destroy(session: Session): Promise<unknown> | undefined {
+    const receipt = this.endIfOpen(session)
+    if (session !== this.loaded) return receipt
+    this.#isDestroyed = true
+    this.facadeReplaced(undefined)
+    return receipt
+  }
+
+  async reload(old: Session): Promise<void> {
+    const { sessions } = this.gate
+    if (!(await untilFresh(sessions))) throw pausedTooOften()
+    if (old.key !== undefined && !old.isInvalidated) await this.gate.access.load(old.id)
+    const session = old.isValid && old.key !== undefined ? sessions.find(old.id, this.view) : undefined
+    if (session === undefined) throw new SessionInvalidError(old.id)
+    this.signOn?.hideUnapproved(session)
+    this.#replace(old, session)
+  }
+
+  cookieOf(session: Session): OwnCookie {
+    const { cookie, sessions } = this.gate
+    return ownCookie({ session, options: cookie.options, client: this, now: () => sessions.wallMs() })
+  }
+
+  #replace(old: Session, session: Session): RequestSession {
+    this.cookies.keepTokenOf(old)
+    this.#isDestroyed = false
+    this.loaded = session
+    this.#facade = undefined
+    const { facade } = this
+    this.facadeReplaced(facade)
+    return facade
+  }
+
+  /** See {@link RequestSession.save}. Writes at once, unless the member is still catching up after a pause of the process. */
+  save(session: Session): Promise<SendReceipt | undefined> {
+    const { gate } = this
+    const isLast = this.hasTakenCookies
+    const saved = this.writes.runWhenFresh(session, () => {
+      if (!this.cookies.isSuperseded(session)) return gate.logins.commit(session, { ...gate.send, storeEmpty: true })
+      return gate.access.discard(session)
+    })
+    // If the response is still to come, its commit fails with the same error and reports it.
+    saved.catch(error => {
+      if (isLast && !(error instanceof SendError)) gate.report(error, this.request)
+    })
+    return saved
+  }
+
+  login(session: Session, principal: string, options: LoginOptions): Promise<SendReceipt | undefined> {
+    if (this.areHeadersSent && (options.keepId !== true || session.key === undefined)) return this.#refuseNewId()
+    // A logout of the session before this one must not end a new login.
+    if (session.isValid && !session.isReadOnly) session.setReserved(LINEAGE, undefined)
+    const signOn = this.signOn !== undefined
+    const succeeded = (): void => {
+      this.signOn?.loggedIn(principal)
+      this.cookies.isRenewed = true
+    }
+    const login = this.writes.runWhenFresh(session, () =>
+      this.#users().login(session, principal, { ...this.gate.send, signOn, ...options }),
+    )
+    const failed = (error: unknown): void => {
+      // The login was written if only its acknowledgements are missing.
+      if (error instanceof SendError) succeeded()
+    }
+    login.then(succeeded, failed)
+    return this.writes.holdFor(login)
+  }
+
+  logout(session: Session): Promise<SendReceipt | undefined> {
+    return this.writes.holdFor(this.writes.runWhenFresh(session, () => this.#users().logout(session, this.gate.send)))
+  }
+
+  endSession(session: Session): Promise<SendReceipt> | undefined {
+    return this.writes.run(() => this.#invalidate(session))
+  }
+
+  #invalidate(session: Session): Promise<SendReceipt> | undefined {
+    const { users, send } = this.gate
+    // Ask the view and not the record: a session that has just joined a sign-on is not stored with it yet.
+    const isLogin = users !== undefined && session.principal !== undefined
+    return isLogin ? users.logout(session, send) : session.invalidate(send)
+  }
+
+  /** Ends a session unless it has ended. If it must be loaded again for that, the response waits. */
+  protected endIfOpen(session: Session): Promise<unknown> | undefined {
+    if (session.isValid) return this.endSession(session)
+    const { access } = this.gate
+    if (session.isInvalidated) return undefined
+    if (!access.needsReload(session) && !access.isUnknown(session.id)) return access.endLineage(session)
+    return this.writes.holdFor(
+      this.writes.runWhenFresh(session, () => (session.isInvalidated ? undefined : this.#invalidate(session))),
+    )
+  }
+
+  changeId(session: Session): Promise<SendReceipt> | undefined {
+    if (this.areHeadersSent && session.key !== undefined) return this.#refuseNewId()
+    this.cookies.isRenewed = true
+    return this.writes.run(() => session.changeId(this.gate.send))
+  }
+
+  /** The client would lose its session, because it has only the old id. */
+  #refuseNewId(): Promise<never> {
+    const error = tooLate('cannot get a new id')
+    this.refuse(error)
+    return ignorable(Promise.reject(error))
+  }
+
+  #users(): HostUsers {
+    const { users } = this.gate
+    if (users === undefined) throw new InvalidStateError('a cluster with users', 'one without')
+    return users
+  }
+}
+
+/** Takes the kept attributes from a new session, if the old one was evicted from the cache and turns out to have ended. */
+async function dropIfGone(
+  ended: Promise<unknown>,
+  session: Session,
+  kept: readonly (readonly [string, unknown])[],
+): Promise<void> {
+  if ((await ended.catch(() => 'failed')) !== undefined || session.isInvalidated) return
+  for (const [name, value] of kept) if (session.get(name) === value) session.delete(name)
+}

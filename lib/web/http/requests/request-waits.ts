@@ -1,0 +1,110 @@
+import { steadyMs } from '../../../base/runtime/node-clock.js'
+import type { Session } from '../../../sessions/session/session.js'
+import type { SessionManager } from '../../../sessions/session/session-manager.js'
+import type { SessionCookie } from '../cookies/session-cookie.js'
+import { type Admission, type Admitted, PROCEED } from './admission.js'
+import { untilFresh } from './after-wait.js'
+import { ALL_SEEN, type ReadYourWrites, type Unseen } from './read-your-writes.js'
+import { UNAVAILABLE } from './refusal.js'
+import type { SessionAccess } from './session-access.js'
+import type { SessionHttpStats } from './session-http-stats.js'
+
+/** How often a request loads its session, if other loads evict it from the cache in the same turn. */
+const LOADS_MAX = 3
+
+interface WaitsDeps {
+  readonly sessions: SessionManager
+  readonly access: SessionAccess
+  readonly cookie: SessionCookie
+  readonly routeCookie: string | undefined
+  readonly readYourWrites: ReadYourWrites | undefined
+  readonly stats: SessionHttpStats
+  /** Who loads the session; see `SessionGate`. */
+  readonly loader: 'gate' | 'store'
+  /** The session with this id, if the application's cookie may open it. */
+  open(id: string): Session | undefined
+}
+
+/** Holds a request until this member is up to date, has the client's last writes, and has loaded the session. */
+export class RequestWaits {
+  readonly #deps: WaitsDeps
+
+  constructor(deps: WaitsDeps) {
+    this.#deps = deps
+  }
+
+  /** Returns no promise if there is nothing to wait for. Never rejects. `header`: the request's `Cookie` header. */
+  admit(header: string | undefined): Admission | Promise<Admission> {
+    const { readYourWrites, sessions, stats } = this.#deps
+    stats.requests++
+    const unseen = readYourWrites?.unseen(header)
+    const isComplete = unseen === undefined && readYourWrites?.awaited(header) === undefined
+    if (isComplete && sessions.whenFresh() === undefined) return this.#load(header, PROCEED)
+    return this.#catchUp(header, unseen)
+  }
+
+  async #catchUp(header: string | undefined, { lacking, refused }: Unseen = ALL_SEEN): Promise<Admission> {
+    const { readYourWrites, sessions, stats } = this.#deps
+    if (sessions.isStopped === true) return this.unavailable()
+    const beganMs = steadyMs()
+    if (sessions.whenFresh() !== undefined) stats.waits++
+    const wasFresh = await untilFresh(sessions)
+    const isStale = wasFresh && (await readYourWrites?.catchUp(lacking, readYourWrites.awaited(header))) === false
+    const isFresh = wasFresh && (await untilFresh(sessions))
+    stats.waitMs += Math.max(0, steadyMs() - beganMs)
+    if (!isFresh || readYourWrites?.awaited(header) !== undefined) return this.unavailable()
+    if (isStale) stats.stale++
+    return await this.#load(header, {
+      kind: 'proceed',
+      unseen: { lacking: isStale ? lacking : ALL_SEEN.lacking, refused },
+      isStale,
+    })
+  }
+
+  #load(header: string | undefined, admitted: Admitted): Admission | Promise<Admission> {
+    const { access, cookie, loader, readYourWrites, routeCookie } = this.#deps
+    if (access.hasAllLocally) return admitted
+    if (access.isOut) return this.unavailable()
+    if (header === undefined) return admitted
+    if (loader === 'store') return { ...admitted, tokens: readYourWrites?.tokens(header) ?? [] }
+    const ids = cookie.ids(header, routeCookie)
+    const loaded = ids.length === 1 ? this.#ownSession(ids[0] as string, header) : undefined
+    if (loaded !== undefined) return { kind: 'proceed', unseen: admitted.unseen, isStale: admitted.isStale, loaded }
+    return this.#loadIds(ids, readYourWrites?.tokens(header) ?? [], admitted, LOADS_MAX)
+  }
+
+  /** A session that is here with all writes that the cookies name. Nobody waits for these, so their signatures do not matter. */
+  #ownSession(id: string, header: string): Session | undefined {
+    const isCurrent = this.#deps.sessions.isCurrent?.(id, this.#deps.readYourWrites?.tokens(header, true) ?? [])
+    return isCurrent === true ? this.#deps.open(id) : undefined
+  }
+
+  #loadIds(
+    ids: readonly string[],
+    tokens: readonly string[],
+    admitted: Admitted,
+    loadsLeft: number,
+  ): Admission | Promise<Admission> {
+    const open = (isStale: boolean): Admission | Promise<Admission> => {
+      for (const id of ids) {
+        const loaded = this.#deps.open(id)
+        if (loaded !== undefined) return { ...admitted, isStale, loaded }
+      }
+      if (!ids.some(id => this.#deps.access.isUnknown(id))) return admitted
+      return loadsLeft > 1 ? this.#loadIds(ids, tokens, admitted, loadsLeft - 1) : this.unavailable()
+    }
+    const loads = ids.map(id => this.#deps.access.load(id, tokens)).filter(load => load !== undefined)
+    if (loads.length === 0) return open(admitted.isStale)
+    this.#deps.stats.waits++
+    const beganMs = steadyMs()
+    return Promise.all(loads.map(load => load.catch(() => 'unavailable'))).then(states => {
+      this.#deps.stats.waitMs += Math.max(0, steadyMs() - beganMs)
+      return states.includes('unavailable') ? this.unavailable() : open(admitted.isStale || states.includes('stale'))
+    })
+  }
+
+  unavailable(): Admission {
+    this.#deps.stats.unavailable = (this.#deps.stats.unavailable ?? 0) + 1
+    return { kind: 'unavailable', ...UNAVAILABLE }
+  }
+}

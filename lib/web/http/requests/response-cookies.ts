@@ -1,0 +1,107 @@
+import type { Session } from '../../../sessions/session/session.js'
+import { TOKENS_MAX } from '../cookies/seen-cookie.js'
+import type { ClientConnection, SentCookies } from '../cookies/session-cookie.js'
+import { type PrivateCookies, pairOf } from '../cookies/shared-caches.js'
+import type { Unseen } from './read-your-writes.js'
+import type { RequestWrites } from './request-writes.js'
+import { NONE, type SessionGate } from './session-gate.js'
+
+/** Our cookies in one response. A late response must not overwrite the newer id that another one has given to the client. */
+export class ResponseCookies<R> {
+  /** Whether the application itself asked for a new session or a new id. */
+  isRenewed = false
+  /** The cookies that no shared cache may keep. Undefined: there are none. */
+  private: PrivateCookies | undefined
+  readonly #gate: SessionGate<R>
+  readonly #header: string | undefined
+  readonly #writes: RequestWrites
+  #sent: SentCookies | undefined
+  /** Tokens of the writes to sessions that `regenerate` or `reload` has replaced. */
+  #earlierTokens: readonly string[] = NONE
+  /** The cookies for the session and its sign-on. */
+  #ofSession: readonly string[] = NONE
+  #all: readonly string[] = NONE
+
+  /** `header`: the request's `Cookie` header. */
+  constructor(gate: SessionGate<R>, header: string | undefined, writes: RequestWrites) {
+    this.#gate = gate
+    this.#header = header
+    this.#writes = writes
+  }
+
+  /** What the client has sent. */
+  get sent(): SentCookies {
+    this.#sent ??= this.#gate.read(this.#header)
+    return this.#sent
+  }
+
+  /** Returns all `Set-Cookie` values: those for the session, and those that name the writes of the request. */
+  take(
+    session: Session | undefined,
+    ofSession: readonly string[],
+    unseen: Unseen,
+    client: ClientConnection,
+  ): readonly string[] {
+    this.#ofSession = ofSession
+    if (session !== undefined && ofSession.length > 0) this.private = this.#asPrivate(session)
+    const token = session?.writeToken
+    const tokens = token === undefined ? this.#earlierTokens : [...this.#earlierTokens, token]
+    const isDecisive = tokens.length > 0 && (session?.isInvalidated === true || session?.id !== this.sent.id)
+    const seen = this.#gate.seenCookies(unseen, tokens, isDecisive, client)
+    this.#all = seen.length === 0 ? ofSession : [...ofSession, ...seen]
+    return this.#all
+  }
+
+  /** Call it if the request goes on with another view, so that the cookies still name the last write of this one. */
+  keepTokenOf({ writeToken }: Session): void {
+    if (writeToken !== undefined) this.#earlierTokens = [...this.#earlierTokens, writeToken].slice(-TOKENS_MAX)
+  }
+
+  /** Whether the request began an empty session because the client has a new id, which it must not overwrite. */
+  isSuperseded(session: Session): boolean {
+    return session.key === undefined && this.#hasSentFormerId()
+  }
+
+  /** The cookies that a response must lose after a wait: they name a write that was lost, or the client has a new id now. */
+  outdated(session: Session | undefined): readonly string[] {
+    if (this.#writes.isLost) return this.#all
+    if (this.#ofSession.length === 0 || session === undefined || session.isInvalidated) return NONE
+    return this.#isReplaced(session) ? this.#ofSession : NONE
+  }
+
+  withoutOutdated(cookies: readonly string[], session: Session | undefined): readonly string[] {
+    const outdated = this.outdated(session)
+    return outdated.length === 0 ? cookies : cookies.filter(one => !outdated.includes(one))
+  }
+
+  #isReplaced(session: Session): boolean {
+    const { access, send } = this.#gate
+    if (access.isFormerId(session.id)) return true
+    if (!session.isNew || !this.#hasSentFormerId()) return false
+    // This request began a new session, because it did not find the one to which a login has just given a new id.
+    access.discard(session)
+    this.#writes.run(() => session.invalidate(send))
+    return true
+  }
+
+  /** Whether another request has replaced the id with which this one came. */
+  #hasSentFormerId(): boolean {
+    if (this.isRenewed) return false
+    const { id } = this.sent
+    return id !== undefined && this.#gate.access.isFormerId(id)
+  }
+
+  #asPrivate(session: Session): PrivateCookies {
+    const pairs = this.#ofSession.map(pairOf)
+    const { access } = this.#gate
+    const isRenewal = !this.#writes.hasWritten && !session.isInvalidated && session.id === this.sent.id
+    return {
+      has: cookie => pairs.includes(pairOf(cookie)),
+      isRenewal,
+      get isOutdated() {
+        if (isRenewal && (!session.isValid || session.isRenamed)) return true
+        return !session.isInvalidated && access.isFormerId(session.id)
+      },
+    }
+  }
+}
