@@ -1,0 +1,90 @@
+import test from 'ava'
+import type { Cluster } from '../../lib/cluster/cluster.js'
+import { LINEAGE } from '../../lib/sessions/session/lineages.js'
+import type { Session } from '../../lib/sessions/session/session.js'
+import { EMBEDDED, type EmbeddedSetUp } from '../conformance/set-ups.js'
+
+const [delta] = EMBEDDED as [EmbeddedSetUp]
+
+function begin({ sessions }: Cluster): string {
+  return sessions.create({ attributes: [['user', 'ann']] }).id
+}
+
+/** Does what `regenerate(['user'])` does. */
+function regenerate({ sessions }: Cluster, id: string): string {
+  const old = sessions.find(id) as Session
+  const next = sessions.create({ attributes: old.entries(), deferred: true })
+  next.setReserved(LINEAGE, sessions.handOn?.(old))
+  void old.invalidate()
+  void sessions.commit(next)
+  return next.id
+}
+
+function logOut({ sessions }: Cluster, id: string): void {
+  void sessions.find(id)?.invalidate()
+}
+
+function endedLineages({ sessions, replication }: Cluster): number {
+  return replication.replica.size - sessions.size
+}
+
+test('a logout leaves no record if all members hear of it, or one has left', async t => {
+  const group = await delta.start(t)
+  const [a, b, c] = group.web
+  logOut(a, begin(a))
+  await group.settled(c.leave())
+  logOut(b, begin(b))
+  await group.elapse(2_000)
+  t.deepEqual([a, b].map(endedLineages), [0, 0])
+})
+
+test('during a cut, only the logouts of sessions from before it leave a record', async t => {
+  const group = await delta.start(t)
+  const [a, , c] = group.web
+  const old = begin(a)
+  await group.elapse(200)
+  group.isolate(c)
+  await group.elapse(620_000)
+  for (let count = 0; count < 100; count++) logOut(a, regenerate(a, begin(a)))
+  await group.elapse(2_000)
+  t.is(endedLineages(a), 0)
+  logOut(a, regenerate(a, old))
+  const stolen = regenerate(c, old)
+  await group.elapse(2_000)
+  t.is(endedLineages(a), 1)
+  group.heal()
+  await group.elapse(30_000)
+  t.deepEqual([a.sessions.find(stolen), c.sessions.find(stolen)], [undefined, undefined])
+})
+
+test('a new id and endAll do not hide a lineage', async t => {
+  const group = await delta.start(t)
+  const [a, , c] = group.web
+  const [renamed, revoked, other] = [begin(a), begin(a), begin(a)]
+  void a.users.login(a.sessions.find(revoked) as Session, 'ann', { keepId: true })
+  await group.elapse(200)
+  group.isolate(c)
+  logOut(a, renamed)
+  void a.users.endAll('ann')
+  const view = c.sessions.find(renamed) as Session
+  void view.changeId()
+  const ids = [view.id, revoked, other].map(id => regenerate(c, id))
+  await group.elapse(10_000)
+  group.heal()
+  await group.elapse(30_000)
+  t.deepEqual([...a.sessions.ids()], ids.slice(2))
+})
+
+test('a session that is stored minutes after the logout still ends', async t => {
+  const group = await delta.start(t)
+  const [a, b] = group.web
+  const id = begin(a)
+  await group.elapse(200)
+  const next = a.sessions.create({ attributes: [['user', 'ann']], deferred: true })
+  next.setReserved(LINEAGE, a.sessions.handOn?.(a.sessions.find(id) as Session))
+  logOut(b, id)
+  await group.elapse(120_000)
+  void a.sessions.commit(next)
+  await group.elapse(200)
+  t.is(b.sessions.size, 0)
+})
