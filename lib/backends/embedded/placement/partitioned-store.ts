@@ -343,6 +343,7 @@ export class PartitionedStore implements RecordStore {
     }
     const key = this.#deps.keyOf(id)
     if (loaded.kind === 'busy' && key === undefined && this.#reasons.get(id) === 'invalidated') return 'gone'
+    if (loaded.kind === 'record' && this.#hasInvalidated(id, loaded.record.key)) return 'gone'
     if (loaded.kind === 'record') this.#keep(partition, loaded.record, loaded.from)
     else if (loaded.kind !== 'busy' && key !== undefined) this.#nearCache.forget(partition, key)
     const outcome: keyof LoadCounts = loaded.kind === 'record' ? 'here' : loaded.kind
@@ -385,6 +386,13 @@ export class PartitionedStore implements RecordStore {
     const record = cached.has(key) ? undefined : copy?.replica.snapshot(key)
     if (record !== undefined) this.#nearCache.keep(partition, record, this.partitions.local.id)
     return cached
+  }
+
+  /** Whether this member's copy has the end of a record. Another owner may still send the record, if the end has not reached it. */
+  #hasInvalidated(id: string, key: RecordKey): boolean {
+    const copy = this.partitions.copies.get(partitionOfKey(key))
+    if (this.#reasons.get(id) !== 'invalidated' || copy?.isComplete !== true) return false
+    return copy.covers([creationDot(key)]) && !copy.replica.has(key)
   }
 
   #hasExpired(id: string): boolean {
