@@ -107,6 +107,7 @@ export class SessionLayer {
         backend,
         onChange,
         limits,
+        forgetOne: () => backend.forgetExpired?.() === true || this.#lineages.forgetOldest(),
         sessions: () => this.sessions,
       })
     }

@@ -88,3 +88,16 @@ test('a session that is stored minutes after the logout still ends', async t => 
   await group.elapse(200)
   t.is(b.sessions.size, 0)
 })
+
+test('the records give way to new sessions, if a member never returns', async t => {
+  const group = await delta.start(t, { sessions: { maxMemoryBytes: 20_000 } })
+  const [a, , c] = group.web
+  group.isolate(c)
+  await group.elapse(70_000)
+  for (let count = 0; count < 500; count++) {
+    logOut(a, begin(a))
+    await group.elapse(10)
+  }
+  const records = endedLineages(a)
+  t.true(records > 0 && records < 500, `${records} records`)
+})

@@ -49,6 +49,8 @@ export class Lineages {
   readonly #sessions: TextTable
   /** The records of ended lineages. */
   readonly #ended: TextTable
+  /** The keys of these records, the oldest first. */
+  readonly #endedKeys = new Set<RecordKey>()
   readonly #recent: RecentTexts
   /** Since when members may have missed notices, by the wall clock. */
   readonly #missingSinceMs = new Map<MemberId, number>()
@@ -103,6 +105,15 @@ export class Lineages {
     if (id !== undefined) this.end(this.#lineage(key, id, name => attributes?.get(name)))
   }
 
+  /** Drops the oldest record of an ended lineage, although an absent member may still need it. Returns false if there is none. */
+  forgetOldest(): boolean {
+    const [key] = this.#endedKeys
+    if (key === undefined || this.#isStopped) return false
+    this.#endedKeys.delete(key)
+    this.#deps.store.invalidate(key)
+    return true
+  }
+
   /** Sends the last notices. */
   stop(): void {
     this.#flush()
@@ -121,6 +132,7 @@ export class Lineages {
     if (kind === 'removed') {
       if (this.#sessions.size > 0) this.#sessions.file(key, undefined)
       if (this.#ended.size > 0) this.#ended.file(key, undefined)
+      this.#endedKeys.delete(key)
       // `Users.endAll` ends records without their views.
       if (change.cause === 'local' && whyOf(change) === 'forced') this.endOf(key, change.before)
     } else if (names.includes(LINEAGE)) {
@@ -128,6 +140,7 @@ export class Lineages {
       if (lineage !== undefined && (this.#recent.has(lineage) || this.#ended.count(lineage) > 0)) this.#endHere(lineage)
     } else if (kind === 'created' && names.includes(ENDED)) {
       const lineage = this.#file(this.#ended, change, ENDED)
+      this.#endedKeys.add(key)
       if (lineage !== undefined) this.#endHere(lineage)
     }
   }

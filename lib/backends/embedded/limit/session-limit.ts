@@ -21,9 +21,11 @@ const REPEAT_MS = 1_000
 
 interface SessionLimitDeps extends Pick<SessionEnvironment, 'clock' | 'onChange'> {
   readonly channel: Pick<Channel, 'topic' | 'local'>
-  readonly backend: Pick<SessionBackend, 'store' | 'topology' | 'freshness' | 'memory' | 'forgetExpired'>
+  readonly backend: Pick<SessionBackend, 'store' | 'topology' | 'freshness' | 'memory'>
   readonly limits: Limits
   readonly isAnonymous: SessionLimitOptions['isAnonymous']
+  /** Drops one record that is only kept for an absent member. Returns false if there is none. */
+  forgetOne(): boolean
   sessions(): Pick<SessionManager, 'size' | 'find'>
 }
 
@@ -107,8 +109,8 @@ export class SessionLimit implements SessionRoom {
     if (this.#spare > 0) return undefined
     const { backend, limits } = this.#deps
     let bytesLeft = this.#bytesLeft()
-    // An expired session is only kept in case an absent member still uses it. A visitor who is here comes first.
-    while (bytesLeft <= 0 && backend.forgetExpired?.() === true) bytesLeft = this.#bytesLeft()
+    // A visitor who is here comes before a member that may never return.
+    while (bytesLeft <= 0 && this.#deps.forgetOne()) bytesLeft = this.#bytesLeft()
     const sessions =
       limits.sessions === Infinity ? 0 : this.#deps.sessions().size - (backend.topology.placement()?.cached ?? 0)
     this.#spare = Math.min(limits.sessions - sessions, Math.floor(bytesLeft / RECORD_BYTES_MAX))
