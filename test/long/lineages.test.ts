@@ -101,3 +101,21 @@ test('the records give way to new sessions, if a member never returns', async t 
   const records = endedLineages(a)
   t.true(records > 0 && records < 500, `${records} records`)
 })
+
+test('the session that endAll spares goes on, although its twin from a double regenerate ends', async t => {
+  const group = await delta.start(t)
+  const [a, b] = group.web
+  const id = begin(a)
+  await group.elapse(200)
+  const twins = [a, b].map(member => regenerate(member, id))
+  await group.elapse(200)
+  const [except, twin] = twins.map(one => a.sessions.find(one) as Session) as [Session, Session]
+  for (const view of [except, twin]) void a.users.login(view, 'ann', { keepId: true })
+  await group.elapse(200)
+  void a.users.endAll('ann', { except })
+  await group.elapse(2_000)
+  t.deepEqual([...b.sessions.ids()], [except.id])
+  const next = regenerate(b, except.id)
+  await group.elapse(2_000)
+  t.deepEqual([...a.sessions.ids()], [next])
+})

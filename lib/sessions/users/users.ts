@@ -14,6 +14,7 @@ import type { StoredReceipt } from '../../replication/stored-writes.js'
 import { PAGE_MAX, type SessionIndex } from '../contract/session-index.js'
 import type { Ownership } from '../contract/topology.js'
 import { COMMIT_NAMES, type CommitOptions } from '../session/delta-manager-options.js'
+import { LINEAGE } from '../session/lineages.js'
 import { checkPrincipal, checkRoles, ROLES, readRoles } from '../session/principal.js'
 import { type ReceiptOptions, Receipts } from '../session/receipts.js'
 import { SafeEmitter } from '../session/safe-emitter.js'
@@ -231,6 +232,7 @@ export class Users {
     }
     const except = kept && { id: kept.id, key: kept.key, signOn: signOnOf(kept) }
     const send = this.#receipts.of(undefined, { ...this.#strategy.revocation, ...options })
+    if (kept !== undefined) this.#leaveLineage(kept)
     this.#index.revoke(principal, except, send)
     this.#enforcement.flush()
     // An external backend ends only sessions. A sign-on that is left would log the user in again.
@@ -323,6 +325,15 @@ export class Users {
     this.#unsubscribe = undefined
     this.#strategy.stop()
     this.#records.clear()
+  }
+
+  /** Two requests may have regenerated one session. The end of the second result must not end the one that continues. */
+  #leaveLineage(session: Session): void {
+    const { store } = this.#deps
+    const { key } = session
+    if (!session.isValid || session.reserved(LINEAGE) === undefined) return
+    if (!session.isReadOnly) session.setReserved(LINEAGE, undefined)
+    if (key !== undefined) store.write(key, new Map([[LINEAGE, undefined]]))
   }
 
   #checkStarted(): void {
