@@ -5,22 +5,37 @@ import fastify, { type FastifyInstance } from 'fastify'
 import type { Cluster } from '../../lib/cluster/cluster.js'
 import type { ClusterOptions } from '../../lib/cluster/cluster-options.js'
 import { FastifySessionStore, fastifySession } from '../../lib/web/http/fastify.js'
+import type { PrincipalOf } from '../../lib/web/http/requests/derived-logins.js'
 import { Browser, type Register, routingOf, secret } from './adapter-suite.js'
 import { fastifySession112 } from './session-libraries.js'
 import type { Group, SetUp } from './set-ups.js'
 
 interface Session {
+  readonly id?: string
+  readonly sessionId?: string
   user?: string
-  regenerate(keep: string[]): unknown
+  note?: string
+  regenerate(keep?: string[]): unknown
   destroy(): Promise<void>
+  changeId(): unknown
+  login(principal: string): Promise<unknown>
+  save(): Promise<unknown>
 }
+
+const principalOf: PrincipalOf = session => session.user
 
 /** The ways to mount sessions in which `regenerate` can keep the user. */
 const MOUNTS: Record<string, (app: FastifyInstance, cluster: Cluster) => Promise<unknown>> = {
   'our middleware': async (app, cluster) =>
-    await app.register(fastifySession, { cluster, secret, routing: routingOf(cluster), onError: () => {} }),
+    await app.register(fastifySession, {
+      cluster,
+      secret,
+      principalOf,
+      routing: routingOf(cluster),
+      onError: () => {},
+    }),
   '@fastify/session 11.2': async (app, cluster) => {
-    const store = new FastifySessionStore({ cluster })
+    const store = new FastifySessionStore({ cluster, principalOf })
     await app.register(store.plugin)
     await app.register(fastifyCookie)
     const options = { secret: 'x'.repeat(32), cookie: { secure: false }, saveUninitialized: false, rolling: false }
@@ -40,7 +55,7 @@ const WITHOUT_NOTICES: ClusterOptions = {
 interface Shop {
   readonly group: Group
   readonly ports: readonly [number, number, number]
-  /** What a request with the query `?wait` does after it has loaded its session. */
+  /** What a request does after it has loaded its session (query `?wait`), or before it responds (`?linger`). */
   wait: () => Promise<unknown>
   /** A browser that has logged in at the first server. */
   logIn(): Promise<Browser>
@@ -103,6 +118,103 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
       t.true([await shop.userOf(first), await shop.userOf(second)].includes('ann'))
     })
 
+    /** Runs `meanwhile` between a regenerate and its response. */
+    const during = async (shop: Shop, browser: Browser, path: string, meanwhile: () => Promise<unknown>) => {
+      const [regenerated, done] = [meeting(), meeting()]
+      shop.wait = () => regenerated().then(done)
+      const refresh = browser.get(`${path}?linger`)
+      await shop.group.settled(regenerated())
+      await shop.group.elapse(200)
+      await shop.group.settled(meanwhile())
+      await shop.group.elapse(200)
+      await shop.group.settled(done().then(() => refresh))
+      await shop.group.elapse(500)
+    }
+
+    for (const path of isOwn ? ['/refresh', '/rename'] : ['/refresh']) {
+      check(`it ends the result of ${path}, although it comes with the old cookie`, async (t, shop) => {
+        const browser = await shop.logIn()
+        await during(shop, browser, path, () => new Browser(shop.ports[1], browser.cookies).get('/logout'))
+        t.is(await shop.userOf(browser), 'nobody')
+      })
+    }
+
+    check('endAll ends a regenerated session whose request has not responded yet', async (t, shop) => {
+      const thief = await shop.logIn()
+      await during(shop, thief, '/refresh', () => shop.group.web[1].users.endAll('ann'))
+      t.is(await shop.userOf(thief), 'nobody')
+    })
+
+    check('endAll ends a session that is regenerated again and again', async (t, shop) => {
+      const { group, ports } = shop
+      for (let delayMs = 0; delayMs < 4; delayMs++) {
+        const thief = await shop.logIn()
+        const loop = async (): Promise<void> => {
+          for (let count = 0; count < 4; count++) await thief.at(ports[(delayMs + count) % 3] as number, '/refresh')
+        }
+        const refreshes = loop()
+        await group.elapse(delayMs)
+        await group.settled(Promise.all([refreshes, group.web[1].users.endAll('ann')]))
+        await group.elapse(1_500)
+        t.is(await shop.userOf(thief), 'nobody', `after ${delayMs} ms`)
+      }
+    })
+
+    check('endAll spares its exception, before and after it is regenerated', async (t, shop) => {
+      const { group, ports } = shop
+      const [browser, other] = [await shop.logIn(), await shop.logIn()]
+      const paths = ['/refresh', '/password', '/refresh', ...(isOwn ? ['/confirm'] : []), '/password', '/password']
+      for (const [at, path] of paths.entries()) {
+        t.is((await group.settled(browser.at(ports[at % 2] as number, path))).status, 200)
+        await group.elapse(500)
+        t.regex(await shop.userOf(browser), /^ann/, `after step ${at}`)
+      }
+      t.is(await shop.userOf(other), 'nobody')
+    })
+
+    check('endAll spares the next user of the same browser', async (t, shop) => {
+      const browser = await shop.logIn()
+      await shop.group.settled(browser.get('/switch'))
+      await shop.group.elapse(200)
+      await shop.group.settled(shop.group.web[1].users.endAll('ann'))
+      await shop.group.elapse(500)
+      t.is(await shop.userOf(browser), 'bob')
+    })
+
+    if (isOwn) {
+      for (const first of [[], ['/logout']]) {
+        check(`a slow regenerate leaves the cookie of ${[...first, '/confirm'].join(' and ')}`, async (t, shop) => {
+          const browser = await shop.logIn()
+          await during(shop, browser, '/refresh', async () => {
+            for (const path of [...first, '/confirm']) await browser.at(shop.ports[1], path)
+          })
+          t.is(await shop.userOf(browser), 'ann (confirmed)')
+        })
+      }
+
+      check('a regenerate with the old cookie leaves the new cookie', async (t, shop) => {
+        const browser = await shop.logIn()
+        const late = new Browser(shop.ports[1], browser.cookies)
+        await shop.group.settled(browser.get('/refresh'))
+        await shop.group.elapse(200)
+        const { set } = await shop.group.settled(late.get('/refresh-and-save'))
+        t.deepEqual(
+          set.filter(one => /sid=|JSESSIONID=/.test(one)),
+          [],
+        )
+        t.is(await shop.userOf(browser), 'ann')
+      })
+
+      check('a request can end all sessions of its user and begin a new one', async (t, shop) => {
+        for (const port of shop.ports) {
+          const browser = await shop.logIn()
+          await shop.group.settled(browser.at(port, '/begin-anew'))
+          await shop.group.elapse(1_500)
+          t.is(await shop.userOf(browser), 'ann')
+        }
+      })
+    }
+
     // Only these let a member write while it is cut off. Tribes repairs nothing after a cut.
     if (setUp.kind !== 'delta' && setUp.kind !== 'backup') continue
     check('it ends what a member regenerates during a long cut, although its own member dies', async (t, shop) => {
@@ -140,12 +252,34 @@ function meeting(): () => Promise<void> {
 }
 
 async function openShop(t: ExecutionContext, group: Group, mount: (typeof MOUNTS)[string]): Promise<Shop> {
-  const handlers: Record<string, (session: Session) => unknown> = {
+  const handlers: Record<string, (session: Session, cluster: Cluster, request: { session: Session }) => unknown> = {
     login: session => (session.user = 'ann'),
-    who: session => session.user ?? 'nobody',
+    who: session => (session.user ?? 'nobody') + (session.note ?? ''),
     async refresh(session) {
       await session.regenerate(['user'])
       return 'regenerated'
+    },
+    async 'refresh-and-save'(session, _cluster, request) {
+      session.regenerate(['user'])
+      await request.session.save()
+      return 'regenerated'
+    },
+    rename: async session => void (await session.changeId()),
+    async confirm(session) {
+      Object.assign(session, { user: 'ann', note: ' (confirmed)' })
+      await session.login('ann')
+    },
+    async switch(session, _cluster, request) {
+      await session.regenerate(['cart'])
+      request.session.user = 'bob'
+    },
+    async password(session, { users, sessions }) {
+      await users.endAll('ann', { except: sessions.find(session.sessionId ?? session.id ?? '') as never })
+    },
+    async 'begin-anew'(session, { users }, request) {
+      await users.endAll('ann')
+      session.regenerate()
+      request.session.user = 'ann'
     },
     logout: session => session.destroy().then(() => 'destroyed'),
   }
@@ -155,9 +289,12 @@ async function openShop(t: ExecutionContext, group: Group, mount: (typeof MOUNTS
     await mount(app, cluster)
     for (const [name, handle] of Object.entries(handlers)) {
       app.get(`/${name}`, async request => {
-        const { session } = request as unknown as { session: Session }
+        const withSession = request as unknown as { session: Session }
+        const { session } = withSession
         if (request.url.endsWith('?wait')) await shop.wait()
-        return handle(session)
+        const text = await handle(session, cluster, withSession)
+        if (request.url.endsWith('?linger')) await shop.wait()
+        return text ?? 'done'
       })
     }
     await app.listen({ port: 0, host: '127.0.0.1' })

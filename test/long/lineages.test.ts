@@ -14,7 +14,7 @@ function begin({ sessions }: Cluster): string {
 function regenerate({ sessions }: Cluster, id: string): string {
   const old = sessions.find(id) as Session
   const next = sessions.create({ attributes: old.entries(), deferred: true })
-  next.setReserved(LINEAGE, sessions.handOn?.(old))
+  next.setReserved(LINEAGE, sessions.lineages?.handOn(old))
   void old.invalidate()
   void sessions.commit(next)
   return next.id
@@ -81,7 +81,7 @@ test('a session that is stored minutes after the logout still ends', async t => 
   const id = begin(a)
   await group.elapse(200)
   const next = a.sessions.create({ attributes: [['user', 'ann']], deferred: true })
-  next.setReserved(LINEAGE, a.sessions.handOn?.(a.sessions.find(id) as Session))
+  next.setReserved(LINEAGE, a.sessions.lineages?.handOn(a.sessions.find(id) as Session))
   logOut(b, id)
   await group.elapse(120_000)
   void a.sessions.commit(next)

@@ -345,12 +345,8 @@ export class DeltaManager implements SessionManager {
     this.#directory.former.add(digest)
   }
 
-  handOn(session: Session): Uint8Array | undefined {
-    return this.#writer.handOn(sessionBehind(session))
-  }
-
-  endLineage(session: Session): void {
-    this.#writer.endLineage(sessionBehind(session))
+  get lineages(): Lineages | undefined {
+    return this.#deps.lineages
   }
 
   discard(session: Session): void {

@@ -14,12 +14,12 @@ export function digestOf(id: string): string {
   return createHash('sha256').update(id).digest('base64url').slice(0, DIGEST_LENGTH)
 }
 
-/** Remembers texts for a limited time, and 10,000 at most. */
-export class RecentTexts {
+/** Remembers texts for a limited time, and 10,000 at most. Each can have a value. */
+export class RecentTexts<V = void> {
   readonly #nowMs: () => number
   readonly #knownMs: number
   /** The oldest is first. */
-  readonly #untilMs = new Map<string, number>()
+  readonly #known = new Map<string, { readonly untilMs: number; readonly value: V }>()
 
   constructor(nowMs: () => number, knownMs: number) {
     this.#nowMs = nowMs
@@ -27,21 +27,37 @@ export class RecentTexts {
   }
 
   get isEmpty(): boolean {
-    return this.#untilMs.size === 0
+    return this.#known.size === 0
   }
 
-  add(text: string): void {
+  add(text: string, value: V): void {
     const nowMs = this.#nowMs()
-    this.#untilMs.delete(text)
-    this.#untilMs.set(text, nowMs + this.#knownMs)
-    for (const [oldest, untilMs] of this.#untilMs) {
-      if (untilMs > nowMs && this.#untilMs.size <= KNOWN_MAX) break
-      this.#untilMs.delete(oldest)
+    this.#known.delete(text)
+    this.#known.set(text, { untilMs: nowMs + this.#knownMs, value })
+    for (const [oldest, { untilMs }] of this.#known) {
+      if (untilMs > nowMs && this.#known.size <= KNOWN_MAX) break
+      this.#known.delete(oldest)
     }
   }
 
   has(text: string): boolean {
-    return (this.#untilMs.get(text) ?? -Infinity) > this.#nowMs()
+    return (this.#known.get(text)?.untilMs ?? -Infinity) > this.#nowMs()
+  }
+
+  get(text: string): V | undefined {
+    return this.has(text) ? this.#known.get(text)?.value : undefined
+  }
+
+  delete(text: string): void {
+    this.#known.delete(text)
+  }
+
+  /** Forgets the texts whose value `selects` chooses, and returns them. */
+  take(selects: (value: V) => boolean): [string, V][] {
+    const taken: [string, V][] = []
+    for (const [text, { value }] of this.#known) if (selects(value) && this.has(text)) taken.push([text, value])
+    for (const [text] of taken) this.#known.delete(text)
+    return taken
   }
 }
 

@@ -7,10 +7,12 @@ import { decodeText, encodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import { type AttributeWrites, MAX_INACTIVE, type RecordChange } from '../../replication/model/record-store.js'
 import { TextTable } from '../../replication/records/text-table.js'
+import { Continuations, RECENT_MS } from './continuations.js'
 import { digestOf, RecentTexts } from './former-ids.js'
+import { PRINCIPAL } from './principal.js'
 import { CREATED, idIn, type Session } from './session.js'
 import type { SessionEnvironment } from './session-environment.js'
-import { invalidationWrites, REVOCATION_SECONDS, whyOf } from './session-invalidation.js'
+import { CONTINUED, invalidationWrites, REVOCATION_SECONDS, whyOf } from './session-invalidation.js'
 import { readNumber, writeNumber } from './session-numbers.js'
 
 /** Reserved attribute of a session that `regenerate` has made from another one: the lineage of that one. */
@@ -22,8 +24,6 @@ const ENDED = '\u0000endedLineage'
 const FORM = /^[0-9a-z]{1,11}\.[\w-]{12}$/
 const TOPIC = '~ended-lineages'
 const NOTICE_MAX = 500
-/** A request that has made a session may store it so much later. This is Node's default `requestTimeout`. */
-const RECENT_MS = 300_000
 /** Allows for clocks that differ, and for the time until a cut is noticed. */
 const MARGIN_MS = 600_000
 
@@ -43,6 +43,7 @@ interface LineagesDeps extends Pick<SessionEnvironment, 'store' | 'onChange'> {
  * The member of the logout tells all others. If one may have missed that, it also writes a record, which anti-entropy delivers.
  */
 export class Lineages {
+  readonly continuations: Continuations
   readonly #deps: LineagesDeps
   readonly #topic: Topic
   /** The regenerated sessions on this member, by lineage. */
@@ -52,6 +53,8 @@ export class Lineages {
   /** The keys of these records, the oldest first. */
   readonly #endedKeys = new Set<RecordKey>()
   readonly #recent: RecentTexts
+  /** The views whose end is no logout, because another session continues them. */
+  readonly #continued = new WeakSet<Session>()
   /** Since when members may have missed notices, by the wall clock. */
   readonly #missingSinceMs = new Map<MemberId, number>()
   readonly #toTell = new Set<string>()
@@ -66,6 +69,11 @@ export class Lineages {
     this.#sessions = new TextTable(seed)
     this.#ended = new TextTable(seed)
     this.#recent = new RecentTexts(() => clock.monotonic(), RECENT_MS)
+    const end = (lineage: string, key: RecordKey | undefined): void => {
+      this.#end(lineage)
+      if (key !== undefined && !this.#isStopped) deps.store.invalidate(key, undefined, invalidationWrites('logout'))
+    }
+    this.continuations = new Continuations({ clock, channel, end })
     this.#topic = channel.topic(
       TOPIC,
       {
@@ -92,17 +100,56 @@ export class Lineages {
     return this.#lineage(session.key, session.id, name => session.reserved(name))
   }
 
-  /** Ends a lineage on all members. */
-  end(lineage: string | undefined): void {
-    if (lineage === undefined) return
-    this.#toTell.add(lineage)
-    this.#endHere(lineage)
+  /** Call it before a session ends that another one continues. Returns {@link LINEAGE} for that one. */
+  handOn(session: Session): Uint8Array | undefined {
+    this.#continued.add(session)
+    const lineage = this.of(session)
+    if (lineage === undefined) return undefined
+    const principal = session.reserved(PRINCIPAL)
+    // If the session has ended, a later one may be noted already.
+    if (session.isValid && session.key !== undefined)
+      this.continuations.add(lineage, { id: session.id, principal: principal && decodeText(principal) })
+    return encodeText(lineage)
+  }
+
+  isContinued(session: Session): boolean {
+    return this.#continued.has(session)
+  }
+
+  /** Call it before a stored session gets another id, but not for a login. */
+  renames(session: Session): void {
+    const lineage = this.of(session)
+    if (lineage !== undefined) this.continuations.add(lineage, { id: session.id, key: session.key })
+  }
+
+  /** Whether this member knows that the lineage of a session has ended. */
+  hasEnded(session: Session): boolean {
+    const lineage = this.of(session)
+    return lineage !== undefined && this.#hasEnded(lineage)
+  }
+
+  /** Ends the lineage of a stored session on all members, unless another session continues it. */
+  end(session: Session): void {
+    if (session.key !== undefined && !this.#continued.has(session)) this.#end(this.of(session))
   }
 
   /** As {@link end}, for a record that has ended with these attributes. */
   endOf(key: RecordKey, attributes: AttributeWrites | undefined): void {
-    const id = idIn(attributes)
-    if (id !== undefined) this.end(this.#lineage(key, id, name => attributes?.get(name)))
+    this.#end(this.#ofRecord(key, attributes))
+  }
+
+  /** Takes a session out of its lineage at once, so that the end of another one does not end it. Returns the lineages that it can have. */
+  spare(session: Session): string[] {
+    const { key, id } = session
+    const lineages = [
+      this.of(session),
+      this.#lineage(key, id, name => (name === LINEAGE ? undefined : session.reserved(name))),
+    ]
+    if (session.isValid && session.reserved(LINEAGE) !== undefined) {
+      if (!session.isReadOnly) session.setReserved(LINEAGE, undefined)
+      if (key !== undefined) this.#deps.store.write(key, new Map([[LINEAGE, undefined]]))
+    }
+    return lineages.filter(lineage => lineage !== undefined)
   }
 
   /** Drops the oldest record of an ended lineage, although an absent member may still need it. Returns false if there is none. */
@@ -120,6 +167,21 @@ export class Lineages {
     this.#isStopped = true
   }
 
+  #end(lineage: string | undefined): void {
+    if (lineage === undefined) return
+    this.#toTell.add(lineage)
+    this.#endHere(lineage)
+  }
+
+  #hasEnded(lineage: string): boolean {
+    return this.#recent.has(lineage) || this.#ended.count(lineage) > 0
+  }
+
+  #ofRecord(key: RecordKey, attributes: AttributeWrites | undefined): string | undefined {
+    const id = idIn(attributes)
+    return id === undefined ? undefined : this.#lineage(key, id, name => attributes?.get(name))
+  }
+
   #lineage(key: RecordKey | undefined, id: string, read: (name: string) => Uint8Array | undefined): string | undefined {
     const inherited = textOf(read(LINEAGE))
     if (inherited !== undefined || key === undefined) return inherited
@@ -129,20 +191,38 @@ export class Lineages {
 
   #changed(change: RecordChange): void {
     const { key, kind, names } = change
-    if (kind === 'removed') {
-      if (this.#sessions.size > 0) this.#sessions.file(key, undefined)
-      if (this.#ended.size > 0) this.#ended.file(key, undefined)
-      this.#endedKeys.delete(key)
-      // `Users.endAll` ends records without their views.
-      if (change.cause === 'local' && whyOf(change) === 'forced') this.endOf(key, change.before)
-    } else if (names.includes(LINEAGE)) {
-      const lineage = this.#file(this.#sessions, change, LINEAGE)
-      if (lineage !== undefined && (this.#recent.has(lineage) || this.#ended.count(lineage) > 0)) this.#endHere(lineage)
-    } else if (kind === 'created' && names.includes(ENDED)) {
+    if (kind === 'removed') return this.#removed(change)
+    if (names.includes(LINEAGE)) this.#joinedOrLeft(change)
+    else if (kind === 'created' && names.includes(ENDED)) {
       const lineage = this.#file(this.#ended, change, ENDED)
       this.#endedKeys.add(key)
       if (lineage !== undefined) this.#endHere(lineage)
     }
+    if (change.cause !== 'local' || this.#sessions.size === 0 || !names.includes(PRINCIPAL)) return
+    const [lineage, principal] = [this.#sessions.text(key), this.#deps.store.attribute(key, PRINCIPAL)]
+    if (lineage !== undefined && principal !== undefined) this.continuations.loggedIn(lineage, decodeText(principal))
+  }
+
+  #joinedOrLeft(change: RecordChange): void {
+    const before = this.#sessions.text(change.key)
+    const lineage = this.#file(this.#sessions, change, LINEAGE)
+    if (lineage !== undefined && this.#hasEnded(lineage)) this.#endHere(lineage)
+    // A cache on another member may still show the session in that lineage, and would end it.
+    if (lineage === undefined && before !== undefined && change.cause === 'local') this.continuations.forget(before)
+  }
+
+  #removed(change: RecordChange): void {
+    const { key, cause, before } = change
+    if (this.#sessions.size > 0) this.#sessions.file(key, undefined)
+    if (this.#ended.size > 0) this.#ended.file(key, undefined)
+    this.#endedKeys.delete(key)
+    // `Users.endAll` ends records without their views.
+    if (cause === 'local' && whyOf(change) === 'forced') this.endOf(key, before)
+    // The member that continues the session may be cut off before it hears of a logout.
+    const lineage = cause === 'remote' && before?.has(CONTINUED) === true ? this.#ofRecord(key, before) : undefined
+    if (lineage === undefined) return
+    const principal = before?.get(PRINCIPAL)
+    this.continuations.add(lineage, { id: idIn(before) ?? '', principal: principal && decodeText(principal) })
   }
 
   #file(table: TextTable, { key, record }: RecordChange, name: string): string | undefined {

@@ -4,6 +4,7 @@ import type { ForeignCookie } from '../contract/topology.js'
 import type { AttributeScope } from './attribute-scope.js'
 import type { CommitOptions, DeltaManagerOptions } from './delta-manager-options.js'
 import type { LargeAttributeEvent } from './large-attributes.js'
+import type { Lineages } from './lineages.js'
 import type { Session } from './session.js'
 import type { InvalidateOptions } from './session-invalidation.js'
 
@@ -231,13 +232,8 @@ export interface SessionManager extends Iterable<Session> {
   mayBeSplit?(): Promise<boolean>
   /** Whether a client got a new id for this one in the last 10 seconds. For this library's HTTP layer. */
   isFormerId?(id: string): boolean
-  /**
-   * Call it before a session ends that another one continues. Returns the reserved attribute `LINEAGE` for that one. For this library's
-   * HTTP layer.
-   */
-  handOn?(session: Session): Uint8Array | undefined
-  /** For a logout that finds its session ended: ends the sessions that continue it. For this library's HTTP layer. */
-  endLineage?(session: Session): void
+  /** Lets a logout end the sessions that `regenerate` makes. For this library's HTTP layer. */
+  readonly lineages?: Lineages | undefined
   /** Drops the changes of a new session's view, and emits `discarded`. For this library's HTTP layer. */
   discard?(session: Session): void
   /** Milliseconds since the epoch on the group's common clock. For this library's HTTP layer. */

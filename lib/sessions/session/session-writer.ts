@@ -3,7 +3,6 @@ import { SmallMap } from '../../base/collections/small-map.js'
 import { SessionOvertakenError } from '../../base/errors.js'
 import { warnOfUnknown } from '../../base/options.js'
 import type { SendReceipt } from '../../channel/topic.js'
-import { encodeText } from '../../channel/wire/text.js'
 import type { DeltaWrites } from '../../replication/model/delta.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { IssuedDelta, RecordStore } from '../../replication/model/record-store.js'
@@ -55,7 +54,6 @@ export class SessionWriter {
   readonly #deps: SessionWriterDeps
   readonly #large: LargeAttributes
   readonly #receipts: Receipts<Session>
-  readonly #continued = new WeakSet<Session>()
 
   constructor(deps: SessionWriterDeps) {
     const { options, count, directory } = deps
@@ -94,27 +92,16 @@ export class SessionWriter {
     if (key === undefined) return undefined
     const why = options.why ?? (session.principal === undefined ? undefined : 'logout')
     const told = invalidationWrites(why)
-    const last = this.#continued.has(session) ? new Map([...(told ?? []), [CONTINUED, Uint8Array.of(1)]]) : told
-    const { directory, store } = this.#deps
+    const { directory, lineages, store } = this.#deps
+    const last = lineages?.isContinued(session) ? new Map([...(told ?? []), [CONTINUED, Uint8Array.of(1)]]) : told
     const send = this.#sending(session, options)
     // Other records with the same id are hidden behind this one. They must end too, or one of them would appear now.
     const rivals = directory.index.shows(key)
       ? directory.index.claimants(session.id).filter(other => other !== key)
       : []
     for (const rival of rivals) store.invalidate(rival)
-    if (why === undefined || why === 'logout' || why === 'forced') this.endLineage(session)
+    if (why === undefined || why === 'logout' || why === 'forced') lineages?.end(session)
     return this.#sent(session, store.invalidate(key, send, last), send)
-  }
-
-  handOn(session: Session): Uint8Array | undefined {
-    this.#continued.add(session)
-    const lineage = this.#deps.lineages?.of(session)
-    return lineage === undefined ? undefined : encodeText(lineage)
-  }
-
-  endLineage(session: Session): void {
-    const { lineages } = this.#deps
-    if (session.key !== undefined && !this.#continued.has(session)) lineages?.end(lineages.of(session))
   }
 
   changeId(session: Session, id: string, options: CommitOptions): Promise<SendReceipt> | undefined {
@@ -127,6 +114,7 @@ export class SessionWriter {
     }
     const send = this.#sending(session, options)
     const receipt = this.#sent(session, this.#deps.store.write(key, writes, send), send)
+    this.#deps.lineages?.renames(session)
     session.renamed(id)
     return receipt
   }

@@ -14,7 +14,6 @@ import type { StoredReceipt } from '../../replication/stored-writes.js'
 import { PAGE_MAX, type SessionIndex } from '../contract/session-index.js'
 import type { Ownership } from '../contract/topology.js'
 import { COMMIT_NAMES, type CommitOptions } from '../session/delta-manager-options.js'
-import { LINEAGE } from '../session/lineages.js'
 import { checkPrincipal, checkRoles, ROLES, readRoles } from '../session/principal.js'
 import { type ReceiptOptions, Receipts } from '../session/receipts.js'
 import { SafeEmitter } from '../session/safe-emitter.js'
@@ -232,8 +231,14 @@ export class Users {
     }
     const except = kept && { id: kept.id, key: kept.key, signOn: signOnOf(kept) }
     const send = this.#receipts.of(undefined, { ...this.#strategy.revocation, ...options })
-    if (kept !== undefined) this.#leaveLineage(kept)
-    this.#index.revoke(principal, except, send)
+    const { lineages } = this.#deps.sessions
+    const spared = (kept && lineages?.spare(kept)) ?? []
+    const settled = (receipt: SendReceipt, isLost?: boolean): void => {
+      // Only now, because until then a regenerate can still take a session away from the revocation.
+      lineages?.continuations.endAfterPrincipal(principal, spared)
+      send.settled(receipt, isLost)
+    }
+    this.#index.revoke(principal, except, { ...send, settled })
     this.#enforcement.flush()
     // An external backend ends only sessions. A sign-on that is left would log the user in again.
     for (const signOn of this.#records.signOns.keys(principal)) {
@@ -325,15 +330,6 @@ export class Users {
     this.#unsubscribe = undefined
     this.#strategy.stop()
     this.#records.clear()
-  }
-
-  /** Two requests may have regenerated one session. The end of the second result must not end the one that continues. */
-  #leaveLineage(session: Session): void {
-    const { store } = this.#deps
-    const { key } = session
-    if (!session.isValid || session.reserved(LINEAGE) === undefined) return
-    if (!session.isReadOnly) session.setReserved(LINEAGE, undefined)
-    if (key !== undefined) store.write(key, new Map([[LINEAGE, undefined]]))
   }
 
   #checkStarted(): void {

@@ -37,12 +37,15 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
       return this.facade
     }
     const { gate } = this
-    const names = typeof options.keep === 'object' ? options.keep : []
-    const lineage = typeof options.keep === 'object' ? gate.access.handOn(old) : undefined
-    const isThere = old.isValid || (!old.isInvalidated && gate.access.isUnknown(old.id))
+    const { lineages } = gate.sessions
+    const names = typeof options.keep === 'object' ? options.keep : undefined
+    const lineage = names && lineages?.handOn(old)
+    const isOpen = old.isValid || (!old.isInvalidated && gate.access.isUnknown(old.id))
+    const isThere = isOpen && names !== undefined && lineages?.hasEnded(old) !== true
     const kept = isThere ? names.filter(name => old.has(name)).map(name => [name, old.get(name)] as const) : []
     const ended = this.endIfOpen(old)
     this.cookies.isRenewed = true
+    this.cookies.hasKeptNothing = names !== undefined && !(isThere && lineage !== undefined)
     const session = gate.create(this.view, this.request, kept, this.cookies.sent.id)
     if (old.key !== undefined) markSuccessor(session)
     if (isThere && lineage !== undefined && !session.isReadOnly) session.setReserved(LINEAGE, lineage)
@@ -111,6 +114,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     if (this.areHeadersSent && (options.keepId !== true || session.key === undefined)) return this.#refuseNewId()
     // A logout of the session before this one must not end a new login.
     if (session.isValid && !session.isReadOnly) session.setReserved(LINEAGE, undefined)
+    this.#endAfterSentId(session)
     const signOn = this.signOn !== undefined
     const succeeded = (): void => {
       this.signOn?.loggedIn(principal)
@@ -128,11 +132,21 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
   }
 
   logout(session: Session): Promise<SendReceipt | undefined> {
+    this.#endAfterSentId(session)
     return this.writes.holdFor(this.writes.runWhenFresh(session, () => this.#users().logout(session, this.gate.send)))
   }
 
   endSession(session: Session): Promise<SendReceipt> | undefined {
+    this.#endAfterSentId(session)
     return this.writes.run(() => this.#invalidate(session))
+  }
+
+  /** The request has not found its session. Another request may have regenerated it, and would still give that one to the client. */
+  #endAfterSentId(session: Session): void {
+    const { lineages } = this.gate.sessions
+    const { id } = this.cookies.sent
+    if (id === undefined || session.key !== undefined || session.isReadOnly || this.cookies.isRenewed) return
+    if (lineages?.isContinued(session) === false) lineages.continuations.endAfterId(id)
   }
 
   #invalidate(session: Session): Promise<SendReceipt> | undefined {
@@ -145,9 +159,9 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
   /** Ends a session unless it has ended. If it must be loaded again for that, the response waits. */
   protected endIfOpen(session: Session): Promise<unknown> | undefined {
     if (session.isValid) return this.endSession(session)
-    const { access } = this.gate
+    const { access, sessions } = this.gate
     if (session.isInvalidated) return undefined
-    if (!access.needsReload(session) && !access.isUnknown(session.id)) return access.endLineage(session)
+    if (!access.needsReload(session) && !access.isUnknown(session.id)) return void sessions.lineages?.end(session)
     return this.writes.holdFor(
       this.writes.runWhenFresh(session, () => (session.isInvalidated ? undefined : this.#invalidate(session))),
     )

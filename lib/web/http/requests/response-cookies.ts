@@ -10,6 +10,8 @@ import { NONE, type SessionGate } from './session-gate.js'
 export class ResponseCookies<R> {
   /** Whether the application itself asked for a new session or a new id. */
   isRenewed = false
+  /** Whether `regenerate` was to keep attributes of a session that was not there any more. */
+  hasKeptNothing = false
   /** The cookies that no shared cache may keep. Undefined: there are none. */
   private: PrivateCookies | undefined
   readonly #gate: SessionGate<R>
@@ -57,9 +59,12 @@ export class ResponseCookies<R> {
     if (writeToken !== undefined) this.#earlierTokens = [...this.#earlierTokens, writeToken].slice(-TOKENS_MAX)
   }
 
-  /** Whether the request began an empty session because the client has a new id, which it must not overwrite. */
+  /** Whether the request's new session must not be stored, because its id would overwrite a newer one of the client. */
   isSuperseded(session: Session): boolean {
-    return session.key === undefined && this.#hasSentFormerId()
+    if (session.key !== undefined) return false
+    if (!this.isRenewed) return this.#hasSentFormerId()
+    if (this.#gate.sessions.lineages?.hasEnded(session) === true) return true
+    return this.hasKeptNothing && session.isValid && session.names().length === 0 && this.#hasSentFormerId()
   }
 
   /** The cookies that a response must lose after a wait: they name a write that was lost, or the client has a new id now. */
@@ -77,7 +82,7 @@ export class ResponseCookies<R> {
   #isReplaced(session: Session): boolean {
     const { access, send } = this.#gate
     if (access.isFormerId(session.id)) return true
-    if (!session.isNew || !this.#hasSentFormerId()) return false
+    if (!session.isNew || this.isRenewed || !this.#hasSentFormerId()) return false
     // This request began a new session, because it did not find the one to which a login has just given a new id.
     access.discard(session)
     this.#writes.run(() => session.invalidate(send))
@@ -86,7 +91,6 @@ export class ResponseCookies<R> {
 
   /** Whether another request has replaced the id with which this one came. */
   #hasSentFormerId(): boolean {
-    if (this.isRenewed) return false
     const { id } = this.sent
     return id !== undefined && this.#gate.access.isFormerId(id)
   }

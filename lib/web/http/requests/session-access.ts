@@ -42,16 +42,6 @@ export class SessionAccess {
     return this.#sessions.isFormerId?.(id) === true
   }
 
-  /** See {@link SessionManager.handOn}. */
-  handOn(session: Session): Uint8Array | undefined {
-    return this.#sessions.handOn?.(session)
-  }
-
-  /** See {@link SessionManager.endLineage}. */
-  endLineage(session: Session): undefined {
-    this.#sessions.endLineage?.(session)
-  }
-
   discard(session: Session): undefined {
     this.#sessions.discard?.(session)
   }

@@ -40,6 +40,16 @@ export function idInCookie({ encryptedSessionId: signed }: Ids): string | undefi
   return signed?.includes('.') ? signed.slice(0, signed.lastIndexOf('.')) : undefined
 }
 
+/** From 11.2 on, that text begins so. The key and the id follow as JSON. */
+const VERSIONED = '@fastify/session:v1.'
+
+/** The key in the store that a signed cookie of 11.2 or later names. The signature is not checked. */
+export function keyInCookie(value: string): string | undefined {
+  if (!value.startsWith(VERSIONED)) return undefined
+  const json = Buffer.from(value.slice(VERSIONED.length, value.lastIndexOf('.')), 'base64url').toString()
+  return /^\["([\w-]+)"/.exec(json)?.[1]
+}
+
 /**
  * From 11.2 on, `regenerate` makes a new id but keeps the key in the store. Members merge parallel writes to one key, so
  * a late request with the old id could write into the new session. So this makes the new id the key too, and returns it.
@@ -50,7 +60,7 @@ export function moveToOwnKey(session: Ids): string | undefined {
   if (key === undefined || key === id) return undefined
   const parts = session as Record<symbol, unknown>
   const signer = parts[symbolOf(session, 'cookieSignerKey')] as { sign(value: string): string }
-  const value = `@fastify/session:v1.${Buffer.from(JSON.stringify([id, id])).toString('base64url')}`
+  const value = `${VERSIONED}${Buffer.from(JSON.stringify([id, id])).toString('base64url')}`
   parts[symbolOf(session, 'sessionStoreId')] = id
   parts[symbolOf(session, 'encryptedSessionId')] = signer.sign(value)
   return id

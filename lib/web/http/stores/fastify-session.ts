@@ -9,7 +9,7 @@ import { isResponseOver } from '../requests/held-response.js'
 import { nodeResponseOf } from '../requests/node-hooks.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
 import { type Callback, respond, settle } from './callbacks.js'
-import { carriedBy, carry, dataIn, idInCookie, moveToOwnKey, requestOf } from './fastify-session-object.js'
+import { carriedBy, carry, dataIn, idInCookie, keyInCookie, moveToOwnKey, requestOf } from './fastify-session-object.js'
 import { guardCookie, guarded, SessionGoneError } from './response-guard.js'
 import { type StoreVisit, visitOf } from './store-visit.js'
 import type { StoredCookie } from './stored-cookie.js'
@@ -38,8 +38,11 @@ interface Expected {
 /** Names that @fastify/session uses on its session objects, or does not copy from the stored data. */
 const OWN_NAMES = new Set(['__proto__', 'cookie', 'sessionId', 'encryptedSessionId', 'isModified', 'isSaved', 'save'])
 
-/** Ids of sessions that requests have begun, and that are stored nowhere. Loading one would fail while one of its owners hangs. */
-const newIds = new Set<string>()
+/**
+ * Ids of sessions that requests have begun, and that are stored nowhere. Loading one would fail while one of its owners hangs.
+ * With each id, the values of the request's cookies.
+ */
+const newIds = new Map<string, readonly string[]>()
 let isAttending = false
 
 /** Keeps sessions alive while the handlers of their requests run. Fastify publishes every request before its handler. */
@@ -61,7 +64,7 @@ function attendHandlers(): void {
     if (view !== undefined || viewOf(session) !== undefined || isResponseOver(reply.raw)) return
     // Older releases of @fastify/session lose the view of a stored session. But its id came with the request.
     if (cookies.some(value => value.includes(sessionId))) return
-    newIds.add(sessionId)
+    newIds.set(sessionId, cookies)
     reply.raw.once('close', () => newIds.delete(sessionId))
   })
 }
@@ -205,7 +208,12 @@ export class FastifySessionStore {
   destroy(sid: string, callback?: Callback<[]>): void {
     const reply = this.#replies.getStore()
     const isReadOnly = this.#isReadOnly(reply?.request)
-    if (newIds.has(sid) && !isReadOnly) return callback?.(null)
+    const cookies = isReadOnly ? undefined : newIds.get(sid)
+    if (cookies !== undefined) {
+      const sent = cookies.map(keyInCookie).find(key => key !== undefined)
+      if (sent !== undefined) this.#stored.endAfter(sent)
+      return callback?.(null)
+    }
     const responses = reply === undefined ? this.#stored.responsesOf(sid) : [reply.raw]
     settle(this.#stored, { sid }, guarded(responses, callback), () => {
       // From 11.2 on, applications rely on `destroy` to end a session that another request has regenerated.

@@ -310,14 +310,20 @@ export class StoredSessions<R = never> {
     if (view !== undefined) return this.#end(sid, view)
     // The session has ended during the request. Another member may have regenerated it.
     const loaded = viewInUse(this.#prefix + sid)
-    return loaded && this.#access.endLineage(loaded)
+    if (loaded !== undefined) this.sessions.lineages?.end(loaded)
+    return undefined
+  }
+
+  /** For a logout whose id had no session any more. Ends the one that continues it. */
+  endAfter(sid: string): void {
+    this.sessions.lineages?.continuations.endAfterId(this.#prefix + sid)
   }
 
   /** As {@link end}, for a session that another one continues. */
   handOn(sid: string, isReadOnly: boolean): Former {
     if (isReadOnly) throw new SessionReadOnlyError(sid)
     const view = this.findLoaded(sid)
-    return { sid, lineage: view && this.#access.handOn(view), receipt: view && this.#end(sid, view) }
+    return { sid, lineage: view && this.sessions.lineages?.handOn(view), receipt: view && this.#end(sid, view) }
   }
 
   #end(sid: string, view: Session): Promise<unknown> | undefined {
