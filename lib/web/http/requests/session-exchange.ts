@@ -42,6 +42,8 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
   /** Set if a commit has failed. */
   #refusal: OwnResponse | undefined
   #isClosed = false
+  /** Whether the response waits for its cookies. It looks as if its headers were sent, but they are not. */
+  #awaitsCookies = false
 
   constructor(gate: SessionGate<R>, header: string | undefined) {
     this.gate = gate
@@ -168,12 +170,13 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
     try {
       // If something is missing here, an empty session could take the place of the client's real one.
       const send = this.stale ? { ...gate.send, storeEmpty: false } : gate.send
-      const session = send.storeEmpty === true && !this.areHeadersSent ? this.current : this.loaded
+      const areHeadersSent = !this.#awaitsCookies && this.areHeadersSent
+      const session = send.storeEmpty === true && !areHeadersSent ? this.current : this.loaded
       if (session === undefined || session.isInvalidated) return
       if (this.cookies.isSuperseded(session)) return gate.access.discard(session)
       const how = this.beforeCommit(session, send)
       if (how === undefined) return
-      const isTooLate = session.key === undefined && this.areHeadersSent
+      const isTooLate = session.key === undefined && areHeadersSent
       if (isTooLate && session.names().length === 0) return
       if (isTooLate) throw tooLate('was begun')
       if (writes.isFresh) return writes.add(gate.logins.commit(session, how))
@@ -241,6 +244,7 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
   }
 
   #concludeLater(done: (cookies: readonly string[]) => void): void {
+    this.#awaitsCookies = !this.areHeadersSent
     this.writes.whenFresh(() => this.#concludeNow(done))
   }
 
@@ -254,6 +258,7 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
     const { gate, cookies } = this
     this.hasTakenCookies = true
     this.commit(occasion)
+    this.#awaitsCookies = false
     // The route cookie names this member from now on, also if the application did not ask for the session.
     if (this.loaded === undefined && gate.route.isElsewhere(this.#header)) this.loaded = this.#find()
     const session = this.loaded
