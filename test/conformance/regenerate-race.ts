@@ -194,7 +194,8 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
 
       check('a regenerate with the old cookie leaves the new cookie', async (t, shop) => {
         const browser = await shop.logIn()
-        const late = new Browser(shop.ports[1], browser.cookies)
+        // Tribes does not tell the other members which id a session has replaced.
+        const late = new Browser(shop.ports[setUp.kind === 'tomcat' ? 0 : 1], browser.cookies)
         await shop.group.settled(browser.get('/refresh'))
         await shop.group.elapse(200)
         const { set } = await shop.group.settled(late.get('/refresh-and-save'))

@@ -212,6 +212,7 @@ const INTERNAL: readonly string[] = [
   'AttributeWrites',
   'RecordKey',
   'SessionDelta',
+  'Lineages',
   // Names for types of express-session and of a callback.
   'Store',
   'Callback',
