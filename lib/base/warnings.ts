@@ -46,6 +46,7 @@ export const WARNINGS = {
   TRIBELINE_OPTIONS_CHANGED: {},
   /** For each kind of failure, until PostgreSQL is available again. */
   TRIBELINE_POSTGRES: { subjects: 20 },
+  TRIBELINE_PRINCIPAL_DROPPED: { subjects: 1, isPerProcess: true },
   TRIBELINE_QUORUM: { subjects: 1 },
   TRIBELINE_REBALANCE_STOPPED: {},
   /** For each kind of failure, until Redis is available again. */

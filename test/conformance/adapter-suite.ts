@@ -279,6 +279,27 @@ export function adapterSuite(test: Register, adapter: Adapter, place: SessionPla
     t.is(cluster.sessions.stats().discarded, discarded + 1)
   })
 
+  check('a slow changeId keeps what it has seen, and gets nothing that followed a new id', async t => {
+    const [cluster] = await place.members(t, 1)
+    const [inside, goOn] = [gate(), gate()]
+    const port = await serve(t, { cluster, secret }, async ({ url, session }) => {
+      if (url === '/slow') inside.open()
+      if (url === '/slow') await goOn.opened
+      if (url === '/slow' || url === '/user') await session.changeId()
+      if (url !== '/') session[url.slice(1)] = true
+      return session.names().sort().join()
+    })
+    const browser = new Browser(port)
+    await browser.get('/cart')
+    const stranger = new Browser(port, browser.cookies)
+    const slow = stranger.get('/slow')
+    await inside.opened
+    await browser.get('/user')
+    goOn.open()
+    await slow
+    t.is((await stranger.get('/')).text, 'cart,slow')
+  })
+
   check('if a handler throws, the client gets an error and earlier changes to the session are kept', async t => {
     const [cluster] = await place.members(t, 1)
     const port = await serve(t, { cluster, secret }, async visit => {

@@ -110,6 +110,18 @@ for (const prefix of ['', 'shop:']) {
     await browser.get('/logout')
     t.is(cluster.sessions.size, 0)
   })
+
+  test(`a slow changeId does not undo endAll, with the prefix '${prefix}'`, async t => {
+    const cluster = await loopbackGroup(t)('a')
+    const port = await serveDropIn(t, { cluster, prefix }, async req => {
+      if (req.path === '/login') return void (await sessionOf(req)?.login('ann'))
+      await cluster.users.endAll('ann')
+      await sessionOf(req)?.changeId()
+    })
+    const browser = new Browser(port)
+    for (const path of ['/login', '/renew']) t.is((await browser.get(path)).status, 200)
+    t.is(cluster.users.count('ann'), 0)
+  })
 }
 
 test('a sign-on reaches another application, with a cookie as strict as that of the session', async t => {

@@ -15,6 +15,7 @@ interface Session {
   readonly sessionId?: string
   user?: string
   note?: string
+  cart?: string
   regenerate(keep?: string[]): unknown
   destroy(): Promise<void>
   changeId(): unknown
@@ -207,11 +208,38 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
       })
 
       check('a request can end all sessions of its user and begin a new one', async (t, shop) => {
+        for (const path of ['/begin-anew', '/begin-anew-with-cart']) {
+          for (const port of shop.ports) {
+            const browser = await shop.logIn()
+            await shop.group.settled(browser.at(port, path))
+            await shop.group.elapse(1_500)
+            t.is(await shop.userOf(browser), 'ann', path)
+          }
+        }
+      })
+
+      check('a login into a session that endAll has ended fails', async (t, shop) => {
         for (const port of shop.ports) {
           const browser = await shop.logIn()
-          await shop.group.settled(browser.at(port, '/begin-anew'))
-          await shop.group.elapse(1_500)
-          t.is(await shop.userOf(browser), 'ann')
+          t.regex((await shop.group.settled(browser.at(port, '/log-in-anew'))).text, /SESSION_INVALID/)
+        }
+      })
+
+      check('a slow request with the old id does not get the login of another user', async (t, shop) => {
+        const { group, ports } = shop
+        const expected = { '/rename': 'nobody', '/enter': 'eve', '/confirm': 'ann (confirmed)' }
+        for (const [path, user] of Object.entries(expected)) {
+          for (const port of ports) {
+            const slow = new Browser(port)
+            await group.settled(slow.get('/fill'))
+            const [loaded, loggedIn] = [meeting(), meeting()]
+            shop.wait = () => loaded().then(loggedIn)
+            const response = slow.get(`${path}?wait`)
+            await group.settled(loaded().then(() => new Browser(ports[1], slow.cookies).get('/confirm')))
+            await group.elapse(200)
+            await group.settled(loggedIn().then(() => response))
+            t.is(await shop.userOf(slow), user, path)
+          }
         }
       })
     }
@@ -255,6 +283,7 @@ function meeting(): () => Promise<void> {
 async function openShop(t: ExecutionContext, group: Group, mount: (typeof MOUNTS)[string]): Promise<Shop> {
   const handlers: Record<string, (session: Session, cluster: Cluster, request: { session: Session }) => unknown> = {
     login: session => (session.user = 'ann'),
+    fill: session => (session.cart = 'tea'),
     who: session => (session.user ?? 'nobody') + (session.note ?? ''),
     async refresh(session) {
       await session.regenerate(['user'])
@@ -270,6 +299,10 @@ async function openShop(t: ExecutionContext, group: Group, mount: (typeof MOUNTS
       Object.assign(session, { user: 'ann', note: ' (confirmed)' })
       await session.login('ann')
     },
+    async enter(session) {
+      await session.login('eve')
+      session.user = 'eve'
+    },
     async switch(session, _cluster, request) {
       await session.regenerate(['cart'])
       request.session.user = 'bob'
@@ -281,6 +314,15 @@ async function openShop(t: ExecutionContext, group: Group, mount: (typeof MOUNTS
       await users.endAll('ann')
       session.regenerate()
       request.session.user = 'ann'
+    },
+    async 'begin-anew-with-cart'(session, { users }, request) {
+      await users.endAll('ann')
+      session.regenerate(['cart'])
+      request.session.user = 'ann'
+    },
+    async 'log-in-anew'(session, { users }) {
+      await users.endAll('ann')
+      await session.login('ann')
     },
     logout: session => session.destroy().then(() => 'destroyed'),
   }

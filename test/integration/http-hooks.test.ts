@@ -5,7 +5,7 @@ import sinon from 'sinon'
 import type { Cluster } from '../../lib/index.js'
 import * as store from '../../lib/web/http/express.js'
 import session from '../../lib/web/http/express-session.js'
-import { clusterSession } from '../../lib/web/http/index.js'
+import { clusterSession, type RequestSession, sessionOf } from '../../lib/web/http/index.js'
 import { Browser, secret } from '../conformance/adapter-suite.js'
 import { call, serveWith } from '../conformance/drop-in.js'
 import { libraryCopy } from '../helpers/library-copy.js'
@@ -87,4 +87,23 @@ test.serial('a function on the session of the replacement for express-session gi
   })
   t.is((await new Browser(port).get('/')).text, '"function"')
   t.true(warn.calledWithMatch('"greet"', { code: 'TRIBELINE_FUNCTION_ATTRIBUTE' }))
+})
+
+test.serial('regenerate warns if it keeps the user and drops the login, and only then', async t => {
+  const warn = sinon.stub(process, 'emitWarning')
+  t.teardown(() => warn.restore())
+  const cluster = await memberWithPeer(t)
+  const port = await serveWith(t, clusterSession({ cluster, secret }), async req => {
+    const [, keep = '', again] = req.url.split('/')
+    const first = Object.assign(sessionOf(req) as RequestSession, { user: { id: 'ann' }, cart: 'tea' })
+    await first.login('ann')
+    const next = first.regenerate([keep])
+    if (again !== undefined) await next.login('ann')
+    return 'done'
+  })
+  const warnsAt = async (path: string): Promise<boolean> => {
+    t.is((await new Browser(port).get(path)).status, 200)
+    return warn.calledWithMatch('endAll', { code: 'TRIBELINE_PRINCIPAL_DROPPED' })
+  }
+  t.deepEqual([await warnsAt('/cart'), await warnsAt('/user/again'), await warnsAt('/user')], [false, false, true])
 })

@@ -6,9 +6,6 @@ import { decodeText, encodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import { digestOf, RecentTexts } from './former-ids.js'
 
-/** A request that has made a session may store it so much later. This is Node's default `requestTimeout`. */
-export const RECENT_MS = 300_000
-
 const TOPIC = '~ended-continuations'
 /** A notice has the digest of an id or principal, or nothing. Up to two lineages follow, which go on. */
 const NOTICE = /^([\w-]{12})?( [\w.-]{1,24}){0,2}$/
@@ -40,7 +37,7 @@ export class Continuations {
 
   constructor(deps: ContinuationsDeps) {
     this.#deps = deps
-    this.#recent = new RecentTexts(() => deps.clock.monotonic(), RECENT_MS)
+    this.#recent = new RecentTexts(() => deps.clock.monotonic())
     this.#topic = deps.channel.topic(TOPIC, { receive: payload => this.#apply(decodeText(payload)) }, false)
   }
 

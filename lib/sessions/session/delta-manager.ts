@@ -336,8 +336,8 @@ export class DeltaManager implements SessionManager {
     return key !== undefined && this.#deps.store.isOld?.(key) === true
   }
 
-  isFormerId(id: string): boolean {
-    return this.#directory.former.has(id)
+  isFormerId(id: string, withinMs?: number): boolean {
+    return this.#directory.former.has(id, withinMs)
   }
 
   /** Notes that another member has replaced a session id. Needed if this member does not own the session. */

@@ -3,8 +3,11 @@ import { createHash } from 'node:crypto'
 /** Reserved attribute of a session that replaced another one: a digest of the id that the client had before. */
 export const FORMER_ID = '\u0000formerId'
 
-/** How long an old id is remembered. A client may have sent requests with it before it received the new one. */
-const KNOWN_MS = 10_000
+/** A request can use its session so long after it has loaded or made it. This is Node's default `requestTimeout`. */
+export const RECENT_MS = 300_000
+
+/** A client may have sent requests with an old id for so long, before it received the new one. */
+const IN_FLIGHT_MS = 10_000
 const KNOWN_MAX = 10_000
 /** Length of a digest in characters; 72 bits. */
 const DIGEST_LENGTH = 12
@@ -14,16 +17,14 @@ export function digestOf(id: string): string {
   return createHash('sha256').update(id).digest('base64url').slice(0, DIGEST_LENGTH)
 }
 
-/** Remembers texts for a limited time, and 10,000 at most. Each can have a value. */
+/** Remembers texts for {@link RECENT_MS}, and 10,000 at most. Each can have a value. */
 export class RecentTexts<V = void> {
   readonly #nowMs: () => number
-  readonly #knownMs: number
   /** The oldest is first. */
   readonly #known = new Map<string, { readonly untilMs: number; readonly value: V }>()
 
-  constructor(nowMs: () => number, knownMs: number) {
+  constructor(nowMs: () => number) {
     this.#nowMs = nowMs
-    this.#knownMs = knownMs
   }
 
   get isEmpty(): boolean {
@@ -33,7 +34,7 @@ export class RecentTexts<V = void> {
   add(text: string, value: V): void {
     const nowMs = this.#nowMs()
     this.#known.delete(text)
-    this.#known.set(text, { untilMs: nowMs + this.#knownMs, value })
+    this.#known.set(text, { untilMs: nowMs + RECENT_MS, value })
     for (const [oldest, { untilMs }] of this.#known) {
       if (untilMs > nowMs && this.#known.size <= KNOWN_MAX) break
       this.#known.delete(oldest)
@@ -61,20 +62,25 @@ export class RecentTexts<V = void> {
   }
 }
 
-/** Remembers for 10 seconds the ids for which clients have got new ones. */
+/** Remembers the ids for which clients have got new ones. */
 export class FormerIds {
-  readonly #digests: RecentTexts
+  readonly #nowMs: () => number
+  /** When each was replaced. */
+  readonly #digests: RecentTexts<number>
 
   constructor(nowMs: () => number) {
-    this.#digests = new RecentTexts(nowMs, KNOWN_MS)
+    this.#nowMs = nowMs
+    this.#digests = new RecentTexts(nowMs)
   }
 
   /** `digest`: from {@link digestOf}, on any member. */
   add(digest: string): void {
-    if (digest.length === DIGEST_LENGTH) this.#digests.add(digest)
+    if (digest.length === DIGEST_LENGTH) this.#digests.add(digest, this.#nowMs())
   }
 
-  has(id: string): boolean {
-    return !this.#digests.isEmpty && this.#digests.has(digestOf(id))
+  /** `withinMs`: at most {@link RECENT_MS}. */
+  has(id: string, withinMs: number = IN_FLIGHT_MS): boolean {
+    const atMs = this.#digests.isEmpty ? undefined : this.#digests.get(digestOf(id))
+    return atMs !== undefined && this.#nowMs() - atMs < withinMs
   }
 }

@@ -7,7 +7,7 @@ import { decodeText, encodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import { type AttributeWrites, MAX_INACTIVE, type RecordChange } from '../../replication/model/record-store.js'
 import { TextTable } from '../../replication/records/text-table.js'
-import { Continuations, RECENT_MS } from './continuations.js'
+import { Continuations } from './continuations.js'
 import { digestOf, RecentTexts } from './former-ids.js'
 import { PRINCIPAL } from './principal.js'
 import { CREATED, idIn, type Session } from './session.js'
@@ -68,7 +68,7 @@ export class Lineages {
     this.#deps = deps
     this.#sessions = new TextTable(seed)
     this.#ended = new TextTable(seed)
-    this.#recent = new RecentTexts(() => clock.monotonic(), RECENT_MS)
+    this.#recent = new RecentTexts(() => clock.monotonic())
     const end = (lineage: string, key: RecordKey | undefined): void => {
       this.#end(lineage)
       if (key !== undefined && !this.#isStopped) deps.store.invalidate(key, undefined, invalidationWrites('logout'))
@@ -114,6 +114,12 @@ export class Lineages {
 
   isContinued(session: Session): boolean {
     return this.#continued.has(session)
+  }
+
+  /** The principal that this member has stored for a session. A view shows the one from when it was loaded. */
+  principalOf({ key }: Session): string | undefined {
+    const stored = key === undefined ? undefined : this.#deps.store.attribute(key, PRINCIPAL)
+    return stored && decodeText(stored)
   }
 
   /** Call it before a stored session gets another id, but not for a login. */

@@ -230,8 +230,8 @@ export interface SessionManager extends Iterable<Session> {
   scan?(idPrefix: string): Promise<Iterable<string>>
   /** Whether members that cannot be reached may be storing new sessions. For this library's HTTP layer. */
   mayBeSplit?(): Promise<boolean>
-  /** Whether a client got a new id for this one in the last 10 seconds. For this library's HTTP layer. */
-  isFormerId?(id: string): boolean
+  /** Whether a client got a new id for this one in the last 10 seconds, or `withinMs`. For this library's HTTP layer. */
+  isFormerId?(id: string, withinMs?: number): boolean
   /** Lets a logout end the sessions that `regenerate` makes. For this library's HTTP layer. */
   readonly lineages?: Lineages | undefined
   /** Drops the changes of a new session's view, and emits `discarded`. For this library's HTTP layer. */

@@ -186,6 +186,9 @@ export class Users {
     const { maxSessions = this.#policy.maxSessions, whenFull = this.#policy.whenFull, ...rest } = options
     const policy = resolveLoginPolicy({ maxSessions, whenFull }, '')
     checkValid(this.#deps.sessions, session)
+    // Only the owners end a revoked session, so a cache may still show it.
+    if (session.key !== undefined && this.#records.isRevokedSession(session.key))
+      throw new SessionInvalidError(session.id)
     return this.#strategy.login(session, principal, policy, rest)
   }
 

@@ -113,7 +113,7 @@ export class ExpressExchange extends NodeExchange implements SessionOwner, Store
 
   override login(session: Session, principal: string, options: LoginOptions): Promise<SendReceipt | undefined> {
     const moves = this.gate.prefix !== '' && options.keepId !== true
-    if (moves) this.#move(session)
+    if (moves) this.move(session)
     this.#keepCookie(this.#handle)
     return super.login(moves ? this.current : session, principal, moves ? { ...options, keepId: true } : options)
   }
@@ -129,19 +129,16 @@ export class ExpressExchange extends NodeExchange implements SessionOwner, Store
     return receipt
   }
 
-  override changeId(session: Session): Promise<SendReceipt> | undefined {
-    if (this.gate.prefix === '') return super.changeId(session)
-    const { principal } = session
-    this.#move(session)
-    this.current.principal = principal
-    return undefined
+  /** The cluster's new id for the same session would lack the prefix. */
+  protected override mustMove(session: Session, principal: string | undefined): boolean {
+    return this.gate.prefix !== '' || super.mustMove(session, principal)
   }
 
-  /** Moves the attributes to a new session. The cluster's new id for the same session would lack the prefix. */
-  #move(session: Session): void {
+  protected override move(session: Session): Session {
     const { cookie } = this.#handle
-    this.regenerate(session, { keep: session.names() })
+    const moved = super.move(session)
     this.#handle.usedCookie = cookie
+    return moved
   }
 
   protected override use(session: Session): void {

@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { InvalidOptionError, LoginRefusedError } from '../../../base/errors.js'
 import { custom, type OptionRule } from '../../../base/options.js'
+import { warn } from '../../../base/warnings.js'
 import type { SendReceipt } from '../../../channel/topic.js'
 import { decodeText } from '../../../channel/wire/text.js'
 import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
@@ -21,12 +22,17 @@ export const PRINCIPAL_OF: OptionRule<unknown> = custom<unknown>(
 )
 
 const PASSPORT = 'passport'
+const PRINCIPAL_DROPPED =
+  'regenerate has kept an attribute that names the user, but not the login, so endAll and maxSessions miss the new session. ' +
+  'Use regenerate({ keep: true }), call login again, or set the option principalOf'
 
 /** Keeps the principal of a session equal to the user in its attributes, unless the application has called `login`. */
 export class DerivedLogins {
   readonly #host: Pick<SessionHost, 'sessions' | 'users'>
   readonly #principalOf: PrincipalOf | undefined
   readonly #view: ViewOptions | undefined
+  /** New sessions whose attributes name the principal of the session that they continue. */
+  readonly #withKeptUser = new WeakSet<Session>()
 
   /** Without `principalOf`, Passport's user counts. `view`: how the application sees its sessions. */
   constructor(
@@ -45,6 +51,12 @@ export class DerivedLogins {
     return user !== undefined && this.#hasChanged(session, user)
   }
 
+  /** Call it if `regenerate` has given a new session attributes of one with this principal. */
+  kept(session: Session, principal: string | undefined): void {
+    if (principal !== undefined && [...session.entries()].some(([, value]) => userIn(value) === principal))
+      this.#withKeptUser.add(session)
+  }
+
   /** As `SessionManager.commit`. Fails as `Users.login` does if the session has got a user. */
   commit(session: Session, options: CommitOptions): Promise<SendReceipt> | undefined {
     const { sessions, users } = this.#host
@@ -56,6 +68,8 @@ export class DerivedLogins {
       // The user has logged in under an earlier release. No limit may refuse that now.
       session.principal = user
     }
+    if (session.key === undefined && this.#withKeptUser.has(session) && principalIn(session) === undefined)
+      warn('TRIBELINE_PRINCIPAL_DROPPED', PRINCIPAL_DROPPED)
     const receipt = sessions.commit(session, options)
     if (receipt !== undefined && user !== undefined && user === principalIn(session)) this.#reconcile(session, user)
     return receipt
@@ -132,9 +146,12 @@ export class DerivedLogins {
     }
     const stored = pendingDelta.get(PASSPORT) as { user?: unknown } | undefined
     // @fastify/passport stores the user itself, and not an object with `user`.
-    const user = (stored?.user ?? stored) as { id?: unknown } | undefined
-    return asPrincipal(user) ?? asPrincipal(user?.id)
+    return userIn(stored?.user ?? stored)
   }
+}
+
+function userIn(value: unknown): string | undefined {
+  return asPrincipal(value) ?? asPrincipal((value as { id?: unknown } | undefined)?.id)
 }
 
 /** Also if the request may not see it. */

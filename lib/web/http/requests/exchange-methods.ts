@@ -2,6 +2,7 @@ import { InvalidStateError, SessionInvalidError } from '../../../base/errors.js'
 import { SendError } from '../../../channel/send-error.js'
 import type { SendReceipt } from '../../../channel/topic.js'
 import { LINEAGE } from '../../../sessions/session/lineages.js'
+import { PRINCIPAL, ROLES } from '../../../sessions/session/principal.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { markSuccessor } from '../../../sessions/session/session-room.js'
 import { ignorable } from '../../../sessions/session/temporary.js'
@@ -45,10 +46,11 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     const kept = isThere ? names.filter(name => old.has(name)).map(name => [name, old.get(name)] as const) : []
     const ended = this.endIfOpen(old)
     this.cookies.isRenewed = true
-    this.cookies.hasKeptNothing = names !== undefined && !(isThere && lineage !== undefined)
+    this.cookies.hasKeptNothing = names !== undefined && !(isThere && (lineage ?? old.key) !== undefined)
     const session = gate.create(this.view, this.request, kept, this.cookies.sent.id)
     if (old.key !== undefined) markSuccessor(session)
     if (isThere && lineage !== undefined && !session.isReadOnly) session.setReserved(LINEAGE, lineage)
+    if (kept.length > 0) gate.logins.kept(session, old.principal)
     if (kept.length > 0 && ended !== undefined && !old.isInvalidated)
       void this.writes.holdFor(dropIfGone(ended, session, kept))
     return this.#replace(old, session)
@@ -112,17 +114,18 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
 
   login(session: Session, principal: string, options: LoginOptions): Promise<SendReceipt | undefined> {
     if (this.areHeadersSent && (options.keepId !== true || session.key === undefined)) return this.#refuseNewId()
-    // A logout of the session before this one must not end a new login.
-    if (session.isValid && !session.isReadOnly) session.setReserved(LINEAGE, undefined)
     this.#endAfterSentId(session)
     const signOn = this.signOn !== undefined
     const succeeded = (): void => {
       this.signOn?.loggedIn(principal)
       this.cookies.isRenewed = true
     }
-    const login = this.writes.runWhenFresh(session, () =>
-      this.#users().login(session, principal, { ...this.gate.send, signOn, ...options }),
-    )
+    const login = this.writes.runWhenFresh(session, () => {
+      const own = this.gate.access.isAnothers(session, principal) ? this.move(session) : session
+      // A logout of the session before this one must not end a new login.
+      if (own.isValid && !own.isReadOnly) own.setReserved(LINEAGE, undefined)
+      return this.#users().login(own, principal, { ...this.gate.send, signOn, ...options })
+    })
     const failed = (error: unknown): void => {
       // The login was written if only its acknowledgements are missing.
       if (error instanceof SendError) succeeded()
@@ -170,7 +173,25 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
   changeId(session: Session): Promise<SendReceipt> | undefined {
     if (this.areHeadersSent && session.key !== undefined) return this.#refuseNewId()
     this.cookies.isRenewed = true
-    return this.writes.run(() => session.changeId(this.gate.send))
+    if (!this.mustMove(session, session.principal)) return this.writes.run(() => session.changeId(this.gate.send))
+    const moved = this.move(session)
+    if (session.key === undefined || !this.cookies.hasKeptNothing)
+      for (const name of [PRINCIPAL, ROLES]) moved.setReserved(name, session.reserved(name))
+    return undefined
+  }
+
+  /**
+   * Whether a new id needs a new session. If another request has changed the id first, the session may hold the login of a victim of
+   * session fixation. So this client keeps only what its request has seen.
+   */
+  protected mustMove(session: Session, principal: string | undefined): boolean {
+    return this.gate.access.isAnothers(session, principal)
+  }
+
+  /** Ends a session, and returns a new one with its attributes. */
+  protected move(session: Session): Session {
+    this.regenerate(session, { keep: session.names() })
+    return this.current
   }
 
   /** The client would lose its session, because it has only the old id. */

@@ -1,5 +1,6 @@
 import { mapLimited } from '../../../base/collections/map-limited.js'
 import { SessionUnavailableError } from '../../../base/errors.js'
+import { RECENT_MS } from '../../../sessions/session/former-ids.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
 import { waitForFresh } from './after-wait.js'
@@ -40,6 +41,16 @@ export class SessionAccess {
 
   isFormerId(id: string): boolean {
     return this.#sessions.isFormerId?.(id) === true
+  }
+
+  /**
+   * Whether another request has given a session a new id since the view was loaded, and it is not known to belong to this principal.
+   * A cached copy may not show that, but its old id is announced.
+   */
+  isAnothers(view: Session, principal: string | undefined): boolean {
+    if (view.key === undefined || !view.isValid || view.isReadOnly) return false
+    if (!view.isRenamed) return this.#sessions.isFormerId?.(view.id, RECENT_MS) === true
+    return principal === undefined || this.#sessions.lineages?.principalOf(view) !== principal
   }
 
   discard(session: Session): undefined {

@@ -11,6 +11,7 @@ test('the last 10,000 former ids are known for ten seconds', t => {
   t.false(former.has('b'))
   nowMs++
   t.false(former.has('a'))
+  t.true(former.has('a', 300_000), 'a slow request can ask for longer')
   for (let id = 0; id <= 10_000; id++) former.add(digestOf(String(id)))
   t.deepEqual([former.has('0'), former.has('1'), former.has('10000')], [false, true, true])
 })
