@@ -232,6 +232,14 @@ export function backendSuite(test: Register, setUp: SetUp): void {
     { sessions: { maxInactiveInterval: 2 } },
   )
 
+  check('logout: the end of a sign-on spares the next user of its session', async (t, group) => {
+    const [a] = group.web
+    const session = a.sessions.create()
+    for (const user of ['ann', 'bob']) await group.settled(a.users.login(session, user, { signOn: true }))
+    await group.elapse(500)
+    t.is((await group.settled(a.users.listSessions('bob'))).sessions.length, 1)
+  })
+
   check('all sessions: endAll reaches more than a page of them, and the sign-on', async (t, group) => {
     const [a, b, c] = group.web
     const ids = Array.from({ length: 1_100 }, (_, n) => `many-${n}`)

@@ -81,8 +81,7 @@ export class GridIndex implements SessionIndex {
     selects: (session: Pick<SessionSummary, 'id' | 'signOn'>) => boolean,
     send?: WriteOptions,
   ): Promise<number[]> {
-    // The grid does not have the logins that are still on their way from this member.
-    const all = [...this.#store.unsentOf(principal), ...(await this.#store.database.sessionsOf(principal))]
+    const all = await this.#store.sessionsOf(principal)
     return await this.#store.endAll(new Set(all.filter(selects).map(({ id }) => id)), why, send)
   }
 }

@@ -125,14 +125,21 @@ export class GridStore implements RecordStore {
     return this.#writer.hasBacklog
   }
 
-  /** The sessions of a principal that have changes which the grid has not confirmed. */
-  unsentOf(principal: string): Pick<SessionSummary, 'id' | 'signOn'>[] {
-    return this.#writer.unsent.flatMap(({ id, attributes }) => {
-      const [owner, signOn] = [attributes.get(PRINCIPAL), attributes.get(SIGN_ON)].map(
-        bytes => bytes && decodeText(bytes),
-      )
-      return owner === principal ? [{ id, signOn }] : []
-    })
+  /** The sessions of a principal in the grid and on their way to it. Changes that the grid has not confirmed are applied. */
+  async sessionsOf(principal: string): Promise<Pick<SessionSummary, 'id' | 'signOn'>[]> {
+    const unsent = new Map(
+      this.#writer.unsent.map(({ id, storedId, attributes }) => {
+        const [owner, signOn] = [PRINCIPAL, SIGN_ON]
+          .map(name => attributes.get(name))
+          .map(bytes => bytes && decodeText(bytes))
+        return [storedId, { id, owner, signOn }]
+      }),
+    )
+    const stored = await this.database.sessionsOf(principal)
+    return [
+      ...[...unsent.values()].filter(({ owner }) => owner === principal),
+      ...stored.map(one => unsent.get(one.id) ?? one),
+    ]
   }
 
   /** The state of a session in the cache. Undefined if it is not there. */
