@@ -297,7 +297,7 @@ export function adapterSuite(test: Register, adapter: Adapter, place: SessionPla
     await browser.get('/user')
     goOn.open()
     await slow
-    t.is((await stranger.get('/')).text, 'cart,slow')
+    t.deepEqual([(await stranger.get('/')).text, (await browser.get('/')).text], ['cart,slow', 'cart,user'])
   })
 
   check('if a handler throws, the client gets an error and earlier changes to the session are kept', async t => {

@@ -133,9 +133,14 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
     }
 
     for (const path of isOwn ? ['/refresh', '/rename'] : ['/refresh']) {
-      check(`it ends the result of ${path}, although it comes with the old cookie`, async (t, shop) => {
+      check(`it ends the result of ${path}, although it comes with an old cookie`, async (t, shop) => {
         const browser = await shop.logIn()
         await during(shop, browser, path, () => new Browser(shop.ports[1], browser.cookies).get('/logout'))
+        t.is(await shop.userOf(browser), 'nobody')
+        await shop.group.settled(browser.get('/login'))
+        const otherTab = new Browser(shop.ports[1], browser.cookies)
+        await shop.group.settled(browser.get(path))
+        await during(shop, browser, path, () => otherTab.get('/logout'))
         t.is(await shop.userOf(browser), 'nobody')
       })
     }
@@ -164,7 +169,14 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
     check('endAll spares its exception, before and after it is regenerated', async (t, shop) => {
       const { group, ports } = shop
       const [browser, other] = [await shop.logIn(), await shop.logIn()]
-      const paths = ['/refresh', '/password', '/refresh', ...(isOwn ? ['/confirm'] : []), '/password', '/password']
+      const paths = [
+        '/refresh',
+        '/password',
+        '/refresh',
+        ...(isOwn ? ['/confirm', '/rename-and-password'] : []),
+        '/password',
+        '/password',
+      ]
       for (const [at, path] of paths.entries()) {
         t.is((await group.settled(browser.at(ports[at % 2] as number, path))).status, 200)
         await group.elapse(500)
@@ -225,20 +237,30 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
         }
       })
 
-      check('a slow request with the old id does not get the login of another user', async (t, shop) => {
+      check('a slow request with the old id neither gets nor ends what followed a new id', async (t, shop) => {
         const { group, ports } = shop
-        const expected = { '/rename': 'nobody', '/enter': 'eve', '/confirm': 'ann (confirmed)' }
-        for (const [path, user] of Object.entries(expected)) {
-          for (const port of ports) {
+        const rows = [
+          ['/fill', '/confirm', '/rename', 'ann (confirmed)', 'nobody'],
+          ['/fill', '/confirm', '/enter', 'ann (confirmed)', 'eve'],
+          ['/enter', '/confirm', '/rename', 'ann (confirmed)', 'nobody'],
+          ['/enter', '/rename', '/rename', 'eve', 'nobody'],
+          // A double click. The browser keeps the second response.
+          ['/fill', '/confirm', '/confirm', undefined, 'ann (confirmed)'],
+        ] as const
+        for (const [first, fastPath, slowPath, fastUser, slowUser] of rows) {
+          for (const port of [ports[0], ports[1]]) {
             const slow = new Browser(port)
-            await group.settled(slow.get('/fill'))
-            const [loaded, loggedIn] = [meeting(), meeting()]
-            shop.wait = () => loaded().then(loggedIn)
-            const response = slow.get(`${path}?wait`)
-            await group.settled(loaded().then(() => new Browser(ports[1], slow.cookies).get('/confirm')))
+            await group.settled(slow.get(first))
+            const fast = new Browser(ports[1], slow.cookies)
+            const [loaded, overtaken] = [meeting(), meeting()]
+            shop.wait = () => loaded().then(overtaken)
+            const response = slow.get(`${slowPath}?wait`)
+            await group.settled(loaded().then(() => fast.get(fastPath)))
             await group.elapse(200)
-            await group.settled(loggedIn().then(() => response))
-            t.is(await shop.userOf(slow), user, path)
+            await group.settled(overtaken().then(() => response))
+            const title = [first, fastPath, slowPath].join(' ')
+            t.is(await shop.userOf(slow), slowUser, title)
+            if (fastUser !== undefined) t.is(await shop.userOf(fast), fastUser, title)
           }
         }
       })
@@ -309,6 +331,10 @@ async function openShop(t: ExecutionContext, group: Group, mount: (typeof MOUNTS
     },
     async password(session, { users, sessions }) {
       await users.endAll('ann', { except: sessions.find(session.sessionId ?? session.id ?? '') as never })
+    },
+    async 'rename-and-password'(session, { users }) {
+      void session.changeId()
+      await users.endAll('ann', { except: session as never })
     },
     async 'begin-anew'(session, { users }, request) {
       await users.endAll('ann')

@@ -6,6 +6,9 @@ import { decodeText, encodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import { digestOf, RecentTexts } from './former-ids.js'
 
+/** How many of its last ids can end a lineage. */
+const IDS_MAX = 4
+
 const TOPIC = '~ended-continuations'
 /** A notice has the digest of an id or principal, or nothing. Up to two lineages follow, which go on. */
 const NOTICE = /^([\w-]{12})?( [\w.-]{1,24}){0,2}$/
@@ -32,8 +35,8 @@ interface ContinuationsDeps {
 export class Continuations {
   readonly #deps: ContinuationsDeps
   readonly #topic: Topic
-  /** By lineage. The id and the principal are digests. */
-  readonly #recent: RecentTexts<Before>
+  /** By lineage. The ids and the principal are digests. */
+  readonly #recent: RecentTexts<Omit<Before, 'id'> & { readonly ids: readonly string[] }>
 
   constructor(deps: ContinuationsDeps) {
     this.#deps = deps
@@ -42,7 +45,8 @@ export class Continuations {
   }
 
   add(lineage: string, { id, principal, key }: Before): void {
-    this.#recent.add(lineage, { id: digestOf(id), principal: principal && digestOfPrincipal(principal), key })
+    const ids = [...(this.#recent.get(lineage)?.ids ?? []), digestOf(id)].slice(-IDS_MAX)
+    this.#recent.add(lineage, { ids, principal: principal && digestOfPrincipal(principal), key })
   }
 
   /** Ends the session that continues the one with this id. */
@@ -73,10 +77,10 @@ export class Continuations {
 
   #apply(notice: string): 'applied' | 'rejected' {
     if (!NOTICE.test(notice)) return 'rejected'
-    const [digest, ...spared] = notice.split(' ')
+    const [digest = '', ...spared] = notice.split(' ')
     for (const lineage of spared) this.#recent.delete(lineage)
     if (digest === '') return 'applied'
-    const ended = this.#recent.take(({ id, principal }) => id === digest || principal === digest)
+    const ended = this.#recent.take(({ ids, principal }) => ids.includes(digest) || principal === digest)
     for (const [lineage, { key }] of ended) this.#deps.end(lineage, key)
     return 'applied'
   }

@@ -113,7 +113,7 @@ export class ExpressExchange extends NodeExchange implements SessionOwner, Store
 
   override login(session: Session, principal: string, options: LoginOptions): Promise<SendReceipt | undefined> {
     const moves = this.gate.prefix !== '' && options.keepId !== true
-    if (moves) this.move(session)
+    if (moves) this.#move(session)
     this.#keepCookie(this.#handle)
     return super.login(moves ? this.current : session, principal, moves ? { ...options, keepId: true } : options)
   }
@@ -129,16 +129,20 @@ export class ExpressExchange extends NodeExchange implements SessionOwner, Store
     return receipt
   }
 
-  /** The cluster's new id for the same session would lack the prefix. */
-  protected override mustMove(session: Session, principal: string | undefined): boolean {
-    return this.gate.prefix !== '' || super.mustMove(session, principal)
+  protected override rename(session: Session): Promise<SendReceipt> | undefined {
+    if (this.gate.prefix === '') return super.rename(session)
+    const { principal } = session
+    this.#move(session)
+    // If the session had ended, its login must not come back.
+    if (session.key === undefined || !this.cookies.hasKeptNothing) this.current.principal = principal
+    return undefined
   }
 
-  protected override move(session: Session): Session {
+  /** Moves the attributes to a new session. The cluster's new id for the same session would lack the prefix. */
+  #move(session: Session): void {
     const { cookie } = this.#handle
-    const moved = super.move(session)
+    this.regenerate(session, { keep: session.names() })
     this.#handle.usedCookie = cookie
-    return moved
   }
 
   protected override use(session: Session): void {

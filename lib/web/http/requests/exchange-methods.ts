@@ -1,15 +1,21 @@
 import { InvalidStateError, SessionInvalidError } from '../../../base/errors.js'
 import { SendError } from '../../../channel/send-error.js'
 import type { SendReceipt } from '../../../channel/topic.js'
+import { encodeText } from '../../../channel/wire/text.js'
 import { LINEAGE } from '../../../sessions/session/lineages.js'
-import { PRINCIPAL, ROLES } from '../../../sessions/session/principal.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { markSuccessor } from '../../../sessions/session/session-room.js'
 import { ignorable } from '../../../sessions/session/temporary.js'
 import type { LoginOptions } from '../../../sessions/users/users.js'
 import { pausedTooOften, untilFresh } from './after-wait.js'
 import { type OwnCookie, ownCookie } from './own-cookie.js'
-import { type FacadeOwner, facadeOf, type RegenerateOptions, type RequestSession } from './request-session.js'
+import {
+  type FacadeOwner,
+  facadeOf,
+  forwardFrom,
+  type RegenerateOptions,
+  type RequestSession,
+} from './request-session.js'
 import { SessionExchange, tooLate } from './session-exchange.js'
 import type { HostUsers } from './session-host.js'
 
@@ -121,7 +127,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
       this.cookies.isRenewed = true
     }
     const login = this.writes.runWhenFresh(session, () => {
-      const own = this.gate.access.isAnothers(session, principal) ? this.move(session) : session
+      const own = this.gate.access.isOvertaken(session, principal) ? this.#branch(session) : session
       // A logout of the session before this one must not end a new login.
       if (own.isValid && !own.isReadOnly) own.setReserved(LINEAGE, undefined)
       return this.#users().login(own, principal, { ...this.gate.send, signOn, ...options })
@@ -173,25 +179,30 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
   changeId(session: Session): Promise<SendReceipt> | undefined {
     if (this.areHeadersSent && session.key !== undefined) return this.#refuseNewId()
     this.cookies.isRenewed = true
-    if (!this.mustMove(session, session.principal)) return this.writes.run(() => session.changeId(this.gate.send))
-    const moved = this.move(session)
-    if (session.key === undefined || !this.cookies.hasKeptNothing)
-      for (const name of [PRINCIPAL, ROLES]) moved.setReserved(name, session.reserved(name))
+    if (!this.gate.access.isOvertaken(session)) return this.rename(session)
+    // A copy of a login would escape a logout. Without a login, this request may be about to put a user into the session.
+    if (session.principal === undefined) this.#branch(session)
+    else this.cookies.giveUp(session)
     return undefined
   }
 
-  /**
-   * Whether a new id needs a new session. If another request has changed the id first, the session may hold the login of a victim of
-   * session fixation. So this client keeps only what its request has seen.
-   */
-  protected mustMove(session: Session, principal: string | undefined): boolean {
-    return this.gate.access.isAnothers(session, principal)
+  protected rename(session: Session): Promise<SendReceipt> | undefined {
+    return this.writes.run(() => session.changeId(this.gate.send))
   }
 
-  /** Ends a session, and returns a new one with its attributes. */
-  protected move(session: Session): Session {
-    this.regenerate(session, { keep: session.names() })
-    return this.current
+  /**
+   * Goes on with a copy of a view, because another request has changed the id first. The session itself may hold the login of a
+   * victim of session fixation now, so this client must not get it.
+   */
+  #branch(old: Session): Session {
+    const { gate } = this
+    const session = gate.create(this.view, this.request, old.entries(), this.cookies.sent.id)
+    markSuccessor(session)
+    const lineage = gate.sessions.lineages?.of(old)
+    if (lineage !== undefined) session.setReserved(LINEAGE, encodeText(lineage))
+    forwardFrom(old)
+    this.#replace(old, session)
+    return session
   }
 
   /** The client would lose its session, because it has only the old id. */

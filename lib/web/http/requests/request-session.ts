@@ -117,8 +117,13 @@ export interface FacadeOwner {
 
 /** Sessions that can still be read after their end, because express-session allows that after the same call. */
 const readable = new WeakSet<Session>()
-/** Views that `reload` has replaced. */
-const reloaded = new WeakSet<Session>()
+/** Views whose session goes on, although the request has another view now. */
+const forwarded = new WeakSet<Session>()
+
+/** From now on, the object of this view shows the request's present session. */
+export function forwardFrom(view: Session): void {
+  forwarded.add(view)
+}
 
 type Method = (owner: FacadeOwner, session: Session, facade: RequestSession) => unknown
 
@@ -138,7 +143,7 @@ const METHODS: Readonly<Record<string, Method>> = Object.assign(Object.create(nu
     return isCallback(callback) ? calledBack(facade, callback, destroy) : ignorable(destroy())
   },
   reload: (owner, session, facade) => (callback?: unknown) => {
-    const reload = (): Promise<void> => owner.reload(session).then(() => void reloaded.add(session))
+    const reload = (): Promise<void> => owner.reload(session).then(() => forwardFrom(session))
     return isCallback(callback) ? calledBack(facade, callback, reload) : reload()
   },
   touch: (_owner, session, facade) => (callback?: unknown) => {
@@ -236,7 +241,7 @@ const EMPTY: Readonly<Record<string, unknown>> = Object.freeze(
 
 /** Whether the attributes of this object are those of its successor now. */
 function isReplaced(session: Session): boolean {
-  return session.isInvalidated ? !readable.has(session) : reloaded.has(session)
+  return session.isInvalidated ? !readable.has(session) : forwarded.has(session)
 }
 
 /** Whether an application may use this name for an attribute by assignment. */

@@ -18,6 +18,7 @@ export class ResponseCookies<R> {
   readonly #header: string | undefined
   readonly #writes: RequestWrites
   #sent: SentCookies | undefined
+  #givenUpId: string | undefined
   /** Tokens of the writes to sessions that `regenerate` or `reload` has replaced. */
   #earlierTokens: readonly string[] = NONE
   /** The cookies for the session and its sign-on. */
@@ -59,9 +60,14 @@ export class ResponseCookies<R> {
     if (writeToken !== undefined) this.#earlierTokens = [...this.#earlierTokens, writeToken].slice(-TOKENS_MAX)
   }
 
-  /** Whether the request's new session must not be stored, because its id would overwrite a newer one of the client. */
+  /** Call it if the request wanted a new id, and another one was first. Its changes would reach whoever has that id. */
+  giveUp({ id }: Session): void {
+    this.#givenUpId = id
+  }
+
+  /** Whether the request must not store its session. A new one would overwrite a newer id of the client. */
   isSuperseded(session: Session): boolean {
-    if (session.key !== undefined) return false
+    if (session.key !== undefined) return session.id === this.#givenUpId
     if (!this.isRenewed) return this.#hasSentFormerId()
     if (this.#gate.sessions.lineages?.hasEnded(session) === true) return true
     return this.hasKeptNothing && session.isValid && session.names().length === 0 && this.#hasSentFormerId()

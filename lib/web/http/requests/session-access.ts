@@ -44,13 +44,13 @@ export class SessionAccess {
   }
 
   /**
-   * Whether another request has given a session a new id since the view was loaded, and it is not known to belong to this principal.
-   * A cached copy may not show that, but its old id is announced.
+   * Whether another request has changed the id since the view was loaded. A cached copy may not show that, but the old id is announced.
+   * `except`: false if the session is known to belong to this principal now.
    */
-  isAnothers(view: Session, principal: string | undefined): boolean {
+  isOvertaken(view: Session, except?: string): boolean {
     if (view.key === undefined || !view.isValid || view.isReadOnly) return false
     if (!view.isRenamed) return this.#sessions.isFormerId?.(view.id, RECENT_MS) === true
-    return principal === undefined || this.#sessions.lineages?.principalOf(view) !== principal
+    return except === undefined || this.#sessions.lineages?.principalOf(view) !== except
   }
 
   discard(session: Session): undefined {
