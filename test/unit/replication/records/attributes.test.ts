@@ -1,3 +1,4 @@
+import { Buffer } from 'node:buffer'
 import test from 'ava'
 import fc from 'fast-check'
 import { SmallMap } from '../../../../lib/base/collections/small-map.js'
@@ -105,3 +106,27 @@ test('the snapshot is the same object until the next write', t => {
 function live(model: ReadonlyMap<string, Uint8Array | undefined>): Map<string, Uint8Array> {
   return new Map([...model].filter((entry): entry is [string, Uint8Array] => entry[1] !== undefined))
 }
+
+test('compaction moves only a small change, and keeps little memory that no value uses', t => {
+  const list = new Attributes()
+  const write = (name: number, length: number): void =>
+    list.set(`${name}`, STAMP, new Uint8Array(length).fill(name), true)
+  for (let name = 0; name < 12; name++) write(name, 100)
+  list.compact()
+  const unchanged = list.get('0')?.value
+  write(1, 90)
+  list.compact()
+  t.is(list.get('0')?.value, unchanged)
+  fc.assert(
+    fc.property(fc.nat(11), fc.nat(2_000), (name, length) => {
+      write(name, length)
+      list.compact()
+      const values = list.cells.map(({ value }) => value as Uint8Array)
+      const heldBytes = [...new Set(values.map(({ buffer }) => buffer))].reduce((sum, one) => sum + one.byteLength, 0)
+      return (
+        values.every((value, at) => value.every(byte => byte === at)) &&
+        heldBytes <= (4 / 3) * Buffer.concat(values).length
+      )
+    }),
+  )
+})
