@@ -447,6 +447,11 @@ export class Replica implements RecordStore {
     return this.#copy.forgetExpired()
   }
 
+  /** Frees memory without a loss; see `RecordTable.packOne`. */
+  packOne(): boolean {
+    return this.#copy.records.packOne()
+  }
+
   /** For tests: all records as sorted strings. They are equal on all members once their copies are equal. */
   canonicalRecords(): string[] {
     return [...this.keys()].sort().map(key => canonicalRecord(this.#copy.records.peek(key)!))

@@ -39,6 +39,24 @@ test('a flood of keys evicts the oldest counts of its own counters, and warns on
   t.true([1, 2].includes(await warningsOf(/2 MiB of memory, so counters:flooded evicts/)), 'once on each that evicts')
 })
 
+test('counts that fit are not evicted if a member joins, or if they are counted again', async t => {
+  const group = new StateGroup({ ...SMALL, open: cluster => cluster.counters('fitting') })
+  const [a] = await group.inOrder('a')
+  const keys = Array.from({ length: 2_000 }, (_, n) => `key${n}`)
+  const countAll = async (): Promise<void> => {
+    for (const key of keys) a.counters('fitting').add(key, 1, YEAR)
+    await group.run(2_000)
+  }
+  await countAll()
+  const [b] = await group.inOrder('b')
+  await group.run(2_000)
+  await countAll()
+  for (const member of [a, b]) {
+    t.deepEqual([...new Set(keys.map(key => member.counters('fitting').get(key, YEAR).count))], [2])
+    t.true(entriesOf(member.counters('fitting')).bytes <= BUDGET_BYTES)
+  }
+})
+
 test('a cache evicts by the size of its values, and a plain map only warns', async t => {
   const group = new StateGroup(SMALL)
   const [a] = await group.inOrder('a')

@@ -266,6 +266,13 @@ export class RecordTable {
     }
   }
 
+  /** Packs one record to free memory, as {@link pack} does. Returns false if all are packed. */
+  packOne(): boolean {
+    const [record] = this.#unpacked
+    if (record !== undefined) this.#pack(record)
+    return record !== undefined
+  }
+
   /**
    * New records go first, or a flood of them would evict those in use. The garbage collector then also need not
    * copy them. While a million keys are set, its pauses would otherwise be 15 to 35 ms, several times a second.

@@ -265,6 +265,8 @@ export class MapEntries implements Evictable {
   free(): boolean {
     if (this.#replica.forgetExpired() || this.#hideEnded() || this.#removeOutdated(Infinity) || this.#removeCleared())
       return true
+    // A key that was copied or written again is an object, and takes three times the memory.
+    if (this.#replica.packOne()) return true
     if (!this.#evict()) return false
     this.#budget.evicted(this)
     return true
@@ -410,7 +412,9 @@ export class MapEntries implements Evictable {
   #makeRoom(valueBytes: number): void {
     for (let left = 2; left > 0 && this.#view.size > this.#maxSize; left--) this.#shrink()
     const budget = this.#budget
-    if (!budget.parts.has(this)) return
+    if (!budget.parts.has(this) || budget.excessBytes <= 0) return
+    // This write has made an object. To pack it must not count as room for the write.
+    this.#replica.packOne()
     const goalBytes = budget.excessBytes - 2 * (valueBytes + ENTRY_BYTES)
     for (let left = SLICE; left > 0 && budget.excessBytes > goalBytes && budget.debtor?.free() === true; ) left--
   }
