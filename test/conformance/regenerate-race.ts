@@ -237,6 +237,43 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
         }
       })
 
+      /** Two clients with one session send their requests to two members, which change the id before they hear of each other. */
+      const atOnce = async (shop: Shop, first: string, paths: readonly [string, string]): Promise<string[]> => {
+        const { group, ports } = shop
+        const one = new Browser(ports[0])
+        await group.settled(one.get(first))
+        await group.elapse(200)
+        const other = new Browser(ports[1], one.cookies)
+        shop.wait = meeting()
+        await group.settled(Promise.all([one.get(`${paths[0]}?wait`), other.get(`${paths[1]}?wait`)]))
+        await group.elapse(2_500)
+        return [await shop.userOf(one), await shop.userOf(other)]
+      }
+
+      // Tribes merges nothing, so the members keep different sessions there.
+      if (setUp.kind !== 'tomcat') {
+        check('two members that change the id for one user at once give it the same id', async (t, shop) => {
+          t.deepEqual(await atOnce(shop, '/fill', ['/confirm', '/confirm']), ['ann (confirmed)', 'ann (confirmed)'])
+          t.is((await shop.group.settled(shop.group.web[2].users.listSessions('ann'))).sessions.length, 1)
+          const users = await atOnce(shop, '/confirm', ['/rename', '/rename'])
+          t.deepEqual(users, ['ann (confirmed)', 'ann (confirmed)'])
+        })
+
+        check('nobody gets the login of another client that changes the id at the same time', async (t, shop) => {
+          const rows = [
+            ['/fill', '/confirm', '/rename'],
+            ['/fill', '/confirm', '/enter'],
+            ['/fill', '/rename-and-confirm', '/rename'],
+            ['/enter', '/confirm', '/rename'],
+            ['/enter', '/rename-and-confirm', '/rename'],
+          ] as const
+          for (const [first, victim, stranger] of rows) {
+            t.notRegex((await atOnce(shop, first, [victim, stranger]))[1] ?? '', /ann|confirmed/, victim + stranger)
+            t.notRegex((await atOnce(shop, first, [stranger, victim]))[0] ?? '', /ann|confirmed/, stranger + victim)
+          }
+        })
+      }
+
       check('a slow request with the old id neither gets nor ends what followed a new id', async (t, shop) => {
         const { group, ports } = shop
         const rows = [
@@ -244,8 +281,8 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
           ['/fill', '/confirm', '/enter', 'ann (confirmed)', 'eve'],
           ['/enter', '/confirm', '/rename', 'ann (confirmed)', 'nobody'],
           ['/enter', '/rename', '/rename', 'eve', 'nobody'],
-          // A double click. The browser keeps the second response.
-          ['/fill', '/confirm', '/confirm', undefined, 'ann (confirmed)'],
+          // A double click. Beside Tomcat, only the second response has an id that works.
+          ['/fill', '/confirm', '/confirm', setUp.kind === 'tomcat' ? undefined : 'ann (confirmed)', 'ann (confirmed)'],
         ] as const
         for (const [first, fastPath, slowPath, fastUser, slowUser] of rows) {
           for (const port of [ports[0], ports[1]]) {
@@ -320,6 +357,10 @@ async function openShop(t: ExecutionContext, group: Group, mount: (typeof MOUNTS
     async confirm(session) {
       Object.assign(session, { user: 'ann', note: ' (confirmed)' })
       await session.login('ann')
+    },
+    async 'rename-and-confirm'(session) {
+      void session.changeId()
+      Object.assign(session, { user: 'ann', note: ' (confirmed)' })
     },
     async enter(session) {
       await session.login('eve')

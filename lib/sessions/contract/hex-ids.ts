@@ -7,6 +7,6 @@ export function isHexId(id: string): boolean {
 }
 
 /** A new session id in the form of Tomcat's. */
-export function hexId(random: Random): string {
+export function hexId(random: Pick<Random, 'bytes'>): string {
   return Buffer.from(random.bytes(16)).toString('hex').toUpperCase()
 }

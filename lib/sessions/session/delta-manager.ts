@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { InvalidOptionError, InvalidStateError, SessionUnavailableError } from '../../base/errors.js'
 import { warnOfUnknown } from '../../base/options.js'
+import { warn } from '../../base/warnings.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange } from '../../replication/model/record-store.js'
@@ -8,23 +9,24 @@ import type { SeenDot } from '../../replication/model/stamp.js'
 import { type FreshWaits, untilCaughtUp } from '../../replication/repair/fresh-waits.js'
 import type { Freshness } from '../../replication/repair/stall-fence.js'
 import type { StoredReceipt } from '../../replication/stored-writes.js'
-import { hexId, isHexId } from '../contract/hex-ids.js'
+import { isHexId } from '../contract/hex-ids.js'
 import type { SessionBackend, SessionState } from '../contract/session-backend.js'
 import { type SessionIndex, scanAll } from '../contract/session-index.js'
 import type { ForeignCookie } from '../contract/topology.js'
 import { AttributeScope } from './attribute-scope.js'
 import type { CommitOptions } from './delta-manager-options.js'
 import { checkOverride, type DeltaManagerOptions, resolveDeltaManagerOptions } from './delta-manager-options.js'
+import { IdChanges } from './id-changes.js'
 import type { IdIndex } from './id-index.js'
 import type { Lineages } from './lineages.js'
 import { LocalAttributes } from './local-attributes.js'
 import { LocalRule } from './local-rule.js'
-import { CREATED, ENDS_AT, Session, type SessionBacking, sessionBehind } from './session.js'
+import { CREATED, ENDS_AT, type IdChange, Session, type SessionBacking, sessionBehind } from './session.js'
 import { OWN_CODEC, type SessionCodec } from './session-codec.js'
 import { noCounts, type SessionCounters } from './session-counters.js'
 import { ID_LENGTH_MAX, idIndexOf, SessionDirectory } from './session-directory.js'
 import { clusterTimeOf, type SessionEnvironment } from './session-environment.js'
-import { type InvalidateOptions, invalidationWrites } from './session-invalidation.js'
+import { type InvalidateOptions, invalidationWrites, type ToldWhy } from './session-invalidation.js'
 import type {
   CreateSessionOptions,
   SessionEvents,
@@ -42,9 +44,11 @@ import { CATCH_UP_MS, readSeenWrite, readWriteToken } from './write-token.js'
 
 /** Those of `create`, because `getOrCreate` passes them to `find`. */
 const VIEW_NAMES = 'deferred scope readOnly attributes id hexId maxInactiveInterval maxLifetime'.split(' ')
-const ID_BYTES = 24
 /** How many ids are tried to find owners that have room. */
 const IDS_TRIED = 32
+const ID_CONFLICT =
+  'A session has ended, because two servers changed its id at the same time, and not for the same user. That can be session ' +
+  'fixation. To log a user in, call login, or regenerate without keep: true'
 
 /** The part of a backend that a DeltaManager uses. */
 export interface ManagerBackend
@@ -90,6 +94,7 @@ export class DeltaManager implements SessionManager {
   readonly #backing: SessionBacking
   readonly #count: SessionCounters = noCounts()
   readonly #directory: SessionDirectory
+  readonly #idChanges: IdChanges
   readonly #local: LocalAttributes = new LocalAttributes(() => this.#count.localDropped++)
   readonly #rule: LocalRule | undefined
   readonly #writer: SessionWriter
@@ -125,6 +130,12 @@ export class DeltaManager implements SessionManager {
     })
     const { index } = this.#directory
     this.#backend = deps.backend ?? localBackend(index)
+    this.#idChanges = new IdChanges({
+      store,
+      random: deps.random,
+      placedId: (id, key) => this.#backend.placedId(id, key),
+      isForeign: deps.foreignCookie !== undefined,
+    })
     this.#writer = new SessionWriter({
       store,
       freshness: deps.freshness,
@@ -150,9 +161,8 @@ export class DeltaManager implements SessionManager {
       idOf: key => (index.shows(key) ? index.id(key) : undefined),
       touch: key => store.touch(key),
       invalidate: (session, how) => this.invalidate(session, how),
-      changeId: (session, options = {}) =>
-        this.#writer.changeId(session, this.#backing.newId(session.key, session.id), options),
-      newId: (key, like = '') => this.#newId(isHexId(like), key),
+      changeId: (session, options = {}) => this.#writer.changeId(session, this.#nextId(session, false), options),
+      loginId: session => this.#nextId(session, true),
       signals: new SessionSignals(deps.onChange, key => this.#backend.watch(key)),
     }
     this.copiesMax = deps.copiesMax
@@ -253,7 +263,11 @@ export class DeltaManager implements SessionManager {
     if (this.#unsubscribe !== undefined) return
     this.#isStopped = false
     this.#directory.fill()
-    this.#unsubscribe = this.#deps.onChange((change: RecordChange) => this.#directory.changed(change))
+    for (const key of this.#deps.store.keys()) this.#idChanges.check(key)
+    this.#unsubscribe = this.#deps.onChange((change: RecordChange) => {
+      this.#idChanges.changed(change)
+      this.#directory.changed(change)
+    })
   }
 
   /** Stops the events. With `expireSessionsOnShutdown`, ends all sessions first and waits for the acknowledgements. */
@@ -284,6 +298,7 @@ export class DeltaManager implements SessionManager {
     const { maxLifetime = this.#options.maxLifetime } = options
     const session = this.#open(options.id ?? this.#newId(options.hexId === true), undefined, [], options)
     session.setReserved(CREATED, writeNumber(Math.round(this.wallMs())))
+    this.#idChanges.seed(session)
     if (maxLifetime !== 0) {
       session.setReserved(ENDS_AT, writeNumber(Math.ceil(this.#clusterMs()) + maxLifetime * 1000))
     }
@@ -301,9 +316,11 @@ export class DeltaManager implements SessionManager {
     if (state === 'absent' || state === 'unavailable') return undefined
     const session = this.#view(id, options)
     if (session === undefined || this.#hasExpired(session)) return undefined
-    if (session.endsInMs === 0) {
-      if (session.key !== undefined && this.#unsubscribe !== undefined) this.#end(session.key)
-      return undefined
+    const key = session.key as RecordKey
+    if (session.endsInMs === 0) return this.#end(key, 'expired')
+    if (this.#idChanges.isInConflict(key)) {
+      warn('TRIBELINE_ID_CONFLICT', ID_CONFLICT)
+      return this.#end(key, undefined)
     }
     if (options?.readOnly === true) session.freeze()
     return session
@@ -413,16 +430,18 @@ export class DeltaManager implements SessionManager {
     if (this.#unsubscribe === undefined) throw temporary(new InvalidStateError('a started session manager', 'stopped'))
   }
 
-  /** `key`: the record that gets the id, if it is stored. */
-  #newId(isHex: boolean, key?: RecordKey): string {
-    const { random, room } = this.#deps
-    const randomId = (): string =>
-      isHex || this.foreignCookie !== undefined
-        ? hexId(random)
-        : Buffer.from(random.bytes(ID_BYTES)).toString('base64url')
-    const id = this.#backend.placedId(randomId(), key)
-    if (key !== undefined || room === undefined || this.#backend.hasAllLocally || room.hasRoom(id)) return id
+  /** An id for a session that is not stored yet. */
+  #newId(isHex: boolean): string {
+    const { room } = this.#deps
+    const randomId = (): string => this.#idChanges.randomId(isHex)
+    const id = this.#backend.placedId(randomId(), undefined)
+    if (room === undefined || this.#backend.hasAllLocally || room.hasRoom(id)) return id
     return Array.from({ length: IDS_TRIED }, randomId).find(other => room.hasRoom(other)) ?? id
+  }
+
+  #nextId(session: Session, isLogin: boolean): IdChange {
+    if (session.key !== undefined) return this.#idChanges.next(session, session.key, isLogin)
+    return { id: this.#newId(isHexId(session.id)), writes: new Map() }
   }
 
   #view(id: string, options?: ViewOptions): Session | undefined {
@@ -446,9 +465,10 @@ export class DeltaManager implements SessionManager {
     return new Session(this.#backing, { id, key, base, epoch, terms })
   }
 
-  /** Ends a session that has reached its `maxLifetime`. */
-  #end(key: RecordKey): void {
-    this.#deps.store.invalidate(key, {}, invalidationWrites('expired'))
+  /** Ends a session that `find` must not return. */
+  #end(key: RecordKey, why: ToldWhy | undefined): undefined {
+    if (this.#unsubscribe === undefined) return
+    this.#deps.store.invalidate(key, {}, invalidationWrites(why))
     this.#count.committed++
   }
 }

@@ -19,7 +19,7 @@ import type { MergeStrategy } from './merge-strategy.js'
 import { type Merged, mergedBy, unlessOvertaken, wholeView } from './merged-writes.js'
 import { PRINCIPAL } from './principal.js'
 import { type PendingReceipt, Receipts } from './receipts.js'
-import { PUBLIC_ID, type Session } from './session.js'
+import { type IdChange, PUBLIC_ID, type Session } from './session.js'
 import { OWN_CODEC, type SessionCodec } from './session-codec.js'
 import type { SessionCounters } from './session-counters.js'
 import type { SessionDirectory } from './session-directory.js'
@@ -104,11 +104,10 @@ export class SessionWriter {
     return this.#sent(session, store.invalidate(key, send, last), send)
   }
 
-  changeId(session: Session, id: string, options: CommitOptions): Promise<SendReceipt> | undefined {
+  changeId(session: Session, { id, writes }: IdChange, options: CommitOptions): Promise<SendReceipt> | undefined {
     warnOfUnknown(options, COMMIT_NAMES)
     const { key } = session
-    const writes = new SmallMap([[PUBLIC_ID, Buffer.from(id)]])
-    if (key === undefined) {
+    if (key === undefined || writes.size === 0) {
       session.renamed(id)
       return undefined
     }

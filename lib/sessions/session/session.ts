@@ -42,6 +42,12 @@ export function hidePrincipal(session: Session): void {
   withoutPrincipal.add(session)
 }
 
+/** A new id for a session, and the reserved attributes that must be written for it. */
+export interface IdChange {
+  readonly id: string
+  readonly writes: AttributeWrites
+}
+
 /** What a session needs from its manager. */
 export interface SessionBacking {
   readonly codec: SessionCodec
@@ -53,8 +59,7 @@ export interface SessionBacking {
   touch(key: RecordKey): void
   invalidate(session: Session, options?: InvalidateOptions): Promise<SendReceipt> | undefined
   changeId(session: Session, options?: CommitOptions): Promise<SendReceipt> | undefined
-  /** `key`: the record that gets the id, if it is stored. `like`: an id whose form it keeps. */
-  newId(key: RecordKey | undefined, like?: string): string
+  loginId(session: Session): IdChange
   readonly signals: SessionSignals
 }
 
@@ -274,7 +279,7 @@ export class Session {
   }
 
   /**
-   * Gives the session a new random id and keeps its attributes. Call it at login, against session fixation. Returns
+   * Gives the session a new id and keeps its attributes. Call it at login, against session fixation. Returns
    * undefined if the session is not stored yet or has ended; otherwise the promise is that of `SessionManager.commit`.
    */
   changeId(options?: CommitOptions): Promise<SendReceipt> | undefined {
@@ -319,10 +324,13 @@ export class Session {
     this.#delta.setReserved(name, bytes)
   }
 
-  /** Gives the session a new id. The next commit writes it, together with the other changes. */
-  renewId(): void {
-    this.#id = this.#backing.newId(this.#key, this.#id)
-    if (this.#key !== undefined) this.setReserved(PUBLIC_ID, encodeText(this.#id))
+  /** Gives the session a new id for a login. The next commit writes it, together with the other changes. Returns what undoes that. */
+  renewId(): AttributeWrites {
+    const { id, writes } = this.#backing.loginId(this)
+    const before = new Map([...writes.keys()].map(name => [name, this.reserved(name)]))
+    this.#id = id
+    for (const [name, bytes] of writes) this.setReserved(name, bytes)
+    return before
   }
 
   /** Ends the session no later than another one, whose reserved attribute `ENDS_AT` has these bytes. */

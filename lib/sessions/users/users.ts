@@ -186,9 +186,7 @@ export class Users {
     const { maxSessions = this.#policy.maxSessions, whenFull = this.#policy.whenFull, ...rest } = options
     const policy = resolveLoginPolicy({ maxSessions, whenFull }, '')
     checkValid(this.#deps.sessions, session)
-    // Only the owners end a revoked session, so a cache may still show it.
-    if (session.key !== undefined && this.#records.isRevokedSession(session.key))
-      throw new SessionInvalidError(session.id)
+    if (this.isRevoked(session)) throw new SessionInvalidError(session.id)
     return this.#strategy.login(session, principal, policy, rest)
   }
 
@@ -313,6 +311,11 @@ export class Users {
     // A sign-on expires only if a member with `manager: 'backup'` has begun it.
     const expires = signOn !== undefined && this.#deps.store.attribute(signOn, MAX_INACTIVE) !== undefined
     return expires ? signOn : undefined
+  }
+
+  /** Whether `endAll` has reached a session. Only the owners end it, so a cache may still show it. For the HTTP layer. */
+  isRevoked({ key }: Session): boolean {
+    return key !== undefined && this.#records.isRevokedSession(key)
   }
 
   /** Ends now, and not at the end of this turn, what must end because of the last changes. For the HTTP layer. */

@@ -6,7 +6,7 @@ import type { SendReceipt } from '../../../channel/topic.js'
 import { decodeText } from '../../../channel/wire/text.js'
 import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
 import { PRINCIPAL, PRINCIPAL_BYTES_MAX } from '../../../sessions/session/principal.js'
-import type { Session } from '../../../sessions/session/session.js'
+import { PUBLIC_ID, type Session } from '../../../sessions/session/session.js'
 import type { ViewOptions } from '../../../sessions/session/session-manager.js'
 import type { SessionHost } from './session-host.js'
 
@@ -112,7 +112,7 @@ export class DerivedLogins {
     }
     try {
       // The application decides on the id. Passport has just replaced it.
-      return users.login(session, user, { ...options, keepId: true })?.catch(undo)
+      return users.login(session, user, { ...options, keepId: !hasIdOfFormerUser(session) })?.catch(undo)
     } catch (error) {
       return undo(error)
     }
@@ -158,6 +158,12 @@ function userIn(value: unknown): string | undefined {
 function principalIn(session: Session): string | undefined {
   const bytes = session.reserved(PRINCIPAL)
   return bytes && decodeText(bytes)
+}
+
+/** Whether this request has changed the id while another user was logged in. A request of that user can get the same id. */
+function hasIdOfFormerUser(session: Session): boolean {
+  const loadedId = session.reserved(PUBLIC_ID)
+  return loadedId !== undefined && principalIn(session) !== undefined && decodeText(loadedId) !== session.id
 }
 
 function isWritable(session: Session): boolean {
