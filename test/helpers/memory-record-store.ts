@@ -51,7 +51,8 @@ export class CountingRandom implements Random {
     return this.#next++
   }
   bytes(length: number): Uint8Array {
-    const bytes = new Uint8Array(length)
+    // With zeros, an id in base64 could look like one in hex.
+    const bytes = new Uint8Array(length).fill(0xff)
     new DataView(bytes.buffer).setUint32(0, this.#next++)
     return bytes
   }
