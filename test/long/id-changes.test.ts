@@ -67,3 +67,30 @@ test('of two views on one member, the second login of a user keeps the id of the
     ['ann', 'ann'],
   )
 })
+
+for (const setUp of EMBEDDED.filter(({ kind }) => kind === 'backup')) {
+  test(`${setUp.name}: a member that becomes an owner knows the id and the user that its cache has missed`, async t => {
+    const group = await setUp.start(t)
+    const [a, b, c] = group.web
+    const views = Array.from({ length: 100 }, () => b.sessions.create())
+    await group.elapse(200)
+    await group.settled(Promise.all(views.flatMap(({ id }) => [a.sessions.load?.(id), c.sessions.load?.(id)])))
+    const held = a.stats().placement?.held
+    const logIn = async (): Promise<string[]> => {
+      while (a.stats().placement?.held === held) await group.sleep(10)
+      const ids = views.map(({ id }) => changeId(c, id, 'bob'))
+      // So some session gets its last login after `a` has copied it, and before that copy is complete.
+      for (let at = 0; a.stats().placement?.incomplete !== 0; at = (at + 1) % ids.length) {
+        ids[at] = changeId(c, ids[at] as string, 'bob')
+        await group.sleep(0.2)
+      }
+      return ids
+    }
+    group.kill(b)
+    const ids = await group.settled(logIn())
+    await group.elapse(2_000)
+    await group.settled(Promise.all(ids.map(id => a.sessions.load?.(id))))
+    t.is(ids.filter(id => a.sessions.find(id)?.principal === 'bob').length, 100)
+    t.is(a.users.count('bob'), 100)
+  })
+}

@@ -23,6 +23,7 @@ import type { MemberStorage } from '../../../replication/record-persistence.js'
 import type { Replica } from '../../../replication/replica.js'
 import type { LoadOutcome } from '../../../sessions/contract/absent-ids.js'
 import type { Ownership } from '../../../sessions/contract/topology.js'
+import { RESERVED_PREFIX } from '../../../sessions/session/attribute-scope.js'
 import { ClientAccesses, isAccessReport } from './client-accesses.js'
 import type { StartKnowledge } from './doubts.js'
 import { isSliceRequest } from './large-records.js'
@@ -356,6 +357,7 @@ export class PartitionedStore implements RecordStore {
     const copy = this.partitions.copies.get(partition)
     if (copy?.replica.has(record.key) === true) copy.replica.receive({ kind: 'record', record }, from)
     if (copy?.serves !== true || !copy.replica.has(record.key)) this.#nearCache.keep(partition, record, from)
+    this.#updateCached(record.key)
   }
 
   /** Responds to a request of another member. If it throws, that member gets the error. */
@@ -440,13 +442,26 @@ export class PartitionedStore implements RecordStore {
       this.#accesses.note(change)
       if (change.before !== undefined) this.#reasons.set(this.#deps.textOf(change.before), change.reason)
     }
+    if (change.kind !== 'removed') this.#updateCached(change.key)
     this.#emit(change)
   }
 
+  /** Until a copy serves, its records are read in the near cache. So a listener must find the copy's changes there. */
+  #updateCached(key: RecordKey): void {
+    const partition = partitionOfKey(key)
+    const copy = this.partitions.copies.get(partition)
+    if (copy?.serves !== false || !this.#nearCache.replica(partition).has(key)) return
+    const record = copy.replica.snapshot(key)
+    if (record !== undefined)
+      this.#nearCache.replica(partition).receive({ kind: 'record', record }, this.partitions.local.id)
+  }
+
   #nearCacheChanged(change: RecordChange): void {
-    const isInCopy = this.#isInCopy(change.key)
-    if (isInCopy && (change.kind !== 'changed' || change.cause === 'remote')) return
-    this.#emit(change)
+    const { key, kind, cause, names } = change
+    if (!this.#isInCopy(key) || (kind === 'changed' && cause === 'local')) return this.#emit(change)
+    // The copy reports this record. But the indexes of ids and users must not wait for that, because requests read it here.
+    const reserved = kind === 'removed' ? [] : names.filter(name => name.startsWith(RESERVED_PREFIX))
+    if (reserved.length > 0) this.#emit({ kind: 'changed', key, cause, names: reserved })
   }
 
   #emit(change: RecordChange): void {
