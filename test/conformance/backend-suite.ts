@@ -233,10 +233,15 @@ export function backendSuite(test: Register, setUp: SetUp): void {
   )
 
   check('logout: the end of a sign-on spares the next user of its session', async (t, group) => {
-    const [a] = group.web
+    const [a, b] = group.web
     const session = a.sessions.create()
-    for (const user of ['ann', 'bob']) await group.settled(a.users.login(session, user, { signOn: true }))
-    await group.elapse(500)
+    for (const user of ['ann', 'bob']) {
+      // The cache of another member still shows the first user.
+      await group.settled(b.sessions.load?.(session.id))
+      await group.settled(a.users.login(session, user, { signOn: true }))
+      await group.elapse(100)
+    }
+    await group.elapse(1_500)
     t.is((await group.settled(a.users.listSessions('bob'))).sessions.length, 1)
   })
 

@@ -2,8 +2,9 @@ import type { RecordKey } from '../../replication/model/record-key.js'
 import { MAX_INACTIVE, type RecordStore, type ReplicatedStore } from '../../replication/model/record-store.js'
 import { isPartitioned } from '../contract/partition-mark.js'
 import type { Topology } from '../contract/topology.js'
+import { idIn } from '../session/session.js'
 import { invalidationWrites, type SessionWhy, type ToldWhy } from '../session/session-invalidation.js'
-import type { SessionCause } from '../session/session-manager.js'
+import type { SessionCause, SessionManager } from '../session/session-manager.js'
 import { isOverdue, readNumber } from '../session/session-numbers.js'
 import { CHECK_LEAST_MS, CHECK_MAX_MS, type Enforcement, type EnforcementDeps, isGone } from './enforcement.js'
 import { TaskList } from './task-list.js'
@@ -20,6 +21,10 @@ const ARRIVAL_MAX_MS = 10_000
 type Reach = 'primary' | 'own' | 'all'
 type Kind = 'principal' | 'signOn' | 'signOff' | 'interval' | 'lasting'
 
+interface OwnerEnforcementDeps extends EnforcementDeps {
+  readonly sessions: Pick<SessionManager, 'peek'>
+}
+
 /**
  * The enforcement if each member owns only some of the sessions. Every member has the revocations and sign-ons, so each owner
  * can see which of its sessions must end. Sessions in the near cache are left alone, because they may be out of date.
@@ -34,11 +39,16 @@ export class OwnerEnforcement implements Enforcement {
   readonly #store: ReplicatedStore
   readonly #records: UserRecords
   readonly #topology: Pick<Topology, 'ownership'>
+  readonly #sessions: Pick<SessionManager, 'peek'>
   readonly #tasks: TaskList
   /** Why sign-ons ended, until their sessions have ended as well. */
   readonly #reasons = new Map<RecordKey, ToldWhy>()
 
-  constructor({ store, clock, random, records }: EnforcementDeps, topology: Pick<Topology, 'ownership'>) {
+  constructor(
+    { store, clock, random, records, sessions }: OwnerEnforcementDeps,
+    topology: Pick<Topology, 'ownership'>,
+  ) {
+    this.#sessions = sessions
     this.#store = store
     this.#records = records
     this.#topology = topology
@@ -146,7 +156,21 @@ export class OwnerEnforcement implements Enforcement {
     if (this.#store.has(signOn) || linked.count(signOn) === 0) return
     const why = reason ?? (isGone(this.#store, signOn) ? 'signOff' : undefined)
     if (why === undefined) return this.linked(signOn)
-    this.#endSessions(linked.keys(signOn), reach, why)
+    for (const key of linked.keys(signOn)) {
+      const end = (): void => this.#endSessions(linked.text(key) === signOn ? [key] : [], reach, why)
+      const reloading = reach === 'all' ? this.#reload(key) : undefined
+      if (reloading === undefined) end()
+      else reloading.then(end, end)
+    }
+  }
+
+  /** A session in the cache of a database may belong to the next user by now. If it cannot be loaded, it ends all the same. */
+  #reload(key: RecordKey): Promise<unknown> | undefined {
+    const id = idIn(this.#store.attributes(key))
+    if (id === undefined || this.#topology.ownership(key)?.isInSync !== false) return undefined
+    return this.#sessions
+      .peek?.(id)
+      ?.then(() => (idIn(this.#store.attributes(key)) === id ? undefined : this.#reload(key)))
   }
 
   #endSessions(keys: readonly RecordKey[], reach: Reach, why: ToldWhy): void {
