@@ -111,6 +111,18 @@ for (const prefix of ['', 'shop:']) {
     t.is(cluster.sessions.size, 0)
   })
 
+  test(`a request that comes with the old id and changes it leaves the new cookie, with the prefix '${prefix}'`, async t => {
+    const port = await serveDropIn(t, { cluster: await loopbackGroup(t)('a'), prefix }, async req => {
+      if (req.path === '/login') await sessionOf(req)?.login('ann')
+      else sessionOf(req)?.regenerate({ keep: true })
+    })
+    const browser = new Browser(port)
+    await browser.get('/login')
+    const late = new Browser(port, browser.cookies)
+    await browser.get('/')
+    t.deepEqual((await late.get('/')).set, [])
+  })
+
   test(`a slow changeId does not undo endAll, with the prefix '${prefix}'`, async t => {
     const cluster = await loopbackGroup(t)('a')
     const port = await serveDropIn(t, { cluster, prefix }, async req => {

@@ -30,6 +30,9 @@ const application: VisitHandler = async ({ url, session, end }) => {
     case 'end':
       end()
       return ''
+    case 'rename':
+      await session.changeId()
+      return ''
     case 'write':
       session.written = true
       return session.id
@@ -61,6 +64,16 @@ for (const [turn, adapter] of adapters.entries()) {
     t.like(signal.reason, { code: 'SESSION_ENDED', why: 'logout' })
     t.deepEqual([cluster.sessions.size, (await browser.get('/who')).text], [0, 'nobody'])
     t.not((await other.get('/login')).text, 'LOGIN_REFUSED')
+  })
+
+  test(`${name}: a request that comes with the old id and changes it leaves the new cookie`, async t => {
+    const [cluster] = userMembers()
+    const port = await adapter.serve(t, { cluster, secret, signOn: true }, application)
+    const browser = new Browser(port)
+    await browser.get('/login')
+    const late = new Browser(port, browser.cookies)
+    await browser.get('/rename')
+    t.deepEqual((await late.get('/rename')).set, [])
   })
 
   test(`${name}: a login or logout without await takes effect, and missing acknowledgements do not end the process`, async t => {

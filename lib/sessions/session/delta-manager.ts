@@ -47,7 +47,7 @@ const VIEW_NAMES = 'deferred scope readOnly attributes id hexId maxInactiveInter
 /** How many ids are tried to find owners that have room. */
 const IDS_TRIED = 32
 const ID_CONFLICT =
-  'A session has ended, because two servers changed its id at the same time, and not for the same user. That can be session ' +
+  'A session has ended, because two servers gave it different ids at the same time. That can be session ' +
   'fixation. To log a user in, call login, or regenerate without keep: true'
 
 /** The part of a backend that a DeltaManager uses. */

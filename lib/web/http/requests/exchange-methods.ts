@@ -178,6 +178,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
 
   changeId(session: Session): Promise<SendReceipt> | undefined {
     if (this.areHeadersSent && session.key !== undefined) return this.#refuseNewId()
+    if (!this.cookies.isRenewed) this.cookies.hasKeptNothing = session.key === undefined
     this.cookies.isRenewed = true
     if (!this.gate.access.isOvertaken(session)) return this.rename(session)
     // A copy of a login would escape a logout. Without a login, this request may be about to put a user into the session.

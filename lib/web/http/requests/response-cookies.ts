@@ -10,7 +10,7 @@ import { NONE, type SessionGate } from './session-gate.js'
 export class ResponseCookies<R> {
   /** Whether the application itself asked for a new session or a new id. */
   isRenewed = false
-  /** Whether `regenerate` was to keep attributes of a session that was not there any more. */
+  /** Whether `regenerate` or `changeId` was to keep attributes of a session that was not there any more. */
   hasKeptNothing = false
   /** The cookies that no shared cache may keep. Undefined: there are none. */
   private: PrivateCookies | undefined
