@@ -94,3 +94,26 @@ for (const setUp of EMBEDDED.filter(({ kind }) => kind === 'backup')) {
     t.is(a.users.count('bob'), 100)
   })
 }
+
+test('a member that becomes an owner does not take the id of its own login for an old one', async t => {
+  const group = await (EMBEDDED.find(({ name }) => name === 'backup') as EmbeddedSetUp).start(t)
+  const [a, b] = group.web
+  const ids = Array.from({ length: 100 }, () => b.sessions.create().id)
+  await group.elapse(200)
+  await group.settled(Promise.all(ids.map(id => a.sessions.load?.(id))))
+  const held = a.stats().placement?.held
+  const logIn = async (): Promise<void> => {
+    while (a.stats().placement?.held === held) await group.sleep(0.2)
+    for (let at = 0; a.stats().placement?.incomplete !== 0; at = (at + 1) % ids.length) {
+      ids[at] = changeId(a, ids[at] as string, 'ann')
+      await group.sleep(0.2)
+    }
+  }
+  group.kill(b)
+  await group.settled(logIn())
+  await group.elapse(2_000)
+  t.deepEqual(
+    ids.filter(id => a.sessions.isFormerId(id) || a.sessions.find(id) === undefined),
+    [],
+  )
+})

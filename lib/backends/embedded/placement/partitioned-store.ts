@@ -408,6 +408,9 @@ export class PartitionedStore implements RecordStore {
   /** A complete copy replaces the cached records. One that is so new that the copy lacks it stays, or it would look ended. */
   #evictCached(partition: number): void {
     const copy = this.partitions.copies.get(partition)
+    // This member's last write may still be on its way to the owners. A request must not see the record without it.
+    const cached = this.#nearCache.replica(partition)
+    for (const key of [...cached.keys()]) if (copy?.replica.has(key) === true) this.#merge(key, cached, copy.replica)
     this.#nearCache.drop(partition, key => copy?.covers([creationDot(key)]) === false && !copy.replica.has(key))
   }
 
@@ -442,26 +445,33 @@ export class PartitionedStore implements RecordStore {
       this.#accesses.note(change)
       if (change.before !== undefined) this.#reasons.set(this.#deps.textOf(change.before), change.reason)
     }
-    if (change.kind !== 'removed') this.#updateCached(change.key)
-    this.#emit(change)
+    // The near cache may have this member's latest write. So listeners must not read the copy's own record.
+    const { key, kind, cause, names } = change
+    this.#emit(kind !== 'removed' && this.#updateCached(key) ? { key, kind, cause, names } : change)
   }
 
-  /** Until a copy serves, its records are read in the near cache. So a listener must find the copy's changes there. */
-  #updateCached(key: RecordKey): void {
+  /** Until a copy serves, its records are read in the near cache, which so needs their changes. Returns whether that is the case. */
+  #updateCached(key: RecordKey): boolean {
     const partition = partitionOfKey(key)
     const copy = this.partitions.copies.get(partition)
-    if (copy?.serves !== false || !this.#nearCache.replica(partition).has(key)) return
-    const record = copy.replica.snapshot(key)
-    if (record !== undefined)
-      this.#nearCache.replica(partition).receive({ kind: 'record', record }, this.partitions.local.id)
+    const cached = copy?.serves === false ? this.#nearCache.replica(partition) : undefined
+    if (copy === undefined || cached?.has(key) !== true) return false
+    this.#merge(key, copy.replica, cached)
+    return true
+  }
+
+  #merge(key: RecordKey, from: Replica, into: Replica): void {
+    const record = from.snapshot(key)
+    if (record !== undefined) into.receive({ kind: 'record', record }, this.partitions.local.id)
   }
 
   #nearCacheChanged(change: RecordChange): void {
-    const { key, kind, cause, names } = change
+    const { key, kind, cause } = change
     if (!this.#isInCopy(key) || (kind === 'changed' && cause === 'local')) return this.#emit(change)
-    // The copy reports this record. But the indexes of ids and users must not wait for that, because requests read it here.
-    const reserved = kind === 'removed' ? [] : names.filter(name => name.startsWith(RESERVED_PREFIX))
-    if (reserved.length > 0) this.#emit({ kind: 'changed', key, cause, names: reserved })
+    // The copy reports this record. But what requests read of it may be different now, and the indexes of ids and users must follow.
+    const all = kind === 'removed' ? [...(this.attributes(key)?.keys() ?? [])] : change.names
+    const names = all.filter(name => name.startsWith(RESERVED_PREFIX))
+    if (names.length > 0) this.#emit({ kind: 'changed', key, cause: 'remote', names })
   }
 
   #emit(change: RecordChange): void {
