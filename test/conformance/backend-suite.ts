@@ -245,6 +245,19 @@ export function backendSuite(test: Register, setUp: SetUp): void {
     t.is((await group.settled(a.users.listSessions('bob'))).sessions.length, 1)
   })
 
+  check('logout: users who take turns in one session keep it, on each member', async (t, group) => {
+    let session = group.web[0].sessions.create({ attributes: [['cart', 'tea']] })
+    for (let turn = 0; turn < 24; turn++) {
+      const { sessions, users } = group.web[turn % 3] as Cluster
+      await group.settled(sessions.load?.(session.id, [session.writeToken ?? '']))
+      const found = sessions.find(session.id)
+      t.deepEqual([found?.get('cart'), found?.principal], ['tea', session.principal], `turn ${turn}`)
+      session = found ?? session
+      await group.settled(users.login(session, turn % 2 === 0 ? 'ann' : 'bob', { signOn: true }))
+      await group.elapse(100)
+    }
+  })
+
   check('all sessions: endAll reaches more than a page of them, and the sign-on', async (t, group) => {
     const [a, b, c] = group.web
     const ids = Array.from({ length: 1_100 }, (_, n) => `many-${n}`)

@@ -453,16 +453,15 @@ export class GridStore implements RecordStore {
     if (reply.kind === 'none' && sent.version === '') return 'here'
     if (reply.kind === 'none')
       return this.#gone(record, nowMs >= record.expiresAtMs - EXPIRY_MS ? 'expired' : undefined)
-    const before = [record.id, record.storedId]
     if (reply.kind === 'found') {
+      const before = [record.id, record.storedId]
       this.#cache.changed(record, record.confirm(reply, sent, false, nowMs), 'remote', before)
       this.database.wasRead(record, isAccess)
       return 'here'
     }
     if (reply.kind === 'ended') return this.#gone(record, reply.why)
-    record.rename(reply.to)
     record.outdate()
-    this.#cache.changed(record, [PUBLIC_ID], 'remote', before)
+    this.#cache.moved(record, reply.to)
     return 'gone'
   }
 

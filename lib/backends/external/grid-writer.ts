@@ -181,7 +181,7 @@ export class GridWriter {
       if (record.sending !== batch) return true
       if (reply.kind === 'moved') {
         // Another member gave it a new id, or this one did and did not get the response.
-        this.#moved(record, reply.to)
+        cache.moved(record, reply.to)
         return true
       }
       if (reply.kind !== 'found') {
@@ -227,12 +227,6 @@ export class GridWriter {
     this.#forget(batch)
     cache.changed(record, record.rollBack(), 'remote', before)
     for (const { receipt } of batch) receipt.lost()
-  }
-
-  #moved(record: GridRecord, id: string): void {
-    const before = [record.id, record.storedId]
-    record.rename(id)
-    this.#deps.cache.changed(record, [PUBLIC_ID], 'remote', before)
   }
 
   async #end(invalidation: Invalidation): Promise<void> {

@@ -4,6 +4,7 @@ import type { Clock } from '../../base/runtime/runtime.js'
 import { encodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange } from '../../replication/model/record-store.js'
+import { PUBLIC_ID } from '../../sessions/session/session.js'
 import { WHY } from '../../sessions/session/session-invalidation.js'
 import { GridRecord } from './grid-record.js'
 import { CONTINUED_MARK } from './session-database.js'
@@ -77,6 +78,18 @@ export class SessionCache {
     if (names.length > 0) this.#emit({ kind: 'changed', key, cause, names })
   }
 
+  /** Call it if the grid says that a session has another id. If it was loaded under that id too, one of the two copies goes. */
+  moved(record: GridRecord, id: string): void {
+    const other = this.#ids.get(id)
+    const spare =
+      other === undefined || other === record ? undefined : [record, other].find(one => !this.#isNeeded(one))
+    if (spare !== undefined) this.evict(spare)
+    if (spare === record) return
+    const before = [record.id, record.storedId]
+    record.rename(id)
+    this.changed(record, [PUBLIC_ID], 'remote', before)
+  }
+
   end(record: GridRecord, cause: 'local' | 'remote', why: string | undefined): void {
     const before = new Map(record.attributes)
     if (why !== undefined) before.set(WHY, encodeText(why.replace(CONTINUED_MARK, '')))
@@ -86,8 +99,11 @@ export class SessionCache {
   /** Removes a copy that nobody needs. The session goes on in the grid. */
   release(key: RecordKey): void {
     const record = this.#records.get(key)
-    if (record === undefined || record.isBusy || this.#used.has(key) || this.watched.has(key)) return
-    this.evict(record)
+    if (record !== undefined && !this.#isNeeded(record) && !this.#used.has(key)) this.evict(record)
+  }
+
+  #isNeeded(record: GridRecord): boolean {
+    return record.isBusy || this.watched.has(record.key)
   }
 
   evict(record: GridRecord): void {
