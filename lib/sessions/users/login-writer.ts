@@ -77,19 +77,18 @@ export class LoginWriter {
     if (!isSame) session.setReserved(SIGN_ON, begun === undefined ? undefined : encodeText(begun))
     // The new id goes into the same write as the login. So the old id never belongs to a session that is logged in.
     const beforeId = keepId === true ? [] : session.renewId()
-    const undo = (): void => restore(session, new Map([...beforeId, ...before]), id)
     let receipt: Promise<SendReceipt> | undefined
     try {
       receipt = sessions.commit(session, { ...send, storeEmpty: true })
     } catch (error) {
-      undo()
+      restore(session, new Map([...beforeId, ...before]), id)
       if (begun !== undefined) store.invalidate(begun)
       throw error
     }
     const login = { id: session.id, formerId: id, note, before: key === undefined ? undefined : before, signOn: begun }
     receipt?.catch(error => {
       if (!(error instanceof SessionUnavailableError)) return
-      undo()
+      restore(session, before, id)
       void this.#lost.rollBack(login)
     })
     if (isSame) store.write(link, new Map([[LOGIN, note]]))
