@@ -162,6 +162,7 @@ export class DeltaManager implements SessionManager {
       touch: key => store.touch(key),
       invalidate: (session, how) => this.invalidate(session, how),
       changeId: (session, options = {}) => this.#writer.changeId(session, this.#nextId(session, false), options),
+      newId: (_key, like = '') => this.#newId(isHexId(like)),
       loginId: session => this.#nextId(session, true),
       signals: new SessionSignals(deps.onChange, key => this.#backend.watch(key)),
     }

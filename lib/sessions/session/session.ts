@@ -59,7 +59,10 @@ export interface SessionBacking {
   touch(key: RecordKey): void
   invalidate(session: Session, options?: InvalidateOptions): Promise<SendReceipt> | undefined
   changeId(session: Session, options?: CommitOptions): Promise<SendReceipt> | undefined
-  loginId(session: Session): IdChange
+  /** `key`: the record that gets the id, if it is stored. `like`: an id whose form it keeps. */
+  newId(key: RecordKey | undefined, like?: string): string
+  /** The id for a login into a stored session. Default: that of {@link newId}. */
+  loginId?(session: Session): IdChange
   readonly signals: SessionSignals
 }
 
@@ -324,13 +327,14 @@ export class Session {
     this.#delta.setReserved(name, bytes)
   }
 
-  /** Gives the session a new id for a login. The next commit writes it, together with the other changes. Returns what undoes that. */
-  renewId(): AttributeWrites {
-    const { id, writes } = this.#backing.loginId(this)
-    const before = new Map([...writes.keys()].map(name => [name, this.reserved(name)]))
+  /** Gives the session a new id for a login. The next commit writes it, together with the other changes. `before` gets what undoes that. */
+  renewId(before?: Map<string, Uint8Array | undefined>): void {
+    const change = this.#key === undefined ? undefined : this.#backing.loginId?.(this)
+    const id = change?.id ?? this.#backing.newId(this.#key, this.#id)
+    const writes = change?.writes ?? new Map(this.#key === undefined ? [] : [[PUBLIC_ID, encodeText(id)]])
+    for (const name of writes.keys()) before?.set(name, this.reserved(name))
     this.#id = id
     for (const [name, bytes] of writes) this.setReserved(name, bytes)
-    return before
   }
 
   /** Ends the session no later than another one, whose reserved attribute `ENDS_AT` has these bytes. */

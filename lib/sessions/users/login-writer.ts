@@ -76,7 +76,8 @@ export class LoginWriter {
     session.setReserved(ROLES, writeRoles(roles))
     if (!isSame) session.setReserved(SIGN_ON, begun === undefined ? undefined : encodeText(begun))
     // The new id goes into the same write as the login. So the old id never belongs to a session that is logged in.
-    const beforeId = keepId === true ? [] : session.renewId()
+    const beforeId = new Map<string, Uint8Array | undefined>()
+    if (keepId !== true) session.renewId(beforeId)
     let receipt: Promise<SendReceipt> | undefined
     try {
       receipt = sessions.commit(session, { ...send, storeEmpty: true })
