@@ -442,7 +442,7 @@ export class DeltaManager implements SessionManager {
 
   #nextId(session: Session, isLogin: boolean): IdChange {
     if (session.key !== undefined) return this.#idChanges.next(session, session.key, isLogin)
-    return { id: this.#newId(isHexId(session.id)), writes: new Map() }
+    return { id: this.#backing.newId(undefined, session.id), writes: new Map() }
   }
 
   #view(id: string, options?: ViewOptions): Session | undefined {

@@ -76,13 +76,13 @@ export class LoginWriter {
     session.setReserved(ROLES, writeRoles(roles))
     if (!isSame) session.setReserved(SIGN_ON, begun === undefined ? undefined : encodeText(begun))
     // The new id goes into the same write as the login. So the old id never belongs to a session that is logged in.
-    const beforeId = new Map<string, Uint8Array | undefined>()
-    if (keepId !== true) session.renewId(beforeId)
+    const undo = new Map(before)
+    if (keepId !== true) session.renewId(undo)
     let receipt: Promise<SendReceipt> | undefined
     try {
       receipt = sessions.commit(session, { ...send, storeEmpty: true })
     } catch (error) {
-      restore(session, new Map([...beforeId, ...before]), id)
+      restore(session, undo, id)
       if (begun !== undefined) store.invalidate(begun)
       throw error
     }
