@@ -27,6 +27,7 @@ export const WARNINGS = {
   /** For each map or counters. */
   TRIBELINE_EVICTING: { subjects: 100 },
   TRIBELINE_FUNCTION_ATTRIBUTE: { subjects: 100, isPerProcess: true },
+  TRIBELINE_ID_CHANGES: { subjects: 1, isPerProcess: true },
   TRIBELINE_ID_CONFLICT: { everyMs: 600_000, isPerProcess: true },
   TRIBELINE_INCOMPLETE: {},
   /** The first errors of a scope, counted together with those of its listeners. */

@@ -89,6 +89,22 @@ test.serial('a function on the session of the replacement for express-session gi
   t.true(warn.calledWithMatch('"greet"', { code: 'TRIBELINE_FUNCTION_ATTRIBUTE' }))
 })
 
+test.serial('a new id in every request leads to a warning, and a few new ids do not', async t => {
+  const warn = sinon.stub(process, 'emitWarning')
+  t.teardown(() => warn.restore())
+  const cluster = await memberWithPeer(t)
+  const port = await serveWith(t, clusterSession({ cluster, secret }), async req => {
+    await sessionOf(req)?.set('cart', 'tea').changeId()
+    return 'done'
+  })
+  const browser = new Browser(port)
+  const warnsAfter = async (requests: number): Promise<boolean> => {
+    for (let count = 0; count < requests; count++) await browser.get('/')
+    return warn.calledWithMatch('new id', { code: 'TRIBELINE_ID_CHANGES' })
+  }
+  t.deepEqual([await warnsAfter(10), await warnsAfter(2)], [false, true])
+})
+
 test.serial('regenerate warns if it keeps the user and drops the login, and only then', async t => {
   const warn = sinon.stub(process, 'emitWarning')
   t.teardown(() => warn.restore())
