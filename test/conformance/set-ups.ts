@@ -52,6 +52,10 @@ interface SimulatedGroup extends Group {
   /** Waits within `settled`. Real sockets get no turn meanwhile. */
   sleep(ms: number): Promise<void>
   nowMs(): number
+  /** Lets the clock of a member jump ahead. The group needs a second for each millisecond to agree on the time again. */
+  skew(member: Cluster, ms: number): void
+  /** Delays what one member sends to another. */
+  delay(from: Cluster, to: Cluster, ms: number): void
 }
 
 /** Time in which each member hears the heartbeats of all others. */
@@ -103,24 +107,26 @@ export const TOMCAT: EmbeddedSetUp = {
 }
 
 /** The cache for external databases, on a database in memory that behaves as Redis or as PostgreSQL. */
-export const EXTERNAL: readonly SetUp[] = (['redis', 'postgres'] as const).map(kind => ({
-  name: `database in memory, as ${kind}`,
-  kind,
-  isDurable: true,
-  async start(_t, options = {}) {
-    let now = (): number => 0
-    const world = { nowMs: () => now(), delayMs: () => 1, losesNotice: () => false, hasLease: kind === 'postgres' }
-    const database = new MemoryDatabase(world)
-    const sessionsOf = (name: string): SessionsOptions => ({ home: database.home(name) })
-    const group = await simulated({ servers: [], isDurable: false, sessionsOf }, options)
-    now = group.nowMs
-    return Object.assign(group, {
-      isolate: ({ name }: Cluster) => void database.cutOff.add(name),
-      heal: () => database.cutOff.clear(),
-      stall: (ms: number) => void (database.stalledUntilMs = now() + ms),
-    })
-  },
-}))
+export const EXTERNAL: readonly Omit<EmbeddedSetUp, 'servers' | 'sessionsOf'>[] = (['redis', 'postgres'] as const).map(
+  kind => ({
+    name: `database in memory, as ${kind}`,
+    kind,
+    isDurable: true,
+    async start(_t, options = {}) {
+      let now = (): number => 0
+      const world = { nowMs: () => now(), delayMs: () => 1, losesNotice: () => false, hasLease: kind === 'postgres' }
+      const database = new MemoryDatabase(world)
+      const sessionsOf = (name: string): SessionsOptions => ({ home: database.home(name) })
+      const group = await simulated({ servers: [], isDurable: false, sessionsOf }, options)
+      now = group.nowMs
+      return Object.assign(group, {
+        isolate: ({ name }: Cluster) => void database.cutOff.add(name),
+        heal: () => database.cutOff.clear(),
+        stall: (ms: number) => void (database.stalledUntilMs = now() + ms),
+      })
+    },
+  }),
+)
 
 async function simulated(
   { servers, isDurable, sessionsOf }: Pick<EmbeddedSetUp, 'servers' | 'isDurable' | 'sessionsOf'>,
@@ -175,6 +181,13 @@ async function simulated(
     },
     elapse: ms => sim.run(ms),
     nowMs: () => sim.sim.now,
+    skew({ name }, ms) {
+      const { clock } = sim.member(name).runtime
+      const { monotonic, recent = monotonic } = clock
+      Object.assign(clock, { monotonic: () => monotonic() + ms, recent: () => recent() + ms })
+    },
+    delay: (from, to, ms) =>
+      void (sim.network.link(sim.host(from.name).address, sim.host(to.name).address).clogMs = ms),
     isolate: ({ name }) =>
       sim.partition(
         [name],

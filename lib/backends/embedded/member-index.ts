@@ -5,6 +5,8 @@ import type { RpcChannel } from '../../channel/rpc-channel.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import type { WriteOptions } from '../../replication/model/record-store.js'
 import {
+  isSpared,
+  type MissedLogins,
   NO_RESPONSE,
   PAGE_MAX,
   type Page,
@@ -18,6 +20,7 @@ import {
 } from '../../sessions/contract/session-index.js'
 import { firstAfter } from '../../sessions/users/local-index.js'
 import { distinct, isSessionSummary } from '../../sessions/users/session-summaries.js'
+import { isOpeningOf } from './placement/opening-id.js'
 
 const TOPIC = '~users'
 /** A member that does not respond must not delay a login for longer. */
@@ -25,7 +28,7 @@ const TIMEOUT_MS = 1_000
 const SCAN_TIMEOUT_MS = 3_000
 
 interface MemberIndexDeps {
-  readonly channel: Pick<Channel, 'hosts' | 'rpc'>
+  readonly channel: Pick<Channel, 'local' | 'hosts' | 'rpc'>
   readonly local: SessionIndex
   /** Whether other members may own sessions that this one does not. */
   isPartitioned(): boolean
@@ -89,7 +92,7 @@ export class MemberIndex implements SessionIndex {
     return principalsPage(first, limit, isComplete)
   }
 
-  revoke(principal: string, except: SparedSession | undefined, send: WriteOptions): void {
+  revoke(principal: string, except: SparedSession | undefined, send: WriteOptions): Promise<MissedLogins> {
     const { local, isCovered, hasLostReplica } = this.#deps
     const settled = (receipt: SendReceipt): void => {
       // The receipt counts only present members. An owner that is cut off still shows its sessions.
@@ -97,6 +100,21 @@ export class MemberIndex implements SessionIndex {
       send.settled?.(mayMiss ? { ...receipt, outcome: 'unknown' } : receipt)
     }
     local.revoke(principal, except, { ...send, settled })
+    return this.#loginsElsewhere(principal, except)
+  }
+
+  /**
+   * A revocation ends the logins with earlier stamps. But an earlier login has a later stamp if the clock of its member is ahead, and
+   * it has not arrived here yet. The logins of this member are left out, because one clock has stamped them and the revocation.
+   */
+  async #loginsElsewhere(principal: string, except: SparedSession | undefined): Promise<MissedLogins> {
+    const { local, hosts } = this.#deps.channel
+    const to = hosts.map(({ id }) => id)
+    const lists = await this.#request(to, { kind: 'sessions', principals: [principal] }, isSessionsResponse, TIMEOUT_MS)
+    const sessions = distinct(lists.flat(2)).filter(
+      one => !isOpeningOf(local.id, one.stamp.origin) && !isSpared(one, except),
+    )
+    return { sessions, signOns: [] }
   }
 
   close(): void {

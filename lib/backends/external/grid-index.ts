@@ -1,6 +1,7 @@
 import { decodeText } from '../../channel/wire/text.js'
 import type { RecordChange, WriteOptions } from '../../replication/model/record-store.js'
 import type {
+  MissedLogins,
   Page,
   PageQuery,
   PrincipalCount,
@@ -9,7 +10,7 @@ import type {
   SessionSummary,
   SparedSession,
 } from '../../sessions/contract/session-index.js'
-import { NO_RESPONSE, principalsPage } from '../../sessions/contract/session-index.js'
+import { isSpared, NO_RESPONSE, principalsPage } from '../../sessions/contract/session-index.js'
 import { whyOf } from '../../sessions/session/session-invalidation.js'
 import { SUBJECT } from '../../sessions/users/user-records.js'
 import type { GridStore } from './grid-store.js'
@@ -48,21 +49,17 @@ export class GridIndex implements SessionIndex {
     )
   }
 
-  revoke(principal: string, except: SparedSession | undefined, send: WriteOptions): void {
+  /** The sign-ons are left to the caller, because the members store them. */
+  async revoke(principal: string, except: SparedSession | undefined, send: WriteOptions): Promise<MissedLogins> {
     const wanted = typeof send.copies === 'number' ? send.copies : this.#copies
     const settle = (copies: number, isLost = false): void => {
       const outcome = copies >= wanted ? 'met' : copies > 0 || isLost ? 'short' : 'unknown'
       send.settled?.({ outcome, wanted, received: copies, applied: copies, faulty: [] }, isLost)
     }
-    this.#end(
-      principal,
-      'forced',
-      ({ id, signOn }) => id !== except?.id && (signOn === undefined || signOn !== except?.signOn),
-      { ...send, copies: wanted },
-    ).then(
-      all => settle(all.reduce((least, copies) => Math.min(least, copies), wanted)),
-      () => settle(0, true),
-    )
+    const ending = this.#end(principal, 'forced', one => !isSpared(one, except), { ...send, copies: wanted })
+    const ended = await ending.catch(() => undefined)
+    settle(ended?.copies.reduce((least, copies) => Math.min(least, copies), wanted) ?? 0, ended === undefined)
+    return { sessions: [], signOns: ended?.signOns ?? [] }
   }
 
   /** Call it when a record without a session id is removed. If this member has ended a sign-on, its sessions end. */
@@ -74,14 +71,15 @@ export class GridIndex implements SessionIndex {
     this.#end(decodeText(subject), why, ({ signOn }) => signOn === change.key).catch(() => {})
   }
 
-  /** Resolves to how many servers have confirmed the end of each selected session. */
+  /** Resolves to how many servers have confirmed the end of each selected session, and to the sign-ons of these. */
   async #end(
     principal: string,
     why: string,
     selects: (session: Pick<SessionSummary, 'id' | 'signOn'>) => boolean,
     send?: WriteOptions,
-  ): Promise<number[]> {
-    const all = await this.#store.sessionsOf(principal)
-    return await this.#store.endAll(new Set(all.filter(selects).map(({ id }) => id)), why, send)
+  ): Promise<{ copies: number[]; signOns: string[] }> {
+    const selected = (await this.#store.sessionsOf(principal)).filter(selects)
+    const copies = await this.#store.endAll(new Set(selected.map(({ id }) => id)), why, send)
+    return { copies, signOns: selected.flatMap(({ signOn }) => signOn ?? []) }
   }
 }

@@ -13,7 +13,7 @@ import type { ReplicaScope, ScopeStats } from '../../replication/replica-scope.j
 import { untilFlushed } from '../../replication/until-flushed.js'
 import type { CompositeStore } from '../../sessions/contract/composite-store.js'
 import type { BackendContext, SessionBackend, SessionState } from '../../sessions/contract/session-backend.js'
-import type { SessionIndex, SparedSession } from '../../sessions/contract/session-index.js'
+import { isSpared, type SessionIndex, type SparedSession } from '../../sessions/contract/session-index.js'
 import type { Topology } from '../../sessions/contract/topology.js'
 import { PUBLIC_ID } from '../../sessions/session/session.js'
 import { invalidationWrites } from '../../sessions/session/session-invalidation.js'
@@ -163,8 +163,8 @@ function tomcatIndex(local: SessionIndex, store: RecordStore, member: TomcatMemb
     for (let before = -1; receipts.length > before; ) {
       before = receipts.length
       const [sessions = []] = (await local.byPrincipal([principal])).items
-      for (const { key, signOn } of sessions) {
-        if (key === except?.key || (signOn !== undefined && signOn === except?.signOn) || !store.has(key)) continue
+      for (const { key } of sessions.filter(one => !isSpared(one, except))) {
+        if (!store.has(key)) continue
         receipts.push(new Promise(settled => store.invalidate(key, { ...send, settled }, invalidationWrites('forced'))))
       }
     }

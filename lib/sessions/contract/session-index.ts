@@ -51,6 +51,17 @@ export interface SparedSession {
   readonly signOn: RecordKey | undefined
 }
 
+/** Whether a revocation spares a session. A database knows no keys, and a member may still know an earlier id. */
+export function isSpared(
+  { id, key, signOn }: Pick<SessionSummary, 'id' | 'signOn'> & { readonly key?: RecordKey },
+  except: SparedSession | undefined,
+): boolean {
+  if (except === undefined) return false
+  return (
+    id === except.id || (key !== undefined && key === except.key) || (signOn !== undefined && signOn === except.signOn)
+  )
+}
+
 /** Finds and ends sessions without knowing their ids. Finding a session is no access. No method rejects. */
 export interface SessionIndex {
   /** Ids of sessions. One that exists during the whole scan comes at least once. A page can exceed the limit. */
@@ -62,8 +73,15 @@ export interface SessionIndex {
   byPrincipal(names: readonly string[]): Promise<Page<readonly SessionSummary[]>>
   /** Principals in the order of their names. The cursor is the last name of a page. */
   principals(query: PageQuery): Promise<Page<PrincipalCount>>
-  /** Ends all sessions of a principal. `send.settled` gets the receipt, as for any other write. */
-  revoke(principal: string, except: SparedSession | undefined, send: WriteOptions): void
+  /** Ends all sessions of a principal. `send.settled` gets the receipt, as for any other write. The caller ends what is returned. */
+  // biome-ignore lint/suspicious/noConfusingVoidType: an index that misses nothing returns nothing.
+  revoke(principal: string, except: SparedSession | undefined, send: WriteOptions): Promise<MissedLogins> | void
+}
+
+/** Logins on other members that may not have reached this one before a revocation. */
+export interface MissedLogins {
+  readonly sessions: readonly SessionSummary[]
+  readonly signOns: readonly RecordKey[]
 }
 
 /** The result if nobody has responded. */

@@ -98,7 +98,7 @@ export class UserRecords {
   }
 
   /** Whether a revocation ends this login. */
-  isRevoked(principal: string, { stamp, signOn, sessions }: UserLogin): boolean {
+  isRevoked(principal: string, { stamp, signOn, sessions }: Omit<UserLogin, 'policy'>): boolean {
     return this.revocations.keys(principal).some(key => {
       const revoked = this.#store.stamp(key, REVOKED)
       if (revoked === undefined || compareStamps(stamp, revoked) > 0) return false

@@ -19,7 +19,7 @@ import { type ReceiptOptions, Receipts } from '../session/receipts.js'
 import { SafeEmitter } from '../session/safe-emitter.js'
 import { ENDS_AT, idIn, PUBLIC_ID, type Session, sessionBehind } from '../session/session.js'
 import { clusterTimeOf, type SessionEnvironment } from '../session/session-environment.js'
-import { type InvalidateOptions, invalidationWrites, type SessionWhy, whyOf } from '../session/session-invalidation.js'
+import { type InvalidateOptions, type SessionWhy, whyOf } from '../session/session-invalidation.js'
 import type { SessionCause, SessionManager } from '../session/session-manager.js'
 import { readNumber } from '../session/session-numbers.js'
 import { temporary } from '../session/temporary.js'
@@ -30,6 +30,7 @@ import { type LoginPolicy, resolveLoginPolicy, type UsersOptions } from './login
 import type { LoginStrategy, StrategyDeps, UsersBackend } from './login-strategy.js'
 import { distributedLogins, localLogins } from './login-strategy.js'
 import { checkValid, type LoginWriteOptions, signOnOf } from './login-writer.js'
+import { Revocations } from './revocations.js'
 import {
   type ListPrincipalsOptions,
   type PrincipalList,
@@ -94,6 +95,7 @@ export class Users {
   readonly #index: SessionIndex
   readonly #strategy: LoginStrategy
   readonly #enforcement: Enforcement
+  readonly #revocations: Revocations
   readonly #receipts: Receipts<undefined>
   readonly #emitter = new SafeEmitter<UsersEvents>()
   #unsubscribe: (() => void) | undefined
@@ -118,6 +120,12 @@ export class Users {
         ? localLogins(strategyDeps)
         : distributedLogins(strategyDeps, backend, this.#policy)
     this.#enforcement = this.#strategy.enforcement
+    this.#revocations = new Revocations({
+      ...deps,
+      records: backend.records,
+      index: backend.index,
+      enforcement: this.#enforcement,
+    })
     this.#receipts = new Receipts(deps.receipts, () => {}, deps)
   }
 
@@ -214,8 +222,10 @@ export class Users {
   }
 
   /**
-   * Ends all sessions of the principal on every member, except those of logins after this call. This includes sessions
-   * on members that are disconnected now and return within a day. The receipt tells which members know of it. Its outcome is not `met`
+   * Ends all sessions of the principal on every member. This includes sessions on members that are disconnected now and return
+   * within a day. Later logins stay: on this member those after the call, on others those after its result.
+   *
+   * The receipt tells which members know of it. Its outcome is not `met`
    * if the owners of some sessions cannot be reached. The promise rejects with a SessionUnavailableError if a database is away.
    *
    * @throws {InvalidOptionError} if the principal is not a string of 1 to 256 bytes, or `except` is no session of the cluster
@@ -230,21 +240,8 @@ export class Users {
       const expected = 'a session of the cluster, such as sessionOf(req) or cluster.sessions.find(id)'
       throw new InvalidOptionError('except', expected, typeof kept)
     }
-    const except = kept && { id: kept.id, key: kept.key, signOn: signOnOf(kept) }
     const send = this.#receipts.of(undefined, { ...this.#strategy.revocation, ...options })
-    const { lineages } = this.#deps.sessions
-    const spared = (kept && lineages?.spare(kept)) ?? []
-    const settled = (receipt: SendReceipt, isLost?: boolean): void => {
-      // Only now, because until then a regenerate can still take a session away from the revocation.
-      lineages?.continuations.endAfterPrincipal(principal, spared)
-      send.settled(receipt, isLost)
-    }
-    this.#index.revoke(principal, except, { ...send, settled })
-    this.#enforcement.flush()
-    // An external backend ends only sessions. A sign-on that is left would log the user in again.
-    for (const signOn of this.#records.signOns.keys(principal)) {
-      if (signOn !== except?.signOn) this.#deps.store.invalidate(signOn, undefined, invalidationWrites('forced'))
-    }
+    this.#revocations.revoke(principal, kept, send)
     return send.promise()
   }
 
