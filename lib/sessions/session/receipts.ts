@@ -131,12 +131,13 @@ export class PendingReceipt<Subject> implements Required<Omit<WriteOptions, 'ove
     this.copies = options.copies ?? copies
     this.timeoutMs = options.ackTimeoutMs ?? ackTimeoutMs
     this.over = over
-    this.settled = (receipt, isLost = false) => {
+    const settled = (receipt: SendReceipt, isLost = false): void => {
       this.#isLost = isLost
       const stored = isLost ? undefined : receipts.stored(receipt, wanted, this)
       if (stored === undefined) this.#settle(receipt, subject)
       else void stored.then(later => this.#settle(later, subject))
     }
+    this.settled = settled
   }
 
   #settle(receipt: SendReceipt, subject: Subject): void {
@@ -159,12 +160,13 @@ export class PendingReceipt<Subject> implements Required<Omit<WriteOptions, 'ove
   #promised(known: SendReceipt | undefined): Promise<SendReceipt> {
     const receipts = this.#receipts
     const promise = new Promise<SendReceipt>((resolve, reject) => {
-      this.#waiting = receipt => {
+      const waiting = (receipt: SendReceipt): void => {
         if (!this.#isLost && receipts.isGood(receipt)) return resolve(receipt)
         // A caller that ignores the promise gets the event `shortfall`. The rejection must not end the process.
         promise.catch(() => {})
         reject(this.#isLost ? new SessionUnavailableError() : new SendError(receipt.faulty))
       }
+      this.#waiting = waiting
     })
     if (known !== undefined) this.#waiting?.(known)
     return promise

@@ -43,7 +43,7 @@ export const DECISIVE = '!'
 export function readSeenWrite(token: string): SeenDot | undefined {
   if (!token.endsWith(DECISIVE)) return readWriteToken(token)
   const dot = readWriteToken(token.slice(0, -1))
-  return dot && { ...dot, isDecisive: true }
+  return dot && { isDecisive: true, ...dot }
 }
 
 /** Returns the number after the dot, or NaN. A pattern would create an array for every request. */

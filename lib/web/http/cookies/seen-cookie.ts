@@ -24,6 +24,14 @@ interface SeatValue {
   readonly value: string
 }
 
+/** The writes that the cookies of one request name. `tokens` is undefined if a value has a wrong form. */
+export interface SeenCookies {
+  readonly seats: readonly (SeatValue & { readonly tokens: readonly string[] | undefined })[]
+  readonly decisive: { readonly token: string; readonly value: string } | undefined
+}
+
+/** A request without these cookies. */
+export const NONE_SEEN: SeenCookies = { seats: [], decisive: undefined }
 const NO_VALUES: readonly SeatValue[] = []
 
 /**
@@ -84,12 +92,18 @@ export class SeenCookie {
     return value.indexOf('~') === end ? [all] : all.split('~')
   }
 
-  /** The client's decisive write, unless its time is over. Does not check the signature of `value`. */
-  decisive(header: string, nowMs: () => number): { readonly token: string; readonly value: string } | undefined {
+  /** What the cookies in a `Cookie` header name. Checks no signature. */
+  read(header: string | undefined): SeenCookies {
+    if (header === undefined || !header.includes(this.#name)) return NONE_SEEN
+    const seats = this.find(header).map(({ seat, value }) => ({ seat, value, tokens: this.tokens(value) }))
     const value = cookieIn(header, this.#decisivePrefix)
-    if (value === undefined || !DECISIVE_VALUE.test(value)) return undefined
-    const cut = value.indexOf('~')
-    return nowMs() < Number.parseInt(value.slice(cut + 1), 36) ? { token: value.slice(0, cut), value } : undefined
+    const isDecisive = value !== undefined && DECISIVE_VALUE.test(value)
+    return { seats, decisive: isDecisive ? { token: value.slice(0, value.indexOf('~')), value } : undefined }
+  }
+
+  /** Until when the value for a decisive write counts. */
+  decisiveEndMs(value: string): number {
+    return Number.parseInt(value.slice(value.indexOf('~') + 1), 36)
   }
 
   /** The signed value for a decisive write. */

@@ -1,3 +1,5 @@
+import { valueAt } from './cookie-header.js'
+
 /** The cookies of one response that belong to its client alone. A shared cache would repeat them to the next visitor. */
 export interface PrivateCookies {
   /** Whether this `Set-Cookie` value is one of them. */
@@ -5,7 +7,7 @@ export interface PrivateCookies {
   /** Whether the client can do without them, because it has the same id already. A later response renews them. */
   readonly isRenewal: boolean
   /** Whether they would bring back an id that has ended or was replaced meanwhile. */
-  readonly isOutdated: boolean
+  isOutdated(): boolean
 }
 
 /** The part of `Headers` that is needed here. */
@@ -31,7 +33,7 @@ export function keepPrivate(headers: ResponseHeaders, own: PrivateCookies): void
   const isPrivate = directives.some(one => PRIVATE.test(one))
   const hasLifetime = directives.some(one => SHARED.test(one)) || LATER_DATE.test(headers.get('expires') ?? '')
   const isShared = forProxies.some(name => !/no-store|^0$/.test(headers.get(name) ?? '')) || (hasLifetime && !isPrivate)
-  if (own.isOutdated || (own.isRenewal && isShared)) return removeCookies(headers, own)
+  if (own.isOutdated() || (own.isRenewal && isShared)) return removeCookies(headers, own)
   if (isPrivate && !isShared) return
   // Without `private`, a cache may also keep a response that says nothing, or `no-cache`.
   const rest = directives.filter(one => !ONLY_SHARED.test(one))
@@ -48,5 +50,5 @@ export function removeCookies(headers: ResponseHeaders, own: Pick<PrivateCookies
 
 /** The name and the value in a `Set-Cookie` value. Frameworks rewrite the attributes. */
 export function pairOf(cookie: string): string {
-  return cookie.split(';', 1)[0] as string
+  return valueAt(cookie, 0)
 }

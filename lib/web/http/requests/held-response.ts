@@ -33,7 +33,7 @@ export class HeldResponse {
     // HTTP/2 has no status message, and warns if somebody reads it.
     const statusMessage = streamOf(res) === undefined ? res.statusMessage : undefined
     const restoreSocket = this.#holdSocket()
-    this.#restore = () => {
+    const restore = (): void => {
       res[IS_HELD] = false
       res.statusCode = statusCode
       if (streamOf(res) === undefined) res.statusMessage = statusMessage as string
@@ -47,10 +47,13 @@ export class HeldResponse {
       res.end = end
       restoreSocket?.()
     }
+    const lateWrite = (...args: unknown[]) => this.#later(() => Reflect.apply(res.write, res, args), false)
+    const lateEnd = (...args: unknown[]) => this.#later(() => Reflect.apply(res.end, res, args), res)
+    this.#restore = restore
     res.setHeader = res.appendHeader = res.setHeaders = res.removeHeader = res.writeHead = refuseHeaders
-    res.flushHeaders = () => {}
-    res.write = (...args: unknown[]) => this.#later(() => Reflect.apply(res.write, res, args), false)
-    res.end = (...args: unknown[]) => this.#later(() => Reflect.apply(res.end, res, args), res)
+    res.flushHeaders = ignore
+    res.write = lateWrite
+    res.end = lateEnd
     res[IS_HELD] = true
     Object.defineProperty(res, 'headersSent', HEADERS_SENT)
     Object.defineProperty(res, 'writableEnded', WRITABLE_ENDED)
@@ -62,7 +65,7 @@ export class HeldResponse {
     try {
       send?.()
       // Node emits no error for a late call once the response has closed. Here they all come before that, and must not end the process.
-      if (this.#late.length > 0) this.#res.on('error', () => {})
+      if (this.#late.length > 0) this.#res.on('error', ignore)
       for (const call of this.#late) call()
     } catch (error) {
       breakResponse(this.#res)
@@ -81,13 +84,16 @@ export class HeldResponse {
     const socket = streamOf(res) === undefined ? res.socket : undefined
     if (!socket) return undefined
     const { destroy } = socket
-    socket.destroy = error =>
+    const lateDestroy: typeof destroy = error =>
       error || res.destroyed ? destroy.call(socket, error) : this.#later(() => socket.destroy(), socket)
+    socket.destroy = lateDestroy
     return () => {
       socket.destroy = destroy
     }
   }
 }
+
+function ignore(): void {}
 
 function refuseHeaders(): never {
   const error = new Error('Cannot set headers after they are sent to the client')

@@ -5,11 +5,12 @@ import { CACHING, keepPrivate, type PrivateCookies, type ResponseHeaders } from 
 export function beforeHeaders(res: ServerResponse, run: (args: unknown[]) => void): void {
   const { writeHead } = res
   let isDone = false
-  res.writeHead = function writeHeadWithCookies(this: ServerResponse, ...args: unknown[]): ServerResponse {
+  function writeHeadWithCookies(this: ServerResponse, ...args: unknown[]): ServerResponse {
     if (!isDone) run(args)
     isDone = true
     return Reflect.apply(writeHead, this, args) as ServerResponse
-  } as ServerResponse['writeHead']
+  }
+  res.writeHead = writeHeadWithCookies
 }
 
 /** Adds `Set-Cookie` headers to those that the application has set or passes to `writeHead` in `args`. */
@@ -25,11 +26,12 @@ export function guardHeaders(res: ServerResponse, args: unknown[], own: PrivateC
   const { setHeader } = res
   const headers = headersOf(res)
   keepPrivate(headers, own)
-  res.setHeader = (name, value) => {
+  const setGuarded: ServerResponse['setHeader'] = (name, value) => {
     setHeader.call(res, name, value)
     if (CACHING.test(name) || /cookie/i.test(name)) keepPrivate(headers, own)
     return res
   }
+  res.setHeader = setGuarded
 }
 
 /** The headers of a response in the form of the Fetch API. Later hooks on `setHeader` do not see its changes. */
@@ -50,18 +52,19 @@ function moveHeaders(res: ServerResponse, args: unknown[]): void {
   const at = args.findIndex(arg => typeof arg === 'object' && arg !== null)
   if (at === -1) return
   const given = args.splice(at, 1)[0] as object
-  const flat = (Array.isArray(given) && !Array.isArray(given[0]) ? given : entriesOf(given).flat()) as string[]
-  const moved = new Set<string>()
-  for (let index = 0; index < flat.length; index += 2) {
-    const [name, value] = [flat[index] as string, flat[index + 1] as string]
+  const moved: string[] = []
+  for (const [name, value] of entriesOf(given)) {
     const key = String(name).toLowerCase()
-    res.setHeader(name, moved.has(key) ? [...listOf(res.getHeader(name)), ...listOf(value)] : value)
-    moved.add(key)
+    res.setHeader(name, moved.includes(key) ? [...listOf(res.getHeader(name)), ...listOf(value)] : value)
+    moved.push(key)
   }
 }
 
-function entriesOf(headers: object): unknown[][] {
-  return Array.isArray(headers) ? headers : Object.entries(headers)
+/** Node takes an object, a list of pairs, or a list of names and values in turn. */
+function entriesOf(headers: object): (readonly [string, string])[] {
+  if (!Array.isArray(headers)) return Object.entries(headers)
+  if (Array.isArray(headers[0])) return headers
+  return headers.flatMap((name, at) => (at % 2 === 0 ? [[name, headers[at + 1]] as const] : []))
 }
 
 function listOf(header: OutgoingHttpHeader | undefined): string[] {

@@ -39,8 +39,10 @@ export function exposeSession(req: IncomingMessage): void {
 export function attach(exchange: NodeExchange, req: IncomingMessage, res: ServerResponse): void {
   ;(req as HookedRequest)[EXCHANGE] = exchange
   const { writeHead, end } = res
-  res.writeHead = (...args: unknown[]) => exchange.writeHead(writeHead, args)
-  res.end = (...args: unknown[]) => exchange.end(end, args)
+  const hookedWriteHead = (...args: unknown[]) => exchange.writeHead(writeHead, args)
+  const hookedEnd = (...args: unknown[]) => exchange.end(end, args)
+  res.writeHead = hookedWriteHead
+  res.end = hookedEnd
 }
 
 /** The response of a request. Express puts it on the request. With other frameworks only the socket knows it. */

@@ -1,6 +1,6 @@
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
 import { CATCH_UP_MS, DECISIVE } from '../../../sessions/session/write-token.js'
-import { SEATS, type SeenCookie } from '../cookies/seen-cookie.js'
+import { SEATS, type SeenCookie, type SeenCookies } from '../cookies/seen-cookie.js'
 import type { SessionHost } from './session-host.js'
 import type { SessionHttpStats } from './session-http-stats.js'
 
@@ -48,7 +48,6 @@ export class ReadYourWrites {
   readonly #sessions: SessionManager
   readonly #catchUpMs: number
   readonly #stats: SessionHttpStats
-  readonly #nowMs = (): number => this.#sessions.clusterMs?.() ?? this.#sessions.wallMs()
 
   constructor({ cluster, cookie, catchUpMs = CATCH_UP_MS, stats }: ReadYourWritesDeps) {
     this.cookie = cookie
@@ -59,24 +58,24 @@ export class ReadYourWrites {
   }
 
   /** The writes that the cookies name, if this application signed them. `isTrusted`: without that check. */
-  tokens(header: string, isTrusted = false): readonly string[] {
-    const { cookie } = this
-    const tokens: string[] = []
-    for (const { value } of cookie.find(header))
-      if (isTrusted || cookie.isOurs(value)) tokens.push(...(cookie.tokens(value) ?? []))
-    const decisive = cookie.decisive(header, this.#nowMs)
-    if (decisive !== undefined && (isTrusted || cookie.isOurs(decisive.value))) tokens.push(decisive.token + DECISIVE)
-    return tokens
+  tokens({ seats, decisive }: SeenCookies, isTrusted = false): readonly string[] {
+    const all: string[] = []
+    for (const { value, tokens = [] } of seats) if (isTrusted || this.cookie.isOurs(value)) all.push(...tokens)
+    if (decisive !== undefined && (isTrusted || this.#counts(decisive.value))) all.push(decisive.token + DECISIVE)
+    return all
   }
 
   /**
    * The token of a missing write that began, renamed or ended the client's session. Without it this member would show a visitor
    * as logged out, or as still logged in. A write that died with all members does not count.
    */
-  awaited(header: string | undefined): string | undefined {
-    const decisive = header === undefined ? undefined : this.cookie.decisive(header, this.#nowMs)
+  awaited({ decisive }: SeenCookies): string | undefined {
     if (decisive === undefined || this.#sessions.isAwaited?.(decisive.token) !== true) return undefined
-    return this.cookie.isOurs(decisive.value) ? decisive.token : undefined
+    return this.#counts(decisive.value) ? decisive.token : undefined
+  }
+
+  #counts(decisive: string): boolean {
+    return this.#nowMs() < this.cookie.decisiveEndMs(decisive) && this.cookie.isOurs(decisive)
   }
 
   /** The cookie that names such a write. */
@@ -85,16 +84,13 @@ export class ReadYourWrites {
   }
 
   /** What the cookies name and this member does not have. Undefined: nothing is missing and nothing to refuse. */
-  unseen(header: string | undefined): Unseen | undefined {
-    if (header === undefined) return undefined
+  unseen({ seats }: SeenCookies): Unseen | undefined {
     let unseen: Unseen | undefined
-    const found = this.cookie.find(header)
-    for (const one of found) {
-      const { seat, value } = one
-      const tokens = this.cookie.tokens(value)
+    for (const one of seats) {
+      const { seat, value, tokens } = one
       if (tokens !== undefined && this.#areHere(tokens)) continue
       // After a change of its path or domain, browsers also send the old cookie, which no response changes.
-      const isAlone = found.length === 1 || !found.some(other => other !== one && other.seat === seat)
+      const isAlone = seats.length === 1 || !seats.some(other => other !== one && other.seat === seat)
       // Check the signature only now: if all writes are here, nobody waits, and it does not matter who made the cookie.
       const { lacking, refused } = unseen ?? ALL_SEEN
       if (tokens !== undefined && this.cookie.isOurs(value)) {
@@ -150,6 +146,10 @@ export class ReadYourWrites {
       }
     })
     return changes
+  }
+
+  #nowMs(): number {
+    return this.#sessions.clusterMs?.() ?? this.#sessions.wallMs()
   }
 
   #areHere(tokens: readonly string[]): boolean {

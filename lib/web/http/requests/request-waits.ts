@@ -1,6 +1,7 @@
 import { steadyMs } from '../../../base/runtime/node-clock.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
+import { NONE_SEEN, type SeenCookies } from '../cookies/seen-cookie.js'
 import type { SessionCookie } from '../cookies/session-cookie.js'
 import { type Admission, type Admitted, PROCEED } from './admission.js'
 import { untilFresh } from './after-wait.js'
@@ -37,45 +38,50 @@ export class RequestWaits {
   admit(header: string | undefined): Admission | Promise<Admission> {
     const { readYourWrites, sessions, stats } = this.#deps
     stats.requests++
-    const unseen = readYourWrites?.unseen(header)
-    const isComplete = unseen === undefined && readYourWrites?.awaited(header) === undefined
-    if (isComplete && sessions.whenFresh() === undefined) return this.#load(header, PROCEED)
-    return this.#catchUp(header, unseen)
+    const seen = readYourWrites?.cookie.read(header) ?? NONE_SEEN
+    const unseen = readYourWrites?.unseen(seen)
+    const isComplete = unseen === undefined && readYourWrites?.awaited(seen) === undefined
+    if (isComplete && sessions.whenFresh() === undefined) return this.#load(header, seen, PROCEED)
+    return this.#catchUp(header, seen, unseen)
   }
 
-  async #catchUp(header: string | undefined, { lacking, refused }: Unseen = ALL_SEEN): Promise<Admission> {
+  async #catchUp(
+    header: string | undefined,
+    seen: SeenCookies,
+    { lacking, refused }: Unseen = ALL_SEEN,
+  ): Promise<Admission> {
     const { readYourWrites, sessions, stats } = this.#deps
     if (sessions.isStopped === true) return this.unavailable()
     const beganMs = steadyMs()
     if (sessions.whenFresh() !== undefined) stats.waits++
     const wasFresh = await untilFresh(sessions)
-    const isStale = wasFresh && (await readYourWrites?.catchUp(lacking, readYourWrites.awaited(header))) === false
+    const isStale = wasFresh && (await readYourWrites?.catchUp(lacking, readYourWrites.awaited(seen))) === false
     const isFresh = wasFresh && (await untilFresh(sessions))
     stats.waitMs += Math.max(0, steadyMs() - beganMs)
-    if (!isFresh || readYourWrites?.awaited(header) !== undefined) return this.unavailable()
+    if (!isFresh || readYourWrites?.awaited(seen) !== undefined) return this.unavailable()
     if (isStale) stats.stale++
-    return await this.#load(header, {
+    return await this.#load(header, seen, {
       kind: 'proceed',
       unseen: { lacking: isStale ? lacking : ALL_SEEN.lacking, refused },
       isStale,
     })
   }
 
-  #load(header: string | undefined, admitted: Admitted): Admission | Promise<Admission> {
+  #load(header: string | undefined, seen: SeenCookies, admitted: Admitted): Admission | Promise<Admission> {
     const { access, cookie, loader, readYourWrites, routeCookie } = this.#deps
     if (access.hasAllLocally) return admitted
     if (access.isOut) return this.unavailable()
     if (header === undefined) return admitted
-    if (loader === 'store') return { ...admitted, tokens: readYourWrites?.tokens(header) ?? [] }
+    if (loader === 'store') return { tokens: readYourWrites?.tokens(seen) ?? [], ...admitted }
     const ids = cookie.ids(header, routeCookie)
-    const loaded = ids.length === 1 ? this.#ownSession(ids[0] as string, header) : undefined
-    if (loaded !== undefined) return { kind: 'proceed', unseen: admitted.unseen, isStale: admitted.isStale, loaded }
-    return this.#loadIds(ids, readYourWrites?.tokens(header) ?? [], admitted, LOADS_MAX)
+    const loaded = ids.length === 1 ? this.#ownSession(ids[0] as string, seen) : undefined
+    if (loaded !== undefined) return { loaded, ...admitted }
+    return this.#loadIds(ids, readYourWrites?.tokens(seen) ?? [], admitted, LOADS_MAX)
   }
 
   /** A session that is here with all writes that the cookies name. Nobody waits for these, so their signatures do not matter. */
-  #ownSession(id: string, header: string): Session | undefined {
-    const isCurrent = this.#deps.sessions.isCurrent?.(id, this.#deps.readYourWrites?.tokens(header, true) ?? [])
+  #ownSession(id: string, seen: SeenCookies): Session | undefined {
+    const isCurrent = this.#deps.sessions.isCurrent?.(id, this.#deps.readYourWrites?.tokens(seen, true) ?? [])
     return isCurrent === true ? this.#deps.open(id) : undefined
   }
 
@@ -88,7 +94,7 @@ export class RequestWaits {
     const open = (isStale: boolean): Admission | Promise<Admission> => {
       for (const id of ids) {
         const loaded = this.#deps.open(id)
-        if (loaded !== undefined) return { ...admitted, isStale, loaded }
+        if (loaded !== undefined) return { loaded, ...admitted, isStale }
       }
       if (!ids.some(id => this.#deps.access.isUnknown(id))) return admitted
       return loadsLeft > 1 ? this.#loadIds(ids, tokens, admitted, loadsLeft - 1) : this.unavailable()

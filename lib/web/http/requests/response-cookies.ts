@@ -108,7 +108,7 @@ export class ResponseCookies<R> {
     return {
       has: cookie => pairs.includes(pairOf(cookie)),
       isRenewal,
-      get isOutdated() {
+      isOutdated() {
         if (isRenewal && (!session.isValid || session.isRenamed)) return true
         return !session.isInvalidated && access.isFormerId(session.id)
       },

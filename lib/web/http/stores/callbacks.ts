@@ -44,7 +44,7 @@ export function settle(
   callback: Callback<[]> | undefined,
   work: () => Promise<unknown> | undefined,
 ): void {
-  respond(stored, needed && { ...needed, isWrite: true }, callback && (error => callback(error)), () => {
+  respond(stored, needed && { isWrite: true, ...needed }, callback && (error => callback(error)), () => {
     const receipt = work()
     return receipt === undefined || isAtOnce(receipt) ? undefined : receipt
   })

@@ -10,23 +10,16 @@ const LOADED: unique symbol = Symbol('tribeline.loaded')
 
 /** Marks `data`, so that {@link carriedBy} finds `view` in the session object that @fastify/session makes from it. */
 export function carry(data: StoredData, view: Session): void {
-  Object.assign(data.cookie as object, { [LOADED]: view })
+  data.cookie = { [LOADED]: view, ...(data.cookie as object) }
 }
 
 /** The view from which a session object was loaded. */
-export function carriedBy(session: object): Session | undefined {
-  for (const part of partsOf(session)) {
-    const { [LOADED]: view } = part as { [LOADED]?: Session }
-    if (view !== undefined) return view
-  }
-  return undefined
-}
+export const carriedBy: PartFinder<Session> = partFinder(part => (part as { [LOADED]?: Session })[LOADED])
 
 /** The request to which a session object belongs. */
-export function requestOf(session: object): FastifyRequest | undefined {
-  for (const part of partsOf(session)) if ('originalUrl' in part && 'raw' in part) return part as FastifyRequest
-  return undefined
-}
+export const requestOf: PartFinder<FastifyRequest> = partFinder(part =>
+  'originalUrl' in part && 'raw' in part ? (part as FastifyRequest) : undefined,
+)
 
 /** The public names of a session object. `sessionStoreId` exists from 11.2 on. */
 interface Ids {
@@ -79,10 +72,19 @@ function symbolOf(session: object, name: string): symbol {
   throw new TypeError('FastifySessionStore cannot regenerate a session of this release of @fastify/session. Use 11.2.')
 }
 
-/** The objects that a session object keeps under symbols. */
-function* partsOf(session: object): IterableIterator<object> {
-  for (const symbol of Object.getOwnPropertySymbols(session)) {
-    const part = (session as Record<symbol, unknown>)[symbol]
-    if (typeof part === 'object' && part !== null) yield part
+type PartFinder<T> = (session: object) => T | undefined
+
+/** Searches the objects that a session object keeps under symbols. To list these takes 2.5 µs, so the symbol is remembered. */
+function partFinder<T>(pick: (part: object) => T | undefined): PartFinder<T> {
+  let known: symbol | undefined
+  return session => {
+    for (const symbol of known !== undefined && known in session ? [known] : Object.getOwnPropertySymbols(session)) {
+      const part = (session as Record<symbol, unknown>)[symbol]
+      const found = typeof part === 'object' && part !== null ? pick(part) : undefined
+      if (found === undefined) continue
+      known = symbol
+      return found
+    }
+    return undefined
   }
 }

@@ -75,11 +75,12 @@ function attend(reply: FastifyReply): boolean {
   if (visit.reply !== undefined) return false
   visit.reply = reply
   const { send } = reply
-  reply.send = payload => {
+  const notedSend: typeof send = payload => {
     // For an error, Fastify calls a handler that still makes the reply.
     visit.isSending = !(payload instanceof Error)
     return send.call(reply, payload)
   }
+  reply.send = notedSend
   return true
 }
 

@@ -97,8 +97,10 @@ class ResponseGuard {
   constructor(res: ServerResponse) {
     this.#res = res
     const { end, writeHead } = res
-    res.end = ((...args: unknown[]) => this.#end(end, args)) as ServerResponse['end']
-    res.writeHead = ((...args: unknown[]) => this.#writeHead(writeHead, args)) as ServerResponse['writeHead']
+    const guardedEnd = (...args: unknown[]) => this.#end(end, args)
+    const guardedWriteHead = (...args: unknown[]) => this.#writeHead(writeHead, args)
+    res.end = guardedEnd
+    res.writeHead = guardedWriteHead
   }
 
   hold(): this {
@@ -132,8 +134,9 @@ class ResponseGuard {
     if (this.#delayedEnd !== undefined) return res
     if (this.#pending > 0 && !this.#isEnding) {
       const fixed = fixedBody(args)
+      const delayedEnd = () => this.#end(original, fixed)
       this.#held = new HeldResponse(res)
-      this.#delayedEnd = () => this.#end(original, fixed)
+      this.#delayedEnd = delayedEnd
       return res
     }
     this.#isEnding = true
@@ -175,10 +178,12 @@ class ResponseGuard {
 
 /** The cookies of a session library: the one with the id, and koa-session's signature of it. */
 function libraryCookies(res: ServerResponse, { ids, view }: GuardedCookie): PrivateCookies {
-  const forms = ids.flatMap(id => [id, encodeURIComponent(id)])
+  const forms = [...new Set([...ids, ...ids.map(encodeURIComponent)])]
   // The value is the id, or the id with a signature after a dot.
-  const hasId = (cookie: string): boolean =>
-    forms.some(id => pairOf(cookie).endsWith(`=${id}`) || pairOf(cookie).includes(`${id}.`))
+  const hasId = (cookie: string): boolean => {
+    const pair = pairOf(cookie)
+    return forms.some(id => pair.endsWith(`=${id}`) || pair.includes(`${id}.`))
+  }
   const isSignature = (cookie: string): boolean => {
     const name = /^([^=]+)\.sig=/.exec(cookie)?.[1]
     return (
@@ -192,8 +197,6 @@ function libraryCookies(res: ServerResponse, { ids, view }: GuardedCookie): Priv
   return {
     has: cookie => hasId(cookie) || isSignature(cookie),
     isRenewal,
-    get isOutdated() {
-      return isRenewal && view !== undefined && (!view.isValid || view.isRenamed)
-    },
+    isOutdated: () => isRenewal && view !== undefined && (!view.isValid || view.isRenamed),
   }
 }

@@ -42,7 +42,8 @@ export function routeCookie(options: WithLazyCluster<RouteCookieOptions>): Sessi
     if (gate === undefined) return start.delay(res, () => handleRoute(req, res, next))
     const client = new NodeRequest(gate, req)
     carryOut(gate.admit(client), res, next, admitted => {
-      visitOf(req).report = error => gate.report(error, req)
+      const report = (error: unknown): void => gate.report(error, req)
+      visitOf(req).report = report
       route(gate, client, res, admitted, () => ({
         written: writtenBy(req),
         isDecisive: !req.session || viewOf(req.session)?.isNew === true,

@@ -59,6 +59,6 @@ export function route(
     addCookies(res, args, [...routes, ...gate.seenCookies(unseen, written, isDecisive, client)])
     // A shared cache would send all visitors to this member.
     if (routes.length > 0)
-      guardHeaders(res, args, { has: one => routes.includes(one), isRenewal: true, isOutdated: false })
+      guardHeaders(res, args, { has: one => routes.includes(one), isRenewal: true, isOutdated: () => false })
   })
 }

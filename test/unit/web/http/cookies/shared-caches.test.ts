@@ -33,7 +33,7 @@ for (const [given, ifNeeded, ifRenewal] of TABLE) {
       [true, ifRenewal],
     ] as const) {
       const headers = new Headers([...Object.entries(given), ['set-cookie', 'sid=1'], ['set-cookie', 'other=2']])
-      keepPrivate(headers, { has: cookie => cookie === 'sid=1', isRenewal, isOutdated: false })
+      keepPrivate(headers, { has: cookie => cookie === 'sid=1', isRenewal, isOutdated: () => false })
       const stays = { ...(given.expires && { expires: given.expires }), 'cache-control': expected }
       t.deepEqual(headers.getSetCookie(), expected === LEFT_OUT ? ['other=2'] : ['sid=1', 'other=2'])
       headers.delete('set-cookie')
