@@ -8,6 +8,9 @@ const NO_PRINCIPALS = [
   'If users are logged in, the application must name them: call `login`, or set the option `principalOf`',
 ]
 
+const OTHER_NAME =
+  'The application may know the user by an id, as Passport often does. `tribeline sessions` shows these'
+
 /** Ends all sessions of a user. */
 export const logout: Command = {
   name: 'logout',
@@ -16,7 +19,7 @@ export const logout: Command = {
   operands: ['USER'],
   flags: CONNECTION_FLAGS,
   exitCodes: {
-    [ExitCode.done]: 'the user is logged out',
+    [ExitCode.done]: 'the user has no session now',
     [ExitCode.failed]: 'no server could do it',
     [ExitCode.nobody]: 'no server was found',
   },
@@ -37,7 +40,8 @@ async function logOut(call: Call<Values<typeof CONNECTION_FLAGS>>): Promise<Exit
         { principal: user, checksPrincipals: true },
         channel.hosts.slice(0, 1),
       )
-      if (first?.answer?.lacksPrincipals === true) for (const line of NO_PRINCIPALS) call.terminal.warn(line)
+      for (const line of first?.answer?.lacksPrincipals === true ? NO_PRINCIPALS : [OTHER_NAME])
+        call.terminal.warn(line)
     }
     if (!confirmed)
       call.terminal.warn('Some servers have not confirmed it. They will learn of it when they can be reached')

@@ -136,7 +136,7 @@ test.serial('logout says if it finds no session because none has a principal', a
   }
   t.regex(await logOut(), /because no session has a principal.*`login`.*`principalOf`/s)
   await login(web1, 'bob', 'tea')
-  t.is(await logOut(), '')
+  t.regex(await logOut(), /^The application may know the user by an id.*`tribeline sessions`/)
 })
 
 test.serial('drain lists the ids of servers with the same name', async t => {
