@@ -14,6 +14,16 @@ async function find({ sessions }: Cluster, { id }: Session): Promise<Session | u
   return sessions.find(id)
 }
 
+for (const setUp of EMBEDDED.filter(({ kind, isDurable }) => kind === 'delta' && !isDurable)) {
+  test('delta: the outcome of endAll is not met from the first moment of a cut', async t => {
+    const group = await setUp.start(t)
+    const [a, , c] = group.web
+    await group.settled(logIn(a, false))
+    group.isolate(c)
+    t.is((await group.settled(a.users.endAll('ann'))).outcome, 'unknown')
+  })
+}
+
 for (const setUp of [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTERNAL]) {
   for (const signOn of [false, true]) {
     const name = `${setUp.name}${signOn ? ', with sign-on' : ''}`

@@ -89,6 +89,7 @@ export class EmbeddedBackend implements SessionBackend {
     this.store = replicated.store
     this.topology = new EmbeddedTopology(deps)
     this.index = new MemberIndex({
+      clock: deps.clock,
       channel,
       local: deps.localIndex,
       isPartitioned: () => this.#partitioned !== undefined,

@@ -1,4 +1,5 @@
 import { ProtocolError } from '../../base/errors.js'
+import type { Clock } from '../../base/runtime/runtime.js'
 import type { Channel } from '../../channel/channel.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import type { RpcChannel } from '../../channel/rpc-channel.js'
@@ -28,6 +29,7 @@ const TIMEOUT_MS = 1_000
 const SCAN_TIMEOUT_MS = 3_000
 
 interface MemberIndexDeps {
+  readonly clock: Clock
   readonly channel: Pick<Channel, 'local' | 'hosts' | 'rpc'>
   readonly local: SessionIndex
   /** Whether other members may own sessions that this one does not. */
@@ -108,13 +110,16 @@ export class MemberIndex implements SessionIndex {
    * it has not arrived here yet. The logins of this member are left out, because one clock has stamped them and the revocation.
    */
   async #loginsElsewhere(principal: string, except: SparedSession | undefined): Promise<MissedLogins> {
-    const { local, hosts } = this.#deps.channel
+    const { channel, clock } = this.#deps
+    const { local, hosts } = channel
     const to = hosts.map(({ id }) => id)
+    const beganMs = clock.monotonic()
     const lists = await this.#request(to, { kind: 'sessions', principals: [principal] }, isSessionsResponse, TIMEOUT_MS)
     const sessions = distinct(lists.flat(2)).filter(
       one => !isOpeningOf(local.id, one.stamp.origin) && !isSpared(one, except),
     )
-    return { sessions, signOns: [] }
+    // A member without sessions refuses at once. Only one that hangs or is cut off lets the time run out.
+    return { sessions, signOns: [], isComplete: lists.length === to.length || clock.monotonic() - beganMs < TIMEOUT_MS }
   }
 
   close(): void {

@@ -59,7 +59,7 @@ export class GridIndex implements SessionIndex {
     const ending = this.#end(principal, 'forced', one => !isSpared(one, except), { ...send, copies: wanted })
     const ended = await ending.catch(() => undefined)
     settle(ended?.copies.reduce((least, copies) => Math.min(least, copies), wanted) ?? 0, ended === undefined)
-    return { sessions: [], signOns: ended?.signOns ?? [] }
+    return { sessions: [], signOns: ended?.signOns ?? [], isComplete: true }
   }
 
   /** Call it when a record without a session id is removed. If this member has ended a sign-on, its sessions end. */

@@ -82,6 +82,8 @@ export interface SessionIndex {
 export interface MissedLogins {
   readonly sessions: readonly SessionSummary[]
   readonly signOns: readonly RecordKey[]
+  /** False if a member has not responded. */
+  readonly isComplete: boolean
 }
 
 /** The result if nobody has responded. */

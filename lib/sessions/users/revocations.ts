@@ -66,7 +66,7 @@ export class Revocations {
       ...sessions.map(session => this.#endSession(session, send)),
     ])
     if (sessions.length > 0) endContinuations()
-    return ends.every(end => end.status === 'fulfilled' && end.value)
+    return missed.isComplete && ends.every(end => end.status === 'fulfilled' && end.value)
   }
 
   async #endSignOn(key: RecordKey, send: WriteOptions): Promise<boolean> {
