@@ -79,7 +79,18 @@ export class SessionLayer {
     })
     const keyOf = (id: string): RecordKey | undefined => ids.key(id)
     const endedBefore: BackendContext['endedBefore'] = (key, attributes) => this.#lineages.endOf(key, attributes)
-    const context = { ...base, runtime, replicated, localIndex, keyOf, endedBefore, codec, sessions: options.sessions }
+    const endedById = (id: string): void => this.#lineages.endOfId(id)
+    const context = {
+      ...base,
+      runtime,
+      replicated,
+      localIndex,
+      keyOf,
+      endedBefore,
+      endedById,
+      codec,
+      sessions: options.sessions,
+    }
     const backend: SessionBackend =
       options.home?.open(context) ??
       new EmbeddedBackend({

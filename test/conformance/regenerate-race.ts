@@ -26,20 +26,21 @@ interface Session {
 const principalOf: PrincipalOf = session => session.user
 
 /** The ways to mount sessions in which `regenerate` can keep the user. */
-const MOUNTS: Record<string, (app: FastifyInstance, cluster: Cluster) => Promise<unknown>> = {
-  'our middleware': async (app, cluster) =>
+const MOUNTS: Record<string, (app: FastifyInstance, cluster: Cluster, rolling: boolean) => Promise<unknown>> = {
+  'our middleware': async (app, cluster, rolling) =>
     await app.register(fastifySession, {
       cluster,
       secret,
       principalOf,
+      rolling,
       routing: routingOf(cluster),
       onError: () => {},
     }),
-  '@fastify/session 11.2': async (app, cluster) => {
+  '@fastify/session 11.2': async (app, cluster, rolling) => {
     const store = new FastifySessionStore({ cluster, principalOf })
     await app.register(store.plugin)
     await app.register(fastifyCookie)
-    const options = { secret: 'x'.repeat(32), cookie: { secure: false }, saveUninitialized: false, rolling: false }
+    const options = { secret: 'x'.repeat(32), cookie: { secure: false }, saveUninitialized: false, rolling }
     await app.register(fastifySession112, { ...options, store })
   },
 }
@@ -73,9 +74,10 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
       title: string,
       body: (t: ExecutionContext, shop: Shop) => Promise<void>,
       options?: ClusterOptions,
+      rolling = false,
     ): void =>
       test(`${setUp.name}: logout: ${title}, with ${name}`, async t =>
-        body(t, await openShop(t, await setUp.start(t, options), mount)))
+        body(t, await openShop(t, await setUp.start(t, options), (app, cluster) => mount(app, cluster, rolling))))
 
     check('it also ends the session that another member regenerates at the same time', async (t, shop) => {
       const { group, ports } = shop
@@ -131,6 +133,21 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
       await shop.group.settled(done().then(() => refresh))
       await shop.group.elapse(500)
     }
+
+    const notRenewed = async (t: ExecutionContext, shop: Shop): Promise<void> => {
+      const { group, ports } = shop
+      for (const path of ['/who', '/fill']) {
+        for (const isForced of [false, true]) {
+          const browser = await shop.logIn()
+          await during(shop, browser, path, async () => {
+            await (isForced ? group.web[1].users.endAll('ann') : browser.at(ports[1], '/logout'))
+            await browser.at(ports[1], '/login')
+          })
+          t.is(await shop.userOf(browser), 'ann', `${path}${isForced ? ' and endAll' : ''}`)
+        }
+      }
+    }
+    check('a slow response does not renew the old cookie after a new login', notRenewed, undefined, true)
 
     for (const path of isOwn ? ['/refresh', '/rename'] : ['/refresh']) {
       check(`it ends the result of ${path}, although it comes with an old cookie`, async (t, shop) => {
@@ -204,6 +221,22 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
           t.is(await shop.userOf(browser), 'ann (confirmed)')
         })
       }
+
+      check('a slow changeId from before a login leaves the cookie of that login', async (t, shop) => {
+        const { group, ports } = shop
+        // Tribes does not tell the other members which id a session has replaced.
+        for (const port of setUp.kind === 'tomcat' ? [ports[0]] : [ports[0], ports[1]]) {
+          const browser = new Browser(ports[0])
+          await group.settled(browser.get('/fill'))
+          const [loaded, loggedIn] = [meeting(), meeting()]
+          shop.wait = () => loaded().then(loggedIn)
+          const slow = browser.get('/rename?wait')
+          await group.settled(loaded().then(() => browser.at(port, '/confirm')))
+          await group.elapse(200)
+          await group.settled(loggedIn().then(() => slow))
+          t.is(await shop.userOf(browser), 'ann (confirmed)')
+        }
+      })
 
       check('a regenerate with the old cookie leaves the new cookie', async (t, shop) => {
         const browser = await shop.logIn()
@@ -339,7 +372,11 @@ function meeting(): () => Promise<void> {
     })
 }
 
-async function openShop(t: ExecutionContext, group: Group, mount: (typeof MOUNTS)[string]): Promise<Shop> {
+async function openShop(
+  t: ExecutionContext,
+  group: Group,
+  mount: (app: FastifyInstance, cluster: Cluster) => Promise<unknown>,
+): Promise<Shop> {
   const handlers: Record<string, (session: Session, cluster: Cluster, request: { session: Session }) => unknown> = {
     login: session => (session.user = 'ann'),
     fill: session => (session.cart = 'tea'),

@@ -94,13 +94,15 @@ test.serial('a new id in every request leads to a warning, and a few new ids do 
   t.teardown(() => warn.restore())
   const cluster = await memberWithPeer(t)
   const port = await serveWith(t, clusterSession({ cluster, secret }), async req => {
-    await sessionOf(req)?.set('cart', 'tea').changeId()
+    const session = sessionOf(req)
+    if (req.url === '/regenerate') session?.regenerate().set('cart', 'tea')
+    else await session?.set('cart', 'tea').changeId()
     return 'done'
   })
   const browser = new Browser(port)
   const warnsAfter = async (requests: number): Promise<boolean> => {
-    for (let count = 0; count < requests; count++) await browser.get('/')
-    return warn.calledWithMatch('new id', { code: 'TRIBELINE_ID_CHANGES' })
+    for (let count = 0; count < requests; count++) await browser.get(count % 2 === 0 ? '/' : '/regenerate')
+    return warn.calledWithMatch('new session id', { code: 'TRIBELINE_ID_CHANGES' })
   }
   t.deepEqual([await warnsAfter(10), await warnsAfter(2)], [false, true])
 })

@@ -63,7 +63,7 @@ export class GridBackend implements SessionBackend {
   readonly #absent = new AbsentIds()
 
   constructor(
-    { clock, channel, replicated, sessions, codec, endedBefore }: BackendContext,
+    { clock, channel, replicated, sessions, codec, endedBefore, endedById }: BackendContext,
     { readFormer, ...settings }: GridSettings,
   ) {
     this.#clock = clock
@@ -82,6 +82,7 @@ export class GridBackend implements SessionBackend {
       isPresent: writer => channel.members.some(({ id }) => writerIn(id) === writer),
       changed: replicated.emit,
       endedBefore,
+      endedById,
     })
     this.index = new GridIndex(this.#sessions, typeof sessions.copies === 'number' ? Math.max(1, sessions.copies) : 1)
     replicated.onChange(change => {

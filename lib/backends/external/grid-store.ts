@@ -65,6 +65,7 @@ export interface GridStoreDeps {
   changed(change: RecordChange): void
   /** See `BackendContext`. */
   readonly endedBefore?: ((key: RecordKey, attributes: AttributeWrites) => void) | undefined
+  readonly endedById?: ((id: string) => void) | undefined
 }
 
 /** A request to the grid that others can share. */
@@ -284,6 +285,7 @@ export class GridStore implements RecordStore {
   #end(id: string, why: string, send?: WriteOptions): Promise<number> {
     const { clock } = this.#deps
     const known = this.#cache.find(id)
+    this.#deps.endedById?.(id)
     return new Promise(resolve => {
       const settled: WriteOptions['settled'] = ({ applied }) => resolve(applied)
       const receipt = new GridReceipt(clock, { ...send, ack: 'applied', settled })

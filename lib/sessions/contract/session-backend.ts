@@ -89,6 +89,8 @@ export interface BackendContext {
   keyOf(id: string): RecordKey | undefined
   /** Call it if `regenerate` ends a record that had ended for good before. Then the new session ends too. */
   endedBefore?(key: RecordKey, attributes: AttributeWrites): void
+  /** Call it if a session is ended by its id. Requests on other members may still use their cached copies. */
+  endedById?(id: string): void
   /** The cluster's options `sessions`. */
   readonly sessions: {
     readonly copies: number | 'all'

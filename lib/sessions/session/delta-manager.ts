@@ -133,7 +133,6 @@ export class DeltaManager implements SessionManager {
     this.#idChanges = new IdChanges({
       store,
       random: deps.random,
-      clock: deps.clock,
       placedId: (id, key) => this.#backend.placedId(id, key),
       isForeign: deps.foreignCookie !== undefined,
     })

@@ -1,4 +1,5 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
+import { warn } from '../../base/warnings.js'
 
 /** Reserved attribute of a session that replaced another one: a digest of the id that the client had before. */
 export const FORMER_ID = '\u0000formerId'
@@ -12,9 +13,21 @@ const KNOWN_MAX = 10_000
 /** Length of a digest in characters; 72 bits. */
 const DIGEST_LENGTH = 12
 
+/** A client that gets so many new ids, each within the period, seems to get one in every request. */
+const CHANGES_MAX = 10
+const PERIOD_MS = 60_000
+const TOO_OFTEN =
+  'A client gets a new session id again and again. If two responses overtake each other in the network, the browser keeps ' +
+  'the older id, and the user is logged out. Change the id only at a login or when rights change'
+
 /** Returns a short hash of an id. The id cannot be found out from it. */
 export function digestOf(id: string): string {
-  return createHash('sha256').update(id).digest('base64url').slice(0, DIGEST_LENGTH)
+  return hash('sha256', id, 'base64url').slice(0, DIGEST_LENGTH)
+}
+
+/** This text counts as a former id too, if a login has replaced the id with this digest. */
+export function beforeLogin(digest: string): string {
+  return `\u0000login ${digest}`
 }
 
 /** Remembers texts for {@link RECENT_MS}, and 10,000 at most. Each can have a value. */
@@ -67,15 +80,27 @@ export class FormerIds {
   readonly #nowMs: () => number
   /** When each was replaced. */
   readonly #digests: RecentTexts<number>
+  /** By the digest of a new id: when it was made, and how many came shortly before it. */
+  readonly #chains: RecentTexts<{ readonly atMs: number; readonly length: number }>
 
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs
     this.#digests = new RecentTexts(nowMs)
+    this.#chains = new RecentTexts(nowMs)
   }
 
   /** `digest`: from {@link digestOf}, on any member. */
   add(digest: string): void {
     if (digest.length === DIGEST_LENGTH) this.#digests.add(digest, this.#nowMs())
+  }
+
+  /** Call it if `id` has replaced the one with this digest. Warns if that happens too often. */
+  count(digest: string, id: string): void {
+    const [before, atMs] = [this.#chains.get(digest), this.#nowMs()]
+    const length = before !== undefined && atMs - before.atMs < PERIOD_MS ? before.length + 1 : 1
+    this.#chains.delete(digest)
+    this.#chains.add(digestOf(id), { atMs, length })
+    if (length === CHANGES_MAX) warn('TRIBELINE_ID_CHANGES', TOO_OFTEN)
   }
 
   /** `withinMs`: at most {@link RECENT_MS}. */

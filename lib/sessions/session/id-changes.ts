@@ -1,7 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { createHmac } from 'node:crypto'
-import type { Clock, Random } from '../../base/runtime/runtime.js'
-import { warn } from '../../base/warnings.js'
+import type { Random } from '../../base/runtime/runtime.js'
 import { encodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange, RecordStore } from '../../replication/model/record-store.js'
@@ -20,17 +19,10 @@ const TOTAL = '\u0000idChanges'
 const BY = '\u0000idChanges.'
 const SEED_BYTES = 16
 const ID_BYTES = 24
-/** A session with more changes of its id than these, and one for each period of its life, seems to get one in every request. */
-const USUAL_CHANGES = 8
-const USUAL_PERIOD_MS = 60_000
-const TOO_OFTEN =
-  'A session gets a new id again and again. If two responses overtake each other in the network, the browser keeps the ' +
-  'older id, and the user is logged out. Change the id only at a login or when rights change'
 
 interface IdChangesDeps {
   readonly store: RecordStore
   readonly random: Random
-  readonly clock: Clock
   /** See `SessionBackend.placedId`. */
   readonly placedId: (id: string, key: RecordKey | undefined) => string
   /** Whether the sessions are shared with Tomcat, which merges nothing and needs hex ids. */
@@ -66,7 +58,7 @@ export class IdChanges {
 
   /** The next id of a stored session, for the principal that its view has now. */
   next(session: Session, key: RecordKey, isLogin: boolean): IdChange {
-    const { store, clock, random, placedId, isForeign } = this.#deps
+    const { store, random, placedId, isForeign } = this.#deps
     const principal = session.reserved(PRINCIPAL)
     // A login must not give the id that a client gets without a password.
     const user = principal && `${isLogin ? 'login' : 'change'} ${Buffer.from(principal).toString('base64')}`
@@ -80,8 +72,6 @@ export class IdChanges {
     const last = session.isRenamed ? idAt(total) : undefined
     if (last !== undefined && sameBytes(encodeText(last), store.attribute(key, PUBLIC_ID)))
       return { id: last, writes: new Map() }
-    if (total > USUAL_CHANGES + Math.abs(clock.wall() - session.createdAt) / USUAL_PERIOD_MS)
-      warn('TRIBELINE_ID_CHANGES', TOO_OFTEN)
     const id = idAt(total + 1)
     const writes = new Map([[PUBLIC_ID, encodeText(id)]])
     if (isForeign) return { id, writes }

@@ -130,8 +130,18 @@ export class Lineages {
 
   /** Whether this member knows that the lineage of a session has ended. */
   hasEnded(session: Session): boolean {
-    const lineage = this.of(session)
+    const lineage = this.#recent.isEmpty && this.#ended.size === 0 ? undefined : this.of(session)
     return lineage !== undefined && this.#hasEnded(lineage)
+  }
+
+  /** As {@link hasEnded}, also after {@link endOfId}. */
+  isOver(session: Session): boolean {
+    return this.hasEnded(session) || (!this.#recent.isEmpty && this.#recent.has(ofId(session.id)))
+  }
+
+  /** Tells all members that a session has ended of which this one knows only the id. */
+  endOfId(id: string): void {
+    this.#end(ofId(id))
   }
 
   /** Ends the lineage of a stored session on all members, unless another session continues it. */
@@ -289,6 +299,11 @@ export class Lineages {
     for (const [id, sinceMs] of this.#missingSinceMs)
       if (channel.hasEnded(id) || clock.wall() - sinceMs > REVOCATION_SECONDS * 1_000) this.#missingSinceMs.delete(id)
   }
+}
+
+/** No session continues such a lineage. Its time is the latest possible one, so that no record is written for it. */
+function ofId(id: string): string {
+  return `zzzzzzzzzzz.${digestOf(id)}`
 }
 
 function textOf(bytes: Uint8Array | undefined): string | undefined {

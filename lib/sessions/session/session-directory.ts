@@ -3,9 +3,10 @@ import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange, RecordStore } from '../../replication/model/record-store.js'
 import { compareStamps } from '../../replication/model/stamp.js'
 import type { AttributeScope } from './attribute-scope.js'
-import { digestOf, FORMER_ID, FormerIds } from './former-ids.js'
+import { beforeLogin, digestOf, FORMER_ID, FormerIds } from './former-ids.js'
 import { IdIndex } from './id-index.js'
 import type { LocalAttributes } from './local-attributes.js'
+import { PRINCIPAL } from './principal.js'
 import { SafeEmitter } from './safe-emitter.js'
 import { PUBLIC_ID } from './session.js'
 import type { SessionCodec } from './session-codec.js'
@@ -81,13 +82,17 @@ export class SessionDirectory {
 
   #noteFormer(change: RecordChange, previousId: string | undefined, id: string | undefined): void {
     const { key, kind, record, cause } = change
+    const read = (name: string): Uint8Array | undefined =>
+      record === undefined ? this.#deps.store.attribute(key, name) : record.value(name)
     const note = (digest: string): void => {
-      this.former.add(digest)
-      if (cause === 'local') this.#deps.replaced?.(digest)
+      if (id !== undefined) this.former.count(digest, id)
+      for (const one of read(PRINCIPAL) === undefined ? [digest] : [digest, digestOf(beforeLogin(digest))]) {
+        this.former.add(one)
+        if (cause === 'local') this.#deps.replaced?.(one)
+      }
     }
     if (previousId !== undefined && previousId !== id) note(digestOf(previousId))
-    if (kind !== 'created') return
-    const digest = record === undefined ? this.#deps.store.attribute(key, FORMER_ID) : record.value(FORMER_ID)
+    const digest = kind === 'created' ? read(FORMER_ID) : undefined
     if (digest !== undefined && digest.length <= ID_LENGTH_MAX) note(decodeText(digest))
   }
 

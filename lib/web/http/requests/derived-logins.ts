@@ -47,8 +47,13 @@ export class DerivedLogins {
 
   /** Whether the next {@link commit} is a login. The other members may have to be asked for that. */
   isLoginDue(session: Session): boolean {
-    const user = this.#userOf(session)
-    return user !== undefined && this.#hasChanged(session, user)
+    try {
+      const user = this.#userOf(session)
+      return user !== undefined && this.#hasChanged(session, user)
+    } catch {
+      // The commit reports the error of `principalOf`.
+      return false
+    }
   }
 
   /** Call it if `regenerate` has given a new session attributes of one with this principal. */

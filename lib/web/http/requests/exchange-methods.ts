@@ -182,7 +182,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     this.cookies.isRenewed = true
     if (!this.gate.access.isOvertaken(session)) return this.rename(session)
     // A copy of a login would escape a logout. Without a login, this request may be about to put a user into the session.
-    if (session.principal === undefined) this.#branch(session)
+    if (session.principal === undefined) this.cookies.copied(this.#branch(session), session.id)
     else this.cookies.giveUp(session)
     return undefined
   }

@@ -19,6 +19,8 @@ export class ResponseCookies<R> {
   readonly #writes: RequestWrites
   #sent: SentCookies | undefined
   #givenUpId: string | undefined
+  /** The session with which the request goes on, because another one has replaced the id first. */
+  #copy: { readonly session: Session; readonly formerId: string } | undefined
   /** Tokens of the writes to sessions that `regenerate` or `reload` has replaced. */
   #earlierTokens: readonly string[] = NONE
   /** The cookies for the session and its sign-on. */
@@ -65,11 +67,16 @@ export class ResponseCookies<R> {
     this.#givenUpId = id
   }
 
+  /** Call it if the request wanted a new id, another one was first, and this one goes on with a copy. */
+  copied(session: Session, formerId: string): void {
+    this.#copy = { session, formerId }
+  }
+
   /** Whether the request must not store its session. A new one would overwrite a newer id of the client. */
   isSuperseded(session: Session): boolean {
     if (session.key !== undefined) return session.id === this.#givenUpId
     if (!this.isRenewed) return this.#hasSentFormerId()
-    if (this.#gate.sessions.lineages?.hasEnded(session) === true) return true
+    if (this.#gate.sessions.lineages?.hasEnded(session) === true || this.#wouldLogOut(session)) return true
     return this.hasKeptNothing && session.isValid && session.names().length === 0 && this.#hasSentFormerId()
   }
 
@@ -85,9 +92,16 @@ export class ResponseCookies<R> {
     return outdated.length === 0 ? cookies : cookies.filter(one => !outdated.includes(one))
   }
 
+  /** Whether the cookie of a copy without a user would overwrite that of a login. */
+  #wouldLogOut(session: Session): boolean {
+    const { access, logins } = this.#gate
+    if (this.#copy?.session !== session || session.principal !== undefined || logins.isLoginDue(session)) return false
+    return access.isReplacedByLogin(this.#copy.formerId)
+  }
+
   #isReplaced(session: Session): boolean {
     const { access, send } = this.#gate
-    if (access.isFormerId(session.id)) return true
+    if (access.isOutdated(session)) return true
     if (!session.isNew || this.isRenewed || !this.#hasSentFormerId()) return false
     // This request began a new session, because it did not find the one to which a login has just given a new id.
     access.discard(session)
@@ -110,7 +124,7 @@ export class ResponseCookies<R> {
       isRenewal,
       isOutdated() {
         if (isRenewal && (!session.isValid || session.isRenamed)) return true
-        return !session.isInvalidated && access.isFormerId(session.id)
+        return !session.isInvalidated && access.isOutdated(session)
       },
     }
   }

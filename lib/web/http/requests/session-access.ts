@@ -1,6 +1,6 @@
 import { mapLimited } from '../../../base/collections/map-limited.js'
 import { SessionUnavailableError } from '../../../base/errors.js'
-import { RECENT_MS } from '../../../sessions/session/former-ids.js'
+import { beforeLogin, digestOf, RECENT_MS } from '../../../sessions/session/former-ids.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
 import { waitForFresh } from './after-wait.js'
@@ -41,6 +41,17 @@ export class SessionAccess {
 
   isFormerId(id: string): boolean {
     return this.#sessions.isFormerId?.(id) === true
+  }
+
+  /** Whether a login has replaced this id in the last minutes. */
+  isReplacedByLogin(id: string): boolean {
+    return this.#sessions.isFormerId?.(beforeLogin(digestOf(id)), RECENT_MS) === true
+  }
+
+  /** Whether the id of a view has stopped working. A cached copy may not show that, but the other members announce it. */
+  isOutdated(view: Session): boolean {
+    if (this.isFormerId(view.id) || (!view.isValid && !this.isUnknown(view.id))) return true
+    return !this.hasAllLocally && this.#sessions.lineages?.isOver(view) === true
   }
 
   /**

@@ -196,12 +196,7 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
   protected beginLogin(): void {
     const session = this.loaded
     if (session === undefined || this.#isClosed) return
-    try {
-      if (!this.gate.logins.isLoginDue(session) || !this.writes.isFresh) return
-    } catch {
-      // The commit reports the error of `principalOf`.
-      return
-    }
+    if (!this.gate.logins.isLoginDue(session) || !this.writes.isFresh) return
     const receipt = this.commit('end')
     if (this.#refusal !== undefined) this.close()
     else if (receipt !== undefined) void this.writes.holdFor(receipt.catch(error => this.#loginFailed(error)))

@@ -12,7 +12,7 @@ import { urlOf } from '../requests/node-request.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
 import { type Callback, respond, settle } from './callbacks.js'
 import { saveEarly } from './early-save.js'
-import { guardCookie, guarded, guardResponse } from './response-guard.js'
+import { guarded, guardResponse } from './response-guard.js'
 import { visitOf } from './store-visit.js'
 import { type LazyStoreOptions, type StoredData, StoredSessions, type StoreOptions } from './stored-sessions.js'
 import { remember, viewOf } from './stored-view.js'
@@ -165,7 +165,7 @@ export class TribelineStore extends Store {
   #guard(req: Request, view: Session | undefined): ServerResponse | undefined {
     const res = nodeResponseOf(req)
     if (res !== undefined) guardResponse(res, () => saveEarly(req))
-    if (typeof req.sessionID === 'string') guardCookie(res, req.sessionID, view)
+    if (typeof req.sessionID === 'string') this.#stored.guardCookie(res, req.sessionID, view)
     return res
   }
 

@@ -10,7 +10,7 @@ import { nodeResponseOf } from '../requests/node-hooks.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
 import { type Callback, respond, settle } from './callbacks.js'
 import { carriedBy, carry, dataIn, idInCookie, keyInCookie, moveToOwnKey, requestOf } from './fastify-session-object.js'
-import { guardCookie, guarded, SessionGoneError } from './response-guard.js'
+import { guarded, SessionGoneError } from './response-guard.js'
 import { type StoreVisit, visitOf } from './store-visit.js'
 import type { StoredCookie } from './stored-cookie.js'
 import { type LazyStoreOptions, StoredSessions } from './stored-sessions.js'
@@ -43,6 +43,7 @@ const OWN_NAMES = new Set(['__proto__', 'cookie', 'sessionId', 'encryptedSession
  * With each id, the values of the request's cookies.
  */
 const newIds = new Map<string, readonly string[]>()
+const storedBy = new WeakMap<object, StoredSessions<FastifyRequest>>()
 let isAttending = false
 
 /** Keeps sessions alive while the handlers of their requests run. Fastify publishes every request before its handler. */
@@ -52,15 +53,16 @@ function attendHandlers(): void {
   subscribe('tracing:fastify.request.handler:start', message => {
     const { request, reply } = message as { request: StoreRequest; reply: FastifyReply }
     // Other plugins have a `request.session` too, and reading theirs might load it.
-    const session = request.sessionStore instanceof FastifySessionStore ? request.session : undefined
-    if (!session) return
+    const stored = storedBy.get(request.sessionStore as object)
+    const session = stored && request.session
+    if (stored === undefined || !session) return
     const view = carriedBy(session)
     if (attend(reply) && view !== undefined) keepAliveDuring(view, reply.raw)
     const { sessionId, encryptedSessionId = '' } = session
     const cookies = Object.values(request.cookies ?? {}).map(String)
     // The library replaces a cookie of an old form or secret without a save.
     if (view !== undefined && !cookies.some(value => value.endsWith(encryptedSessionId)))
-      guardCookie(reply.raw, sessionId, view, idInCookie(session))
+      stored.guardCookie(reply.raw, sessionId, view, idInCookie(session))
     if (view !== undefined || viewOf(session) !== undefined || isResponseOver(reply.raw)) return
     // Older releases of @fastify/session lose the view of a stored session. But its id came with the request.
     if (cookies.some(value => value.includes(sessionId))) return
@@ -111,6 +113,7 @@ export class FastifySessionStore {
   /** @throws {InvalidOptionError} without a cluster, or when an option is out of range. */
   constructor(options: LazyStoreOptions<FastifyRequest>) {
     this.#stored = new StoredSessions(options, name => OWN_NAMES.has(name))
+    storedBy.set(this, this.#stored)
     attendHandlers()
     const replies = this.#replies
     this.plugin = async function tribelineStore(app) {
@@ -174,7 +177,7 @@ export class FastifySessionStore {
     const formerSid = expected?.sid === sid ? undefined : expected?.sid
     const needed = isNew ? undefined : { sid: formerSid ?? sid, view: base }
     const res = visit.reply?.raw ?? nodeResponseOf(request?.raw)
-    guardCookie(res, sid, base, idInCookie(data))
+    this.#stored.guardCookie(res, sid, base, idInCookie(data))
     // During `regenerate` the request still has its old session.
     const isSuccessor = base === undefined && viewIn((request as StoreRequest | undefined)?.session) !== undefined
     const save = (): Promise<unknown> | undefined => {

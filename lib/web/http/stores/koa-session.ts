@@ -3,7 +3,7 @@ import type { Session } from '../../../sessions/session/session.js'
 import { pausedTooOften, untilFresh } from '../requests/after-wait.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
 import { settle } from './callbacks.js'
-import { guardCookie, guarded } from './response-guard.js'
+import { guarded } from './response-guard.js'
 import { type StoreVisit, visitOf } from './store-visit.js'
 import { type StoredCookie, storedCookieOf } from './stored-cookie.js'
 import { type LazyStoreOptions, type Needed, type StoredData, StoredSessions } from './stored-sessions.js'
@@ -69,7 +69,7 @@ export class KoaSessionStore {
     const { res } = (ctx ?? {}) as Partial<Context>
     // A session that this request did not load is new, so no other member can have it.
     const needed = base !== undefined || ctx === undefined ? { sid: key, view: base } : undefined
-    guardCookie(res, key, base)
+    this.#stored.guardCookie(res, key, base)
     await this.#write(ctx, needed, () => {
       const data = Object.fromEntries(Object.entries(session).filter(([name]) => !name.startsWith('_')))
       const cookie = cookieOf(session, maxAge, base ?? this.#stored.find(key))

@@ -1,7 +1,6 @@
 import type { ServerResponse } from 'node:http'
 import { SessionUnavailableError } from '../../../base/errors.js'
 import { SendError } from '../../../channel/send-error.js'
-import type { Session } from '../../../sessions/session/session.js'
 import { type PrivateCookies, pairOf } from '../cookies/shared-caches.js'
 import {
   breakResponse,
@@ -13,7 +12,8 @@ import {
 } from '../requests/held-response.js'
 import { guardHeaders, headersOf } from '../requests/node-headers.js'
 import { type OwnResponse, refusalOf, replaces } from '../requests/refusal.js'
-import type { Callback } from './callbacks.js'
+
+type Callback = (error?: unknown) => void
 
 /** What @fastify/session expects of a store if a session has ended. */
 export class SessionGoneError extends Error {
@@ -33,8 +33,8 @@ const GUARD = Symbol('guard')
  */
 export function guarded(
   responses: readonly (ServerResponse | undefined)[],
-  callback: Callback<[]> | undefined,
-): Callback<[]> | undefined {
+  callback: Callback | undefined,
+): Callback | undefined {
   const held: ResponseGuard[] = []
   for (const res of responses) if (res !== undefined && !isResponseOver(res)) held.push(guardOf(res).hold())
   if (held.length === 0) return callback
@@ -56,18 +56,18 @@ export function guardResponse(res: ServerResponse, beforeEarlyHeaders: () => voi
   guardOf(res).beforeEarlyHeaders = beforeEarlyHeaders
 }
 
-/** Call it if the session library may send a cookie with this id, or with its `encoded` form. `view`: the loaded session. */
+/** See `StoredSessions.guardCookie`. */
 export function guardCookie(
   res: ServerResponse | undefined,
   sid: string,
-  view: Session | undefined,
+  isOutdated: () => boolean,
   encoded: string = sid,
 ): void {
   if (res === undefined || res.headersSent) return
   const guard = guardOf(res)
   // If a `regenerate` fails, the library still sends the cookie of the session before it.
   const [first] = guard.cookies
-  const cookie = { ids: encoded === sid ? [sid] : [sid, encoded], view }
+  const cookie = { ids: encoded === sid ? [sid] : [sid, encoded], isOutdated }
   guard.cookies = first === undefined || first.ids[0] === sid ? [cookie] : [first, cookie]
 }
 
@@ -78,7 +78,7 @@ function guardOf(res: ServerResponse & { [GUARD]?: ResponseGuard }): ResponseGua
 
 interface GuardedCookie {
   readonly ids: readonly string[]
-  readonly view: Session | undefined
+  isOutdated(): boolean
 }
 
 class ResponseGuard {
@@ -177,7 +177,7 @@ class ResponseGuard {
 }
 
 /** The cookies of a session library: the one with the id, and koa-session's signature of it. */
-function libraryCookies(res: ServerResponse, { ids, view }: GuardedCookie): PrivateCookies {
+function libraryCookies(res: ServerResponse, { ids, isOutdated }: GuardedCookie): PrivateCookies {
   const forms = [...new Set([...ids, ...ids.map(encodeURIComponent)])]
   // The value is the id, or the id with a signature after a dot.
   const hasId = (cookie: string): boolean => {
@@ -197,6 +197,6 @@ function libraryCookies(res: ServerResponse, { ids, view }: GuardedCookie): Priv
   return {
     has: cookie => hasId(cookie) || isSignature(cookie),
     isRenewal,
-    isOutdated: () => isRenewal && view !== undefined && (!view.isValid || view.isRenamed),
+    isOutdated: () => isRenewal && isOutdated(),
   }
 }

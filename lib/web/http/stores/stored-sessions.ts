@@ -27,6 +27,7 @@ import { responsesUsing, viewInUse } from '../requests/running-accesses.js'
 import { SessionAccess } from '../requests/session-access.js'
 import type { SessionHost } from '../requests/session-host.js'
 import { refuseTomcat } from '../requests/tomcat-routing.js'
+import { guardCookie } from './response-guard.js'
 import { callingVisit } from './store-visit.js'
 import type { StoredCookie } from './stored-cookie.js'
 import {
@@ -261,6 +262,13 @@ export class StoredSessions<R = never> {
   /** The running responses whose requests have loaded this session. */
   responsesOf(sid: string): ServerResponse[] {
     return responsesUsing(this.#prefix + sid)
+  }
+
+  /** Call it if the session library may send a cookie with this id, or with its `encoded` form. `view`: the loaded session. */
+  guardCookie(res: ServerResponse | undefined, sid: string, view: Session | undefined, encoded?: string): void {
+    const isOutdated = (): boolean =>
+      view !== undefined && (!view.isValid || view.isRenamed || this.#access.isOutdated(view))
+    guardCookie(res, sid, isOutdated, encoded)
   }
 
   /** A view of the session. Undefined if it does not exist or has expired. */
