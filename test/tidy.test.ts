@@ -140,6 +140,16 @@ test('only one file emits process warnings', t => {
   )
 })
 
+test('no function is written where it is assigned to a request or a response', t => {
+  // lib/web/README.md says why. A store sets its own properties only once.
+  const assigned = /^ *(?!this\.)\w+(\.\w+|\[\w+\])+ (\?\?)?= (async )?(function\b|(\w+|\(.*\)(: .+)?) =>)/m
+  t.regex('  res.end = (...args) => {', assigned)
+  t.deepEqual(
+    lib.filter(({ path, code }) => path.startsWith('lib/web/http/') && assigned.test(code)).map(({ path }) => path),
+    [],
+  )
+})
+
 test('every export has a doc comment', t => {
   const wrong = lib.flatMap(({ path, text }) => {
     const lines = text.split('\n')
