@@ -57,7 +57,7 @@ const WITHOUT_NOTICES: ClusterOptions = {
 interface Shop {
   readonly group: Group
   readonly ports: readonly [number, number, number]
-  /** What a request does after it has loaded its session (query `?wait`), or before it responds (`?linger`). */
+  /** What a request does before it reads its session (query `?idle`), after that (`?wait`), or before it responds (`?linger`). */
   wait: () => Promise<unknown>
   /** A browser that has logged in at the first server. */
   logIn(): Promise<Browser>
@@ -222,20 +222,48 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
         })
       }
 
-      check('a slow changeId from before a login leaves the cookie of that login', async (t, shop) => {
+      check('a slow request without a user leaves the cookie of a login that came meanwhile', async (t, shop) => {
         const { group, ports } = shop
-        // Tribes does not tell the other members which id a session has replaced.
-        for (const port of setUp.kind === 'tomcat' ? [ports[0]] : [ports[0], ports[1]]) {
-          const browser = new Browser(ports[0])
-          await group.settled(browser.get('/fill'))
-          const [loaded, loggedIn] = [meeting(), meeting()]
-          shop.wait = () => loaded().then(loggedIn)
-          const slow = browser.get('/rename?wait')
-          await group.settled(loaded().then(() => browser.at(port, '/confirm')))
-          await group.elapse(200)
-          await group.settled(loggedIn().then(() => slow))
-          t.is(await shop.userOf(browser), 'ann (confirmed)')
+        const rows = [
+          ['/fill', '/rename?wait'],
+          ['/fill', '/rename?wait', '/rename'],
+          ['/fill', '/rename?linger'],
+          ['/fill', '/restart?wait'],
+          ['/fill', '/restart?linger'],
+          ['/login', '/fill?idle', '/logout'],
+          ['/login', '/fill?idle', '/end-all'],
+          ['/login', '/restart?wait', '/logout'],
+          ['/login', '/restart?linger'],
+          ['/login', '/logout?wait', '/logout'],
+          ['/login', '/logout?linger'],
+        ] as const
+        for (const [first, slowPath, ...meanwhile] of rows) {
+          // Tribes does not tell the other members which id a session has replaced.
+          for (const port of setUp.kind === 'tomcat' ? [ports[0]] : [ports[0], ports[1]]) {
+            const browser = new Browser(ports[0])
+            await group.settled(browser.get(first))
+            const [arrived, loggedIn] = [meeting(), meeting()]
+            shop.wait = () => arrived().then(loggedIn)
+            const slow = browser.get(slowPath)
+            await group.settled(arrived())
+            for (const path of [...meanwhile, '/confirm']) {
+              await group.elapse(100)
+              await group.settled(browser.at(port, path))
+            }
+            await group.elapse(100)
+            await group.settled(loggedIn().then(() => slow))
+            t.is(await shop.userOf(browser), 'ann (confirmed)', [first, slowPath, ...meanwhile].join(' '))
+          }
         }
+      })
+
+      check('the next session begins at once, although the user has logged in elsewhere', async (t, shop) => {
+        const { group, ports } = shop
+        const [one, other] = [await shop.logIn(), await shop.logIn()]
+        await group.settled(one.get('/end-all'))
+        t.is(await shop.userOf(one), 'nobody (told)')
+        await shop.logIn()
+        t.regex((await group.settled(other.at(ports[1], '/fill'))).set.join(), /sid=\w|JSESSIONID=\w/)
       })
 
       check('a regenerate with the old cookie leaves the new cookie', async (t, shop) => {
@@ -428,6 +456,15 @@ async function openShop(
       await users.endAll('ann')
       await session.login('ann')
     },
+    restart(session, _cluster, request) {
+      session.regenerate()
+      request.session.cart = 'new'
+    },
+    async 'end-all'(session, { users }, request) {
+      await users.endAll('ann')
+      session.regenerate()
+      request.session.note = ' (told)'
+    },
     logout: session => session.destroy().then(() => 'destroyed'),
   }
   const serve = async (cluster: Cluster): Promise<number> => {
@@ -437,6 +474,7 @@ async function openShop(
     for (const [name, handle] of Object.entries(handlers)) {
       app.get(`/${name}`, async request => {
         const withSession = request as unknown as { session: Session }
+        if (request.url.endsWith('?idle')) await shop.wait()
         const { session } = withSession
         if (request.url.endsWith('?wait')) await shop.wait()
         const text = await handle(session, cluster, withSession)

@@ -95,10 +95,14 @@ test.serial('a new id in every request leads to a warning, and a few new ids do 
   const cluster = await memberWithPeer(t)
   const port = await serveWith(t, clusterSession({ cluster, secret }), async req => {
     const session = sessionOf(req)
-    if (req.url === '/regenerate') session?.regenerate().set('cart', 'tea')
+    if (req.url === '/login') await session?.regenerate().login('ann')
+    else if (req.url === '/regenerate') session?.regenerate().set('cart', 'tea')
     else await session?.set('cart', 'tea').changeId()
     return 'done'
   })
+  // Passport gives a new id at each login and at each logout.
+  const user = new Browser(port)
+  for (let count = 0; count < 12; count++) await user.get(count % 2 === 0 ? '/login' : '/regenerate')
   const browser = new Browser(port)
   const warnsAfter = async (requests: number): Promise<boolean> => {
     for (let count = 0; count < requests; count++) await browser.get(count % 2 === 0 ? '/' : '/regenerate')

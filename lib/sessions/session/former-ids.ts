@@ -25,9 +25,9 @@ export function digestOf(id: string): string {
   return hash('sha256', id, 'base64url').slice(0, DIGEST_LENGTH)
 }
 
-/** This text counts as a former id too, if a login has replaced the id with this digest. */
-export function beforeLogin(digest: string): string {
-  return `\u0000login ${digest}`
+/** As {@link digestOf}, and different from that of any id. */
+export function digestOfPrincipal(principal: string): string {
+  return digestOf(`\u0000${principal}`)
 }
 
 /** Remembers texts for {@link RECENT_MS}, and 10,000 at most. Each can have a value. */
@@ -81,7 +81,7 @@ export class FormerIds {
   /** When each was replaced. */
   readonly #digests: RecentTexts<number>
   /** By the digest of a new id: when it was made, and how many came shortly before it. */
-  readonly #chains: RecentTexts<{ readonly atMs: number; readonly length: number }>
+  readonly #chains: RecentTexts<{ readonly atMs: number; readonly length: number; readonly hasUser: boolean }>
 
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs
@@ -94,12 +94,12 @@ export class FormerIds {
     if (digest.length === DIGEST_LENGTH) this.#digests.add(digest, this.#nowMs())
   }
 
-  /** Call it if `id` has replaced the one with this digest. Warns if that happens too often. */
-  count(digest: string, id: string): void {
+  /** Call it if `id` has replaced the one with this digest. Warns if that happens too often between a login and a logout, or without. */
+  count(digest: string, id: string, hasUser: boolean): void {
     const [before, atMs] = [this.#chains.get(digest), this.#nowMs()]
-    const length = before !== undefined && atMs - before.atMs < PERIOD_MS ? before.length + 1 : 1
+    const length = before?.hasUser === hasUser && atMs - before.atMs < PERIOD_MS ? before.length + 1 : 1
     this.#chains.delete(digest)
-    this.#chains.add(digestOf(id), { atMs, length })
+    this.#chains.add(digestOf(id), { atMs, length, hasUser })
     if (length === CHANGES_MAX) warn('TRIBELINE_ID_CHANGES', TOO_OFTEN)
   }
 

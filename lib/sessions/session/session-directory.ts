@@ -3,7 +3,7 @@ import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange, RecordStore } from '../../replication/model/record-store.js'
 import { compareStamps } from '../../replication/model/stamp.js'
 import type { AttributeScope } from './attribute-scope.js'
-import { beforeLogin, digestOf, FORMER_ID, FormerIds } from './former-ids.js'
+import { digestOf, FORMER_ID, FormerIds } from './former-ids.js'
 import { IdIndex } from './id-index.js'
 import type { LocalAttributes } from './local-attributes.js'
 import { PRINCIPAL } from './principal.js'
@@ -85,11 +85,9 @@ export class SessionDirectory {
     const read = (name: string): Uint8Array | undefined =>
       record === undefined ? this.#deps.store.attribute(key, name) : record.value(name)
     const note = (digest: string): void => {
-      if (id !== undefined) this.former.count(digest, id)
-      for (const one of read(PRINCIPAL) === undefined ? [digest] : [digest, digestOf(beforeLogin(digest))]) {
-        this.former.add(one)
-        if (cause === 'local') this.#deps.replaced?.(one)
-      }
+      if (id !== undefined) this.former.count(digest, id, read(PRINCIPAL) !== undefined)
+      this.former.add(digest)
+      if (cause === 'local') this.#deps.replaced?.(digest)
     }
     if (previousId !== undefined && previousId !== id) note(digestOf(previousId))
     const digest = kind === 'created' ? read(FORMER_ID) : undefined

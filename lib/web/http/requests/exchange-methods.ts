@@ -50,8 +50,8 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     const isOpen = old.isValid || (!old.isInvalidated && gate.access.isUnknown(old.id))
     const isThere = isOpen && names !== undefined && !lineages?.hasEnded(old) && !gate.users?.isRevoked?.(old)
     const kept = isThere ? names.filter(name => old.has(name)).map(name => [name, old.get(name)] as const) : []
-    const ended = this.endIfOpen(old)
-    this.cookies.isRenewed = true
+    const ended = this.#isLoggedInMeanwhile(old) ? undefined : this.endIfOpen(old)
+    this.cookies.renew(old)
     this.cookies.hasKeptNothing = names !== undefined && !(isThere && (lineage ?? old.key) !== undefined)
     const session = gate.create(this.view, this.request, kept, this.cookies.sent.id)
     if (old.key !== undefined) markSuccessor(session)
@@ -60,6 +60,12 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     if (kept.length > 0 && ended !== undefined && !old.isInvalidated)
       void this.writes.holdFor(dropIfGone(ended, session, kept))
     return this.#replace(old, session)
+  }
+
+  /** Whether another request has logged a user into a session that this one has loaded without a user. */
+  #isLoggedInMeanwhile(view: Session): boolean {
+    if (view.principal !== undefined || !this.gate.access.isOvertaken(view)) return false
+    return this.gate.sessions.lineages?.principalOf(view) !== undefined || this.cookies.hasMissedLogin()
   }
 
   successor(begins: boolean): RequestSession | undefined {
@@ -179,10 +185,10 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
   changeId(session: Session): Promise<SendReceipt> | undefined {
     if (this.areHeadersSent && session.key !== undefined) return this.#refuseNewId()
     if (!this.cookies.isRenewed) this.cookies.hasKeptNothing = session.key === undefined
-    this.cookies.isRenewed = true
+    this.cookies.renew(session)
     if (!this.gate.access.isOvertaken(session)) return this.rename(session)
     // A copy of a login would escape a logout. Without a login, this request may be about to put a user into the session.
-    if (session.principal === undefined) this.cookies.copied(this.#branch(session), session.id)
+    if (session.principal === undefined) this.#branch(session)
     else this.cookies.giveUp(session)
     return undefined
   }

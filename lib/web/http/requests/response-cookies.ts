@@ -14,13 +14,17 @@ export class ResponseCookies<R> {
   hasKeptNothing = false
   /** The cookies that no shared cache may keep. Undefined: there are none. */
   private: PrivateCookies | undefined
+  /** The first view of the client's session. It may have ended since. */
+  found: Session | undefined
   readonly #gate: SessionGate<R>
   readonly #header: string | undefined
   readonly #writes: RequestWrites
   #sent: SentCookies | undefined
   #givenUpId: string | undefined
-  /** The session with which the request goes on, because another one has replaced the id first. */
-  #copy: { readonly session: Session; readonly formerId: string } | undefined
+  /** How many logins this member had heard of when the request began. */
+  readonly #logins: number
+  /** Whether another request had replaced the id before this one asked for a new one. */
+  #isOvertaken = false
   /** Tokens of the writes to sessions that `regenerate` or `reload` has replaced. */
   #earlierTokens: readonly string[] = NONE
   /** The cookies for the session and its sign-on. */
@@ -32,6 +36,7 @@ export class ResponseCookies<R> {
     this.#gate = gate
     this.#header = header
     this.#writes = writes
+    this.#logins = gate.sessions.lineages?.logins.count ?? 0
   }
 
   /** What the client has sent. */
@@ -49,6 +54,9 @@ export class ResponseCookies<R> {
   ): readonly string[] {
     this.#ofSession = ofSession
     if (session !== undefined && ofSession.length > 0) this.private = this.#asPrivate(session)
+    const principal =
+      ofSession.length > 0 && session?.isValid && session.id !== this.sent.id ? session.principal : undefined
+    if (principal !== undefined) this.#gate.sessions.lineages?.logins.add(principal, this.sent.id)
     const token = session?.writeToken
     const tokens = token === undefined ? this.#earlierTokens : [...this.#earlierTokens, token]
     const isDecisive = tokens.length > 0 && (session?.isInvalidated === true || session?.id !== this.sent.id)
@@ -67,16 +75,18 @@ export class ResponseCookies<R> {
     this.#givenUpId = id
   }
 
-  /** Call it if the request wanted a new id, another one was first, and this one goes on with a copy. */
-  copied(session: Session, formerId: string): void {
-    this.#copy = { session, formerId }
+  /** Call it before the request gets a new id or a new session in place of this one. */
+  renew(old: Session): void {
+    if (!this.isRenewed) this.#isOvertaken = this.#gate.access.isOvertaken(old) || this.#hasSentFormerId()
+    this.isRenewed = true
   }
 
   /** Whether the request must not store its session. A new one would overwrite a newer id of the client. */
   isSuperseded(session: Session): boolean {
     if (session.key !== undefined) return session.id === this.#givenUpId
+    if (this.wouldLogOut(session)) return true
     if (!this.isRenewed) return this.#hasSentFormerId()
-    if (this.#gate.sessions.lineages?.hasEnded(session) === true || this.#wouldLogOut(session)) return true
+    if (this.#gate.sessions.lineages?.hasEnded(session) === true) return true
     return this.hasKeptNothing && session.isValid && session.names().length === 0 && this.#hasSentFormerId()
   }
 
@@ -92,11 +102,20 @@ export class ResponseCookies<R> {
     return outdated.length === 0 ? cookies : cookies.filter(one => !outdated.includes(one))
   }
 
-  /** Whether the cookie of a copy without a user would overwrite that of a login. */
-  #wouldLogOut(session: Session): boolean {
-    const { access, logins } = this.#gate
-    if (this.#copy?.session !== session || session.principal !== undefined || logins.isLoginDue(session)) return false
-    return access.isReplacedByLogin(this.#copy.formerId)
+  /** Whether a session without a user would replace or delete the cookie of a login that came during this request. */
+  wouldLogOut(session: Session): boolean {
+    if (!this.hasMissedLogin() || (session.id === this.sent.id && !session.isInvalidated)) return false
+    return session.isInvalidated || (session.principal === undefined && !this.#gate.logins.isLoginDue(session))
+  }
+
+  /** Whether the client may have logged in with another request. */
+  hasMissedLogin(): boolean {
+    const logins = this.#gate.sessions.lineages?.logins
+    if (logins === undefined) return false
+    // Nobody knows what became of the newer id. But an application without principals may log a user in with this request.
+    if (this.#isOvertaken) return logins.count > 0
+    const id = logins.count > this.#logins ? this.sent.id : undefined
+    return id !== undefined && logins.since(this.#logins, id, this.found?.principal)
   }
 
   #isReplaced(session: Session): boolean {

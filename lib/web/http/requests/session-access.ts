@@ -1,6 +1,6 @@
 import { mapLimited } from '../../../base/collections/map-limited.js'
 import { SessionUnavailableError } from '../../../base/errors.js'
-import { beforeLogin, digestOf, RECENT_MS } from '../../../sessions/session/former-ids.js'
+import { RECENT_MS } from '../../../sessions/session/former-ids.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
 import { waitForFresh } from './after-wait.js'
@@ -41,11 +41,6 @@ export class SessionAccess {
 
   isFormerId(id: string): boolean {
     return this.#sessions.isFormerId?.(id) === true
-  }
-
-  /** Whether a login has replaced this id in the last minutes. */
-  isReplacedByLogin(id: string): boolean {
-    return this.#sessions.isFormerId?.(beforeLogin(digestOf(id)), RECENT_MS) === true
   }
 
   /** Whether the id of a view has stopped working. A cached copy may not show that, but the other members announce it. */

@@ -136,6 +136,7 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
     let session = gate.find(this.cookies.sent, this.request, view)
     if (session !== undefined) this.use(session)
     else if (loaded !== undefined && gate.access.isUnknown(loaded.id)) session = loaded
+    this.cookies.found ??= session ?? loaded
     if (view?.readOnly === true) session?.freeze()
     if (session !== undefined) this.signOn?.hideUnapproved(session)
     return session
@@ -258,7 +259,8 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
     if (this.loaded === undefined && gate.route.isElsewhere(this.#header)) this.loaded = this.#find()
     const session = this.loaded
     if (session?.key !== undefined && !this.writes.hasWritten) gate.stats.reads++
-    const own = session === undefined || cookies.isSuperseded(session) ? NONE : this.#cookiesFor(session)
+    const isLate = session === undefined || cookies.isSuperseded(session) || cookies.wouldLogOut(session)
+    const own = isLate ? NONE : this.#cookiesFor(session)
     return cookies.take(session, own, this.#admitted.unseen, this)
   }
 
