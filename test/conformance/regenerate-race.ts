@@ -228,12 +228,13 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
           ['/fill', '/rename?wait'],
           ['/fill', '/rename?wait', '/rename'],
           ['/fill', '/rename?linger'],
-          ['/fill', '/restart?wait'],
-          ['/fill', '/restart?linger'],
+          ['/fill', '/tell?wait'],
+          ['/fill', '/tell?wait', '/rename'],
+          ['/fill', '/tell?linger'],
           ['/login', '/fill?idle', '/logout'],
           ['/login', '/fill?idle', '/end-all'],
-          ['/login', '/restart?wait', '/logout'],
-          ['/login', '/restart?linger'],
+          ['/login', '/tell?wait', '/logout'],
+          ['/login', '/tell?linger'],
           ['/login', '/logout?wait', '/logout'],
           ['/login', '/logout?linger'],
         ] as const
@@ -257,13 +258,26 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
         }
       })
 
-      check('the next session begins at once, although the user has logged in elsewhere', async (t, shop) => {
+      check('a slow request begins a session for its message if its client has not logged in', async (t, shop) => {
         const { group, ports } = shop
-        const [one, other] = [await shop.logIn(), await shop.logIn()]
-        await group.settled(one.get('/end-all'))
-        t.is(await shop.userOf(one), 'nobody (told)')
-        await shop.logIn()
-        t.regex((await group.settled(other.at(ports[1], '/fill'))).set.join(), /sid=\w|JSESSIONID=\w/)
+        const rows = [
+          ['/tell?linger', 'phone', '/confirm'],
+          ['/tell?linger', 'phone', '/rename'],
+          ['/end-all?linger', 'phone', '/confirm'],
+          ['/tell?wait', 'laptop', '/rename'],
+        ] as const
+        for (const [slowPath, device, path] of rows) {
+          const devices = { laptop: await shop.logIn(), phone: await shop.logIn() }
+          const [arrived, done] = [meeting(), meeting()]
+          shop.wait = () => arrived().then(done)
+          const slow = devices.laptop.get(slowPath)
+          await group.settled(arrived())
+          await group.elapse(100)
+          await group.settled(devices[device].at(ports[0], path))
+          await group.elapse(100)
+          await group.settled(done().then(() => slow))
+          t.is(await shop.userOf(devices.laptop), 'nobody (told)', `${slowPath} ${device} ${path}`)
+        }
       })
 
       check('a regenerate with the old cookie leaves the new cookie', async (t, shop) => {
@@ -456,9 +470,9 @@ async function openShop(
       await users.endAll('ann')
       await session.login('ann')
     },
-    restart(session, _cluster, request) {
+    tell(session, _cluster, request) {
       session.regenerate()
-      request.session.cart = 'new'
+      request.session.note = ' (told)'
     },
     async 'end-all'(session, { users }, request) {
       await users.endAll('ann')

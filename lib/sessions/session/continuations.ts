@@ -4,7 +4,7 @@ import type { Topic } from '../../channel/topic.js'
 import { unlessStopped } from '../../channel/unless-stopped.js'
 import { decodeText, encodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
-import { digestOf, digestOfPrincipal, RecentTexts } from './former-ids.js'
+import { digestOf, RecentTexts } from './former-ids.js'
 
 /** How many of its last ids can end a lineage. */
 const IDS_MAX = 4
@@ -84,4 +84,8 @@ export class Continuations {
     for (const [lineage, { key }] of ended) this.#deps.end(lineage, key)
     return 'applied'
   }
+}
+
+function digestOfPrincipal(principal: string): string {
+  return digestOf(`\u0000${principal}`)
 }

@@ -25,11 +25,6 @@ export function digestOf(id: string): string {
   return hash('sha256', id, 'base64url').slice(0, DIGEST_LENGTH)
 }
 
-/** As {@link digestOf}, and different from that of any id. */
-export function digestOfPrincipal(principal: string): string {
-  return digestOf(`\u0000${principal}`)
-}
-
 /** Remembers texts for {@link RECENT_MS}, and 10,000 at most. Each can have a value. */
 export class RecentTexts<V = void> {
   readonly #nowMs: () => number
@@ -94,7 +89,7 @@ export class FormerIds {
     if (digest.length === DIGEST_LENGTH) this.#digests.add(digest, this.#nowMs())
   }
 
-  /** Call it if `id` has replaced the one with this digest. Warns if that happens too often between a login and a logout, or without. */
+  /** Call it if `id` has replaced the one with this digest. Warns if that happens too often. A login or logout starts the count anew. */
   count(digest: string, id: string, hasUser: boolean): void {
     const [before, atMs] = [this.#chains.get(digest), this.#nowMs()]
     const length = before?.hasUser === hasUser && atMs - before.atMs < PERIOD_MS ? before.length + 1 : 1

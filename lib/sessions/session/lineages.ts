@@ -8,9 +8,9 @@ import type { RecordKey } from '../../replication/model/record-key.js'
 import { type AttributeWrites, MAX_INACTIVE, type RecordChange } from '../../replication/model/record-store.js'
 import { TextTable } from '../../replication/records/text-table.js'
 import { Continuations } from './continuations.js'
+import { CookieChanges } from './cookie-changes.js'
 import { digestOf, RecentTexts } from './former-ids.js'
 import { PRINCIPAL } from './principal.js'
-import { RecentLogins } from './recent-logins.js'
 import { CREATED, idIn, type Session } from './session.js'
 import type { SessionEnvironment } from './session-environment.js'
 import { CONTINUED, invalidationWrites, REVOCATION_SECONDS, whyOf } from './session-invalidation.js'
@@ -45,7 +45,7 @@ interface LineagesDeps extends Pick<SessionEnvironment, 'store' | 'onChange'> {
  */
 export class Lineages {
   readonly continuations: Continuations
-  readonly logins: RecentLogins
+  readonly cookies: CookieChanges
   readonly #deps: LineagesDeps
   readonly #topic: Topic
   /** The regenerated sessions on this member, by lineage. */
@@ -76,7 +76,7 @@ export class Lineages {
       if (key !== undefined && !this.#isStopped) deps.store.invalidate(key, undefined, invalidationWrites('logout'))
     }
     this.continuations = new Continuations({ clock, channel, end })
-    this.logins = new RecentLogins(clock, channel)
+    this.cookies = new CookieChanges(clock, channel)
     this.#topic = channel.topic(
       TOPIC,
       {
@@ -235,14 +235,13 @@ export class Lineages {
     if (this.#sessions.size > 0) this.#sessions.file(key, undefined)
     if (this.#ended.size > 0) this.#ended.file(key, undefined)
     this.#endedKeys.delete(key)
-    const user = before?.get(PRINCIPAL)
-    const principal = user && decodeText(user)
-    if (principal !== undefined && change.reason !== 'expired') this.logins.ended(idIn(before) ?? '', principal)
     // `Users.endAll` ends records without their views.
     if (cause === 'local' && whyOf(change) === 'forced') this.endOf(key, before)
     // The member that continues the session may be cut off before it hears of a logout.
     const lineage = cause === 'remote' && before?.has(CONTINUED) === true ? this.#ofRecord(key, before) : undefined
-    if (lineage !== undefined) this.continuations.add(lineage, { id: idIn(before) ?? '', principal })
+    if (lineage === undefined) return
+    const principal = before?.get(PRINCIPAL)
+    this.continuations.add(lineage, { id: idIn(before) ?? '', principal: principal && decodeText(principal) })
   }
 
   #file(table: TextTable, { key, record }: RecordChange, name: string): string | undefined {

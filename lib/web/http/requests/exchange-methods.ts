@@ -64,8 +64,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
 
   /** Whether another request has logged a user into a session that this one has loaded without a user. */
   #isLoggedInMeanwhile(view: Session): boolean {
-    if (view.principal !== undefined || !this.gate.access.isOvertaken(view)) return false
-    return this.gate.sessions.lineages?.principalOf(view) !== undefined || this.cookies.hasMissedLogin()
+    return view.principal === undefined && this.gate.access.isOvertaken(view) && this.cookies.hasMissedLogin()
   }
 
   successor(begins: boolean): RequestSession | undefined {
@@ -148,11 +147,13 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
 
   logout(session: Session): Promise<SendReceipt | undefined> {
     this.#endAfterSentId(session)
+    this.cookies.end(session)
     return this.writes.holdFor(this.writes.runWhenFresh(session, () => this.#users().logout(session, this.gate.send)))
   }
 
   endSession(session: Session): Promise<SendReceipt> | undefined {
     this.#endAfterSentId(session)
+    this.cookies.end(session)
     return this.writes.run(() => this.#invalidate(session))
   }
 

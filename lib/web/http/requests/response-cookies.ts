@@ -14,17 +14,13 @@ export class ResponseCookies<R> {
   hasKeptNothing = false
   /** The cookies that no shared cache may keep. Undefined: there are none. */
   private: PrivateCookies | undefined
-  /** The first view of the client's session. It may have ended since. */
-  found: Session | undefined
   readonly #gate: SessionGate<R>
   readonly #header: string | undefined
   readonly #writes: RequestWrites
   #sent: SentCookies | undefined
   #givenUpId: string | undefined
-  /** How many logins this member had heard of when the request began. */
-  readonly #logins: number
-  /** Whether another request had replaced the id before this one asked for a new one. */
-  #isOvertaken = false
+  /** The changes of the client's cookie up to this `CookieChanges.count` do not matter to this request. */
+  #changeCount: number
   /** Tokens of the writes to sessions that `regenerate` or `reload` has replaced. */
   #earlierTokens: readonly string[] = NONE
   /** The cookies for the session and its sign-on. */
@@ -36,7 +32,7 @@ export class ResponseCookies<R> {
     this.#gate = gate
     this.#header = header
     this.#writes = writes
-    this.#logins = gate.sessions.lineages?.logins.count ?? 0
+    this.#changeCount = gate.sessions.lineages?.cookies.count ?? 0
   }
 
   /** What the client has sent. */
@@ -53,10 +49,10 @@ export class ResponseCookies<R> {
     client: ClientConnection,
   ): readonly string[] {
     this.#ofSession = ofSession
-    if (session !== undefined && ofSession.length > 0) this.private = this.#asPrivate(session)
-    const principal =
-      ofSession.length > 0 && session?.isValid && session.id !== this.sent.id ? session.principal : undefined
-    if (principal !== undefined) this.#gate.sessions.lineages?.logins.add(principal, this.sent.id)
+    if (session !== undefined && ofSession.length > 0) {
+      this.private = this.#asPrivate(session)
+      if (this.#changesCookie(session)) this.#announce(session)
+    }
     const token = session?.writeToken
     const tokens = token === undefined ? this.#earlierTokens : [...this.#earlierTokens, token]
     const isDecisive = tokens.length > 0 && (session?.isInvalidated === true || session?.id !== this.sent.id)
@@ -77,8 +73,16 @@ export class ResponseCookies<R> {
 
   /** Call it before the request gets a new id or a new session in place of this one. */
   renew(old: Session): void {
-    if (!this.isRenewed) this.#isOvertaken = this.#gate.access.isOvertaken(old) || this.#hasSentFormerId()
+    // The client has sent this request before it got its new id.
+    if (!this.isRenewed && old.key === undefined && this.#hasSentFormerId()) this.#changeCount = 0
     this.isRenewed = true
+  }
+
+  /** Call it before the request ends a session. The newer ids of that session stop working too. */
+  end(view: Session): void {
+    const { lineages } = this.#gate.sessions
+    if (view.key !== undefined && view.isValid && lineages?.isOver(view) === false)
+      this.#changeCount = lineages.cookies.count
   }
 
   /** Whether the request must not store its session. A new one would overwrite a newer id of the client. */
@@ -104,18 +108,34 @@ export class ResponseCookies<R> {
 
   /** Whether a session without a user would replace or delete the cookie of a login that came during this request. */
   wouldLogOut(session: Session): boolean {
-    if (!this.hasMissedLogin() || (session.id === this.sent.id && !session.isInvalidated)) return false
+    if (!this.#changesCookie(session) || !(this.hasMissedLogin() || this.#mayHaveMissedLogin())) return false
     return session.isInvalidated || (session.principal === undefined && !this.#gate.logins.isLoginDue(session))
   }
 
-  /** Whether the client may have logged in with another request. */
+  /** Whether another response has given the client the cookie of a login. */
   hasMissedLogin(): boolean {
-    const logins = this.#gate.sessions.lineages?.logins
-    if (logins === undefined) return false
-    // Nobody knows what became of the newer id. But an application without principals may log a user in with this request.
-    if (this.#isOvertaken) return logins.count > 0
-    const id = logins.count > this.#logins ? this.sent.id : undefined
-    return id !== undefined && logins.since(this.#logins, id, this.found?.principal)
+    return this.#gate.sessions.lineages?.cookies.since(this.#changeCount, 'user', this.sent.id) === true
+  }
+
+  /** Whether another response has deleted the client's cookie. A login after that cannot be traced to this request. */
+  #mayHaveMissedLogin(): boolean {
+    const changes = this.#gate.sessions.lineages?.cookies
+    return changes?.hasUsers === true && changes.since(this.#changeCount, 'deleted', this.sent.id)
+  }
+
+  #changesCookie(session: Session): boolean {
+    return session.isInvalidated || session.id !== this.sent.id
+  }
+
+  #announce(session: Session): void {
+    const changes = this.#gate.sessions.lineages?.cookies
+    if (changes === undefined) return
+    const { id } = this.sent
+    if (session.isInvalidated) changes.add('deleted', id)
+    else if (session.principal !== undefined) changes.add('user', id, session.id)
+    // Visitors begin sessions all the time, and nobody needs to know.
+    else if (this.isRenewed && id !== undefined) changes.add('visitor', id, session.id)
+    this.#changeCount = changes.count
   }
 
   #isReplaced(session: Session): boolean {

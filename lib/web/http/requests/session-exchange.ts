@@ -136,7 +136,6 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
     let session = gate.find(this.cookies.sent, this.request, view)
     if (session !== undefined) this.use(session)
     else if (loaded !== undefined && gate.access.isUnknown(loaded.id)) session = loaded
-    this.cookies.found ??= session ?? loaded
     if (view?.readOnly === true) session?.freeze()
     if (session !== undefined) this.signOn?.hideUnapproved(session)
     return session
