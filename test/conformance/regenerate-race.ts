@@ -237,6 +237,8 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
           ['/login', '/tell?linger'],
           ['/login', '/logout?wait', '/logout'],
           ['/login', '/logout?linger'],
+          ['/login', '/logout?linger', '/fill'],
+          ['/login', '/tell?linger', '/fill'],
         ] as const
         for (const [first, slowPath, ...meanwhile] of rows) {
           // Tribes does not tell the other members which id a session has replaced.
@@ -265,6 +267,7 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
           ['/tell?linger', 'phone', '/rename'],
           ['/end-all?linger', 'phone', '/confirm'],
           ['/tell?wait', 'laptop', '/rename'],
+          ['/leave?wait', 'laptop', '/rename'],
         ] as const
         for (const [slowPath, device, path] of rows) {
           const devices = { laptop: await shop.logIn(), phone: await shop.logIn() }
@@ -273,9 +276,12 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
           const slow = devices.laptop.get(slowPath)
           await group.settled(arrived())
           await group.elapse(100)
-          await group.settled(devices[device].at(ports[0], path))
+          await group.settled(devices[device].at(ports[setUp.kind === 'tomcat' ? 0 : 1], path))
+          const before = new Browser(ports[1], devices.laptop.cookies)
           await group.elapse(100)
           await group.settled(done().then(() => slow))
+          await group.elapse(500)
+          t.is(await shop.userOf(before), 'nobody')
           t.is(await shop.userOf(devices.laptop), 'nobody (told)', `${slowPath} ${device} ${path}`)
         }
       })
@@ -471,6 +477,13 @@ async function openShop(
       await session.login('ann')
     },
     tell(session, _cluster, request) {
+      session.regenerate()
+      request.session.note = ' (told)'
+    },
+    // As Passport logs out.
+    async leave(session, _cluster, request) {
+      delete session.user
+      await session.save()
       session.regenerate()
       request.session.note = ' (told)'
     },

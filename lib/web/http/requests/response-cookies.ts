@@ -133,8 +133,7 @@ export class ResponseCookies<R> {
     const { id } = this.sent
     if (session.isInvalidated) changes.add('deleted', id)
     else if (session.principal !== undefined) changes.add('user', id, session.id)
-    // Visitors begin sessions all the time, and nobody needs to know.
-    else if (this.isRenewed && id !== undefined) changes.add('visitor', id, session.id)
+    else if (id !== undefined) changes.add('visitor', id, session.id)
     this.#changeCount = changes.count
   }
 
