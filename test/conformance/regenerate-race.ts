@@ -121,16 +121,16 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
       t.true([await shop.userOf(first), await shop.userOf(second)].includes('ann'))
     })
 
-    /** Runs `meanwhile` between a regenerate and its response. */
+    /** Runs `meanwhile` while a request waits. The query of `path` says where; see {@link Shop.wait}. */
     const during = async (shop: Shop, browser: Browser, path: string, meanwhile: () => Promise<unknown>) => {
-      const [regenerated, done] = [meeting(), meeting()]
-      shop.wait = () => regenerated().then(done)
-      const refresh = browser.get(`${path}?linger`)
-      await shop.group.settled(regenerated())
+      const [arrived, done] = [meeting(), meeting()]
+      shop.wait = () => arrived().then(done)
+      const slow = browser.get(path)
+      await shop.group.settled(arrived())
       await shop.group.elapse(200)
       await shop.group.settled(meanwhile())
       await shop.group.elapse(200)
-      await shop.group.settled(done().then(() => refresh))
+      await shop.group.settled(done().then(() => slow))
       await shop.group.elapse(500)
     }
 
@@ -139,7 +139,7 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
       for (const path of ['/who', '/fill']) {
         for (const isForced of [false, true]) {
           const browser = await shop.logIn()
-          await during(shop, browser, path, async () => {
+          await during(shop, browser, `${path}?linger`, async () => {
             await (isForced ? group.web[1].users.endAll('ann') : browser.at(ports[1], '/logout'))
             await browser.at(ports[1], '/login')
           })
@@ -152,19 +152,19 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
     for (const path of isOwn ? ['/refresh', '/rename'] : ['/refresh']) {
       check(`it ends the result of ${path}, although it comes with an old cookie`, async (t, shop) => {
         const browser = await shop.logIn()
-        await during(shop, browser, path, () => new Browser(shop.ports[1], browser.cookies).get('/logout'))
+        await during(shop, browser, `${path}?linger`, () => new Browser(shop.ports[1], browser.cookies).get('/logout'))
         t.is(await shop.userOf(browser), 'nobody')
         await shop.group.settled(browser.get('/login'))
         const otherTab = new Browser(shop.ports[1], browser.cookies)
         await shop.group.settled(browser.get(path))
-        await during(shop, browser, path, () => otherTab.get('/logout'))
+        await during(shop, browser, `${path}?linger`, () => otherTab.get('/logout'))
         t.is(await shop.userOf(browser), 'nobody')
       })
     }
 
     check('endAll ends a regenerated session whose request has not responded yet', async (t, shop) => {
       const thief = await shop.logIn()
-      await during(shop, thief, '/refresh', () => shop.group.web[1].users.endAll('ann'))
+      await during(shop, thief, '/refresh?linger', () => shop.group.web[1].users.endAll('ann'))
       t.is(await shop.userOf(thief), 'nobody')
     })
 
@@ -215,7 +215,7 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
       for (const first of [[], ['/logout']]) {
         check(`a slow regenerate leaves the cookie of ${[...first, '/confirm'].join(' and ')}`, async (t, shop) => {
           const browser = await shop.logIn()
-          await during(shop, browser, '/refresh', async () => {
+          await during(shop, browser, '/refresh?linger', async () => {
             for (const path of [...first, '/confirm']) await browser.at(shop.ports[1], path)
           })
           t.is(await shop.userOf(browser), 'ann (confirmed)')
@@ -261,7 +261,7 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
       })
 
       check('a slow request begins a session for its message if its client has not logged in', async (t, shop) => {
-        const { group, ports } = shop
+        const { ports } = shop
         const rows = [
           ['/tell?linger', 'phone', '/confirm'],
           ['/tell?linger', 'phone', '/rename'],
@@ -271,16 +271,11 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
         ] as const
         for (const [slowPath, device, path] of rows) {
           const devices = { laptop: await shop.logIn(), phone: await shop.logIn() }
-          const [arrived, done] = [meeting(), meeting()]
-          shop.wait = () => arrived().then(done)
-          const slow = devices.laptop.get(slowPath)
-          await group.settled(arrived())
-          await group.elapse(100)
-          await group.settled(devices[device].at(ports[setUp.kind === 'tomcat' ? 0 : 1], path))
-          const before = new Browser(ports[1], devices.laptop.cookies)
-          await group.elapse(100)
-          await group.settled(done().then(() => slow))
-          await group.elapse(500)
+          let before = devices.laptop
+          await during(shop, devices.laptop, slowPath, async () => {
+            await devices[device].at(ports[setUp.kind === 'tomcat' ? 0 : 1], path)
+            before = new Browser(ports[1], devices.laptop.cookies)
+          })
           t.is(await shop.userOf(before), 'nobody')
           t.is(await shop.userOf(devices.laptop), 'nobody (told)', `${slowPath} ${device} ${path}`)
         }

@@ -49,13 +49,14 @@ export class ResponseCookies<R> {
     client: ClientConnection,
   ): readonly string[] {
     this.#ofSession = ofSession
+    const changesCookie = session !== undefined && this.#changesCookie(session)
     if (session !== undefined && ofSession.length > 0) {
       this.private = this.#asPrivate(session)
-      if (this.#changesCookie(session)) this.#announce(session)
+      if (changesCookie) this.#announce(session)
     }
     const token = session?.writeToken
     const tokens = token === undefined ? this.#earlierTokens : [...this.#earlierTokens, token]
-    const isDecisive = tokens.length > 0 && (session?.isInvalidated === true || session?.id !== this.sent.id)
+    const isDecisive = tokens.length > 0 && changesCookie
     const seen = this.#gate.seenCookies(unseen, tokens, isDecisive, client)
     this.#all = seen.length === 0 ? ofSession : [...ofSession, ...seen]
     return this.#all
