@@ -63,7 +63,7 @@ export class Browser {
   keep(set: readonly string[]): void {
     for (const one of set) {
       const [, name = '', value = ''] = /^([^=]+)=([^;]*)/.exec(one) ?? []
-      if (/; Max-Age=0/i.test(one)) this.cookies.delete(name)
+      if (/; (Max-Age=0|Expires=Thu, 01 Jan 1970)/i.test(one)) this.cookies.delete(name)
       else this.cookies.set(name, value)
     }
   }

@@ -2,9 +2,7 @@ import test, { type ExecutionContext } from 'ava'
 import type { Session } from '../../lib/index.js'
 import { userMembers } from '../helpers/user-members.js'
 import { Browser, gate, named } from './adapter-suite.js'
-import { call } from './drop-in.js'
-import { type Midway, type Mount, mounts } from './mounts.js'
-import type { Bag } from './session-libraries.js'
+import { type Midway, type Mount, mounts, regenerate } from './mounts.js'
 
 const PUBLIC = { 'x-cache': 'public, max-age=60, s-maxage=600' }
 const hasCart = async (browser: Browser): Promise<boolean> => (await browser.get('/')).text.includes('"cart":1')
@@ -36,10 +34,6 @@ const BEFORE_LOGIN: Record<string, readonly Step[]> = {
   'it ends all sessions after it has regenerated': ['regenerate', 'endAll', 'regenerate'],
 }
 const BEFORE_LATE_WRITE: readonly Step[] = ['endAll', 'destroy']
-
-function regenerate(session: Bag, mount: string): Promise<unknown> {
-  return mount === 'koa-session' ? (session.regenerate as () => Promise<void>)() : call(session, 'regenerate')
-}
 
 async function afterSteps(t: ExecutionContext, { name, serve }: Mount, steps: readonly Step[]) {
   const [cluster, other] = userMembers()

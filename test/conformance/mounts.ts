@@ -4,7 +4,7 @@ import type { PrincipalOf } from '../../lib/web/http/index.js'
 import type { SessionHost } from '../../lib/web/http/requests/session-host.js'
 import { SID, secret } from './adapter-suite.js'
 import { adapters } from './adapters.js'
-import { serveDropIn } from './drop-in.js'
+import { call, serveDropIn } from './drop-in.js'
 import { type Bag, libraries } from './session-libraries.js'
 
 interface MountOptions {
@@ -19,6 +19,8 @@ export type Midway = (url: string, session: Bag, current: () => Bag) => unknown
 export interface Mount {
   readonly name: string
   readonly cookie: string
+  /** Whether it is another library with our store. Then a path with `/end` ends the session. */
+  readonly hasStore?: boolean
   /** `midway` runs after the session is loaded. Returns the port. */
   serve(t: ExecutionContext, options: MountOptions, midway?: Midway): Promise<number>
 }
@@ -29,6 +31,11 @@ async function handle(url: string, current: () => Bag, midway?: Midway): Promise
   const { cart } = session
   await midway?.(url, session, current)
   return { cart }
+}
+
+/** `mount`: its name. */
+export function regenerate(session: Bag, mount: string): Promise<unknown> {
+  return mount === 'koa-session' ? (session.regenerate as () => Promise<void>)() : call(session, 'regenerate')
 }
 
 const OURS = { secret, rolling: true, onError() {} }
@@ -54,11 +61,13 @@ export const mounts: readonly Mount[] = [
     (library): Mount => ({
       name: library.name,
       cookie: library.cookie,
+      hasStore: true,
       serve: (t, { cluster, ...storing }, midway) =>
         library.serve(
           t,
           cluster,
-          async (url, _bag, _isStale, current) => void (await handle(url, current, midway)),
+          (url, _bag, _isStale, current) =>
+            handle(url, current, midway).then(() => (url.includes('/end') ? 'end' : undefined)),
           { rolling: true, saveUninitialized: false, cookie: { maxAge: 3_600_000, secure: false } },
           storing,
           { cluster },

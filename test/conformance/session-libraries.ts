@@ -137,6 +137,7 @@ async function onFastify(
   await app.register(fastifyCookie)
   await app.register(library, { secret, store, cookie: { secure: false }, ...more })
   app.addHook('onSend', async ({ headers }, reply) => void reply.headers(wantedCaching(headers)))
+  app.addHook('onRequest', async ({ url }, reply) => (url === '/refused' ? reply.code(401).send() : undefined))
   app.get('/*', async request => {
     const { session } = request as unknown as { session: Bag & { destroy(): Promise<void> } }
     const verdict = await handler(

@@ -1,5 +1,4 @@
 import { hash } from 'node:crypto'
-import { warn } from '../../base/warnings.js'
 
 /** Reserved attribute of a session that replaced another one: a digest of the id that the client had before. */
 export const FORMER_ID = '\u0000formerId'
@@ -8,17 +7,10 @@ export const FORMER_ID = '\u0000formerId'
 export const RECENT_MS = 300_000
 
 /** A client may have sent requests with an old id for so long, before it received the new one. */
-const IN_FLIGHT_MS = 10_000
+export const IN_FLIGHT_MS = 10_000
 const KNOWN_MAX = 10_000
 /** Length of a digest in characters; 72 bits. */
 const DIGEST_LENGTH = 12
-
-/** A client that gets so many new ids, each within the period, seems to get one in every request. */
-const CHANGES_MAX = 10
-const PERIOD_MS = 60_000
-const TOO_OFTEN =
-  'A client gets a new session id again and again. If two responses overtake each other in the network, the browser keeps ' +
-  'the older id, and the user is logged out. Change the id only at a login or when rights change'
 
 /** Returns a short hash of an id. The id cannot be found out from it. */
 export function digestOf(id: string): string {
@@ -75,27 +67,15 @@ export class FormerIds {
   readonly #nowMs: () => number
   /** When each was replaced. */
   readonly #digests: RecentTexts<number>
-  /** By the digest of a new id: when it was made, and how many came shortly before it. */
-  readonly #chains: RecentTexts<{ readonly atMs: number; readonly length: number; readonly hasUser: boolean }>
 
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs
     this.#digests = new RecentTexts(nowMs)
-    this.#chains = new RecentTexts(nowMs)
   }
 
   /** `digest`: from {@link digestOf}, on any member. */
   add(digest: string): void {
     if (digest.length === DIGEST_LENGTH) this.#digests.add(digest, this.#nowMs())
-  }
-
-  /** Call it if `id` has replaced the one with this digest. Warns if that happens too often. A login or logout starts the count anew. */
-  count(digest: string, id: string, hasUser: boolean): void {
-    const [before, atMs] = [this.#chains.get(digest), this.#nowMs()]
-    const length = before?.hasUser === hasUser && atMs - before.atMs < PERIOD_MS ? before.length + 1 : 1
-    this.#chains.delete(digest)
-    this.#chains.add(digestOf(id), { atMs, length, hasUser })
-    if (length === CHANGES_MAX) warn('TRIBELINE_ID_CHANGES', TOO_OFTEN)
   }
 
   /** `withinMs`: at most {@link RECENT_MS}. */

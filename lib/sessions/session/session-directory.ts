@@ -6,7 +6,6 @@ import type { AttributeScope } from './attribute-scope.js'
 import { digestOf, FORMER_ID, FormerIds } from './former-ids.js'
 import { IdIndex } from './id-index.js'
 import type { LocalAttributes } from './local-attributes.js'
-import { PRINCIPAL } from './principal.js'
 import { SafeEmitter } from './safe-emitter.js'
 import { PUBLIC_ID } from './session.js'
 import type { SessionCodec } from './session-codec.js'
@@ -85,7 +84,6 @@ export class SessionDirectory {
     const read = (name: string): Uint8Array | undefined =>
       record === undefined ? this.#deps.store.attribute(key, name) : record.value(name)
     const note = (digest: string): void => {
-      if (id !== undefined) this.former.count(digest, id, read(PRINCIPAL) !== undefined)
       this.former.add(digest)
       if (cause === 'local') this.#deps.replaced?.(digest)
     }

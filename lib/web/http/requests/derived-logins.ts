@@ -56,6 +56,11 @@ export class DerivedLogins {
     }
   }
 
+  /** Whether a session has a principal, or gets one with its next {@link commit}. */
+  hasUser(session: Session): boolean {
+    return !session.isInvalidated && (session.principal !== undefined || this.isLoginDue(session))
+  }
+
   /** Call it if `regenerate` has given a new session attributes of one with this principal. */
   kept(session: Session, principal: string | undefined): void {
     if (principal !== undefined && [...session.entries()].some(([, value]) => userIn(value) === principal))

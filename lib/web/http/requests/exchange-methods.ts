@@ -64,7 +64,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
 
   /** Whether another request has logged a user into a session that this one has loaded without a user. */
   #isLoggedInMeanwhile(view: Session): boolean {
-    return !this.hasFoundUser && this.gate.access.isOvertaken(view) && this.cookies.hasMissedLogin()
+    return this.gate.access.isOvertaken(view) && this.cookies.hasMissedLogin()
   }
 
   successor(begins: boolean): RequestSession | undefined {

@@ -12,6 +12,8 @@ export class ResponseCookies<R> {
   isRenewed = false
   /** Whether `regenerate` or `changeId` was to keep attributes of a session that was not there any more. */
   hasKeptNothing = false
+  /** Whether the client's session had a principal when it was loaded. */
+  hasFoundUser = false
   /** The cookies that no shared cache may keep. Undefined: there are none. */
   private: PrivateCookies | undefined
   readonly #gate: SessionGate<R>
@@ -19,8 +21,8 @@ export class ResponseCookies<R> {
   readonly #writes: RequestWrites
   #sent: SentCookies | undefined
   #givenUpId: string | undefined
-  /** The changes of the client's cookie up to this `CookieChanges.count` do not matter to this request. */
-  #changeCount: number
+  /** Earlier changes of the client's cookie do not matter to this request. */
+  #sinceMs: number
   /** Tokens of the writes to sessions that `regenerate` or `reload` has replaced. */
   #earlierTokens: readonly string[] = NONE
   /** The cookies for the session and its sign-on. */
@@ -32,7 +34,7 @@ export class ResponseCookies<R> {
     this.#gate = gate
     this.#header = header
     this.#writes = writes
-    this.#changeCount = gate.sessions.lineages?.cookies.count ?? 0
+    this.#sinceMs = gate.sessions.lineages?.cookies.now() ?? 0
   }
 
   /** What the client has sent. */
@@ -75,7 +77,7 @@ export class ResponseCookies<R> {
   /** Call it before the request gets a new id or a new session in place of this one. */
   renew(old: Session): void {
     // The client has sent this request before it got its new id.
-    if (!this.isRenewed && old.key === undefined && this.#hasSentFormerId()) this.#changeCount = 0
+    if (!this.isRenewed && old.key === undefined && this.#hasSentFormerId()) this.#sinceMs = Number.NEGATIVE_INFINITY
     this.isRenewed = true
   }
 
@@ -83,7 +85,7 @@ export class ResponseCookies<R> {
   end(view: Session): void {
     const { lineages } = this.#gate.sessions
     if (view.key !== undefined && view.isValid && lineages?.isOver(view) === false)
-      this.#changeCount = lineages.cookies.count
+      this.#sinceMs = lineages.cookies.now()
   }
 
   /** Whether the request must not store its session. A new one would overwrite a newer id of the client. */
@@ -109,19 +111,17 @@ export class ResponseCookies<R> {
 
   /** Whether a session without a user would replace or delete the cookie of a login that came during this request. */
   wouldLogOut(session: Session): boolean {
-    if (!this.#changesCookie(session) || !(this.hasMissedLogin() || this.#mayHaveMissedLogin())) return false
-    return session.isInvalidated || (session.principal === undefined && !this.#gate.logins.isLoginDue(session))
-  }
-
-  /** Whether another response has given the client the cookie of a login. */
-  hasMissedLogin(): boolean {
-    return this.#gate.sessions.lineages?.cookies.since(this.#changeCount, 'user', this.sent.id) === true
-  }
-
-  /** Whether another response has deleted the client's cookie. A login after that cannot be traced to this request. */
-  #mayHaveMissedLogin(): boolean {
     const changes = this.#gate.sessions.lineages?.cookies
-    return changes?.hasUsers === true && changes.since(this.#changeCount, 'deleted', this.sent.id)
+    if (changes === undefined || !this.#changesCookie(session)) return false
+    const { id } = this.sent
+    const isMeant = session.isInvalidated || (this.isRenewed && !this.hasKeptNothing)
+    if (!changes.wouldLogOut(id, this.#sinceMs, isMeant) && !changes.mayHaveLoggedIn(id, this.#sinceMs)) return false
+    return !this.#gate.logins.hasUser(session)
+  }
+
+  /** Whether this request has found no user, and another response has given the client the cookie of a login. */
+  hasMissedLogin(): boolean {
+    return !this.hasFoundUser && this.#gate.sessions.lineages?.cookies.hasLoggedIn(this.sent.id, this.#sinceMs) === true
   }
 
   #changesCookie(session: Session): boolean {
@@ -131,11 +131,9 @@ export class ResponseCookies<R> {
   #announce(session: Session): void {
     const changes = this.#gate.sessions.lineages?.cookies
     if (changes === undefined) return
-    const { id } = this.sent
-    if (session.isInvalidated) changes.add('deleted', id)
-    else if (session.principal !== undefined) changes.add('user', id, session.id)
-    else if (id !== undefined) changes.add('visitor', id, session.id)
-    this.#changeCount = changes.count
+    const next = session.isInvalidated ? undefined : { id: session.id, hasUser: session.principal !== undefined }
+    changes.add({ id: this.sent.id, hasUser: this.hasFoundUser }, next)
+    this.#sinceMs = changes.now()
   }
 
   #isReplaced(session: Session): boolean {

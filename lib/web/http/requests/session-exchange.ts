@@ -36,8 +36,6 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
   protected readonly writes: RequestWrites
   protected readonly cookies: ResponseCookies<R>
   protected hasTakenCookies = false
-  /** Whether the client's session had a principal when it was loaded. */
-  protected hasFoundUser = false
   readonly #header: string | undefined
   #admitted: Admitted = PROCEED
   /** How the request sees its session. Undefined until it is needed. */
@@ -139,7 +137,7 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
     let session = gate.find(this.cookies.sent, this.request, view)
     if (session !== undefined) this.use(session)
     else if (loaded !== undefined && gate.access.isUnknown(loaded.id)) session = loaded
-    this.hasFoundUser = session?.reserved(PRINCIPAL) !== undefined
+    this.cookies.hasFoundUser = session?.reserved(PRINCIPAL) !== undefined
     if (view?.readOnly === true) session?.freeze()
     if (session !== undefined) this.signOn?.hideUnapproved(session)
     return session

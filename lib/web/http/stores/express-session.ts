@@ -60,8 +60,9 @@ export class TribelineStore extends Store {
       get: () => this.#generate,
       set: (generate: (req: Request) => void) => {
         this.#generate = req => {
+          this.#stored.arrive(visitOf(req), req.sessionID, undefined)
           generate.call(this, req)
-          this.#guard(req, undefined)
+          this.#guardChange(this.#guard(req, undefined))
         }
       },
     })
@@ -96,6 +97,7 @@ export class TribelineStore extends Store {
   override destroy(sid: string, callback?: Callback<[]>): void {
     // express-session does not say which request calls. But it has taken the session from that request.
     const responses = this.#stored.responsesOf(sid).filter(({ req }) => !(req as { session?: object }).session)
+    for (const res of responses) this.#guardChange(res)
     settle(this.#stored, { sid }, guarded(responses, callback), () => this.#stored.end(sid))
   }
 
@@ -143,6 +145,7 @@ export class TribelineStore extends Store {
     const created = super.createSession(req, data)
     if (view === undefined) return created
     remember(created, view)
+    this.#stored.arrive(visitOf(req), req.sessionID, view)
     const res = this.#guard(req, view)
     if (res !== undefined) keepAliveDuring(view, res)
     return created
@@ -151,6 +154,7 @@ export class TribelineStore extends Store {
   /** As in express-session, but the request keeps its session if that cannot be ended, or `readOnly` selects the request. */
   override regenerate(req: Request, callback: (error?: unknown) => unknown): void {
     if (this.#stored.isReadOnly(urlOf(req), req)) return void callback(new SessionReadOnlyError(req.sessionID))
+    visitOf(req).hasAskedToEnd = true
     const generate = (error: unknown): void => {
       if (!error || error instanceof SendError) this.#generate?.(req)
       callback(error)
@@ -167,6 +171,11 @@ export class TribelineStore extends Store {
     if (res !== undefined) guardResponse(res, () => saveEarly(req))
     if (typeof req.sessionID === 'string') this.#stored.guardCookie(res, req.sessionID, view)
     return res
+  }
+
+  #guardChange(res: ServerResponse | undefined): void {
+    const req = res?.req as Request | undefined
+    if (req !== undefined) this.#stored.guardChange(res, visitOf(req), () => (req.session ? sessionOf(req) : null))
   }
 
   #load(view: Session): SessionData {

@@ -4,6 +4,7 @@ import { forWholeApplication, ownOptions } from '../adapters/fastify-plugin.js'
 import type { WithLazyCluster } from '../requests/after-start.js'
 import { carryOut, NodeRequest } from '../requests/node-request.js'
 import { gateOf } from '../requests/session-gate.js'
+import { guardEarlyReplies } from './fastify-session.js'
 import { carriedBy } from './fastify-session-object.js'
 import { isStale as isStaleRequest, type LibraryVisit, type RouteCookieOptions, route } from './routed-request.js'
 import { visitOf, withClientWrites } from './store-visit.js'
@@ -50,6 +51,7 @@ export async function routeCookie(app: FastifyInstance, options: WithLazyCluster
     visitOf(request.raw).id = session?.sessionId
     next()
   })
+  guardEarlyReplies(app)
 }
 
 forWholeApplication(routeCookie, 'tribeline-route')

@@ -38,9 +38,15 @@ const VERSIONED = '@fastify/session:v1.'
 
 /** The key in the store that a signed cookie of 11.2 or later names. The signature is not checked. */
 export function keyInCookie(value: string): string | undefined {
-  if (!value.startsWith(VERSIONED)) return undefined
-  const json = Buffer.from(value.slice(VERSIONED.length, value.lastIndexOf('.')), 'base64url').toString()
+  const at = value.indexOf(VERSIONED)
+  if (at === -1) return undefined
+  const json = Buffer.from(value.slice(at + VERSIONED.length, value.lastIndexOf('.')), 'base64url').toString()
   return /^\["([\w-]+)"/.exec(json)?.[1]
+}
+
+/** As {@link keyInCookie}, for all releases. An earlier one may have a `cookiePrefix` such as `s:`. */
+export function anyKeyInCookie(value: string): string {
+  return keyInCookie(value) ?? value.slice(value.indexOf(':') + 1, value.lastIndexOf('.'))
 }
 
 /**

@@ -1,6 +1,9 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { subscribe } from 'node:diagnostics_channel'
+import type { ServerResponse } from 'node:http'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import { LRUCache } from 'lru-cache'
+import { upTo } from '../../../base/collections/up-to.js'
 import { SessionUnavailableError } from '../../../base/errors.js'
 import { isAtOnce } from '../../../sessions/session/receipts.js'
 import type { Session } from '../../../sessions/session/session.js'
@@ -9,7 +12,16 @@ import { isResponseOver } from '../requests/held-response.js'
 import { nodeResponseOf } from '../requests/node-hooks.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
 import { type Callback, respond, settle } from './callbacks.js'
-import { carriedBy, carry, dataIn, idInCookie, keyInCookie, moveToOwnKey, requestOf } from './fastify-session-object.js'
+import {
+  anyKeyInCookie,
+  carriedBy,
+  carry,
+  dataIn,
+  idInCookie,
+  keyInCookie,
+  moveToOwnKey,
+  requestOf,
+} from './fastify-session-object.js'
 import { guarded, SessionGoneError } from './response-guard.js'
 import { type StoreVisit, visitOf } from './store-visit.js'
 import type { StoredCookie } from './stored-cookie.js'
@@ -43,6 +55,8 @@ const OWN_NAMES = new Set(['__proto__', 'cookie', 'sessionId', 'encryptedSession
  * With each id, the values of the request's cookies.
  */
 const newIds = new Map<string, readonly string[]>()
+/** The last keys that the library has asked for in vain. It has checked their signatures, so they lead to its cookie. */
+const missedKeys = new LRUCache<string, true>(upTo(1_000))
 const storedBy = new WeakMap<object, StoredSessions<FastifyRequest>>()
 let isAttending = false
 
@@ -51,15 +65,17 @@ function attendHandlers(): void {
   if (isAttending) return
   isAttending = true
   subscribe('tracing:fastify.request.handler:start', message => {
-    const { request, reply } = message as { request: StoreRequest; reply: FastifyReply }
+    const { request, reply } = message as { request: FastifyRequest & StoreRequest; reply: FastifyReply }
     // Other plugins have a `request.session` too, and reading theirs might load it.
     const stored = storedBy.get(request.sessionStore as object)
     const session = stored && request.session
     if (stored === undefined || !session) return
     const view = carriedBy(session)
     if (attend(reply) && view !== undefined) keepAliveDuring(view, reply.raw)
+    if (view === undefined) guardChange(stored, request, reply.raw)
+    else stored.arrive(visitOf(request.raw), idInCookie(session), view)
     const { sessionId, encryptedSessionId = '' } = session
-    const cookies = Object.values(request.cookies ?? {}).map(String)
+    const cookies = cookiesOf(request)
     // The library replaces a cookie of an old form or secret without a save.
     if (view !== undefined && !cookies.some(value => value.endsWith(encryptedSessionId)))
       stored.guardCookie(reply.raw, sessionId, view, idInCookie(session))
@@ -69,6 +85,36 @@ function attendHandlers(): void {
     newIds.set(sessionId, cookies)
     reply.raw.once('close', () => newIds.delete(sessionId))
   })
+}
+
+/** See `StoredSessions.guardChange`. The library also deletes a cookie whose session it has not found. */
+function guardChange(
+  stored: StoredSessions<FastifyRequest>,
+  request: FastifyRequest,
+  res: ServerResponse | undefined,
+): void {
+  const visit = visitOf(request.raw)
+  const current = (): StoreRequest['session'] => (request as StoreRequest).session
+  const session = current()
+  const found = session ? carriedBy(session) : undefined
+  const isMissed = (value: string): boolean => missedKeys.has(anyKeyInCookie(value))
+  stored.arrive(visit, session && found ? idInCookie(session) : cookiesOf(request).find(isMissed), found)
+  stored.guardChange(res, visit, () => (current() ? viewIn(current()) : null))
+}
+
+/** Guards the cookie also if a hook responds before the handler, for example because the user is not logged in. */
+export function guardEarlyReplies(app: FastifyInstance): void {
+  app.addHook('onSend', (request, reply, _payload, done) => {
+    const stored = visitOf(request.raw).arrival
+      ? undefined
+      : storedBy.get((request as StoreRequest).sessionStore as object)
+    if (stored !== undefined) guardChange(stored, request, reply.raw)
+    done()
+  })
+}
+
+function cookiesOf({ cookies }: StoreRequest): string[] {
+  return Object.values(cookies ?? {}).map(String)
 }
 
 /** Lets the store know a reply. Returns false if it knows it already. */
@@ -98,7 +144,8 @@ function attend(reply: FastifyReply): boolean {
  * only reads the session writes nothing, except a new expiry that has moved by 5 % of the lifetime (`touchAfterMs`).
  *
  * {@link FastifySessionStore.plugin} is needed in two cases only: with `@fastify/session` before 11.1.2, where the last
- * write would win without it; and with `readOnly`, to refuse `session.destroy()` too.
+ * write would win without it; and with `readOnly`, to refuse `session.destroy()` too. If a hook responds before the handler,
+ * the store needs it or `routeCookie` to protect the cookie of a login from an older request.
  */
 export class FastifySessionStore {
   /**
@@ -121,6 +168,7 @@ export class FastifySessionStore {
         attend(reply)
         replies.run(reply, done)
       })
+      guardEarlyReplies(app)
     }
     Object.assign(this.plugin, { [Symbol.for('skip-override')]: true })
   }
@@ -129,7 +177,10 @@ export class FastifySessionStore {
   get(sid: string, callback?: Callback<[data?: any]>): void {
     respond(this.#stored, { sid }, callback, () => {
       const view = this.#stored.findLoaded(sid)
-      if (view === undefined) return null
+      if (view === undefined) {
+        missedKeys.set(sid, true)
+        return null
+      }
       const reply = this.#replies.getStore()
       if (reply !== undefined) {
         visitOf(reply.request.raw).views = new Map([[sid, view]])
@@ -179,7 +230,10 @@ export class FastifySessionStore {
     const res = visit.reply?.raw ?? nodeResponseOf(request?.raw)
     this.#stored.guardCookie(res, sid, base, idInCookie(data))
     // During `regenerate` the request still has its old session.
-    const isSuccessor = base === undefined && viewIn((request as StoreRequest | undefined)?.session) !== undefined
+    const old = base === undefined ? (request as StoreRequest | undefined)?.session : undefined
+    const isSuccessor = viewIn(old) !== undefined
+    if (old && old !== data) visit.hasAskedToEnd = true
+    if (base === undefined && request !== undefined) guardChange(this.#stored, request, res)
     const save = (): Promise<unknown> | undefined => {
       if (expected !== undefined && (expected.generation !== expected.sid || !this.#stored.findLoaded(expected.sid)))
         throw new SessionGoneError()
@@ -219,6 +273,10 @@ export class FastifySessionStore {
       return callback?.(null)
     }
     const responses = reply === undefined ? this.#stored.responsesOf(sid) : [reply.raw]
+    for (const res of responses) {
+      const { request } = (visitOf(res.req) as FastifyVisit).reply ?? {}
+      if (request !== undefined) guardChange(this.#stored, request, res)
+    }
     settle(this.#stored, { sid }, guarded(responses, callback), () => {
       // From 11.2 on, applications rely on `destroy` to end a session that another request has regenerated.
       if (this.#stored.isReplaced(sid) && this.#stored.findLoaded(sid) === undefined)

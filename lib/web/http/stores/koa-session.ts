@@ -47,8 +47,9 @@ export class KoaSessionStore {
     if (!(await untilFresh(this.#stored.sessions))) throw pausedTooOften()
     await this.#stored.load(key)
     const view = this.#stored.findLoaded(key)
-    if (view === undefined) return undefined
     const visit = visitIn(ctx)
+    this.#stored.arrive(visit, key, view)
+    if (view === undefined) return undefined
     remember(visit, key, view)
     visit.id = key
     const { res } = (ctx ?? {}) as Partial<Context>
@@ -70,6 +71,7 @@ export class KoaSessionStore {
     // A session that this request did not load is new, so no other member can have it.
     const needed = base !== undefined || ctx === undefined ? { sid: key, view: base } : undefined
     this.#stored.guardCookie(res, key, base)
+    if (base === undefined) this.#stored.guardChange(res, visit, () => visit.views?.get(key))
     await this.#write(ctx, needed, () => {
       const data = Object.fromEntries(Object.entries(session).filter(([name]) => !name.startsWith('_')))
       const cookie = cookieOf(session, maxAge, base ?? this.#stored.find(key))
@@ -84,8 +86,10 @@ export class KoaSessionStore {
   /** Resolves when other members have acknowledged the end of the session. */
   async destroy(key: string, { ctx }: KoaStoreContext = {}): Promise<void> {
     const isReadOnly = this.#isReadOnly(ctx)
-    // The session of a new visitor is stored nowhere. Loading it would fail while one of its owners hangs.
     const visit = visitIn(ctx)
+    visit.hasAskedToEnd = true
+    this.#stored.guardChange((ctx as Partial<Context> | undefined)?.res, visit, () => null)
+    // The session of a new visitor is stored nowhere. Loading it would fail while one of its owners hangs.
     const isNew =
       visit.views === undefined &&
       (ctx as { session?: { externalKey?: string } } | undefined)?.session?.externalKey === key

@@ -1,7 +1,6 @@
 import type { ServerResponse } from 'node:http'
 import { SessionUnavailableError } from '../../../base/errors.js'
 import { SendError } from '../../../channel/send-error.js'
-import { type PrivateCookies, pairOf } from '../cookies/shared-caches.js'
 import {
   breakResponse,
   corkOutput,
@@ -10,8 +9,9 @@ import {
   isResponseOver,
   replaceResponse,
 } from '../requests/held-response.js'
-import { guardHeaders, headersOf } from '../requests/node-headers.js'
+import { guardHeaders } from '../requests/node-headers.js'
 import { type OwnResponse, refusalOf, replaces } from '../requests/refusal.js'
+import { announce, type CookieChange, type GuardedCookie, lateCookies, libraryCookies } from './library-cookies.js'
 
 type Callback = (error?: unknown) => void
 
@@ -71,19 +71,20 @@ export function guardCookie(
   guard.cookies = first === undefined || first.ids[0] === sid ? [cookie] : [first, cookie]
 }
 
+/** See `StoredSessions.guardChange`. */
+export function guardChange(res: ServerResponse | undefined, getChange: () => CookieChange | undefined): void {
+  if (res !== undefined && !res.headersSent) guardOf(res).getChange = getChange
+}
+
 function guardOf(res: ServerResponse & { [GUARD]?: ResponseGuard }): ResponseGuard {
   res[GUARD] ??= new ResponseGuard(res)
   return res[GUARD]
 }
 
-interface GuardedCookie {
-  readonly ids: readonly string[]
-  isOutdated(): boolean
-}
-
 class ResponseGuard {
   beforeEarlyHeaders: (() => void) | undefined
   cookies: readonly GuardedCookie[] = []
+  getChange: (() => CookieChange | undefined) | undefined
   readonly #res: ServerResponse
   #pending = 0
   #uncork: (() => void) | undefined
@@ -151,14 +152,23 @@ class ResponseGuard {
     const res = this.#res
     if (!this.#isEnding) this.beforeEarlyHeaders?.()
     const refusal = this.#refusalFor(Number(args[0]))
-    if (refusal === undefined) {
-      if (!res.headersSent) for (const cookie of this.cookies) guardHeaders(res, args, libraryCookies(res, cookie))
-      return Reflect.apply(original, res, args)
-    }
+    if (refusal === undefined)
+      return res.headersSent ? Reflect.apply(original, res, args) : this.#sendHead(original, args)
     replaceResponse(res, refusal)
     // express-session passes the error on after the response, and Express then closes the connection.
     res.shouldKeepAlive = false
     return original.call(res, refusal.status)
+  }
+
+  #sendHead(original: ServerResponse['writeHead'], args: unknown[]): ServerResponse {
+    const res = this.#res
+    const change = this.getChange?.()
+    if (change !== undefined) guardHeaders(res, args, lateCookies(res, change))
+    for (const cookie of this.cookies) guardHeaders(res, args, libraryCookies(res, cookie))
+    const result = Reflect.apply(original, res, args)
+    // express-session sets its cookie only during that call.
+    if (change !== undefined) announce(res, change, this.cookies)
+    return result
   }
 
   /** The library has passed the error to the application. So a status from 500 on is that of its error page. */
@@ -173,30 +183,5 @@ class ResponseGuard {
     const breaks = res.headersSent && this.#refusalFor(res.statusCode) !== undefined
     if (breaks) breakResponse(res)
     return breaks
-  }
-}
-
-/** The cookies of a session library: the one with the id, and koa-session's signature of it. */
-function libraryCookies(res: ServerResponse, { ids, isOutdated }: GuardedCookie): PrivateCookies {
-  const forms = [...new Set([...ids, ...ids.map(encodeURIComponent)])]
-  // The value is the id, or the id with a signature after a dot.
-  const hasId = (cookie: string): boolean => {
-    const pair = pairOf(cookie)
-    return forms.some(id => pair.endsWith(`=${id}`) || pair.includes(`${id}.`))
-  }
-  const isSignature = (cookie: string): boolean => {
-    const name = /^([^=]+)\.sig=/.exec(cookie)?.[1]
-    return (
-      name !== undefined &&
-      headersOf(res)
-        .getSetCookie()
-        .some(one => one.startsWith(`${name}=`) && hasId(one))
-    )
-  }
-  const isRenewal = (res.req?.headers.cookie ?? '').split(';').some(hasId)
-  return {
-    has: cookie => hasId(cookie) || isSignature(cookie),
-    isRenewal,
-    isOutdated: () => isRenewal && isOutdated(),
   }
 }

@@ -12,6 +12,7 @@ import { checkNames, pick } from '../../../base/options.js'
 import { encodeText } from '../../../channel/wire/text.js'
 import { encodeValue } from '../../../channel/wire/value-codec.js'
 import { type AttributeScopeOptions, scopeOf } from '../../../sessions/session/attribute-scope.js'
+import type { CookieChanges } from '../../../sessions/session/cookie-changes.js'
 import { type CommitOptions, overridesOf } from '../../../sessions/session/delta-manager-options.js'
 import { digestOf, FORMER_ID } from '../../../sessions/session/former-ids.js'
 import { LINEAGE } from '../../../sessions/session/lineages.js'
@@ -27,8 +28,8 @@ import { responsesUsing, viewInUse } from '../requests/running-accesses.js'
 import { SessionAccess } from '../requests/session-access.js'
 import type { SessionHost } from '../requests/session-host.js'
 import { refuseTomcat } from '../requests/tomcat-routing.js'
-import { guardCookie } from './response-guard.js'
-import { callingVisit } from './store-visit.js'
+import { guardChange, guardCookie } from './response-guard.js'
+import { callingVisit, type StoreVisit } from './store-visit.js'
 import type { StoredCookie } from './stored-cookie.js'
 import {
   ageOf,
@@ -212,6 +213,10 @@ export class StoredSessions<R = never> {
     return this.#started.access
   }
 
+  get #changes(): CookieChanges | undefined {
+    return this.start.now?.sessions.lineages?.cookies
+  }
+
   get #started(): Started {
     if (this.start.now === undefined) throw startFailed()
     return this.start.now
@@ -269,6 +274,34 @@ export class StoredSessions<R = never> {
     const isOutdated = (): boolean =>
       view !== undefined && (!view.isValid || view.isRenamed || this.#access.isOutdated(view))
     guardCookie(res, sid, isOutdated, encoded)
+  }
+
+  /** Call it when a request gets its session. `sentId`: the id in its cookie, if that has a valid signature. `view`: what was found. */
+  arrive(visit: StoreVisit, sentId: string | undefined, view: Session | undefined): void {
+    visit.arrival ??= { atMs: this.#changes?.now() ?? 0, sentId, view }
+  }
+
+  /**
+   * Call it if the response may replace or delete the cookie, so that it does not undo a later login. `current` returns the view of the
+   * request's session if that is stored, or null if the request has no session any more.
+   */
+  guardChange(res: ServerResponse | undefined, visit: StoreVisit, current: () => Session | null | undefined): void {
+    guardChange(res, () => {
+      const changes = this.#changes
+      if (changes === undefined) return undefined
+      const { access, logins } = this.#started
+      const { atMs = changes.now(), sentId, view: found } = visit.arrival ?? {}
+      const view = current()
+      return {
+        changes,
+        atMs,
+        sentId,
+        hadUser: found?.principal !== undefined,
+        hasUser: view ? logins.hasUser(view) : false,
+        isMeant: view === null || visit.hasAskedToEnd === true,
+        discard: () => view && access.discard(view),
+      }
+    })
   }
 
   /** A view of the session. Undefined if it does not exist or has expired. */

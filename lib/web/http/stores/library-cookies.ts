@@ -1,0 +1,93 @@
+import type { ServerResponse } from 'node:http'
+import type { CookieChanges } from '../../../sessions/session/cookie-changes.js'
+import { IN_FLIGHT_MS } from '../../../sessions/session/former-ids.js'
+import { type PrivateCookies, pairOf } from '../cookies/shared-caches.js'
+import { headersOf } from '../requests/node-headers.js'
+
+// A store knows neither the name of its library's cookie nor how it is signed. So it finds the cookie by the session id in it.
+
+/** A session whose cookie the library may send. */
+export interface GuardedCookie {
+  /** The id, and its form in the cookie if that differs. */
+  readonly ids: readonly string[]
+  isOutdated(): boolean
+}
+
+/** A request whose response may replace or delete the cookie, as it is when the headers leave. */
+export interface CookieChange {
+  readonly changes: CookieChanges
+  /** When the library loaded the session, by {@link CookieChanges.now}. */
+  readonly atMs: number
+  /** The id that the client has sent, in the form that it has in the cookie. */
+  readonly sentId: string | undefined
+  readonly hadUser: boolean
+  readonly hasUser: boolean
+  /** Whether the application has ended the session. Libraries also change a cookie just because its session is gone. */
+  readonly isMeant: boolean
+  /** Reports that the client does not get its new session. */
+  discard(): void
+}
+
+/** koa-session signs a cookie with a second one. */
+const SIGNATURE = /\.sig$/
+
+/** The cookies for one session: the one with the id, and its signature. */
+export function libraryCookies(res: ServerResponse, { ids, isOutdated }: GuardedCookie): PrivateCookies {
+  const hasId = testFor(ids)
+  const isSignature = (name: string): boolean =>
+    SIGNATURE.test(name) &&
+    headersOf(res)
+      .getSetCookie()
+      .some(one => `${nameOf(one)}.sig` === name && hasId(one))
+  const isRenewal = sentPairs(res).some(hasId)
+  return {
+    has: cookie => hasId(cookie) || isSignature(nameOf(cookie)),
+    isRenewal,
+    isOutdated: () => isRenewal && isOutdated(),
+  }
+}
+
+/** The cookies that would undo a login which another response has given to the client. */
+export function lateCookies(res: ServerResponse, change: CookieChange): PrivateCookies {
+  const { changes, atMs, hasUser, isMeant } = change
+  const isLate = (pair: string): boolean =>
+    // The client may have sent this request before it got the new cookie.
+    changes.wouldLogOut(pair, atMs - IN_FLIGHT_MS, isMeant) || changes.mayHaveLoggedIn(pair, atMs)
+  const names = hasUser ? [] : sentPairs(res).filter(isLate).map(nameOf)
+  if (names.length > 0) change.discard()
+  return {
+    has: cookie => names.includes(nameOf(cookie).replace(SIGNATURE, '')),
+    isRenewal: false,
+    isOutdated: () => true,
+  }
+}
+
+/** Tells all members if the response has changed the cookie. A cookie's name and value stand for its id there. */
+export function announce(res: ServerResponse, change: CookieChange, guarded: readonly GuardedCookie[]): void {
+  const { changes, sentId, hadUser, hasUser } = change
+  const old = sentId === undefined ? undefined : sentPairs(res).find(testFor([sentId]))
+  const hasId = testFor(guarded.flatMap(({ ids }) => ids))
+  const next = headersOf(res)
+    .getSetCookie()
+    .map(pairOf)
+    .findLast(pair => (old === undefined ? hasId(pair) : nameOf(pair) === nameOf(old)))
+  if (next === undefined || next === old) return
+  changes.add({ id: old, hasUser: hadUser }, next === `${nameOf(next)}=` ? undefined : { id: next, hasUser })
+}
+
+/** Tests whether the value of a cookie is one of the ids, perhaps with a signature after a dot. */
+function testFor(ids: readonly string[]): (cookie: string) => boolean {
+  const forms = [...new Set([...ids, ...ids.map(encodeURIComponent)])]
+  return cookie => {
+    const pair = pairOf(cookie)
+    return forms.some(id => pair.endsWith(`=${id}`) || pair.includes(`${id}.`))
+  }
+}
+
+function sentPairs({ req }: ServerResponse): string[] {
+  return (req?.headers.cookie ?? '').split(';').map(pair => pair.trim())
+}
+
+function nameOf(cookie: string): string {
+  return cookie.slice(0, cookie.indexOf('='))
+}

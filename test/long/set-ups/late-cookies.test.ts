@@ -1,0 +1,120 @@
+import test, { type ExecutionContext } from 'ava'
+import { Browser, gate } from '../../conformance/adapter-suite.js'
+import { call } from '../../conformance/drop-in.js'
+import { type Midway, type Mount, mounts, regenerate } from '../../conformance/mounts.js'
+import { EMBEDDED, EXTERNAL, type SetUp } from '../../conformance/set-ups.js'
+
+/** Three servers. A path lists the steps of its request. `anew` is how Passport logs out. */
+async function openShop(t: ExecutionContext, setUp: Pick<SetUp, 'start'>, mount: Mount) {
+  const group = await setUp.start(t)
+  let wait = async (): Promise<void> => {}
+  let shown = ''
+  const midway: Midway = async (url, _session, current) => {
+    for (const step of url.split('/')) {
+      if (step === 'wait') await wait()
+      if (step === 'anew' || step === 'login') {
+        await regenerate(current(), mount.name).catch(() => {})
+        // koa-session keeps the attributes.
+        delete current().passport
+      }
+      if (step === 'login') current().passport = { user: 'ann' }
+      if (step === 'tell') current().note = ' (told)'
+      if (step === 'end' && !mount.hasStore) await call(current(), 'destroy')
+      if (step === 'who') shown = `${current().passport ? 'ann' : 'nobody'}${current().note ?? ''}`
+    }
+  }
+  const ports = await Promise.all(group.web.map(cluster => mount.serve(t, { cluster }, midway)))
+  const visit = async (browser: Browser, path: string, at = 1) => {
+    const answer = await group.settled(browser.at(ports[at] as number, path))
+    await group.elapse(100)
+    return answer
+  }
+  return {
+    group,
+    visit,
+    async begin(path: string): Promise<Browser> {
+      const browser = new Browser(ports[0] as number)
+      await visit(browser, path, 0)
+      return browser
+    },
+    /** Runs `meanwhile` while the request waits at the first server. */
+    async during(browser: Browser, path: string, meanwhile: () => Promise<unknown>): Promise<void> {
+      const [arrived, done] = [gate(), gate()]
+      wait = () => {
+        arrived.open()
+        return done.opened
+      }
+      const slow = browser.get(path)
+      await group.settled(arrived.opened)
+      await group.elapse(100)
+      await meanwhile()
+      done.open()
+      await group.settled(slow)
+      await group.elapse(100)
+    },
+    userOf: ({ cookies }: Browser): Promise<string> => visit(new Browser(0, cookies), '/who', 2).then(() => shown),
+  }
+}
+
+for (const setUp of [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTERNAL]) {
+  for (const mount of mounts.filter(({ hasStore }) => hasStore || setUp.kind === 'delta')) {
+    const title = `${setUp.name}, ${mount.name}`
+    // This library refuses to regenerate a session that has ended, and the application gets the error.
+    const refusesEnded = mount.name === '@fastify/session 11.2'
+
+    test(`${title}: a slow request without a user leaves the cookie of a later login`, async t => {
+      const shop = await openShop(t, setUp, mount)
+      for (const [first = '', slow = '', ...meanwhile] of [
+        ['/tell', '/wait/anew/tell', '/login'],
+        ['/tell', '/anew/tell/wait', '/login'],
+        ['/tell', '/wait/anew/tell', '/anew/tell', '/login', '/login'],
+        ['/login', '/wait/anew', '/anew', '/login'],
+        ['/login', '/anew/wait', '/login'],
+        ['/login', '/wait/end', '/end', '/who', '/login'],
+        ['/login', '/wait/anew/tell', '/end', '/who', '/login'],
+      ]) {
+        const browser = await shop.begin(first)
+        await shop.during(browser, slow, async () => {
+          for (const path of meanwhile) await shop.visit(browser, path)
+        })
+        t.regex(await shop.userOf(browser), /^ann/, [first, slow, ...meanwhile].join(' '))
+      }
+    })
+
+    test(`${title}: a request that arrives with the old cookie leaves the new one, but not for ever`, async t => {
+      const shop = await openShop(t, setUp, mount)
+      for (const first of ['/tell', '/login']) {
+        const browser = await shop.begin(first)
+        const { cookies } = new Browser(0, browser.cookies)
+        await shop.visit(browser, '/login', 0)
+        for (const path of ['/who', '/tell', '/refused']) {
+          browser.keep((await shop.visit(new Browser(0, cookies), path)).set)
+          t.regex(await shop.userOf(browser), /^ann/, first + path)
+        }
+        // This client has never got the response to its login.
+        const unlucky = new Browser(0, cookies)
+        await shop.group.elapse(10_000)
+        await shop.visit(unlucky, '/tell')
+        t.is(await shop.userOf(unlucky), 'nobody (told)')
+      }
+    })
+
+    test(`${title}: a login on another device does not cost a slow request its message`, async t => {
+      const shop = await openShop(t, setUp, mount)
+      const browser = await shop.begin('/login')
+      await shop.during(browser, '/anew/tell/wait', () => shop.begin('/login'))
+      t.is(await shop.userOf(browser), 'nobody (told)')
+    })
+
+    if (refusesEnded) continue
+    test(`${title}: a slow logout wins if the user only got a new id meanwhile`, async t => {
+      const shop = await openShop(t, setUp, mount)
+      // The others do not delete the cookie if the session has ended already.
+      for (const slow of ['/wait/anew/tell', ...(mount.name === 'koa-session' ? ['/wait/end'] : [])]) {
+        const browser = await shop.begin('/login')
+        await shop.during(browser, slow, () => shop.visit(browser, '/login'))
+        t.regex(await shop.userOf(browser), /^nobody/, slow)
+      }
+    })
+  }
+}

@@ -1,0 +1,62 @@
+import test from 'ava'
+import type { Clock } from '../../../../lib/base/runtime/runtime.js'
+import type { Channel } from '../../../../lib/channel/channel.js'
+import { encodeText } from '../../../../lib/channel/wire/text.js'
+import { CookieChanges } from '../../../../lib/sessions/session/cookie-changes.js'
+
+type Receive = (payload: Uint8Array) => string
+
+/** Two members. Each reading of their clock is a millisecond later. */
+function twoMembers() {
+  let nowMs = 0
+  const clock = { monotonic: () => ++nowMs } as Clock
+  const receivers: Receive[] = []
+  const topic = (_name: string, { receive }: { receive: Receive }) => {
+    const other = 2 - receivers.push(receive)
+    return { send: (payload: Uint8Array) => receivers[other]?.(payload) }
+  }
+  const begin = () => new CookieChanges(clock, { topic } as unknown as Channel)
+  return { here: begin(), there: begin(), receive: (text: string) => receivers[1]?.(encodeText(text)) }
+}
+
+const visitor = (id: string) => ({ id, hasUser: false })
+const user = (id: string) => ({ id, hasUser: true })
+
+test('another member knows whether a change of the cookie would log a client out', t => {
+  for (const [old, next, ifMeant, ifNotMeant] of [
+    [visitor('a'), user('b'), true, true],
+    [user('a'), user('b'), false, true],
+    [user('a'), visitor('b'), false, false],
+    [user('a'), undefined, false, false],
+    [visitor('other'), user('b'), false, false],
+  ] as const) {
+    const { here, there } = twoMembers()
+    const startMs = there.now()
+    here.add(old, next)
+    t.deepEqual([there.wouldLogOut('a', startMs, true), there.wouldLogOut('a', startMs, false)], [ifMeant, ifNotMeant])
+    t.false(there.wouldLogOut('a', there.now(), false), 'the request began later')
+  }
+})
+
+test('a login counts for the last four ids of its client', t => {
+  const { here, there } = twoMembers()
+  for (let id = 1; id < 5; id++) here.add(visitor(`${id}`), visitor(`${id + 1}`))
+  here.add(visitor('5'), user('6'))
+  t.deepEqual([there.hasLoggedIn('1', 0), there.hasLoggedIn('2', 0)], [false, true])
+})
+
+test('a deleted cookie can hide a login only if the application has principals', t => {
+  const { here, there } = twoMembers()
+  here.add(visitor('a'))
+  t.false(there.mayHaveLoggedIn('a', 0))
+  here.add({ id: undefined, hasUser: false }, user('b'))
+  t.true(there.mayHaveLoggedIn('a', 0))
+})
+
+test('a damaged notice is rejected', t => {
+  const { receive } = twoMembers()
+  const digest = 'x'.repeat(12)
+  t.is(receive(`user ${digest} ${digest}`), 'applied')
+  for (const text of ['', 'user', `guest ${digest} ${digest}`, `user ${digest}x `, `user ${digest} ${digest} more`])
+    t.is(receive(text), 'rejected', text)
+})
