@@ -20,6 +20,7 @@ interface Session {
   destroy(): Promise<void>
   changeId(): unknown
   login(principal: string): Promise<unknown>
+  logout(): Promise<unknown>
   save(): Promise<unknown>
 }
 
@@ -212,6 +213,21 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
     })
 
     if (isOwn) {
+      check('a slow one ends a new login of its own user, but not that of another', async (t, shop) => {
+        for (const [first, path, user] of [
+          ['/confirm', '/confirm', 'nobody'],
+          ['/enter', '/confirm', 'ann (confirmed)'],
+          ['/fill', '/confirm', 'ann (confirmed)'],
+        ] as const) {
+          for (const slow of ['/logout?wait', '/log-out?wait']) {
+            const browser = new Browser(shop.ports[0])
+            await shop.group.settled(browser.get(first))
+            await during(shop, browser, slow, () => browser.get(path))
+            t.is(await shop.userOf(browser), user, `${first} ${slow}`)
+          }
+        }
+      })
+
       for (const first of [[], ['/logout']]) {
         check(`a slow regenerate leaves the cookie of ${[...first, '/confirm'].join(' and ')}`, async (t, shop) => {
           const browser = await shop.logIn()
@@ -487,6 +503,7 @@ async function openShop(
       session.regenerate()
       request.session.note = ' (told)'
     },
+    'log-out': async session => void (await session.logout()),
     logout: session => session.destroy().then(() => 'destroyed'),
   }
   const serve = async (cluster: Cluster): Promise<number> => {

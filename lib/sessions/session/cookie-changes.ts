@@ -6,16 +6,18 @@ import { unlessStopped } from '../../channel/unless-stopped.js'
 import { decodeText, encodeText } from '../../channel/wire/text.js'
 import { digestOf, RecentTexts } from './former-ids.js'
 
-/**
- * What a response has done to the session cookie. `user`: it names a user now, and did not before. `kept`: it names one before and
- * after. `visitor`: it names none.
- */
-type Kind = 'user' | 'kept' | 'visitor' | 'deleted'
+/** The session that a cookie names. */
+interface Named {
+  readonly id: string | undefined
+  readonly principal: string | undefined
+}
+
+/** What a response has done to the cookie: it names a new user, the same user, no user as before, or no user any more. */
+type Kind = 'user' | 'kept' | 'visitor' | 'logout'
 
 /** How a client has got an id. */
 interface Origin {
   readonly atMs: number
-  readonly hasUser: boolean
   /** The digests of its last ids. */
   readonly before: readonly string[]
   /** How many ids it has got shortly after each other, without a login or logout. */
@@ -23,8 +25,8 @@ interface Origin {
 }
 
 const TOPIC = '~cookie-changes'
-/** The kind, and the digests of the old and the new id. Either can be missing. */
-const NOTICE = /^(user|kept|visitor|deleted) ([\w-]{12})? ([\w-]{12})?$/
+/** The kind, and the digests of the old and the new id. The new one is missing if the cookie was deleted. */
+const NOTICE = /^(user|kept|visitor|logout) ([\w-]{12}) ([\w-]{12})?$/
 /** For how many of a client's last ids a change counts. */
 const IDS_MAX = 4
 
@@ -44,8 +46,6 @@ export class CookieChanges {
   /** By the digest of an id. */
   readonly #origins: RecentTexts<Origin>
   #lastMs = Number.NEGATIVE_INFINITY
-  /** Whether a session had a principal. Otherwise the application may log users in without naming them. */
-  #hasUsers = false
 
   constructor(clock: Clock, channel: Channel) {
     this.#clock = clock
@@ -60,15 +60,14 @@ export class CookieChanges {
   }
 
   /** Tells all members of a response that changes the cookie. Without `next` it deletes it. */
-  add(old: { id: string | undefined; hasUser: boolean }, next?: { id: string; hasUser: boolean }): void {
-    if (old.id === undefined && next?.hasUser !== true) return
-    const kind: Kind = next === undefined ? 'deleted' : !next.hasUser ? 'visitor' : old.hasUser ? 'kept' : 'user'
-    const notice = [kind, old.id && digestOf(old.id), next && digestOf(next.id)].join(' ')
+  add(old: Named, next?: Named): void {
+    if (old.id === undefined) return
+    const notice = [kindOf(old.principal, next?.principal), digestOf(old.id), next?.id && digestOf(next.id)].join(' ')
     this.#apply(notice)
     unlessStopped(() => this.#topic.send(encodeText(notice)))
   }
 
-  /** Whether the client that had this id has logged in since then. */
+  /** Whether the client that had this id has got a new user since then. */
   hasLoggedIn(id: string | undefined, sinceMs: number): boolean {
     return this.#has('user', id, sinceMs)
   }
@@ -81,29 +80,35 @@ export class CookieChanges {
     return this.hasLoggedIn(id, sinceMs) || (!isMeant && this.#has('kept', id, sinceMs))
   }
 
-  /** Whether a response has deleted the cookie since then. A login after that cannot be traced to this id. */
-  mayHaveLoggedIn(id: string | undefined, sinceMs: number): boolean {
-    return this.#hasUsers && this.#has('deleted', id, sinceMs)
+  /**
+   * Whether a response has deleted the cookie of a user since then. A login after that cannot be traced to this id. `hadUser`: the caller
+   * knows of that user. The response may have found no session.
+   */
+  mayHaveLoggedIn(id: string | undefined, sinceMs: number, hadUser: boolean): boolean {
+    return this.#has('deleted logout', id, sinceMs) || (hadUser && this.#has('deleted visitor', id, sinceMs))
   }
 
-  #has(kind: Kind, id: string | undefined, sinceMs: number): boolean {
+  #has(kind: Kind | `deleted ${Kind}`, id: string | undefined, sinceMs: number): boolean {
     return this.#lastMs > sinceMs && id !== undefined && (this.#times.get(kind + digestOf(id)) ?? sinceMs) > sinceMs
   }
 
   #apply(notice: string): 'applied' | 'rejected' {
     const [, kind, old, next] = NOTICE.exec(notice) ?? []
-    if (kind === undefined) return 'rejected'
-    const hasUser = kind === 'user' || kind === 'kept'
-    this.#hasUsers ||= hasUser
-    if (old === undefined) return 'applied'
+    if (old === undefined) return 'rejected'
     const [origin, atMs] = [this.#origins.get(old), this.now()]
     const before = [...(origin?.before ?? []), old].slice(-IDS_MAX)
-    for (const digest of before) this.#times.add(kind + digest, atMs)
+    for (const digest of before) this.#times.add((next === undefined ? `deleted ${kind}` : kind) + digest, atMs)
     this.#lastMs = atMs
-    const changes = origin?.hasUser === hasUser && atMs - origin.atMs < PERIOD_MS ? origin.changes + 1 : 1
     if (next === undefined) return 'applied'
-    this.#origins.add(next, { atMs, hasUser, before, changes })
+    const earlier = origin !== undefined && atMs - origin.atMs < PERIOD_MS ? origin.changes : 0
+    const changes = kind === 'kept' || kind === 'visitor' ? earlier + 1 : 0
+    this.#origins.add(next, { atMs, before, changes })
     if (changes === CHANGES_MAX) warn('TRIBELINE_ID_CHANGES', TOO_OFTEN)
     return 'applied'
   }
+}
+
+function kindOf(before: string | undefined, after: string | undefined): Kind {
+  if (after === undefined) return before === undefined ? 'visitor' : 'logout'
+  return after === before ? 'kept' : 'user'
 }

@@ -2,6 +2,7 @@ import test, { type ExecutionContext } from 'ava'
 import { Browser, gate } from '../../conformance/adapter-suite.js'
 import { call } from '../../conformance/drop-in.js'
 import { type Midway, type Mount, mounts, regenerate } from '../../conformance/mounts.js'
+import type { Bag } from '../../conformance/session-libraries.js'
 import { EMBEDDED, EXTERNAL, type SetUp } from '../../conformance/set-ups.js'
 
 /** Three servers. A path lists the steps of its request. `anew` is how Passport logs out. */
@@ -12,15 +13,15 @@ async function openShop(t: ExecutionContext, setUp: Pick<SetUp, 'start'>, mount:
   const midway: Midway = async (url, _session, current) => {
     for (const step of url.split('/')) {
       if (step === 'wait') await wait()
-      if (step === 'anew' || step === 'login') {
+      if (['anew', 'login', 'bob'].includes(step)) {
         await regenerate(current(), mount.name).catch(() => {})
         // koa-session keeps the attributes.
         delete current().passport
       }
-      if (step === 'login') current().passport = { user: 'ann' }
+      if (step === 'login' || step === 'bob') current().passport = { user: step === 'bob' ? step : 'ann' }
       if (step === 'tell') current().note = ' (told)'
       if (step === 'end' && !mount.hasStore) await call(current(), 'destroy')
-      if (step === 'who') shown = `${current().passport ? 'ann' : 'nobody'}${current().note ?? ''}`
+      if (step === 'who') shown = `${(current().passport as Bag | undefined)?.user ?? 'nobody'}${current().note ?? ''}`
     }
   }
   const ports = await Promise.all(group.web.map(cluster => mount.serve(t, { cluster }, midway)))
@@ -103,6 +104,24 @@ for (const setUp of [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTER
       const shop = await openShop(t, setUp, mount)
       const browser = await shop.begin('/login')
       await shop.during(browser, '/anew/tell/wait', () => shop.begin('/login'))
+      t.is(await shop.userOf(browser), 'nobody (told)')
+    })
+
+    test(`${title}: a slow logout leaves the cookie of the next user`, async t => {
+      const shop = await openShop(t, setUp, mount)
+      const browser = await shop.begin('/login')
+      await shop.during(browser, '/wait/anew', () => shop.visit(browser, '/bob'))
+      t.is(await shop.userOf(browser), 'bob')
+    })
+
+    test(`${title}: a slow request begins a session although another one has deleted the cookie of a visitor`, async t => {
+      const shop = await openShop(t, setUp, mount)
+      await shop.begin('/login')
+      const browser = await shop.begin('/tell')
+      await shop.visit(new Browser(0, browser.cookies), '/end')
+      await shop.during(browser, '/wait/tell', () =>
+        shop.visit(browser, '/end').then(() => shop.visit(browser, '/who')),
+      )
       t.is(await shop.userOf(browser), 'nobody (told)')
     })
 

@@ -48,7 +48,7 @@ export class DerivedLogins {
   /** Whether the next {@link commit} is a login. The other members may have to be asked for that. */
   isLoginDue(session: Session): boolean {
     try {
-      const user = this.#userOf(session)
+      const user = this.#userIn(session)
       return user !== undefined && this.#hasChanged(session, user)
     } catch {
       // The commit reports the error of `principalOf`.
@@ -56,9 +56,10 @@ export class DerivedLogins {
     }
   }
 
-  /** Whether a session has a principal, or gets one with its next {@link commit}. */
-  hasUser(session: Session): boolean {
-    return !session.isInvalidated && (session.principal !== undefined || this.isLoginDue(session))
+  /** The principal that a session has, or gets with its next {@link commit}. */
+  userOf(session: Session): string | undefined {
+    if (session.isInvalidated) return undefined
+    return this.isLoginDue(session) ? this.#userIn(session) : session.principal
   }
 
   /** Call it if `regenerate` has given a new session attributes of one with this principal. */
@@ -70,7 +71,7 @@ export class DerivedLogins {
   /** As `SessionManager.commit`. Fails as `Users.login` does if the session has got a user. */
   commit(session: Session, options: CommitOptions): Promise<SendReceipt> | undefined {
     const { sessions, users } = this.#host
-    const user = this.#userOf(session)
+    const user = this.#userIn(session)
     if (this.#hasChanged(session, user)) {
       if (user !== undefined && users !== undefined) return this.#login(users, session, user, options)
       session.principal = user
@@ -91,7 +92,7 @@ export class DerivedLogins {
    */
   adopt(session: Session): void {
     try {
-      const user = principalIn(session) === undefined && isWritable(session) ? this.#userOf(session) : undefined
+      const user = principalIn(session) === undefined && isWritable(session) ? this.#userIn(session) : undefined
       if (user !== undefined) this.#reconcile(session, user)
     } catch {
       // The next commit reports the error.
@@ -102,7 +103,7 @@ export class DerivedLogins {
   #reconcile({ id }: Session, user: string): void {
     const { sessions } = this.#host
     const stored = sessions.find(id, this.#view)
-    if (stored === undefined || principalIn(stored) === user || this.#userOf(stored) !== user) return
+    if (stored === undefined || principalIn(stored) === user || this.#userIn(stored) !== user) return
     stored.principal = user
     sessions.commit(stored, { ack: 'none', detect: 'set' })?.catch(() => {})
   }
@@ -138,10 +139,10 @@ export class DerivedLogins {
 
   #storedUserOf({ key, id }: Session): string | undefined {
     const stored = key === undefined ? undefined : this.#host.sessions.find(id, this.#view)
-    return stored && this.#userOf(stored)
+    return stored && this.#userIn(stored)
   }
 
-  #userOf({ pendingDelta }: Session): string | undefined {
+  #userIn({ pendingDelta }: Session): string | undefined {
     if (this.#principalOf !== undefined) {
       const get = (_: object, name: string | symbol): unknown =>
         typeof name === 'string' ? pendingDelta.get(name) : undefined
@@ -165,7 +166,7 @@ function userIn(value: unknown): string | undefined {
 }
 
 /** Also if the request may not see it. */
-function principalIn(session: Session): string | undefined {
+export function principalIn(session: Session): string | undefined {
   const bytes = session.reserved(PRINCIPAL)
   return bytes && decodeText(bytes)
 }

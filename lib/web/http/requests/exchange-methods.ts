@@ -62,9 +62,18 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     return this.#replace(old, session)
   }
 
-  /** Whether another request has logged a user into a session that this one has loaded without a user. */
+  /** Whether another request has logged a new user into the session that this one has loaded. */
   #isLoggedInMeanwhile(view: Session): boolean {
-    return this.gate.access.isOvertaken(view) && this.cookies.hasMissedLogin()
+    const { access, sessions } = this.gate
+    if (!access.isOvertaken(view) || !this.cookies.hasMissedLogin()) return false
+    const found = this.cookies.foundPrincipal
+    return found === undefined || sessions.lineages?.principalOf(view) !== found
+  }
+
+  /** In place of the end of such a session, the request goes on with an empty one. */
+  #leaveToNewUser(view: Session): undefined {
+    if (view === this.loaded) this.regenerate(view, {})
+    forwardFrom(view)
   }
 
   successor(begins: boolean): RequestSession | undefined {
@@ -76,8 +85,9 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
   changed(): void {}
 
   destroy(session: Session): Promise<unknown> | undefined {
+    const isCurrent = session === this.loaded
     const receipt = this.endIfOpen(session)
-    if (session !== this.loaded) return receipt
+    if (!isCurrent) return receipt
     this.#isDestroyed = true
     this.facadeReplaced(undefined)
     return receipt
@@ -146,12 +156,14 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
   }
 
   logout(session: Session): Promise<SendReceipt | undefined> {
+    if (this.#isLoggedInMeanwhile(session)) return Promise.resolve(this.#leaveToNewUser(session))
     this.#endAfterSentId(session)
     this.cookies.end(session)
     return this.writes.holdFor(this.writes.runWhenFresh(session, () => this.#users().logout(session, this.gate.send)))
   }
 
   endSession(session: Session): Promise<SendReceipt> | undefined {
+    if (this.#isLoggedInMeanwhile(session)) return this.#leaveToNewUser(session)
     this.#endAfterSentId(session)
     this.cookies.end(session)
     return this.writes.run(() => this.#invalidate(session))

@@ -12,8 +12,8 @@ export class ResponseCookies<R> {
   isRenewed = false
   /** Whether `regenerate` or `changeId` was to keep attributes of a session that was not there any more. */
   hasKeptNothing = false
-  /** Whether the client's session had a principal when it was loaded. */
-  hasFoundUser = false
+  /** The principal of the client's session when it was loaded. */
+  foundPrincipal: string | undefined
   /** The cookies that no shared cache may keep. Undefined: there are none. */
   private: PrivateCookies | undefined
   readonly #gate: SessionGate<R>
@@ -115,13 +115,15 @@ export class ResponseCookies<R> {
     if (changes === undefined || !this.#changesCookie(session)) return false
     const { id } = this.sent
     const isMeant = session.isInvalidated || (this.isRenewed && !this.hasKeptNothing)
-    if (!changes.wouldLogOut(id, this.#sinceMs, isMeant) && !changes.mayHaveLoggedIn(id, this.#sinceMs)) return false
-    return !this.#gate.logins.hasUser(session)
+    const isLate =
+      changes.wouldLogOut(id, this.#sinceMs, isMeant) ||
+      changes.mayHaveLoggedIn(id, this.#sinceMs, this.foundPrincipal !== undefined)
+    return isLate && this.#gate.logins.userOf(session) === undefined
   }
 
-  /** Whether this request has found no user, and another response has given the client the cookie of a login. */
+  /** Whether another response has given the client the cookie of a new user. */
   hasMissedLogin(): boolean {
-    return !this.hasFoundUser && this.#gate.sessions.lineages?.cookies.hasLoggedIn(this.sent.id, this.#sinceMs) === true
+    return this.#gate.sessions.lineages?.cookies.hasLoggedIn(this.sent.id, this.#sinceMs) === true
   }
 
   #changesCookie(session: Session): boolean {
@@ -131,8 +133,8 @@ export class ResponseCookies<R> {
   #announce(session: Session): void {
     const changes = this.#gate.sessions.lineages?.cookies
     if (changes === undefined) return
-    const next = session.isInvalidated ? undefined : { id: session.id, hasUser: session.principal !== undefined }
-    changes.add({ id: this.sent.id, hasUser: this.hasFoundUser }, next)
+    const next = session.isInvalidated ? undefined : { id: session.id, principal: this.#gate.logins.userOf(session) }
+    changes.add({ id: this.sent.id, principal: this.foundPrincipal }, next)
     this.#sinceMs = changes.now()
   }
 

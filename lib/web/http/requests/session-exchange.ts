@@ -1,12 +1,12 @@
 import { SendError } from '../../../channel/send-error.js'
 import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
-import { PRINCIPAL } from '../../../sessions/session/principal.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { ViewOptions } from '../../../sessions/session/session-manager.js'
 import type { SentCookies } from '../cookies/session-cookie.js'
 import type { PrivateCookies } from '../cookies/shared-caches.js'
 import { type Admission, type Admitted, type GateRequest, PROCEED } from './admission.js'
 import { pausedTooOften, untilFresh } from './after-wait.js'
+import { principalIn } from './derived-logins.js'
 import { type OwnResponse, refusalOf, replaces, UNAVAILABLE } from './refusal.js'
 import { hasChanges, RequestWrites } from './request-writes.js'
 import { ResponseCookies } from './response-cookies.js'
@@ -137,7 +137,7 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
     let session = gate.find(this.cookies.sent, this.request, view)
     if (session !== undefined) this.use(session)
     else if (loaded !== undefined && gate.access.isUnknown(loaded.id)) session = loaded
-    this.cookies.hasFoundUser = session?.reserved(PRINCIPAL) !== undefined
+    this.cookies.foundPrincipal = session && principalIn(session)
     if (view?.readOnly === true) session?.freeze()
     if (session !== undefined) this.signOn?.hideUnapproved(session)
     return session

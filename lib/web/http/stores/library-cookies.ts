@@ -20,8 +20,9 @@ export interface CookieChange {
   readonly atMs: number
   /** The id that the client has sent, in the form that it has in the cookie. */
   readonly sentId: string | undefined
-  readonly hadUser: boolean
-  readonly hasUser: boolean
+  /** The principals of the session that the request has found, and of the one that it has now. */
+  readonly before: string | undefined
+  readonly after: string | undefined
   /** Whether the application has ended the session. Libraries also change a cookie just because its session is gone. */
   readonly isMeant: boolean
   /** Reports that the client does not get its new session. */
@@ -49,11 +50,11 @@ export function libraryCookies(res: ServerResponse, { ids, isOutdated }: Guarded
 
 /** The cookies that would undo a login which another response has given to the client. */
 export function lateCookies(res: ServerResponse, change: CookieChange): PrivateCookies {
-  const { changes, atMs, hasUser, isMeant } = change
+  const { changes, atMs, before, after, isMeant } = change
   const isLate = (pair: string): boolean =>
     // The client may have sent this request before it got the new cookie.
-    changes.wouldLogOut(pair, atMs - IN_FLIGHT_MS, isMeant) || changes.mayHaveLoggedIn(pair, atMs)
-  const names = hasUser ? [] : sentPairs(res).filter(isLate).map(nameOf)
+    changes.wouldLogOut(pair, atMs - IN_FLIGHT_MS, isMeant) || changes.mayHaveLoggedIn(pair, atMs, before !== undefined)
+  const names = after !== undefined ? [] : sentPairs(res).filter(isLate).map(nameOf)
   if (names.length > 0) change.discard()
   return {
     has: cookie => names.includes(nameOf(cookie).replace(SIGNATURE, '')),
@@ -63,16 +64,16 @@ export function lateCookies(res: ServerResponse, change: CookieChange): PrivateC
 }
 
 /** Tells all members if the response has changed the cookie. A cookie's name and value stand for its id there. */
-export function announce(res: ServerResponse, change: CookieChange, guarded: readonly GuardedCookie[]): void {
-  const { changes, sentId, hadUser, hasUser } = change
+export function announce(res: ServerResponse, { changes, sentId, before, after }: CookieChange): void {
   const old = sentId === undefined ? undefined : sentPairs(res).find(testFor([sentId]))
-  const hasId = testFor(guarded.flatMap(({ ids }) => ids))
+  if (old === undefined) return
+  const name = nameOf(old)
   const next = headersOf(res)
     .getSetCookie()
     .map(pairOf)
-    .findLast(pair => (old === undefined ? hasId(pair) : nameOf(pair) === nameOf(old)))
+    .findLast(pair => nameOf(pair) === name)
   if (next === undefined || next === old) return
-  changes.add({ id: old, hasUser: hadUser }, next === `${nameOf(next)}=` ? undefined : { id: next, hasUser })
+  changes.add({ id: old, principal: before }, next === `${name}=` ? undefined : { id: next, principal: after })
 }
 
 /** Tests whether the value of a cookie is one of the ids, perhaps with a signature after a dot. */

@@ -167,7 +167,7 @@ class ResponseGuard {
     for (const cookie of this.cookies) guardHeaders(res, args, libraryCookies(res, cookie))
     const result = Reflect.apply(original, res, args)
     // express-session sets its cookie only during that call.
-    if (change !== undefined) announce(res, change, this.cookies)
+    if (change !== undefined) announce(res, change)
     return result
   }
 

@@ -296,8 +296,8 @@ export class StoredSessions<R = never> {
         changes,
         atMs,
         sentId,
-        hadUser: found?.principal !== undefined,
-        hasUser: view ? logins.hasUser(view) : false,
+        before: found?.principal,
+        after: view ? logins.userOf(view) : undefined,
         isMeant: view === null || visit.hasAskedToEnd === true,
         discard: () => view && access.discard(view),
       }

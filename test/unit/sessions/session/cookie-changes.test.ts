@@ -19,13 +19,14 @@ function twoMembers() {
   return { here: begin(), there: begin(), receive: (text: string) => receivers[1]?.(encodeText(text)) }
 }
 
-const visitor = (id: string) => ({ id, hasUser: false })
-const user = (id: string) => ({ id, hasUser: true })
+const visitor = (id: string) => ({ id, principal: undefined })
+const user = (id: string, principal = 'ann') => ({ id, principal })
 
 test('another member knows whether a change of the cookie would log a client out', t => {
   for (const [old, next, ifMeant, ifNotMeant] of [
     [visitor('a'), user('b'), true, true],
     [user('a'), user('b'), false, true],
+    [user('a'), user('b', 'bob'), true, true],
     [user('a'), visitor('b'), false, false],
     [user('a'), undefined, false, false],
     [visitor('other'), user('b'), false, false],
@@ -45,12 +46,12 @@ test('a login counts for the last four ids of its client', t => {
   t.deepEqual([there.hasLoggedIn('1', 0), there.hasLoggedIn('2', 0)], [false, true])
 })
 
-test('a deleted cookie can hide a login only if the application has principals', t => {
+test('a deleted cookie can hide a login only if it named a user', t => {
   const { here, there } = twoMembers()
   here.add(visitor('a'))
-  t.false(there.mayHaveLoggedIn('a', 0))
-  here.add({ id: undefined, hasUser: false }, user('b'))
-  t.true(there.mayHaveLoggedIn('a', 0))
+  here.add(user('b'))
+  const hides = (id: string, hadUser: boolean): boolean => there.mayHaveLoggedIn(id, 0, hadUser)
+  t.deepEqual([hides('a', false), hides('a', true), hides('b', false)], [false, true, true])
 })
 
 test('a damaged notice is rejected', t => {
