@@ -219,14 +219,30 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
           ['/enter', '/confirm', 'ann (confirmed)'],
           ['/fill', '/confirm', 'ann (confirmed)'],
         ] as const) {
-          for (const slow of ['/logout?wait', '/log-out?wait']) {
+          for (const [slow, at] of [
+            ['/logout?wait', 0],
+            ['/log-out?wait', setUp.kind === 'tomcat' ? 0 : 1],
+          ] as const) {
             const browser = new Browser(shop.ports[0])
             await shop.group.settled(browser.get(first))
-            await during(shop, browser, slow, () => browser.get(path))
+            await during(shop, browser, slow, () => browser.at(shop.ports[at], path))
             t.is(await shop.userOf(browser), user, `${first} ${slow}`)
           }
         }
       })
+
+      check(
+        'a slow one also ends a session whose thief has changed the id and logged in with the old one',
+        async (t, shop) => {
+          const victim = await shop.logIn()
+          const [thief, decoy] = [
+            new Browser(shop.ports[1], victim.cookies),
+            new Browser(shop.ports[1], victim.cookies),
+          ]
+          await during(shop, victim, '/log-out?wait', () => thief.get('/rename').then(() => decoy.get('/enter')))
+          t.is(await shop.userOf(thief), 'nobody')
+        },
+      )
 
       for (const first of [[], ['/logout']]) {
         check(`a slow regenerate leaves the cookie of ${[...first, '/confirm'].join(' and ')}`, async (t, shop) => {

@@ -8,6 +8,7 @@ import session from '../../lib/web/http/express-session.js'
 import { clusterSession, type RequestSession, sessionOf } from '../../lib/web/http/index.js'
 import { Browser, secret } from '../conformance/adapter-suite.js'
 import { call, serveWith } from '../conformance/drop-in.js'
+import { type Mount, mounts } from '../conformance/mounts.js'
 import { libraryCopy } from '../helpers/library-copy.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
 import { oneManager } from '../helpers/session-managers.js'
@@ -87,6 +88,24 @@ test.serial('a function on the session of the replacement for express-session gi
   })
   t.is((await new Browser(port).get('/')).text, '"function"')
   t.true(warn.calledWithMatch('"greet"', { code: 'TRIBELINE_FUNCTION_ATTRIBUTE' }))
+})
+
+// A process gives that warning only once, so this test is first.
+test.serial('with a store, logins and logouts in turn lead to no warning about new ids', async t => {
+  const warn = sinon.stub(process, 'emitWarning')
+  t.teardown(() => warn.restore())
+  const { serve } = mounts.find(({ name }) => name === 'express-session') as Mount
+  // As Passport logs out.
+  const browser = new Browser(
+    await serve(t, { cluster: await memberWithPeer(t) }, async (url, session) => {
+      if (url !== '/logout') return
+      delete session.passport
+      await call(session, 'save')
+      await call(session, 'regenerate')
+    }),
+  )
+  for (let count = 0; count < 24; count++) await browser.get(count % 2 === 0 ? '/?passport={"user":"ann"}' : '/logout')
+  t.false(warn.calledWithMatch('new session id'))
 })
 
 test.serial('a new id in every request leads to a warning, and a few new ids do not', async t => {

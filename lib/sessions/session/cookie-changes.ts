@@ -67,9 +67,9 @@ export class CookieChanges {
     unlessStopped(() => this.#topic.send(encodeText(notice)))
   }
 
-  /** Whether the client that had this id has got a new user since then. */
-  hasLoggedIn(id: string | undefined, sinceMs: number): boolean {
-    return this.#has('user', id, sinceMs)
+  /** Whether the session with this id has gone to a new user since then. Not if its former user goes on under another id. */
+  hasNewUser(id: string | undefined, sinceMs: number, hadUser: boolean): boolean {
+    return this.#has('user', id, sinceMs) && !(hadUser && this.#has('kept', id, sinceMs))
   }
 
   /**
@@ -77,7 +77,7 @@ export class CookieChanges {
    * has ended the session. That must also hold if the user only has a new id by now.
    */
   wouldLogOut(id: string | undefined, sinceMs: number, isMeant: boolean): boolean {
-    return this.hasLoggedIn(id, sinceMs) || (!isMeant && this.#has('kept', id, sinceMs))
+    return this.#has('user', id, sinceMs) || (!isMeant && this.#has('kept', id, sinceMs))
   }
 
   /**

@@ -64,10 +64,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
 
   /** Whether another request has logged a new user into the session that this one has loaded. */
   #isLoggedInMeanwhile(view: Session): boolean {
-    const { access, sessions } = this.gate
-    if (!access.isOvertaken(view) || !this.cookies.hasMissedLogin()) return false
-    const found = this.cookies.foundPrincipal
-    return found === undefined || sessions.lineages?.principalOf(view) !== found
+    return this.gate.access.isOvertaken(view) && this.cookies.hasMissedLogin()
   }
 
   /** In place of the end of such a session, the request goes on with an empty one. */

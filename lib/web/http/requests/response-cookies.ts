@@ -123,7 +123,13 @@ export class ResponseCookies<R> {
 
   /** Whether another response has given the client the cookie of a new user. */
   hasMissedLogin(): boolean {
-    return this.#gate.sessions.lineages?.cookies.hasLoggedIn(this.sent.id, this.#sinceMs) === true
+    return (
+      this.#gate.sessions.lineages?.cookies.hasNewUser(
+        this.sent.id,
+        this.#sinceMs,
+        this.foundPrincipal !== undefined,
+      ) === true
+    )
   }
 
   #changesCookie(session: Session): boolean {

@@ -7,7 +7,7 @@ export interface StoreVisit {
   /** The id with which the library began the request. */
   id?: string | undefined
   /** See `StoredSessions.arrive`. */
-  arrival?: { readonly atMs: number; readonly sentId: string | undefined; readonly view: Session | undefined }
+  arrival?: { readonly atMs: number; readonly sentId: string | undefined; readonly principal: string | undefined }
   /** Whether the application has asked for a new session or for the end of its own, which need not be stored. */
   hasAskedToEnd?: boolean
   /** By id, the sessions that were loaded or saved, if the library's object does not lead to them. */

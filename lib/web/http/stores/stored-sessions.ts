@@ -278,7 +278,7 @@ export class StoredSessions<R = never> {
 
   /** Call it when a request gets its session. `sentId`: the id in its cookie, if that has a valid signature. `view`: what was found. */
   arrive(visit: StoreVisit, sentId: string | undefined, view: Session | undefined): void {
-    visit.arrival ??= { atMs: this.#changes?.now() ?? 0, sentId, view }
+    visit.arrival ??= { atMs: this.#changes?.now() ?? 0, sentId, principal: view?.principal }
   }
 
   /**
@@ -290,13 +290,13 @@ export class StoredSessions<R = never> {
       const changes = this.#changes
       if (changes === undefined) return undefined
       const { access, logins } = this.#started
-      const { atMs = changes.now(), sentId, view: found } = visit.arrival ?? {}
+      const { atMs = changes.now(), sentId, principal: before } = visit.arrival ?? {}
       const view = current()
       return {
         changes,
         atMs,
         sentId,
-        before: found?.principal,
+        before,
         after: view ? logins.userOf(view) : undefined,
         isMeant: view === null || visit.hasAskedToEnd === true,
         discard: () => view && access.discard(view),

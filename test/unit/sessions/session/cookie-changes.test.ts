@@ -43,7 +43,7 @@ test('a login counts for the last four ids of its client', t => {
   const { here, there } = twoMembers()
   for (let id = 1; id < 5; id++) here.add(visitor(`${id}`), visitor(`${id + 1}`))
   here.add(visitor('5'), user('6'))
-  t.deepEqual([there.hasLoggedIn('1', 0), there.hasLoggedIn('2', 0)], [false, true])
+  t.deepEqual([there.hasNewUser('1', 0, false), there.hasNewUser('2', 0, false)], [false, true])
 })
 
 test('a deleted cookie can hide a login only if it named a user', t => {
