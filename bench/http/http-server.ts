@@ -13,6 +13,7 @@ import { AdminService } from '../../lib/admin/index.js'
 import { diskStorage } from '../../lib/backends/embedded/disk/index.js'
 import { postgresHome } from '../../lib/backends/postgres/index.js'
 import { redisHome } from '../../lib/backends/redis/index.js'
+import { nextTurn } from '../../lib/base/runtime/node-clock.js'
 import { type Cluster, createCluster, type SessionsOptions } from '../../lib/index.js'
 import { clusterSession } from '../../lib/web/http/adapters/node.js'
 import { routeCookie, TribelineStore } from '../../lib/web/http/express.js'
@@ -158,12 +159,15 @@ async function expressApp(config: HttpServerConfig): Promise<Express> {
 interface FastifyApp {
   readonly server: Server
   register(plugin: unknown, options?: object): Promise<unknown>
+  addHook(name: 'onRequest', hook: (request: unknown, reply: unknown, next: () => void) => void): void
   get(path: string, handler: (req: { session?: Bag }) => Promise<unknown>): void
   listen(options: { port: number; host: string }): Promise<unknown>
 }
 
 async function fastifyServer(config: HttpServerConfig): Promise<Server> {
   const app = (load('fastify') as (options?: object) => FastifyApp)()
+  // As our middleware does, so that the differences to these two show what sessions cost.
+  if (['none', 'floor'].includes(config.stack)) app.addHook('onRequest', (_request, _reply, next) => nextTurn(next))
   if (config.stack === 'middleware') {
     await app.register(fastifySession, await middlewareOptions(config))
   } else if (config.stack === 'floor') {

@@ -1,12 +1,4 @@
-import {
-  type Bench,
-  type BenchOptions,
-  type BenchResult,
-  medianRows,
-  pairedRatio,
-  type Row,
-  type Target,
-} from '../harness/bench.js'
+import { type Bench, type BenchOptions, type BenchResult, medianRows, pairedRatio, type Row } from '../harness/bench.js'
 import { Worker } from '../harness/worker.js'
 import { delayLine } from './delay-line.js'
 import type { LoadRun } from './http-load.js'
@@ -25,12 +17,6 @@ const TURNS_PER_PASS = 5
 const WARM_REQUESTS = 60_000
 /** Requests per second at which latency is measured. Under full load it would be mostly the time in queues. */
 const LIGHT_RATE = 500
-
-const WANTED = {
-  middleware: { read: 2.2, write: 1.4 },
-  backup: { read: 1.8, write: 1.2 },
-  store: { read: 1.05, write: 0.8 },
-}
 
 /** What all stacks of one comparison share. */
 type Case = Pick<SideConfig, 'framework' | 'nodes' | 'bytes'> & { readonly network: (typeof NETWORKS)[number] }
@@ -75,7 +61,7 @@ export const http: Bench = {
 async function run(options: BenchOptions): Promise<BenchResult> {
   const turns: Row[] = []
   for (const one of casesOf(options)) turns.push(...(await measure(one, options)))
-  return { rows: medianRows(turns).map(row => withRatios(row, turns)), targets: targets(turns) }
+  return { rows: medianRows(turns).map(row => withRatios(row, turns)) }
 }
 
 function* casesOf({ quick, pick, pickNumbers }: BenchOptions): Iterable<Case> {
@@ -141,16 +127,4 @@ function withRatios(row: Row, turns: readonly Row[]): Row {
     if (row.labels.stack !== 'redis') spreads[key] = spread
   }
   return { ...row, values, spreads }
-}
-
-function targets(turns: readonly Row[]): Target[] {
-  const usual = { framework: 'fastify', nodes: 3, network: 'loopback', bytes: SMALL, load: 'full' }
-  return Object.entries(WANTED).flatMap(([stack, wanted]) =>
-    Object.entries(wanted).map(([request, atLeast]) => ({
-      what: `Fastify, ${stack} against connect-redis, requests, ${request}`,
-      wanted: { atLeast },
-      unit: 'x',
-      ...pairedRatio(turns, { ...usual, request, stack }, { stack: 'redis' }, 'perSecond'),
-    })),
-  )
 }

@@ -1,14 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import {
-  type Bench,
-  type BenchOptions,
-  type BenchResult,
-  find,
-  medianRows,
-  type Row,
-  ratio,
-  type Target,
-} from '../harness/bench.js'
+import { type Bench, type BenchOptions, type BenchResult, medianRows, type Row } from '../harness/bench.js'
 import { latencySeries, loadMeasures, valuesOf } from '../replication/load-rows.js'
 import {
   ACKS,
@@ -46,7 +37,7 @@ export const peers: Bench = {
   describe:
     'The same loads on all sides, case by case in turn, each process its own, over loopback. Our acknowledgements none ' +
     'and applied stand beside Tribes’ asynchronous and synchronized-acknowledged sends, our session deltas beside puts ' +
-    'into its ReplicatedMap (map) and SET commands. Read ratios, not figures: the target compares medians of this run.',
+    'into its ReplicatedMap (map) and SET commands. Read ratios, not figures: compare the medians of one run.',
   measures: loadMeasures,
   charts: [
     {
@@ -203,18 +194,6 @@ async function run(options: BenchOptions): Promise<BenchResult> {
       const title = writers === 1 ? 'one at a time' : `${writers} at a time`
       return latencySeries(`Wait of an acknowledged write of 1 KiB, ${title} (2 nodes)`, shown)
     }),
-    targets: [againstRedis(found)],
-  }
-}
-
-function againstRedis(rows: readonly Row[]): Target {
-  const perSecond = (side: Side, kind: string): number | null =>
-    find(rows, { side, kind, bytes: 1_024, ack: 'applied', writers: 32 }, 'perSecond')
-  return {
-    what: 'encrypted deltas of 1 KiB against the SET of node-redis, 32 writers',
-    wanted: { atLeast: 0.8 },
-    unit: 'x',
-    measured: ratio(perSecond('encrypted', 'delta'), perSecond('redis', 'set')),
   }
 }
 

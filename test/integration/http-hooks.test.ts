@@ -1,10 +1,13 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import test, { type ExecutionContext } from 'ava'
 import type { RequestHandler } from 'express'
 import theirs from 'express-session'
+import fastify from 'fastify'
 import sinon from 'sinon'
 import type { Cluster } from '../../lib/index.js'
 import * as store from '../../lib/web/http/express.js'
 import session from '../../lib/web/http/express-session.js'
+import { fastifySession } from '../../lib/web/http/fastify.js'
 import { clusterSession, type RequestSession, sessionOf } from '../../lib/web/http/index.js'
 import { Browser, secret } from '../conformance/adapter-suite.js'
 import { call, serveWith } from '../conformance/drop-in.js'
@@ -88,6 +91,18 @@ test.serial('a function on the session of the replacement for express-session gi
   })
   t.is((await new Browser(port).get('/')).text, '"function"')
   t.true(warn.calledWithMatch('"greet"', { code: 'TRIBELINE_FUNCTION_ATTRIBUTE' }))
+})
+
+test.serial('with Fastify, each of parallel requests keeps its async context, also under fake timers', async t => {
+  const context = new AsyncLocalStorage<string>()
+  const app = fastify().addHook('onRequest', ({ url }, _reply, next) => context.run(url, next))
+  await app.register(fastifySession, { cluster: oneManager(), secret })
+  app.get('/*', async () => context.getStore())
+  await app.ready()
+  const timers = sinon.useFakeTimers({ toFake: ['setImmediate'] })
+  t.teardown(() => timers.restore())
+  const bodies = await Promise.all(['/a', '/b'].map(async url => (await app.inject(url)).body))
+  t.deepEqual(bodies, ['/a', '/b'])
 })
 
 // A process gives that warning only once, so this test is first.

@@ -74,7 +74,10 @@ export function steadyMs(): number {
   return performance.now()
 }
 
+/** The fake timers of an application's tests must not stop its requests. */
+const realImmediate = setImmediate
+
 /** Runs `run` in the next round of the event loop, when what has come from the sockets in this one is read. */
 export function nextTurn(run: () => void): void {
-  setImmediate(run)
+  realImmediate(run)
 }
