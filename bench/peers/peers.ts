@@ -37,7 +37,7 @@ export const peers: Bench = {
   describe:
     'The same loads on all sides, case by case in turn, each process its own, over loopback. Our acknowledgements none ' +
     'and applied stand beside Tribes’ asynchronous and synchronized-acknowledged sends, our session deltas beside puts ' +
-    'into its ReplicatedMap (map) and SET commands. Read ratios, not figures: compare the medians of one run.',
+    'into its ReplicatedMap (map) and SET commands. Compare only rows of one run.',
   measures: loadMeasures,
   charts: [
     {

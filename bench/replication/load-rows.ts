@@ -8,10 +8,10 @@ export const loadMeasures: readonly Measure[] = [
   { key: 'p50Ms', title: 'wait p50', unit: 'ms', better: 'less' },
   { key: 'p99Ms', title: 'p99', unit: 'ms', better: 'less' },
   { key: 'p999Ms', title: 'p99.9', unit: 'ms', better: 'less' },
-  { key: 'cpuSecondsPerMillion', title: 'CPU', unit: 'CPU s/M', better: 'less' },
+  { key: 'cpuSecondsPerMillion', title: 'cost', unit: 'CPU s/M', better: 'less' },
   { key: 'peakMiB', title: 'peak', unit: 'MiB', better: 'less' },
-  { key: 'inversions', title: 'inverted', unit: '', better: 'less' },
-  { key: 'short', title: 'not met', unit: '', better: 'less' },
+  { key: 'inversions', title: 'writes out of order', unit: '', better: 'less' },
+  { key: 'short', title: 'not acknowledged', unit: '', better: 'less' },
 ]
 
 /** The figures of a row. */
