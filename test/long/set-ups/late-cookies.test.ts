@@ -82,6 +82,15 @@ for (const setUp of [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTER
       }
     })
 
+    test(`${title}: a new session that its client does not get is reported`, async t => {
+      const shop = await openShop(t, setUp, mount)
+      const discarded: string[] = []
+      shop.group.web[0].sessions.on('discarded', ({ names }) => discarded.push(...names))
+      const browser = await shop.begin('/tell')
+      await shop.during(browser, '/anew/tell/wait', () => shop.visit(browser, '/login'))
+      t.true(discarded.includes('note'))
+    })
+
     test(`${title}: a request that arrives with the old cookie leaves the new one, but not for ever`, async t => {
       const shop = await openShop(t, setUp, mount)
       for (const first of ['/tell', '/login']) {
