@@ -98,7 +98,11 @@ function guardChange(
   const session = current()
   const found = session ? carriedBy(session) : undefined
   const isMissed = (value: string): boolean => missedKeys.has(anyKeyInCookie(value))
-  stored.arrive(visit, session && found ? idInCookie(session) : cookiesOf(request).find(isMissed), found)
+  stored.arrive(
+    visit,
+    session && found ? idInCookie(session) : cookiesOf(request as StoreRequest).find(isMissed),
+    found,
+  )
   stored.guardChange(res, visit, () => (current() ? viewIn(current()) : null))
 }
 
