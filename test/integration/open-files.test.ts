@@ -3,8 +3,8 @@ import { promisify } from 'node:util'
 import test from 'ava'
 
 /**
- * Uses up all file descriptors before each of two dials, because Node may close one of its own late. No packet leaves, because
- * there is no socket.
+ * Makes two dials without a free file descriptor. Node's other threads open and close files at any time, so one can become free
+ * after the program has used up all. A dial that connects therefore does not count.
  */
 const PROGRAM = `
   import { openSync } from 'node:fs'
@@ -13,11 +13,14 @@ const PROGRAM = `
   const { endpoint, close } = await network.listen({ host: '127.0.0.1', port: 0 }, () => ({ data() {}, closed() {} }))
   process.on('warning', ({ code, message }) => console.log(code, message))
   console.log('start')
-  for (const _ of [1, 2]) {
+  for (let dials = 0, failed = 0; failed < 2 && dials < 100; dials++) {
     try {
       for (;;) openSync('/dev/null')
     } catch {}
-    console.log(await new Promise(closed => network.connect(endpoint, 1000, { data() {}, closed })))
+    const end = await new Promise(closed => network.connect(endpoint, 1000, { opened: closed, data() {}, closed }))
+    if (end === undefined) continue
+    console.log(end)
+    failed++
   }
   close()
 `
