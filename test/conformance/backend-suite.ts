@@ -159,6 +159,31 @@ export function backendSuite(test: Register, setUp: SetUp): void {
     },
   )
 
+  check('unknown: a session that is over soon after its last change does not count as missing', async (t, group) => {
+    const [a, b, c] = group.web
+    const front = frontEndsOf(a)[0] as FrontEnd
+    const [here, there] = [await front.serve(t, a), await front.serve(t, b)]
+    for (const [why, laterMs] of [
+      ['expired', 15_000],
+      // A database remembers an end for 30 seconds.
+      ['ended', 35_000],
+    ] as const) {
+      const browser = new Browser(here)
+      let id = ''
+      a.sessions.once('created', event => (id = event.id))
+      await group.settled(cartAt(browser, here, '/?cart=tea'))
+      if (why === 'ended') await group.settled(c.users.end(id))
+      else {
+        const session = Object.assign(a.sessions.find(id) as Session, { maxInactiveInterval: 1 })
+        await group.settled(a.sessions.commit(session))
+      }
+      await group.elapse(laterMs)
+      // The first request may find a copy in the cache.
+      for (const _twice of [1, 2])
+        t.is(await group.settled(cartAt(new Browser(0, browser.cookies), there)), 'none', why)
+    }
+  })
+
   check('restart of all: visitors find their sessions, or get new ones at once', async (t, group) => {
     const visitors = (await visitorsOf(t, group, group.web[0], group.web[1])).all
     await group.elapse(500)

@@ -12,6 +12,7 @@ import type { CompositeStore } from '../../sessions/contract/composite-store.js'
 import type { BackendContext, SessionBackend, SessionState } from '../../sessions/contract/session-backend.js'
 import type { Topology } from '../../sessions/contract/topology.js'
 import { idIn, PUBLIC_ID } from '../../sessions/session/session.js'
+import { ComingWrites } from './coming-writes.js'
 import type { ReadFormer } from './former-session.js'
 import { GridIndex } from './grid-index.js'
 import { GridStore, type GridStoreDeps } from './grid-store.js'
@@ -79,7 +80,7 @@ export class GridBackend implements SessionBackend {
       // Otherwise writes wait until the grid responds.
       failsFast: sessions.onShortfall === 'throw',
       clusterMs: () => channel.clusterTime(),
-      isPresent: writer => channel.members.some(({ id }) => writerIn(id) === writer),
+      coming: new ComingWrites(channel, id => this.#sessions.expects(id)),
       changed: replicated.emit,
       endedBefore,
       endedById,

@@ -22,13 +22,14 @@ import { CREATED, PUBLIC_ID } from '../../sessions/session/session.js'
 import { CONTINUED, WHY } from '../../sessions/session/session-invalidation.js'
 import { readNumber } from '../../sessions/session/session-numbers.js'
 import { SIGN_ON } from '../../sessions/users/user-records.js'
+import type { ComingWrites } from './coming-writes.js'
 import { GridReceipt } from './grid-receipt.js'
 import type { GridRecord, Sent } from './grid-record.js'
 import { GridWriter } from './grid-writer.js'
 import { keyOf, SessionCache } from './session-cache.js'
 import { CONTINUED_MARK, type DatabaseDeps, type Reply, type SessionDatabase } from './session-database.js'
 import { loginStamp } from './stored-session.js'
-import { isWriteTo, originOf, writerOf } from './write-name.js'
+import { isWriteTo, originOf } from './write-name.js'
 
 /** How long a request waits for a write that its client has seen and that is still on its way to the grid. */
 const CATCH_UP_MS = 250
@@ -42,8 +43,8 @@ const WATCHED_TRUST_MS = 30_000
 const CLOSE_MS = 2_000
 /** A session that is missing has expired if no more than this was left. */
 const EXPIRY_MS = 500
-/** A write that has not arrived after this is lost. */
-const COMING_MS = 60_000
+/** How long the grid remembers that a session has ended. */
+const ENDED_MS = 30_000
 
 /** What a GridStore needs from outside. */
 export interface GridStoreDeps {
@@ -60,8 +61,7 @@ export interface GridStoreDeps {
   readonly failsFast: boolean
   /** Milliseconds on the group's common clock. */
   clusterMs(): number
-  /** Whether another member with this name is in the group, so that its writes will arrive. */
-  isPresent(writer: string): boolean
+  readonly coming: ComingWrites
   changed(change: RecordChange): void
   /** See `BackendContext`. */
   readonly endedBefore?: ((key: RecordKey, attributes: AttributeWrites) => void) | undefined
@@ -148,6 +148,13 @@ export class GridStore implements RecordStore {
     const record = this.#cache.find(id)
     if (record === undefined) return undefined
     return record.id !== id ? 'absent' : record.isCurrent(this.database.epoch) ? 'current' : 'stale'
+  }
+
+  /** Whether the grid will get a session from this member, or has confirmed it so recently that it must still know it or its end. */
+  expects(id: string): boolean {
+    const record = this.#cache.find(id)
+    if (record === undefined || record.isBusy) return record !== undefined
+    return this.#deps.clock.monotonic() < Math.min(record.expiresAtMs - EXPIRY_MS, record.checkedAtMs + ENDED_MS)
   }
 
   /** The key under which this member knows a session, or will know it. */
@@ -348,24 +355,24 @@ export class GridStore implements RecordStore {
 
   /** Reads until the session has the writes that its client has seen, for a limited time. */
   async #readSeen(id: string, seen: readonly Dot[]): Promise<LoadOutcome> {
-    const { clock } = this.#deps
+    const { clock, coming } = this.#deps
     let limit: TimeLimit | undefined
+    let isOver = false
+    // A read that is running may have begun before the write arrived.
+    const noteOver = (): void => void Promise.resolve(this.#reads.get(id)?.outcome).then(() => (isOver = true))
     for (let waitMs = FIRST_WAIT_MS; ; waitMs *= 2) {
+      const wasOver = isOver
       const outcome = await this.#read(id)
-      if (outcome !== 'here' && outcome !== 'none') return outcome
+      if (outcome !== 'here' && (outcome !== 'none' || wasOver)) return outcome
       const record = this.#cache.find(id)
-      const hasAllWrites = !seen.some(dot => isWriteTo(dot, id) && record?.covers(dot) !== true && this.#isComing(dot))
-      if (hasAllWrites) return outcome
+      const missing = seen.filter(dot => isWriteTo(dot, id) && record?.covers(dot) !== true && coming.isPossible(dot))
+      if (missing.length === 0) return outcome
+      if (limit === undefined && record === undefined) coming.ask(id, missing.reduce(later), noteOver)
       limit ??= new TimeLimit(clock, CATCH_UP_MS)
       // Its client knows that the session exists.
       if (limit.leftMs === 0) return record === undefined ? 'busy' : 'old'
       await sleep(clock, waitMs)
     }
-  }
-
-  /** Whether a write that the grid does not have may still arrive. */
-  #isComing(dot: Dot): boolean {
-    return this.#deps.clusterMs() - dot.seq < COMING_MS && this.#deps.isPresent(writerOf(dot))
   }
 
   /** Asks the grid for what others have changed. `isAccess`: the session lives on. Concurrent calls share one request. */
@@ -461,7 +468,11 @@ export class GridStore implements RecordStore {
       this.database.wasRead(record, isAccess)
       return 'here'
     }
-    if (reply.kind === 'ended') return this.#gone(record, reply.why)
+    if (reply.kind === 'ended') {
+      // The notice of the logout may not have come, and a running request could still regenerate its view of the session.
+      if (!reply.why.endsWith(CONTINUED_MARK)) this.#deps.endedBefore?.(record.key, record.attributes)
+      return this.#gone(record, reply.why)
+    }
     record.outdate()
     this.#cache.moved(record, reply.to)
     return 'gone'
@@ -504,4 +515,9 @@ export class GridStore implements RecordStore {
       this.#poll()
     })
   }
+}
+
+/** The number of a write is its time. */
+function later(one: Dot, other: Dot): Dot {
+  return other.seq > one.seq ? other : one
 }
