@@ -1,13 +1,17 @@
+import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import fastifyCookie from '@fastify/cookie'
 import type { ExecutionContext } from 'ava'
 import fastify, { type FastifyInstance } from 'fastify'
+import Koa from 'koa'
 import type { Cluster } from '../../lib/cluster/cluster.js'
 import type { ClusterOptions } from '../../lib/cluster/cluster-options.js'
 import { FastifySessionStore, fastifySession } from '../../lib/web/http/fastify.js'
+import { KoaSessionStore } from '../../lib/web/http/koa.js'
 import type { PrincipalOf } from '../../lib/web/http/requests/derived-logins.js'
+import { portWithoutTimeouts } from '../helpers/http-client.js'
 import { Browser, type Register, routingOf, secret } from './adapter-suite.js'
-import { fastifySession112 } from './session-libraries.js'
+import { fastifySession as fastifySession111, fastifySession112, koaSession } from './session-libraries.js'
 import type { Group, SetUp } from './set-ups.js'
 
 interface Session {
@@ -26,24 +30,75 @@ interface Session {
 
 const principalOf: PrincipalOf = session => session.user
 
-/** The ways to mount sessions in which `regenerate` can keep the user. */
-const MOUNTS: Record<string, (app: FastifyInstance, cluster: Cluster, rolling: boolean) => Promise<unknown>> = {
-  'our middleware': async (app, cluster, rolling) =>
-    await app.register(fastifySession, {
-      cluster,
-      secret,
-      principalOf,
-      rolling,
-      routing: routingOf(cluster),
-      onError: () => {},
-    }),
-  '@fastify/session 11.2': async (app, cluster, rolling) => {
+type Handle = (url: string, request: { session: Session }) => Promise<unknown>
+/** Returns the port. */
+type Mount = (t: ExecutionContext, cluster: Cluster, rolling: boolean, handle: Handle) => Promise<number>
+
+function onFastify(register: (app: FastifyInstance, cluster: Cluster, rolling: boolean) => Promise<unknown>): Mount {
+  return async (t, cluster, rolling, handle) => {
+    const app = fastify({ forceCloseConnections: true })
+    t.teardown(() => app.close())
+    await register(app, cluster, rolling)
+    app.get('/*', request => handle(request.url, request as never))
+    await app.listen({ port: 0, host: '127.0.0.1' })
+    return (app.server.address() as AddressInfo).port
+  }
+}
+
+function withStore(library: typeof fastifySession111, hasPlugin: boolean): Mount {
+  return onFastify(async (app, cluster, rolling) => {
     const store = new FastifySessionStore({ cluster, principalOf })
-    await app.register(store.plugin)
+    if (hasPlugin) await app.register(store.plugin)
     await app.register(fastifyCookie)
     const options = { secret: 'x'.repeat(32), cookie: { secure: false }, saveUninitialized: false, rolling }
-    await app.register(fastifySession112, { ...options, store })
+    await app.register(library, { ...options, store })
+  })
+}
+
+/** The ways to mount sessions in which `regenerate` can keep the user. */
+const MOUNTS: Record<string, Mount> = {
+  'our middleware': onFastify(
+    async (app, cluster, rolling) =>
+      await app.register(fastifySession, {
+        cluster,
+        secret,
+        principalOf,
+        rolling,
+        routing: routingOf(cluster),
+        onError: () => {},
+      }),
+  ),
+  '@fastify/session 11.1': withStore(fastifySession111, false),
+  '@fastify/session 11.2': withStore(fastifySession112, true),
+  async 'koa-session'(t, cluster, rolling, handle) {
+    const app = Object.assign(new Koa({ keys: [secret] }), { silent: true })
+    app.use(koaSession({ store: new KoaSessionStore({ cluster, principalOf }), rolling }, app))
+    app.use(async ctx => {
+      ctx.body = await handle(ctx.url, { session: sessionIn(ctx as never) })
+    })
+    const server = createServer(app.callback())
+    await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
+    t.teardown(() => server.close().closeAllConnections())
+    return portWithoutTimeouts(server)
   },
+}
+
+/** Gives the session of koa-session the methods of the others. Its own `regenerate` keeps all attributes. */
+function sessionIn(ctx: { session: (Session & { externalKey: string }) | null }): Session {
+  const session = ctx.session as NonNullable<typeof ctx.session>
+  const members: Record<string | symbol, unknown> = {
+    sessionId: session.externalKey,
+    save: () => session.save(),
+    async regenerate(keep: string[] = []) {
+      await session.regenerate()
+      if (!keep.includes('user')) delete session.user
+    },
+    async destroy() {
+      ctx.session = null
+      await session.save()
+    },
+  }
+  return new Proxy(session, { get: (_, name) => members[name] ?? Reflect.get(session, name) })
 }
 
 const WITHOUT_NOTICES: ClusterOptions = {
@@ -69,8 +124,11 @@ interface Shop {
 export function regenerateRaces(test: Register, setUp: SetUp): void {
   for (const [name, mount] of Object.entries(MOUNTS)) {
     const isOwn = name === 'our middleware'
+    const refusesEnded = name === '@fastify/session 11.2'
     // Beside Tomcat there are no stores for other libraries.
     if (setUp.kind === 'tomcat' && !isOwn) continue
+    // Disks do not matter to the way in which a library regenerates, so two ways are enough there.
+    if (setUp.name.endsWith('with disks') && !isOwn && !refusesEnded) continue
     const check = (
       title: string,
       body: (t: ExecutionContext, shop: Shop) => Promise<void>,
@@ -78,7 +136,7 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
       rolling = false,
     ): void =>
       test(`${setUp.name}: logout: ${title}, with ${name}`, async t =>
-        body(t, await openShop(t, await setUp.start(t, options), (app, cluster) => mount(app, cluster, rolling))))
+        body(t, await openShop(await setUp.start(t, options), (cluster, handle) => mount(t, cluster, rolling, handle))))
 
     check('it also ends the session that another member regenerates at the same time', async (t, shop) => {
       const { group, ports } = shop
@@ -108,9 +166,10 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
       t.deepEqual([await shop.userOf(browser), await shop.userOf(otherTab)], ['nobody', 'ann'])
     }
     check('a request that outlives it keeps nothing, and a new login stays', outliving(0))
-    if (setUp.kind === 'redis' || setUp.kind === 'postgres')
+    // For @fastify/session 11.1, the database cannot tell a logout from the first half of a regenerate.
+    if ((setUp.kind === 'redis' || setUp.kind === 'postgres') && name !== '@fastify/session 11.1')
       check('the database tells that request, if the members get no notices', outliving(0), WITHOUT_NOTICES)
-    if (setUp.name.startsWith('database in memory'))
+    if (setUp.name.startsWith('database in memory') && (isOwn || refusesEnded))
       check('it does so after the database has forgotten the end', outliving(35_000), WITHOUT_NOTICES)
 
     check('a second regenerate at the same time is no logout', async (t, shop) => {
@@ -211,6 +270,45 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
       await shop.group.elapse(500)
       t.is(await shop.userOf(browser), 'bob')
     })
+
+    check('a slow regenerate does not bring back a user who has gone meanwhile', async (t, shop) => {
+      const { group, ports } = shop
+      for (const path of ['/leave', '/tell', '/switch', 'endAll']) {
+        // These keep a part of the session, so they are no logout.
+        if (path === '/switch' && (isOwn || refusesEnded)) continue
+        if (path !== 'endAll' && refusesEnded) continue
+        for (const at of setUp.kind === 'tomcat' ? [0] : [0, 1]) {
+          const thief = await shop.logIn()
+          const victim = new Browser(ports[at] as number, thief.cookies)
+          await during(shop, thief, '/refresh?wait', () =>
+            path === 'endAll' ? (group.web[at] as Cluster).users.endAll('ann') : victim.get(path),
+          )
+          t.notRegex(await shop.userOf(thief), /ann/, `${path} at ${at}`)
+          if (path === '/switch') t.is(await shop.userOf(victim), 'bob')
+        }
+      }
+    })
+
+    if (!refusesEnded) {
+      check('a request can end all sessions of its user and begin a new one', async (t, shop) => {
+        for (const path of ['/begin-anew', '/begin-anew-with-cart']) {
+          for (const port of shop.ports) {
+            const browser = await shop.logIn()
+            await shop.group.settled(browser.at(port, path))
+            await shop.group.elapse(1_500)
+            t.is(await shop.userOf(browser), 'ann', path)
+          }
+        }
+      })
+
+      check('a slow regenerate that another one has overtaken leaves the user logged in', async (t, shop) => {
+        for (const port of setUp.kind === 'tomcat' ? [shop.ports[0]] : shop.ports.slice(0, 2)) {
+          const browser = await shop.logIn()
+          await during(shop, browser, '/refresh?wait', () => browser.at(port, '/refresh'))
+          t.is(await shop.userOf(browser), 'ann')
+        }
+      })
+    }
 
     if (isOwn) {
       check('a slow one ends a new login of its own user, but not that of another', async (t, shop) => {
@@ -327,17 +425,6 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
         t.is(await shop.userOf(browser), 'ann')
       })
 
-      check('a request can end all sessions of its user and begin a new one', async (t, shop) => {
-        for (const path of ['/begin-anew', '/begin-anew-with-cart']) {
-          for (const port of shop.ports) {
-            const browser = await shop.logIn()
-            await shop.group.settled(browser.at(port, path))
-            await shop.group.elapse(1_500)
-            t.is(await shop.userOf(browser), 'ann', path)
-          }
-        }
-      })
-
       check('a login into a session that endAll has ended fails', async (t, shop) => {
         for (const port of shop.ports) {
           const browser = await shop.logIn()
@@ -447,11 +534,7 @@ function meeting(): () => Promise<void> {
     })
 }
 
-async function openShop(
-  t: ExecutionContext,
-  group: Group,
-  mount: (app: FastifyInstance, cluster: Cluster) => Promise<unknown>,
-): Promise<Shop> {
+async function openShop(group: Group, mount: (cluster: Cluster, handle: Handle) => Promise<number>): Promise<Shop> {
   const handlers: Record<string, (session: Session, cluster: Cluster, request: { session: Session }) => unknown> = {
     login: session => (session.user = 'ann'),
     fill: session => (session.cart = 'tea'),
@@ -491,27 +574,27 @@ async function openShop(
     },
     async 'begin-anew'(session, { users }, request) {
       await users.endAll('ann')
-      session.regenerate()
+      await session.regenerate()
       request.session.user = 'ann'
     },
     async 'begin-anew-with-cart'(session, { users }, request) {
       await users.endAll('ann')
-      session.regenerate(['cart'])
+      await session.regenerate(['cart'])
       request.session.user = 'ann'
     },
     async 'log-in-anew'(session, { users }) {
       await users.endAll('ann')
       await session.login('ann')
     },
-    tell(session, _cluster, request) {
-      session.regenerate()
+    async tell(session, _cluster, request) {
+      await session.regenerate()
       request.session.note = ' (told)'
     },
     // As Passport logs out.
     async leave(session, _cluster, request) {
       delete session.user
       await session.save()
-      session.regenerate()
+      await session.regenerate()
       request.session.note = ' (told)'
     },
     async 'end-all'(session, { users }, request) {
@@ -522,24 +605,16 @@ async function openShop(
     'log-out': async session => void (await session.logout()),
     logout: session => session.destroy().then(() => 'destroyed'),
   }
-  const serve = async (cluster: Cluster): Promise<number> => {
-    const app = fastify({ forceCloseConnections: true })
-    t.teardown(() => app.close())
-    await mount(app, cluster)
-    for (const [name, handle] of Object.entries(handlers)) {
-      app.get(`/${name}`, async request => {
-        const withSession = request as unknown as { session: Session }
-        if (request.url.endsWith('?idle')) await shop.wait()
-        const { session } = withSession
-        if (request.url.endsWith('?wait')) await shop.wait()
-        const text = await handle(session, cluster, withSession)
-        if (request.url.endsWith('?linger')) await shop.wait()
-        return text ?? 'done'
-      })
-    }
-    await app.listen({ port: 0, host: '127.0.0.1' })
-    return (app.server.address() as AddressInfo).port
-  }
+  const serve = (cluster: Cluster): Promise<number> =>
+    mount(cluster, async (url, request) => {
+      const [name = '', when] = url.slice(1).split('?')
+      if (when === 'idle') await shop.wait()
+      const { session } = request
+      if (when === 'wait') await shop.wait()
+      const text = await (handlers[name] as (typeof handlers)[string])(session, cluster, request)
+      if (when === 'linger') await shop.wait()
+      return text ?? 'done'
+    })
   const ports = (await Promise.all(group.web.map(serve))) as [number, number, number]
   const shop: Shop = {
     group,

@@ -22,7 +22,7 @@ import { wantedCaching, withWantedCaching } from './wanted-caching.js'
 export const fastifySession: FastifyPluginCallback<Bag> = createRequire(import.meta.url)('@fastify/session')
 /** From this release on, it saves with `compareAndSet`, and `regenerate` keeps the key in the store. */
 export const fastifySession112: typeof fastifySession = createRequire(import.meta.url)('fastify-session11.2')
-const koaSession = createRequire(import.meta.url)('koa-session').default as (
+export const koaSession = createRequire(import.meta.url)('koa-session').default as (
   options: object,
   app: Koa,
 ) => Koa.Middleware

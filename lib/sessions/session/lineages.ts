@@ -115,6 +115,12 @@ export class Lineages {
     return encodeText(lineage)
   }
 
+  /** Undoes {@link handOn}, because no session continues this one after all. */
+  takeBack(session: Session): void {
+    this.#continued.delete(session)
+    this.end(session)
+  }
+
   isContinued(session: Session): boolean {
     return this.#continued.has(session)
   }

@@ -56,6 +56,15 @@ export class DerivedLogins {
     }
   }
 
+  /** The user that the attributes of a session name. Undefined if `principalOf` throws, because the commit reports that. */
+  namedIn(session: Session): string | undefined {
+    try {
+      return this.#userIn(session)
+    } catch {
+      return undefined
+    }
+  }
+
   /** The principal that a session has, or gets with its next {@link commit}. */
   userOf(session: Session): string | undefined {
     if (session.isInvalidated) return undefined

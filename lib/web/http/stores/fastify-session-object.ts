@@ -22,7 +22,7 @@ export const requestOf: PartFinder<FastifyRequest> = partFinder(part =>
 )
 
 /** The public names of a session object. `sessionStoreId` exists from 11.2 on. */
-interface Ids {
+export interface Ids {
   readonly sessionId?: string
   readonly sessionStoreId?: string
   readonly encryptedSessionId?: string

@@ -17,6 +17,7 @@ import {
   carriedBy,
   carry,
   dataIn,
+  type Ids,
   idInCookie,
   keyInCookie,
   moveToOwnKey,
@@ -25,19 +26,21 @@ import {
 import { guarded, SessionGoneError } from './response-guard.js'
 import { type StoreVisit, visitOf } from './store-visit.js'
 import type { StoredCookie } from './stored-cookie.js'
-import { type LazyStoreOptions, StoredSessions } from './stored-sessions.js'
+import { type LazyStoreOptions, type StoredData, StoredSessions } from './stored-sessions.js'
 import { remember, viewOf } from './stored-view.js'
+import type { Succession } from './succession.js'
 
 /** Fastify's request does not lead to its reply. */
 interface FastifyVisit extends StoreVisit {
   reply?: FastifyReply
   /** Whether the application has called `reply.send`. */
   isSending?: boolean
+  succession?: Succession
 }
 
 /** Properties that @fastify/session adds to a request. */
 interface StoreRequest {
-  readonly session?: { readonly sessionId: string; readonly encryptedSessionId?: string } | null
+  readonly session?: (Ids & { readonly sessionId: string }) | null
   readonly cookies?: object | null
   readonly sessionStore?: unknown
 }
@@ -97,13 +100,16 @@ function guardChange(
   const current = (): StoreRequest['session'] => (request as StoreRequest).session
   const session = current()
   const found = session ? carriedBy(session) : undefined
-  const isMissed = (value: string): boolean => missedKeys.has(anyKeyInCookie(value))
   stored.arrive(
     visit,
     session && found ? idInCookie(session) : cookiesOf(request as StoreRequest).find(isMissed),
     found,
   )
   stored.guardChange(res, visit, () => (current() ? viewIn(current()) : null))
+}
+
+function isMissed(cookie: string): boolean {
+  return missedKeys.has(anyKeyInCookie(cookie))
 }
 
 /** Guards the cookie also if a hook responds before the handler, for example because the user is not logged in. */
@@ -160,6 +166,8 @@ export class FastifySessionStore {
   readonly #stored: StoredSessions<FastifyRequest>
   /** The reply to the request that calls, if {@link plugin} is registered. */
   readonly #replies = new AsyncLocalStorage<FastifyReply>()
+  /** Set while `destroy` calls back. Before 11.2, `regenerate` saves the new session in that callback. */
+  #succession: Succession | undefined
 
   /** @throws {InvalidOptionError} without a cluster, or when an option is out of range. */
   constructor(options: LazyStoreOptions<FastifyRequest>) {
@@ -238,12 +246,13 @@ export class FastifySessionStore {
     const isSuccessor = viewIn(old) !== undefined
     if (old && old !== data) visit.hasAskedToEnd = true
     if (base === undefined && request !== undefined) guardChange(this.#stored, request, res)
+    if (isNew && old && old !== data) this.#succeed(visit, viewIn(old), data)
     const save = (): Promise<unknown> | undefined => {
       if (expected !== undefined && (expected.generation !== expected.sid || !this.#stored.findLoaded(expected.sid)))
         throw new SessionGoneError()
       const isReadOnly = this.#isReadOnly(request)
       const former = formerSid === undefined ? undefined : this.#stored.handOn(formerSid, isReadOnly)
-      const saving = { base, isReadOnly, isSuccessor, former }
+      const saving = { base, isReadOnly, isSuccessor, former, succession: visit.succession }
       const ended = former?.receipt
       // The save can throw before anybody waits for the end.
       ended?.catch(() => {})
@@ -267,28 +276,60 @@ export class FastifySessionStore {
     if (!isDone && isSending === true && reply !== undefined && !isResponseOver(reply.raw)) release = holdReply(reply)
   }
 
+  /** Call it for the new session of a `regenerate`. `loaded`: the view of the old one. */
+  #succeed(visit: FastifyVisit, loaded: Session | undefined, data: object): void {
+    const succession = this.#succession
+    if (succession === undefined) return
+    this.#succession = undefined
+    visit.succession = succession
+    if (succession.begin(loaded, visit.arrival)) return
+    for (const name of Object.keys(data)) if (name !== 'cookie') delete (data as StoredData)[name]
+  }
+
   destroy(sid: string, callback?: Callback<[]>): void {
     const reply = this.#replies.getStore()
     const isReadOnly = this.#isReadOnly(reply?.request)
     const cookies = isReadOnly ? undefined : newIds.get(sid)
     if (cookies !== undefined) {
-      const sent = cookies.map(keyInCookie).find(key => key !== undefined)
-      if (sent !== undefined) this.#stored.endAfter(sent)
-      return callback?.(null)
+      const sent = cookies.find(cookie => keyInCookie(cookie) !== undefined || isMissed(cookie))
+      return this.#offer(sent === undefined ? undefined : this.#stored.successionOf(anyKeyInCookie(sent)), () =>
+        callback?.(null),
+      )
     }
     const responses = reply === undefined ? this.#stored.responsesOf(sid) : [reply.raw]
+    // From 11.2 on, `regenerate` does not call this method.
+    let isLogout = false
     for (const res of responses) {
       const { request } = (visitOf(res.req) as FastifyVisit).reply ?? {}
-      if (request !== undefined) guardChange(this.#stored, request, res)
+      if (request === undefined) continue
+      guardChange(this.#stored, request, res)
+      isLogout ||= (request as StoreRequest).session?.sessionStoreId !== undefined
     }
-    settle(this.#stored, { sid }, guarded(responses, callback), () => {
+    let succession: Succession | undefined
+    const done = guarded(responses, callback)
+    const ended: Callback<[]> = error => this.#offer(succession, () => done?.(error))
+    settle(this.#stored, { sid }, ended, () => {
       // From 11.2 on, applications rely on `destroy` to end a session that another request has regenerated.
       if (this.#stored.isReplaced(sid) && this.#stored.findLoaded(sid) === undefined)
         throw new SessionUnavailableError(
           'Another request has just regenerated the session, so it may go on. Try again with its new cookie',
         )
-      return this.#stored.end(sid, isReadOnly)
+      if (isLogout) return this.#stored.end(sid, isReadOnly)
+      const [begun, receipt] = this.#stored.endForCopy(sid, isReadOnly)
+      succession = begun
+      return receipt
     })
+  }
+
+  /** Calls back for `destroy`. It was a logout, unless the callback saves a new session. */
+  #offer(succession: Succession | undefined, callBack: () => void): void {
+    this.#succession = succession
+    try {
+      callBack()
+    } finally {
+      if (this.#succession === succession) succession?.end()
+      this.#succession = undefined
+    }
   }
 
   /** Names the write that ended a session, for `SessionManager.whenCaughtUp`. The last 1,000 are remembered. */

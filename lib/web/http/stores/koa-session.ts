@@ -7,11 +7,18 @@ import { guarded } from './response-guard.js'
 import { type StoreVisit, visitOf } from './store-visit.js'
 import { type StoredCookie, storedCookieOf } from './stored-cookie.js'
 import { type LazyStoreOptions, type Needed, type StoredData, StoredSessions } from './stored-sessions.js'
+import type { Succession } from './succession.js'
 
 /** The last argument that koa-session passes to every method of a store. */
 export interface KoaStoreContext {
   /** The request's context. */
   readonly ctx?: object
+}
+
+interface KoaVisit extends StoreVisit {
+  /** The attributes that `get` has given to koa-session. */
+  loaded?: StoredData
+  succession?: Succession
 }
 
 /** Names that koa-session uses on its session objects, besides names that begin with `_`. */
@@ -56,6 +63,7 @@ export class KoaSessionStore {
     if (res !== undefined) keepAliveDuring(view, res)
     const { expires, originalMaxAge } = this.#stored.cookieOf(view) ?? {}
     const data = this.#stored.attributesOf(view)
+    visit.loaded = data
     view.touch()
     if (typeof originalMaxAge !== 'number') return Object.assign(data, { _session: true })
     // A session that never expires has a maximum age (Infinity), but no date.
@@ -75,7 +83,8 @@ export class KoaSessionStore {
     await this.#write(ctx, needed, () => {
       const data = Object.fromEntries(Object.entries(session).filter(([name]) => !name.startsWith('_')))
       const cookie = cookieOf(session, maxAge, base ?? this.#stored.find(key))
-      const saving = { base, isReadOnly: this.#isReadOnly(ctx), isSuccessor: visit.isRegenerated === true }
+      const { isRegenerated: isSuccessor = false, succession } = visit
+      const saving = { base, isReadOnly: this.#isReadOnly(ctx), isSuccessor, succession }
       const { view, receipt } = this.#stored.save(key, data, cookie, saving)
       if (view !== undefined) remember(visit, key, view)
       noteWrite(visit, key, view?.writeToken)
@@ -88,18 +97,35 @@ export class KoaSessionStore {
     const isReadOnly = this.#isReadOnly(ctx)
     const visit = visitIn(ctx)
     visit.hasAskedToEnd = true
-    this.#stored.guardChange((ctx as Partial<Context> | undefined)?.res, visit, () => null)
+    const { res, session } = (ctx ?? {}) as { res?: Context['res']; session?: StoredData | null }
+    const loaded = visit.views?.get(key)
+    this.#stored.guardChange(res, visit, () => null)
     // The session of a new visitor is stored nowhere. Loading it would fail while one of its owners hangs.
-    const isNew =
-      visit.views === undefined &&
-      (ctx as { session?: { externalKey?: string } } | undefined)?.session?.externalKey === key
-    if (isNew && !isReadOnly) return
+    if (visit.views === undefined && session?.externalKey === key && !isReadOnly) return
     await this.#write(ctx, { sid: key }, () => {
-      visit.isRegenerated = visit.views?.has(key) === true
-      const receipt = this.#stored.end(key, isReadOnly)
+      visit.isRegenerated = loaded !== undefined
+      // After a logout, the request has no session.
+      const receipt =
+        session && loaded ? this.#endForCopy(key, isReadOnly, visit, res) : this.#stored.end(key, isReadOnly)
+      const sentId = session === null && visit.id === undefined ? visit.arrival?.sentId : undefined
+      if (sentId !== undefined) this.#stored.endAfter(sentId)
       noteWrite(visit, key, this.#stored.endOf(key))
       return receipt
     })
+    if (session && loaded && visit.succession?.begin(loaded, visit.arrival) === false) dropLoaded(session, visit)
+  }
+
+  #endForCopy(
+    key: string,
+    isReadOnly: boolean,
+    visit: KoaVisit,
+    res: Context['res'] | undefined,
+  ): Promise<unknown> | undefined {
+    const [succession, receipt] = this.#stored.endForCopy(key, isReadOnly)
+    visit.succession = succession
+    // The application can also call `destroy` itself. Then no copy follows.
+    res?.once('close', () => succession.end())
+    return receipt
   }
 
   #write(
@@ -123,8 +149,16 @@ export class KoaSessionStore {
 }
 
 /** A call without a context belongs to no request. */
-function visitIn(ctx: Partial<Context> | undefined): StoreVisit {
+function visitIn(ctx: Partial<Context> | undefined): KoaVisit {
   return ctx === undefined ? {} : visitOf(ctx.req ?? ctx)
+}
+
+/** Takes the attributes of an ended session from its object. Values that the request has assigned stay, because they may be a login. */
+function dropLoaded(session: StoredData, { loaded = {} }: KoaVisit): void {
+  for (const [name, value] of Object.entries(loaded))
+    if (!isOwnName(name) && Object.is(session[name], value)) delete session[name]
+  // If the application sets the same user again, koa-session sees no change.
+  session._requireSave = true
 }
 
 function remember(visit: StoreVisit, key: string, view: Session): void {

@@ -2,12 +2,21 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { processWide } from '../../../base/library-copies.js'
 import type { Session } from '../../../sessions/session/session.js'
 
+/** How a request has got its session; see `StoredSessions.arrive`. */
+export interface Arrival {
+  /** By `CookieChanges.now`. */
+  readonly atMs: number
+  readonly sentId: string | undefined
+  readonly principal: string | undefined
+  /** The user that the attributes named. */
+  readonly user: string | undefined
+}
+
 /** What the stores and `routeCookie` know of one request. Session libraries offer no place for that. */
 export interface StoreVisit {
   /** The id with which the library began the request. */
   id?: string | undefined
-  /** See `StoredSessions.arrive`. */
-  arrival?: { readonly atMs: number; readonly sentId: string | undefined; readonly principal: string | undefined }
+  arrival?: Arrival
   /** Whether the application has asked for a new session or for the end of its own, which need not be stored. */
   hasAskedToEnd?: boolean
   /** By id, the sessions that were loaded or saved, if the library's object does not lead to them. */

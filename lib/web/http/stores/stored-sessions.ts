@@ -45,6 +45,7 @@ import {
   shownExpiry,
   storedCookieOf,
 } from './stored-cookie.js'
+import { Succession } from './succession.js'
 
 /** A new expiry is sent to the other members only if it moved by more than this share of the lifetime. */
 const TOUCH_SHARE = 1 / 20
@@ -93,6 +94,7 @@ export type LazyStoreOptions<R> = Omit<StoreOptions<R>, 'cluster'> & {
 /** What a store has when its cluster has started. */
 interface Started {
   readonly sessions: SessionManager
+  readonly users: SessionHost['users']
   readonly access: SessionAccess
   readonly logins: DerivedLogins
 }
@@ -131,6 +133,8 @@ interface Saving {
   readonly isSuccessor: boolean
   /** That one, if the new session continues it. */
   readonly former?: Former | undefined
+  /** The last `regenerate` of the request, if the library ends the old session first. */
+  readonly succession?: Succession | undefined
 }
 
 /** A session that has ended so that another one continues it. */
@@ -201,7 +205,7 @@ export class StoredSessions<R = never> {
       if (typeof sessions?.find !== 'function') throw notCluster(options.cluster ?? options.sessions)
       refuseTomcat(sessions)
       const logins = new DerivedLogins(cluster, options.principalOf, this.#view)
-      return { sessions, access: new SessionAccess(sessions), logins }
+      return { sessions, users: cluster.users, access: new SessionAccess(sessions), logins }
     })
   }
 
@@ -278,7 +282,10 @@ export class StoredSessions<R = never> {
 
   /** Call it when a request gets its session. `sentId`: the id in its cookie, if that has a valid signature. `view`: what was found. */
   arrive(visit: StoreVisit, sentId: string | undefined, view: Session | undefined): void {
-    visit.arrival ??= { atMs: this.#changes?.now() ?? 0, sentId, principal: view?.principal }
+    if (visit.arrival !== undefined) return
+    const principal = view?.principal
+    const user = view !== undefined && principal !== undefined ? this.#started.logins.namedIn(view) : undefined
+    visit.arrival = { atMs: this.#changes?.now() ?? 0, sentId, principal, user }
   }
 
   /**
@@ -321,7 +328,8 @@ export class StoredSessions<R = never> {
    * Saves what differs in `data` from `base`, or else from the current session. If there is no session, one begins. If
    * the cookie's lifetime is 0 or less, the session ends. Throws a SessionReadOnlyError if `isReadOnly` and changed.
    */
-  save(sid: string, data: StoredData, cookie: StoredCookie, { base, isReadOnly, isSuccessor, former }: Saving): Saved {
+  save(sid: string, data: StoredData, cookie: StoredCookie, saving: Saving): Saved {
+    const { base, isReadOnly, isSuccessor, former, succession } = saving
     if (isReadOnly) return { view: this.#unchanged(sid, data, cookie, base), receipt: undefined }
     const old = base ?? this.find(sid)
     if (this.#isToEnd(old, cookie)) {
@@ -334,6 +342,7 @@ export class StoredSessions<R = never> {
       view.setReserved(LINEAGE, former.lineage)
     }
     this.#merge(view, data, cookie)
+    succession?.link(view, !hasAttributes(data))
     const receipt = this.#started.logins.commit(view, this.#send)
     if (receipt === undefined) view.touch()
     return { view, receipt }
@@ -365,6 +374,17 @@ export class StoredSessions<R = never> {
     if (isReadOnly) throw new SessionReadOnlyError(sid)
     const view = this.findLoaded(sid)
     return { sid, lineage: view && this.sessions.lineages?.handOn(view), receipt: view && this.#end(sid, view) }
+  }
+
+  /** As {@link end}, if the library may save a copy of the session next. */
+  endForCopy(sid: string, isReadOnly: boolean): readonly [Succession, Promise<unknown> | undefined] {
+    if (isReadOnly) throw new SessionReadOnlyError(sid)
+    const view = this.findLoaded(sid)
+    return [this.successionOf(sid, view), view && this.#end(sid, view)]
+  }
+
+  successionOf(sid: string, found?: Session): Succession {
+    return new Succession(this.#started, this.#prefix + sid, found)
   }
 
   #end(sid: string, view: Session): Promise<unknown> | undefined {
