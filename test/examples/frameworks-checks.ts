@@ -211,17 +211,19 @@ async function nextInPractice(server: Program, page: Page): Promise<void> {
   const client = page.request
   const textAt = async (path: string): Promise<string> => (await client.get(url + path)).text()
   const hasId = ({ 'set-cookie': cookies = '' }: Record<string, string>): boolean => cookies.includes('tribeline.sid=')
-  await page.context().clearCookies()
 
-  await textAt('/visits')
-  const late = textAt('/waits')
-  await until(() => server.output.includes('waiting request began'))
-  await visitor.login(server)
-  await fetch(`${url}/waits`, { method: 'POST' })
-  assert.equal(await late, 'waited')
-  assert.equal(await visitor.nameAt(server), 'ann', 'after a late response')
+  for (const first of ['nothing', 'write', 'logout']) {
+    await page.context().clearCookies()
+    await textAt('/visits')
+    const late = textAt(`/waits?first=${first}`)
+    await until(() => server.output.includes(`waiting request began after ${first}`))
+    await visitor.login(server)
+    await fetch(`${url}/waits`, { method: 'POST' })
+    assert.equal(await late, 'waited')
+    assert.equal(await visitor.nameAt(server), 'ann', `after a late response with ${first}`)
+  }
 
-  for (const path of ['/news', '/logo.txt']) {
+  for (const path of ['/news', '/logo.txt', '/themed']) {
     const headers = (await client.get(url + path)).headers()
     assert.match(String(headers['cache-control']), /s-maxage|public/)
     assert(!hasId(headers), `${path} is for shared caches`)

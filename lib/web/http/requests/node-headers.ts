@@ -1,4 +1,4 @@
-import type { OutgoingHttpHeader, ServerResponse } from 'node:http'
+import { type OutgoingHttpHeader, OutgoingMessage, type ServerResponse } from 'node:http'
 import { CACHING, keepPrivate, type PrivateCookies, type ResponseHeaders } from '../cookies/shared-caches.js'
 
 /** Calls `run` once, with the arguments of `writeHead`, which it may change. */
@@ -34,9 +34,12 @@ export function guardHeaders(res: ServerResponse, args: unknown[], own: PrivateC
   res.setHeader = setGuarded
 }
 
-/** The headers of a response in the form of the Fetch API. Later hooks on `setHeader` do not see its changes. */
+/** The headers of a response in the form of the Fetch API. Hooks on `setHeader` do not see its changes. */
 export function headersOf(res: ServerResponse): ResponseHeaders {
-  const setHeader = res.setHeader.bind(res)
+  // The hook of Next.js would add the cookies of its proxy again, which we may just have removed.
+  const setHeader = (
+    res instanceof OutgoingMessage ? OutgoingMessage.prototype : (res as ServerResponse)
+  ).setHeader.bind(res)
   return {
     keys: () => res.getHeaderNames(),
     get: name => listOf(res.getHeader(name)).join(', ') || null,

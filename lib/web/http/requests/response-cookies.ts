@@ -113,12 +113,14 @@ export class ResponseCookies<R> {
   wouldLogOut(session: Session): boolean {
     const changes = this.#gate.sessions.lineages?.cookies
     if (changes === undefined || !this.#changesCookie(session)) return false
-    const { id } = this.sent
-    const isMeant = session.isInvalidated || (this.isRenewed && !this.hasKeptNothing)
-    const isLate =
-      changes.wouldLogOut(id, this.#sinceMs, isMeant) ||
-      changes.mayHaveLoggedIn(id, this.#sinceMs, this.foundPrincipal !== undefined)
+    const hadUser = this.foundPrincipal !== undefined
+    const isLate = this.#isBeforeLogin(session) || changes.mayHaveLoggedIn(this.sent.id, this.#sinceMs, hadUser)
     return isLate && this.#gate.logins.userOf(session) === undefined
+  }
+
+  #isBeforeLogin(session: Session): boolean {
+    const isMeant = session.isInvalidated || (this.isRenewed && !this.hasKeptNothing)
+    return this.#gate.sessions.lineages?.cookies.wouldLogOut(this.sent.id, this.#sinceMs, isMeant) === true
   }
 
   /** Whether another response has given the client the cookie of a new user. */
@@ -162,13 +164,16 @@ export class ResponseCookies<R> {
 
   #asPrivate(session: Session): PrivateCookies {
     const pairs = this.#ofSession.map(pairOf)
-    const { access } = this.#gate
+    const { access, logins } = this.#gate
     const isRenewal = !this.#writes.hasWritten && !session.isInvalidated && session.id === this.sent.id
     return {
       has: cookie => pairs.includes(pairOf(cookie)),
       isRenewal,
-      isOutdated() {
+      isOutdated: () => {
         if (isRenewal && (!session.isValid || session.isRenamed)) return true
+        // In Next.js, the application can work on for long after the cookies were taken.
+        if (this.#changesCookie(session) && this.#isBeforeLogin(session) && logins.userOf(session) === undefined)
+          return true
         return !session.isInvalidated && access.isOutdated(session)
       },
     }
