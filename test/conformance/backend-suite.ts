@@ -184,6 +184,21 @@ export function backendSuite(test: Register, setUp: SetUp): void {
     }
   })
 
+  // With PostgreSQL, no write waits for the end of an outage.
+  if (kind === 'redis') {
+    check('unknown: a new session that is still on its way to the database gets 503', async (t, group) => {
+      const [a, b] = group.web
+      const front = frontEndsOf(a)[0] as FrontEnd
+      const [here, there] = [await front.serve(t, a), await front.serve(t, b)]
+      const browser = new Browser(here)
+      group.isolate(a)
+      await group.settled(cartAt(browser, here, '/?cart=tea'))
+      t.is(await group.settled(cartAt(browser, there)), '503')
+      group.heal()
+      await eventually(t, group, () => group.settled(cartAt(browser, there)), 'tea')
+    })
+  }
+
   check('restart of all: visitors find their sessions, or get new ones at once', async (t, group) => {
     const visitors = (await visitorsOf(t, group, group.web[0], group.web[1])).all
     await group.elapse(500)

@@ -289,6 +289,33 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
       }
     })
 
+    if (!isOwn && !refusesEnded) {
+      check('a slow login of another user stays, although it sets the user before regenerate', async (t, shop) => {
+        const browser = await shop.logIn()
+        await during(shop, browser, '/switch-first?wait', () => shop.group.web[1].users.endAll('ann'))
+        t.is(await shop.userOf(browser), 'bob')
+      })
+    }
+
+    if (name === 'koa-session') {
+      check('that of Passport ends a regenerated session, although it comes with the old cookie', async (t, shop) => {
+        const browser = await shop.logIn()
+        await during(shop, browser, '/refresh?linger', () => browser.at(shop.ports[1], '/leave'))
+        t.regex(await shop.userOf(browser), /^nobody/)
+      })
+    }
+
+    check(
+      'a slow regenerate does not bring back a session that a newer login has displaced',
+      async (t, shop) => {
+        const first = await shop.logIn()
+        const second = new Browser(shop.ports[1])
+        await during(shop, first, '/refresh?wait', () => second.get('/login'))
+        t.deepEqual([await shop.userOf(first), await shop.userOf(second)], ['nobody', 'ann'])
+      },
+      { users: { maxSessions: 1 } },
+    )
+
     if (!refusesEnded) {
       check('a request can end all sessions of its user and begin a new one', async (t, shop) => {
         for (const path of ['/begin-anew', '/begin-anew-with-cart']) {
@@ -297,6 +324,16 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
             await shop.group.settled(browser.at(port, path))
             await shop.group.elapse(1_500)
             t.is(await shop.userOf(browser), 'ann', path)
+          }
+        }
+      })
+
+      check('a slow regenerate leaves the cookie of a new login of its user', async (t, shop) => {
+        for (const slow of ['/refresh?wait', '/refresh?linger']) {
+          for (const login of ['/again', '/begin-anew']) {
+            const browser = await shop.logIn()
+            await during(shop, browser, slow, () => browser.at(shop.ports[setUp.kind === 'tomcat' ? 0 : 1], login))
+            t.is(await shop.userOf(browser), 'ann', slow + login)
           }
         }
       })
@@ -564,6 +601,14 @@ async function openShop(group: Group, mount: (cluster: Cluster, handle: Handle) 
     async switch(session, _cluster, request) {
       await session.regenerate(['cart'])
       request.session.user = 'bob'
+    },
+    async again(session, _cluster, request) {
+      await session.regenerate()
+      request.session.user = 'ann'
+    },
+    async 'switch-first'(session) {
+      session.user = 'bob'
+      await session.regenerate(['user'])
     },
     async password(session, { users, sessions }) {
       await users.endAll('ann', { except: sessions.find(session.sessionId ?? session.id ?? '') as never })

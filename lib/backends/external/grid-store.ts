@@ -19,7 +19,7 @@ import type { SessionSummary } from '../../sessions/contract/session-index.js'
 import { checkSize } from '../../sessions/contract/size-limits.js'
 import { LOGIN, PRINCIPAL } from '../../sessions/session/principal.js'
 import { CREATED, PUBLIC_ID } from '../../sessions/session/session.js'
-import { CONTINUED, WHY } from '../../sessions/session/session-invalidation.js'
+import { CONTINUED, endsLineage, WHY } from '../../sessions/session/session-invalidation.js'
 import { readNumber } from '../../sessions/session/session-numbers.js'
 import { SIGN_ON } from '../../sessions/users/user-records.js'
 import type { ComingWrites } from './coming-writes.js'
@@ -470,7 +470,7 @@ export class GridStore implements RecordStore {
     }
     if (reply.kind === 'ended') {
       // The notice of the logout may not have come, and a running request could still regenerate its view of the session.
-      if (!reply.why.endsWith(CONTINUED_MARK)) this.#deps.endedBefore?.(record.key, record.attributes)
+      if (endsLineage(reply.why)) this.#deps.endedBefore?.(record.key, record.attributes)
       return this.#gone(record, reply.why)
     }
     record.outdate()

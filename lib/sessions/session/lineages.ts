@@ -243,6 +243,8 @@ export class Lineages {
     this.#endedKeys.delete(key)
     // `Users.endAll` ends records without their views.
     if (cause === 'local' && whyOf(change) === 'forced') this.endOf(key, before)
+    // A running request must not copy a session that a newer login has displaced.
+    if (cause === 'local' && whyOf(change) === 'limit') this.endOfId(idIn(before) ?? '')
     // The member that continues the session may be cut off before it hears of a logout.
     const lineage = cause === 'remote' && before?.has(CONTINUED) === true ? this.#ofRecord(key, before) : undefined
     if (lineage === undefined) return

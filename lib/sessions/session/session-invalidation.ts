@@ -39,6 +39,11 @@ export interface InvalidateOptions extends CommitOptions {
   readonly why?: ToldWhy
 }
 
+/** Whether an end for this reason also ends what `regenerate` has made of the session. */
+export function endsLineage(why: string): boolean {
+  return why === 'logout' || why === 'forced' || why === 'unknown'
+}
+
 /** The attributes that carry the reason in the last write. */
 export function invalidationWrites(why: ToldWhy | undefined): AttributeWrites | undefined {
   return why === undefined ? undefined : BYTES.get(why)

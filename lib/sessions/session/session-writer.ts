@@ -23,7 +23,7 @@ import { type IdChange, PUBLIC_ID, type Session } from './session.js'
 import { OWN_CODEC, type SessionCodec } from './session-codec.js'
 import type { SessionCounters } from './session-counters.js'
 import type { SessionDirectory } from './session-directory.js'
-import { CONTINUED, type InvalidateOptions, invalidationWrites } from './session-invalidation.js'
+import { CONTINUED, endsLineage, type InvalidateOptions, invalidationWrites } from './session-invalidation.js'
 import { isSuccessor, type SessionRoom } from './session-room.js'
 import { unavailable } from './temporary.js'
 
@@ -100,7 +100,7 @@ export class SessionWriter {
       ? directory.index.claimants(session.id).filter(other => other !== key)
       : []
     for (const rival of rivals) store.invalidate(rival)
-    if (why === undefined || why === 'logout' || why === 'forced') lineages?.end(session)
+    if (endsLineage(why ?? 'unknown')) lineages?.end(session)
     return this.#sent(session, store.invalidate(key, send, last), send)
   }
 

@@ -21,6 +21,8 @@ export const PRINCIPAL_OF: OptionRule<unknown> = custom<unknown>(
   one => typeof one === 'function',
 )
 
+type Attributes = Pick<ReadonlyMap<string, unknown>, 'get'>
+
 const PASSPORT = 'passport'
 const PRINCIPAL_DROPPED =
   'regenerate has kept an attribute that names the user, but not the login, so endAll and maxSessions miss the new session. ' +
@@ -56,10 +58,10 @@ export class DerivedLogins {
     }
   }
 
-  /** The user that the attributes of a session name. Undefined if `principalOf` throws, because the commit reports that. */
-  namedIn(session: Session): string | undefined {
+  /** The user that these attributes name. Undefined if `principalOf` throws, because the commit reports that. */
+  namedIn(attributes: Attributes): string | undefined {
     try {
-      return this.#userIn(session)
+      return this.#userIn({ pendingDelta: attributes })
     } catch {
       return undefined
     }
@@ -151,7 +153,7 @@ export class DerivedLogins {
     return stored && this.#userIn(stored)
   }
 
-  #userIn({ pendingDelta }: Session): string | undefined {
+  #userIn({ pendingDelta }: { readonly pendingDelta: Attributes }): string | undefined {
     if (this.#principalOf !== undefined) {
       const get = (_: object, name: string | symbol): unknown =>
         typeof name === 'string' ? pendingDelta.get(name) : undefined

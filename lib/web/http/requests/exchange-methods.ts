@@ -48,7 +48,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     const names = typeof options.keep === 'object' ? options.keep : undefined
     const lineage = names && lineages?.handOn(old)
     const isOpen = old.isValid || (!old.isInvalidated && gate.access.isUnknown(old.id))
-    const isThere = isOpen && names !== undefined && !lineages?.hasEnded(old) && !gate.users?.isRevoked?.(old)
+    const isThere = isOpen && names !== undefined && !lineages?.isOver(old) && !gate.users?.isRevoked?.(old)
     const kept = isThere ? names.filter(name => old.has(name)).map(name => [name, old.get(name)] as const) : []
     const ended = this.#isLoggedInMeanwhile(old) ? undefined : this.endIfOpen(old)
     this.cookies.renew(old)

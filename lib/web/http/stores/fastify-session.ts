@@ -282,8 +282,9 @@ export class FastifySessionStore {
     if (succession === undefined) return
     this.#succession = undefined
     visit.succession = succession
-    if (succession.begin(loaded, visit.arrival)) return
-    for (const name of Object.keys(data)) if (name !== 'cookie') delete (data as StoredData)[name]
+    const attributes = new Map(Object.entries(data).filter(([name]) => name !== 'cookie'))
+    if (succession.begin(attributes, loaded, visit)) return
+    for (const name of attributes.keys()) delete (data as StoredData)[name]
   }
 
   destroy(sid: string, callback?: Callback<[]>): void {
@@ -327,8 +328,8 @@ export class FastifySessionStore {
     try {
       callBack()
     } finally {
-      if (this.#succession === succession) succession?.end()
       this.#succession = undefined
+      succession?.end()
     }
   }
 

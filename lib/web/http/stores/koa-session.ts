@@ -15,10 +15,17 @@ export interface KoaStoreContext {
   readonly ctx?: object
 }
 
+/** The session object of koa-session. */
+interface KoaSession extends StoredData {
+  /** The number of its attributes. */
+  readonly length: number
+  toJSON(): StoredData
+}
+
 interface KoaVisit extends StoreVisit {
-  /** The attributes that `get` has given to koa-session. */
-  loaded?: StoredData
-  succession?: Succession
+  /** Whether the request has logged out itself. Then a later session of it continues nothing. */
+  hasLoggedOut?: boolean
+  succession?: Succession | undefined
 }
 
 /** Names that koa-session uses on its session objects, besides names that begin with `_`. */
@@ -63,7 +70,6 @@ export class KoaSessionStore {
     if (res !== undefined) keepAliveDuring(view, res)
     const { expires, originalMaxAge } = this.#stored.cookieOf(view) ?? {}
     const data = this.#stored.attributesOf(view)
-    visit.loaded = data
     view.touch()
     if (typeof originalMaxAge !== 'number') return Object.assign(data, { _session: true })
     // A session that never expires has a maximum age (Infinity), but no date.
@@ -97,35 +103,27 @@ export class KoaSessionStore {
     const isReadOnly = this.#isReadOnly(ctx)
     const visit = visitIn(ctx)
     visit.hasAskedToEnd = true
-    const { res, session } = (ctx ?? {}) as { res?: Context['res']; session?: StoredData | null }
+    const { res, session } = (ctx ?? {}) as { res?: Context['res']; session?: KoaSession | null }
     const loaded = visit.views?.get(key)
     this.#stored.guardChange(res, visit, () => null)
     // The session of a new visitor is stored nowhere. Loading it would fail while one of its owners hangs.
     if (visit.views === undefined && session?.externalKey === key && !isReadOnly) return
+    // Passport logs out by saving the session without its user, and regenerating it.
+    const isLogout = session === null || (loaded !== undefined && session?.length === 0)
+    const isCopied = !isLogout && session !== undefined && loaded !== undefined && visit.hasLoggedOut !== true
     await this.#write(ctx, { sid: key }, () => {
       visit.isRegenerated = loaded !== undefined
-      // After a logout, the request has no session.
-      const receipt =
-        session && loaded ? this.#endForCopy(key, isReadOnly, visit, res) : this.#stored.end(key, isReadOnly)
-      const sentId = session === null && visit.id === undefined ? visit.arrival?.sentId : undefined
-      if (sentId !== undefined) this.#stored.endAfter(sentId)
+      const [succession, receipt] = isCopied
+        ? this.#stored.endForCopy(key, isReadOnly)
+        : [undefined, this.#stored.end(key, isReadOnly)]
+      visit.succession = succession
+      visit.hasLoggedOut ||= session === null
+      const sentId = visit.id === undefined ? visit.arrival?.sentId : undefined
+      if (isLogout && sentId !== undefined) this.#stored.endAfter(sentId)
       noteWrite(visit, key, this.#stored.endOf(key))
       return receipt
     })
-    if (session && loaded && visit.succession?.begin(loaded, visit.arrival) === false) dropLoaded(session, visit)
-  }
-
-  #endForCopy(
-    key: string,
-    isReadOnly: boolean,
-    visit: KoaVisit,
-    res: Context['res'] | undefined,
-  ): Promise<unknown> | undefined {
-    const [succession, receipt] = this.#stored.endForCopy(key, isReadOnly)
-    visit.succession = succession
-    // The application can also call `destroy` itself. Then no copy follows.
-    res?.once('close', () => succession.end())
-    return receipt
+    if (isCopied) beginCopy(session, loaded, visit)
   }
 
   #write(
@@ -153,10 +151,11 @@ function visitIn(ctx: Partial<Context> | undefined): KoaVisit {
   return ctx === undefined ? {} : visitOf(ctx.req ?? ctx)
 }
 
-/** Takes the attributes of an ended session from its object. Values that the request has assigned stay, because they may be a login. */
-function dropLoaded(session: StoredData, { loaded = {} }: KoaVisit): void {
-  for (const [name, value] of Object.entries(loaded))
-    if (!isOwnName(name) && Object.is(session[name], value)) delete session[name]
+/** Call it before koa-session saves the session object under its new id. */
+function beginCopy(session: KoaSession, loaded: Session | undefined, visit: KoaVisit): void {
+  const attributes = new Map(Object.entries(session.toJSON()))
+  if (visit.succession?.begin(attributes, loaded, visit) !== false) return
+  for (const name of attributes.keys()) delete session[name]
   // If the application sets the same user again, koa-session sees no change.
   session._requireSave = true
 }

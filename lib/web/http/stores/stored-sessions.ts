@@ -284,7 +284,8 @@ export class StoredSessions<R = never> {
   arrive(visit: StoreVisit, sentId: string | undefined, view: Session | undefined): void {
     if (visit.arrival !== undefined) return
     const principal = view?.principal
-    const user = view !== undefined && principal !== undefined ? this.#started.logins.namedIn(view) : undefined
+    const user =
+      view !== undefined && principal !== undefined ? this.#started.logins.namedIn(view.pendingDelta) : undefined
     visit.arrival = { atMs: this.#changes?.now() ?? 0, sentId, principal, user }
   }
 
@@ -299,13 +300,15 @@ export class StoredSessions<R = never> {
       const { access, logins } = this.#started
       const { atMs = changes.now(), sentId, principal: before } = visit.arrival ?? {}
       const view = current()
+      // A logout or a login in another request can end a new session before its cookie has left.
+      const isLost = view?.key !== undefined && !view.isInvalidated && access.isOutdated(view)
       return {
         changes,
         atMs,
         sentId,
         before,
-        after: view ? logins.userOf(view) : undefined,
-        isMeant: view === null || visit.hasAskedToEnd === true,
+        after: view && !isLost ? logins.userOf(view) : undefined,
+        isMeant: view === null || (visit.hasAskedToEnd === true && !isLost),
         discard: () => view && access.discard(view),
       }
     })
@@ -342,7 +345,7 @@ export class StoredSessions<R = never> {
       view.setReserved(LINEAGE, former.lineage)
     }
     this.#merge(view, data, cookie)
-    succession?.link(view, !hasAttributes(data))
+    succession?.link(view)
     const receipt = this.#started.logins.commit(view, this.#send)
     if (receipt === undefined) view.touch()
     return { view, receipt }

@@ -4,7 +4,7 @@ import type { Session } from '../../../sessions/session/session.js'
 import type { DerivedLogins } from '../requests/derived-logins.js'
 import { viewInUse } from '../requests/running-accesses.js'
 import type { SessionHost } from '../requests/session-host.js'
-import type { Arrival } from './store-visit.js'
+import type { StoreVisit } from './store-visit.js'
 
 interface SuccessionDeps extends Pick<SessionHost, 'sessions'> {
   readonly users: SessionHost['users']
@@ -13,67 +13,74 @@ interface SuccessionDeps extends Pick<SessionHost, 'sessions'> {
 
 /**
  * The `regenerate` of koa-session, and of @fastify/session before 11.2. These libraries destroy the old session, and then save a copy of
- * its attributes under a new id. The copy must not undo a logout. So it joins the lineage of the old session, and it gets none of the
+ * its attributes under a new id. The copy must not undo a logout. So it joins the lineage of the old session, or it loses its
  * attributes if that lineage has ended.
  */
 export class Succession {
   readonly #deps: SuccessionDeps
   readonly #id: string
-  readonly #wasThere: boolean
+  readonly #found: Session | undefined
   readonly #wasRevoked: boolean
-  readonly #lineage: Uint8Array | undefined
-  #old: Session | undefined
-  /** The user that the attributes named when the request arrived. */
-  #user: string | undefined
-  #state: 'open' | 'joined' | 'closed' = 'open'
+  /** The view of a running request. It still names the lineage if the session is gone. */
+  readonly #inUse: Session | undefined
+  /** Set while the new session continues the old one. */
+  #kept: { readonly lineage: Uint8Array | undefined; readonly user: string | undefined } | undefined
+  #isDecided = false
 
   /** Call it before the session with this id ends. `found`: that session, if it is still there. */
   constructor(deps: SuccessionDeps, id: string, found: Session | undefined) {
     this.#deps = deps
     this.#id = id
-    this.#old = found ?? viewInUse(id)
-    this.#wasThere = found !== undefined
+    this.#found = found
+    this.#inUse = found ?? viewInUse(id)
     this.#wasRevoked = found !== undefined && deps.users?.isRevoked?.(found) === true
-    this.#lineage = found && deps.sessions.lineages?.handOn(found)
+    if (found !== undefined) deps.sessions.lineages?.handOn(found)
   }
 
-  /** Call it when a new session follows. Returns whether it may keep attributes of the old one, which the request has `loaded`. */
-  begin(loaded: Session | undefined, arrival: Arrival | undefined): boolean {
+  /**
+   * Call it with the attributes of the new session, before they are saved. `loaded`: the request's view of the old one. Returns false if
+   * they must be dropped. A copy without attributes, or without the user, is a logout.
+   */
+  begin(attributes: ReadonlyMap<string, unknown>, loaded: Session | undefined, visit: StoreVisit): boolean {
     const { lineages } = this.#deps.sessions
-    this.#old ??= loaded
-    this.#user = arrival?.user
-    if (lineages === undefined || this.#old === undefined) return true
-    // A parallel `regenerate` also takes the session away. After a long time, a logout may be forgotten.
-    const isUncertain = !this.#wasThere && lineages.cookies.now() - (arrival?.atMs ?? 0) > RECENT_MS
-    if (!isUncertain && !this.#wasRevoked && !lineages.isOver(this.#old)) return true
-    this.#state = 'closed'
-    return false
+    const { atMs = 0, user } = visit.arrival ?? {}
+    const isSameUser = this.#deps.logins.namedIn(attributes) === user
+    if (attributes.size === 0 || (!isSameUser && user !== undefined)) this.end()
+    const old = this.#found ?? loaded
+    const isContinued = !this.#isDecided && isSameUser
+    this.#isDecided = true
+    if (!isContinued || lineages === undefined || old === undefined) return true
+    // A parallel `regenerate` also takes the session away. But after a long time, a logout may be forgotten.
+    const isUncertain = this.#found === undefined && lineages.cookies.now() - atMs > RECENT_MS
+    if (isUncertain || this.#wasRevoked || lineages.isOver(old)) {
+      // The application did not want an empty session, so that must not replace the cookie of a later login.
+      visit.hasAskedToEnd = false
+      return false
+    }
+    this.#kept = { lineage: lineages.handOn(old), user }
+    return true
   }
 
-  /** Call it before each commit of the new session by this request. If it has lost the user or all attributes, that is a logout. */
-  link(view: Session, isEmpty: boolean): void {
-    const { lineages } = this.#deps.sessions
-    if (this.#state === 'closed' || lineages === undefined) return
-    const isSameUser = this.#deps.logins.namedIn(view) === this.#user
-    if (this.#state === 'joined') {
-      if (isSameUser) return
-      this.#state = 'closed'
-      view.setReserved(LINEAGE, undefined)
-      // The lineage must not end, because other members would end this session too before they see that it has left.
-      if (this.#user !== undefined) lineages.endOfId(this.#id)
-    } else if (isEmpty || (!isSameUser && this.#user !== undefined)) this.end()
-    else if (isSameUser && this.#old !== undefined) {
-      this.#state = 'joined'
-      view.setReserved(LINEAGE, this.#lineage ?? lineages.handOn(this.#old))
-    } else this.#state = 'closed'
+  /** Call it before each commit of the new session. If the request has changed the user by now, the session leaves the lineage. */
+  link(view: Session): void {
+    if (this.#kept === undefined) return
+    const { lineage, user } = this.#kept
+    if (this.#deps.logins.namedIn(view.pendingDelta) === user) {
+      if (view.key === undefined) view.setReserved(LINEAGE, lineage)
+      return
+    }
+    this.#kept = undefined
+    view.setReserved(LINEAGE, undefined)
+    // The lineage must not end, because other members would end this session too before they see that it has left.
+    if (user !== undefined) this.#deps.sessions.lineages?.endOfId(this.#id)
   }
 
-  /** Makes the end of the old session a logout, unless a new session continues it. */
+  /** Makes the end of the old session a logout, unless a new session has begun. */
   end(): void {
-    if (this.#state !== 'open') return
-    this.#state = 'closed'
+    if (this.#isDecided) return
+    this.#isDecided = true
     const { lineages } = this.#deps.sessions
-    if (this.#old === undefined) lineages?.continuations.endAfterId(this.#id)
-    else lineages?.takeBack(this.#old)
+    if (this.#inUse === undefined) lineages?.continuations.endAfterId(this.#id)
+    else lineages?.takeBack(this.#inUse)
   }
 }
