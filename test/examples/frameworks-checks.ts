@@ -212,15 +212,24 @@ async function nextInPractice(server: Program, page: Page): Promise<void> {
   const textAt = async (path: string): Promise<string> => (await client.get(url + path)).text()
   const hasId = ({ 'set-cookie': cookies = '' }: Record<string, string>): boolean => cookies.includes('tribeline.sid=')
 
-  for (const first of ['nothing', 'write', 'logout']) {
+  await page.context().clearCookies()
+  const begun = (await client.get(`${url}/steps?write`)).headers()
+  assert(hasId(begun) && String(begun['cache-control']).includes('private'), 'a later call leaves the first cookie')
+  const cookies = await visitor.cookies()
+  await textAt('/steps?logout')
+  await page.context().addCookies(cookies as never)
+  await textAt('/steps?logout&write')
+  assert.equal(await textAt('/steps'), 'written', 'a message after the logout of a session that had ended')
+
+  for (const steps of [[], ['write'], ['logout'], ['logout', 'write']]) {
     await page.context().clearCookies()
     await textAt('/visits')
-    const late = textAt(`/waits?first=${first}`)
-    await until(() => server.output.includes(`waiting request began after ${first}`))
+    const late = textAt(`/waits?${steps.join('&')}`)
+    await until(() => server.output.includes(`waiting request began after [${steps}]`))
     await visitor.login(server)
     await fetch(`${url}/waits`, { method: 'POST' })
     assert.equal(await late, 'waited')
-    assert.equal(await visitor.nameAt(server), 'ann', `after a late response with ${first}`)
+    assert.equal(await visitor.nameAt(server), 'ann', `after a late response with [${steps}]`)
   }
 
   for (const path of ['/news', '/logo.txt', '/themed']) {

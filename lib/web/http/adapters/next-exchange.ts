@@ -2,9 +2,9 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { subscribe } from 'node:diagnostics_channel'
 import type { ServerResponse } from 'node:http'
 import { processWide } from '../../../base/library-copies.js'
-import { type PrivateCookies, removeCookies } from '../cookies/shared-caches.js'
+import { nameOf, type PrivateCookies, removeCookies } from '../cookies/shared-caches.js'
 import { FetchExchange } from '../requests/fetch-exchange.js'
-import { addCookies, beforeHeaders } from '../requests/node-headers.js'
+import { addCookies, beforeHeaders, headersOf } from '../requests/node-headers.js'
 import type { SessionGate } from '../requests/session-gate.js'
 import { type CookieJar, setCookies } from './next-cookies.js'
 
@@ -28,6 +28,8 @@ export class NextExchange extends FetchExchange {
     const isOwn =
       res !== undefined && !res.headersSent && (res.req.headers.cookie ?? null) === request.headers.get('cookie')
     if (isOwn) this.nodeResponse = res
+    const sent = request.headers.get('cookie') ?? ''
+    if (sent !== cookie) this.cookies.earlierId = gate.read(sent).id
   }
 
   /** Whether a further call may join. Afterwards it finds the session by the cookies of this one. */
@@ -45,7 +47,7 @@ export class NextExchange extends FetchExchange {
   sendFromAction(jar: CookieJar, cookies: readonly string[]): void {
     const res = this.nodeResponse
     if (this.writes.hasWritten) setCookies(jar, cookies)
-    else if (res !== undefined) beforeHeaders(res, args => addCookies(res, args, cookies))
+    else if (res !== undefined) beforeHeaders(res, args => addCookies(res, args, withoutSet(cookies, res)))
   }
 
   protected override keepPrivate(headers: Headers, own: PrivateCookies): void {
@@ -56,4 +58,10 @@ export class NextExchange extends FetchExchange {
     if (own.isRenewal) removeCookies(headers, own)
     else headers.set('Cache-Control', 'private, no-store')
   }
+}
+
+/** Leaves out the cookies that the response has already, because a later call may have set them. */
+function withoutSet(cookies: readonly string[], res: ServerResponse): string[] {
+  const names = headersOf(res).getSetCookie().map(nameOf)
+  return cookies.filter(cookie => !names.includes(nameOf(cookie)))
 }

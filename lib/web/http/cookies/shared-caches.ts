@@ -52,3 +52,7 @@ export function removeCookies(headers: ResponseHeaders, own: Pick<PrivateCookies
 export function pairOf(cookie: string): string {
   return valueAt(cookie, 0)
 }
+
+export function nameOf(cookie: string): string {
+  return cookie.slice(0, cookie.indexOf('='))
+}

@@ -10,6 +10,9 @@ import { hasChanges } from './request-writes.js'
 import { endUse, startUse } from './running-accesses.js'
 import type { SessionGate } from './session-gate.js'
 
+/** Next.js loads one copy of the library for its proxy, and one for the routes. */
+const NEEDED: unique symbol = Symbol.for('tribeline.needed-cookies')
+
 /** A `Request` of the Fetch API and its session. `R`: what the application's callbacks get. */
 export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
   override readonly request: R
@@ -68,8 +71,7 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
     const cookies = await new Promise<readonly string[]>(resolve => this.conclude(resolve))
     this.areHeadersSent = this.#calls === 0
     const { nodeResponse: res, privateCookies } = this
-    if (res !== undefined && privateCookies !== undefined)
-      beforeHeaders(res, args => guardHeaders(res, args, privateCookies))
+    if (res !== undefined && privateCookies !== undefined) guardLater(res, privateCookies)
     return cookies
   }
 
@@ -153,6 +155,14 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
     )
     if (this.writes.isAwaitingReceipts) await new Promise<void>(resolve => this.writes.afterReceipts(resolve))
   }
+}
+
+/** Guards the cookies when the headers leave. A later exchange of the request takes a new id for a renewal, so it must not decide. */
+function guardLater(res: ServerResponse & { [NEEDED]?: readonly PrivateCookies[] }, own: PrivateCookies): void {
+  const needed = res[NEEDED] ?? []
+  const has = (cookie: string): boolean => own.has(cookie) && !needed.some(earlier => earlier.has(cookie))
+  if (!own.isRenewal) res[NEEDED] = [...needed, own]
+  beforeHeaders(res, args => guardHeaders(res, args, { ...own, has }))
 }
 
 /** Calls `check` whenever code around our handler changes how a response may be cached. */

@@ -14,6 +14,8 @@ export class ResponseCookies<R> {
   hasKeptNothing = false
   /** The principal of the client's session when it was loaded. */
   foundPrincipal: string | undefined
+  /** The id that the client has sent, if an earlier exchange of this request has changed the cookie. */
+  earlierId: string | undefined
   /** The cookies that no shared cache may keep. Undefined: there are none. */
   private: PrivateCookies | undefined
   readonly #gate: SessionGate<R>
@@ -114,13 +116,13 @@ export class ResponseCookies<R> {
     const changes = this.#gate.sessions.lineages?.cookies
     if (changes === undefined || !this.#changesCookie(session)) return false
     const hadUser = this.foundPrincipal !== undefined
-    const isLate = this.#isBeforeLogin(session) || changes.mayHaveLoggedIn(this.sent.id, this.#sinceMs, hadUser)
+    const isLate = this.#isBeforeLogin(session) || changes.mayHaveLoggedIn(this.#clientId, this.#sinceMs, hadUser)
     return isLate && this.#gate.logins.userOf(session) === undefined
   }
 
   #isBeforeLogin(session: Session): boolean {
     const isMeant = session.isInvalidated || (this.isRenewed && !this.hasKeptNothing)
-    return this.#gate.sessions.lineages?.cookies.wouldLogOut(this.sent.id, this.#sinceMs, isMeant) === true
+    return this.#gate.sessions.lineages?.cookies.wouldLogOut(this.#clientId, this.#sinceMs, isMeant) === true
   }
 
   /** Whether another response has given the client the cookie of a new user. */
@@ -134,6 +136,11 @@ export class ResponseCookies<R> {
     )
   }
 
+  /** Names the client in the changes of its cookie, also if this request has deleted that. */
+  get #clientId(): string | undefined {
+    return this.sent.id ?? this.earlierId
+  }
+
   #changesCookie(session: Session): boolean {
     return session.isInvalidated || session.id !== this.sent.id
   }
@@ -142,7 +149,7 @@ export class ResponseCookies<R> {
     const changes = this.#gate.sessions.lineages?.cookies
     if (changes === undefined) return
     const next = session.isInvalidated ? undefined : { id: session.id, principal: this.#gate.logins.userOf(session) }
-    changes.add({ id: this.sent.id, principal: this.foundPrincipal }, next)
+    changes.add({ id: this.#clientId, principal: this.foundPrincipal }, next)
     this.#sinceMs = changes.now()
   }
 

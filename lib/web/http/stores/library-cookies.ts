@@ -1,7 +1,7 @@
 import type { ServerResponse } from 'node:http'
 import type { CookieChanges } from '../../../sessions/session/cookie-changes.js'
 import { IN_FLIGHT_MS } from '../../../sessions/session/former-ids.js'
-import { type PrivateCookies, pairOf } from '../cookies/shared-caches.js'
+import { nameOf, type PrivateCookies, pairOf } from '../cookies/shared-caches.js'
 import { headersOf } from '../requests/node-headers.js'
 
 // A store knows neither the name of its library's cookie nor how it is signed. So it finds the cookie by the session id in it.
@@ -87,8 +87,4 @@ function testFor(ids: readonly string[]): (cookie: string) => boolean {
 
 function sentPairs({ req }: ServerResponse): string[] {
   return (req?.headers.cookie ?? '').split(';').map(pair => pair.trim())
-}
-
-function nameOf(cookie: string): string {
-  return cookie.slice(0, cookie.indexOf('='))
 }
