@@ -297,6 +297,21 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
       })
     }
 
+    if (!isOwn) {
+      check(
+        'of two regenerates at the same time, the one that maxSessions refuses spares the other',
+        async (t, shop) => {
+          const first = await shop.logIn()
+          const second = new Browser(shop.ports[0], first.cookies)
+          shop.wait = meeting()
+          await shop.group.settled(Promise.all([first.get('/refresh?wait'), second.get('/refresh?wait')]))
+          await shop.group.elapse(1_500)
+          t.deepEqual([await shop.userOf(first), await shop.userOf(second)].sort(), ['ann', 'nobody'])
+        },
+        { users: { maxSessions: 1, whenFull: 'refuse' } },
+      )
+    }
+
     if (name === 'koa-session') {
       check('that of Passport ends a regenerated session, although it comes with the old cookie', async (t, shop) => {
         const browser = await shop.logIn()
@@ -336,6 +351,14 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
             t.is(await shop.userOf(browser), 'ann', slow + login)
           }
         }
+      })
+
+      check('a slow regenerate that keeps nothing leaves the session that a logout has begun', async (t, shop) => {
+        const browser = await shop.logIn()
+        await during(shop, browser, '/refresh?wait', () =>
+          browser.at(shop.ports[setUp.kind === 'tomcat' ? 0 : 1], '/tell'),
+        )
+        t.is(await shop.userOf(browser), 'nobody (told)')
       })
 
       check('a slow regenerate that another one has overtaken leaves the user logged in', async (t, shop) => {
@@ -577,7 +600,7 @@ async function openShop(group: Group, mount: (cluster: Cluster, handle: Handle) 
     fill: session => (session.cart = 'tea'),
     who: session => (session.user ?? 'nobody') + (session.note ?? ''),
     async refresh(session) {
-      await session.regenerate(['user'])
+      await session.regenerate(['user', 'missing'])
       return 'regenerated'
     },
     async 'refresh-and-save'(session, _cluster, request) {

@@ -128,7 +128,7 @@ export class DerivedLogins {
     const undo = (error: unknown): never => {
       if (!(error instanceof LoginRefusedError)) throw error
       // If two logins meet, the attributes of the refused one are stored already.
-      if (session.isValid && this.#storedUserOf(session) === user) session.invalidate()
+      if (session.isValid && this.#storedUserOf(session) === user) session.invalidate({ why: 'limit' })
       else if (this.#principalOf === undefined) session.pendingDelta.delete(PASSPORT)
       throw error
     }

@@ -283,8 +283,7 @@ export class FastifySessionStore {
     this.#succession = undefined
     visit.succession = succession
     const attributes = new Map(Object.entries(data).filter(([name]) => name !== 'cookie'))
-    if (succession.begin(attributes, loaded, visit)) return
-    for (const name of attributes.keys()) delete (data as StoredData)[name]
+    for (const name of succession.begin(attributes, loaded, visit)) delete (data as StoredData)[name]
   }
 
   destroy(sid: string, callback?: Callback<[]>): void {

@@ -153,11 +153,10 @@ function visitIn(ctx: Partial<Context> | undefined): KoaVisit {
 
 /** Call it before koa-session saves the session object under its new id. */
 function beginCopy(session: KoaSession, loaded: Session | undefined, visit: KoaVisit): void {
-  const attributes = new Map(Object.entries(session.toJSON()))
-  if (visit.succession?.begin(attributes, loaded, visit) !== false) return
-  for (const name of attributes.keys()) delete session[name]
+  const dropped = visit.succession?.begin(new Map(Object.entries(session.toJSON())), loaded, visit) ?? []
+  for (const name of dropped) delete session[name]
   // If the application sets the same user again, koa-session sees no change.
-  session._requireSave = true
+  if (dropped.length > 0) session._requireSave = true
 }
 
 function remember(visit: StoreVisit, key: string, view: Session): void {

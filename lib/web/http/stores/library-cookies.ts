@@ -25,6 +25,8 @@ export interface CookieChange {
   readonly after: string | undefined
   /** Whether the application has ended the session. Libraries also change a cookie just because its session is gone. */
   readonly isMeant: boolean
+  /** Whether the new session is of no use to the client, because it has ended or has lost all that it was to keep. */
+  readonly isVoid: boolean
   /** Reports that the client does not get its new session. */
   discard(): void
 }
@@ -50,12 +52,13 @@ export function libraryCookies(res: ServerResponse, { ids, isOutdated }: Guarded
 
 /** The cookies that would undo a login which another response has given to the client. */
 export function lateCookies(res: ServerResponse, change: CookieChange): PrivateCookies {
-  const { changes, atMs, before, after, isMeant } = change
+  const { changes, atMs, before, sentId, after, isMeant, isVoid } = change
   const isLate = (pair: string): boolean =>
     // The client may have sent this request before it got the new cookie.
     changes.wouldLogOut(pair, atMs - IN_FLIGHT_MS, isMeant) || changes.mayHaveLoggedIn(pair, atMs, before !== undefined)
-  const names = after !== undefined ? [] : sentPairs(res).filter(isLate).map(nameOf)
-  if (names.length > 0) change.discard()
+  const late = after === undefined ? sentPairs(res).filter(isLate) : []
+  if (late.length > 0) change.discard()
+  const names = (isVoid && sentId !== undefined ? sentPairs(res).filter(testFor([sentId])) : late).map(nameOf)
   return {
     has: cookie => names.includes(nameOf(cookie).replace(SIGNATURE, '')),
     isRenewal: false,

@@ -19,6 +19,8 @@ export interface StoreVisit {
   arrival?: Arrival
   /** Whether the application has asked for a new session or for the end of its own, which need not be stored. */
   hasAskedToEnd?: boolean
+  /** Whether `regenerate` was to keep attributes of a session that had ended. */
+  hasKeptNothing?: boolean
   /** By id, the sessions that were loaded or saved, if the library's object does not lead to them. */
   views?: Map<string, Session>
   /** By id, a token that names the last write, if the library's object does not lead to it. */

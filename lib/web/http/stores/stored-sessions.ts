@@ -300,6 +300,7 @@ export class StoredSessions<R = never> {
       const { access, logins } = this.#started
       const { atMs = changes.now(), sentId, principal: before } = visit.arrival ?? {}
       const view = current()
+      const keptNothing = visit.hasKeptNothing === true
       // A logout or a login in another request can end a new session before its cookie has left.
       const isLost = view?.key !== undefined && !view.isInvalidated && access.isOutdated(view)
       return {
@@ -307,8 +308,9 @@ export class StoredSessions<R = never> {
         atMs,
         sentId,
         before,
-        after: view && !isLost ? logins.userOf(view) : undefined,
-        isMeant: view === null || (visit.hasAskedToEnd === true && !isLost),
+        after: view ? logins.userOf(view) : undefined,
+        isMeant: view === null || (visit.hasAskedToEnd === true && !keptNothing),
+        isVoid: isLost || (keptNothing && view?.isValid === true && view.names().length === 0),
         discard: () => view && access.discard(view),
       }
     })

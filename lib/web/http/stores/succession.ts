@@ -13,8 +13,8 @@ interface SuccessionDeps extends Pick<SessionHost, 'sessions'> {
 
 /**
  * The `regenerate` of koa-session, and of @fastify/session before 11.2. These libraries destroy the old session, and then save a copy of
- * its attributes under a new id. The copy must not undo a logout. So it joins the lineage of the old session, or it loses its
- * attributes if that lineage has ended.
+ * its attributes under a new id. The copy must not undo a logout. So it joins the lineage of the old session, or it loses the
+ * attributes of that one if the lineage has ended.
  */
 export class Succession {
   readonly #deps: SuccessionDeps
@@ -38,10 +38,10 @@ export class Succession {
   }
 
   /**
-   * Call it with the attributes of the new session, before they are saved. `loaded`: the request's view of the old one. Returns false if
-   * they must be dropped. A copy without attributes, or without the user, is a logout.
+   * Call it with the attributes of the new session, before they are saved. `loaded`: the request's view of the old one. Returns the names of
+   * those that must be dropped. A copy without attributes, or without the user, is a logout.
    */
-  begin(attributes: ReadonlyMap<string, unknown>, loaded: Session | undefined, visit: StoreVisit): boolean {
+  begin(attributes: ReadonlyMap<string, unknown>, loaded: Session | undefined, visit: StoreVisit): string[] {
     const { lineages } = this.#deps.sessions
     const { atMs = 0, user } = visit.arrival ?? {}
     const isSameUser = this.#deps.logins.namedIn(attributes) === user
@@ -49,16 +49,15 @@ export class Succession {
     const old = this.#found ?? loaded
     const isContinued = !this.#isDecided && isSameUser
     this.#isDecided = true
-    if (!isContinued || lineages === undefined || old === undefined) return true
+    if (!isContinued || lineages === undefined || old === undefined) return []
     // A parallel `regenerate` also takes the session away. But after a long time, a logout may be forgotten.
     const isUncertain = this.#found === undefined && lineages.cookies.now() - atMs > RECENT_MS
-    if (isUncertain || this.#wasRevoked || lineages.isOver(old)) {
-      // The application did not want an empty session, so that must not replace the cookie of a later login.
-      visit.hasAskedToEnd = false
-      return false
-    }
+    visit.hasKeptNothing = isUncertain || this.#wasRevoked || lineages.isOver(old)
+    const isAdded = (name: string): boolean =>
+      attributes.get(name) !== undefined && !(loaded ?? old).pendingDelta.has(name)
+    if (visit.hasKeptNothing) return [...attributes.keys()].filter(name => !isAdded(name))
     this.#kept = { lineage: lineages.handOn(old), user }
-    return true
+    return []
   }
 
   /** Call it before each commit of the new session. If the request has changed the user by now, the session leaves the lineage. */
