@@ -213,23 +213,26 @@ async function nextInPractice(server: Program, page: Page): Promise<void> {
   const hasId = ({ 'set-cookie': cookies = '' }: Record<string, string>): boolean => cookies.includes('tribeline.sid=')
 
   await page.context().clearCookies()
-  const begun = (await client.get(`${url}/steps?write`)).headers()
+  const begun = (await client.get(`${url}/steps?do=write`)).headers()
   assert(hasId(begun) && String(begun['cache-control']).includes('private'), 'a later call leaves the first cookie')
   const cookies = await visitor.cookies()
-  await textAt('/steps?logout')
+  await textAt('/steps?do=logout')
   await page.context().addCookies(cookies as never)
-  await textAt('/steps?logout&write')
+  await textAt('/steps?do=logout,write')
   assert.equal(await textAt('/steps'), 'written', 'a message after the logout of a session that had ended')
 
-  for (const steps of [[], ['write'], ['logout'], ['logout', 'write']]) {
+  await textAt('/steps?do=logout,login,logout')
+  assert(!(await visitor.cookies()).some(({ name }) => name === 'tribeline.sid'), 'the last logout deletes the cookie')
+
+  for (const steps of [';', 'write;', 'logout;', 'logout,write;', 'logout;write']) {
     await page.context().clearCookies()
     await textAt('/visits')
-    const late = textAt(`/waits?${steps.join('&')}`)
-    await until(() => server.output.includes(`waiting request began after [${steps}]`))
+    const late = textAt(`/waits?do=${steps.replace(';', '&then=')}`)
+    await until(() => server.output.includes(`waiting request began with ${steps}.`))
     await visitor.login(server)
     await fetch(`${url}/waits`, { method: 'POST' })
     assert.equal(await late, 'waited')
-    assert.equal(await visitor.nameAt(server), 'ann', `after a late response with [${steps}]`)
+    assert.equal(await visitor.nameAt(server), 'ann', `after a late response with ${steps}`)
   }
 
   for (const path of ['/news', '/logo.txt', '/themed']) {

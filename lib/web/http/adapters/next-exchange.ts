@@ -5,8 +5,12 @@ import { processWide } from '../../../base/library-copies.js'
 import { nameOf, type PrivateCookies, removeCookies } from '../cookies/shared-caches.js'
 import { FetchExchange } from '../requests/fetch-exchange.js'
 import { addCookies, beforeHeaders, headersOf } from '../requests/node-headers.js'
+import type { KnownClient } from '../requests/response-cookies.js'
 import type { SessionGate } from '../requests/session-gate.js'
 import { type CookieJar, setCookies } from './next-cookies.js'
+
+/** The proxy and each call of `withSession` have an exchange of their own, perhaps from another copy of the library. */
+const CLIENT: unique symbol = Symbol.for('tribeline.known-client')
 
 /** From now on, code that runs for a request can find its response of Node. Next.js does not show it. */
 export function watchResponses(): AsyncLocalStorage<ServerResponse> {
@@ -23,13 +27,14 @@ export function watchResponses(): AsyncLocalStorage<ServerResponse> {
 export class NextExchange extends FetchExchange {
   constructor(gate: SessionGate<Request>, request: Request, cookie: string) {
     super(gate, request, request, cookie)
-    const res = watchResponses().getStore()
+    const res: (ServerResponse & { [CLIENT]?: KnownClient }) | undefined = watchResponses().getStore()
     // Work that several requests share runs in the context of the first one.
     const isOwn =
       res !== undefined && !res.headersSent && (res.req.headers.cookie ?? null) === request.headers.get('cookie')
-    if (isOwn) this.nodeResponse = res
-    const sent = request.headers.get('cookie') ?? ''
-    if (sent !== cookie) this.cookies.earlierId = gate.read(sent).id
+    if (!isOwn) return
+    this.nodeResponse = res
+    res[CLIENT] ??= this.cookies.client
+    this.cookies.client = res[CLIENT]
   }
 
   /** Whether a further call may join. Afterwards it finds the session by the cookies of this one. */

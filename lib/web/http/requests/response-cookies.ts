@@ -6,6 +6,14 @@ import type { Unseen } from './read-your-writes.js'
 import type { RequestWrites } from './request-writes.js'
 import { NONE, type SessionGate } from './session-gate.js'
 
+/** What a request knows of its client's cookie. */
+export interface KnownClient {
+  /** The id that the client has sent. Set when the request changes the cookie. */
+  id: string | undefined
+  /** Earlier changes of the cookie do not matter to this request. */
+  sinceMs: number
+}
+
 /** Our cookies in one response. A late response must not overwrite the newer id that another one has given to the client. */
 export class ResponseCookies<R> {
   /** Whether the application itself asked for a new session or a new id. */
@@ -14,8 +22,8 @@ export class ResponseCookies<R> {
   hasKeptNothing = false
   /** The principal of the client's session when it was loaded. */
   foundPrincipal: string | undefined
-  /** The id that the client has sent, if an earlier exchange of this request has changed the cookie. */
-  earlierId: string | undefined
+  /** If a request has several exchanges, they share that of the first one. */
+  client: KnownClient
   /** The cookies that no shared cache may keep. Undefined: there are none. */
   private: PrivateCookies | undefined
   readonly #gate: SessionGate<R>
@@ -23,8 +31,6 @@ export class ResponseCookies<R> {
   readonly #writes: RequestWrites
   #sent: SentCookies | undefined
   #givenUpId: string | undefined
-  /** Earlier changes of the client's cookie do not matter to this request. */
-  #sinceMs: number
   /** Tokens of the writes to sessions that `regenerate` or `reload` has replaced. */
   #earlierTokens: readonly string[] = NONE
   /** The cookies for the session and its sign-on. */
@@ -36,7 +42,7 @@ export class ResponseCookies<R> {
     this.#gate = gate
     this.#header = header
     this.#writes = writes
-    this.#sinceMs = gate.sessions.lineages?.cookies.now() ?? 0
+    this.client = { id: undefined, sinceMs: gate.sessions.lineages?.cookies.now() ?? 0 }
   }
 
   /** What the client has sent. */
@@ -79,7 +85,8 @@ export class ResponseCookies<R> {
   /** Call it before the request gets a new id or a new session in place of this one. */
   renew(old: Session): void {
     // The client has sent this request before it got its new id.
-    if (!this.isRenewed && old.key === undefined && this.#hasSentFormerId()) this.#sinceMs = Number.NEGATIVE_INFINITY
+    if (!this.isRenewed && old.key === undefined && this.#hasSentFormerId())
+      this.client.sinceMs = Number.NEGATIVE_INFINITY
     this.isRenewed = true
   }
 
@@ -87,7 +94,7 @@ export class ResponseCookies<R> {
   end(view: Session): void {
     const { lineages } = this.#gate.sessions
     if (view.key !== undefined && view.isValid && lineages?.isOver(view) === false)
-      this.#sinceMs = lineages.cookies.now()
+      this.client.sinceMs = lineages.cookies.now()
   }
 
   /** Whether the request must not store its session. A new one would overwrite a newer id of the client. */
@@ -116,13 +123,13 @@ export class ResponseCookies<R> {
     const changes = this.#gate.sessions.lineages?.cookies
     if (changes === undefined || !this.#changesCookie(session)) return false
     const hadUser = this.foundPrincipal !== undefined
-    const isLate = this.#isBeforeLogin(session) || changes.mayHaveLoggedIn(this.#clientId, this.#sinceMs, hadUser)
+    const isLate = this.#isBeforeLogin(session) || changes.mayHaveLoggedIn(this.#clientId, this.client.sinceMs, hadUser)
     return isLate && this.#gate.logins.userOf(session) === undefined
   }
 
   #isBeforeLogin(session: Session): boolean {
     const isMeant = session.isInvalidated || (this.isRenewed && !this.hasKeptNothing)
-    return this.#gate.sessions.lineages?.cookies.wouldLogOut(this.#clientId, this.#sinceMs, isMeant) === true
+    return this.#gate.sessions.lineages?.cookies.wouldLogOut(this.#clientId, this.client.sinceMs, isMeant) === true
   }
 
   /** Whether another response has given the client the cookie of a new user. */
@@ -130,7 +137,7 @@ export class ResponseCookies<R> {
     return (
       this.#gate.sessions.lineages?.cookies.hasNewUser(
         this.sent.id,
-        this.#sinceMs,
+        this.client.sinceMs,
         this.foundPrincipal !== undefined,
       ) === true
     )
@@ -138,7 +145,7 @@ export class ResponseCookies<R> {
 
   /** Names the client in the changes of its cookie, also if this request has deleted that. */
   get #clientId(): string | undefined {
-    return this.sent.id ?? this.earlierId
+    return this.sent.id ?? this.client.id
   }
 
   #changesCookie(session: Session): boolean {
@@ -149,8 +156,9 @@ export class ResponseCookies<R> {
     const changes = this.#gate.sessions.lineages?.cookies
     if (changes === undefined) return
     const next = session.isInvalidated ? undefined : { id: session.id, principal: this.#gate.logins.userOf(session) }
+    this.client.id ??= this.sent.id
     changes.add({ id: this.#clientId, principal: this.foundPrincipal }, next)
-    this.#sinceMs = changes.now()
+    this.client.sinceMs = changes.now()
   }
 
   #isReplaced(session: Session): boolean {

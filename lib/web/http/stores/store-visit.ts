@@ -3,7 +3,7 @@ import { processWide } from '../../../base/library-copies.js'
 import type { Session } from '../../../sessions/session/session.js'
 
 /** How a request has got its session; see `StoredSessions.arrive`. */
-export interface Arrival {
+interface Arrival {
   /** By `CookieChanges.now`. */
   readonly atMs: number
   readonly sentId: string | undefined

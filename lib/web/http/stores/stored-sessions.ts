@@ -302,7 +302,7 @@ export class StoredSessions<R = never> {
       const view = current()
       const keptNothing = visit.hasKeptNothing === true
       // A logout or a login in another request can end a new session before its cookie has left.
-      const isLost = view?.key !== undefined && !view.isInvalidated && access.isOutdated(view)
+      const isLost = view?.isNew === true && view.key !== undefined && !view.isInvalidated && access.isOutdated(view)
       return {
         changes,
         atMs,
