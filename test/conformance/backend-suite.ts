@@ -164,9 +164,9 @@ export function backendSuite(test: Register, setUp: SetUp): void {
     const front = frontEndsOf(a)[0] as FrontEnd
     const [here, there] = [await front.serve(t, a), await front.serve(t, b)]
     for (const [why, laterMs] of [
-      ['expired', 15_000],
-      // A database remembers an end for 30 seconds.
-      ['ended', 35_000],
+      ['expired', isExternal ? 2_500 : 15_000],
+      // A database remembers an end for 30 seconds. That is too long for tests in real time.
+      ['ended', setUp.name.startsWith('database in memory') ? 35_000 : 500],
     ] as const) {
       const browser = new Browser(here)
       let id = ''

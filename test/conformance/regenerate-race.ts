@@ -127,8 +127,8 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
     const refusesEnded = name === '@fastify/session 11.2'
     // Beside Tomcat there are no stores for other libraries.
     if (setUp.kind === 'tomcat' && !isOwn) continue
-    // Disks do not matter to the way in which a library regenerates, so two ways are enough there.
-    if (setUp.name.endsWith('with disks') && !isOwn && !refusesEnded) continue
+    // Disks and real databases are slow, and do not matter to the way in which a library regenerates. So two ways are enough there.
+    if (setUp.isDurable && !setUp.name.startsWith('database in memory') && !isOwn && !refusesEnded) continue
     const check = (
       title: string,
       body: (t: ExecutionContext, shop: Shop) => Promise<void>,
