@@ -224,7 +224,7 @@ async function nextInPractice(server: Program, page: Page): Promise<void> {
   await textAt('/steps?do=logout,login,logout')
   assert(!(await visitor.cookies()).some(({ name }) => name === 'tribeline.sid'), 'the last logout deletes the cookie')
 
-  for (const steps of [';', 'write;', 'logout;', 'logout,write;', 'logout;write']) {
+  for (const steps of [';', 'write;', 'logout;', 'logout,write;', 'logout;write', 'logout,write;logout']) {
     await page.context().clearCookies()
     await textAt('/visits')
     const late = textAt(`/waits?do=${steps.replace(';', '&then=')}`)

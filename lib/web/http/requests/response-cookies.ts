@@ -93,7 +93,8 @@ export class ResponseCookies<R> {
   /** Call it before the request ends a session. The newer ids of that session stop working too. */
   end(view: Session): void {
     const { lineages } = this.#gate.sessions
-    if (view.key !== undefined && view.isValid && lineages?.isOver(view) === false)
+    const isOfClient = (this.client.id ?? view.id) === view.id
+    if (isOfClient && view.key !== undefined && view.isValid && lineages?.isOver(view) === false)
       this.client.sinceMs = lineages.cookies.now()
   }
 
@@ -143,9 +144,9 @@ export class ResponseCookies<R> {
     )
   }
 
-  /** Names the client in the changes of its cookie, also if this request has deleted that. */
+  /** Names the client in the changes of its cookie, also if this request has replaced or deleted that. */
   get #clientId(): string | undefined {
-    return this.sent.id ?? this.client.id
+    return this.client.id ?? this.sent.id
   }
 
   #changesCookie(session: Session): boolean {
