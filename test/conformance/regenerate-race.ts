@@ -312,6 +312,19 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
       )
     }
 
+    check(
+      'the session that regenerate ends does not count for maxSessions',
+      async (t, shop) => {
+        const browser = await shop.logIn()
+        for (let count = 0; count < 6; count++) {
+          await shop.group.settled(browser.get(count % 2 === 0 ? '/refresh' : '/again'))
+          await shop.group.elapse(100)
+          t.is(await shop.userOf(browser), 'ann', `request ${count}`)
+        }
+      },
+      { users: { maxSessions: 1, whenFull: 'refuse' } },
+    )
+
     if (name === 'koa-session') {
       check('that of Passport ends a regenerated session, although it comes with the old cookie', async (t, shop) => {
         const browser = await shop.logIn()

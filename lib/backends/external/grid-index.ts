@@ -36,7 +36,7 @@ export class GridIndex implements SessionIndex {
 
   byPrincipal(names: readonly string[]): Promise<Page<readonly SessionSummary[]>> {
     const isComplete = !this.#store.hasBacklog
-    return Promise.all(names.map(name => this.#store.database.sessionsOf(name))).then(
+    return this.#store.loginsOf(names).then(
       items => ({ items, isComplete }),
       () => NO_RESPONSE,
     )

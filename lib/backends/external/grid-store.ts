@@ -143,6 +143,13 @@ export class GridStore implements RecordStore {
     ]
   }
 
+  /** The stored sessions of each principal, without those that this member has ended. The query can overtake such an end. */
+  async loginsOf(principals: readonly string[]): Promise<SessionSummary[][]> {
+    const ended = this.#writer.invalidating
+    const stored = await Promise.all(principals.map(principal => this.database.sessionsOf(principal)))
+    return stored.map(sessions => sessions.filter(({ id }) => !ended.has(id)))
+  }
+
   /** The state of a session in the cache. Undefined if it is not there. */
   stateOf(id: string): SessionState | undefined {
     const record = this.#cache.find(id)

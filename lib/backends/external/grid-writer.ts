@@ -79,6 +79,11 @@ export class GridWriter {
     return [...this.#running, ...this.#held]
   }
 
+  /** The ids for which {@link isInvalidating} holds now. */
+  get invalidating(): ReadonlySet<string> {
+    return new Set(this.#invalidations.keys())
+  }
+
   hasRoom(bytes: number): boolean {
     return this.#queuedBytes + bytes + OVERHEAD <= this.#deps.queueBytes
   }
