@@ -53,6 +53,7 @@ export function pairOf(cookie: string): string {
   return valueAt(cookie, 0)
 }
 
+/** The name in a `Set-Cookie` value, or in a pair of a `Cookie` header. */
 export function nameOf(cookie: string): string {
   return cookie.slice(0, cookie.indexOf('='))
 }

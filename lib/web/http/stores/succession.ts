@@ -38,8 +38,8 @@ export class Succession {
   }
 
   /**
-   * Call it with the attributes of the new session, before they are saved. `loaded`: the request's view of the old one. Returns the names of
-   * those that must be dropped. A copy without attributes, or without the user, is a logout.
+   * Call it with the attributes of the new session, before they are saved. `loaded`: the request's view of the old one. Returns
+   * the names of those that must be dropped. A copy without attributes, or without the user, is a logout.
    */
   begin(attributes: ReadonlyMap<string, unknown>, loaded: Session | undefined, visit: StoreVisit): string[] {
     const { lineages } = this.#deps.sessions
