@@ -108,7 +108,8 @@ export class SessionLayer {
     this.replicated = replicated
     this.backend = backend
     const hasSharedKeys = topology.kind !== 'external' && topology.foreign === undefined
-    this.#lineages = new Lineages({ clock, seed, channel, store, onChange, hasSharedKeys })
+    const peek: SessionBackend['peek'] = id => backend.peek(id)
+    this.#lineages = new Lineages({ clock, seed, channel, store, onChange, hasSharedKeys, keyOf, peek })
     if (topology.kind !== 'external') {
       const limits = limitsOf(options.limit, memoryLimits)
       this.limit = new SessionLimit({

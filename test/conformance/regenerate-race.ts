@@ -113,7 +113,10 @@ const WITHOUT_NOTICES: ClusterOptions = {
 interface Shop {
   readonly group: Group
   readonly ports: readonly [number, number, number]
-  /** What a request does before it reads its session (query `?idle`), after that (`?wait`), or before it responds (`?linger`). */
+  /**
+   * What a request does before it reads its session (query `?idle`), after that (`?wait`), after `regenerate` (`?between`), or before
+   * it responds (`?linger`).
+   */
   wait: () => Promise<unknown>
   /** A browser that has logged in at the first server. */
   logIn(): Promise<Browser>
@@ -271,6 +274,40 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
       t.is(await shop.userOf(browser), 'bob')
     })
 
+    check('it spares the next user, whose login is not saved yet', async (t, shop) => {
+      for (const at of setUp.kind === 'tomcat' ? [0] : [0, 1]) {
+        const browser = await shop.logIn()
+        const otherTab = new Browser(shop.ports[at] as number, browser.cookies)
+        await during(shop, browser, '/switch?between', () => otherTab.get('/logout'))
+        t.is(await shop.userOf(browser), 'bob')
+      }
+    })
+
+    // Tribes does not tell the other members which id a session has replaced.
+    for (const path of setUp.kind === 'tomcat' ? [] : isOwn ? ['/refresh', '/rename'] : ['/refresh']) {
+      check(`it ends the results of ${path}, although their member has died`, async (t, shop) => {
+        const { group, ports } = shop
+        const { users } = group.web[1]
+        const browsers = await Promise.all(Array.from({ length: 8 }, shop.logIn))
+        const tabs = browsers.map(({ cookies }) => new Browser(ports[1], cookies))
+        const [slow, ...late] = tabs as [Browser, ...Browser[]]
+        // With 11.2, a logout that has loaded the session fails after a regenerate.
+        const [loaded, killed] = [meeting(), meeting()]
+        shop.wait = () => loaded().then(killed)
+        const first = slow.get(refusesEnded ? '/who?wait' : '/logout?wait')
+        await group.settled(loaded())
+        for (const _twice of [1, 2]) await group.settled(Promise.all(browsers.map(browser => browser.get(path))))
+        await group.elapse(200)
+        group.kill(group.web[0])
+        const logouts = (refusesEnded ? tabs : late).map(tab => tab.get('/logout'))
+        await group.settled(Promise.all([killed(), first, ...logouts]))
+        await group.elapse(setUp.kind === 'redis' || setUp.kind === 'postgres' ? 500 : 15_000)
+        // No request has loaded the new sessions, so that cannot be why they have ended.
+        t.deepEqual((await group.settled(users.listSessions('ann'))).sessions, [])
+        for (const browser of browsers) t.is(await shop.userOf(browser), 'nobody')
+      })
+    }
+
     check('a slow regenerate does not bring back a user who has gone meanwhile', async (t, shop) => {
       const { group, ports } = shop
       for (const path of ['/leave', '/tell', '/switch', 'endAll']) {
@@ -355,6 +392,18 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
           }
         }
       })
+
+      if (!isOwn) {
+        check('a regenerate keeps the user after the endAll of its own request, and only then', async (t, shop) => {
+          for (const port of shop.ports) {
+            const [browser, thief] = [await shop.logIn(), await shop.logIn()]
+            await during(shop, thief, '/refresh?wait', () => browser.at(port, '/end-and-refresh'))
+            t.deepEqual([await shop.userOf(browser), await shop.userOf(thief)], ['ann', 'nobody'])
+            await during(shop, browser, '/end-and-refresh?wait', () => shop.group.web[0].users.endAll('ann'))
+            t.is(await shop.userOf(browser), 'nobody')
+          }
+        })
+      }
 
       check('a slow regenerate leaves the cookie of a new login of its user', async (t, shop) => {
         for (const slow of ['/refresh?wait', '/refresh?linger']) {
@@ -607,8 +656,10 @@ function meeting(): () => Promise<void> {
     })
 }
 
+type Handler = (session: Session, cluster: Cluster, request: { session: Session }, between: Shop['wait']) => unknown
+
 async function openShop(group: Group, mount: (cluster: Cluster, handle: Handle) => Promise<number>): Promise<Shop> {
-  const handlers: Record<string, (session: Session, cluster: Cluster, request: { session: Session }) => unknown> = {
+  const handlers: Record<string, Handler> = {
     login: session => (session.user = 'ann'),
     fill: session => (session.cart = 'tea'),
     who: session => (session.user ?? 'nobody') + (session.note ?? ''),
@@ -634,8 +685,9 @@ async function openShop(group: Group, mount: (cluster: Cluster, handle: Handle) 
       await session.login('eve')
       session.user = 'eve'
     },
-    async switch(session, _cluster, request) {
+    async switch(session, _cluster, request, between) {
       await session.regenerate(['cart'])
+      await between()
       request.session.user = 'bob'
     },
     async again(session, _cluster, request) {
@@ -662,6 +714,10 @@ async function openShop(group: Group, mount: (cluster: Cluster, handle: Handle) 
       await users.endAll('ann')
       await session.regenerate(['cart'])
       request.session.user = 'ann'
+    },
+    async 'end-and-refresh'(session, { users }) {
+      await users.endAll('ann')
+      await session.regenerate(['user'])
     },
     async 'log-in-anew'(session, { users }) {
       await users.endAll('ann')
@@ -692,7 +748,8 @@ async function openShop(group: Group, mount: (cluster: Cluster, handle: Handle) 
       if (when === 'idle') await shop.wait()
       const { session } = request
       if (when === 'wait') await shop.wait()
-      const text = await (handlers[name] as (typeof handlers)[string])(session, cluster, request)
+      const between = async (): Promise<unknown> => when === 'between' && (await shop.wait())
+      const text = await (handlers[name] as Handler)(session, cluster, request, between)
       if (when === 'linger') await shop.wait()
       return text ?? 'done'
     })

@@ -319,6 +319,7 @@ export class DeltaManager implements SessionManager {
     if (session === undefined || this.#hasExpired(session)) return undefined
     const key = session.key as RecordKey
     if (session.endsInMs === 0) return this.#end(key, 'expired')
+    if (this.#deps.lineages?.isEnding(key) === true) return undefined
     if (this.#idChanges.isInConflict(key)) {
       warn('TRIBELINE_ID_CONFLICT', ID_CONFLICT)
       return this.#end(key, undefined)

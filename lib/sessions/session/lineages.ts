@@ -7,11 +7,12 @@ import { decodeText, encodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import { type AttributeWrites, MAX_INACTIVE, type RecordChange } from '../../replication/model/record-store.js'
 import { TextTable } from '../../replication/records/text-table.js'
+import type { SessionState } from '../contract/session-backend.js'
 import { Continuations } from './continuations.js'
 import { CookieChanges } from './cookie-changes.js'
-import { digestOf, RecentTexts } from './former-ids.js'
+import { digestOf, RECENT_MS, RecentTexts } from './former-ids.js'
 import { PRINCIPAL } from './principal.js'
-import { CREATED, idIn, type Session } from './session.js'
+import { CREATED, idIn, PUBLIC_ID, type Session } from './session.js'
 import type { SessionEnvironment } from './session-environment.js'
 import { CONTINUED, invalidationWrites, REVOCATION_SECONDS, whyOf } from './session-invalidation.js'
 import { readNumber, writeNumber } from './session-numbers.js'
@@ -25,6 +26,7 @@ const ENDED = '\u0000endedLineage'
 const FORM = /^[0-9a-z]{1,11}\.[\w-]{12}$/
 const TOPIC = '~ended-lineages'
 const NOTICE_MAX = 500
+const RETRY_MS = 1_000
 /** Allows for clocks that differ, and for the time until a cut is noticed. */
 const MARGIN_MS = 600_000
 
@@ -35,6 +37,9 @@ interface LineagesDeps extends Pick<SessionEnvironment, 'store' | 'onChange'> {
   readonly channel: Channel
   /** Whether a record has the same key on all members. Otherwise the id names a session, although it can change. */
   readonly hasSharedKeys: boolean
+  keyOf(id: string): RecordKey | undefined
+  /** See `SessionBackend`. */
+  peek(id: string): Promise<SessionState> | undefined
 }
 
 /**
@@ -55,6 +60,8 @@ export class Lineages {
   /** The keys of these records, the oldest first. */
   readonly #endedKeys = new Set<RecordKey>()
   readonly #recent: RecentTexts
+  /** By session id; see {@link expect}. */
+  readonly #expected = new Map<string, Uint8Array>()
   /** The views whose end is no logout, because another session continues them. */
   readonly #continued = new WeakSet<Session>()
   /** Since when members may have missed notices, by the wall clock. */
@@ -71,11 +78,13 @@ export class Lineages {
     this.#sessions = new TextTable(seed)
     this.#ended = new TextTable(seed)
     this.#recent = new RecentTexts(() => clock.monotonic())
-    const end = (lineage: string, key: RecordKey | undefined): void => {
-      this.#end(lineage)
-      if (key !== undefined && !this.#isStopped) deps.store.invalidate(key, undefined, invalidationWrites('logout'))
-    }
-    this.continuations = new Continuations({ clock, channel, end })
+    this.continuations = new Continuations({
+      clock,
+      channel,
+      end: lineage => this.#end(lineage),
+      fetch: (id, isToEnd) => this.#fetch(id, isToEnd, clock.monotonic() + RECENT_MS),
+      continued: lineage => void (this.#hasEnded(lineage) && this.#endHere(lineage)),
+    })
     this.cookies = new CookieChanges(clock, channel)
     this.#topic = channel.topic(
       TOPIC,
@@ -121,6 +130,21 @@ export class Lineages {
     this.end(session)
   }
 
+  /** Counts a session to a lineage, on this member only, although {@link LINEAGE} is not written yet. So it does not end with that. */
+  expect(id: string, lineage: Uint8Array): void {
+    this.#expected.set(id, lineage)
+  }
+
+  /** Returns false if {@link spare} has taken the session out of its lineage meanwhile. */
+  stopExpecting(id: string): boolean {
+    return this.#expected.delete(id)
+  }
+
+  /** Whether a record ends in this turn, because its lineage has ended. That happens to a session that was just loaded. */
+  isEnding(key: RecordKey): boolean {
+    return this.#toEnd.size > 0 && this.#toEnd.has(this.#sessions.text(key) ?? '')
+  }
+
   isContinued(session: Session): boolean {
     return this.#continued.has(session)
   }
@@ -132,9 +156,11 @@ export class Lineages {
   }
 
   /** Call it before a stored session gets another id, but not for a login. */
-  renames(session: Session): void {
+  renames(session: Session, newId: string): void {
     const lineage = this.of(session)
-    if (lineage !== undefined) this.continuations.add(lineage, { id: session.id, key: session.key })
+    if (lineage === undefined) return
+    this.continuations.add(lineage, { id: session.id })
+    this.continuations.announce(lineage, 'renamed', newId)
   }
 
   /** Whether this member knows that the lineage of a session has ended. */
@@ -166,15 +192,14 @@ export class Lineages {
   /** Takes a session out of its lineage at once, so that the end of another one does not end it. Returns the lineages that it can have. */
   spare(session: Session): string[] {
     const { key, id } = session
-    const lineages = [
-      this.of(session),
-      this.#lineage(key, id, name => (name === LINEAGE ? undefined : session.reserved(name))),
-    ]
+    const current = this.of(session)
+    this.#expected.delete(id)
+    const own = this.#lineage(key, id, name => (name === LINEAGE ? undefined : session.reserved(name)))
     if (session.isValid && session.reserved(LINEAGE) !== undefined) {
       if (!session.isReadOnly) session.setReserved(LINEAGE, undefined)
       if (key !== undefined) this.#deps.store.write(key, new Map([[LINEAGE, undefined]]))
     }
-    return lineages.filter(lineage => lineage !== undefined)
+    return [current, own].filter(lineage => lineage !== undefined)
   }
 
   /** Drops the oldest record of an ended lineage, although an absent member may still need it. Returns false if there is none. */
@@ -208,7 +233,7 @@ export class Lineages {
   }
 
   #lineage(key: RecordKey | undefined, id: string, read: (name: string) => Uint8Array | undefined): string | undefined {
-    const inherited = textOf(read(LINEAGE))
+    const inherited = textOf(read(LINEAGE) ?? this.#expected.get(id))
     if (inherited !== undefined || key === undefined) return inherited
     const createdMs = Math.max(0, Math.round(readNumber(read(CREATED)) ?? 0))
     return textOf(encodeText(`${createdMs.toString(36)}.${digestOf(this.#deps.hasSharedKeys ? key : id)}`))
@@ -231,9 +256,12 @@ export class Lineages {
   #joinedOrLeft(change: RecordChange): void {
     const before = this.#sessions.text(change.key)
     const lineage = this.#file(this.#sessions, change, LINEAGE)
-    if (lineage !== undefined && this.#hasEnded(lineage)) this.#endHere(lineage)
+    if (lineage !== undefined && this.#hasEnded(lineage)) return this.#endHere(lineage)
+    if (change.cause !== 'local' || lineage === before) return
+    const id = this.#deps.store.attribute(change.key, PUBLIC_ID)
+    if (lineage !== undefined && id !== undefined) this.continuations.announce(lineage, 'copied', decodeText(id))
     // A cache on another member may still show the session in that lineage, and would end it.
-    if (lineage === undefined && before !== undefined && change.cause === 'local') this.continuations.forget(before)
+    if (lineage === undefined && before !== undefined) this.continuations.forget(before)
   }
 
   #removed(change: RecordChange): void {
@@ -272,13 +300,29 @@ export class Lineages {
     this.#toTell.clear()
     this.#isDue = false
     if (this.#isStopped) return
-    for (const key of toEnd.flatMap(lineage => this.#sessions.keys(lineage)))
-      this.#deps.store.invalidate(key, undefined, invalidationWrites('logout'))
+    for (const key of toEnd.flatMap(lineage => this.#sessions.keys(lineage))) this.#logOut(key)
+    for (const lineage of toEnd) this.continuations.ended(lineage)
     for (let at = 0; at < toTell.length; at += NOTICE_MAX) {
       const some = toTell.slice(at, at + NOTICE_MAX)
       const settled = (receipt: SendReceipt): void => this.#recordIfMissed(some, receipt)
       unlessStopped(() => this.#topic.send(encodeText(some.join(' ')), { ack: 'received' }, settled))
     }
+  }
+
+  /** See `ContinuationsDeps`. If nobody responds, this member tries again until `untilMs`. */
+  #fetch(id: string, isToEnd: boolean, untilMs: number): void {
+    const { clock, keyOf, peek } = this.#deps
+    if (this.#isStopped || (isToEnd && this.#logOut(keyOf(id)))) return
+    void peek(id)?.then(state => {
+      if (this.#isStopped || (isToEnd && this.#logOut(keyOf(id)))) return
+      const isKnown = state === 'current' || state === 'absent'
+      if (!isKnown && clock.monotonic() < untilMs) clock.setTimer(RETRY_MS, () => this.#fetch(id, isToEnd, untilMs))
+    })
+  }
+
+  /** Returns whether this member has had the record. */
+  #logOut(key: RecordKey | undefined): boolean {
+    return key !== undefined && this.#deps.store.invalidate(key, undefined, invalidationWrites('logout')) !== undefined
   }
 
   #recordIfMissed(lineages: readonly string[], { faulty }: SendReceipt): void {

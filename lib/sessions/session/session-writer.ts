@@ -113,7 +113,7 @@ export class SessionWriter {
     }
     const send = this.#sending(session, options)
     const receipt = this.#sent(session, this.#deps.store.write(key, writes, send), send)
-    this.#deps.lineages?.renames(session)
+    this.#deps.lineages?.renames(session, id)
     session.renamed(id)
     return receipt
   }

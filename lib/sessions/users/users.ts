@@ -30,6 +30,7 @@ import { type LoginPolicy, resolveLoginPolicy, type UsersOptions } from './login
 import type { LoginStrategy, StrategyDeps, UsersBackend } from './login-strategy.js'
 import { distributedLogins, localLogins } from './login-strategy.js'
 import { checkValid, type LoginWriteOptions, signOnOf } from './login-writer.js'
+import { tellCaller } from './own-ends.js'
 import { Revocations } from './revocations.js'
 import {
   type ListPrincipalsOptions,
@@ -241,6 +242,7 @@ export class Users {
       throw new InvalidOptionError('except', expected, typeof kept)
     }
     const send = this.#receipts.of(undefined, { ...this.#strategy.revocation, ...options })
+    tellCaller(session => session.principal === principal && session.id !== kept?.id)
     this.#revocations.revoke(principal, kept, send)
     return send.promise()
   }
@@ -367,6 +369,7 @@ export class Users {
 
   #end(view: Session, options: InvalidateOptions): Promise<SendReceipt> | undefined {
     const session = sessionBehind(view)
+    tellCaller(({ id }) => id === session.id)
     const link = signOnOf(session)
     // The sign-on ends first, so that members mostly know this when they learn that the session has ended.
     if (link !== undefined && !session.isInvalidated && !session.isReadOnly)

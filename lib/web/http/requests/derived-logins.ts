@@ -5,6 +5,7 @@ import { warn } from '../../../base/warnings.js'
 import type { SendReceipt } from '../../../channel/topic.js'
 import { decodeText } from '../../../channel/wire/text.js'
 import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
+import { LINEAGE } from '../../../sessions/session/lineages.js'
 import { PRINCIPAL, PRINCIPAL_BYTES_MAX } from '../../../sessions/session/principal.js'
 import { PUBLIC_ID, type Session } from '../../../sessions/session/session.js'
 import type { ViewOptions } from '../../../sessions/session/session-manager.js'
@@ -35,6 +36,8 @@ export class DerivedLogins {
   readonly #view: ViewOptions | undefined
   /** New sessions whose attributes name the principal of the session that they continue. */
   readonly #withKeptUser = new WeakSet<Session>()
+  /** For new sessions that continue another one: its principal, and the user that the kept attributes name. */
+  readonly #formerUsers = new WeakMap<Session, readonly (string | undefined)[]>()
 
   /** Without `principalOf`, Passport's user counts. `view`: how the application sees its sessions. */
   constructor(
@@ -75,8 +78,16 @@ export class DerivedLogins {
 
   /** Call it if `regenerate` has given a new session attributes of one with this principal. */
   kept(session: Session, principal: string | undefined): void {
+    this.#formerUsers.set(session, [principal, this.namedIn(session.pendingDelta)])
     if (principal !== undefined && [...session.entries()].some(([, value]) => userIn(value) === principal))
       this.#withKeptUser.add(session)
+  }
+
+  /** Whether the request has put another user into what `regenerate` has kept. A logout of the former user does not end that login. */
+  hasNextUser(session: Session): boolean {
+    const former = session.key === undefined ? this.#formerUsers.get(session) : undefined
+    const user = former && this.namedIn(session.pendingDelta)
+    return user !== undefined && former?.includes(user) === false
   }
 
   /** As `SessionManager.commit`. Fails as `Users.login` does if the session has got a user. */
@@ -84,6 +95,7 @@ export class DerivedLogins {
     const { sessions, users } = this.#host
     const user = this.#userIn(session)
     if (this.#hasChanged(session, user)) {
+      if (this.hasNextUser(session)) session.setReserved(LINEAGE, undefined)
       if (user !== undefined && users !== undefined) return this.#login(users, session, user, options)
       session.principal = user
     } else if (user !== undefined && principalIn(session) === undefined && isWritable(session)) {

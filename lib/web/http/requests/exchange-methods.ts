@@ -56,7 +56,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     const session = gate.create(this.view, this.request, kept, this.cookies.sent.id)
     if (old.key !== undefined) markSuccessor(session)
     if (isThere && lineage !== undefined && !session.isReadOnly) session.setReserved(LINEAGE, lineage)
-    if (kept.length > 0) gate.logins.kept(session, old.principal)
+    if (isThere) gate.logins.kept(session, old.principal)
     if (kept.length > 0 && ended !== undefined && !old.isInvalidated)
       void this.writes.holdFor(dropIfGone(ended, session, kept))
     return this.#replace(old, session)

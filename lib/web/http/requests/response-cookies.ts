@@ -103,7 +103,7 @@ export class ResponseCookies<R> {
     if (session.key !== undefined) return session.id === this.#givenUpId
     if (this.wouldLogOut(session)) return true
     if (!this.isRenewed) return this.#hasSentFormerId()
-    if (this.#gate.sessions.lineages?.hasEnded(session) === true) return true
+    if (this.#gate.sessions.lineages?.hasEnded(session) === true) return !this.#gate.logins.hasNextUser(session)
     return this.hasKeptNothing && session.isValid && session.names().length === 0 && this.#hasSentFormerId()
   }
 

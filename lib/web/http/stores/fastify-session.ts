@@ -28,7 +28,7 @@ import { type StoreVisit, visitOf } from './store-visit.js'
 import type { StoredCookie } from './stored-cookie.js'
 import { type LazyStoreOptions, type StoredData, StoredSessions } from './stored-sessions.js'
 import { remember, viewOf } from './stored-view.js'
-import type { Succession } from './succession.js'
+import { noteOwnEnds, Succession } from './succession.js'
 
 /** Fastify's request does not lead to its reply. */
 interface FastifyVisit extends StoreVisit {
@@ -77,7 +77,10 @@ function attendHandlers(): void {
     if (attend(reply) && view !== undefined) keepAliveDuring(view, reply.raw)
     if (view === undefined) guardChange(stored, request, reply.raw)
     else stored.arrive(visitOf(request.raw), idInCookie(session), view)
-    const { sessionId, encryptedSessionId = '' } = session
+    const { sessionId, encryptedSessionId = '', sessionStoreId } = session
+    // From 11.2 on, `regenerate` fails after any end.
+    if (sessionStoreId === undefined)
+      noteOwnEnds(stored, visitOf(request.raw), view?.principal === undefined ? undefined : () => view)
     const cookies = cookiesOf(request)
     // The library replaces a cookie of an old form or secret without a save.
     if (view !== undefined && !cookies.some(value => value.endsWith(encryptedSessionId)))
@@ -251,15 +254,18 @@ export class FastifySessionStore {
       if (expected !== undefined && (expected.generation !== expected.sid || !this.#stored.findLoaded(expected.sid)))
         throw new SessionGoneError()
       const isReadOnly = this.#isReadOnly(request)
-      const former = formerSid === undefined ? undefined : this.#stored.handOn(formerSid, isReadOnly)
-      const saving = { base, isReadOnly, isSuccessor, former, succession: visit.succession }
-      const ended = former?.receipt
+      const succession = formerSid === undefined ? undefined : Succession.after(this.#stored, formerSid, isReadOnly)
+      succession?.beginChecked()
+      const saving = { base, isReadOnly, isSuccessor, formerSid }
+      const ended = succession?.receipt
       // The save can throw before anybody waits for the end.
       ended?.catch(() => {})
       const { view, receipt } = this.#stored.save(sid, dataIn(data), this.#cookieOf(data), saving)
       if (view !== undefined) {
         remember(data, view)
         visit.views?.set(sid, view)
+        const last = succession ?? visit.succession
+        last?.saved(sid, view, res, visit)
       }
       return ended === undefined || isAtOnce(ended) ? receipt : Promise.all([ended, receipt])
     }
@@ -292,7 +298,7 @@ export class FastifySessionStore {
     const cookies = isReadOnly ? undefined : newIds.get(sid)
     if (cookies !== undefined) {
       const sent = cookies.find(cookie => keyInCookie(cookie) !== undefined || isMissed(cookie))
-      return this.#offer(sent === undefined ? undefined : this.#stored.successionOf(anyKeyInCookie(sent)), () =>
+      return this.#offer(sent === undefined ? undefined : new Succession(this.#stored, anyKeyInCookie(sent)), () =>
         callback?.(null),
       )
     }
@@ -315,9 +321,8 @@ export class FastifySessionStore {
           'Another request has just regenerated the session, so it may go on. Try again with its new cookie',
         )
       if (isLogout) return this.#stored.end(sid, isReadOnly)
-      const [begun, receipt] = this.#stored.endForCopy(sid, isReadOnly)
-      succession = begun
-      return receipt
+      succession = Succession.after(this.#stored, sid, isReadOnly)
+      return succession.receipt
     })
   }
 

@@ -7,7 +7,7 @@ import { guarded } from './response-guard.js'
 import { type StoreVisit, visitOf } from './store-visit.js'
 import { type StoredCookie, storedCookieOf } from './stored-cookie.js'
 import { type LazyStoreOptions, type Needed, type StoredData, StoredSessions } from './stored-sessions.js'
-import type { Succession } from './succession.js'
+import { noteOwnEnds, Succession } from './succession.js'
 
 /** The last argument that koa-session passes to every method of a store. */
 export interface KoaStoreContext {
@@ -57,11 +57,14 @@ export class KoaSessionStore {
 
   /** The session's data, or undefined. */
   async get(key: string, _maxAge?: unknown, { ctx }: KoaStoreContext = {}): Promise<StoredData | undefined> {
+    const visit = visitIn(ctx)
+    // Only what runs before the first `await` is in the context of the request.
+    if (ctx !== undefined && visit.arrival === undefined)
+      noteOwnEnds(this.#stored, visit, this.#stored.mayHavePrincipal(key) ? () => visit.views?.get(key) : undefined)
     if (this.#stored.start.now === undefined) await this.#stored.start.wait()
     if (!(await untilFresh(this.#stored.sessions))) throw pausedTooOften()
     await this.#stored.load(key)
     const view = this.#stored.findLoaded(key)
-    const visit = visitIn(ctx)
     this.#stored.arrive(visit, key, view)
     if (view === undefined) return undefined
     remember(visit, key, view)
@@ -89,10 +92,12 @@ export class KoaSessionStore {
     await this.#write(ctx, needed, () => {
       const data = Object.fromEntries(Object.entries(session).filter(([name]) => !name.startsWith('_')))
       const cookie = cookieOf(session, maxAge, base ?? this.#stored.find(key))
-      const { isRegenerated: isSuccessor = false, succession } = visit
-      const saving = { base, isReadOnly: this.#isReadOnly(ctx), isSuccessor, succession }
+      const saving = { base, isReadOnly: this.#isReadOnly(ctx), isSuccessor: visit.isRegenerated === true }
       const { view, receipt } = this.#stored.save(key, data, cookie, saving)
-      if (view !== undefined) remember(visit, key, view)
+      if (view !== undefined) {
+        remember(visit, key, view)
+        visit.succession?.saved(key, view, res, visit)
+      }
       noteWrite(visit, key, view?.writeToken)
       return receipt
     })
@@ -113,10 +118,8 @@ export class KoaSessionStore {
     const isCopied = !isLogout && session !== undefined && loaded !== undefined && visit.hasLoggedOut !== true
     await this.#write(ctx, { sid: key }, () => {
       visit.isRegenerated = loaded !== undefined
-      const [succession, receipt] = isCopied
-        ? this.#stored.endForCopy(key, isReadOnly)
-        : [undefined, this.#stored.end(key, isReadOnly)]
-      visit.succession = succession
+      visit.succession = isCopied ? Succession.after(this.#stored, key, isReadOnly) : undefined
+      const receipt = isCopied ? visit.succession?.receipt : this.#stored.end(key, isReadOnly)
       visit.hasLoggedOut ||= session === null
       const sentId = visit.id === undefined ? visit.arrival?.sentId : undefined
       if (isLogout && sentId !== undefined) this.#stored.endAfter(sentId)

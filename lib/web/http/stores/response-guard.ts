@@ -56,6 +56,14 @@ export function guardResponse(res: ServerResponse, beforeEarlyHeaders: () => voi
   guardOf(res).beforeEarlyHeaders = beforeEarlyHeaders
 }
 
+/** Calls `run` once: before the response makes its headers, when its client hangs up, or now if that is over. */
+export function beforeHeaders(res: ServerResponse | undefined, run: () => void): void {
+  if (res === undefined || res.headersSent || isResponseOver(res)) return run()
+  const guard = guardOf(res)
+  if (guard.beforeHeaders === undefined) res.once('close', () => guard.runBeforeHeaders())
+  guard.beforeHeaders = [...(guard.beforeHeaders ?? []), run]
+}
+
 /** See `StoredSessions.guardCookie`. */
 export function guardCookie(
   res: ServerResponse | undefined,
@@ -83,6 +91,7 @@ function guardOf(res: ServerResponse & { [GUARD]?: ResponseGuard }): ResponseGua
 
 class ResponseGuard {
   beforeEarlyHeaders: (() => void) | undefined
+  beforeHeaders: (() => void)[] | undefined
   cookies: readonly GuardedCookie[] = []
   getChange: (() => CookieChange | undefined) | undefined
   readonly #res: ServerResponse
@@ -102,6 +111,10 @@ class ResponseGuard {
     const guardedWriteHead = (...args: unknown[]) => this.#writeHead(writeHead, args)
     res.end = guardedEnd
     res.writeHead = guardedWriteHead
+  }
+
+  runBeforeHeaders(): void {
+    if (this.beforeHeaders !== undefined) for (const run of this.beforeHeaders.splice(0)) run()
   }
 
   hold(): this {
@@ -133,6 +146,7 @@ class ResponseGuard {
   #end(original: ServerResponse['end'], args: unknown[]): ServerResponse {
     const res = this.#res
     if (this.#delayedEnd !== undefined) return res
+    if (this.#pending === 0) this.runBeforeHeaders()
     if (this.#pending > 0 && !this.#isEnding) {
       const fixed = fixedBody(args)
       const delayedEnd = () => this.#end(original, fixed)
@@ -151,6 +165,7 @@ class ResponseGuard {
   #writeHead(original: ServerResponse['writeHead'], args: unknown[]): ServerResponse {
     const res = this.#res
     if (!this.#isEnding) this.beforeEarlyHeaders?.()
+    this.runBeforeHeaders()
     const refusal = this.#refusalFor(Number(args[0]))
     if (refusal === undefined)
       return res.headersSent ? Reflect.apply(original, res, args) : this.#sendHead(original, args)

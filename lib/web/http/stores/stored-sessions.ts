@@ -15,7 +15,6 @@ import { type AttributeScopeOptions, scopeOf } from '../../../sessions/session/a
 import type { CookieChanges } from '../../../sessions/session/cookie-changes.js'
 import { type CommitOptions, overridesOf } from '../../../sessions/session/delta-manager-options.js'
 import { digestOf, FORMER_ID } from '../../../sessions/session/former-ids.js'
-import { LINEAGE } from '../../../sessions/session/lineages.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { CreateSessionOptions, SessionManager, ViewOptions } from '../../../sessions/session/session-manager.js'
 import { MAX_INTERVAL_SECONDS } from '../../../sessions/session/session-numbers.js'
@@ -45,7 +44,6 @@ import {
   shownExpiry,
   storedCookieOf,
 } from './stored-cookie.js'
-import { Succession } from './succession.js'
 
 /** A new expiry is sent to the other members only if it moved by more than this share of the lifetime. */
 const TOUCH_SHARE = 1 / 20
@@ -131,17 +129,8 @@ interface Saving {
   readonly isReadOnly: boolean
   /** Whether a new session takes the place of a stored one. */
   readonly isSuccessor: boolean
-  /** That one, if the new session continues it. */
-  readonly former?: Former | undefined
-  /** The last `regenerate` of the request, if the library ends the old session first. */
-  readonly succession?: Succession | undefined
-}
-
-/** A session that has ended so that another one continues it. */
-interface Former {
-  readonly sid: string
-  readonly lineage: Uint8Array | undefined
-  readonly receipt: Promise<unknown> | undefined
+  /** The id of that one, if the library replaces it in one step. */
+  readonly formerSid?: string | undefined
 }
 
 interface Saved {
@@ -213,6 +202,10 @@ export class StoredSessions<R = never> {
     return this.#started.sessions
   }
 
+  get logins(): DerivedLogins {
+    return this.#started.logins
+  }
+
   get #access(): SessionAccess {
     return this.#started.access
   }
@@ -226,6 +219,21 @@ export class StoredSessions<R = never> {
     return this.start.now
   }
 
+  /** The id that the cluster knows a session by. */
+  idOf(sid: string): string {
+    return this.#prefix + sid
+  }
+
+  /** Whether `endAll` has named this session, although it has not ended yet. */
+  isRevoked(view: Session): boolean {
+    return this.#started.users?.isRevoked?.(view) === true
+  }
+
+  /** False only if that is certain without a load. */
+  mayHavePrincipal(sid: string): boolean {
+    return this.start.now?.access.hasAllLocally !== true || this.find(sid)?.principal !== undefined
+  }
+
   /**
    * Brings the session here if other members own it. Undefined if there is nothing to wait for. `view`: a view of it that
    * the caller has. Rejects with a SessionUnavailableError.
@@ -233,7 +241,7 @@ export class StoredSessions<R = never> {
   load(sid: string, view?: Session): Promise<unknown> | undefined {
     if (typeof sid !== 'string' || (view !== undefined && this.#access.isCached(view))) return undefined
     const visit = callingVisit()
-    return this.#access.load(this.#prefix + sid, visit?.tokens)?.then(result => {
+    return this.#access.load(this.idOf(sid), visit?.tokens)?.then(result => {
       if (visit !== undefined && result === 'stale') visit.isStale = true
     })
   }
@@ -262,15 +270,15 @@ export class StoredSessions<R = never> {
   /** As {@link find}, after {@link load}. Throws a SessionUnavailableError if the cache has evicted the session meanwhile. */
   findLoaded(sid: string): Session | undefined {
     const view = this.find(sid)
-    if (view === undefined && typeof sid === 'string' && this.#access.isUnknown(this.#prefix + sid))
+    if (view === undefined && typeof sid === 'string' && this.#access.isUnknown(this.idOf(sid)))
       throw new SessionUnavailableError()
-    if (view !== undefined) this.#started.logins.adopt(view)
+    if (view !== undefined) this.logins.adopt(view)
     return view
   }
 
   /** The running responses whose requests have loaded this session. */
   responsesOf(sid: string): ServerResponse[] {
-    return responsesUsing(this.#prefix + sid)
+    return responsesUsing(this.idOf(sid))
   }
 
   /** Call it if the session library may send a cookie with this id, or with its `encoded` form. `view`: the loaded session. */
@@ -284,8 +292,7 @@ export class StoredSessions<R = never> {
   arrive(visit: StoreVisit, sentId: string | undefined, view: Session | undefined): void {
     if (visit.arrival !== undefined) return
     const principal = view?.principal
-    const user =
-      view !== undefined && principal !== undefined ? this.#started.logins.namedIn(view.pendingDelta) : undefined
+    const user = view !== undefined && principal !== undefined ? this.logins.namedIn(view.pendingDelta) : undefined
     visit.arrival = { atMs: this.#changes?.now() ?? 0, sentId, principal, user }
   }
 
@@ -319,14 +326,14 @@ export class StoredSessions<R = never> {
   /** A view of the session. Undefined if it does not exist or has expired. */
   find(sid: string): Session | undefined {
     if (typeof sid !== 'string') return undefined
-    const view = this.sessions.find(this.#prefix + sid, this.#view)
+    const view = this.sessions.find(this.idOf(sid), this.#view)
     const lifetimeMs = view === undefined ? null : (storedCookieOf(view)?.lifetimeMs ?? null)
     return lifetimeMs !== null && (view?.idleMs ?? 0) >= lifetimeMs + this.#slackMs(lifetimeMs) ? undefined : view
   }
 
   /** The view, if it belongs to the session with this id. It does not if an application copied it to another id. */
   baseOf(view: Session | undefined, sid: string): Session | undefined {
-    return view !== undefined && view.id === this.#prefix + sid ? view : undefined
+    return view !== undefined && view.id === this.idOf(sid) ? view : undefined
   }
 
   /**
@@ -334,7 +341,7 @@ export class StoredSessions<R = never> {
    * the cookie's lifetime is 0 or less, the session ends. Throws a SessionReadOnlyError if `isReadOnly` and changed.
    */
   save(sid: string, data: StoredData, cookie: StoredCookie, saving: Saving): Saved {
-    const { base, isReadOnly, isSuccessor, former, succession } = saving
+    const { base, isReadOnly, isSuccessor, formerSid } = saving
     if (isReadOnly) return { view: this.#unchanged(sid, data, cookie, base), receipt: undefined }
     const old = base ?? this.find(sid)
     if (this.#isToEnd(old, cookie)) {
@@ -342,13 +349,9 @@ export class StoredSessions<R = never> {
     }
     const view = old ?? this.#begin(sid)
     if (old === undefined && isSuccessor) markSuccessor(view)
-    if (former !== undefined) {
-      view.setReserved(FORMER_ID, encodeText(digestOf(this.#prefix + former.sid)))
-      view.setReserved(LINEAGE, former.lineage)
-    }
+    if (formerSid !== undefined) view.setReserved(FORMER_ID, encodeText(digestOf(this.idOf(formerSid))))
     this.#merge(view, data, cookie)
-    succession?.link(view)
-    const receipt = this.#started.logins.commit(view, this.#send)
+    const receipt = this.logins.commit(view, this.#send)
     if (receipt === undefined) view.touch()
     return { view, receipt }
   }
@@ -360,39 +363,27 @@ export class StoredSessions<R = never> {
 
   /** Ends the session. Undefined if there is none. Throws a SessionReadOnlyError if `isReadOnly`. */
   end(sid: string, isReadOnly = false): Promise<unknown> | undefined {
-    if (isReadOnly) throw new SessionReadOnlyError(sid)
-    const view = this.findLoaded(sid)
-    if (view !== undefined) return this.#end(sid, view)
+    const view = this.findToEnd(sid, isReadOnly)
+    if (view !== undefined) return this.endFound(sid, view)
     // The session has ended during the request. Another member may have regenerated it.
-    const loaded = viewInUse(this.#prefix + sid)
+    const loaded = viewInUse(this.idOf(sid))
     if (loaded !== undefined) this.sessions.lineages?.end(loaded)
     return undefined
   }
 
   /** For a logout whose id had no session any more. Ends the one that continues it. */
   endAfter(sid: string): void {
-    this.sessions.lineages?.continuations.endAfterId(this.#prefix + sid)
+    this.sessions.lineages?.continuations.endAfterId(this.idOf(sid))
   }
 
-  /** As {@link end}, for a session that another one continues. */
-  handOn(sid: string, isReadOnly: boolean): Former {
+  /** The first step of {@link end}. */
+  findToEnd(sid: string, isReadOnly: boolean): Session | undefined {
     if (isReadOnly) throw new SessionReadOnlyError(sid)
-    const view = this.findLoaded(sid)
-    return { sid, lineage: view && this.sessions.lineages?.handOn(view), receipt: view && this.#end(sid, view) }
+    return this.findLoaded(sid)
   }
 
-  /** As {@link end}, if the library may save a copy of the session next. */
-  endForCopy(sid: string, isReadOnly: boolean): readonly [Succession, Promise<unknown> | undefined] {
-    if (isReadOnly) throw new SessionReadOnlyError(sid)
-    const view = this.findLoaded(sid)
-    return [this.successionOf(sid, view), view && this.#end(sid, view)]
-  }
-
-  successionOf(sid: string, found?: Session): Succession {
-    return new Succession(this.#started, this.#prefix + sid, found)
-  }
-
-  #end(sid: string, view: Session): Promise<unknown> | undefined {
+  /** The second step of {@link end}. */
+  endFound(sid: string, view: Session): Promise<unknown> | undefined {
     const receipt = view.invalidate()
     if (view.writeToken !== undefined) this.#ended.set(sid, view.writeToken)
     return receipt
@@ -400,7 +391,7 @@ export class StoredSessions<R = never> {
 
   /** Whether another session has taken the place of this one in the last seconds. */
   isReplaced(sid: string): boolean {
-    return this.#access.isFormerId(this.#prefix + sid)
+    return this.#access.isFormerId(this.idOf(sid))
   }
 
   /** Names the write by which {@link end} ended a session. The last 1,000 are remembered. */
@@ -430,7 +421,7 @@ export class StoredSessions<R = never> {
   }
 
   #begin(sid: string): Session {
-    return keepFromUnsigned(this.sessions.create({ ...this.#start, id: this.#prefix + sid }))
+    return keepFromUnsigned(this.sessions.create({ ...this.#start, id: this.idOf(sid) }))
   }
 
   /** The ids of all sessions of this store, in the whole cluster. Rejects with a SessionUnavailableError if some may be missing. */

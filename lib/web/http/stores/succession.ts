@@ -1,85 +1,150 @@
+import type { ServerResponse } from 'node:http'
 import { RECENT_MS } from '../../../sessions/session/former-ids.js'
 import { LINEAGE } from '../../../sessions/session/lineages.js'
 import type { Session } from '../../../sessions/session/session.js'
-import type { DerivedLogins } from '../requests/derived-logins.js'
+import { hearOwnEnds } from '../../../sessions/users/own-ends.js'
 import { viewInUse } from '../requests/running-accesses.js'
-import type { SessionHost } from '../requests/session-host.js'
+import { settle } from './callbacks.js'
+import { beforeHeaders, guarded } from './response-guard.js'
 import type { StoreVisit } from './store-visit.js'
+import type { StoredSessions } from './stored-sessions.js'
 
-interface SuccessionDeps extends Pick<SessionHost, 'sessions'> {
-  readonly users: SessionHost['users']
-  readonly logins: DerivedLogins
+/** What a copy takes from the old session. */
+interface Kept {
+  readonly lineage: Uint8Array | undefined
+  /** The user that the attributes named. */
+  readonly user: string | undefined
+  readonly principal: string | undefined
+  /** Whether it is a logout if the request removes or replaces that user. */
+  readonly canLogOut: boolean
 }
 
 /**
- * The `regenerate` of koa-session, and of @fastify/session before 11.2. These libraries destroy the old session, and then save a copy of
- * its attributes under a new id. The copy must not undo a logout. So it joins the lineage of the old session, or it loses the
- * attributes of that one if the lineage has ended.
+ * The `regenerate` of koa-session and @fastify/session. These libraries end the old session, and at once save a copy of its
+ * attributes under a new id. The copy must not undo a logout. So it loses these attributes if the old session's lineage has ended.
+ *
+ * Otherwise the copy joins that lineage, but only when its cookie leaves. Until then no client can use it. And the request may still
+ * put another user into it, who must outlast a logout of the former user.
  */
 export class Succession {
-  readonly #deps: SuccessionDeps
+  /** Resolves when other members have acknowledged the end of the old session. */
+  readonly receipt: Promise<unknown> | undefined
+  readonly #stored: StoredSessions
   readonly #id: string
   readonly #found: Session | undefined
   readonly #wasRevoked: boolean
   /** The view of a running request. It still names the lineage if the session is gone. */
   readonly #inUse: Session | undefined
-  /** Set while the new session continues the old one. */
-  #kept: { readonly lineage: Uint8Array | undefined; readonly user: string | undefined } | undefined
   #isDecided = false
+  /** Set until the copy is saved. */
+  #kept: Kept | undefined
 
-  /** Call it before the session with this id ends. `found`: that session, if it is still there. */
-  constructor(deps: SuccessionDeps, id: string, found: Session | undefined) {
-    this.#deps = deps
-    this.#id = id
+  /** Ends a session, if the library may save a copy of it next. Throws a SessionReadOnlyError if `isReadOnly`. */
+  static after(stored: StoredSessions, sid: string, isReadOnly: boolean): Succession {
+    return new Succession(stored, sid, stored.findToEnd(sid, isReadOnly))
+  }
+
+  /** `found`: the old session, if it is still there. */
+  constructor(stored: StoredSessions, sid: string, found?: Session) {
+    this.#stored = stored
+    this.#id = stored.idOf(sid)
     this.#found = found
-    this.#inUse = found ?? viewInUse(id)
-    this.#wasRevoked = found !== undefined && deps.users?.isRevoked?.(found) === true
-    if (found !== undefined) deps.sessions.lineages?.handOn(found)
+    this.#inUse = found ?? viewInUse(this.#id)
+    this.#wasRevoked = found !== undefined && stored.isRevoked(found)
+    if (found !== undefined) stored.sessions.lineages?.handOn(found)
+    this.receipt = found && stored.endFound(sid, found)
   }
 
   /**
-   * Call it with the attributes of the new session, before they are saved. `loaded`: the request's view of the old one. Returns
+   * Call it with the attributes of the copy, before they are saved. `loaded`: the request's view of the old session. Returns
    * the names of those that must be dropped. A copy without attributes, or without the user, is a logout.
    */
   begin(attributes: ReadonlyMap<string, unknown>, loaded: Session | undefined, visit: StoreVisit): string[] {
-    const { lineages } = this.#deps.sessions
-    const { atMs = 0, user } = visit.arrival ?? {}
-    const isSameUser = this.#deps.logins.namedIn(attributes) === user
-    if (attributes.size === 0 || (!isSameUser && user !== undefined)) this.end()
+    const { logins, sessions } = this.#stored
+    const { user, principal } = visit.arrival ?? {}
+    const isSameUser = logins.namedIn(attributes) === user
+    if (attributes.size === 0 || (!isSameUser && user !== undefined) || visit.hasEndedOwn === true) this.end()
     const old = this.#found ?? loaded
     const isContinued = !this.#isDecided && isSameUser
     this.#isDecided = true
-    if (!isContinued || lineages === undefined || old === undefined) return []
-    // A parallel `regenerate` also takes the session away. But after a long time, a logout may be forgotten.
-    const isUncertain = this.#found === undefined && lineages.cookies.now() - atMs > RECENT_MS
-    visit.hasKeptNothing = isUncertain || this.#wasRevoked || lineages.isOver(old)
+    if (!isContinued || old === undefined) return []
+    visit.hasKeptNothing = this.#wasRevoked || mayBeOver(this.#stored, old, this.#found !== undefined, visit)
     const isAdded = (name: string): boolean =>
       attributes.get(name) !== undefined && !(loaded ?? old).pendingDelta.has(name)
     if (visit.hasKeptNothing) return [...attributes.keys()].filter(name => !isAdded(name))
-    this.#kept = { lineage: lineages.handOn(old), user }
+    this.#kept = { lineage: sessions.lineages?.handOn(old), user, principal, canLogOut: true }
     return []
   }
 
-  /** Call it before each commit of the new session. If the request has changed the user by now, the session leaves the lineage. */
-  link(view: Session): void {
-    if (this.#kept === undefined) return
-    const { lineage, user } = this.#kept
-    if (this.#deps.logins.namedIn(view.pendingDelta) === user) {
-      if (view.key === undefined) view.setReserved(LINEAGE, lineage)
-      return
-    }
+  /** In place of {@link begin}, for @fastify/session from 11.2 on. That library does not regenerate a session that has ended. */
+  beginChecked(): void {
+    const { logins, sessions } = this.#stored
+    const old = this.#found
+    this.#isDecided = true
+    if (old === undefined) return
+    const user = logins.namedIn(old.pendingDelta)
+    this.#kept = { lineage: sessions.lineages?.handOn(old), user, principal: old.principal, canLogOut: false }
+  }
+
+  /** Call it after each save of the request. The response waits until the copy has joined the lineage. */
+  saved(sid: string, copy: Session, res: ServerResponse | undefined, visit: StoreVisit): void {
+    const [stored, kept] = [this.#stored, this.#kept]
+    const { lineages } = stored.sessions
     this.#kept = undefined
-    view.setReserved(LINEAGE, undefined)
-    // The lineage must not end, because other members would end this session too before they see that it has left.
-    if (user !== undefined) this.#deps.sessions.lineages?.endOfId(this.#id)
+    if (kept?.lineage === undefined || lineages === undefined) return
+    lineages.expect(copy.id, kept.lineage)
+    beforeHeaders(res, () => {
+      if (!lineages.stopExpecting(copy.id) || visit.hasEndedOwn === true) return
+      // Its first write can still be waiting for `maxSessions`.
+      if (copy.key === undefined && copy.isValid) return copy.setReserved(LINEAGE, kept.lineage)
+      const done = guarded([res], () => {})
+      settle(stored, { sid, view: copy }, done, () => this.#join(stored.findLoaded(sid), kept))
+    })
   }
 
   /** Makes the end of the old session a logout, unless a new session has begun. */
   end(): void {
-    if (this.#isDecided) return
+    if (!this.#isDecided) this.#logOut()
     this.#isDecided = true
-    const { lineages } = this.#deps.sessions
+  }
+
+  /** `copy`: as it is stored now. */
+  #join(copy: Session | undefined, { lineage, user, principal, canLogOut }: Kept): Promise<unknown> | undefined {
+    if (copy === undefined) return undefined
+    const { logins, sessions } = this.#stored
+    const isOtherLogin = user === undefined && copy.principal !== undefined && copy.principal !== principal
+    if (isOtherLogin || logins.namedIn(copy.pendingDelta) !== user) {
+      if (canLogOut && user !== undefined) this.#logOut()
+      return undefined
+    }
+    copy.setReserved(LINEAGE, lineage)
+    return sessions.lineages?.hasEnded(copy) ? copy.invalidate() : sessions.commit(copy, { detect: 'set' })
+  }
+
+  #logOut(): void {
+    const { lineages } = this.#stored.sessions
     if (this.#inUse === undefined) lineages?.continuations.endAfterId(this.#id)
     else lineages?.takeBack(this.#inUse)
   }
+}
+
+/**
+ * Call it in the context of a request, before its handler. If the request itself ends its session, as with `endAll` after a change
+ * of the password, its `regenerate` begins anew and keeps the attributes. `loaded` returns the view that the request has begun with.
+ * Leave it out if that has no principal.
+ */
+export function noteOwnEnds(stored: StoredSessions, visit: StoreVisit, loaded?: () => Session | undefined): void {
+  if (loaded === undefined) return hearOwnEnds(undefined)
+  hearOwnEnds(selects => {
+    const view = loaded()
+    if (view !== undefined && selects(view))
+      visit.hasEndedOwn ||= !stored.isRevoked(view) && !mayBeOver(stored, view, view.isValid, visit)
+  })
+}
+
+/** A parallel `regenerate` also takes a session away. But after a long time, a logout may be forgotten. */
+function mayBeOver({ sessions }: StoredSessions, old: Session, isThere: boolean, { arrival }: StoreVisit): boolean {
+  const { lineages } = sessions
+  if (lineages === undefined) return false
+  return lineages.isOver(old) || (!isThere && lineages.cookies.now() - (arrival?.atMs ?? 0) > RECENT_MS)
 }
