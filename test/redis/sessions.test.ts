@@ -107,6 +107,17 @@ test.serial('a new id at login takes the writes along that are still made under 
   }
 })
 
+test.serial('a logout under the old id also ends the copy that its member has under the new one', async t => {
+  const { member } = await gridGroup(t)
+  const [a, b] = await Promise.all([member('a'), member('b')])
+  const session = a.sessions.create({ attributes: [['cart', 1]] })
+  const running = (await open(b, session.id, session.writeToken)) as Session
+  await session.changeId()
+  t.truthy(await open(b, session.id))
+  await running.invalidate()
+  t.is(await open(b, session.id), undefined)
+})
+
 test.serial('the grid ends sessions that are unused, or as old as they may become', async t => {
   const { admin, member } = await gridGroup(t)
   const a = await member('a')

@@ -260,6 +260,13 @@ export class GridWriter {
     if (reply.kind !== 'moved') return await copies
     invalidation.ids.add(reply.to)
     this.#invalidations.set(reply.to, invalidation)
+    // This member may have loaded the session under its new id too. Redis does not tell a member of its own changes.
+    const { cache } = this.#deps
+    const copy = cache.find(reply.to)
+    if (copy !== undefined) {
+      this.drop(copy)
+      cache.end(copy, 'local', invalidation.why)
+    }
     return await this.#endId(invalidation, reply.to)
   }
 

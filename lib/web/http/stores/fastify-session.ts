@@ -249,13 +249,16 @@ export class FastifySessionStore {
     const isSuccessor = viewIn(old) !== undefined
     if (old && old !== data) visit.hasAskedToEnd = true
     if (base === undefined && request !== undefined) guardChange(this.#stored, request, res)
-    if (isNew && old && old !== data) this.#succeed(visit, viewIn(old), data)
+    if (isNew && old && old !== data && this.#succession !== undefined) {
+      beginCopy(this.#succession, data, viewIn(old), visit)
+      this.#succession = undefined
+    }
     const save = (): Promise<unknown> | undefined => {
       if (expected !== undefined && (expected.generation !== expected.sid || !this.#stored.findLoaded(expected.sid)))
         throw new SessionGoneError()
       const isReadOnly = this.#isReadOnly(request)
       const succession = formerSid === undefined ? undefined : Succession.after(this.#stored, formerSid, isReadOnly)
-      succession?.beginChecked()
+      if (succession !== undefined) beginCopy(succession, data, viewIn(old), visit)
       const saving = { base, isReadOnly, isSuccessor, formerSid }
       const ended = succession?.receipt
       // The save can throw before anybody waits for the end.
@@ -264,8 +267,7 @@ export class FastifySessionStore {
       if (view !== undefined) {
         remember(data, view)
         visit.views?.set(sid, view)
-        const last = succession ?? visit.succession
-        last?.saved(sid, view, res, visit)
+        visit.succession?.saved(sid, view, res, visit)
       }
       return ended === undefined || isAtOnce(ended) ? receipt : Promise.all([ended, receipt])
     }
@@ -280,16 +282,6 @@ export class FastifySessionStore {
     settle(this.#stored, needed, settled, save)
     const { reply, isSending } = visit
     if (!isDone && isSending === true && reply !== undefined && !isResponseOver(reply.raw)) release = holdReply(reply)
-  }
-
-  /** Call it for the new session of a `regenerate`. `loaded`: the view of the old one. */
-  #succeed(visit: FastifyVisit, loaded: Session | undefined, data: object): void {
-    const succession = this.#succession
-    if (succession === undefined) return
-    this.#succession = undefined
-    visit.succession = succession
-    const attributes = new Map(Object.entries(data).filter(([name]) => name !== 'cookie'))
-    for (const name of succession.begin(attributes, loaded, visit)) delete (data as StoredData)[name]
   }
 
   destroy(sid: string, callback?: Callback<[]>): void {
@@ -352,6 +344,13 @@ export class FastifySessionStore {
     const { originalExpires: _, ...rest } = cookie
     return { data: rest, lifetimeMs }
   }
+}
+
+/** Call it for the new session of a `regenerate`. `loaded`: the view of the old one. */
+function beginCopy(succession: Succession, data: object, loaded: Session | undefined, visit: FastifyVisit): void {
+  visit.succession = succession
+  const attributes = new Map(Object.entries(data).filter(([name]) => name !== 'cookie'))
+  for (const name of succession.begin(attributes, loaded, visit)) delete (data as StoredData)[name]
 }
 
 /** The view from which a session object was loaded, or to which it was last saved. */

@@ -291,8 +291,7 @@ export class StoredSessions<R = never> {
   /** Call it when a request gets its session. `sentId`: the id in its cookie, if that has a valid signature. `view`: what was found. */
   arrive(visit: StoreVisit, sentId: string | undefined, view: Session | undefined): void {
     if (visit.arrival !== undefined) return
-    const principal = view?.principal
-    const user = view !== undefined && principal !== undefined ? this.logins.namedIn(view.pendingDelta) : undefined
+    const [principal, user] = [view?.principal, view && this.logins.namedIn(view.pendingDelta)]
     visit.arrival = { atMs: this.#changes?.now() ?? 0, sentId, principal, user }
   }
 
@@ -310,12 +309,14 @@ export class StoredSessions<R = never> {
       const keptNothing = visit.hasKeptNothing === true
       // A logout or a login in another request can end a new session before its cookie has left.
       const isLost = view?.isNew === true && view.key !== undefined && !view.isInvalidated && access.isOutdated(view)
+      // The application may have called `login` with another view of its new session.
+      const explicit = view?.isNew === true ? this.sessions.lineages?.principalOf(view) : undefined
       return {
         changes,
         atMs,
         sentId,
         before,
-        after: view ? logins.userOf(view) : undefined,
+        after: view ? (logins.userOf(view) ?? explicit) : undefined,
         isMeant: view === null || (visit.hasAskedToEnd === true && !keptNothing),
         isVoid: isLost || (keptNothing && view?.isValid === true && view.names().length === 0),
         discard: () => view && access.discard(view),

@@ -15,8 +15,6 @@ interface Kept {
   /** The user that the attributes named. */
   readonly user: string | undefined
   readonly principal: string | undefined
-  /** Whether it is a logout if the request removes or replaces that user. */
-  readonly canLogOut: boolean
 }
 
 /**
@@ -72,18 +70,8 @@ export class Succession {
     const isAdded = (name: string): boolean =>
       attributes.get(name) !== undefined && !(loaded ?? old).pendingDelta.has(name)
     if (visit.hasKeptNothing) return [...attributes.keys()].filter(name => !isAdded(name))
-    this.#kept = { lineage: sessions.lineages?.handOn(old), user, principal, canLogOut: true }
+    this.#kept = { lineage: sessions.lineages?.handOn(old), user, principal }
     return []
-  }
-
-  /** In place of {@link begin}, for @fastify/session from 11.2 on. That library does not regenerate a session that has ended. */
-  beginChecked(): void {
-    const { logins, sessions } = this.#stored
-    const old = this.#found
-    this.#isDecided = true
-    if (old === undefined) return
-    const user = logins.namedIn(old.pendingDelta)
-    this.#kept = { lineage: sessions.lineages?.handOn(old), user, principal: old.principal, canLogOut: false }
   }
 
   /** Call it after each save of the request. The response waits until the copy has joined the lineage. */
@@ -109,12 +97,12 @@ export class Succession {
   }
 
   /** `copy`: as it is stored now. */
-  #join(copy: Session | undefined, { lineage, user, principal, canLogOut }: Kept): Promise<unknown> | undefined {
+  #join(copy: Session | undefined, { lineage, user, principal }: Kept): Promise<unknown> | undefined {
     if (copy === undefined) return undefined
     const { logins, sessions } = this.#stored
     const isOtherLogin = user === undefined && copy.principal !== undefined && copy.principal !== principal
     if (isOtherLogin || logins.namedIn(copy.pendingDelta) !== user) {
-      if (canLogOut && user !== undefined) this.#logOut()
+      if (user !== undefined) this.#logOut()
       return undefined
     }
     copy.setReserved(LINEAGE, lineage)
