@@ -274,6 +274,18 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
       t.is(await shop.userOf(browser), 'bob')
     })
 
+    if (!isOwn) {
+      check('a regenerate without the user is one, and ends what another member regenerates', async (t, shop) => {
+        const thief = await shop.logIn()
+        const victim = new Browser(shop.ports[1], thief.cookies)
+        shop.wait = meeting()
+        const [, logout] = await shop.group.settled(Promise.all([thief.get('/refresh?wait'), victim.get('/tell?wait')]))
+        await shop.group.elapse(500)
+        // 11.2 refuses the slower of the two, if its server knows of the other one.
+        t.is(await shop.userOf(thief), logout.status === 200 ? 'nobody' : 'ann')
+      })
+    }
+
     check('it spares the next user, whose login is not saved yet', async (t, shop) => {
       for (const at of setUp.kind === 'tomcat' ? [0] : [0, 1]) {
         const browser = await shop.logIn()
@@ -344,6 +356,16 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
           await shop.group.settled(Promise.all([first.get('/refresh?wait'), second.get('/refresh?wait')]))
           await shop.group.elapse(1_500)
           t.deepEqual([await shop.userOf(first), await shop.userOf(second)].sort(), ['ann', 'nobody'])
+        },
+        { users: { maxSessions: 1, whenFull: 'refuse' } },
+      )
+
+      check(
+        'a regenerate that maxSessions refuses leaves the cookie, also if the application ignores the error',
+        async (t, shop) => {
+          const browser = await shop.logIn()
+          await during(shop, browser, '/try-refresh?wait', () => browser.at(shop.ports[1], '/refresh'))
+          t.is(await shop.userOf(browser), 'ann')
         },
         { users: { maxSessions: 1, whenFull: 'refuse' } },
       )
@@ -667,6 +689,7 @@ async function openShop(group: Group, mount: (cluster: Cluster, handle: Handle) 
       await session.regenerate(['user', 'missing'])
       return 'regenerated'
     },
+    'try-refresh': session => Promise.allSettled([session.regenerate(['user'])]).then(() => 'tried'),
     async 'refresh-and-save'(session, _cluster, request) {
       session.regenerate(['user'])
       await request.session.save()

@@ -2,9 +2,10 @@ import test from 'ava'
 import type { Cluster } from '../../lib/cluster/cluster.js'
 import { LINEAGE } from '../../lib/sessions/session/lineages.js'
 import type { Session } from '../../lib/sessions/session/session.js'
-import { EMBEDDED, type EmbeddedSetUp } from '../conformance/set-ups.js'
+import { EMBEDDED, type EmbeddedSetUp, EXTERNAL } from '../conformance/set-ups.js'
 
 const [delta] = EMBEDDED as [EmbeddedSetUp]
+const [redis] = EXTERNAL as [EmbeddedSetUp]
 
 function begin({ sessions }: Cluster): string {
   return sessions.create({ attributes: [['user', 'ann']] }).id
@@ -118,4 +119,37 @@ test('the session that endAll spares goes on, although its twin from a double re
   const next = regenerate(b, except.id)
   await group.elapse(2_000)
   t.deepEqual([...a.sessions.ids()], [next])
+})
+
+test('a logout with an old id follows a new id and then a regenerate, in a database', async t => {
+  const group = await redis.start(t)
+  const [a, b, c] = group.web
+  const id = begin(a)
+  const view = a.sessions.find(id) as Session
+  await group.settled(view.changeId())
+  const last = regenerate(a, view.id)
+  await group.elapse(200)
+  group.kill(a)
+  b.sessions.lineages?.continuations.endAfterId(id)
+  await group.elapse(200)
+  await group.settled(c.sessions.load?.(last))
+  t.is(c.sessions.find(last), undefined)
+})
+
+test('a regenerated session ends when the database is back, and no request gets it before', async t => {
+  const group = await redis.start(t)
+  const [a, b, c] = group.web
+  const ids = [begin(a), begin(a)]
+  const [used, unused] = ids.map(id => regenerate(a, id)) as [string, string]
+  await group.elapse(200)
+  group.kill(a)
+  for (const member of [b, c]) group.isolate(member)
+  for (const id of ids) b.sessions.lineages?.continuations.endAfterId(id)
+  await group.elapse(2_500)
+  group.heal()
+  t.is(await group.settled(c.sessions.load?.(used)?.then(() => c.sessions.find(used))), undefined)
+  // By now the members have forgotten the logout.
+  await group.elapse(310_000)
+  await group.settled(c.sessions.load?.(unused))
+  t.is(c.sessions.find(unused), undefined)
 })

@@ -1,4 +1,5 @@
 import test, { type ExecutionContext } from 'ava'
+import type { ClusterOptions } from '../../../lib/cluster/cluster-options.js'
 import { Browser, gate } from '../../conformance/adapter-suite.js'
 import { call } from '../../conformance/drop-in.js'
 import { type Midway, type Mount, mounts, regenerate } from '../../conformance/mounts.js'
@@ -6,8 +7,8 @@ import type { Bag } from '../../conformance/session-libraries.js'
 import { EMBEDDED, EXTERNAL, type SetUp } from '../../conformance/set-ups.js'
 
 /** Three servers. A path lists the steps of its request. `anew` is how Passport logs out. */
-async function openShop(t: ExecutionContext, setUp: Pick<SetUp, 'start'>, mount: Mount) {
-  const group = await setUp.start(t)
+async function openShop(t: ExecutionContext, setUp: Pick<SetUp, 'start'>, mount: Mount, options?: ClusterOptions) {
+  const group = await setUp.start(t, options)
   let wait = async (): Promise<void> => {}
   let shown = ''
   const midway: Midway = async (url, _session, current) => {
@@ -50,7 +51,8 @@ async function openShop(t: ExecutionContext, setUp: Pick<SetUp, 'start'>, mount:
       await group.elapse(100)
       await meanwhile()
       done.open()
-      await group.settled(slow)
+      // express-session makes its headers before it knows whether a login is refused. Then the response breaks.
+      await group.settled(options?.users === undefined ? slow : slow.catch(() => {}))
       await group.elapse(100)
     },
     userOf: ({ cookies }: Browser): Promise<string> => visit(new Browser(0, cookies), '/who', 2).then(() => shown),
@@ -62,6 +64,13 @@ for (const setUp of [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTER
     const title = `${setUp.name}, ${mount.name}`
     // This library refuses to regenerate a session that has ended, and the application gets the error.
     const refusesEnded = mount.name === '@fastify/session 11.2'
+
+    test(`${title}: a slow login that maxSessions refuses leaves the cookie of the one that it allows`, async t => {
+      const shop = await openShop(t, setUp, mount, { users: { maxSessions: 1, whenFull: 'refuse' } })
+      const browser = await shop.begin('/tell')
+      await shop.during(browser, '/wait/login', () => shop.visit(browser, '/login'))
+      t.regex(await shop.userOf(browser), /^ann/)
+    })
 
     test(`${title}: a slow request without a user leaves the cookie of a later login`, async t => {
       const shop = await openShop(t, setUp, mount)

@@ -126,6 +126,7 @@ export class KoaSessionStore {
       noteWrite(visit, key, this.#stored.endOf(key))
       return receipt
     })
+    visit.hasDeletedCookie = isCopied
     if (isCopied) beginCopy(session, loaded, visit)
   }
 

@@ -14,6 +14,8 @@ import { type OwnResponse, refusalOf, replaces } from '../requests/refusal.js'
 import { announce, type CookieChange, type GuardedCookie, lateCookies, libraryCookies } from './library-cookies.js'
 
 type Callback = (error?: unknown) => void
+/** `hasFailed`: whether the last write of the request was dropped. */
+type GetChange = (hasFailed: boolean) => CookieChange | undefined
 
 /** What @fastify/session expects of a store if a session has ended. */
 export class SessionGoneError extends Error {
@@ -80,7 +82,7 @@ export function guardCookie(
 }
 
 /** See `StoredSessions.guardChange`. */
-export function guardChange(res: ServerResponse | undefined, getChange: () => CookieChange | undefined): void {
+export function guardChange(res: ServerResponse | undefined, getChange: GetChange): void {
   if (res !== undefined && !res.headersSent) guardOf(res).getChange = getChange
 }
 
@@ -93,7 +95,7 @@ class ResponseGuard {
   beforeEarlyHeaders: (() => void) | undefined
   beforeHeaders: (() => void)[] | undefined
   cookies: readonly GuardedCookie[] = []
-  getChange: (() => CookieChange | undefined) | undefined
+  getChange: GetChange | undefined
   readonly #res: ServerResponse
   #pending = 0
   #uncork: (() => void) | undefined
@@ -172,12 +174,12 @@ class ResponseGuard {
     replaceResponse(res, refusal)
     // express-session passes the error on after the response, and Express then closes the connection.
     res.shouldKeepAlive = false
-    return original.call(res, refusal.status)
+    return this.#sendHead(original, [refusal.status])
   }
 
   #sendHead(original: ServerResponse['writeHead'], args: unknown[]): ServerResponse {
     const res = this.#res
-    const change = this.getChange?.()
+    const change = this.getChange?.(this.#refusal !== undefined)
     if (change !== undefined) guardHeaders(res, args, lateCookies(res, change))
     for (const cookie of this.cookies) guardHeaders(res, args, libraryCookies(res, cookie))
     const result = Reflect.apply(original, res, args)

@@ -19,6 +19,8 @@ export interface StoreVisit {
   arrival?: Arrival
   /** Whether the application has asked for a new session or for the end of its own, which need not be stored. */
   hasAskedToEnd?: boolean
+  /** Whether the library has deleted the cookie, before it has tried to save a new session. */
+  hasDeletedCookie?: boolean
   /** Whether the request itself has ended its session, with a method of `cluster.users`. */
   hasEndedOwn?: boolean
   /** Whether `regenerate` was to keep attributes of a session that had ended. */

@@ -300,7 +300,7 @@ export class StoredSessions<R = never> {
    * request's session if that is stored, or null if the request has no session any more.
    */
   guardChange(res: ServerResponse | undefined, visit: StoreVisit, current: () => Session | null | undefined): void {
-    guardChange(res, () => {
+    guardChange(res, hasFailed => {
       const changes = this.#changes
       if (changes === undefined) return undefined
       const { access, logins } = this.#started
@@ -309,6 +309,10 @@ export class StoredSessions<R = never> {
       const keptNothing = visit.hasKeptNothing === true
       // A logout or a login in another request can end a new session before its cookie has left.
       const isLost = view?.isNew === true && view.key !== undefined && !view.isInvalidated && access.isOutdated(view)
+      // If the new session was refused, a parallel request may have given the client a cookie that works.
+      const isRefused =
+        view !== null &&
+        (hasFailed ? view?.key === undefined || !view.isValid : visit.hasDeletedCookie === true && !isStored(view))
       // The application may have called `login` with another view of its new session.
       const explicit = view?.isNew === true ? this.sessions.lineages?.principalOf(view) : undefined
       return {
@@ -318,7 +322,7 @@ export class StoredSessions<R = never> {
         before,
         after: view ? (logins.userOf(view) ?? explicit) : undefined,
         isMeant: view === null || (visit.hasAskedToEnd === true && !keptNothing),
-        isVoid: isLost || (keptNothing && view?.isValid === true && view.names().length === 0),
+        isVoid: isLost || isRefused || (keptNothing && view?.isValid === true && view.names().length === 0),
         discard: () => view && access.discard(view),
       }
     })
@@ -519,6 +523,10 @@ export class StoredSessions<R = never> {
     }
     return { ...stored.data, expires: shownExpiry(stored.data, use) }
   }
+}
+
+function isStored(view: Session | undefined): boolean {
+  return view?.key !== undefined && !view.isInvalidated
 }
 
 function notCluster(given: unknown): InvalidOptionError {
