@@ -14,6 +14,7 @@ import type {
   DeliveryOutcome,
   DroppedMessage,
   FaultyMember,
+  OwnSendOptions,
   SendReceipt,
   Topic,
   TopicListener,
@@ -220,7 +221,8 @@ export class TopicHub {
     const { name } = topic
     const to = receivers(topic, options)
     if (ack === 'none') {
-      if (to.length > 0) this.#deps.send({ topic: name, payload, rest, to, ack, key, bulk })
+      const { urgent }: OwnSendOptions = options
+      if (to.length > 0) this.#deps.send({ topic: name, payload, rest, to, ack, key, bulk, urgent })
       settled?.(NOTHING_WANTED)
       return
     }

@@ -152,6 +152,7 @@ export class ChannelSender {
       ack,
       onOutcome: ack === 0 ? undefined : onOutcome,
       alone,
+      urgent: message.urgent,
       fragment,
     }
     const queues = members === this.#lastTo ? this.#lastQueues : this.#queuesOf(members)

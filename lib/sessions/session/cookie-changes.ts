@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/runtime/runtime.js'
 import { warn } from '../../base/warnings.js'
 import type { Channel } from '../../channel/channel.js'
-import type { Topic } from '../../channel/topic.js'
+import type { OwnSendOptions, Topic } from '../../channel/topic.js'
 import { unlessStopped } from '../../channel/unless-stopped.js'
 import { decodeText, encodeText } from '../../channel/wire/text.js'
 import { digestOf, RecentTexts } from './former-ids.js'
@@ -62,9 +62,12 @@ export class CookieChanges {
   /** Tells all members of a response that changes the cookie. Without `next` it deletes it. */
   add(old: Named, next?: Named): void {
     if (old.id === undefined) return
-    const notice = [kindOf(old.principal, next?.principal), digestOf(old.id), next?.id && digestOf(next.id)].join(' ')
+    const kind = kindOf(old.principal, next?.principal)
+    const notice = [kind, digestOf(old.id), next?.id && digestOf(next.id)].join(' ')
     this.#apply(notice)
-    unlessStopped(() => this.#topic.send(encodeText(notice)))
+    // The notice of a login must leave before its response, because this process may be killed right after that.
+    const options: OwnSendOptions = { urgent: kind === 'user' }
+    unlessStopped(() => this.#topic.send(encodeText(notice), options))
   }
 
   /** Whether the session with this id has gone to a new user since then. Not if its former user goes on under another id. */

@@ -1,7 +1,7 @@
 import { derive, type Lazy } from '../../../base/collections/lazy.js'
 import { isTemporary } from '../../../sessions/session/temporary.js'
 import { startFailed } from '../requests/after-start.js'
-import { FetchExchange, responseOf } from '../requests/fetch-exchange.js'
+import { exchangesOf, FetchExchange, responseOf } from '../requests/fetch-exchange.js'
 import { refusalOf, UNAVAILABLE } from '../requests/refusal.js'
 import type { RequestSession } from '../requests/request-session.js'
 import { gateOf, SessionGate } from '../requests/session-gate.js'
@@ -41,29 +41,25 @@ const LOST_COOKIE =
  */
 export function fetchSession(options: FetchSessionOptions): WithSession {
   const getGate = lazyGate(options)
-  /** All calls for one request share its session. */
-  const exchanges = new WeakMap<Request, FetchExchange>()
-  /** Requests whose handler is running. A call inside it leaves the writes to the outer call. */
-  const running = new WeakMap<Request, FetchExchange | undefined>()
-  async function inner(request: Request, handler: SessionWork<Response>): Promise<Response> {
-    const exchange = running.get(request)
-    const response = await runWork(exchange, handler)
-    // If the other call has ended, this one was beside it and not inside it.
-    return exchange === undefined || running.has(request) ? response : await exchange.complete(response)
-  }
   return async function withSession(request, handler) {
     checkArguments(request, handler)
-    if (running.has(request)) return await inner(request, handler)
     const gate = await getGate().catch(unlessTemporary)
     if (gate === undefined) return responseOf(UNAVAILABLE)
-    const exchange = exchanges.get(request) ?? new FetchExchange(gate, request, request)
-    exchanges.set(request, exchange)
+    // All calls for one request share its session.
+    const [own, known] = [new FetchExchange(gate, request, request), exchangesOf(request)]
+    const exchange = known.find(one => one.standsFor(own)) ?? own
+    if (exchange === own) known.push(own)
+    if (exchange.isRunning) {
+      const response = await runWork(exchange, handler)
+      // If the other call has ended, this one was beside it and not inside it.
+      return exchange.isRunning ? response : await exchange.complete(response)
+    }
     const run = async (admitted: FetchExchange | undefined): Promise<Response> => {
-      running.set(request, admitted)
+      exchange.isRunning = admitted !== undefined
       try {
         return await runWork(admitted, handler)
       } finally {
-        running.delete(request)
+        exchange.isRunning = false
       }
     }
     return await respond(exchange, run, cookies => reportLost(gate, request, cookies))

@@ -1,9 +1,10 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Context, MiddlewareHandler } from 'hono'
 import { InvalidOptionError } from '../../../base/errors.js'
 import { checkNames } from '../../../base/options.js'
 import type { WithLazyCluster } from '../requests/after-start.js'
-import { FetchExchange } from '../requests/fetch-exchange.js'
+import { type AnyExchange, exchangesOf, FetchExchange } from '../requests/fetch-exchange.js'
 import { UNAVAILABLE } from '../requests/refusal.js'
 import type { RequestSession } from '../requests/request-session.js'
 import { gateOf, type SessionGate } from '../requests/session-gate.js'
@@ -21,10 +22,10 @@ export interface HonoSession<Name extends string = 'session'> {
   Variables: Record<Name, RequestSession>
 }
 
-class HonoExchange extends FetchExchange<Context> {
-  /** The variables that show the session. A mounted application has a context of its own. */
-  readonly shown: [c: Context, name: string][] = []
+/** The running exchanges, on hosts that have no response of Node. On Node 20 and 22, this would slow each request. */
+const running = new AsyncLocalStorage<readonly HonoExchange[]>()
 
+class HonoExchange extends FetchExchange<Context> {
   constructor(gate: SessionGate<Context>, c: Context) {
     super(gate, c, c.req.raw)
     // Only `@hono/node-server` has these.
@@ -33,9 +34,31 @@ class HonoExchange extends FetchExchange<Context> {
     this.nodeResponse = outgoing
   }
 
-  show(c: Context, name: string): void {
-    this.shown.push([c, name])
-    c.set(name, this.facade)
+  /** The exchange of an outer middleware, if this request shares its session. `app.mount` copies the `Request`, but passes `c.env` on. */
+  findOuter(): AnyExchange | undefined {
+    const { req, env } = this.request
+    const ofEnv =
+      this.nodeResponse === undefined
+        ? (running.getStore() ?? []).filter(({ request }) => request.env === env)
+        : exchangesOf(this.nodeResponse)
+    const isOuter = (one: AnyExchange): boolean => one.isRunning && one.standsFor(this)
+    return exchangesOf(req.raw).find(isOuter) ?? ofEnv.find(isOuter)
+  }
+
+  /** Runs the handlers, so that inner requests find this exchange. */
+  async run(next: () => Promise<void>): Promise<void> {
+    const res = this.nodeResponse
+    const own = exchangesOf(this.request.req.raw)
+    own.push(this)
+    if (res !== undefined) exchangesOf(res).push(this)
+    this.isRunning = true
+    try {
+      await (res === undefined ? running.run([...(running.getStore() ?? []), this], next) : next())
+    } finally {
+      this.isRunning = false
+      // Tests send one `Request` again and again.
+      own.splice(own.indexOf(this), 1)
+    }
   }
 
   /** With the path that Hono routes by. */
@@ -48,10 +71,6 @@ class HonoExchange extends FetchExchange<Context> {
   protected override get isOver(): boolean {
     // On other hosts the request is over when its handlers have returned and its body is read.
     return this.nodeResponse?.destroyed === true || this.nodeResponse?.writableEnded === true
-  }
-
-  protected override facadeReplaced(facade: RequestSession | undefined): void {
-    for (const [c, name] of this.shown) c.set(name, facade)
   }
 }
 
@@ -80,35 +99,29 @@ export function honoSession<Name extends string = 'session'>(
   const { variable: name = 'session', ...others } = options
   if (typeof name !== 'string' || name === '') throw new InvalidOptionError('variable', 'a name', name)
   const start = gateOf<Context>(others)
-  /** Requests whose handlers are running. */
-  const running = new WeakMap<Request, HonoExchange>()
   return async function handleSession(c: Context, next) {
-    const { raw } = c.req
     if (c.get(name) !== undefined) return next()
-    const outer = running.get(raw)
-    if (outer !== undefined) {
-      outer.show(c, name)
-      await next()
-      return takeAssignment(outer, c)
-    }
     const gate = start.now ?? (await start.wait())
     if (gate === undefined) return c.body(null, UNAVAILABLE.status, UNAVAILABLE.headers)
     const exchange = new HonoExchange(gate, c)
+    const outer = exchange.findOuter()
+    if (outer !== undefined) {
+      show(outer, c)
+      await next()
+      return takeAssignment(outer, c)
+    }
     const wait = exchange.enter()
     const admission = wait instanceof Promise ? await wait : wait
     if (admission.kind === 'skip') return next()
     if (admission.kind !== 'proceed') return c.body(null, admission.status, admission.headers)
-    exchange.show(c, name)
-    running.set(raw, exchange)
+    show(exchange, c)
     try {
-      await next()
+      await exchange.run(next)
     } catch (thrown) {
       // Hono handles an Error itself, and throws everything else on.
       if (thrown instanceof Response) throw await exchange.complete(thrown)
       await exchange.finish()
       throw thrown
-    } finally {
-      running.delete(raw)
     }
     takeAssignment(exchange, c)
     const response = await exchange.complete(c.res)
@@ -118,7 +131,13 @@ export function honoSession<Name extends string = 'session'>(
     c.res = response
   }
 
-  function takeAssignment(exchange: HonoExchange, c: Context): undefined {
+  /** A mounted application has a context of its own. */
+  function show(exchange: AnyExchange, c: Context): void {
+    exchange.onReplaced.push(facade => c.set(name, facade))
+    c.set(name, exchange.facade)
+  }
+
+  function takeAssignment(exchange: AnyExchange, c: Context): undefined {
     const left = c.get(name) as RequestSession | null | undefined
     if (left == null) exchange.invalidate()
     else if (left !== exchange.facade) {

@@ -1,17 +1,30 @@
 import type { ServerResponse } from 'node:http'
 import { nextTurn } from '../../../base/runtime/node-clock.js'
 import { type Session, sessionBehind } from '../../../sessions/session/session.js'
-import { CACHING, keepPrivate, type PrivateCookies } from '../cookies/shared-caches.js'
+import { CACHING, keepPrivate, nameOf, type PrivateCookies, pairOf } from '../cookies/shared-caches.js'
 import type { Admission } from './admission.js'
 import { ExchangeWithMethods } from './exchange-methods.js'
 import { beforeHeaders, guardHeaders } from './node-headers.js'
 import { describesResult, type OwnResponse } from './refusal.js'
+import type { RequestSession } from './request-session.js'
 import { hasChanges } from './request-writes.js'
 import { endUse, startUse } from './running-accesses.js'
-import type { SessionGate } from './session-gate.js'
+import { SECRET_NAMES, type SessionGate } from './session-gate.js'
 
 /** Next.js loads one copy of the library for its proxy, and one for the routes. */
 const NEEDED: unique symbol = Symbol.for('tribeline.needed-cookies')
+
+const EXCHANGES: unique symbol = Symbol('exchanges')
+
+/** An exchange of any adapter. */
+// biome-ignore lint/suspicious/noExplicitAny: each adapter gives its callbacks another type of request.
+export type AnyExchange = FetchExchange<any>
+
+/** The exchanges that serve a request. `carrier`: its `Request`, or its response of Node. */
+export function exchangesOf(carrier: object & { [EXCHANGES]?: AnyExchange[] }): AnyExchange[] {
+  carrier[EXCHANGES] ??= []
+  return carrier[EXCHANGES]
+}
 
 /** A `Request` of the Fetch API and its session. `R`: what the application's callbacks get. */
 export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
@@ -21,6 +34,10 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
   readonly #cookie: string | undefined
   /** The response of Node that will carry ours, if the framework shows it. The framework may still change the headers. */
   nodeResponse: ServerResponse | undefined
+  /** Whether the application's handler is running. A call inside it leaves the writes to the outer call. */
+  isRunning = false
+  /** Called if the application has to see another session object, or none. */
+  readonly onReplaced: ((facade: RequestSession | undefined) => void)[] = []
   #admission: Admission | Promise<Admission> | undefined
   /** Calls that have entered and not finished. */
   #calls = 0
@@ -53,6 +70,18 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
 
   protected override get isOver(): boolean {
     return this.#raw.signal.aborted
+  }
+
+  protected override facadeReplaced(facade: RequestSession | undefined): void {
+    for (const show of this.onReplaced) show(facade)
+  }
+
+  /** Whether this exchange can take the place of another one for the same request, which may be from another middleware. */
+  standsFor(other: AnyExchange): boolean {
+    if (this.#cookie !== other.#cookie) return false
+    if (this.gate === other.gate) return true
+    if (!this.gate.hasSameSessions(other.gate) || !this.gate.covers(this) || !other.gate.covers(other)) return false
+    return this.view?.readOnly === other.view?.readOnly
   }
 
   /** As `admit`, for each of several calls that serve the same request. A call that proceeds must {@link finish}. */
@@ -88,18 +117,40 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
     // Nobody can construct a copy of a network error or of an upgrade.
     if (response.status < 200) return response
     const body = isFixed(response) || this.isClosed ? null : response.body
-    if (body !== null) return this.withCookies(response, cookies, this.#follow(body))
-    return cookies.length === 0 ? response : this.withCookies(response, cookies)
+    const inner = this.#innerCookies(response)
+    if (body === null && cookies.length === 0 && inner === undefined) return response
+    const copy = this.withCookies(response, cookies, body === null ? response.body : this.#follow(body), inner)
+    if (inner !== undefined && this.nodeResponse !== undefined) guardLater(this.nodeResponse, inner)
+    return copy
+  }
+
+  /** The cookies that the handler has taken from an inner request with a session of its own. No shared cache may keep them either. */
+  #innerCookies({ headers }: Response): PrivateCookies | undefined {
+    if (!headers.has('set-cookie')) return undefined
+    const isInner = (cookie: string): boolean => SECRET_NAMES.has(nameOf(cookie)) && !this.privateCookies?.has(cookie)
+    const pairs = headers.getSetCookie().filter(isInner).map(pairOf)
+    if (pairs.length === 0) return undefined
+    const sent = this.#cookie?.split(/; */) ?? []
+    const isRenewal = pairs.every(pair => sent.includes(pair))
+    return { has: cookie => pairs.includes(pairOf(cookie)), isRenewal, isOutdated: () => false }
   }
 
   /** Returns a copy. The original may be immutable, or the application may send it to other clients too. */
-  withCookies(response: Response, cookies: readonly string[], body: Response['body'] = response.body): Response {
+  withCookies(
+    response: Response,
+    cookies: readonly string[],
+    body: Response['body'] = response.body,
+    inner?: PrivateCookies,
+  ): Response {
     const headers = new Headers(response.headers)
     for (const cookie of cookies) headers.append('Set-Cookie', cookie)
-    const own = this.privateCookies
-    if (own !== undefined) this.keepPrivate(headers, own)
+    const guarded = [this.privateCookies, inner].filter(some => some !== undefined)
+    const guard = (target: Headers): void => {
+      for (const some of guarded) this.keepPrivate(target, some)
+    }
+    guard(headers)
     const copy = new Response(body, { status: response.status, statusText: response.statusText, headers })
-    if (own !== undefined) afterCacheHeaders(copy.headers, () => this.keepPrivate(copy.headers, own))
+    if (guarded.length > 0) afterCacheHeaders(copy.headers, () => guard(copy.headers))
     return copy
   }
 

@@ -37,6 +37,9 @@ import { refuseTomcat, withTomcatCookie } from './tomcat-routing.js'
 
 const LIFETIME = /; (Max-Age|Expires)=[^;]*/g
 
+/** The names of the session cookies and sign-on cookies of all gates. */
+export const SECRET_NAMES: Set<string> = new Set()
+
 /** The sessions of one application, as its options say. Holds everything that is the same for all requests. */
 export class SessionGate<R> {
   readonly sessions: SessionManager
@@ -117,6 +120,7 @@ export class SessionGate<R> {
       ['seenCookie', this.readYourWrites?.cookie.decisiveName, cookie],
       ['signOn.name', this.signOn?.cookie.name, this.signOn?.cookie.options],
     ])
+    for (const one of [name, this.signOn?.cookie.name]) if (one !== undefined) SECRET_NAMES.add(one)
     this.trustsProxy = trustProxy === true
     const { maxLifetime, ...send } = overridesOf(options)
     checkCopies(send.copies, cluster.sessions.copiesMax)
@@ -149,6 +153,13 @@ export class SessionGate<R> {
 
   unavailable(): Admission {
     return this.#waits.unavailable()
+  }
+
+  /** Whether both gates find a session by the same cookie, and show the same attributes of it. */
+  hasSameSessions<Other>(other: SessionGate<Other>): boolean {
+    const [own, its] = [this.#options, other.#options]
+    const isSameScope = own.application === its.application && String(own.shared) === String(its.shared)
+    return this.sessions === other.sessions && this.cookie.name === other.cookie.name && isSameScope
   }
 
   /** Whether a request may have a session. */

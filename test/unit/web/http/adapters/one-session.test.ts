@@ -1,6 +1,11 @@
+import { once } from 'node:events'
+import type { AddressInfo } from 'node:net'
 import { setImmediate as turn } from 'node:timers/promises'
+import { serve } from '@hono/node-server'
 import test from 'ava'
+import { type Context, Hono } from 'hono'
 import { fetchSession, type RequestSession } from '../../../../../lib/web/http/fetch.js'
+import { type HonoSession, honoSession } from '../../../../../lib/web/http/hono.js'
 import { sveltekitSession } from '../../../../../lib/web/http/sveltekit.js'
 import { SID, secret } from '../../../../conformance/adapter-suite.js'
 import { until } from '../../../../helpers/loopback-cluster.js'
@@ -27,6 +32,70 @@ test('calls for one request share its session: side by side, overlapping, and on
   )
   t.is(new Set(responses.map(response => String(idsIn(response)))).size, 1)
 })
+
+test('two wrappers share the session of a request, unless their options give it another one', async t => {
+  for (const [other, isShared] of [
+    [{}, true],
+    [{ rolling: true }, true],
+    [{ name: 'admin.sid' }, false],
+    [{ application: 'admin' }, false],
+    [{ readOnly: true }, false],
+    [{ filter: /^\// }, false],
+  ] as const) {
+    const [cluster] = userMembers()
+    const [outer, inner] = [fetchSession({ cluster, secret }), fetchSession({ cluster, secret, ...other })]
+    const request = new Request('http://shop.test/')
+    const response = await outer(request, session => {
+      session.cart = 'tea'
+      return inner(request, own => Response.json(own === session))
+    })
+    t.is(await response.json(), isShared, Object.keys(other).join())
+  }
+})
+
+for (const isOnNode of [true, false]) {
+  test(`Hono ${isOnNode ? 'on' : 'without'} its Node server: inner requests share the session, and no cache gets it`, async t => {
+    const [cluster] = userMembers()
+    const withSession = fetchSession({ cluster, secret })
+    const logIn = async (session: RequestSession): Promise<Response> => {
+      session.hasCart = session.cart !== undefined
+      await session.login('ann')
+      return new Response('done')
+    }
+    const inner = new Hono<HonoSession>().use(honoSession({ cluster, secret })).get('/*', c => logIn(c.var.session))
+    const calls: Record<string, (c: Context) => Response | Promise<Response>> = {
+      same: c => inner.fetch(c.req.raw),
+      copy: c => inner.fetch(new Request(c.req.url), c.env),
+      wrapper: c => withSession(c.req.raw, logIn),
+      stranger: () => inner.request('/', { headers: { cookie: 'of=another' } }),
+    }
+    const app = new Hono<HonoSession>().use(honoSession({ cluster, secret })).use(async (c, next) => {
+      if (c.req.path !== '/stranger') c.var.session.cart = 'tea'
+      await next()
+      c.header('Cache-Control', 'public, max-age=60')
+    })
+    for (const [name, call] of Object.entries(calls)) app.get(`/${name}`, call)
+    app.mount('/mounted', inner.fetch)
+    let get = async (path: string): Promise<Response> => await app.request(path)
+    if (isOnNode) {
+      const server = serve({ fetch: app.fetch, port: 0, hostname: '127.0.0.1', overrideGlobalObjects: false })
+      t.teardown(() => void server.close())
+      await once(server, 'listening')
+      get = path => fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`)
+    }
+    for (const name of [...Object.keys(calls), 'mounted']) {
+      const response = await get(`/${name}`)
+      await response.text()
+      t.deepEqual([idsIn(response).length, response.headers.get('cache-control')], [1, 'private, max-age=60'], name)
+      t.deepEqual(
+        [...cluster.sessions].map(session => session.get('hasCart')),
+        [name !== 'stranger'],
+        name,
+      )
+      await cluster.users.endAll('ann')
+    }
+  })
+}
 
 test('a change after the response is stored, or reported if its client has no session', async t => {
   const [cluster] = userMembers()
