@@ -384,10 +384,12 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
       { users: { maxSessions: 1, whenFull: 'refuse' } },
     )
 
-    if (name === 'koa-session') {
+    if (!isOwn) {
       check('that of Passport ends a regenerated session, although it comes with the old cookie', async (t, shop) => {
         const browser = await shop.logIn()
-        await during(shop, browser, '/refresh?linger', () => browser.at(shop.ports[1], '/leave'))
+        // @fastify/passport does not save before it regenerates.
+        const path = name === 'koa-session' ? '/leave' : '/tell'
+        await during(shop, browser, '/refresh?linger', () => browser.at(shop.ports[1], path))
         t.regex(await shop.userOf(browser), /^nobody/)
       })
     }
@@ -421,8 +423,11 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
             const [browser, thief] = [await shop.logIn(), await shop.logIn()]
             await during(shop, thief, '/refresh?wait', () => browser.at(port, '/end-and-refresh'))
             t.deepEqual([await shop.userOf(browser), await shop.userOf(thief)], ['ann', 'nobody'])
-            await during(shop, browser, '/end-and-refresh?wait', () => shop.group.web[0].users.endAll('ann'))
-            t.is(await shop.userOf(browser), 'nobody')
+          }
+          for (const path of ['/end-and-refresh?wait', '/end-and-refresh-twice?between']) {
+            const browser = await shop.logIn()
+            await during(shop, browser, path, () => shop.group.web[0].users.endAll('ann'))
+            t.is(await shop.userOf(browser), 'nobody', path)
           }
         })
       }
@@ -642,6 +647,24 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
       })
     }
 
+    if (setUp.name.startsWith('database in memory') && !isOwn) {
+      check(
+        'it ends a regenerated session whose response has left during an outage',
+        async (t, shop) => {
+          const { group, ports } = shop
+          const browser = await shop.logIn()
+          const otherTab = new Browser(ports[1], browser.cookies)
+          await during(shop, browser, '/refresh?linger', async () => group.isolate(group.web[0]))
+          t.is(await shop.userOf(browser), 'ann')
+          await group.settled(otherTab.get('/logout'))
+          group.heal()
+          await group.elapse(3_000)
+          t.is(await shop.userOf(browser), 'nobody')
+        },
+        { sessions: { onShortfall: 'throw' } },
+      )
+    }
+
     // Only these let a member write while it is cut off. Tribes repairs nothing after a cut.
     if (setUp.kind !== 'delta' && setUp.kind !== 'backup') continue
     check('it ends what a member regenerates during a long cut, although its own member dies', async (t, shop) => {
@@ -741,6 +764,12 @@ async function openShop(group: Group, mount: (cluster: Cluster, handle: Handle) 
     async 'end-and-refresh'(session, { users }) {
       await users.endAll('ann')
       await session.regenerate(['user'])
+    },
+    async 'end-and-refresh-twice'(session, { users }, request, between) {
+      await users.endAll('ann')
+      await session.regenerate(['user'])
+      await between()
+      await request.session.regenerate(['user'])
     },
     async 'log-in-anew'(session, { users }) {
       await users.endAll('ann')

@@ -11,6 +11,7 @@ import { CONTINUED_MARK } from './session-database.js'
 
 /** How many sessions are kept because somebody waits for their end. Above it, the first ones are given up. */
 const WATCHED_MAX = 10_000
+const RENAMED_MAX = 10_000
 
 /** The sessions of which this member has a copy: those accessed last, those with writes on their way, and watched ones. */
 export class SessionCache {
@@ -19,6 +20,8 @@ export class SessionCache {
   readonly #records = new Map<RecordKey, GridRecord>()
   readonly #ids = new Map<string, GridRecord>()
   readonly #used: LRUCache<RecordKey, true>
+  /** By id, the keys of evicted sessions that had got another id. A running request finds its session again only under that key. */
+  readonly #renamed = new LRUCache<string, RecordKey>(upTo(RENAMED_MAX))
   readonly #emit: (change: RecordChange) => void
 
   constructor(clock: Clock, sessionsMax: number, emit: (change: RecordChange) => void) {
@@ -56,6 +59,8 @@ export class SessionCache {
 
   /** Begins the copy of a session. Call `add` when it has attributes. */
   begin(id: string, nowMs: number): GridRecord {
+    const key = this.#renamed.get(id)
+    if (key !== undefined && !this.#records.has(key)) return new GridRecord(key, id, nowMs)
     let number = 0
     while (this.#records.has(keyOf(id, number))) number++
     return new GridRecord(keyOf(id, number), id, nowMs)
@@ -107,6 +112,7 @@ export class SessionCache {
   }
 
   evict(record: GridRecord): void {
+    if (record.key !== keyOf(record.id)) this.#renamed.set(record.id, record.key)
     this.#remove(record, { cause: 'remote', reason: 'moved' })
   }
 

@@ -211,6 +211,12 @@ export class Lineages {
     return true
   }
 
+  /** Calls `run` in a second, unless the monotonic clock has passed `untilMs`. */
+  retry(untilMs: number, run: () => void): void {
+    const { clock } = this.#deps
+    if (!this.#isStopped && clock.monotonic() < untilMs) clock.setTimer(RETRY_MS, () => run())
+  }
+
   /** Sends the last notices. */
   stop(): void {
     this.#flush()
@@ -311,12 +317,12 @@ export class Lineages {
 
   /** See `ContinuationsDeps`. If nobody responds, this member tries again until `untilMs`. */
   #fetch(id: string, isToEnd: boolean, untilMs: number): void {
-    const { clock, keyOf, peek } = this.#deps
+    const { keyOf, peek } = this.#deps
     if (this.#isStopped || (isToEnd && this.#logOut(keyOf(id)))) return
     void peek(id)?.then(state => {
       if (this.#isStopped || (isToEnd && this.#logOut(keyOf(id)))) return
       const isKnown = state === 'current' || state === 'absent'
-      if (!isKnown && clock.monotonic() < untilMs) clock.setTimer(RETRY_MS, () => this.#fetch(id, isToEnd, untilMs))
+      if (!isKnown) this.retry(untilMs, () => this.#fetch(id, isToEnd, untilMs))
     })
   }
 

@@ -1,10 +1,11 @@
 import test, { type ExecutionContext } from 'ava'
 import type { ClusterOptions } from '../../../lib/cluster/cluster-options.js'
-import { Browser, gate } from '../../conformance/adapter-suite.js'
+import { Browser, gate, SID } from '../../conformance/adapter-suite.js'
 import { call } from '../../conformance/drop-in.js'
 import { type Midway, type Mount, mounts, regenerate } from '../../conformance/mounts.js'
 import type { Bag } from '../../conformance/session-libraries.js'
 import { EMBEDDED, EXTERNAL, type SetUp } from '../../conformance/set-ups.js'
+import { MemoryDatabase } from '../../simulation/external/memory-database.js'
 
 /** Three servers. A path lists the steps of its request. `anew` is how Passport logs out. */
 async function openShop(t: ExecutionContext, setUp: Pick<SetUp, 'start'>, mount: Mount, options?: ClusterOptions) {
@@ -20,6 +21,7 @@ async function openShop(t: ExecutionContext, setUp: Pick<SetUp, 'start'>, mount:
         delete current().passport
       }
       if (step === 'login' || step === 'bob') current().passport = { user: step === 'bob' ? step : 'ann' }
+      if (step === 'rename') await (current().regenerate as (options: object) => unknown)({ keep: true })
       if (step === 'tell') current().note = ' (told)'
       if (step === 'end' && !mount.hasStore) await call(current(), 'destroy')
       if (step === 'who') shown = `${(current().passport as Bag | undefined)?.user ?? 'nobody'}${current().note ?? ''}`
@@ -154,4 +156,17 @@ for (const setUp of [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTER
       }
     })
   }
+}
+
+for (const mount of mounts.filter(({ cookie }) => cookie === SID)) {
+  test(`${mount.name}: a request changes its id, although the cache evicts its session meanwhile`, async t => {
+    const database = new MemoryDatabase({ nowMs: () => 0, delayMs: () => 1, losesNotice: () => false, hasLease: false })
+    const shop = await openShop(t, EXTERNAL[0] as SetUp, mount, { sessions: { home: database.home('any', 1) } })
+    for (const path of ['/rename/wait', '/wait/rename']) {
+      const browser = await shop.begin('/login')
+      const before = new Browser(0, browser.cookies)
+      await shop.during(browser, path, () => shop.begin('/tell'))
+      t.deepEqual([await shop.userOf(browser), await shop.userOf(before)], ['ann', 'nobody'], path)
+    }
+  })
 }

@@ -1,4 +1,5 @@
 import { InvalidStateError, SessionInvalidError } from '../../../base/errors.js'
+import { NOTHING_WANTED } from '../../../channel/receipt-rules.js'
 import { SendError } from '../../../channel/send-error.js'
 import type { SendReceipt } from '../../../channel/topic.js'
 import { encodeText } from '../../../channel/wire/text.js'
@@ -204,7 +205,10 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
   }
 
   protected rename(session: Session): Promise<SendReceipt> | undefined {
-    return this.writes.run(() => session.changeId(this.gate.send))
+    const change = (): Promise<SendReceipt> | undefined => session.changeId(this.gate.send)
+    if (session.isValid || !this.gate.access.isUnknown(session.id)) return this.writes.run(change)
+    // The cache has evicted the session.
+    return this.writes.holdFor(this.writes.runWhenFresh(session, change).then(receipt => receipt ?? NOTHING_WANTED))
   }
 
   /**

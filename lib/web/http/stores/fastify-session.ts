@@ -249,9 +249,12 @@ export class FastifySessionStore {
     const isSuccessor = viewIn(old) !== undefined
     if (old && old !== data) visit.hasAskedToEnd = true
     if (base === undefined && request !== undefined) guardChange(this.#stored, request, res)
-    if (isNew && old && old !== data && this.#succession !== undefined) {
-      beginCopy(this.#succession, data, viewIn(old), visit)
+    if (isNew && old && old !== data) {
+      // From 11.2 on, `regenerate` does not call `destroy` for a session that is stored nowhere.
+      const isUnseen = old.sessionStoreId !== undefined && !isSuccessor && !this.#isReadOnly(request)
+      const succession = isUnseen ? this.#afterSent(cookiesOf(request as StoreRequest)) : this.#succession
       this.#succession = undefined
+      if (succession !== undefined) beginCopy(succession, data, viewIn(old), visit)
     }
     const save = (): Promise<unknown> | undefined => {
       if (expected !== undefined && (expected.generation !== expected.sid || !this.#stored.findLoaded(expected.sid)))
@@ -288,12 +291,7 @@ export class FastifySessionStore {
     const reply = this.#replies.getStore()
     const isReadOnly = this.#isReadOnly(reply?.request)
     const cookies = isReadOnly ? undefined : newIds.get(sid)
-    if (cookies !== undefined) {
-      const sent = cookies.find(cookie => keyInCookie(cookie) !== undefined || isMissed(cookie))
-      return this.#offer(sent === undefined ? undefined : new Succession(this.#stored, anyKeyInCookie(sent)), () =>
-        callback?.(null),
-      )
-    }
+    if (cookies !== undefined) return this.#offer(this.#afterSent(cookies), () => callback?.(null))
     const responses = reply === undefined ? this.#stored.responsesOf(sid) : [reply.raw]
     // From 11.2 on, `regenerate` does not call this method.
     let isLogout = false
@@ -316,6 +314,12 @@ export class FastifySessionStore {
       succession = Succession.after(this.#stored, sid, isReadOnly)
       return succession.receipt
     })
+  }
+
+  /** For a request whose cookie has led to no session. Another request may have regenerated that. */
+  #afterSent(cookies: readonly string[]): Succession | undefined {
+    const sent = cookies.find(cookie => keyInCookie(cookie) !== undefined || isMissed(cookie))
+    return sent === undefined ? undefined : new Succession(this.#stored, anyKeyInCookie(sent))
   }
 
   /** Calls back for `destroy`. It was a logout, unless the callback saves a new session. */
@@ -349,7 +353,7 @@ export class FastifySessionStore {
 /** Call it for the new session of a `regenerate`. `loaded`: the view of the old one. */
 function beginCopy(succession: Succession, data: object, loaded: Session | undefined, visit: FastifyVisit): void {
   visit.succession = succession
-  const attributes = new Map(Object.entries(data).filter(([name]) => name !== 'cookie'))
+  const attributes = new Map(Object.entries(dataIn(data)).filter(([name]) => name !== 'cookie'))
   for (const name of succession.begin(attributes, loaded, visit)) delete (data as StoredData)[name]
 }
 

@@ -2,6 +2,7 @@ import type { ServerResponse } from 'node:http'
 import { RECENT_MS } from '../../../sessions/session/former-ids.js'
 import { LINEAGE } from '../../../sessions/session/lineages.js'
 import type { Session } from '../../../sessions/session/session.js'
+import { isTemporary } from '../../../sessions/session/temporary.js'
 import { hearOwnEnds } from '../../../sessions/users/own-ends.js'
 import { viewInUse } from '../requests/running-accesses.js'
 import { settle } from './callbacks.js'
@@ -62,6 +63,7 @@ export class Succession {
     const { user, principal } = visit.arrival ?? {}
     const isSameUser = logins.namedIn(attributes) === user
     if (attributes.size === 0 || (!isSameUser && user !== undefined) || visit.hasEndedOwn === true) this.end()
+    visit.hasEndedOwn = false
     const old = this.#found ?? loaded
     const isContinued = !this.#isDecided && isSameUser
     this.#isDecided = true
@@ -85,8 +87,16 @@ export class Succession {
       if (!lineages.stopExpecting(copy.id) || visit.hasEndedOwn === true) return
       // Its first write can still be waiting for `maxSessions`.
       if (copy.key === undefined && copy.isValid) return copy.setReserved(LINEAGE, kept.lineage)
-      const done = guarded([res], () => {})
-      settle(stored, { sid, view: copy }, done, () => this.#join(stored.findLoaded(sid), kept))
+      const untilMs = lineages.cookies.now() + RECENT_MS
+      const join = (done?: () => void): void => {
+        const settled = (error?: unknown): void => {
+          done?.()
+          if (isTemporary(error)) lineages.retry(untilMs, join)
+        }
+        settle(stored, { sid, view: copy }, settled, () => this.#join(stored.findLoaded(sid), kept))
+      }
+      // The response does not fail with this write, because the old session is gone and the client needs the new cookie.
+      join(guarded([res], undefined))
     })
   }
 
