@@ -101,14 +101,15 @@ function sessionIn(ctx: { session: (Session & { externalKey: string }) | null })
   return new Proxy(session, { get: (_, name) => members[name] ?? Reflect.get(session, name) })
 }
 
-const WITHOUT_NOTICES: ClusterOptions = {
-  interceptors: [
-    {
-      name: 'deaf',
-      receive: (message, from, next) => (message.topic === '~ended-lineages' ? 'applied' : next(message, from)),
-    },
-  ],
+function deafTo(topic: string): ClusterOptions {
+  return {
+    interceptors: [
+      { name: 'deaf', receive: (message, from, next) => (message.topic === topic ? 'applied' : next(message, from)) },
+    ],
+  }
 }
+
+const WITHOUT_NOTICES = deafTo('~ended-lineages')
 
 interface Shop {
   readonly group: Group
@@ -477,6 +478,20 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
           }
         }
       })
+
+      if (setUp.kind === 'delta') {
+        check(
+          'a slow one spares the login of another user, although the notice of that is lost',
+          async (t, shop) => {
+            for (const slow of ['/logout?wait', '/tell?wait']) {
+              const browser = await shop.logIn()
+              await during(shop, browser, slow, () => browser.at(shop.ports[1], '/enter'))
+              t.is(await shop.userOf(browser), 'eve', slow)
+            }
+          },
+          deafTo('~cookie-changes'),
+        )
+      }
 
       check(
         'a slow one also ends a session whose thief has changed the id and logged in with the old one',

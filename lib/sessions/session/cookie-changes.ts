@@ -70,6 +70,12 @@ export class CookieChanges {
     unlessStopped(() => this.#topic.send(encodeText(notice), options))
   }
 
+  /** Call it if the session with this id shows a new user. The notice of that login may be late, or may have died with its member. */
+  noteUser(id: string): void {
+    this.#lastMs = this.now()
+    this.#times.add(`user${digestOf(id)}`, this.#lastMs)
+  }
+
   /** Whether the session with this id has gone to a new user since then. Not if its former user goes on under another id. */
   hasNewUser(id: string | undefined, sinceMs: number, hadUser: boolean): boolean {
     return this.#has('user', id, sinceMs) && !(hadUser && this.#has('kept', id, sinceMs))

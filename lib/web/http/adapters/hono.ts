@@ -1,8 +1,8 @@
-import { AsyncLocalStorage } from 'node:async_hooks'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Context, MiddlewareHandler } from 'hono'
 import { InvalidOptionError } from '../../../base/errors.js'
 import { checkNames } from '../../../base/options.js'
+import type { PrivateCookies } from '../cookies/shared-caches.js'
 import type { WithLazyCluster } from '../requests/after-start.js'
 import { type AnyExchange, exchangesOf, FetchExchange } from '../requests/fetch-exchange.js'
 import { UNAVAILABLE } from '../requests/refusal.js'
@@ -22,9 +22,6 @@ export interface HonoSession<Name extends string = 'session'> {
   Variables: Record<Name, RequestSession>
 }
 
-/** The running exchanges, on hosts that have no response of Node. On Node 20 and 22, this would slow each request. */
-const running = new AsyncLocalStorage<readonly HonoExchange[]>()
-
 class HonoExchange extends FetchExchange<Context> {
   constructor(gate: SessionGate<Context>, c: Context) {
     super(gate, c, c.req.raw)
@@ -34,31 +31,42 @@ class HonoExchange extends FetchExchange<Context> {
     this.nodeResponse = outgoing
   }
 
-  /** The exchange of an outer middleware, if this request shares its session. `app.mount` copies the `Request`, but passes `c.env` on. */
+  /** What an inner request can have in common with this one. `app.mount` copies the `Request`, but passes `c.env` on. */
+  get #carriers(): object[] {
+    const { raw } = this.request.req
+    // Not the async context, because a queue runs a job in the context of another client's request.
+    return this.nodeResponse === undefined ? [raw] : [raw, this.nodeResponse]
+  }
+
+  /** The exchange of an outer middleware, if this request shares its session. */
   findOuter(): AnyExchange | undefined {
-    const { req, env } = this.request
-    const ofEnv =
-      this.nodeResponse === undefined
-        ? (running.getStore() ?? []).filter(({ request }) => request.env === env)
-        : exchangesOf(this.nodeResponse)
-    const isOuter = (one: AnyExchange): boolean => one.isRunning && one.standsFor(this)
-    return exchangesOf(req.raw).find(isOuter) ?? ofEnv.find(isOuter)
+    return this.#carriers.flatMap(exchangesOf).find(one => one.isRunning && one.standsFor(this))
   }
 
   /** Runs the handlers, so that inner requests find this exchange. */
   async run(next: () => Promise<void>): Promise<void> {
-    const res = this.nodeResponse
-    const own = exchangesOf(this.request.req.raw)
-    own.push(this)
-    if (res !== undefined) exchangesOf(res).push(this)
+    const lists = this.#carriers.map(exchangesOf)
+    for (const list of lists) list.push(this)
     this.isRunning = true
     try {
-      await (res === undefined ? running.run([...(running.getStore() ?? []), this], next) : next())
+      await next()
     } finally {
       this.isRunning = false
-      // Tests send one `Request` again and again.
-      own.splice(own.indexOf(this), 1)
+      for (const list of lists) list.splice(list.indexOf(this), 1)
     }
+  }
+
+  /** Earlier middleware can still change the headers, and Hono then copies the response. Hono reads `c.res` last, to send it. */
+  protected override guardLater(own: PrivateCookies): void {
+    if (this.nodeResponse !== undefined) return super.guardLater(own)
+    const c = this.request
+    const before = Object.create(Object.getPrototypeOf(c), Object.getOwnPropertyDescriptors(c))
+    const get = (): Response => {
+      const response: Response = Reflect.get(before, 'res', c)
+      this.keepPrivate(response.headers, own)
+      return response
+    }
+    Object.defineProperty(c, 'res', { configurable: true, get, set: value => Reflect.set(before, 'res', value, c) })
   }
 
   /** With the path that Hono routes by. */

@@ -65,7 +65,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
 
   /** Whether another request has logged a new user into the session that this one has loaded. */
   #isLoggedInMeanwhile(view: Session): boolean {
-    return this.gate.access.isOvertaken(view) && this.cookies.hasMissedLogin()
+    return this.gate.access.isOvertaken(view) && this.cookies.hasMissedLogin(view)
   }
 
   /** In place of the end of such a session, the request goes on with an empty one. */

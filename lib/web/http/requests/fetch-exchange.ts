@@ -99,9 +99,18 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
     if (this.#calls === 0) endUse(this)
     const cookies = await new Promise<readonly string[]>(resolve => this.conclude(resolve))
     this.areHeadersSent = this.#calls === 0
-    const { nodeResponse: res, privateCookies } = this
-    if (res !== undefined && privateCookies !== undefined) guardLater(res, privateCookies)
+    if (this.privateCookies !== undefined) this.guardLater(this.privateCookies)
     return cookies
+  }
+
+  /** Guards the cookies when the headers leave. A later exchange of the request takes a new id for a renewal, so it must not decide. */
+  protected guardLater(own: PrivateCookies): void {
+    const res: (ServerResponse & { [NEEDED]?: readonly PrivateCookies[] }) | undefined = this.nodeResponse
+    if (res === undefined) return
+    const needed = res[NEEDED] ?? []
+    const has = (cookie: string): boolean => own.has(cookie) && !needed.some(earlier => earlier.has(cookie))
+    if (!own.isRenewal) res[NEEDED] = [...needed, own]
+    beforeHeaders(res, args => guardHeaders(res, args, { ...own, has }))
   }
 
   /** Each call needs the cookies, because nobody knows whose response the client gets. */
@@ -119,9 +128,8 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
     const body = isFixed(response) || this.isClosed ? null : response.body
     const inner = this.#innerCookies(response)
     if (body === null && cookies.length === 0 && inner === undefined) return response
-    const copy = this.withCookies(response, cookies, body === null ? response.body : this.#follow(body), inner)
-    if (inner !== undefined && this.nodeResponse !== undefined) guardLater(this.nodeResponse, inner)
-    return copy
+    if (inner !== undefined) this.guardLater(inner)
+    return this.withCookies(response, cookies, body === null ? response.body : this.#follow(body), inner)
   }
 
   /** The cookies that the handler has taken from an inner request with a session of its own. No shared cache may keep them either. */
@@ -206,14 +214,6 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
     )
     if (this.writes.isAwaitingReceipts) await new Promise<void>(resolve => this.writes.afterReceipts(resolve))
   }
-}
-
-/** Guards the cookies when the headers leave. A later exchange of the request takes a new id for a renewal, so it must not decide. */
-function guardLater(res: ServerResponse & { [NEEDED]?: readonly PrivateCookies[] }, own: PrivateCookies): void {
-  const needed = res[NEEDED] ?? []
-  const has = (cookie: string): boolean => own.has(cookie) && !needed.some(earlier => earlier.has(cookie))
-  if (!own.isRenewal) res[NEEDED] = [...needed, own]
-  beforeHeaders(res, args => guardHeaders(res, args, { ...own, has }))
 }
 
 /** Calls `check` whenever code around our handler changes how a response may be cached. */

@@ -2,6 +2,7 @@ import type { Session } from '../../../sessions/session/session.js'
 import { TOKENS_MAX } from '../cookies/seen-cookie.js'
 import type { ClientConnection, SentCookies } from '../cookies/session-cookie.js'
 import { type PrivateCookies, pairOf } from '../cookies/shared-caches.js'
+import { principalIn } from './derived-logins.js'
 import type { Unseen } from './read-your-writes.js'
 import type { RequestWrites } from './request-writes.js'
 import { NONE, type SessionGate } from './session-gate.js'
@@ -133,15 +134,14 @@ export class ResponseCookies<R> {
     return this.#gate.sessions.lineages?.cookies.wouldLogOut(this.#clientId, this.client.sinceMs, isMeant) === true
   }
 
-  /** Whether another response has given the client the cookie of a new user. */
-  hasMissedLogin(): boolean {
-    return (
-      this.#gate.sessions.lineages?.cookies.hasNewUser(
-        this.sent.id,
-        this.client.sinceMs,
-        this.foundPrincipal !== undefined,
-      ) === true
-    )
+  /** Whether another response has given the client the cookie of a new user. `view`: the loaded session, which has another id now. */
+  hasMissedLogin(view: Session): boolean {
+    const { lineages } = this.#gate.sessions
+    const { id } = this.sent
+    if (lineages === undefined || id === undefined) return false
+    const user = lineages.principalOf(view)
+    if (user !== undefined && user !== this.foundPrincipal && user !== principalIn(view)) lineages.cookies.noteUser(id)
+    return lineages.cookies.hasNewUser(id, this.client.sinceMs, this.foundPrincipal !== undefined)
   }
 
   /** Names the client in the changes of its cookie, also if this request has replaced or deleted that. */

@@ -65,7 +65,7 @@ for (const isOnNode of [true, false]) {
     const inner = new Hono<HonoSession>().use(honoSession({ cluster, secret })).get('/*', c => logIn(c.var.session))
     const calls: Record<string, (c: Context) => Response | Promise<Response>> = {
       same: c => inner.fetch(c.req.raw),
-      copy: c => inner.fetch(new Request(c.req.url), c.env),
+      ...(isOnNode && { copy: c => inner.fetch(new Request(c.req.url), c.env) }),
       wrapper: c => withSession(c.req.raw, logIn),
       stranger: () => inner.request('/', { headers: { cookie: 'of=another' } }),
     }
@@ -75,7 +75,7 @@ for (const isOnNode of [true, false]) {
       c.header('Cache-Control', 'public, max-age=60')
     })
     for (const [name, call] of Object.entries(calls)) app.get(`/${name}`, call)
-    app.mount('/mounted', inner.fetch)
+    app.mount('/mounted', inner.fetch, isOnNode ? {} : { replaceRequest: false })
     let get = async (path: string): Promise<Response> => await app.request(path)
     if (isOnNode) {
       const server = serve({ fetch: app.fetch, port: 0, hostname: '127.0.0.1', overrideGlobalObjects: false })
@@ -96,6 +96,38 @@ for (const isOnNode of [true, false]) {
     }
   })
 }
+
+test('Hono without its Node server: an earlier middleware cannot make a session cookie public', async t => {
+  const [cluster] = userMembers()
+  const ways: ((c: Context) => void)[] = [
+    c => c.header('Cache-Control', 'public, max-age=60'),
+    c => {
+      c.header('X-Other', '1')
+      c.res.headers.set('Cache-Control', 'public, max-age=60')
+    },
+    c => (c.res = new Response('new', { headers: { 'Cache-Control': 'public, max-age=60' } })),
+  ]
+  for (const makePublic of ways) {
+    const app = new Hono<HonoSession>().use((c, next) => next().then(() => makePublic(c)))
+    app.use(honoSession({ cluster, secret })).get('/', c => c.text(String((c.var.session.cart = 'tea'))))
+    const response = await app.request('/')
+    t.is(idsIn(response).length, 1)
+    t.regex(response.headers.get('cache-control') ?? '', /^private/)
+  }
+})
+
+test('Hono: an inner request that runs in the async context of another client gets nothing of that one', async t => {
+  const [cluster] = userMembers()
+  const inner = new Hono<HonoSession>()
+    .use(honoSession({ cluster, secret }))
+    .get('/', c => c.json(c.var.session.cart ?? null))
+  const app = new Hono<HonoSession>().use(honoSession({ cluster, secret })).get('/', c => {
+    c.var.session.cart = 'tea'
+    // As a queue does that begins the job of the next client.
+    return inner.fetch(new Request('http://shop.test/'), c.env)
+  })
+  t.is(await (await app.request('/', {}, { shared: true })).json(), null)
+})
 
 test('a change after the response is stored, or reported if its client has no session', async t => {
   const [cluster] = userMembers()
