@@ -671,6 +671,7 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
           const otherTab = new Browser(ports[1], browser.cookies)
           await during(shop, browser, '/refresh?linger', async () => group.isolate(group.web[0]))
           t.is(await shop.userOf(browser), 'ann')
+          await group.settled(browser.at(ports[1], '/refresh'))
           await group.settled(otherTab.get('/logout'))
           group.heal()
           await group.elapse(3_000)

@@ -140,6 +140,11 @@ export class Lineages {
     return this.#expected.delete(id)
   }
 
+  /** Call it if {@link LINEAGE} cannot be written now. Then a logout with an old cookie finds the session by its id. */
+  follow(id: string, lineage: Uint8Array): void {
+    this.continuations.announce(decodeText(lineage), 'renamed', id)
+  }
+
   /** Whether a record ends in this turn, because its lineage has ended. That happens to a session that was just loaded. */
   isEnding(key: RecordKey): boolean {
     return this.#toEnd.size > 0 && this.#toEnd.has(this.#sessions.text(key) ?? '')

@@ -5,6 +5,7 @@ import { call } from '../../conformance/drop-in.js'
 import { type Midway, type Mount, mounts, regenerate } from '../../conformance/mounts.js'
 import type { Bag } from '../../conformance/session-libraries.js'
 import { EMBEDDED, EXTERNAL, type SetUp } from '../../conformance/set-ups.js'
+import { httpGet } from '../../helpers/http-client.js'
 import { MemoryDatabase } from '../../simulation/external/memory-database.js'
 
 /** Three servers. A path lists the steps of its request. `anew` is how Passport logs out. */
@@ -12,9 +13,11 @@ async function openShop(t: ExecutionContext, setUp: Pick<SetUp, 'start'>, mount:
   const group = await setUp.start(t, options)
   let wait = async (): Promise<void> => {}
   let shown = ''
+  const steps: Record<string, () => unknown> = {}
   const midway: Midway = async (url, _session, current) => {
     for (const step of url.split('/')) {
       if (step === 'wait') await wait()
+      await steps[step]?.()
       if (['anew', 'login', 'bob'].includes(step)) {
         await regenerate(current(), mount.name).catch(() => {})
         // koa-session keeps the attributes.
@@ -35,6 +38,9 @@ async function openShop(t: ExecutionContext, setUp: Pick<SetUp, 'start'>, mount:
   }
   return {
     group,
+    ports,
+    /** Further steps that a path can name. */
+    steps,
     visit,
     async begin(path: string): Promise<Browser> {
       const browser = new Browser(ports[0] as number)
@@ -162,11 +168,14 @@ for (const mount of mounts.filter(({ cookie }) => cookie === SID)) {
   test(`${mount.name}: a request changes its id, although the cache evicts its session meanwhile`, async t => {
     const database = new MemoryDatabase({ nowMs: () => 0, delayMs: () => 1, losesNotice: () => false, hasLease: false })
     const shop = await openShop(t, EXTERNAL[0] as SetUp, mount, { sessions: { home: database.home('any', 1) } })
-    for (const path of ['/rename/wait', '/wait/rename']) {
+    for (const path of ['/rename/wait', '/wait/rename', '/wait/rename/evict/tell', '/rename/wait/cut']) {
       const browser = await shop.begin('/login')
       const before = new Browser(0, browser.cookies)
+      shop.steps.evict = () => httpGet(shop.ports[0] as number, '/tell', {})
+      shop.steps.cut = () => database.cutOff.add('any')
       await shop.during(browser, path, () => shop.begin('/tell'))
-      t.deepEqual([await shop.userOf(browser), await shop.userOf(before)], ['ann', 'nobody'], path)
+      database.cutOff.clear()
+      t.regex(`${await shop.userOf(browser)}, ${await shop.userOf(before)}`, /^ann.*, nobody$/, path)
     }
   })
 }

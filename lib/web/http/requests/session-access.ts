@@ -8,7 +8,7 @@ import { waitForFresh } from './after-wait.js'
 /** A session manager as the HTTP layer uses it. An application's own manager may lack optional members: they get defaults here. */
 export class SessionAccess {
   readonly #sessions: SessionManager
-  /** Views whose session was loaded again, or could not be. */
+  /** Views whose session is being loaded again, or could not be. */
   readonly #reloaded = new WeakSet<Session>()
 
   constructor(sessions: SessionManager) {
@@ -88,6 +88,8 @@ export class SessionAccess {
     if (view === undefined || !this.#sessions.fresh || !this.needsReload(view)) return
     this.#reloaded.add(view)
     await this.load(view.id)?.catch(() => {})
+    // The cache may evict it again before the request's next write.
+    if (this.isCached(view)) this.#reloaded.delete(view)
   }
 
   /** The ids of all sessions in the cluster with this prefix. At once if they are all here. See {@link SessionManager.scan}. */

@@ -258,8 +258,10 @@ export class SessionGate<R> {
     const sendsId = renews || session.id !== sent.id || this.route.sendsId(sent, member)
     const sendsRoute = routeCookie !== undefined && (renews || sent.route !== member)
     if (!sendsId && !sendsRoute) return NONE
+    // The client needs its new id, also if the cache has evicted the session and cannot load it now.
+    const isEvicted = session.id !== sent.id && !session.isValid && this.access.isUnknown(session.id)
     // Another request has given the session a new id. Only that request's client may learn it.
-    if (!session.isValid || session.isRenamed) return NONE
+    if (!isEvicted && (!session.isValid || session.isRenamed)) return NONE
     const { isSecure } = client
     const cookies: string[] = []
     // Tomcat finds a session only by its id and route together.

@@ -82,16 +82,19 @@ export class Succession {
     const { lineages } = stored.sessions
     this.#kept = undefined
     if (kept?.lineage === undefined || lineages === undefined) return
-    lineages.expect(copy.id, kept.lineage)
+    const { lineage } = kept
+    lineages.expect(copy.id, lineage)
     beforeHeaders(res, () => {
       if (!lineages.stopExpecting(copy.id) || visit.hasEndedOwn === true) return
       // Its first write can still be waiting for `maxSessions`.
-      if (copy.key === undefined && copy.isValid) return copy.setReserved(LINEAGE, kept.lineage)
+      if (copy.key === undefined && copy.isValid) return copy.setReserved(LINEAGE, lineage)
       const untilMs = lineages.cookies.now() + RECENT_MS
       const join = (done?: () => void): void => {
         const settled = (error?: unknown): void => {
           done?.()
-          if (isTemporary(error)) lineages.retry(untilMs, join)
+          if (!isTemporary(error)) return
+          if (this.#hasKeptUser(copy, kept)) lineages.follow(copy.id, lineage)
+          lineages.retry(untilMs, join)
         }
         settle(stored, { sid, view: copy }, settled, () => this.#join(stored.findLoaded(sid), kept))
       }
@@ -107,16 +110,20 @@ export class Succession {
   }
 
   /** `copy`: as it is stored now. */
-  #join(copy: Session | undefined, { lineage, user, principal }: Kept): Promise<unknown> | undefined {
+  #join(copy: Session | undefined, kept: Kept): Promise<unknown> | undefined {
     if (copy === undefined) return undefined
-    const { logins, sessions } = this.#stored
-    const isOtherLogin = user === undefined && copy.principal !== undefined && copy.principal !== principal
-    if (isOtherLogin || logins.namedIn(copy.pendingDelta) !== user) {
-      if (user !== undefined) this.#logOut()
+    if (!this.#hasKeptUser(copy, kept)) {
+      if (kept.user !== undefined) this.#logOut()
       return undefined
     }
-    copy.setReserved(LINEAGE, lineage)
+    const { sessions } = this.#stored
+    copy.setReserved(LINEAGE, kept.lineage)
     return sessions.lineages?.hasEnded(copy) ? copy.invalidate() : sessions.commit(copy, { detect: 'set' })
+  }
+
+  #hasKeptUser(copy: Session, { user, principal }: Kept): boolean {
+    const isOtherLogin = user === undefined && copy.principal !== undefined && copy.principal !== principal
+    return !isOtherLogin && this.#stored.logins.namedIn(copy.pendingDelta) === user
   }
 
   #logOut(): void {
