@@ -22,6 +22,19 @@ export interface HonoSession<Name extends string = 'session'> {
   Variables: Record<Name, RequestSession>
 }
 
+const OUTER = Symbol('outer exchanges')
+
+/**
+ * `app.mount` copies the `Request`, but passes `c.env` on. All clients may share that object, and a queue may mix their async
+ * contexts. So each request gets a proxy of its own, which leads to its exchange. Bun's server would not work behind a proxy.
+ */
+function withOuter(env: unknown, exchange: AnyExchange): unknown {
+  const target = (env ?? {}) as Record<string | symbol, unknown>
+  if (Object.getPrototypeOf(target) !== Object.prototype) return env
+  const outer = [...((target[OUTER] ?? []) as AnyExchange[]), exchange]
+  return new Proxy(target, { get: (_, name) => (name === OUTER ? outer : target[name]) })
+}
+
 class HonoExchange extends FetchExchange<Context> {
   constructor(gate: SessionGate<Context>, c: Context) {
     super(gate, c, c.req.raw)
@@ -31,28 +44,25 @@ class HonoExchange extends FetchExchange<Context> {
     this.nodeResponse = outgoing
   }
 
-  /** What an inner request can have in common with this one. `app.mount` copies the `Request`, but passes `c.env` on. */
-  get #carriers(): object[] {
-    const { raw } = this.request.req
-    // Not the async context, because a queue runs a job in the context of another client's request.
-    return this.nodeResponse === undefined ? [raw] : [raw, this.nodeResponse]
-  }
-
   /** The exchange of an outer middleware, if this request shares its session. */
   findOuter(): AnyExchange | undefined {
-    return this.#carriers.flatMap(exchangesOf).find(one => one.isRunning && one.standsFor(this))
+    const { req, env } = this.request
+    const outer: AnyExchange[] = [...exchangesOf(req.raw), ...(env?.[OUTER] ?? [])]
+    return outer.find(one => one.isRunning && one.standsFor(this))
   }
 
   /** Runs the handlers, so that inner requests find this exchange. */
   async run(next: () => Promise<void>): Promise<void> {
-    const lists = this.#carriers.map(exchangesOf)
-    for (const list of lists) list.push(this)
+    const c = this.request
+    const known = exchangesOf(c.req.raw)
+    known.push(this)
+    c.env = withOuter(c.env, this)
     this.isRunning = true
     try {
       await next()
     } finally {
       this.isRunning = false
-      for (const list of lists) list.splice(list.indexOf(this), 1)
+      known.splice(known.indexOf(this), 1)
     }
   }
 

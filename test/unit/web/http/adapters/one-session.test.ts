@@ -1,5 +1,6 @@
 import { once } from 'node:events'
-import type { AddressInfo } from 'node:net'
+import { IncomingMessage, ServerResponse } from 'node:http'
+import { type AddressInfo, Socket } from 'node:net'
 import { setImmediate as turn } from 'node:timers/promises'
 import { serve } from '@hono/node-server'
 import test from 'ava'
@@ -65,7 +66,7 @@ for (const isOnNode of [true, false]) {
     const inner = new Hono<HonoSession>().use(honoSession({ cluster, secret })).get('/*', c => logIn(c.var.session))
     const calls: Record<string, (c: Context) => Response | Promise<Response>> = {
       same: c => inner.fetch(c.req.raw),
-      ...(isOnNode && { copy: c => inner.fetch(new Request(c.req.url), c.env) }),
+      copy: c => inner.fetch(new Request(c.req.url), c.env),
       wrapper: c => withSession(c.req.raw, logIn),
       stranger: () => inner.request('/', { headers: { cookie: 'of=another' } }),
     }
@@ -75,7 +76,7 @@ for (const isOnNode of [true, false]) {
       c.header('Cache-Control', 'public, max-age=60')
     })
     for (const [name, call] of Object.entries(calls)) app.get(`/${name}`, call)
-    app.mount('/mounted', inner.fetch, isOnNode ? {} : { replaceRequest: false })
+    app.mount('/mounted', inner.fetch)
     let get = async (path: string): Promise<Response> => await app.request(path)
     if (isOnNode) {
       const server = serve({ fetch: app.fetch, port: 0, hostname: '127.0.0.1', overrideGlobalObjects: false })
@@ -116,17 +117,18 @@ test('Hono without its Node server: an earlier middleware cannot make a session 
   }
 })
 
-test('Hono: an inner request that runs in the async context of another client gets nothing of that one', async t => {
+test('Hono: a client gets nothing of another one, although it has the same env and async context', async t => {
   const [cluster] = userMembers()
-  const inner = new Hono<HonoSession>()
+  const env = { outgoing: new ServerResponse(new IncomingMessage(new Socket())) }
+  const app: Hono<HonoSession> = new Hono<HonoSession>()
     .use(honoSession({ cluster, secret }))
-    .get('/', c => c.json(c.var.session.cart ?? null))
-  const app = new Hono<HonoSession>().use(honoSession({ cluster, secret })).get('/', c => {
-    c.var.session.cart = 'tea'
-    // As a queue does that begins the job of the next client.
-    return inner.fetch(new Request('http://shop.test/'), c.env)
-  })
-  t.is(await (await app.request('/', {}, { shared: true })).json(), null)
+    .get('/cart', c => c.json(c.var.session.cart ?? null))
+    .get('/', c => {
+      c.var.session.cart = 'tea'
+      // As a queue does that begins the job of the next client.
+      return app.request('/cart', {}, env)
+    })
+  t.is(await (await app.request('/', {}, env)).json(), null)
 })
 
 test('a change after the response is stored, or reported if its client has no session', async t => {
