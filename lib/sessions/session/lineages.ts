@@ -168,6 +168,14 @@ export class Lineages {
     this.continuations.announce(lineage, 'renamed', newId)
   }
 
+  /** Call it if a further login of the same user has changed the id. Only a logout that has loaded the session before ends that login. */
+  loggedInAgain(formerId: string, newId: string): void {
+    // No cookie has this form of the id.
+    const hidden = ofId(formerId)
+    this.continuations.add(hidden, { id: hidden })
+    this.continuations.announce(hidden, 'renamed', newId)
+  }
+
   /** Whether this member knows that the lineage of a session has ended. */
   hasEnded(session: Session): boolean {
     const lineage = this.#recent.isEmpty && this.#ended.size === 0 ? undefined : this.of(session)
@@ -186,7 +194,11 @@ export class Lineages {
 
   /** Ends the lineage of a stored session on all members, unless another session continues it. */
   end(session: Session): void {
-    if (session.key !== undefined && !this.#continued.has(session)) this.#end(this.of(session))
+    if (session.key === undefined || this.#continued.has(session)) return
+    this.#end(this.of(session))
+    // After an eviction from the cache, this member does not see that the session has got another id.
+    if (this.#deps.store.has(session.key)) return
+    for (const id of [session.id, ofId(session.id)]) this.continuations.endAfterId(id)
   }
 
   /** As {@link end}, for a record that has ended with these attributes. */

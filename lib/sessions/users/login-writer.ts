@@ -70,6 +70,7 @@ export class LoginWriter {
     const { id, key } = session
     const link = signOnOf(session)
     const isSame = link !== undefined && records.signOns.text(link) === principal
+    const isAgain = key !== undefined && keepId !== true && session.principal === principal
     session.principal = principal
     const begun = signOn === true && !isSame ? this.#beginSignOn(principal, note, session) : undefined
     session.setReserved(LOGIN, note)
@@ -92,6 +93,7 @@ export class LoginWriter {
       restore(session, before, id)
       void this.#lost.rollBack(login)
     })
+    if (isAgain) sessions.lineages?.loggedInAgain(id, session.id)
     if (isSame) store.write(link, new Map([[LOGIN, note]]))
     else if (link !== undefined) enforcement.unlinked(link, 'local', 'logout')
     enforcement.flush()

@@ -25,6 +25,7 @@ async function openShop(t: ExecutionContext, setUp: Pick<SetUp, 'start'>, mount:
       }
       if (step === 'login' || step === 'bob') current().passport = { user: step === 'bob' ? step : 'ann' }
       if (step === 'rename') await (current().regenerate as (options: object) => unknown)({ keep: true })
+      if (step === 'confirm') await (current().login as (user: string) => unknown)('ann')
       if (step === 'tell') current().note = ' (told)'
       if (step === 'end' && !mount.hasStore) await call(current(), 'destroy')
       if (step === 'who') shown = `${(current().passport as Bag | undefined)?.user ?? 'nobody'}${current().note ?? ''}`
@@ -176,6 +177,23 @@ for (const mount of mounts.filter(({ cookie }) => cookie === SID)) {
       await shop.during(browser, path, () => shop.begin('/tell'))
       database.cutOff.clear()
       t.regex(`${await shop.userOf(browser)}, ${await shop.userOf(before)}`, /^ann.*, nobody$/, path)
+    }
+    for (const [slow, meanwhile, user] of [
+      ['/wait/rename', '/rename', 'ann'],
+      ['/wait/rename', '/bob', 'bob'],
+      ['/wait/cut/rename', '/bob', 'bob'],
+      ['/wait/end', '/rename', 'nobody'],
+      ['/wait/end', '/confirm', 'nobody'],
+    ] as const) {
+      const browser = await shop.begin('/login')
+      let newer = browser
+      await shop.during(browser, slow, async () => {
+        await shop.visit(browser, meanwhile, 0)
+        newer = new Browser(0, browser.cookies)
+        await shop.begin('/tell')
+      })
+      database.cutOff.clear()
+      t.deepEqual([await shop.userOf(browser), await shop.userOf(newer)], [user, user], slow + meanwhile)
     }
   })
 }

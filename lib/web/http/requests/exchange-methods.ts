@@ -205,8 +205,11 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
   }
 
   protected rename(session: Session): Promise<SendReceipt> | undefined {
-    const change = (): Promise<SendReceipt> | undefined => session.changeId(this.gate.send)
-    if (session.isValid || !this.gate.access.isUnknown(session.id)) return this.writes.run(change)
+    const isUnknown = (): boolean => !session.isValid && this.gate.access.isUnknown(session.id)
+    // A session that has ended gets no new id, because the client would get a cookie without a session.
+    const change = (): Promise<SendReceipt> | undefined =>
+      session.isValid || session.isInvalidated || isUnknown() ? session.changeId(this.gate.send) : undefined
+    if (!isUnknown()) return this.writes.run(change)
     // The cache has evicted the session.
     return this.writes.holdFor(this.writes.runWhenFresh(session, change).then(receipt => receipt ?? NOTHING_WANTED))
   }
