@@ -479,6 +479,14 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
         }
       })
 
+      check('a slow one spares the login of another user that follows a new id', async (t, shop) => {
+        const browser = await shop.logIn()
+        await during(shop, browser, '/logout?wait', async () => {
+          for (const path of ['/rename', '/enter']) await browser.at(shop.ports[setUp.kind === 'tomcat' ? 0 : 1], path)
+        })
+        t.is(await shop.userOf(browser), 'eve')
+      })
+
       if (setUp.kind === 'delta') {
         check(
           'a slow one spares the login of another user, although the notice of that is lost',

@@ -106,6 +106,8 @@ export class CookieChanges {
     if (old === undefined) return 'rejected'
     const [origin, atMs] = [this.#origins.get(old), this.now()]
     const before = [...(origin?.before ?? []), old].slice(-IDS_MAX)
+    if (this.#times.has(`kept${old}`)) this.#times.add(`forked${old}`, atMs)
+    else if (kind === 'user') this.#endKept(origin?.before ?? [])
     for (const digest of before) this.#times.add((next === undefined ? `deleted ${kind}` : kind) + digest, atMs)
     this.#lastMs = atMs
     if (next === undefined) return 'applied'
@@ -114,6 +116,12 @@ export class CookieChanges {
     this.#origins.add(next, { atMs, before, changes })
     if (changes === CHANGES_MAX) warn('TRIBELINE_ID_CHANGES', TOO_OFTEN)
     return 'applied'
+  }
+
+  /** The user of these earlier ids does not go on any more, unless one of them has led to a second new id. */
+  #endKept(digests: readonly string[]): void {
+    const forkedAt = digests.findLastIndex(digest => this.#times.has(`forked${digest}`))
+    for (const digest of digests.slice(forkedAt + 1)) this.#times.delete(`kept${digest}`)
   }
 }
 

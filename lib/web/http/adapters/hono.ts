@@ -66,6 +66,16 @@ class HonoExchange extends FetchExchange<Context> {
     }
   }
 
+  /** Whether the handler has begun to write the response of Node itself. */
+  get isSentRaw(): boolean {
+    return this.nodeResponse?.headersSent === true
+  }
+
+  override finish(): Promise<readonly string[]> {
+    this.areHeadersSent ||= this.isSentRaw
+    return super.finish()
+  }
+
   /** Earlier middleware can still change the headers, and Hono then copies the response. Hono reads `c.res` last, to send it. */
   protected override guardLater(own: PrivateCookies): void {
     if (this.nodeResponse !== undefined) return super.guardLater(own)
@@ -142,6 +152,7 @@ export function honoSession<Name extends string = 'session'>(
       throw thrown
     }
     takeAssignment(exchange, c)
+    if (exchange.isSentRaw) return void (await exchange.finish())
     const response = await exchange.complete(c.res)
     if (response === c.res) return
     // Otherwise Hono would copy the old headers into the new response.

@@ -61,3 +61,21 @@ test('a damaged notice is rejected', t => {
   for (const text of ['', 'user', `guest ${digest} ${digest}`, `user ${digest}x `, `user ${digest} ${digest} more`])
     t.is(receive(text), 'rejected', text)
 })
+
+test('a session has gone to a new user, unless its former user goes on under some id', t => {
+  // Each step is the old id, the new id and its user. Ann has had all old ids.
+  for (const [steps, expected] of [
+    ['a b ann, b c bob', true],
+    ['a b ann, b c ann, c d bob', true],
+    ['a b ann, a c bob', false],
+    ['a b ann, a c ann, b d bob', false],
+    ['a b ann, b c ann, b d ann, c e bob', false],
+    ['a b ann, b c ann, b d bob', false],
+  ] as const) {
+    const { here, there } = twoMembers()
+    const startMs = there.now()
+    for (const [old = '', next = '', name] of steps.split(', ').map(step => step.split(' ')))
+      here.add(user(old), user(next, name))
+    t.is(there.hasNewUser('a', startMs, true), expected, steps)
+  }
+})

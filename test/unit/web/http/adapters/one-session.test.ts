@@ -2,13 +2,14 @@ import { once } from 'node:events'
 import { IncomingMessage, ServerResponse } from 'node:http'
 import { type AddressInfo, Socket } from 'node:net'
 import { setImmediate as turn } from 'node:timers/promises'
-import { serve } from '@hono/node-server'
+import { type HttpBindings, serve } from '@hono/node-server'
+import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
 import test from 'ava'
 import { type Context, Hono } from 'hono'
 import { fetchSession, type RequestSession } from '../../../../../lib/web/http/fetch.js'
 import { type HonoSession, honoSession } from '../../../../../lib/web/http/hono.js'
 import { sveltekitSession } from '../../../../../lib/web/http/sveltekit.js'
-import { SID, secret } from '../../../../conformance/adapter-suite.js'
+import { Browser, SID, secret } from '../../../../conformance/adapter-suite.js'
 import { until } from '../../../../helpers/loopback-cluster.js'
 import { userMembers } from '../../../../helpers/user-members.js'
 
@@ -115,6 +116,31 @@ test('Hono without its Node server: an earlier middleware cannot make a session 
     t.is(idsIn(response).length, 1)
     t.regex(response.headers.get('cache-control') ?? '', /^private/)
   }
+})
+
+test('Hono: a handler can write the response of Node itself, and its changes are stored or reported', async t => {
+  const [cluster] = userMembers()
+  const errors: unknown[] = []
+  const app = new Hono<HonoSession & { Bindings: HttpBindings }>()
+  app.use(honoSession({ cluster, secret, rolling: true, onError: error => errors.push(error) })).get('/*', c => {
+    c.var.session[c.req.path] = 1
+    if (c.req.path !== '/raw') return c.text('')
+    c.env.outgoing.write('first ')
+    void until(() => errors.length > 0 || [...cluster.sessions].some(one => one.has('/raw')))
+      .then(() => turn())
+      .then(() => c.env.outgoing.end('last'))
+    return RESPONSE_ALREADY_SENT
+  })
+  const server = serve({ fetch: app.fetch, port: 0, hostname: '127.0.0.1', overrideGlobalObjects: false })
+  t.teardown(() => void server.close())
+  await once(server, 'listening')
+  const browser = new Browser((server.address() as AddressInfo).port)
+  await browser.get('/')
+  t.like(await browser.get('/raw'), { status: 200, text: 'first last' })
+  t.deepEqual(errors, [])
+  browser.cookies.clear()
+  await browser.get('/raw')
+  t.regex(String(errors), /after the headers were sent/)
 })
 
 test('Hono: a client gets nothing of another one, although it has the same env and async context', async t => {
