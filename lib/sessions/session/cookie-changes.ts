@@ -20,6 +20,8 @@ interface Origin {
   readonly atMs: number
   /** The digests of its last ids. */
   readonly before: readonly string[]
+  /** The last of these, under which it had its present user. */
+  readonly ofUser: readonly string[]
   /** How many ids it has got shortly after each other, without a login or logout. */
   readonly changes: number
 }
@@ -107,13 +109,15 @@ export class CookieChanges {
     const [origin, atMs] = [this.#origins.get(old), this.now()]
     const before = [...(origin?.before ?? []), old].slice(-IDS_MAX)
     if (this.#times.has(`kept${old}`)) this.#times.add(`forked${old}`, atMs)
-    else if (kind === 'user') this.#endKept(origin?.before ?? [])
-    for (const digest of before) this.#times.add((next === undefined ? `deleted ${kind}` : kind) + digest, atMs)
+    else if (kind === 'user') this.#endKept(origin?.ofUser ?? [])
+    const ofUser = kind === 'kept' ? [...(origin?.ofUser ?? []), old].slice(-IDS_MAX) : []
+    for (const digest of kind === 'kept' ? ofUser : before)
+      this.#times.add((next === undefined ? `deleted ${kind}` : kind) + digest, atMs)
     this.#lastMs = atMs
     if (next === undefined) return 'applied'
     const earlier = origin !== undefined && atMs - origin.atMs < PERIOD_MS ? origin.changes : 0
     const changes = kind === 'kept' || kind === 'visitor' ? earlier + 1 : 0
-    this.#origins.add(next, { atMs, before, changes })
+    this.#origins.add(next, { atMs, before, ofUser, changes })
     if (changes === CHANGES_MAX) warn('TRIBELINE_ID_CHANGES', TOO_OFTEN)
     return 'applied'
   }

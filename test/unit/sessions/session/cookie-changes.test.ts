@@ -63,10 +63,12 @@ test('a damaged notice is rejected', t => {
 })
 
 test('a session has gone to a new user, unless its former user goes on under some id', t => {
-  // Each step is the old id, the new id and its user. Ann has had all old ids.
+  // Each step is the old id, the new id and its user. Ann has the id `a`.
   for (const [steps, expected] of [
     ['a b ann, b c bob', true],
     ['a b ann, b c ann, c d bob', true],
+    ['a b bob, b c bob', true],
+    ['a b ann, b c bob, c d bob', true],
     ['a b ann, a c bob', false],
     ['a b ann, a c ann, b d bob', false],
     ['a b ann, b c ann, b d ann, c e bob', false],
@@ -74,8 +76,11 @@ test('a session has gone to a new user, unless its former user goes on under som
   ] as const) {
     const { here, there } = twoMembers()
     const startMs = there.now()
-    for (const [old = '', next = '', name] of steps.split(', ').map(step => step.split(' ')))
-      here.add(user(old), user(next, name))
+    const users = new Map<string, string | undefined>()
+    for (const [old = '', next = '', name] of steps.split(', ').map(step => step.split(' '))) {
+      here.add(user(old, users.get(old)), user(next, name))
+      users.set(next, name)
+    }
     t.is(there.hasNewUser('a', startMs, true), expected, steps)
   }
 })
