@@ -26,13 +26,11 @@ const OUTER = Symbol('outer exchanges')
 
 /**
  * `app.mount` copies the `Request`, but passes `c.env` on. All clients may share that object, and a queue may mix their async
- * contexts. So each request gets a proxy of its own, which leads to its exchange. Bun's server would not work behind a proxy.
+ * contexts. So each request gets a proxy of its own, which leads to its exchange.
  */
-function withOuter(env: unknown, exchange: AnyExchange): unknown {
-  const target = (env ?? {}) as Record<string | symbol, unknown>
-  if (Object.getPrototypeOf(target) !== Object.prototype) return env
-  const outer = [...((target[OUTER] ?? []) as AnyExchange[]), exchange]
-  return new Proxy(target, { get: (_, name) => (name === OUTER ? outer : target[name]) })
+function withOuter(env: Record<string | symbol, unknown>, exchange: AnyExchange): object {
+  const outer = [...((env[OUTER] ?? []) as AnyExchange[]), exchange]
+  return new Proxy(env, { get: (_, name) => (name === OUTER ? outer : env[name]) })
 }
 
 class HonoExchange extends FetchExchange<Context> {
@@ -56,7 +54,8 @@ class HonoExchange extends FetchExchange<Context> {
     const c = this.request
     const known = exchangesOf(c.req.raw)
     known.push(this)
-    c.env = withOuter(c.env, this)
+    // Another `env` may not work behind a proxy: Bun's server does not, and neither does `structuredClone`.
+    if (this.nodeResponse !== undefined && c.env.constructor === Object) c.env = withOuter(c.env, this)
     this.isRunning = true
     try {
       await next()
@@ -66,14 +65,10 @@ class HonoExchange extends FetchExchange<Context> {
     }
   }
 
-  /** Whether the handler has begun to write the response of Node itself. */
-  get isSentRaw(): boolean {
-    return this.nodeResponse?.headersSent === true
-  }
-
-  override finish(): Promise<readonly string[]> {
-    this.areHeadersSent ||= this.isSentRaw
-    return super.finish()
+  /** In place of `complete`, if the handler writes the response of Node itself. */
+  async finishSent(): Promise<void> {
+    this.areHeadersSent = true
+    await this.finish()
   }
 
   /** Earlier middleware can still change the headers, and Hono then copies the response. Hono reads `c.res` last, to send it. */
@@ -152,7 +147,7 @@ export function honoSession<Name extends string = 'session'>(
       throw thrown
     }
     takeAssignment(exchange, c)
-    if (exchange.isSentRaw) return void (await exchange.finish())
+    if (c.res.headers.has('x-hono-already-sent')) return await exchange.finishSent()
     const response = await exchange.complete(c.res)
     if (response === c.res) return
     // Otherwise Hono would copy the old headers into the new response.

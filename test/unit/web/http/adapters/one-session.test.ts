@@ -67,7 +67,7 @@ for (const isOnNode of [true, false]) {
     const inner = new Hono<HonoSession>().use(honoSession({ cluster, secret })).get('/*', c => logIn(c.var.session))
     const calls: Record<string, (c: Context) => Response | Promise<Response>> = {
       same: c => inner.fetch(c.req.raw),
-      copy: c => inner.fetch(new Request(c.req.url), c.env),
+      ...(isOnNode && { copy: c => inner.fetch(new Request(c.req.url), c.env) }),
       wrapper: c => withSession(c.req.raw, logIn),
       stranger: () => inner.request('/', { headers: { cookie: 'of=another' } }),
     }
@@ -77,7 +77,7 @@ for (const isOnNode of [true, false]) {
       c.header('Cache-Control', 'public, max-age=60')
     })
     for (const [name, call] of Object.entries(calls)) app.get(`/${name}`, call)
-    app.mount('/mounted', inner.fetch)
+    app.mount('/mounted', inner.fetch, isOnNode ? {} : { replaceRequest: false })
     let get = async (path: string): Promise<Response> => await app.request(path)
     if (isOnNode) {
       const server = serve({ fetch: app.fetch, port: 0, hostname: '127.0.0.1', overrideGlobalObjects: false })
