@@ -221,8 +221,8 @@ export class TopicHub {
     const { name } = topic
     const to = receivers(topic, options)
     if (ack === 'none') {
-      const { urgent }: OwnSendOptions = options
-      if (to.length > 0) this.#deps.send({ topic: name, payload, rest, to, ack, key, bulk, urgent })
+      const message = { topic: name, payload, rest, to, ack, key, bulk }
+      if (to.length > 0) this.#deps.send((options as OwnSendOptions).urgent ? { ...message, urgent: true } : message)
       settled?.(NOTHING_WANTED)
       return
     }

@@ -152,9 +152,10 @@ export class ChannelSender {
       ack,
       onOutcome: ack === 0 ? undefined : onOutcome,
       alone,
-      urgent: message.urgent,
       fragment,
     }
+    // Not in the literal, because each message would need more memory.
+    if (message.urgent === true) item.urgent = true
     const queues = members === this.#lastTo ? this.#lastQueues : this.#queuesOf(members)
     frames.inHand++
     try {

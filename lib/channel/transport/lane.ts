@@ -21,7 +21,7 @@ export interface LaneItem {
   readonly ack: 0 | 1 | 2
   readonly onOutcome: OutcomeListener | undefined
   readonly alone: boolean
-  readonly urgent?: boolean | undefined
+  urgent?: boolean
   readonly fragment?: OutgoingMessage['fragment']
 }
 
