@@ -154,8 +154,6 @@ export class ChannelSender {
       alone,
       fragment,
     }
-    // Not in the literal, because each message would need more memory.
-    if (message.urgent === true) item.urgent = true
     const queues = members === this.#lastTo ? this.#lastQueues : this.#queuesOf(members)
     frames.inHand++
     try {

@@ -1,5 +1,6 @@
 import type { ServerResponse } from 'node:http'
 import { nextTurn } from '../../../base/runtime/node-clock.js'
+import { warn } from '../../../base/warnings.js'
 import { type Session, sessionBehind } from '../../../sessions/session/session.js'
 import { CACHING, keepPrivate, nameOf, type PrivateCookies, pairOf } from '../cookies/shared-caches.js'
 import type { Admission } from './admission.js'
@@ -13,6 +14,11 @@ import { SECRET_NAMES, type SessionGate } from './session-gate.js'
 
 /** Next.js loads one copy of the library for its proxy, and one for the routes. */
 const NEEDED: unique symbol = Symbol.for('tribeline.needed-cookies')
+
+const TWO_SESSIONS =
+  'A response has two different session cookies, because an inner request has got a session of its own. The client keeps only ' +
+  'the outer one, so a login in the inner one is lost. Pass the same Request to the inner application. With Hono, use app.route, ' +
+  'or app.mount with replaceRequest: false'
 
 const EXCHANGES: unique symbol = Symbol('exchanges')
 
@@ -129,7 +135,17 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
     const inner = this.#innerCookies(response)
     if (body === null && cookies.length === 0 && inner === undefined) return response
     if (inner !== undefined) this.guardLater(inner)
+    if (
+      inner !== undefined &&
+      this.#hasSessionCookie(cookies) &&
+      this.#hasSessionCookie(response.headers.getSetCookie().filter(inner.has))
+    )
+      warn('TRIBELINE_TWO_SESSIONS', TWO_SESSIONS)
     return this.withCookies(response, cookies, body === null ? response.body : this.#follow(body), inner)
+  }
+
+  #hasSessionCookie(cookies: readonly string[]): boolean {
+    return cookies.some(cookie => nameOf(cookie) === this.gate.cookie.name)
   }
 
   /** The cookies that the handler has taken from an inner request with a session of its own. No shared cache may keep them either. */

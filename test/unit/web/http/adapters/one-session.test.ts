@@ -6,6 +6,7 @@ import { type HttpBindings, serve } from '@hono/node-server'
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
 import test from 'ava'
 import { type Context, Hono } from 'hono'
+import sinon from 'sinon'
 import { fetchSession, type RequestSession } from '../../../../../lib/web/http/fetch.js'
 import { type HonoSession, honoSession } from '../../../../../lib/web/http/hono.js'
 import { sveltekitSession } from '../../../../../lib/web/http/sveltekit.js'
@@ -98,6 +99,26 @@ for (const isOnNode of [true, false]) {
     }
   })
 }
+
+test.serial('Hono: a warning says if a mounted application has got a session of its own', async t => {
+  const warn = sinon.stub(process, 'emitWarning')
+  t.teardown(() => warn.restore())
+  const [cluster] = userMembers()
+  const counter = (name?: string) =>
+    new Hono<HonoSession>().use(honoSession({ cluster, secret, ...(name && { name }) })).use((c, next) => {
+      c.var.session.count = (c.var.session.count ?? 0) + 1
+      return next()
+    })
+  const app = counter()
+    .mount('/same', counter().fetch, { replaceRequest: false })
+    .mount('/other', counter('admin.sid').fetch)
+    .mount('/copy', counter().fetch)
+  const warnsAt = async (path: string): Promise<boolean> => {
+    await app.request(path)
+    return warn.calledWithMatch('replaceRequest', { code: 'TRIBELINE_TWO_SESSIONS' })
+  }
+  t.deepEqual([await warnsAt('/same'), await warnsAt('/other'), await warnsAt('/copy')], [false, false, true])
+})
 
 test('Hono without its Node server: an earlier middleware cannot make a session cookie public', async t => {
   const [cluster] = userMembers()
