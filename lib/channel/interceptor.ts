@@ -21,8 +21,6 @@ export interface ChannelMessage {
   readonly key?: string | undefined
   /** Whether it travels apart from the rest. */
   readonly bulk?: boolean | undefined
-  /** Whether it leaves at once. */
-  readonly urgent?: boolean | undefined
   /** Called with the outcome for each member. Later outcomes for the same member are ignored. */
   readonly settled?: ((member: Member, outcome: MemberOutcome) => void) | undefined
 }

@@ -14,7 +14,6 @@ import type {
   DeliveryOutcome,
   DroppedMessage,
   FaultyMember,
-  OwnSendOptions,
   SendReceipt,
   Topic,
   TopicListener,
@@ -221,8 +220,7 @@ export class TopicHub {
     const { name } = topic
     const to = receivers(topic, options)
     if (ack === 'none') {
-      const message = { topic: name, payload, rest, to, ack, key, bulk }
-      if (to.length > 0) this.#deps.send((options as OwnSendOptions).urgent ? { ...message, urgent: true } : message)
+      if (to.length > 0) this.#deps.send({ topic: name, payload, rest, to, ack, key, bulk })
       settled?.(NOTHING_WANTED)
       return
     }

@@ -70,12 +70,6 @@ export interface TopicSendOptions {
   readonly rest?: readonly Uint8Array[] | undefined
 }
 
-/** For the topics of this library. */
-export interface OwnSendOptions extends TopicSendOptions {
-  /** With ack `none`: the message leaves at once, and does not wait for the others of this turn. */
-  readonly urgent?: boolean | undefined
-}
-
 /** The user of a topic: what the channel calls, always synchronously. */
 export interface TopicListener {
   /** `applied` is the promise the sender's receipt is built on: return it only when the message is merged. */

@@ -109,7 +109,8 @@ export class SessionLayer {
     this.backend = backend
     const hasSharedKeys = topology.kind !== 'external' && topology.foreign === undefined
     const peek: SessionBackend['peek'] = id => backend.peek(id)
-    this.#lineages = new Lineages({ clock, seed, channel, store, onChange, hasSharedKeys, keyOf, peek })
+    const { ack } = options.sessions
+    this.#lineages = new Lineages({ clock, seed, channel, ack, store, onChange, hasSharedKeys, keyOf, peek })
     if (topology.kind !== 'external') {
       const limits = limitsOf(options.limit, memoryLimits)
       this.limit = new SessionLimit({

@@ -196,6 +196,7 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
       await shop.group.elapse(200)
       await shop.group.settled(done().then(() => slow))
       await shop.group.elapse(500)
+      return await slow
     }
 
     const notRenewed = async (t: ExecutionContext, shop: Shop): Promise<void> => {
@@ -294,6 +295,15 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
         await during(shop, browser, '/switch?between', () => otherTab.get('/logout'))
         t.is(await shop.userOf(browser), 'bob')
       }
+    })
+
+    check('the next user gets a session or an error, if endAll ends the copy of the former one', async (t, shop) => {
+      const browser = await shop.logIn()
+      const endAll = () => shop.group.web[1].users.endAll('ann')
+      const { status } = await during(shop, browser, '/switch-kept?between', endAll)
+      t.deepEqual([status, await shop.userOf(browser)], isOwn ? [200, 'bob'] : [503, 'nobody'])
+      await shop.group.settled(browser.get('/switch-kept'))
+      t.is(await shop.userOf(browser), 'bob')
     })
 
     // Tribes does not tell the other members which id a session has replaced.
@@ -757,6 +767,11 @@ async function openShop(group: Group, mount: (cluster: Cluster, handle: Handle) 
     },
     async switch(session, _cluster, request, between) {
       await session.regenerate(['cart'])
+      await between()
+      request.session.user = 'bob'
+    },
+    async 'switch-kept'(session, _cluster, request, between) {
+      await session.regenerate(['user'])
       await between()
       request.session.user = 'bob'
     },

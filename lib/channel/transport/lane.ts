@@ -21,7 +21,6 @@ export interface LaneItem {
   readonly ack: 0 | 1 | 2
   readonly onOutcome: OutcomeListener | undefined
   readonly alone: boolean
-  urgent?: boolean
   readonly fragment?: OutgoingMessage['fragment']
 }
 
@@ -253,7 +252,6 @@ export class Lane {
       if (this.#topics.size < TOPIC_LIMIT) this.#topics.add(item.topic)
     }
     const { ack, onOutcome } = item
-    if (item.urgent === true) this.#connection?.flush()
     if (ack === 0) return
     const entry: Unacknowledged = { number: this.#sent, ack, onOutcome, heard: 'nothing', after: undefined }
     if (this.#last === undefined) this.#first = entry

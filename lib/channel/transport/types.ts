@@ -38,7 +38,6 @@ export interface OutgoingMessage {
   readonly ack: AckMode
   readonly key?: string | undefined
   readonly bulk?: boolean | undefined
-  readonly urgent?: boolean | undefined
   /** Set for the pieces of a large message. If the first one is queued, the others are, too. */
   readonly fragment?: 'first' | 'further' | undefined
 }

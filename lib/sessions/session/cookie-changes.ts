@@ -1,9 +1,9 @@
 import type { Clock } from '../../base/runtime/runtime.js'
 import { warn } from '../../base/warnings.js'
 import type { Channel } from '../../channel/channel.js'
-import type { OwnSendOptions, Topic } from '../../channel/topic.js'
-import { unlessStopped } from '../../channel/unless-stopped.js'
+import type { Topic } from '../../channel/topic.js'
 import { decodeText, encodeText } from '../../channel/wire/text.js'
+import type { CommitOptions } from './delta-manager-options.js'
 import { digestOf, RecentTexts } from './former-ids.js'
 
 /** The session that a cookie names. */
@@ -15,22 +15,27 @@ interface Named {
 /** What a response has done to the cookie: it names a new user, the same user, no user as before, or no user any more. */
 type Kind = 'user' | 'kept' | 'visitor' | 'logout'
 
-/** How a client has got an id. */
-interface Origin {
+interface Change {
+  readonly kind: Kind | `deleted ${Kind}`
   readonly atMs: number
-  /** The digests of its last ids. */
-  readonly before: readonly string[]
-  /** The last of these, under which it had its present user. */
-  readonly ofUser: readonly string[]
-  /** How many ids it has got shortly after each other, without a login or logout. */
-  readonly changes: number
+  /** The digest of the new id. */
+  readonly next?: string | undefined
+}
+
+/** When a client has got an id, and how many it has got shortly before each other, without a login or logout. */
+interface Series {
+  readonly atMs: number
+  readonly length: number
 }
 
 const TOPIC = '~cookie-changes'
 /** The kind, and the digests of the old and the new id. The new one is missing if the cookie was deleted. */
 const NOTICE = /^(user|kept|visitor|logout) ([\w-]{12}) ([\w-]{12})?$/
-/** For how many of a client's last ids a change counts. */
-const IDS_MAX = 4
+/** The timeout is short, because a member that hangs would otherwise slow down each login. */
+const SEND = { ack: 'received', timeoutMs: 200 } as const
+/** These two bound the memory and the work: the changes of one kind that an id keeps, and the ids that a question follows. */
+const ALIKE_MAX = 8
+const IDS_MAX = 256
 
 /** A client that gets so many new ids, each within the period, seems to get one in every request. */
 const CHANGES_MAX = 10
@@ -39,20 +44,28 @@ const TOO_OFTEN =
   'A client gets a new session id again and again. If two responses overtake each other in the network, the browser keeps ' +
   'the older id, and the user is logged out. Change the id only at a login or when rights change'
 
-/** Which clients have got another session cookie in the last minutes, from any member. A slower response must not undo that. */
+/**
+ * Which clients have got another session cookie in the last minutes, from any member. A slower response must not undo that.
+ *
+ * The changes form trees: each leads from an old id to a new one, and parallel requests can give one id several. A question walks
+ * the tree below an id. So the order in which the notices arrive does not matter.
+ */
 export class CookieChanges {
   readonly #clock: Clock
   readonly #topic: Topic
-  /** For a kind and the digest of an old id: the time of the last such change. */
-  readonly #times: RecentTexts<number>
-  /** By the digest of an id. */
-  readonly #origins: RecentTexts<Origin>
+  readonly #ack: CommitOptions['ack']
+  /** By the digest of the old id. */
+  readonly #changes: RecentTexts<readonly Change[]>
+  /** By the digest of the new id. */
+  readonly #series: RecentTexts<Series>
   #lastMs = Number.NEGATIVE_INFINITY
 
-  constructor(clock: Clock, channel: Channel) {
+  /** `ack`: the option of the sessions. */
+  constructor(clock: Clock, channel: Channel, ack?: CommitOptions['ack']) {
     this.#clock = clock
-    this.#times = new RecentTexts(() => clock.monotonic())
-    this.#origins = new RecentTexts(() => clock.monotonic())
+    this.#ack = ack
+    this.#changes = new RecentTexts(() => clock.monotonic())
+    this.#series = new RecentTexts(() => clock.monotonic())
     this.#topic = channel.topic(TOPIC, { receive: payload => this.#apply(decodeText(payload)) }, false)
   }
 
@@ -61,26 +74,30 @@ export class CookieChanges {
     return this.#clock.monotonic()
   }
 
-  /** Tells all members of a response that changes the cookie. Without `next` it deletes it. */
-  add(old: Named, next?: Named): void {
-    if (old.id === undefined) return
-    const kind = kindOf(old.principal, next?.principal)
-    const notice = [kind, digestOf(old.id), next?.id && digestOf(next.id)].join(' ')
+  /**
+   * Tells all members of a response that changes the cookie. Without `next` it deletes it. The response must wait for the result,
+   * because this process may be killed right after it. Never rejects.
+   */
+  add(old: Named, next?: Named, ack: CommitOptions['ack'] = this.#ack): Promise<unknown> | undefined {
+    if (old.id === undefined) return undefined
+    const notice = [kindOf(old.principal, next?.principal), digestOf(old.id), next?.id && digestOf(next.id)].join(' ')
     this.#apply(notice)
-    // The notice of a login must leave before its response, because this process may be killed right after that.
-    const options: OwnSendOptions = { urgent: kind === 'user' }
-    unlessStopped(() => this.#topic.send(encodeText(notice), options))
+    if (this.#topic.members.length === 0) return undefined
+    // The channel throws if it has stopped.
+    const sent = new Promise(resolve => this.#topic.send(encodeText(notice), SEND, resolve)).catch(() => {})
+    return ack === 'none' ? undefined : sent
   }
 
-  /** Call it if the session with this id shows a new user. The notice of that login may be late, or may have died with its member. */
+  /** Call it if the session with this id shows a new user. The notice of that login may be late or lost. */
   noteUser(id: string): void {
-    this.#lastMs = this.now()
-    this.#times.add(`user${digestOf(id)}`, this.#lastMs)
+    this.#note(digestOf(id), { kind: 'user', atMs: this.now() })
   }
 
   /** Whether the session with this id has gone to a new user since then. Not if its former user goes on under another id. */
   hasNewUser(id: string | undefined, sinceMs: number, hadUser: boolean): boolean {
-    return this.#has('user', id, sinceMs) && !(hadUser && this.#has('kept', id, sinceMs))
+    const isLast = ({ next = '' }: Change): boolean =>
+      !this.#changes.get(next)?.some(({ kind }) => kind === 'user' || kind === 'kept')
+    return this.#after(id, sinceMs, 'user').length > 0 && !(hadUser && this.#after(id, sinceMs, 'kept').some(isLast))
   }
 
   /**
@@ -88,7 +105,7 @@ export class CookieChanges {
    * has ended the session. That must also hold if the user only has a new id by now.
    */
   wouldLogOut(id: string | undefined, sinceMs: number, isMeant: boolean): boolean {
-    return this.#has('user', id, sinceMs) || (!isMeant && this.#has('kept', id, sinceMs))
+    return this.#after(id, sinceMs, 'user').length > 0 || (!isMeant && this.#after(id, sinceMs, 'kept').length > 0)
   }
 
   /**
@@ -96,36 +113,46 @@ export class CookieChanges {
    * knows of that user. The response may have found no session.
    */
   mayHaveLoggedIn(id: string | undefined, sinceMs: number, hadUser: boolean): boolean {
-    return this.#has('deleted logout', id, sinceMs) || (hadUser && this.#has('deleted visitor', id, sinceMs))
+    if (this.#after(id, sinceMs, 'deleted logout').length > 0) return true
+    return hadUser && this.#after(id, sinceMs, 'deleted visitor').length > 0
   }
 
-  #has(kind: Kind | `deleted ${Kind}`, id: string | undefined, sinceMs: number): boolean {
-    return this.#lastMs > sinceMs && id !== undefined && (this.#times.get(kind + digestOf(id)) ?? sinceMs) > sinceMs
+  /** The changes of one kind since then, of this id and of those that have followed it. For `kept`: while its user stayed the same. */
+  #after(id: string | undefined, sinceMs: number, kind: Change['kind']): Change[] {
+    const found: Change[] = []
+    if (id === undefined || this.#lastMs <= sinceMs) return found
+    const digests = new Set([digestOf(id)])
+    for (const digest of digests) {
+      for (const change of this.#changes.get(digest) ?? []) {
+        if (change.kind === kind && change.atMs > sinceMs) found.push(change)
+        const isFollowed = (kind !== 'kept' || change.kind === kind) && digests.size < IDS_MAX
+        if (isFollowed && change.next !== undefined) digests.add(change.next)
+      }
+    }
+    return found
   }
 
   #apply(notice: string): 'applied' | 'rejected' {
-    const [, kind, old, next] = NOTICE.exec(notice) ?? []
+    const [, text, old, next] = NOTICE.exec(notice) ?? []
     if (old === undefined) return 'rejected'
-    const [origin, atMs] = [this.#origins.get(old), this.now()]
-    const before = [...(origin?.before ?? []), old].slice(-IDS_MAX)
-    if (this.#times.has(`kept${old}`)) this.#times.add(`forked${old}`, atMs)
-    else if (kind === 'user') this.#endKept(origin?.ofUser ?? [])
-    const ofUser = kind === 'kept' ? [...(origin?.ofUser ?? []), old].slice(-IDS_MAX) : []
-    for (const digest of kind === 'kept' ? ofUser : before)
-      this.#times.add((next === undefined ? `deleted ${kind}` : kind) + digest, atMs)
-    this.#lastMs = atMs
-    if (next === undefined) return 'applied'
-    const earlier = origin !== undefined && atMs - origin.atMs < PERIOD_MS ? origin.changes : 0
-    const changes = kind === 'kept' || kind === 'visitor' ? earlier + 1 : 0
-    this.#origins.add(next, { atMs, before, ofUser, changes })
-    if (changes === CHANGES_MAX) warn('TRIBELINE_ID_CHANGES', TOO_OFTEN)
+    const [kind, atMs] = [text as Kind, this.now()]
+    this.#note(old, { kind: next === undefined ? `deleted ${kind}` : kind, atMs, next })
+    if (next !== undefined && (kind === 'kept' || kind === 'visitor')) this.#warnIfTooOften(old, next, atMs)
     return 'applied'
   }
 
-  /** The user of these earlier ids does not go on any more, unless one of them has led to a second new id. */
-  #endKept(digests: readonly string[]): void {
-    const forkedAt = digests.findLastIndex(digest => this.#times.has(`forked${digest}`))
-    for (const digest of digests.slice(forkedAt + 1)) this.#times.delete(`kept${digest}`)
+  #note(old: string, change: Change): void {
+    const known = this.#changes.get(old) ?? []
+    const dropped = known.filter(({ kind }) => kind === change.kind).at(-ALIKE_MAX)
+    this.#changes.add(old, [...known.filter(one => one !== dropped), change])
+    this.#lastMs = change.atMs
+  }
+
+  #warnIfTooOften(old: string, next: string, atMs: number): void {
+    const before = this.#series.get(old)
+    const length = before !== undefined && atMs - before.atMs < PERIOD_MS ? before.length + 1 : 1
+    this.#series.add(next, { atMs, length })
+    if (length === CHANGES_MAX) warn('TRIBELINE_ID_CHANGES', TOO_OFTEN)
   }
 }
 

@@ -10,6 +10,7 @@ import { TextTable } from '../../replication/records/text-table.js'
 import type { SessionState } from '../contract/session-backend.js'
 import { Continuations } from './continuations.js'
 import { CookieChanges } from './cookie-changes.js'
+import type { CommitOptions } from './delta-manager-options.js'
 import { digestOf, RECENT_MS, RecentTexts } from './former-ids.js'
 import { PRINCIPAL } from './principal.js'
 import { CREATED, idIn, PUBLIC_ID, type Session } from './session.js'
@@ -35,6 +36,8 @@ interface LineagesDeps extends Pick<SessionEnvironment, 'store' | 'onChange'> {
   /** See `TextTable`. */
   readonly seed: number
   readonly channel: Channel
+  /** The option of the sessions. */
+  readonly ack: CommitOptions['ack']
   /** Whether a record has the same key on all members. Otherwise the id names a session, although it can change. */
   readonly hasSharedKeys: boolean
   keyOf(id: string): RecordKey | undefined
@@ -85,7 +88,7 @@ export class Lineages {
       fetch: (id, isToEnd) => this.#fetch(id, isToEnd, clock.monotonic() + RECENT_MS),
       continued: lineage => void (this.#hasEnded(lineage) && this.#endHere(lineage)),
     })
-    this.cookies = new CookieChanges(clock, channel)
+    this.cookies = new CookieChanges(clock, channel, deps.ack)
     this.#topic = channel.topic(
       TOPIC,
       {

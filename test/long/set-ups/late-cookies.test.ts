@@ -4,12 +4,17 @@ import { Browser, gate, SID } from '../../conformance/adapter-suite.js'
 import { call } from '../../conformance/drop-in.js'
 import { type Midway, type Mount, mounts, regenerate } from '../../conformance/mounts.js'
 import type { Bag } from '../../conformance/session-libraries.js'
-import { EMBEDDED, EXTERNAL, type SetUp } from '../../conformance/set-ups.js'
+import { EMBEDDED, type EmbeddedSetUp, EXTERNAL } from '../../conformance/set-ups.js'
 import { httpGet } from '../../helpers/http-client.js'
 import { MemoryDatabase } from '../../simulation/external/memory-database.js'
 
 /** Three servers. A path lists the steps of its request. `anew` is how Passport logs out. */
-async function openShop(t: ExecutionContext, setUp: Pick<SetUp, 'start'>, mount: Mount, options?: ClusterOptions) {
+async function openShop(
+  t: ExecutionContext,
+  setUp: Pick<EmbeddedSetUp, 'start'>,
+  mount: Mount,
+  options?: ClusterOptions,
+) {
   const group = await setUp.start(t, options)
   let wait = async (): Promise<void> => {}
   let shown = ''
@@ -141,6 +146,45 @@ for (const setUp of [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTER
       t.is(await shop.userOf(browser), 'bob')
     })
 
+    test(`${title}: all servers know of a login when its response leaves, so that a kill cannot hide it`, async t => {
+      const shop = await openShop(t, setUp, mount)
+      const { group, ports } = shop
+      const browser = await shop.begin('/login')
+      const [heard, known] = [group.web[0].sessions.lineages?.cookies, [...browser.cookies]]
+      const sinceMs = heard?.now() ?? 0
+      group.delay(group.web[1], group.web[0], 150)
+      await group.settled(browser.at(ports[1] as number, '/bob'))
+      // A store names a client by its whole cookie, and our middleware by the id in it.
+      const ids = known.flatMap(([name, value]) => [`${name}=${value}`, ...decodeURIComponent(value).split(/[:.]/)])
+      t.true(ids.some(id => heard?.hasNewUser(id, sinceMs, true)))
+    })
+
+    if (setUp.kind === 'delta') {
+      test(`${title}: a login waits briefly for a slow server, and not at all with ack none`, async t => {
+        for (const ack of ['applied', 'none'] as const) {
+          const shop = await openShop(t, setUp, mount, { sessions: { ack } })
+          const { group, ports } = shop
+          const browser = await shop.begin('/tell')
+          group.delay(group.web[1], group.web[0], 2_000)
+          const startMs = group.nowMs()
+          const login = browser.at(ports[1] as number, '/bob')
+          // The simulated time stands still unless `settled` moves it.
+          t.is((await (ack === 'none' ? login : group.settled(login))).status, 200)
+          t.true(group.nowMs() - startMs < 1_000)
+        }
+      })
+    }
+
+    test(`${title}: a slow logout leaves the cookie of the next user after many new ids`, async t => {
+      const shop = await openShop(t, setUp, mount)
+      const browser = await shop.begin('/login')
+      await shop.during(browser, '/wait/anew', async () => {
+        for (let count = 0; count < 6; count++) await shop.visit(browser, mount.hasStore ? '/login' : '/rename')
+        await shop.visit(browser, '/bob')
+      })
+      t.is(await shop.userOf(browser), 'bob')
+    })
+
     test(`${title}: a slow request begins a session although another one has deleted the cookie of a visitor`, async t => {
       const shop = await openShop(t, setUp, mount)
       await shop.begin('/login')
@@ -168,7 +212,7 @@ for (const setUp of [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTER
 for (const mount of mounts.filter(({ cookie }) => cookie === SID)) {
   test(`${mount.name}: a request changes its id, although the cache evicts its session meanwhile`, async t => {
     const database = new MemoryDatabase({ nowMs: () => 0, delayMs: () => 1, losesNotice: () => false, hasLease: false })
-    const shop = await openShop(t, EXTERNAL[0] as SetUp, mount, { sessions: { home: database.home('any', 1) } })
+    const shop = await openShop(t, EXTERNAL[0] as EmbeddedSetUp, mount, { sessions: { home: database.home('any', 1) } })
     for (const path of ['/rename/wait', '/wait/rename', '/wait/rename/evict/tell', '/rename/wait/cut']) {
       const browser = await shop.begin('/login')
       const before = new Browser(0, browser.cookies)

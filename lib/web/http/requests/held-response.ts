@@ -81,8 +81,8 @@ export class HeldResponse {
   /** If a handler throws after its response, Express closes the connection. The response must leave first. */
   #holdSocket(): (() => void) | undefined {
     const res = this.#res
-    const socket = streamOf(res) === undefined ? res.socket : undefined
-    if (!socket) return undefined
+    const socket = socketOf(res)
+    if (socket === undefined) return undefined
     const { destroy } = socket
     const lateDestroy: typeof destroy = error =>
       error || res.destroyed ? destroy.call(socket, error) : this.#later(() => socket.destroy(), socket)
@@ -114,6 +114,20 @@ export function corkOutput(res: ServerResponse): () => void {
   }
 }
 
+/** Node's `end` uncorks the socket. This puts that off until the returned function is called. */
+export function keepCorked(res: ServerResponse): () => void {
+  const socket = socketOf(res)
+  if (socket === undefined) return ignore
+  const { uncork } = socket
+  let calls = 0
+  const lateUncork = (): void => void calls++
+  socket.uncork = lateUncork
+  return () => {
+    socket.uncork = uncork
+    for (; calls > 0; calls--) socket.uncork()
+  }
+}
+
 /** Sets the status and the headers, and removes those that describe the application's response. */
 export function setHead(res: ServerResponse, { status, headers }: OwnResponse): void {
   for (const name of res.getHeaderNames()) if (describesResult(name)) res.removeHeader(name)
@@ -142,6 +156,11 @@ export function breakResponse(res: ServerResponse): void {
 export function isResponseOver(res: ServerResponse): boolean {
   // An HTTP/2 response does not say whether its stream is gone.
   return res.destroyed || res.writableEnded || streamOf(res)?.destroyed === true
+}
+
+/** HTTP/2 shares its socket between responses. */
+function socketOf(res: ServerResponse): Duplex | undefined {
+  return streamOf(res) === undefined ? (res.socket ?? undefined) : undefined
 }
 
 function streamOf(res: ServerResponse): Duplex | undefined {

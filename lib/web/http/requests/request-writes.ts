@@ -67,11 +67,17 @@ export class RequestWrites {
     if (receipt === undefined) return undefined
     this.#count()
     if (isAtOnce(receipt)) return receipt
-    const settled = receipt.catch(error => {
-      if (isTemporary(error)) this.#isLost = true
-    })
-    this.#receipts = this.#receipts?.then(() => settled) ?? settled
+    this.awaitToo(
+      receipt.catch(error => {
+        if (isTemporary(error)) this.#isLost = true
+      }),
+    )
     return receipt
+  }
+
+  /** Has the response wait for a promise that never rejects, as it does for a receipt. */
+  awaitToo(settled: Promise<unknown> | undefined): void {
+    if (settled !== undefined) this.#receipts = this.#receipts?.then(() => settled) ?? settled
   }
 
   /** Writes for the application. A temporary failure is not thrown into its handler. It is a lost write like any other. */

@@ -158,7 +158,8 @@ export class ResponseCookies<R> {
     if (changes === undefined) return
     const next = session.isInvalidated ? undefined : { id: session.id, principal: this.#gate.logins.userOf(session) }
     this.client.id ??= this.sent.id
-    changes.add({ id: this.#clientId, principal: this.foundPrincipal }, next)
+    const old = { id: this.#clientId, principal: this.foundPrincipal }
+    this.#writes.awaitToo(changes.add(old, next, this.#gate.send.ack))
     this.client.sinceMs = changes.now()
   }
 

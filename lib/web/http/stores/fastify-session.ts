@@ -257,6 +257,7 @@ export class FastifySessionStore {
       if (succession !== undefined) beginCopy(succession, data, viewIn(old), visit)
     }
     const save = (): Promise<unknown> | undefined => {
+      visit.succession?.checkLogin(base, data)
       if (expected !== undefined && (expected.generation !== expected.sid || !this.#stored.findLoaded(expected.sid)))
         throw new SessionGoneError()
       const isReadOnly = this.#isReadOnly(request)

@@ -66,17 +66,20 @@ export function lateCookies(res: ServerResponse, change: CookieChange): PrivateC
   }
 }
 
-/** Tells all members if the response has changed the cookie. A cookie's name and value stand for its id there. */
-export function announce(res: ServerResponse, { changes, sentId, before, after }: CookieChange): void {
+/** Tells all members if the response has changed the cookie. A cookie's name and value stand for its id in `CookieChanges.add`. */
+export function announce(
+  res: ServerResponse,
+  { changes, sentId, before, after }: CookieChange,
+): Promise<unknown> | undefined {
   const old = sentId === undefined ? undefined : sentPairs(res).find(testFor([sentId]))
-  if (old === undefined) return
+  if (old === undefined) return undefined
   const name = nameOf(old)
   const next = headersOf(res)
     .getSetCookie()
     .map(pairOf)
     .findLast(pair => nameOf(pair) === name)
-  if (next === undefined || next === old) return
-  changes.add({ id: old, principal: before }, next === `${name}=` ? undefined : { id: next, principal: after })
+  if (next === undefined || next === old) return undefined
+  return changes.add({ id: old, principal: before }, next === `${name}=` ? undefined : { id: next, principal: after })
 }
 
 /** Tests whether the value of a cookie is one of the ids, perhaps with a signature after a dot. */

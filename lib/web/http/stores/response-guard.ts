@@ -1,12 +1,14 @@
 import type { ServerResponse } from 'node:http'
 import { SessionUnavailableError } from '../../../base/errors.js'
 import { SendError } from '../../../channel/send-error.js'
+import { callAfter } from '../requests/after-wait.js'
 import {
   breakResponse,
   corkOutput,
   fixedBody,
   HeldResponse,
   isResponseOver,
+  keepCorked,
   replaceResponse,
 } from '../requests/held-response.js'
 import { guardHeaders } from '../requests/node-headers.js'
@@ -59,11 +61,11 @@ export function guardResponse(res: ServerResponse, beforeEarlyHeaders: () => voi
 }
 
 /** Calls `run` once: before the response makes its headers, when its client hangs up, or now if that is over. */
-export function beforeHeaders(res: ServerResponse | undefined, run: () => void): void {
+export function whenResponding(res: ServerResponse | undefined, run: () => void): void {
   if (res === undefined || res.headersSent || isResponseOver(res)) return run()
   const guard = guardOf(res)
-  if (guard.beforeHeaders === undefined) res.once('close', () => guard.runBeforeHeaders())
-  guard.beforeHeaders = [...(guard.beforeHeaders ?? []), run]
+  if (guard.waiting === undefined) res.once('close', () => guard.runWaiting())
+  guard.waiting = [...(guard.waiting ?? []), run]
 }
 
 /** See `StoredSessions.guardCookie`. */
@@ -93,7 +95,8 @@ function guardOf(res: ServerResponse & { [GUARD]?: ResponseGuard }): ResponseGua
 
 class ResponseGuard {
   beforeEarlyHeaders: (() => void) | undefined
-  beforeHeaders: (() => void)[] | undefined
+  /** See {@link whenResponding}. */
+  waiting: (() => void)[] | undefined
   cookies: readonly GuardedCookie[] = []
   getChange: GetChange | undefined
   readonly #res: ServerResponse
@@ -115,8 +118,8 @@ class ResponseGuard {
     res.writeHead = guardedWriteHead
   }
 
-  runBeforeHeaders(): void {
-    if (this.beforeHeaders !== undefined) for (const run of this.beforeHeaders.splice(0)) run()
+  runWaiting(): void {
+    if (this.waiting !== undefined) for (const run of this.waiting.splice(0)) run()
   }
 
   hold(): this {
@@ -148,7 +151,7 @@ class ResponseGuard {
   #end(original: ServerResponse['end'], args: unknown[]): ServerResponse {
     const res = this.#res
     if (this.#delayedEnd !== undefined) return res
-    if (this.#pending === 0) this.runBeforeHeaders()
+    if (this.#pending === 0) this.runWaiting()
     if (this.#pending > 0 && !this.#isEnding) {
       const fixed = fixedBody(args)
       const delayedEnd = () => this.#end(original, fixed)
@@ -159,15 +162,15 @@ class ResponseGuard {
     this.#isEnding = true
     if (this.#breakIfDropped()) return res
     const result = Reflect.apply(original, res, args)
-    // express-session has made the headers, and sends the rest when it has saved.
-    if (this.#pending > 0 && res.headersSent && !res.writableEnded) this.#held = new HeldResponse(res)
+    // The headers are made, but the output waits. express-session also sends its last byte only when it has saved.
+    if (this.#pending > 0 && res.headersSent) this.#held ??= new HeldResponse(res)
     return result
   }
 
   #writeHead(original: ServerResponse['writeHead'], args: unknown[]): ServerResponse {
     const res = this.#res
     if (!this.#isEnding) this.beforeEarlyHeaders?.()
-    this.runBeforeHeaders()
+    this.runWaiting()
     const refusal = this.#refusalFor(Number(args[0]))
     if (refusal === undefined)
       return res.headersSent ? Reflect.apply(original, res, args) : this.#sendHead(original, args)
@@ -184,8 +187,20 @@ class ResponseGuard {
     for (const cookie of this.cookies) guardHeaders(res, args, libraryCookies(res, cookie))
     const result = Reflect.apply(original, res, args)
     // express-session sets its cookie only during that call.
-    if (change !== undefined) announce(res, change)
+    const announced = change && announce(res, change)
+    if (announced !== undefined) this.#holdOutput(announced)
     return result
+  }
+
+  /** The real `end` may be running already, so it is too late to put that off. */
+  #holdOutput(until: Promise<unknown>): void {
+    this.hold()
+    const letOut = keepCorked(this.#res)
+    callAfter(until, () => {
+      this.#pending--
+      letOut()
+      this.release()
+    })
   }
 
   /** The library has passed the error to the application. So a status from 500 on is that of its error page. */

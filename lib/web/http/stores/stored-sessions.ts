@@ -229,6 +229,11 @@ export class StoredSessions<R = never> {
     return this.#started.users?.isRevoked?.(view) === true
   }
 
+  /** Whether the id of a view has stopped working. */
+  isOutdated(view: Session): boolean {
+    return this.#access.isOutdated(view)
+  }
+
   /** False only if that is certain without a load. */
   mayHavePrincipal(sid: string): boolean {
     return this.start.now?.access.hasAllLocally !== true || this.find(sid)?.principal !== undefined

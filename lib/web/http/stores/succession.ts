@@ -1,4 +1,5 @@
 import type { ServerResponse } from 'node:http'
+import { SessionUnavailableError } from '../../../base/errors.js'
 import { RECENT_MS } from '../../../sessions/session/former-ids.js'
 import { LINEAGE } from '../../../sessions/session/lineages.js'
 import type { Session } from '../../../sessions/session/session.js'
@@ -6,9 +7,13 @@ import { isTemporary } from '../../../sessions/session/temporary.js'
 import { hearOwnEnds } from '../../../sessions/users/own-ends.js'
 import { viewInUse } from '../requests/running-accesses.js'
 import { settle } from './callbacks.js'
-import { beforeHeaders, guarded } from './response-guard.js'
+import { guarded, whenResponding } from './response-guard.js'
 import type { StoreVisit } from './store-visit.js'
 import type { StoredSessions } from './stored-sessions.js'
+
+const LOGIN_DROPPED =
+  'The login was not stored, because regenerate has copied the former user, whose sessions have just ended. Log in again. ' +
+  'To prevent this, delete the former user from the session before regenerate'
 
 /** What a copy takes from the old session. */
 interface Kept {
@@ -35,8 +40,9 @@ export class Succession {
   /** The view of a running request. It still names the lineage if the session is gone. */
   readonly #inUse: Session | undefined
   #isDecided = false
-  /** Set until the copy is saved. */
   #kept: Kept | undefined
+  /** Set when the copy is saved. */
+  #copy: Session | undefined
 
   /** Ends a session, if the library may save a copy of it next. Throws a SessionReadOnlyError if `isReadOnly`. */
   static after(stored: StoredSessions, sid: string, isReadOnly: boolean): Succession {
@@ -76,27 +82,38 @@ export class Succession {
     return []
   }
 
+  /**
+   * Call it before each save of the request. The copy counts as a session of the former user, so `endAll` or `maxSessions` can end it.
+   * The library cannot give it another id then. So the login of the next user fails with a SessionUnavailableError.
+   */
+  checkLogin(base: Session | undefined, data: object): void {
+    const [stored, former] = [this.#stored, this.#kept?.user]
+    if (base === undefined || base !== this.#copy || former === undefined || base.isInvalidated) return
+    if (!stored.isOutdated(base) && !stored.isRevoked(base)) return
+    const user = stored.logins.namedIn(new Map(Object.entries(data)))
+    if (user !== undefined && user !== former) throw new SessionUnavailableError(LOGIN_DROPPED)
+  }
+
   /** Call it after each save of the request. The response waits until the copy has joined the lineage. */
-  saved(sid: string, copy: Session, res: ServerResponse | undefined, visit: StoreVisit): void {
-    const [stored, kept] = [this.#stored, this.#kept]
-    const { lineages } = stored.sessions
-    this.#kept = undefined
-    if (kept?.lineage === undefined || lineages === undefined) return
+  saved(sid: string, view: Session, res: ServerResponse | undefined, visit: StoreVisit): void {
+    const [kept, { lineages }] = [this.#kept, this.#stored.sessions]
+    if (kept?.lineage === undefined || lineages === undefined || this.#copy !== undefined) return
     const { lineage } = kept
-    lineages.expect(copy.id, lineage)
-    beforeHeaders(res, () => {
-      if (!lineages.stopExpecting(copy.id) || visit.hasEndedOwn === true) return
+    this.#copy = view
+    lineages.expect(view.id, lineage)
+    whenResponding(res, () => {
+      if (!lineages.stopExpecting(view.id) || visit.hasEndedOwn === true) return
       // Its first write can still be waiting for `maxSessions`.
-      if (copy.key === undefined && copy.isValid) return copy.setReserved(LINEAGE, lineage)
+      if (view.key === undefined && view.isValid) return view.setReserved(LINEAGE, lineage)
       const untilMs = lineages.cookies.now() + RECENT_MS
       const join = (done?: () => void): void => {
         const settled = (error?: unknown): void => {
           done?.()
           if (!isTemporary(error)) return
-          if (this.#hasKeptUser(copy, kept)) lineages.follow(copy.id, lineage)
+          if (this.#hasKeptUser(view, kept)) lineages.follow(view.id, lineage)
           lineages.retry(untilMs, join)
         }
-        settle(stored, { sid, view: copy }, settled, () => this.#join(stored.findLoaded(sid), kept))
+        settle(this.#stored, { sid, view }, settled, () => this.#join(this.#stored.findLoaded(sid), kept))
       }
       // The response does not fail with this write, because the old session is gone and the client needs the new cookie.
       join(guarded([res], undefined))

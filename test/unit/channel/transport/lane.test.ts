@@ -152,32 +152,20 @@ function setUp(options: { queueBytes?: number; dirtyKeyLimit?: number } = {}, he
     emptied() {},
     responds: () => void log.push('answers'),
   })
-  const put = (text: string, key?: string, ack: 0 | 1 | 2 = 0, alone = true, urgent = false): boolean => {
+  const put = (text: string, key?: string, ack: 0 | 1 | 2 = 0, alone = true): boolean => {
     const frame = encodeFrame({ kind: 'message', topic: 't', ack, payload: Buffer.from(text) })
     const told = (_member: unknown, outcome: string, final: boolean): void => {
       log.push(`${text} ${outcome} ${final}`)
       heard?.(text)
     }
     return queue.put(
-      { frame, body: undefined, bytes: frame.length, topic: 't', ack, onOutcome: told, alone, urgent },
+      { frame, body: undefined, bytes: frame.length, topic: 't', ack, onOutcome: told, alone },
       key,
       false,
     )
   }
   return { stage, queue, log, put }
 }
-
-test('an urgent message leaves before the turn ends, behind the earlier ones', t => {
-  const { stage, put } = setUp()
-  put('one')
-  const remote = stage.dialled[0] as Remote
-  remote.welcome()
-  stage.endOfTurn()
-  put('two')
-  t.deepEqual(remote.texts, ['one'])
-  put('three', undefined, 0, false, true)
-  t.deepEqual(remote.texts, ['one', 'two', 'three'])
-})
 
 test('the first message dials; what is put within a turn leaves as one write after the welcome', t => {
   const { stage, put } = setUp()

@@ -13,7 +13,9 @@ function twoMembers() {
   const receivers: Receive[] = []
   const topic = (_name: string, { receive }: { receive: Receive }) => {
     const other = 2 - receivers.push(receive)
-    return { send: (payload: Uint8Array) => receivers[other]?.(payload) }
+    const send = (payload: Uint8Array, _options: object, settled: (outcome: unknown) => void): void =>
+      settled(receivers[other]?.(payload))
+    return { members: [other], send }
   }
   const begin = () => new CookieChanges(clock, { topic } as unknown as Channel)
   return { here: begin(), there: begin(), receive: (text: string) => receivers[1]?.(encodeText(text)) }
@@ -39,11 +41,25 @@ test('another member knows whether a change of the cookie would log a client out
   }
 })
 
-test('a login counts for the last four ids of its client', t => {
+test('a login counts for the last 256 ids of its client', t => {
   const { here, there } = twoMembers()
-  for (let id = 1; id < 5; id++) here.add(visitor(`${id}`), visitor(`${id + 1}`))
-  here.add(visitor('5'), user('6'))
+  for (let id = 1; id < 257; id++) here.add(visitor(`${id}`), visitor(`${id + 1}`))
+  here.add(visitor('257'), user('258'))
   t.deepEqual([there.hasNewUser('1', 0, false), there.hasNewUser('2', 0, false)], [false, true])
+})
+
+test('many logins with an old id do not hide that its user goes on', t => {
+  const { here, there } = twoMembers()
+  here.add(user('a'), user('b'))
+  for (let id = 0; id < 100; id++) here.add(visitor('a'), user(`${id}`, 'eve'))
+  t.deepEqual([there.hasNewUser('a', 0, true), there.hasNewUser('a', 0, false)], [false, true])
+})
+
+test('ids that come again do not make a question endless', t => {
+  const { here, there } = twoMembers()
+  here.add(visitor('a'), visitor('b'))
+  here.add(visitor('b'), visitor('a'))
+  t.false(there.wouldLogOut('a', 0, false))
 })
 
 test('a deleted cookie can hide a login only if it named a user', t => {
@@ -74,13 +90,22 @@ test('a session has gone to a new user, unless its former user goes on under som
     ['a b ann, b c ann, b d ann, c e bob', false],
     ['a b ann, b c ann, b d bob', false],
   ] as const) {
-    const { here, there } = twoMembers()
-    const startMs = there.now()
     const users = new Map<string, string | undefined>()
-    for (const [old = '', next = '', name] of steps.split(', ').map(step => step.split(' '))) {
-      here.add(user(old, users.get(old)), user(next, name))
+    const changes = steps.split(', ').map(step => {
+      const [old = '', next = '', name] = step.split(' ')
       users.set(next, name)
+      return [user(old, users.get(old)), user(next, name)] as const
+    })
+    // The notices of different members can arrive in any order.
+    for (const order of ordersOf(changes)) {
+      const { here, there } = twoMembers()
+      for (const change of order) here.add(...change)
+      t.is(there.hasNewUser('a', 0, true), expected, steps)
     }
-    t.is(there.hasNewUser('a', startMs, true), expected, steps)
   }
 })
+
+function ordersOf<T>(items: readonly T[]): T[][] {
+  if (items.length === 0) return [[]]
+  return items.flatMap(first => ordersOf(items.filter(one => one !== first)).map(rest => [first, ...rest]))
+}
