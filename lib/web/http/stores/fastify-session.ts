@@ -257,13 +257,13 @@ export class FastifySessionStore {
       if (succession !== undefined) beginCopy(succession, data, viewIn(old), visit)
     }
     const save = (): Promise<unknown> | undefined => {
-      visit.succession?.checkLogin(base, data)
       if (expected !== undefined && (expected.generation !== expected.sid || !this.#stored.findLoaded(expected.sid)))
         throw new SessionGoneError()
       const isReadOnly = this.#isReadOnly(request)
       const succession = formerSid === undefined ? undefined : Succession.after(this.#stored, formerSid, isReadOnly)
       if (succession !== undefined) beginCopy(succession, data, viewIn(old), visit)
-      const saving = { base, isReadOnly, isSuccessor, formerSid }
+      const hasNextUser = visit.succession?.hasNextUser(base, data)
+      const saving = { base, isReadOnly, isSuccessor, formerSid, hasNextUser }
       const ended = succession?.receipt
       // The save can throw before anybody waits for the end.
       ended?.catch(() => {})

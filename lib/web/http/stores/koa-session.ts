@@ -92,8 +92,8 @@ export class KoaSessionStore {
     await this.#write(ctx, needed, () => {
       const data = Object.fromEntries(Object.entries(session).filter(([name]) => !name.startsWith('_')))
       const cookie = cookieOf(session, maxAge, base ?? this.#stored.find(key))
-      const saving = { base, isReadOnly: this.#isReadOnly(ctx), isSuccessor: visit.isRegenerated === true }
-      visit.succession?.checkLogin(base, data)
+      const hasNextUser = visit.succession?.hasNextUser(base, data)
+      const saving = { base, isReadOnly: this.#isReadOnly(ctx), isSuccessor: visit.isRegenerated === true, hasNextUser }
       const { view, receipt } = this.#stored.save(key, data, cookie, saving)
       if (view !== undefined) {
         remember(visit, key, view)

@@ -52,6 +52,10 @@ const TOUCH_MAX_MS = 60_000
 /** How many ended sessions are remembered with their last write, for responses that still have to name it. */
 const ENDED_MAX = 1_000
 
+const LOGIN_DROPPED =
+  'The login was not stored, because regenerate has copied the former user, whose sessions have just ended. Log in again. ' +
+  'To prevent this, delete the former user from the session before regenerate'
+
 /** For a touch: writes the cookie, but not attributes that a handler changed in place. */
 const SILENT: CommitOptions = { ack: 'none', detect: 'set' }
 
@@ -131,6 +135,8 @@ interface Saving {
   readonly isSuccessor: boolean
   /** The id of that one, if the library replaces it in one step. */
   readonly formerSid?: string | undefined
+  /** Whether the save logs the next user into a copy; see `Succession.hasNextUser`. */
+  readonly hasNextUser?: boolean | undefined
 }
 
 interface Saved {
@@ -227,11 +233,6 @@ export class StoredSessions<R = never> {
   /** Whether `endAll` has named this session, although it has not ended yet. */
   isRevoked(view: Session): boolean {
     return this.#started.users?.isRevoked?.(view) === true
-  }
-
-  /** Whether the id of a view has stopped working. */
-  isOutdated(view: Session): boolean {
-    return this.#access.isOutdated(view)
   }
 
   /** False only if that is certain without a load. */
@@ -351,8 +352,9 @@ export class StoredSessions<R = never> {
    * the cookie's lifetime is 0 or less, the session ends. Throws a SessionReadOnlyError if `isReadOnly` and changed.
    */
   save(sid: string, data: StoredData, cookie: StoredCookie, saving: Saving): Saved {
-    const { base, isReadOnly, isSuccessor, formerSid } = saving
+    const { base, isReadOnly, isSuccessor, formerSid, hasNextUser } = saving
     if (isReadOnly) return { view: this.#unchanged(sid, data, cookie, base), receipt: undefined }
+    if (hasNextUser) this.#checkLogin(base)
     const old = base ?? this.find(sid)
     if (this.#isToEnd(old, cookie)) {
       return { view: undefined, receipt: old?.isInvalidated === false ? old.invalidate() : undefined }
@@ -363,7 +365,15 @@ export class StoredSessions<R = never> {
     this.#merge(view, data, cookie)
     const receipt = this.logins.commit(view, this.#send)
     if (receipt === undefined) view.touch()
-    return { view, receipt }
+    // A cache may learn of the end only from this write.
+    return { view, receipt: hasNextUser ? receipt?.then(() => this.#checkLogin(view)) : receipt }
+  }
+
+  /** The library cannot give a copy another id if it has ended. So the login must fail, and not just be discarded. */
+  #checkLogin(copy: Session | undefined): void {
+    if (copy === undefined) return
+    const isGone = !copy.isValid && !this.#access.isUnknown(copy.id)
+    if (isGone || this.isRevoked(copy)) throw new SessionUnavailableError(LOGIN_DROPPED)
   }
 
   /** Whether the option `readOnly` selects a request. `url`: its path, with or without the query. */

@@ -1,5 +1,4 @@
 import type { ServerResponse } from 'node:http'
-import { SessionUnavailableError } from '../../../base/errors.js'
 import { RECENT_MS } from '../../../sessions/session/former-ids.js'
 import { LINEAGE } from '../../../sessions/session/lineages.js'
 import type { Session } from '../../../sessions/session/session.js'
@@ -10,10 +9,6 @@ import { settle } from './callbacks.js'
 import { guarded, whenResponding } from './response-guard.js'
 import type { StoreVisit } from './store-visit.js'
 import type { StoredSessions } from './stored-sessions.js'
-
-const LOGIN_DROPPED =
-  'The login was not stored, because regenerate has copied the former user, whose sessions have just ended. Log in again. ' +
-  'To prevent this, delete the former user from the session before regenerate'
 
 /** What a copy takes from the old session. */
 interface Kept {
@@ -82,16 +77,12 @@ export class Succession {
     return []
   }
 
-  /**
-   * Call it before each save of the request. The copy counts as a session of the former user, so `endAll` or `maxSessions` can end it.
-   * The library cannot give it another id then. So the login of the next user fails with a SessionUnavailableError.
-   */
-  checkLogin(base: Session | undefined, data: object): void {
-    const [stored, former] = [this.#stored, this.#kept?.user]
-    if (base === undefined || base !== this.#copy || former === undefined || base.isInvalidated) return
-    if (!stored.isOutdated(base) && !stored.isRevoked(base)) return
-    const user = stored.logins.namedIn(new Map(Object.entries(data)))
-    if (user !== undefined && user !== former) throw new SessionUnavailableError(LOGIN_DROPPED)
+  /** Whether this data logs another user into the copy. Until then the copy is a session of the former user, which `endAll` ends. */
+  hasNextUser(base: Session | undefined, data: object): boolean {
+    const former = this.#kept?.user
+    if (base === undefined || base !== this.#copy || former === undefined || base.isInvalidated) return false
+    const user = this.#stored.logins.namedIn(new Map(Object.entries(data)))
+    return user !== undefined && user !== former && user !== base.principal
   }
 
   /** Call it after each save of the request. The response waits until the copy has joined the lineage. */
