@@ -32,7 +32,7 @@ const TOPIC = '~cookie-changes'
 /** The kind, and the digests of the old and the new id. The new one is missing if the cookie was deleted. */
 const NOTICE = /^(user|kept|visitor|logout) ([\w-]{12}) ([\w-]{12})?$/
 /** The timeout is short, because a member that hangs would otherwise slow down each login. */
-const SEND = { ack: 'received', timeoutMs: 200 } as const
+const OF_LOGIN = { ack: 'received', timeoutMs: 200 } as const
 /** These two bound the memory and the work: the changes of one kind that an id keeps, and the ids that a question follows. */
 const ALIKE_MAX = 8
 const IDS_MAX = 256
@@ -75,17 +75,22 @@ export class CookieChanges {
   }
 
   /**
-   * Tells all members of a response that changes the cookie. Without `next` it deletes it. The response must wait for the result,
-   * because this process may be killed right after it. Never rejects.
+   * Tells all members of a response that changes the cookie. Without `next` it deletes it.
+   *
+   * The response to a login must wait for the result, which never rejects, because this process may be killed right after it. Other
+   * responses must not wait, because their user's parallel requests still carry the old id and find no session.
    */
   add(old: Named, next?: Named, ack: CommitOptions['ack'] = this.#ack): Promise<unknown> | undefined {
     if (old.id === undefined) return undefined
-    const notice = [kindOf(old.principal, next?.principal), digestOf(old.id), next?.id && digestOf(next.id)].join(' ')
+    const kind = kindOf(old.principal, next?.principal)
+    const notice = [kind, digestOf(old.id), next?.id && digestOf(next.id)].join(' ')
     this.#apply(notice)
-    if (this.#topic.members.length === 0) return undefined
+    const waits = kind === 'user' && ack !== 'none' && this.#topic.members.length > 0
     // The channel throws if it has stopped.
-    const sent = new Promise(resolve => this.#topic.send(encodeText(notice), SEND, resolve)).catch(() => {})
-    return ack === 'none' ? undefined : sent
+    const sent = new Promise(resolve => this.#topic.send(encodeText(notice), waits ? OF_LOGIN : {}, resolve)).catch(
+      () => {},
+    )
+    return waits ? sent : undefined
   }
 
   /** Call it if the session with this id shows a new user. The notice of that login may be late or lost. */

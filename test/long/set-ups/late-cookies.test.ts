@@ -160,17 +160,20 @@ for (const setUp of [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTER
     })
 
     if (setUp.kind === 'delta') {
-      test(`${title}: a login waits briefly for a slow server, and not at all with ack none`, async t => {
+      test(`${title}: only a new user waits briefly for a slow server, and not with ack none`, async t => {
         for (const ack of ['applied', 'none'] as const) {
           const shop = await openShop(t, setUp, mount, { sessions: { ack } })
           const { group, ports } = shop
-          const browser = await shop.begin('/tell')
+          const browser = await shop.begin('/login')
           group.delay(group.web[1], group.web[0], 2_000)
-          const startMs = group.nowMs()
-          const login = browser.at(ports[1] as number, '/bob')
-          // The simulated time stands still unless `settled` moves it.
-          t.is((await (ack === 'none' ? login : group.settled(login))).status, 200)
-          t.true(group.nowMs() - startMs < 1_000)
+          const timeOf = async (path: string): Promise<number> => {
+            const [startMs, sent] = [group.nowMs(), browser.at(ports[1] as number, path)]
+            // The simulated time stands still unless `settled` moves it.
+            t.is((await (ack === 'none' ? sent : group.settled(sent))).status, 200)
+            return group.nowMs() - startMs
+          }
+          t.true((await timeOf('/login')) < 200)
+          t.true((await timeOf('/bob')) < 1_000)
         }
       })
     }

@@ -16,9 +16,9 @@ import { SECRET_NAMES, type SessionGate } from './session-gate.js'
 const NEEDED: unique symbol = Symbol.for('tribeline.needed-cookies')
 
 const TWO_SESSIONS =
-  'A response has two different session cookies, because an inner request has got a session of its own. The client keeps only ' +
-  'the outer one, so a login in the inner one is lost. Pass the same Request to the inner application. With Hono, use app.route, ' +
-  'or app.mount with replaceRequest: false'
+  'An inner request has got a session of its own, and its cookie has the same name. The client keeps only the outer one, so a ' +
+  'login in the inner one is lost. Give the inner middleware another name, or the same options and the same Request. With Hono, ' +
+  'use app.route, or use app.mount with replaceRequest: false and give the inner application its basePath'
 
 const EXCHANGES: unique symbol = Symbol('exchanges')
 
@@ -134,18 +134,14 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
     const body = isFixed(response) || this.isClosed ? null : response.body
     const inner = this.#innerCookies(response)
     if (body === null && cookies.length === 0 && inner === undefined) return response
-    if (inner !== undefined) this.guardLater(inner)
-    if (
-      inner !== undefined &&
-      this.#hasSessionCookie(cookies) &&
-      this.#hasSessionCookie(response.headers.getSetCookie().filter(inner.has))
-    )
-      warn('TRIBELINE_TWO_SESSIONS', TWO_SESSIONS)
+    if (inner !== undefined) {
+      this.guardLater(inner)
+      const taken = response.headers.getSetCookie().filter(inner.has).map(placeOf)
+      const isReplacing = (own: string): boolean =>
+        nameOf(own) === this.gate.cookie.name && taken.includes(placeOf(own))
+      if (cookies.some(isReplacing)) warn('TRIBELINE_TWO_SESSIONS', TWO_SESSIONS)
+    }
     return this.withCookies(response, cookies, body === null ? response.body : this.#follow(body), inner)
-  }
-
-  #hasSessionCookie(cookies: readonly string[]): boolean {
-    return cookies.some(cookie => nameOf(cookie) === this.gate.cookie.name)
   }
 
   /** The cookies that the handler has taken from an inner request with a session of its own. No shared cache may keep them either. */
@@ -230,6 +226,11 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
     )
     if (this.writes.isAwaitingReceipts) await new Promise<void>(resolve => this.writes.afterReceipts(resolve))
   }
+}
+
+/** A browser keeps one cookie for each name, domain and path. */
+function placeOf(cookie: string): string {
+  return [nameOf(cookie), ...(cookie.match(/; (Domain|Path)=[^;]*/g) ?? [])].join('')
 }
 
 /** Calls `check` whenever code around our handler changes how a response may be cached. */

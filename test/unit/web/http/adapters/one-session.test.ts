@@ -104,20 +104,22 @@ test.serial('Hono: a warning says if a mounted application has got a session of 
   const warn = sinon.stub(process, 'emitWarning')
   t.teardown(() => warn.restore())
   const [cluster] = userMembers()
-  const counter = (name?: string) =>
-    new Hono<HonoSession>().use(honoSession({ cluster, secret, ...(name && { name }) })).use((c, next) => {
+  const counter = (options?: object) =>
+    new Hono<HonoSession>().use(honoSession({ cluster, secret, ...options })).use((c, next) => {
       c.var.session.count = (c.var.session.count ?? 0) + 1
       return next()
     })
   const app = counter()
     .mount('/same', counter().fetch, { replaceRequest: false })
-    .mount('/other', counter('admin.sid').fetch)
+    .mount('/other', counter({ name: 'admin.sid' }).fetch)
+    .get('/path', c => counter({ cookie: { path: '/path' } }).fetch(new Request(c.req.url)))
     .mount('/copy', counter().fetch)
   const warnsAt = async (path: string): Promise<boolean> => {
     await app.request(path)
     return warn.calledWithMatch('replaceRequest', { code: 'TRIBELINE_TWO_SESSIONS' })
   }
-  t.deepEqual([await warnsAt('/same'), await warnsAt('/other'), await warnsAt('/copy')], [false, false, true])
+  for (const path of ['/same', '/other', '/path']) t.false(await warnsAt(path), path)
+  t.true(await warnsAt('/copy'))
 })
 
 test('Hono without its Node server: an earlier middleware cannot make a session cookie public', async t => {
