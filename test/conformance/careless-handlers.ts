@@ -42,6 +42,7 @@ const SLIPS: Readonly<Record<string, (res: Response) => unknown>> = {
   remove: res => res.removeHeader('content-type'),
   end: res => res.end(),
   check: res => res.headersSent || res.send('not sent'),
+  hangUp: res => res.req.socket.end(),
   fail: () => assert.fail('the mail could not be sent'),
 }
 

@@ -78,4 +78,23 @@ for (const [name, mount] of Object.entries(ON_FASTIFY)) {
       )
     }
   })
+
+  test(`${name}: Fastify also ignores a second reply if the client has hung up`, async t => {
+    const app = fastify({ forceCloseConnections: true })
+    await mount(app, await oneOfTwo(t))
+    const sent: unknown[] = []
+    app.addHook('onSend', (_request, _reply, payload, next) => void (sent.push(payload) && next()))
+    app.get('/', async (request, reply) => {
+      ;(request as unknown as SessionRequest).session.set('n', 1)
+      request.socket.destroy()
+      await once(reply.raw, 'close')
+      reply.send('first')
+      return reply.send('second')
+    })
+    await app.listen({ port: 0, host: '127.0.0.1' })
+    t.teardown(() => app.close())
+    await t.throwsAsync(new Browser((app.server.address() as AddressInfo).port).get('/'))
+    await until(() => sent.length > 0)
+    t.deepEqual(sent, ['first'])
+  })
 }

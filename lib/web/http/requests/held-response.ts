@@ -78,17 +78,20 @@ export class HeldResponse {
     return result
   }
 
-  /** If a handler throws after its response, Express closes the connection. The response must leave first. */
+  /** If a handler throws after its response, Express closes the connection. So can the handler. The response must leave first. */
   #holdSocket(): (() => void) | undefined {
     const res = this.#res
     const socket = socketOf(res)
     if (socket === undefined) return undefined
-    const { destroy } = socket
+    const { destroy, end } = socket
     const lateDestroy: typeof destroy = error =>
       error || res.destroyed ? destroy.call(socket, error) : this.#later(() => socket.destroy(), socket)
+    const lateEnd = (...args: unknown[]) => this.#later(() => Reflect.apply(socket.end, socket, args), socket)
     socket.destroy = lateDestroy
+    socket.end = lateEnd
     return () => {
       socket.destroy = destroy
+      socket.end = end
     }
   }
 }

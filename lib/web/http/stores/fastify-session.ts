@@ -285,7 +285,8 @@ export class FastifySessionStore {
     }
     settle(this.#stored, needed, settled, save)
     const { reply, isSending } = visit
-    if (!isDone && isSending === true && reply !== undefined && !isResponseOver(reply.raw)) release = holdReply(reply)
+    // Also if the client has hung up, because a second send would then throw where nobody can catch it.
+    if (!isDone && isSending === true && reply !== undefined && !reply.raw.writableEnded) release = holdReply(reply)
   }
 
   destroy(sid: string, callback?: Callback<[]>): void {
