@@ -17,7 +17,7 @@ const NEEDED: unique symbol = Symbol.for('tribeline.needed-cookies')
 
 const TWO_SESSIONS =
   'An inner request has got a session of its own, and its cookie has the same name. The client keeps only the outer one, so a ' +
-  'login in the inner one is lost. Give the inner middleware another name, or the same options and the same Request. With Hono, ' +
+  'login in the inner one can be lost. Give the inner middleware another name, or the same options and the same Request. With Hono, ' +
   'use app.route, or use app.mount with replaceRequest: false and give the inner application its basePath'
 
 const EXCHANGES: unique symbol = Symbol('exchanges')
@@ -230,7 +230,8 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
 
 /** A browser keeps one cookie for each name, domain and path. */
 function placeOf(cookie: string): string {
-  return [nameOf(cookie), ...(cookie.match(/; (Domain|Path)=[^;]*/g) ?? [])].join('')
+  const [domain, path] = [/; Domain=\.?([^;]*)/, /; Path=([^;]*)/].map(attribute => attribute.exec(cookie)?.[1])
+  return [nameOf(cookie), domain?.toLowerCase(), path].join(';')
 }
 
 /** Calls `check` whenever code around our handler changes how a response may be cached. */

@@ -109,11 +109,11 @@ test.serial('Hono: a warning says if a mounted application has got a session of 
       c.var.session.count = (c.var.session.count ?? 0) + 1
       return next()
     })
-  const app = counter()
+  const app = counter({ cookie: { domain: 'shop.test' } })
     .mount('/same', counter().fetch, { replaceRequest: false })
     .mount('/other', counter({ name: 'admin.sid' }).fetch)
-    .get('/path', c => counter({ cookie: { path: '/path' } }).fetch(new Request(c.req.url)))
-    .mount('/copy', counter().fetch)
+    .get('/path', c => counter({ cookie: { domain: 'shop.test', path: '/path' } }).fetch(new Request(c.req.url)))
+    .mount('/copy', counter({ cookie: { domain: '.Shop.test' } }).fetch)
   const warnsAt = async (path: string): Promise<boolean> => {
     await app.request(path)
     return warn.calledWithMatch('replaceRequest', { code: 'TRIBELINE_TWO_SESSIONS' })
