@@ -43,6 +43,28 @@ test('a response that waits has a fixed body, and further writes fail as in Node
   t.deepEqual(errors, ['ERR_STREAM_WRITE_AFTER_END', 'ERR_STREAM_WRITE_AFTER_END'])
 })
 
+test('a response that waits leaves before its connection is closed, also if earlier middleware ends it later', async t => {
+  const handle = clusterSession({ cluster: await oneOfTwo(t), secret })
+  let closed: Promise<unknown> | undefined
+  const server = createServer((req, res) => {
+    // As compression does.
+    const end = res.end.bind(res)
+    res.end = ((body: string) => setImmediate(() => end(body))) as never
+    closed = once(req.socket, 'close')
+    handle(req, res, () => {
+      ;(req as SessionRequest).session.n = 1
+      res.end('whole')
+      req.socket[req.url === '/end' ? 'end' : 'destroy']()
+    })
+  }).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  t.teardown(() => void server.close().closeAllConnections())
+  for (const path of ['/end', '/destroy']) {
+    t.is((await new Browser((server.address() as AddressInfo).port).get(path)).text, 'whole')
+    await closed
+  }
+})
+
 const ON_FASTIFY: Record<string, (app: FastifyInstance, cluster: Cluster) => PromiseLike<unknown>> = {
   fastifySession: (app, cluster) => app.register(fastifySession, { cluster, secret }),
   '@fastify/session': (app, cluster) =>

@@ -2,10 +2,14 @@ import { Buffer } from 'node:buffer'
 import type { ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { SessionUnavailableError } from '../../../base/errors.js'
+import { pulse } from '../../../base/runtime/node-clock.js'
 import { warn } from '../../../base/warnings.js'
 import { describesResult, type OwnResponse } from './refusal.js'
 
 const IS_HELD: unique symbol = Symbol('isHeld')
+
+/** A stream may never finish, so a call that closes its connection waits no longer than this. */
+const CLOSE_WAIT_MS = 1_000
 
 type Holdable = ServerResponse & { [IS_HELD]?: boolean }
 
@@ -78,6 +82,22 @@ export class HeldResponse {
     return result
   }
 
+  /** Earlier middleware, such as compression, can need more time after the release to end the response. */
+  #closeLater<T>(close: () => unknown, result: T): T {
+    const res = this.#res
+    let isDue = true
+    const closeOnce = (): boolean => {
+      if (isDue) close()
+      isDue = false
+      return false
+    }
+    return this.#later(() => {
+      if (isResponseOver(res)) return close()
+      res.once('finish', closeOnce)
+      return pulse(CLOSE_WAIT_MS, closeOnce)
+    }, result)
+  }
+
   /** If a handler throws after its response, Express closes the connection. So can the handler. The response must leave first. */
   #holdSocket(): (() => void) | undefined {
     const res = this.#res
@@ -85,8 +105,8 @@ export class HeldResponse {
     if (socket === undefined) return undefined
     const { destroy, end } = socket
     const lateDestroy: typeof destroy = error =>
-      error || res.destroyed ? destroy.call(socket, error) : this.#later(() => socket.destroy(), socket)
-    const lateEnd = (...args: unknown[]) => this.#later(() => Reflect.apply(socket.end, socket, args), socket)
+      error || res.destroyed ? destroy.call(socket, error) : this.#closeLater(() => socket.destroy(), socket)
+    const lateEnd = (...args: unknown[]) => this.#closeLater(() => Reflect.apply(socket.end, socket, args), socket)
     socket.destroy = lateDestroy
     socket.end = lateEnd
     return () => {
