@@ -82,6 +82,26 @@ test.serial('an end that throws after it has waited breaks only its response', a
   )
 })
 
+test('the stream of a login closes if its connection is ended while it waits for the other members', async t => {
+  const middleware = withStore({ cluster: await memberWithPeer(t) })
+  let isClosed = false
+  const port = await serveWith(t, middleware, async (req, bag, res) => {
+    bag['passport'] = {}
+    if (req.path === '/') return 0
+    await call(req.session, 'regenerate')
+    Object.assign(req.session, { passport: { user: 'ann' } })
+    await call(req.session, 'save')
+    res.on('close', () => (isClosed = true)).flushHeaders()
+    // As Node does if the client has gone.
+    req.socket.end()
+    return await new Promise(() => {})
+  })
+  const browser = new Browser(port)
+  await browser.get('/')
+  await t.throwsAsync(browser.get('/login'))
+  await until(() => isClosed)
+})
+
 test.serial('a function on the session of the replacement for express-session gives a warning', async t => {
   const warn = sinon.stub(process, 'emitWarning')
   t.teardown(() => warn.restore())

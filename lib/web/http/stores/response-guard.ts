@@ -192,13 +192,13 @@ class ResponseGuard {
     return result
   }
 
-  /** The real `end` may be running already, so it is too late to put that off. */
   #holdOutput(until: Promise<unknown>): void {
     this.hold()
-    const letOut = keepCorked(this.#res)
+    // If the real `end` is running already, it is too late to put that off.
+    const letOut = this.#isEnding ? keepCorked(this.#res) : undefined
     callAfter(until, () => {
       this.#pending--
-      letOut()
+      letOut?.()
       this.release()
     })
   }
