@@ -205,11 +205,11 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
   }
 
   protected rename(session: Session): Promise<SendReceipt> | undefined {
-    const isUnknown = (): boolean => !session.isValid && this.gate.access.isUnknown(session.id)
+    const { access, send } = this.gate
     // A session that has ended gets no new id, because the client would get a cookie without a session.
     const change = (): Promise<SendReceipt> | undefined =>
-      session.isValid || session.isInvalidated || isUnknown() ? session.changeId(this.gate.send) : undefined
-    if (!isUnknown()) return this.writes.run(change)
+      access.isGone(session) && !session.isInvalidated ? undefined : session.changeId(send)
+    if (session.isValid || access.isGone(session)) return this.writes.run(change)
     // The cache has evicted the session.
     return this.writes.holdFor(this.writes.runWhenFresh(session, change).then(receipt => receipt ?? NOTHING_WANTED))
   }

@@ -26,10 +26,10 @@ const EXCHANGES: unique symbol = Symbol('exchanges')
 // biome-ignore lint/suspicious/noExplicitAny: each adapter gives its callbacks another type of request.
 export type AnyExchange = FetchExchange<any>
 
-/** The exchanges that serve a request. `carrier`: its `Request`, or its response of Node. */
-export function exchangesOf(carrier: object & { [EXCHANGES]?: AnyExchange[] }): AnyExchange[] {
-  carrier[EXCHANGES] ??= []
-  return carrier[EXCHANGES]
+/** The exchanges that serve a request. */
+export function exchangesOf(request: Request & { [EXCHANGES]?: AnyExchange[] }): AnyExchange[] {
+  request[EXCHANGES] ??= []
+  return request[EXCHANGES]
 }
 
 /** A `Request` of the Fetch API and its session. `R`: what the application's callbacks get. */

@@ -39,13 +39,18 @@ export class SessionAccess {
     return this.#sessions.stateOf?.(id) === 'unavailable'
   }
 
+  /** Whether the session of a view has ended for certain, and was not just evicted. */
+  isGone(view: Session): boolean {
+    return !view.isValid && !this.isUnknown(view.id)
+  }
+
   isFormerId(id: string): boolean {
     return this.#sessions.isFormerId?.(id) === true
   }
 
   /** Whether the id of a view has stopped working. A cached copy may not show that, but the other members announce it. */
   isOutdated(view: Session): boolean {
-    if (this.isFormerId(view.id) || (!view.isValid && !this.isUnknown(view.id))) return true
+    if (this.isFormerId(view.id) || this.isGone(view)) return true
     return !this.hasAllLocally && this.#sessions.lineages?.isOver(view) === true
   }
 

@@ -372,8 +372,7 @@ export class StoredSessions<R = never> {
   /** The library cannot give a copy another id if it has ended. So the login must fail, and not just be discarded. */
   #checkLogin(copy: Session | undefined): void {
     if (copy === undefined) return
-    const isGone = !copy.isValid && !this.#access.isUnknown(copy.id)
-    if (isGone || this.isRevoked(copy)) throw new SessionUnavailableError(LOGIN_DROPPED)
+    if (this.#access.isGone(copy) || this.isRevoked(copy)) throw new SessionUnavailableError(LOGIN_DROPPED)
   }
 
   /** Whether the option `readOnly` selects a request. `url`: its path, with or without the query. */

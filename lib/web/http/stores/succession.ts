@@ -18,6 +18,14 @@ interface Kept {
   readonly principal: string | undefined
 }
 
+/** A saved copy on its way into a lineage. */
+interface Joining {
+  readonly sid: string
+  readonly view: Session
+  readonly kept: Kept
+  readonly lineage: Uint8Array
+}
+
 /**
  * The `regenerate` of koa-session and @fastify/session. These libraries end the old session, and at once save a copy of its
  * attributes under a new id. The copy must not undo a logout. So it loses these attributes if the old session's lineage has ended.
@@ -96,18 +104,8 @@ export class Succession {
       if (!lineages.stopExpecting(view.id) || visit.hasEndedOwn === true) return
       // Its first write can still be waiting for `maxSessions`.
       if (view.key === undefined && view.isValid) return view.setReserved(LINEAGE, lineage)
-      const untilMs = lineages.cookies.now() + RECENT_MS
-      const join = (done?: () => void): void => {
-        const settled = (error?: unknown): void => {
-          done?.()
-          if (!isTemporary(error)) return
-          if (this.#hasKeptUser(view, kept)) lineages.follow(view.id, lineage)
-          lineages.retry(untilMs, join)
-        }
-        settle(this.#stored, { sid, view }, settled, () => this.#join(this.#stored.findLoaded(sid), kept))
-      }
       // The response does not fail with this write, because the old session is gone and the client needs the new cookie.
-      join(guarded([res], undefined))
+      this.#joinUntil(lineages.cookies.now() + RECENT_MS, { sid, view, kept, lineage }, guarded([res], undefined))
     })
   }
 
@@ -115,6 +113,20 @@ export class Succession {
   end(): void {
     if (!this.#isDecided) this.#logOut()
     this.#isDecided = true
+  }
+
+  /** Tries again after a temporary failure. `done` is called after the first attempt. */
+  #joinUntil(untilMs: number, joining: Joining, done?: () => void): void {
+    const stored = this.#stored
+    const { sid, view, kept, lineage } = joining
+    const settled = (error?: unknown): void => {
+      done?.()
+      if (!isTemporary(error)) return
+      const { lineages } = stored.sessions
+      if (this.#hasKeptUser(view, kept)) lineages?.follow(view.id, lineage)
+      lineages?.retry(untilMs, () => this.#joinUntil(untilMs, joining))
+    }
+    settle(stored, { sid, view }, settled, () => this.#join(stored.findLoaded(sid), kept))
   }
 
   /** `copy`: as it is stored now. */
