@@ -2,6 +2,7 @@ import type { Clock } from '../../base/runtime/runtime.js'
 import { warn } from '../../base/warnings.js'
 import type { Channel } from '../../channel/channel.js'
 import type { Topic } from '../../channel/topic.js'
+import { unlessStopped } from '../../channel/unless-stopped.js'
 import { decodeText, encodeText } from '../../channel/wire/text.js'
 import type { CommitOptions } from './delta-manager-options.js'
 import { digestOf, RecentTexts } from './former-ids.js'
@@ -31,8 +32,10 @@ interface Series {
 const TOPIC = '~cookie-changes'
 /** The kind, and the digests of the old and the new id. The new one is missing if the cookie was deleted. */
 const NOTICE = /^(user|kept|visitor|logout) ([\w-]{12}) ([\w-]{12})?$/
-/** The timeout is short, because a member that hangs would otherwise slow down each login. */
-const OF_LOGIN = { ack: 'received', timeoutMs: 200 } as const
+/** How long the response to the login of a new user waits for a member that hangs. */
+const LOGIN_WAIT_MS = 200
+/** The same for other changes. It is short, because their user's parallel requests carry the old id meanwhile, and find no session. */
+const OTHER_WAIT_MS = 20
 /** These two bound the memory and the work: the changes of one kind that an id keeps, and the ids that a question follows. */
 const ALIKE_MAX = 8
 const IDS_MAX = 256
@@ -75,22 +78,19 @@ export class CookieChanges {
   }
 
   /**
-   * Tells all members of a response that changes the cookie. Without `next` it deletes it.
-   *
-   * The response to a login must wait for the result, which never rejects, because this process may be killed right after it. Other
-   * responses must not wait, because their user's parallel requests still carry the old id and find no session.
+   * Tells all members of a response that changes the cookie. Without `next` it deletes it. The response must wait for the result,
+   * because this process may be killed right after it. Never rejects.
    */
   add(old: Named, next?: Named, ack: CommitOptions['ack'] = this.#ack): Promise<unknown> | undefined {
     if (old.id === undefined) return undefined
     const kind = kindOf(old.principal, next?.principal)
     const notice = [kind, digestOf(old.id), next?.id && digestOf(next.id)].join(' ')
     this.#apply(notice)
-    const waits = kind === 'user' && ack !== 'none' && this.#topic.members.length > 0
+    if (this.#topic.members.length === 0) return undefined
+    if (ack === 'none') return void unlessStopped(() => this.#topic.send(encodeText(notice)))
+    const options = { ack: 'received', timeoutMs: kind === 'user' ? LOGIN_WAIT_MS : OTHER_WAIT_MS } as const
     // The channel throws if it has stopped.
-    const sent = new Promise(resolve => this.#topic.send(encodeText(notice), waits ? OF_LOGIN : {}, resolve)).catch(
-      () => {},
-    )
-    return waits ? sent : undefined
+    return new Promise(resolve => this.#topic.send(encodeText(notice), options, resolve)).catch(() => {})
   }
 
   /** Call it if the session with this id shows a new user. The notice of that login may be late or lost. */

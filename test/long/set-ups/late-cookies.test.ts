@@ -1,4 +1,7 @@
+import { setImmediate as turn } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
+import type { Clock } from '../../../lib/base/runtime/runtime.js'
+import type { Interceptor } from '../../../lib/channel/interceptor.js'
 import type { ClusterOptions } from '../../../lib/cluster/cluster-options.js'
 import { Browser, gate, SID } from '../../conformance/adapter-suite.js'
 import { call } from '../../conformance/drop-in.js'
@@ -7,6 +10,11 @@ import type { Bag } from '../../conformance/session-libraries.js'
 import { EMBEDDED, type EmbeddedSetUp, EXTERNAL } from '../../conformance/set-ups.js'
 import { httpGet } from '../../helpers/http-client.js'
 import { MemoryDatabase } from '../../simulation/external/memory-database.js'
+
+/** A store names a client by its whole cookie, and our middleware by the id in it. */
+function idsOf({ cookies }: Browser): string[] {
+  return [...cookies].flatMap(([name, value]) => [`${name}=${value}`, ...decodeURIComponent(value).split(/[:.]/)])
+}
 
 /** Three servers. A path lists the steps of its request. `anew` is how Passport logs out. */
 async function openShop(
@@ -150,17 +158,43 @@ for (const setUp of [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTER
       const shop = await openShop(t, setUp, mount)
       const { group, ports } = shop
       const browser = await shop.begin('/login')
-      const [heard, known] = [group.web[0].sessions.lineages?.cookies, [...browser.cookies]]
+      const [heard, ids] = [group.web[0].sessions.lineages?.cookies, idsOf(browser)]
       const sinceMs = heard?.now() ?? 0
       group.delay(group.web[1], group.web[0], 150)
       await group.settled(browser.at(ports[1] as number, '/bob'))
-      // A store names a client by its whole cookie, and our middleware by the id in it.
-      const ids = known.flatMap(([name, value]) => [`${name}=${value}`, ...decodeURIComponent(value).split(/[:.]/)])
       t.true(ids.some(id => heard?.hasNewUser(id, sinceMs, true)))
     })
 
+    test(`${title}: all servers also know of a new id of the same user when its response leaves`, async t => {
+      let lateMs = 0
+      const clocks: Clock[] = []
+      const late: Interceptor = {
+        name: 'late',
+        start: ({ clock }) => void clocks.push(clock),
+        send(message, next) {
+          if (lateMs === 0 || message.topic !== '~cookie-changes') return next(message)
+          clocks[0]?.setTimer(lateMs, () => next(message))
+        },
+      }
+      const shop = await openShop(t, setUp, mount, { interceptors: [late] })
+      const { group, ports } = shop
+      const browser = await shop.begin('/login')
+      const [heard, ids] = [group.web[0].sessions.lineages?.cookies, idsOf(browser)]
+      const sinceMs = heard?.now() ?? 0
+      lateMs = 15
+      let isAnswered = false
+      const answer = browser.at(ports[1] as number, '/login').finally(() => (isAnswered = true))
+      // Real sockets get many turns for each simulated millisecond.
+      while (!isAnswered) {
+        await group.elapse(1)
+        for (let count = 0; count < 10; count++) await turn()
+      }
+      await answer
+      t.true(ids.some(id => heard?.wouldLogOut(id, sinceMs, false)))
+    })
+
     if (setUp.kind === 'delta') {
-      test(`${title}: only a new user waits briefly for a slow server, and not with ack none`, async t => {
+      test(`${title}: a response waits briefly for a slow server, and not with ack none`, async t => {
         for (const ack of ['applied', 'none'] as const) {
           const shop = await openShop(t, setUp, mount, { sessions: { ack } })
           const { group, ports } = shop
