@@ -54,7 +54,9 @@ export async function connected(
     hint.cancel()
     if (isFound === undefined) return ExitCode.interrupted
     if (!isFound) {
-      const where = isSecured ? '' : ' on this host. Without --secret-file, other hosts are not asked'
+      const where = isSecured
+        ? '. --group and the secret must be those of the servers'
+        : ' on this host. Without --secret-file, other hosts are not asked'
       terminal.warn(`No server of the group ${options.group ?? 'tribeline'} was found${where}.`)
       terminal.warn(`To find out why: ${PROGRAM} doctor, with the same options`)
       return ExitCode.nobody

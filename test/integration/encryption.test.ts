@@ -116,13 +116,13 @@ test('with certificates only, datagrams say nothing but the group and where to d
 test('a member with another secret is refused, and both say so', async t => {
   const { a, b } = await turnedAway(t, { secret }, { secret: other })
   t.deepEqual(a, ['has another secret'])
-  t.is(b, 'has another `secret` or certificate')
+  t.is(b, 'has another `secret`, `group` or certificate')
 })
 
 test('a member without a secret is refused, and both say so', async t => {
   const { a, b } = await turnedAway(t, { secret }, {})
   t.deepEqual(a, ['does not encrypt its connections'])
-  t.regex(b, /^closes the connection, as a member with another `secret` does/)
+  t.regex(b, /^closes the connection, as a member with another `secret` or `group` does/)
 })
 
 test('a member with a secret is not met by one without, and both say so', async t => {

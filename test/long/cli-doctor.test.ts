@@ -172,7 +172,7 @@ test.serial('another secret, none, or one where the others have none', async t =
   const [wrong, missing, needless] = verdicts.map(({ firstLine }) => firstLine)
   t.regex(
     wrong ?? '',
-    /^The server at [\d.:]+ has another secret\. Give all servers the same secret and the same group/,
+    /^The server at [\d.:]+ has another secret or group\. Give all servers the same secret and the same group/,
   )
   t.regex(
     missing ?? '',
@@ -180,7 +180,7 @@ test.serial('another secret, none, or one where the others have none', async t =
   )
   t.regex(
     needless ?? '',
-    /^The server at [\d.:]+ (does not encrypt its connections|closes .* probably does not accept the secret)\. Give all/,
+    /^The server at [\d.:]+ (does not encrypt its connections|closes .* probably does not accept the secret or the group)\. Give all/,
   )
 })
 
@@ -191,7 +191,10 @@ test.serial('the server of this host has another group, or another secret', asyn
   const other = secretFile(t, 'another secret, which is as long')
   const secret = await verdictOf(['--group', group, '--secret-file', other, ...own])
   t.is(secret.causes[0], 'secret')
-  t.regex(secret.firstLine, /^The server at [\d.:]+ has another secret\. .* another application, set receiver\.port/)
+  t.regex(
+    secret.firstLine,
+    /^The server at [\d.:]+ has another secret or group\. .* another application, set receiver\.port/,
+  )
   const plain = await member(t, 'web2', { group })
   const port = String(plain.channel.local.port)
   const verdict = await verdictOf(['--group', 'shop', '--port', port, '--member', at(plain)])

@@ -25,7 +25,12 @@ export class Refusals {
   /** Counts a connection, and says why there is none. */
   connection({ host }: Endpoint, why: string): void {
     this.count(why)
-    const warning = `The member ${this.#name()} has no connection with ${host || 'a host'}, which ${why}`
+    const warning = `The member ${this.#name()} has no connection with ${host || 'a host'}, which ${refusalText(why)}`
     this.#warnings.emit('TRIBELINE_REFUSED', warning, warning)
   }
+}
+
+/** A reason as people read it. Keys are derived from the secret and the group, so a wrong key does not tell which one differs. */
+export function refusalText(why: string): string {
+  return why.replace('another secret', 'another secret or group')
 }

@@ -5,6 +5,7 @@ import { addressText, isAddress, isLoopback } from '../../channel/membership/add
 import { clusterClockDefaults } from '../../channel/membership/cluster-clock.js'
 import { endpointKey } from '../../channel/membership/dial-book.js'
 import type { Member } from '../../channel/membership/member.js'
+import { refusalText } from '../../channel/security/refusals.js'
 import { PROTOCOL_VERSIONS } from '../../channel/wire/codec.js'
 import type { Welcome } from '../../channel/wire/messages.js'
 import type { Evidence, ProbeResponse } from './evidence.js'
@@ -49,6 +50,7 @@ const WITHOUT_MULTICAST =
 
 /** What a connection says of a server with another secret. */
 const ANOTHER_SECRET = 'has another secret'
+const SAME_KEYS = 'Give all servers the same secret and the same group: the keys are made of both'
 
 /** Says why members do not find each other. */
 export function diagnose(evidence: Evidence): Diagnosis {
@@ -68,7 +70,11 @@ export function diagnose(evidence: Evidence): Diagnosis {
   ]
   if (findings.length === 0 && others.length === 0) {
     for (const { cause, text } of multicast?.strangers ?? []) {
-      findings.push({ cause, problem: text, change: `Give all servers the same ${cause}` })
+      findings.push({
+        cause,
+        problem: text,
+        change: cause === 'secret' ? SAME_KEYS : `Give all servers the same ${cause}`,
+      })
     }
   }
   if (findings.length === 0) findings.push(...aboutCompany(evidence, self, others, welcomes))
@@ -201,14 +207,14 @@ function aboutFailure(
     const change = 'Correct the address and port'
     return { cause: 'program', problem: `At ${where} is another program, not a server of tribeline`, change }
   }
-  const guess = hasSecret ? 'does not accept the secret' : 'wants a secret, and here is none'
+  const guess = hasSecret ? 'does not accept the secret or the group' : 'wants a secret, and here is none'
   const why = refusal ?? `closes the connection. It probably ${guess}`
   const change = why.includes('certificate')
     ? 'Give all servers valid certificates, and the same authority as tls.ca'
-    : 'Give all servers the same secret and the same group: the keys are made of both'
+    : SAME_KEYS
   // Without a stated reason, all that is known is that the server has closed the connection.
   const orElse = refusal === undefined ? '. If they are the same, the server may have too many open files' : ''
-  return { cause: 'secret', problem: `The server at ${where} ${why}`, change: change + orElse }
+  return { cause: 'secret', problem: `The server at ${where} ${refusalText(why)}`, change: change + orElse }
 }
 
 /** Each one responds to the doctor. So the question is whether they know each other. */

@@ -9,6 +9,7 @@ import { ListedMembers } from '../../channel/membership/discovery/listed-members
 import { MEMBER_ID_RANDOM_BYTES, type Member, memberId } from '../../channel/membership/member.js'
 import { MulticastService } from '../../channel/membership/multicast-service.js'
 import { announcedEndpoint, ownAddress } from '../../channel/membership/own-address.js'
+import { refusalText } from '../../channel/security/refusals.js'
 import { SecureNetwork } from '../../channel/security/secure-network.js'
 import { type Ask, askOnce } from './asker.js'
 import type { Evidence, MulticastCheck, NameCheck, PortCheck, ProbeResponse, Stranger } from './evidence.js'
@@ -161,7 +162,7 @@ function secured(
     refused: (remote, why) => refusals.set(endpointKey(remote), why),
     dropped: ({ host }, why) => {
       if (why === 'another secret' || why === 'clear text') {
-        const text = `A member at ${host} has ${why === 'clear text' ? 'no secret' : why}`
+        const text = `A member at ${host} has ${why === 'clear text' ? 'no secret' : refusalText(why)}`
         strangers.set(text, { cause: 'secret', text })
       }
     },

@@ -35,7 +35,7 @@ const HEARD_MAX = 32
 const TEXT_MAX = 300
 
 /** A member that encrypts does so to one that does not, and the other way round. */
-const CLOSES = 'closes the connection, as a member with another `secret` does'
+const CLOSES = 'closes the connection, as a member with another `secret` or `group` does'
 const ENDS: { readonly [end in StreamEnd | 'protocol']: string } = {
   refused: 'refuses connections',
   timeout: 'does not answer',
@@ -44,7 +44,7 @@ const ENDS: { readonly [end in StreamEnd | 'protocol']: string } = {
   end: CLOSES,
   local: 'does not answer',
   protocol: 'speaks another protocol',
-  untrusted: 'has another `secret` or certificate',
+  untrusted: 'has another `secret`, `group` or certificate',
 }
 
 /**
