@@ -18,7 +18,7 @@ import type { MembershipService } from './membership/membership-service.js'
 import { MulticastService } from './membership/multicast-service.js'
 import { StaticService } from './membership/static-service.js'
 import { RpcChannel, type RpcHandler } from './rpc-channel.js'
-import { Refusals } from './security/refusals.js'
+import { Refusals, refusalText } from './security/refusals.js'
 import { type GroupSecurity, SecureNetwork } from './security/secure-network.js'
 import type {
   ApplicationListener,
@@ -330,7 +330,8 @@ export class Channel extends Emitter<ChannelEvents> {
       refused: (remote, why) => this.#refusals.connection(remote, why),
       dropped: (from, why) => {
         this.#refusals.count(`datagram: ${why}`)
-        if (why === 'another secret' || why === 'clear text') this.#coordinator.stranger(`${why} from ${from.host}`)
+        if (why === 'another secret' || why === 'clear text')
+          this.#coordinator.stranger(`${refusalText(why)} from ${from.host}`)
       },
     })
   }
