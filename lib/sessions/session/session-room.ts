@@ -10,6 +10,9 @@ export interface SessionRoom {
   claim(id: string, writes: AttributeWrites): void
 }
 
+/** The message of the error that {@link SessionRoom.claim} throws. */
+export const NO_ROOM = 'There is no room for a new session'
+
 const successors = processWide('successors', () => new WeakSet<Session>())
 
 /** Marks a new session that takes the place of a stored one, as after `regenerate`. It needs no further room. */

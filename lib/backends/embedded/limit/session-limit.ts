@@ -11,7 +11,7 @@ import { idIn, type Session } from '../../../sessions/session/session.js'
 import type { SessionEnvironment } from '../../../sessions/session/session-environment.js'
 import { invalidationWrites } from '../../../sessions/session/session-invalidation.js'
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
-import type { SessionRoom } from '../../../sessions/session/session-room.js'
+import { NO_ROOM, type SessionRoom } from '../../../sessions/session/session-room.js'
 import { AnonymousSessions } from './anonymous-sessions.js'
 import type { Limits, SessionLimitOptions } from './limit-options.js'
 import { type Room, RoomNotices } from './room-notices.js'
@@ -77,7 +77,7 @@ export class SessionLimit implements SessionRoom {
     const full = crowded.find(owner => (owner === name ? this.#room() : this.#notices.of(owner)) === 'full')
     if (full !== undefined) {
       this.#warn(full)
-      throw new SessionUnavailableError('There is no room for a new session')
+      throw new SessionUnavailableError(NO_ROOM)
     }
     const bytes = Math.min(bytesOf(writes), RECORD_BYTES_MAX)
     const relieved = crowded.includes(name) ? this.#evict(bytes) : []
