@@ -3,6 +3,7 @@ import { type Cluster, createCluster } from '../../lib/index.js'
 import { type ChannelFaults, faultInterceptor, SimCluster, SimRandom } from '../../lib/testing/index.js'
 import type { Admitted } from '../../lib/web/http/requests/admission.js'
 import { ALL_SEEN, type Unseen } from '../../lib/web/http/requests/read-your-writes.js'
+import { outcomesOf } from '../../lib/web/http/requests/request-outcomes.js'
 import { SessionGate } from '../../lib/web/http/requests/session-gate.js'
 import { SessionHttpStats } from '../../lib/web/http/requests/session-http-stats.js'
 import { gateRequest } from '../helpers/gate-request.js'
@@ -91,6 +92,8 @@ test('lost and late messages: who reads less than was written is told so', async
     }
     waits += tour.stats.waits
     stale += tour.stats.stale
+    const counted = NAMES.reduce((sum, name) => sum + outcomesOf(tour.sim.node(name).cluster.sessions).stale, 0)
+    t.is(counted, tour.stats.stale)
     t.is(tour.stats.refusedTokens, 0)
   }
   t.true(waits > 100 && stale > 10, `${waits} waits, ${stale} stale`)

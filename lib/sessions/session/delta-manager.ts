@@ -13,9 +13,11 @@ import { isHexId } from '../contract/hex-ids.js'
 import type { SessionBackend, SessionState } from '../contract/session-backend.js'
 import { type SessionIndex, scanAll } from '../contract/session-index.js'
 import type { ForeignCookie } from '../contract/topology.js'
+import type { AckLatency } from './ack-latency.js'
 import { AttributeScope } from './attribute-scope.js'
 import type { CommitOptions } from './delta-manager-options.js'
 import { checkOverride, type DeltaManagerOptions, resolveDeltaManagerOptions } from './delta-manager-options.js'
+import { codeOf, debug, traceFailedCommit } from './diagnostics.js'
 import { IdChanges } from './id-changes.js'
 import type { IdIndex } from './id-index.js'
 import type { Lineages } from './lineages.js'
@@ -77,6 +79,8 @@ export interface DeltaManagerDeps extends SessionEnvironment {
   readonly hasQuorum?: (() => boolean) | undefined
   /** Called with the digest of a session id that this member has replaced. Other members pass it to `noteFormer`. */
   readonly replaced?: (digest: string) => void
+  /** Default: acknowledgements are not timed. */
+  readonly latency?: AckLatency
   /** Default: a logout ends only its own session. */
   readonly lineages?: Lineages
   /** The highest value of the option `copies`. Default: there is none. */
@@ -144,6 +148,7 @@ export class DeltaManager implements SessionManager {
       copiesMax: deps.copiesMax,
       stored: deps.stored,
       room: deps.room,
+      latency: deps.latency,
       lineages: deps.lineages,
       needsCopies: deps.hasQuorum !== undefined,
       isEvicted: ({ id }) => !this.#backend.hasAllLocally && this.#backend.stateOf(id) !== 'absent',
@@ -314,12 +319,14 @@ export class DeltaManager implements SessionManager {
     warnOfUnknown(options, VIEW_NAMES)
     // The owners may know of a logout that has not reached this member's copy yet.
     const state = this.#backend.hasAllLocally ? 'current' : this.#backend.stateOf(id)
-    if (state === 'absent' || state === 'unavailable') return undefined
+    if (state === 'absent') return notFound('its owners do not have it')
+    if (state === 'unavailable') return notFound('it is not loaded on this member')
     const session = this.#view(id, options)
-    if (session === undefined || this.#hasExpired(session)) return undefined
+    if (session === undefined) return notFound('the id is unknown')
+    if (this.#hasExpired(session)) return notFound('it has expired')
     const key = session.key as RecordKey
     if (session.endsInMs === 0) return this.#end(key, 'expired')
-    if (this.#deps.lineages?.isEnding(key) === true) return undefined
+    if (this.#deps.lineages?.isEnding(key) === true) return notFound('a logout is ending it')
     if (this.#idChanges.isInConflict(key)) {
       warn('TRIBELINE_ID_CONFLICT', ID_CONFLICT)
       return this.#end(key, undefined)
@@ -344,7 +351,13 @@ export class DeltaManager implements SessionManager {
   }
 
   commit(view: Session, options: CommitOptions = {}): Promise<SendReceipt> | undefined {
-    return this.#writer.commit(sessionBehind(view), options)
+    try {
+      return this.#writer.commit(sessionBehind(view), options)
+    } catch (error) {
+      debug('commit failed: %s', codeOf(error))
+      traceFailedCommit(error)
+      throw error
+    }
   }
 
   invalidate(view: Session, options: InvalidateOptions = {}): Promise<SendReceipt> | undefined {
@@ -473,6 +486,10 @@ export class DeltaManager implements SessionManager {
     this.#deps.store.invalidate(key, {}, invalidationWrites(why))
     this.#count.committed++
   }
+}
+
+function notFound(why: string): undefined {
+  if (debug.enabled) debug('session not found: %s', why)
 }
 
 function writesOf(tokens: readonly string[]): SeenDot[] {

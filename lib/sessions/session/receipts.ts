@@ -4,6 +4,7 @@ import { SendError } from '../../channel/send-error.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import type { WriteOptions } from '../../replication/model/record-store.js'
 import type { StoredReceipt } from '../../replication/stored-writes.js'
+import type { AckLatency } from './ack-latency.js'
 import { type CommitOptions, checkOverride, type DeltaManagerOptions } from './delta-manager-options.js'
 
 /** How writes are acknowledged by default. */
@@ -34,6 +35,7 @@ interface ReceiptDeps {
   readonly stored?: StoredReceipt | undefined
   /** Whether a write that is short of copies counts as lost. Default: false. */
   readonly needsCopies?: boolean
+  readonly latency?: AckLatency | undefined
 }
 
 /**
@@ -56,6 +58,10 @@ export class Receipts<Subject> {
     this.#fellShort = fellShort
     this.#deps = deps
     checkAck(options.ack, deps, 'sessions.')
+  }
+
+  get latency(): AckLatency | undefined {
+    return this.#deps.latency
   }
 
   /** Returns the options for a write, which also receive its receipt. Throws an InvalidOptionError. */
@@ -159,8 +165,10 @@ export class PendingReceipt<Subject> implements Required<Omit<WriteOptions, 'ove
   /** A method of its own, because V8 allocates memory for its functions on every call. */
   #promised(known: SendReceipt | undefined): Promise<SendReceipt> {
     const receipts = this.#receipts
+    const startMs = known === undefined ? receipts.latency?.start() : undefined
     const promise = new Promise<SendReceipt>((resolve, reject) => {
       const waiting = (receipt: SendReceipt): void => {
+        if (startMs !== undefined) receipts.latency?.end(startMs)
         if (!this.#isLost && receipts.isGood(receipt)) return resolve(receipt)
         // A caller that ignores the promise gets the event `shortfall`. The rejection must not end the process.
         promise.catch(() => {})

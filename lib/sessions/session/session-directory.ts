@@ -3,6 +3,7 @@ import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange, RecordStore } from '../../replication/model/record-store.js'
 import { compareStamps } from '../../replication/model/stamp.js'
 import type { AttributeScope } from './attribute-scope.js'
+import { debug } from './diagnostics.js'
 import { digestOf, FORMER_ID, FormerIds } from './former-ids.js'
 import { IdIndex } from './id-index.js'
 import type { LocalAttributes } from './local-attributes.js'
@@ -112,6 +113,7 @@ export class SessionDirectory {
     emits: boolean,
   ): void {
     this.#deps.count[reason]++
+    if (debug.enabled) debug('session ended: %s (%s)', reason, cause)
     if (!emits || !this.emitter.hears('destroyed')) return
     const decode = (): ReadonlyMap<string, unknown> => this.#decodeAll(before ?? new Map())
     let attributes: ReadonlyMap<string, unknown> | undefined

@@ -8,8 +8,10 @@ import type { RecordKey } from '../../replication/model/record-key.js'
 import type { IssuedDelta, RecordStore } from '../../replication/model/record-store.js'
 import type { Freshness } from '../../replication/repair/stall-fence.js'
 import type { StoredReceipt } from '../../replication/stored-writes.js'
+import type { AckLatency } from './ack-latency.js'
 import { isAttribute } from './attribute-scope.js'
 import { COMMIT_NAMES, type CommitOptions, checkOverride, type DeltaManagerOptions } from './delta-manager-options.js'
+import { debug, traceCommit } from './diagnostics.js'
 import { LargeAttributes } from './large-attributes.js'
 import type { Lineages } from './lineages.js'
 import { Loan } from './loan.js'
@@ -38,6 +40,7 @@ interface SessionWriterDeps {
   readonly lineages: Lineages | undefined
   /** See `ReceiptDeps`. */
   readonly needsCopies: boolean
+  readonly latency: AckLatency | undefined
   readonly directory: SessionDirectory
   readonly count: SessionCounters
   /** Selects the values that are not replicated. Undefined: all are. */
@@ -60,6 +63,7 @@ export class SessionWriter {
     this.#deps = deps
     const emit = (receipt: SendReceipt, session: Session, isLost: boolean): void => {
       count.shortfalls++
+      if (debug.enabled) debugShortfall(receipt, isLost)
       if (isLost) session.wrote(undefined, 0)
       directory.emitter.emit('shortfall', { id: session.id, receipt })
     }
@@ -204,6 +208,7 @@ export class SessionWriter {
   #discarded(session: Session, stored: Iterable<string>): undefined {
     const { count, directory } = this.#deps
     count.discarded++
+    debug('changes discarded: the session has ended, or the client has another one')
     const names = session.pendingDelta.scope.names(stored)
     directory.emitter.emit('discarded', { id: session.id, names })
   }
@@ -224,9 +229,15 @@ export class SessionWriter {
     issued: IssuedDelta | undefined,
     send: PendingReceipt<Session>,
   ): Promise<SendReceipt> | undefined {
-    if (issued === undefined) return this.#deps.isEvicted(session) ? unavailable() : undefined
+    if (issued === undefined) return this.#deps.isEvicted(session) ? traceCommit(unavailable(), 0) : undefined
     session.wrote(issued.dot, issued.bytes)
     this.#deps.count.committed++
-    return send.promise()
+    if (debug.enabled) debug('write of %d bytes sent (ack: %s, copies: %s)', issued.bytes, send.ack, send.copies)
+    return traceCommit(send.promise(), issued.bytes)
   }
+}
+
+function debugShortfall({ applied, wanted, faulty }: SendReceipt, isLost: boolean): void {
+  const faults = faulty.map(({ member, reason }) => `${member.name}: ${reason}`)
+  debug('write %s: applied by %d of %d members %j', isLost ? 'failed' : 'has too few copies', applied, wanted, faults)
 }

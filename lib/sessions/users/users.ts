@@ -14,6 +14,7 @@ import type { StoredReceipt } from '../../replication/stored-writes.js'
 import { PAGE_MAX, type SessionIndex } from '../contract/session-index.js'
 import type { Ownership } from '../contract/topology.js'
 import { COMMIT_NAMES, type CommitOptions } from '../session/delta-manager-options.js'
+import { debug } from '../session/diagnostics.js'
 import { checkPrincipal, checkRoles, ROLES, readRoles } from '../session/principal.js'
 import { type ReceiptOptions, Receipts } from '../session/receipts.js'
 import { SafeEmitter } from '../session/safe-emitter.js'
@@ -416,6 +417,7 @@ export class Users {
   }
 
   #emitEnded(principal: string, why: SessionWhy, { cause, before }: RecordChange): void {
+    if (debug.enabled) debug('login ended: %s (%s)', why, cause)
     if (!this.#emitter.hears('ended')) return
     this.#emitter.emit('ended', { principal, id: idIn(before) ?? '', why, cause })
   }

@@ -10,6 +10,7 @@ import { type IdSigner, idSigner } from '../cookies/id-signer.js'
 import type { SentCookies } from '../cookies/session-cookie.js'
 import { type Admission, type GateRequest, SKIP } from '../requests/admission.js'
 import type { SeenChange } from '../requests/read-your-writes.js'
+import { debug } from '../requests/request-outcomes.js'
 import { NONE, SessionGate } from '../requests/session-gate.js'
 import type { ClusterSessionOptions } from '../requests/session-options.js'
 import { COOKIE, onSharedClock, sameButExpiry, storedCookieOf } from '../stores/stored-cookie.js'
@@ -77,7 +78,9 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
   override admit(client: Client): Admission | Promise<Admission> {
     this.chooseCookie(client)
     const path = this.#cookieOptions(client)?.path
-    return !path || path === '/' || client.url.startsWith(path) ? super.admit(client) : SKIP
+    if (!path || path === '/' || client.url.startsWith(path)) return super.admit(client)
+    if (debug.enabled) debug('no session: cookie.path excludes the request')
+    return SKIP
   }
 
   /** Calls the option `cookie` if it is a function. Its errors are thrown here, and not while the headers are written. */
@@ -147,7 +150,10 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
     // If another request has given the session a new id, only that request's client may learn it.
     if ((!sendsId && !sendsRoute) || !session.isValid || session.isRenamed) return NONE
     const cookie = this.cookieOf(session, client)
-    if (cookie.secure && !client.isSecure) return NONE
+    if (cookie.secure && !client.isSecure) {
+      debug('cookie not sent: cookie.secure is set, but the request is not HTTPS. Behind a proxy, set trust proxy')
+      return NONE
+    }
     const { endsInMs = Infinity } = session
     if (Number(cookie.originalMaxAge) > endsInMs) cookie.maxAge = endsInMs
     const end = attributeText(cookie)

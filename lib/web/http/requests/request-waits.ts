@@ -1,4 +1,6 @@
+import { SessionUnavailableError } from '../../../base/errors.js'
 import { steadyMs } from '../../../base/runtime/node-clock.js'
+import { type EndTrace, traceLoad } from '../../../sessions/session/diagnostics.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
 import { NONE_SEEN, type SeenCookies } from '../cookies/seen-cookie.js'
@@ -7,6 +9,7 @@ import { type Admission, type Admitted, PROCEED } from './admission.js'
 import { untilFresh } from './after-wait.js'
 import { ALL_SEEN, type ReadYourWrites, type Unseen } from './read-your-writes.js'
 import { UNAVAILABLE } from './refusal.js'
+import { countStale, countUnavailable, type UnavailableCause } from './request-outcomes.js'
 import type { SessionAccess } from './session-access.js'
 import type { SessionHttpStats } from './session-http-stats.js'
 
@@ -36,6 +39,13 @@ export class RequestWaits {
 
   /** Returns no promise if there is nothing to wait for. Never rejects. `header`: the request's `Cookie` header. */
   admit(header: string | undefined): Admission | Promise<Admission> {
+    const endTrace = traceLoad(this.#deps.loader === 'gate' ? 'middleware' : 'routeCookie')
+    const admission = this.#admit(header)
+    if (endTrace !== undefined) endWith(admission, endTrace)
+    return admission
+  }
+
+  #admit(header: string | undefined): Admission | Promise<Admission> {
     const { readYourWrites, sessions, stats } = this.#deps
     stats.requests++
     const seen = readYourWrites?.cookie.read(header) ?? NONE_SEEN
@@ -51,20 +61,23 @@ export class RequestWaits {
     { lacking, refused }: Unseen = ALL_SEEN,
   ): Promise<Admission> {
     const { readYourWrites, sessions, stats } = this.#deps
-    if (sessions.isStopped === true) return this.unavailable()
+    if (sessions.isStopped === true) return this.unavailable('stopped')
     const beganMs = steadyMs()
     if (sessions.whenFresh() !== undefined) stats.waits++
     const wasFresh = await untilFresh(sessions)
     const isStale = wasFresh && (await readYourWrites?.catchUp(lacking, readYourWrites.awaited(seen))) === false
     const isFresh = wasFresh && (await untilFresh(sessions))
     stats.waitMs += Math.max(0, steadyMs() - beganMs)
-    if (!isFresh || readYourWrites?.awaited(seen) !== undefined) return this.unavailable()
+    if (!isFresh) return this.unavailable('stalled')
+    if (readYourWrites?.awaited(seen) !== undefined) return this.unavailable('missing_write')
     if (isStale) stats.stale++
-    return await this.#load(header, seen, {
+    const admission = await this.#load(header, seen, {
       kind: 'proceed',
       unseen: { lacking: isStale ? lacking : ALL_SEEN.lacking, refused },
       isStale,
     })
+    if (isStale && admission.kind === 'proceed') countStale(sessions)
+    return admission
   }
 
   #load(header: string | undefined, seen: SeenCookies, admitted: Admitted): Admission | Promise<Admission> {
@@ -94,7 +107,9 @@ export class RequestWaits {
     const open = (isStale: boolean): Admission | Promise<Admission> => {
       for (const id of ids) {
         const loaded = this.#deps.open(id)
-        if (loaded !== undefined) return { loaded, ...admitted, isStale }
+        if (loaded === undefined) continue
+        if (isStale && !admitted.isStale) countStale(this.#deps.sessions)
+        return { loaded, ...admitted, isStale }
       }
       if (!ids.some(id => this.#deps.access.isUnknown(id))) return admitted
       return loadsLeft > 1 ? this.#loadIds(ids, tokens, admitted, loadsLeft - 1) : this.unavailable()
@@ -109,8 +124,14 @@ export class RequestWaits {
     })
   }
 
-  unavailable(): Admission {
+  unavailable(symptom: UnavailableCause = 'read_failed'): Admission {
+    countUnavailable(this.#deps.sessions, symptom)
     this.#deps.stats.unavailable = (this.#deps.stats.unavailable ?? 0) + 1
     return { kind: 'unavailable', ...UNAVAILABLE }
   }
+}
+
+function endWith(admission: Admission | Promise<Admission>, endTrace: EndTrace): void {
+  if (admission instanceof Promise) void admission.then(decided => endWith(decided, endTrace))
+  else endTrace(admission.kind === 'unavailable' ? new SessionUnavailableError() : undefined)
 }

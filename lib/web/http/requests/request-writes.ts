@@ -30,7 +30,7 @@ export class RequestWrites {
   #countedBytes = 0
   /** Writes that were not acknowledged at once. Not a list, because the request of a WebSocket can write without end. */
   #receipts: Promise<unknown> | undefined
-  #isLost = false
+  #lostBy: unknown
   /** Logins and logouts that are not decided yet. The response waits, because its cookies depend on them. */
   #pending: readonly Promise<void>[] = NOTHING_PENDING
   /** Whether the request gave up waiting for this member to catch up. Its response does not wait for that again. */
@@ -48,7 +48,12 @@ export class RequestWrites {
 
   /** Whether no member has stored one of the writes, so that the response must not say that it was stored. */
   get isLost(): boolean {
-    return this.#isLost
+    return this.#lostBy !== undefined
+  }
+
+  /** The error of the first such write. */
+  get lostBy(): unknown {
+    return this.#lostBy
   }
 
   get isAwaitingReceipts(): boolean {
@@ -69,7 +74,7 @@ export class RequestWrites {
     if (isAtOnce(receipt)) return receipt
     this.awaitToo(
       receipt.catch(error => {
-        if (isTemporary(error)) this.#isLost = true
+        if (isTemporary(error)) this.#lostBy ??= error
       }),
     )
     return receipt

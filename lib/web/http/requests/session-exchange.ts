@@ -8,6 +8,7 @@ import { type Admission, type Admitted, type GateRequest, PROCEED } from './admi
 import { pausedTooOften, untilFresh } from './after-wait.js'
 import { principalIn } from './derived-logins.js'
 import { type OwnResponse, refusalOf, replaces, UNAVAILABLE } from './refusal.js'
+import { countStale, countUnavailable, debug } from './request-outcomes.js'
 import { hasChanges, RequestWrites } from './request-writes.js'
 import { ResponseCookies } from './response-cookies.js'
 import { endUse, type RunningUse, startUse, touchInTime } from './running-accesses.js'
@@ -42,6 +43,9 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
   #viewed: { readonly view: ViewOptions | undefined } | undefined
   /** Set if a commit has failed. */
   #refusal: OwnResponse | undefined
+  #refusedBy: unknown
+  /** Adapters ask for the refusal several times. */
+  #isRefusalCounted = false
   #isClosed = false
   /** Whether the response waits for its cookies. It looks as if its headers were sent, but they are not. */
   #awaitsCookies = false
@@ -102,6 +106,7 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
     const { id } = this.cookies.sent
     const { gate } = this
     if (signOn.isLate && this.#admitted.unseen.lacking.length === 0) gate.stats.stale++
+    if (signOn.isLate && !this.#admitted.isStale) countStale(gate.sessions)
     try {
       const joins = !this.stale && this.view?.readOnly !== true
       if (joins || signOn.asksAlways)
@@ -137,6 +142,7 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
     let session = gate.find(this.cookies.sent, this.request, view)
     if (session !== undefined) this.use(session)
     else if (loaded !== undefined && gate.access.isUnknown(loaded.id)) session = loaded
+    else if (debug.enabled) debug('no session: %s', gate.whyNotFound(this.cookies.sent, this.#header))
     this.cookies.foundPrincipal = session && principalIn(session)
     if (view?.readOnly === true) session?.freeze()
     if (session !== undefined) this.signOn?.hideUnapproved(session)
@@ -213,6 +219,7 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
 
   protected refuse(error: unknown): void {
     this.#refusal = refusalOf(error)
+    this.#refusedBy = error
     this.gate.report(error, this.request)
   }
 
@@ -284,6 +291,10 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
   refusal(status: number): OwnResponse | undefined {
     const refusal = this.writes.isLost ? UNAVAILABLE : this.#refusal
     if (refusal === undefined) return undefined
+    if (refusal.status === 503 && !this.#isRefusalCounted) {
+      this.#isRefusalCounted = true
+      countUnavailable(this.gate.sessions, 'write_failed', this.writes.lostBy ?? this.#refusedBy)
+    }
     this.#isClosed = true
     return replaces(refusal, status) ? refusal : undefined
   }

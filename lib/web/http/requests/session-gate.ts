@@ -7,6 +7,7 @@ import { checkCopies } from '../../../sessions/session/receipts.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { CreateSessionOptions, SessionManager, ViewOptions } from '../../../sessions/session/session-manager.js'
 import { BetterRoute } from '../cookies/better-route.js'
+import { cookiesIn } from '../cookies/cookie-header.js'
 import { cookieMaxAge, hasOwnMaxAge, lifetimeSeconds } from '../cookies/cookie-lifetime.js'
 import { checkPrefix, type SessionCookieOptions } from '../cookies/cookie-options.js'
 import type { IdSigner } from '../cookies/id-signer.js'
@@ -26,6 +27,7 @@ import { type AfterStart, gateAfterStart, type WithLazyCluster } from './after-s
 import { DerivedLogins } from './derived-logins.js'
 import { ReadYourWrites, type SeenChange, type Unseen } from './read-your-writes.js'
 import { warnNotStored } from './refusal.js'
+import { debug } from './request-outcomes.js'
 import { isNamed, matches, pathOf } from './request-test.js'
 import { RequestWaits } from './request-waits.js'
 import { SessionAccess } from './session-access.js'
@@ -143,7 +145,10 @@ export class SessionGate<R> {
 
   /** Decides what happens to a request; see {@link RequestWaits}. Returns no promise if there is nothing to wait for. Never rejects. */
   admit(request: GateRequest<R>): Admission | Promise<Admission> {
-    if (!this.covers(request)) return SKIP
+    if (!this.covers(request)) {
+      if (debug.enabled) debug('no session: the option filter or cookie.path excludes the request')
+      return SKIP
+    }
     const header = request.header('cookie')
     const away =
       this.#betterRoute?.redirects === true && isPageRequest(request) ? this.#awayCookies(header, request) : undefined
@@ -193,6 +198,15 @@ export class SessionGate<R> {
     if (session === undefined) return undefined
     this.reportMove(sent, req)
     return session
+  }
+
+  /** Why {@link find} has no session for a request with this `Cookie` header. */
+  whyNotFound({ id }: SentCookies, header = ''): string {
+    const { name } = this.cookie
+    if (id !== undefined)
+      return this.access.isFormerId(id) ? 'its id has just been replaced' : 'it has ended or is unknown'
+    if (cookiesIn(header, `${name}=`).length === 0) return `the request has no cookie ${name}`
+    return `the cookie ${name} is malformed, or signed with another secret`
   }
 
   /** The session with this id, if this gate's cookie may open it. */

@@ -1,4 +1,5 @@
 import { callWhenFresh } from '../../../replication/repair/fresh-waits.js'
+import { traceLoad } from '../../../sessions/session/diagnostics.js'
 import { isAtOnce } from '../../../sessions/session/receipts.js'
 import { startFailed } from '../requests/after-start.js'
 import { callAfter, pausedTooOften, waitForFresh } from '../requests/after-wait.js'
@@ -30,6 +31,23 @@ export function respond<T>(
       )
     } else succeed(callback, result)
   })
+}
+
+/** As {@link respond}, for the call by which a session library loads the session of a request. */
+export function respondToGet<T>(
+  stored: StoredSessions<never>,
+  sid: string,
+  callback: Callback<[T?]> | undefined,
+  find: () => T,
+): void {
+  if (callback === undefined) return respond(stored, { sid }, callback, find)
+  const endTrace = traceLoad('store')
+  const loaded: Callback<[T?]> = (error, ...found) => {
+    if (error) stored.countFailure('read_failed', error)
+    endTrace?.(error)
+    callback(error, ...found)
+  }
+  respond(stored, { sid }, loaded, find)
 }
 
 function succeed<T>(callback: Callback<[T?]> | undefined, result: T): void {

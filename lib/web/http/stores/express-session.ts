@@ -10,7 +10,7 @@ import type { Session } from '../../../sessions/session/session.js'
 import { nodeResponseOf } from '../requests/node-hooks.js'
 import { urlOf } from '../requests/node-request.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
-import { type Callback, respond, settle } from './callbacks.js'
+import { type Callback, respond, respondToGet, settle } from './callbacks.js'
 import { saveEarly } from './early-save.js'
 import { guarded, guardResponse } from './response-guard.js'
 import { visitOf } from './store-visit.js'
@@ -74,7 +74,7 @@ export class TribelineStore extends Store {
       return view === undefined ? null : this.#load(view)
     }
     // MemoryStore also waits for the next turn. Handling requests together costs a tenth less CPU for each.
-    nextTurn(() => respond(this.#stored, { sid }, callback, find))
+    nextTurn(() => respondToGet(this.#stored, sid, callback, find))
   }
 
   override set(sid: string, data: SessionData, callback?: Callback<[]>): void {
@@ -82,7 +82,7 @@ export class TribelineStore extends Store {
     const req = requestOf(data)
     // A session object without a view is new, so no other member can have it.
     const needed = base === undefined && req !== undefined ? undefined : { sid, view: base }
-    settle(this.#stored, needed, guarded([nodeResponseOf(req)], callback), () => {
+    settle(this.#stored, needed, guarded(this.#stored, [nodeResponseOf(req)], callback), () => {
       const cookie = this.#stored.cookieFrom(data?.cookie, true)
       const { view, receipt } = this.#stored.save(sid, data as never as StoredData, cookie, {
         base,
@@ -98,7 +98,7 @@ export class TribelineStore extends Store {
     // express-session does not say which request calls. But it has taken the session from that request.
     const responses = this.#stored.responsesOf(sid).filter(({ req }) => !(req as { session?: object }).session)
     for (const res of responses) this.#guardChange(res)
-    settle(this.#stored, { sid }, guarded(responses, callback), () => this.#stored.end(sid))
+    settle(this.#stored, { sid }, guarded(this.#stored, responses, callback), () => this.#stored.end(sid))
   }
 
   /** Names the write that ended a session, for `SessionManager.whenCaughtUp`. The last 1,000 are remembered. */
@@ -162,7 +162,7 @@ export class TribelineStore extends Store {
     // The session of a new visitor is stored nowhere. Loading it would fail while one of its owners hangs.
     if (req.session && viewOf(req.session) === undefined) return generate(null)
     visitOf(req).isRegenerated = viewOf(req.session) !== undefined
-    this.destroy(req.sessionID, guarded([nodeResponseOf(req)], generate))
+    this.destroy(req.sessionID, guarded(this.#stored, [nodeResponseOf(req)], generate))
   }
 
   /** Keeps the response of a request from reporting a change that is not stored, and its cookie from shared caches. Returns it. */

@@ -11,7 +11,7 @@ import { holdReply } from '../requests/held-reply.js'
 import { isResponseOver } from '../requests/held-response.js'
 import { nodeResponseOf } from '../requests/node-hooks.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
-import { type Callback, respond, settle } from './callbacks.js'
+import { type Callback, respondToGet, settle } from './callbacks.js'
 import {
   anyKeyInCookie,
   carriedBy,
@@ -190,7 +190,7 @@ export class FastifySessionStore {
 
   // biome-ignore lint/suspicious/noExplicitAny: to fit the library's type of a session, which applications extend.
   get(sid: string, callback?: Callback<[data?: any]>): void {
-    respond(this.#stored, { sid }, callback, () => {
+    respondToGet(this.#stored, sid, callback, () => {
       const view = this.#stored.findLoaded(sid)
       if (view === undefined) {
         missedKeys.set(sid, true)
@@ -275,7 +275,7 @@ export class FastifySessionStore {
       }
       return ended === undefined || isAtOnce(ended) ? receipt : Promise.all([ended, receipt])
     }
-    const done = guarded([res], callback)
+    const done = guarded(this.#stored, [res], callback)
     // The reply is held only if `settle` does not call back at once.
     let release = (send: () => void): void => send()
     let isDone = false
@@ -304,7 +304,7 @@ export class FastifySessionStore {
       isLogout ||= (request as StoreRequest).session?.sessionStoreId !== undefined
     }
     let succession: Succession | undefined
-    const done = guarded(responses, callback)
+    const done = guarded(this.#stored, responses, callback)
     const ended: Callback<[]> = error => this.#offer(succession, () => done?.(error))
     settle(this.#stored, { sid }, ended, () => {
       // From 11.2 on, applications rely on `destroy` to end a session that another request has regenerated.

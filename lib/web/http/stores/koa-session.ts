@@ -1,6 +1,8 @@
 import type { Context } from 'koa'
+import { traceLoad } from '../../../sessions/session/diagnostics.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { pausedTooOften, untilFresh } from '../requests/after-wait.js'
+import { debug } from '../requests/request-outcomes.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
 import { settle } from './callbacks.js'
 import { guarded } from './response-guard.js'
@@ -61,10 +63,19 @@ export class KoaSessionStore {
     // Only what runs before the first `await` is in the context of the request.
     if (ctx !== undefined && visit.arrival === undefined)
       noteOwnEnds(this.#stored, visit, this.#stored.mayHavePrincipal(key) ? () => visit.views?.get(key) : undefined)
-    if (this.#stored.start.now === undefined) await this.#stored.start.wait()
-    if (!(await untilFresh(this.#stored.sessions))) throw pausedTooOften()
-    await this.#stored.load(key)
-    const view = this.#stored.findLoaded(key)
+    const endTrace = traceLoad('store')
+    let view: Session | undefined
+    try {
+      if (this.#stored.start.now === undefined) await this.#stored.start.wait()
+      if (!(await untilFresh(this.#stored.sessions))) throw pausedTooOften()
+      await this.#stored.load(key)
+      view = this.#stored.findLoaded(key)
+    } catch (error) {
+      this.#stored.countFailure('read_failed', error)
+      endTrace?.(error)
+      throw error
+    }
+    endTrace?.()
     this.#stored.arrive(visit, key, view)
     if (view === undefined) return undefined
     remember(visit, key, view)
@@ -85,6 +96,8 @@ export class KoaSessionStore {
     const visit = visitIn(ctx)
     const base = this.#stored.baseOf(visit.views?.get(key), key)
     const { res } = (ctx ?? {}) as Partial<Context>
+    // Without a valid cookie, koa-session does not call `get`.
+    if (visit.arrival === undefined && debug.enabled) debug('no session: koa-session has found no valid cookie')
     // A session that this request did not load is new, so no other member can have it.
     const needed = base !== undefined || ctx === undefined ? { sid: key, view: base } : undefined
     this.#stored.guardCookie(res, key, base)
@@ -140,7 +153,7 @@ export class KoaSessionStore {
       settle(
         this.#stored,
         needed,
-        guarded([ctx?.res], error => (error ? reject(error) : resolve())),
+        guarded(this.#stored, [ctx?.res], error => (error ? reject(error) : resolve())),
         work,
       )
     })

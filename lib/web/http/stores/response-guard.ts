@@ -36,6 +36,7 @@ const GUARD = Symbol('guard')
  * applications ignore the error of `destroy`.
  */
 export function guarded(
+  stored: { countFailure(symptom: 'write_failed', error: unknown): boolean },
   responses: readonly (ServerResponse | undefined)[],
   callback: Callback | undefined,
 ): Callback | undefined {
@@ -43,7 +44,10 @@ export function guarded(
   for (const res of responses) if (res !== undefined && !isResponseOver(res)) held.push(guardOf(res).hold())
   if (held.length === 0) return callback
   return error => {
-    for (const guard of held) guard.settle(error)
+    for (const guard of held) {
+      if (error) guard.isCounted ||= stored.countFailure('write_failed', error)
+      guard.settle(error)
+    }
     try {
       callback?.(error)
     } finally {
@@ -99,6 +103,8 @@ class ResponseGuard {
   waiting: (() => void)[] | undefined
   cookies: readonly GuardedCookie[] = []
   getChange: GetChange | undefined
+  /** A request counts as one 503, however many of its writes fail. */
+  isCounted = false
   readonly #res: ServerResponse
   #pending = 0
   #uncork: (() => void) | undefined

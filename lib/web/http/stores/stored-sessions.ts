@@ -19,9 +19,11 @@ import type { Session } from '../../../sessions/session/session.js'
 import type { CreateSessionOptions, SessionManager, ViewOptions } from '../../../sessions/session/session-manager.js'
 import { MAX_INTERVAL_SECONDS } from '../../../sessions/session/session-numbers.js'
 import { markSuccessor } from '../../../sessions/session/session-room.js'
+import { isTemporary } from '../../../sessions/session/temporary.js'
 import { keepFromUnsigned } from '../cookies/tomcat-cookie.js'
 import { AfterStart, startFailed } from '../requests/after-start.js'
 import { DerivedLogins, PRINCIPAL_OF, type PrincipalOf } from '../requests/derived-logins.js'
+import { countStale, countUnavailable, debug, type UnavailableCause } from '../requests/request-outcomes.js'
 import { isNamed, REQUEST_TEST, type RequestTest } from '../requests/request-test.js'
 import { responsesUsing, viewInUse } from '../requests/running-accesses.js'
 import { SessionAccess } from '../requests/session-access.js'
@@ -248,8 +250,17 @@ export class StoredSessions<R = never> {
     if (typeof sid !== 'string' || (view !== undefined && this.#access.isCached(view))) return undefined
     const visit = callingVisit()
     return this.#access.load(this.idOf(sid), visit?.tokens)?.then(result => {
-      if (visit !== undefined && result === 'stale') visit.isStale = true
+      if (result !== 'stale') return
+      if (view === undefined && visit?.isStale !== true) countStale(this.sessions)
+      if (visit !== undefined) visit.isStale = true
     })
+  }
+
+  /** Counts the error of a request if it stands for status 503. Returns whether it does. */
+  countFailure(symptom: UnavailableCause, error: unknown): boolean {
+    if (!isTemporary(error)) return false
+    if (this.start.now !== undefined) countUnavailable(this.sessions, symptom, error)
+    return true
   }
 
   /**
@@ -297,6 +308,8 @@ export class StoredSessions<R = never> {
   /** Call it when a request gets its session. `sentId`: the id in its cookie, if that has a valid signature. `view`: what was found. */
   arrive(visit: StoreVisit, sentId: string | undefined, view: Session | undefined): void {
     if (visit.arrival !== undefined) return
+    if (view === undefined && debug.enabled)
+      debug('no session: %s', sentId ? 'it has ended or is unknown' : 'the session library has found no valid cookie')
     const [principal, user] = [view?.principal, view && this.logins.namedIn(view.pendingDelta)]
     visit.arrival = { atMs: this.#changes?.now() ?? 0, sentId, principal, user }
   }

@@ -105,7 +105,11 @@ export class Succession {
       // Its first write can still be waiting for `maxSessions`.
       if (view.key === undefined && view.isValid) return view.setReserved(LINEAGE, lineage)
       // The response does not fail with this write, because the old session is gone and the client needs the new cookie.
-      this.#joinUntil(lineages.cookies.now() + RECENT_MS, { sid, view, kept, lineage }, guarded([res], undefined))
+      this.#joinUntil(
+        lineages.cookies.now() + RECENT_MS,
+        { sid, view, kept, lineage },
+        guarded(this.#stored, [res], undefined),
+      )
     })
   }
 

@@ -1,0 +1,64 @@
+import debugging from 'debug'
+import { SessionOvertakenError } from '../../../base/errors.js'
+import { processWide } from '../../../base/library-copies.js'
+import type { SessionManager } from '../../../sessions/session/session-manager.js'
+import { NO_ROOM } from '../../../sessions/session/session-room.js'
+
+/** Never pass it a cookie value or a URL, which can contain a session id. On a hot path, check `debug.enabled` first. */
+export const debug: debugging.Debugger = debugging('tribeline:web')
+
+const CAUSES = {
+  stopped: 'this member has left the cluster',
+  no_quorum: 'this member has no quorum',
+  stalled: 'this member was paused and has not caught up',
+  missing_write: "the client's last login, logout or new session has not reached this member",
+  full: 'there is no room for a new session',
+  conflict: 'another member changed the same attributes while this one was paused',
+  read_failed: 'the session could not be loaded',
+  write_failed: 'the change could not be stored',
+} as const
+
+/** Why a request gets status 503. */
+export type UnavailableCause = keyof typeof CAUSES
+
+/** The requests that did not get a current session, in all middleware and stores of one member. */
+export interface RequestOutcomes {
+  /** Requests that failed with status 503, by cause. */
+  readonly unavailable: Record<string, number>
+  /** Requests that were served with a session that may be out of date. */
+  stale: number
+}
+
+const outcomes = processWide('requestOutcomes', () => new WeakMap<SessionManager, RequestOutcomes>())
+
+/** Each cause begins at 0, because Prometheus sees no increase in the first sample of a series. */
+export function outcomesOf(sessions: SessionManager): RequestOutcomes {
+  let counts = outcomes.get(sessions)
+  if (counts === undefined) {
+    counts = { unavailable: Object.fromEntries(Object.keys(CAUSES).map(cause => [cause, 0])), stale: 0 }
+    outcomes.set(sessions, counts)
+  }
+  return counts
+}
+
+/** Counts a 503. `symptom` is its cause, unless the error or the state of the member explains it. */
+export function countUnavailable(sessions: SessionManager, symptom: UnavailableCause, error?: unknown): void {
+  const cause = causeOf(sessions, error) ?? symptom
+  const { unavailable } = outcomesOf(sessions)
+  unavailable[cause] = (unavailable[cause] ?? 0) + 1
+  debug('503 (%s): %s', cause, CAUSES[cause])
+}
+
+/** Counts a request that continues with a session that may be out of date. */
+export function countStale(sessions: SessionManager): void {
+  outcomesOf(sessions).stale++
+  debug('stale session: this member may lack its last write')
+}
+
+function causeOf(sessions: SessionManager, error: unknown): UnavailableCause | undefined {
+  if (error instanceof SessionOvertakenError) return 'conflict'
+  if (error instanceof Error && error.message === NO_ROOM) return 'full'
+  if (sessions.isStopped === true) return 'stopped'
+  if (sessions.hasQuorum === false) return 'no_quorum'
+  return sessions.fresh ? undefined : 'stalled'
+}
