@@ -108,6 +108,14 @@ export interface AdminParts {
   readonly forgetAfterMs?: number
   /** The option `sessions.weight` of the member with this id. Undefined: it is not known yet. Default: 1. */
   weightOf?(id: string): number | undefined
+  /** The option `group`. */
+  readonly group?: string
+  /** The option `sessions.quorum`. */
+  readonly quorum?: number | undefined
+  /** Whether the other member with this id drains. Default: false. */
+  isLeaving?(id: string): boolean
+  /** How long session writes have waited for their acknowledgements. */
+  ackLatency?(): MemberStatus['ackLatency']
   /** Whether sessions may exist that no present member has. Default: false. */
   lacksSessions?(): boolean
   /** Whether another product shares this record, so that its key differs between members. Default: false. */

@@ -2,12 +2,14 @@ import { InvalidStateError } from '../base/errors.js'
 import type { Clock } from '../base/runtime/runtime.js'
 import { SeenSet } from '../replication/model/seen-set.js'
 import type { ReplicaStats } from '../replication/model/stats.js'
+import { outcomesOf } from '../web/http/requests/request-outcomes.js'
 import type { AdminCluster, AdminParts } from './admin-host.js'
 import { EventLog } from './event-log.js'
 import { History } from './history.js'
 import { holdingOf } from './holdings.js'
 import { LoadWatch } from './load-watch.js'
 import { MissingServers } from './missing-servers.js'
+import { countWithoutSurge } from './quorum-size.js'
 import { placeOf } from './report.js'
 import type {
   AdminQuestions,
@@ -92,6 +94,7 @@ export class MemberResponder implements Responder {
     const sessions = host.sessions.stats()
     const { placement, replication, database, redis, foreign, disk } = host.stats()
     const counts = channel.stats()
+    const { unavailable, stale } = outcomesOf(host.sessions)
     return {
       id: channel.local.id,
       name: host.name,
@@ -100,6 +103,10 @@ export class MemberResponder implements Responder {
       state: host.state,
       fresh: host.sessions.fresh,
       hasQuorum: host.state === 'joining' ? undefined : host.sessions.hasQuorum,
+      quorum: this.#quorum(),
+      group: this.#deps.group,
+      requests: { unavailable: { ...unavailable }, stale },
+      ackLatency: this.#deps.ackLatency?.(),
       uptimeSeconds: Math.round(process.uptime()),
       viewHash: channel.viewHash(),
       silent: [...this.#log.silent],
@@ -205,6 +212,16 @@ export class MemberResponder implements Responder {
     const missing = this.#missing.list().filter(({ replacedBy }) => replacedBy === undefined)
     const lacksSessions = this.#deps.lacksSessions?.() === true
     return [...missing.map(({ name }) => `${name} is missing`), ...(lacksSessions ? [LACKS_SESSIONS] : [])]
+  }
+
+  #quorum(): MemberStatus['quorum'] {
+    const deps = this.#deps
+    if (deps.quorum === undefined) return undefined
+    const { channel, state } = this.#host
+    const owners = [...(state === 'draining' ? [] : [channel.local]), ...channel.hosts].filter(
+      ({ id }) => (deps.weightOf?.(id) ?? 0) > 0 && deps.isLeaving?.(id) !== true,
+    )
+    return { size: deps.quorum, owners: countWithoutSurge(owners, channel.clusterTime()) }
   }
 
   #servers(): string[] {

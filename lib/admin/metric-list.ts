@@ -5,7 +5,7 @@ import type { MemberStatus } from './requests.js'
 /** One value of a metric, with its labels besides `member`. */
 type Value = readonly [value: number, labels?: Readonly<Record<string, string>>]
 
-/** A metric of each member. Names and labels are those of the table in admin.md. */
+/** A metric of each member. Names and labels are those of the table in monitoring.md. */
 interface MemberMetric {
   readonly name: string
   readonly help: string
@@ -13,7 +13,7 @@ interface MemberMetric {
   readonly read: (status: MemberStatus, member: MemberReport) => readonly Value[]
 }
 
-/** A metric of the cluster as a whole, only with the scope `cluster`. */
+/** A metric of the cluster as a whole. */
 interface ClusterMetric {
   readonly name: string
   readonly help: string
@@ -39,6 +39,17 @@ export const MEMBER_METRICS: readonly MemberMetric[] = [
     'shortfalls_total',
     'Session changes that too few members confirmed in time',
     ({ receipts }) => receipts.shortfalls,
+  ),
+  {
+    name: 'requests_unavailable_total',
+    help: 'Requests that failed with status 503 because of their session',
+    labels: ['cause'],
+    read: ({ requests }) => Object.entries(requests?.unavailable ?? {}).map(([cause, count]) => [count, { cause }]),
+  },
+  one(
+    'requests_stale_total',
+    'Requests that were served with a session that may be out of date',
+    ({ requests }) => requests?.stale,
   ),
   {
     name: 'receipts_total',
@@ -192,8 +203,14 @@ export const CLUSTER_METRICS: readonly ClusterMetric[] = [
     read: ({ members }) => members.filter(({ status }) => status !== undefined).length,
   },
   { name: 'cluster_sessions', help: 'Sessions of the cluster', read: ({ sessions }) => sessions },
-  { name: 'cluster_problems', help: 'Things that somebody should look at', read: ({ problems }) => problems.length },
 ]
+
+/** With the scope `member`, these are the problems that the member knows without asking the others. */
+export const PROBLEMS: ClusterMetric = {
+  name: 'cluster_problems',
+  help: 'Things that somebody should look at',
+  read: ({ problems }) => problems.length,
+}
 
 /** Writes that a member lacks: the only metric of a member for which the others must be asked. */
 export const BEHIND: MemberMetric = {

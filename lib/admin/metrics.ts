@@ -1,6 +1,7 @@
 import { InvalidOptionError, TribelineError } from '../base/errors.js'
 import type { AdminService } from './admin-service.js'
-import { BEHIND, CLUSTER_METRICS, MEMBER_METRICS } from './metric-list.js'
+import { BEHIND, CLUSTER_METRICS, MEMBER_METRICS, PROBLEMS } from './metric-list.js'
+import type { MemberReport } from './report.js'
 
 const PREFIX = 'tribeline_'
 
@@ -47,10 +48,31 @@ export async function metricsText(
       for (const [value, more] of read(member.status, member)) metric.inc({ member: member.name, ...more }, value)
     }
   }
-  for (const { name, help, read } of scope === 'cluster' ? CLUSTER_METRICS : []) {
+  for (const { name, help, read } of scope === 'cluster' ? [...CLUSTER_METRICS, PROBLEMS] : [PROBLEMS]) {
     new Gauge({ name: PREFIX + name, help, registers }).set(read(report))
   }
-  return { type: registry.contentType, text: await registry.metrics() }
+  return { type: registry.contentType, text: `${await registry.metrics()}\n${ackLatencyText(members.values())}` }
+}
+
+/** A histogram of prom-client takes only single observations, not the counts that members report. */
+function ackLatencyText(members: Iterable<MemberReport>): string {
+  const metric = `${PREFIX}ack_duration_seconds`
+  const lines = [
+    `# HELP ${metric} How long session writes waited for their acknowledgements`,
+    `# TYPE ${metric} histogram`,
+  ]
+  for (const { name, status } of members) {
+    if (status?.ackLatency === undefined) continue
+    const { buckets, count, sumMs } = status.ackLatency
+    const member = `member=${JSON.stringify(name)}`
+    lines.push(
+      ...buckets.map(bucket => `${metric}_bucket{${member},le="${bucket.maxMs / 1_000}"} ${bucket.count}`),
+      `${metric}_bucket{${member},le="+Inf"} ${count}`,
+      `${metric}_sum{${member}} ${sumMs / 1_000}`,
+      `${metric}_count{${member}} ${count}`,
+    )
+  }
+  return `${lines.join('\n')}\n`
 }
 
 async function promClient(): Promise<typeof import('prom-client')> {

@@ -8,7 +8,7 @@ import type { MissingServer } from './requests.js'
 const LOSSES_MAX = 256
 const FORGET_AFTER_MS = 3_600_000
 /** In a rolling update, a server stops within this time before or after the start of its successor. */
-const SUCCESSION_MS = 120_000
+export const SUCCESSION_MS = 120_000
 /** Servers that start within this time have started together, so neither is the successor of the other. */
 const TOGETHER_MS = 1_000
 

@@ -2,6 +2,7 @@ import type { Channel } from '../channel/channel.js'
 import { compareMembers, type Member, startedAtMs } from '../channel/membership/member.js'
 import { type ForeignReport, foreignReportOf, withoutForeign } from './foreign-servers.js'
 import { holdingOf, totalSessions } from './holdings.js'
+import { smallQuorumOf } from './quorum-size.js'
 import type { MemberAnswer, MemberStatus } from './requests.js'
 import { type SharedReport, sharedProblemsOf, sharedReportsOf } from './shared-report.js'
 import { databaseOf, storageProblemsOf } from './storage-problems.js'
@@ -88,6 +89,7 @@ export function reportOf(
       ...responses.filter(({ isSilent }) => isSilent).map(({ member, problem }) => `${member.name} ${problem}`),
       ...members.flatMap(member => problemsOf(member, writesPerSecond)),
       ...(lacksOwners(statuses) ? [NO_OWNER] : incompleteOf(statuses)),
+      ...smallQuorumOf(statuses),
       ...withoutDatabase(statuses),
       ...withoutForeign(statuses),
       ...sharedProblemsOf(statuses),

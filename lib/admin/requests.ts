@@ -1,7 +1,9 @@
 import type { Member } from '../channel/membership/member.js'
 import type { DatabaseStatus, ExternalStatus, ForeignStatus } from '../sessions/contract/topology.js'
+import type { LatencyStatus } from '../sessions/session/ack-latency.js'
 import type { SharedStatus } from '../state/shared-status.js'
 import type { RebalanceStats } from '../web/balance/rebalancer.js'
+import type { RequestOutcomes } from '../web/http/requests/request-outcomes.js'
 import type { ClusterState } from '../web/http/service/readiness.js'
 
 /**
@@ -61,6 +63,14 @@ export interface MemberStatus {
   readonly fresh: boolean
   /** False while it is not up to date with `sessions.quorum` members. Older versions do not report it. */
   readonly hasQuorum?: boolean | undefined
+  /** `sessions.quorum`, and how many members own sessions, without the surge of a rolling update. Older versions do not report it. */
+  readonly quorum?: { readonly size: number; readonly owners: number } | undefined
+  /** The option `group`. Older versions do not report it. */
+  readonly group?: string | undefined
+  /** Requests that got status 503 or a stale session. Older versions do not report it. */
+  readonly requests?: Readonly<RequestOutcomes> | undefined
+  /** How long session writes have waited for their acknowledgements. Older versions do not report it. */
+  readonly ackLatency?: LatencyStatus | undefined
   readonly uptimeSeconds: number
   /** Equal on members that see the same members. */
   readonly viewHash: string

@@ -17,6 +17,7 @@ import { FreshWaits } from '../replication/repair/fresh-waits.js'
 import type { Replica } from '../replication/replica.js'
 import { ReplicatedRecords } from '../sessions/contract/replicated-records.js'
 import type { BackendContext, SessionBackend } from '../sessions/contract/session-backend.js'
+import { AckLatency } from '../sessions/session/ack-latency.js'
 import { DeltaManager } from '../sessions/session/delta-manager.js'
 import { Lineages } from '../sessions/session/lineages.js'
 import { PRINCIPAL } from '../sessions/session/principal.js'
@@ -43,6 +44,8 @@ export class SessionLayer {
   readonly storage: MemberStorage | undefined
   /** Undefined if the members own no sessions. */
   readonly limit: SessionLimit | undefined
+  /** What the administration reports besides the state of the backend. */
+  readonly reported: Pick<AdminParts, 'group' | 'quorum' | 'isLeaving' | 'ackLatency'>
   readonly #clock: Clock
   readonly #lineages: Lineages
   /** Undefined if changes are sent at once. */
@@ -130,6 +133,8 @@ export class SessionLayer {
       const counts = (id: MemberId): boolean => (topology.weightOf?.(id) ?? 0) > 0
       replica.requireQuorum({ size: quorum, counts, regained: () => this.backend.quorumRegained?.() })
     }
+    const latency = new AckLatency(clock)
+    this.reported = { group: options.channel.group, quorum, isLeaving, ackLatency: () => latency.status() }
     this.sessions = new DeltaManager(
       {
         ...environment,
@@ -138,6 +143,7 @@ export class SessionLayer {
         freshness,
         freshWaits: new FreshWaits(freshness, clock, resolveReplicaOptions(replication)),
         room: this.limit,
+        latency,
         hasQuorum: quorum === undefined ? undefined : warnedQuorum(clock, channel.local.name, quorum, replica),
         codec,
         copiesMax: topology.copiesMax,
@@ -216,9 +222,10 @@ function onHost(channel: Channel, listener: (id: MemberId, isHere: boolean) => v
 }
 
 /** What the administration needs to know of the backend. */
-export function adminDepsOf({ backend, replicated, limit }: SessionLayer): AdminParts {
+export function adminDepsOf({ backend, replicated, limit, reported }: SessionLayer): AdminParts {
   const { store, index, topology } = backend
   return {
+    ...reported,
     store,
     external: topology.kind === 'external' ? index : undefined,
     weightOf: id => (topology.weightOf === undefined ? 1 : topology.weightOf(id)),

@@ -95,6 +95,17 @@ inBrowser('the page shows the cluster, and what goes wrong', async (t, browser) 
   t.deepEqual(faults, [])
 })
 
+inBrowser('the heading and the title name the group, as text', async (t, browser) => {
+  const { page } = await open(t, browser, await loopbackGroup(t)('a'))
+  t.regex(await page.locator('h1').innerText(), /^Cluster test-\w+$/)
+  t.regex(await page.title(), /^(\(\d+\) )?Cluster test-\w+$/)
+  // The option allows no markup, but the page must not rely on that.
+  const report = await (await fetch(`${page.url()}api/report`)).text()
+  const body = report.replace(/test-\w+/, '<b>shop</b>')
+  await page.route('**/api/report', route => route.fulfill({ contentType: 'application/json', body }))
+  await page.getByRole('heading', { name: 'Cluster <b>shop</b>' }).waitFor()
+})
+
 inBrowser('the page says that no Tomcat is found', async (t, browser) => {
   const home = tomcatHome({ context: '', membership: { port: multicastPort() }, receiver: { port: 0 } })
   const a = await loopbackGroup(t)('a', { sessions: { home } })

@@ -290,8 +290,8 @@ async function statusFor(address: string, host: string): Promise<number | undefi
 
 test.serial('with the right secret and a wrong group, commands name both causes', async t => {
   const group = new Group(t)
-  await group.start('web1')
-  const [status, doctor] = [group.run('status', '--group', 'wrong'), group.run('doctor', '--group', 'wrong')]
+  await group.start('web1', { group: 'another' })
+  const [status, doctor] = [group.run('status'), group.run('doctor')]
   t.is(await status.ended, 3)
   t.regex(status.errors(), /which has another secret or group/)
   t.regex(status.errors(), /--group and the secret must be those of the servers/)

@@ -44,8 +44,8 @@ class Group extends SimCluster<Cluster> {
   }
 
   /** Without overload, which is measured on the real clock. */
-  async problems(asker: string): Promise<string[]> {
-    const { problems } = await this.done(this.admin(asker).report())
+  async problems(asker: string, of: 'report' | 'ownReport' = 'report'): Promise<string[]> {
+    const { problems } = await this.done(this.admin(asker)[of]())
     return problems.filter(text => !text.includes('overloaded')).map(text => text.replace(/:.*/, ''))
   }
 }
@@ -287,4 +287,73 @@ test('a logout is not confirmed while a server is missing, because it may only b
   t.true((await group.done(group.admin('web').endUser('ann'))).confirmed)
   await group.kill('a')
   t.false((await group.done(group.admin('web').endUser('ann'))).confirmed)
+})
+
+for (const manager of ['delta', 'backup'] as const) {
+  test(`${manager}: a member knows without asking that all is well, and that a server is missing`, async t => {
+    const group = new Group(manager)
+    await group.started('a', 'b', 'c', 'web')
+    for (const name of ['a', 'b', 'web']) group.node(name).leader('jobs')
+    await group.run(30_000)
+    for (const name of ['a', 'b', 'web']) t.deepEqual(await group.problems(name, 'ownReport'), [])
+    await group.kill('c')
+    t.deepEqual(await group.problems('a', 'ownReport'), ['c is missing'])
+    // The simulated network does not run here, so a request to another member would never end.
+    t.regex((await metricsText(group.admin('a'))).text, /^tribeline_cluster_problems [1-9]/m)
+  })
+
+  test(`${manager}: a quorum that is not a majority is a problem, but not in a rolling update`, async t => {
+    const small = ['sessions.quorum is 2, which is not a majority of the 4 members that own sessions']
+    const group = new Group(manager, { quorum: 2 })
+    await group.started('a', 'b', 'c', 'd', ...(manager === 'backup' ? ['web'] : []))
+    await group.run(5_000)
+    t.deepEqual(await group.problems('a'), small)
+    t.deepEqual(await group.problems('a', 'ownReport'), small)
+    t.regex((await group.done(group.admin('a').report())).problems.join(), /Set it to 3 on all members/)
+    await group.done(group.node('d').drain())
+    // A member that starts within 10 s of the first one counts at once.
+    await group.run(10_000)
+    for (const name of ['a', 'b', 'c']) {
+      await group.started(`${name}2`)
+      await group.run(90_000)
+      t.deepEqual(await group.problems(name), [])
+      const drained = group.node(name).drain({ graceMs: 50_000 })
+      await group.run(40_000)
+      t.deepEqual(await group.problems(`${name}2`), [])
+      await group.done(drained)
+    }
+    await group.started('e')
+    await group.run(121_000)
+    t.deepEqual(await group.problems('e'), small)
+  })
+}
+
+test('a web server knows without asking that the session servers have left', async t => {
+  const group = new Group('backup')
+  await group.started('a', 'web1', 'web2')
+  await group.done(group.node('a').leave())
+  await group.run(5_000)
+  t.is((await group.problems('web1', 'ownReport')).length, 1)
+})
+
+test('the histogram has the time that writes waited, and no samples of an older member', async t => {
+  const group = new Group('delta')
+  await group.started('a', 'b')
+  const { sessions } = group.node('a')
+  sessions.create()
+  await group.run(1_000)
+  group.pause('b')
+  sessions.create()
+  await group.run(150)
+  group.resume('b')
+  const admin = group.admin('a')
+  const report = await group.done(admin.report())
+  const b = report.members[1]?.status ?? {}
+  for (const field of ['requests', 'ackLatency', 'quorum', 'group']) Reflect.deleteProperty(b, field)
+  admin.report = async () => report
+  const { text } = await metricsText(admin, { scope: 'cluster' })
+  t.regex(text, /_bucket\{member="a",le="0.1"\} 1\n.*le="0.25"\} 2\n/)
+  t.regex(text, /_sum\{member="a"\} 0\.1[56]\d*\n.*_count\{member="a"\} 2\n/)
+  t.regex(text, /_ready\{member="b"\} 1/)
+  t.notRegex(text, /_(ack|requests)_\w+\{member="b"/)
 })

@@ -64,6 +64,8 @@ function showReport(report) {
   part('with-attributes').hidden = !permissions.includes('attributes')
   part('asked').textContent = `as ${report.askedBy} sees it, ${time(report.atMs)}`
   const { problems, members, sessions, writesPerSecond } = report
+  const group = members.find(({ status }) => status?.group !== undefined)?.status?.group
+  if (group !== undefined) part('heading').textContent = `Cluster ${visible(group)}`
   const present = members.filter(({ status }) => status !== undefined).length
   const count = present === 1 ? 'One member' : `${present} members`
   if (problems.length === 0) showHealth('good', `All is well. ${count}`, [])
@@ -157,7 +159,7 @@ function showHealth(kind, verdict, problems) {
   part('health').className = kind
   // Screen readers read out each change, so there must be none without need.
   if (part('verdict').textContent !== verdict) part('verdict').textContent = verdict
-  document.title = problems.length === 0 ? 'Cluster' : `(${problems.length}) Cluster`
+  document.title = (problems.length === 0 ? '' : `(${problems.length}) `) + part('heading').textContent
   if (shownProblems === problems.join()) return
   shownProblems = problems.join()
   part('problems').replaceChildren(...problems.map(text => element('li', text)))
