@@ -59,6 +59,14 @@ const EXAMPLES: Readonly<Record<string, Servers | RegExp>> = {
       [1, '/events', /^data: node2: ann is logged in\n\nevent: end\ndata: \w+$/],
     ],
   },
+  'opentelemetry.mjs': {
+    steps: [
+      [0, '/', /^node1: visit 1$/],
+      [1, '/', /^node2: visit 2$/],
+      [1, '/', /^node2: visit 3$/],
+      [1, '/spans', /^(GET\n {2}tribeline\.session\.load .*\n {2}tribeline\.session\.commit .*"met"\}\n?){2}$/],
+    ],
+  },
   'replicated-map.mjs': /written: met\nright reads 120/,
   'scheduled-job.mjs': {
     names: ['node1', 'node2', 'node3'],
@@ -248,7 +256,9 @@ function checkInstallLine(file: string): void {
   const text = readFileSync(file, 'utf8')
   const named =
     /^ \* Install: npm install (.+)$/m.exec(text)?.[1]?.replace('./tribeline-*.tgz', 'tribeline').split(' ') ?? []
-  const imports = [...text.matchAll(/^import .* from '((?:@[^/']+\/)?[^/']+)/gm)].map(([, name = '']) => name)
+  const imports = [...text.matchAll(/(?:^import .* from |await import\()'((?:@[^/']+\/)?[^/']+)/gm)].map(
+    ([, name = '']) => name,
+  )
   const needed = new Set(imports.filter(name => !name.startsWith('node:')))
   if (named.length !== needed.size || !named.every(name => needed.has(name))) {
     throw new Error(`Its first lines should say: npm install ${[...needed].join(' ')}`)

@@ -1,0 +1,70 @@
+/**
+ * OpenTelemetry spans for session loads and commits, as children of the request's span.
+ * Install: npm install ./tribeline-*.tgz express @opentelemetry/api @opentelemetry/sdk-trace-node @opentelemetry/instrumentation-http
+ * Set CLUSTER_SECRET in both terminals to the same output of "openssl rand -base64 32".
+ * Start, in two terminals: node opentelemetry.mjs node1 8080
+ *                          node opentelemetry.mjs node2 8081
+ * Then run "curl -c jar -b jar localhost:8080", and see its spans with "curl localhost:8080/spans".
+ */
+import { tracingChannel } from 'node:diagnostics_channel'
+import { SpanStatusCode, trace } from '@opentelemetry/api'
+import { HttpInstrumentation } from '@opentelemetry/instrumentation-http'
+import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node'
+import { createCluster, readSecrets } from 'tribeline'
+import { clusterSession } from 'tribeline/http'
+
+// In production, use your own setup with an OTLP exporter.
+const exporter = new InMemorySpanExporter()
+new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register()
+new HttpInstrumentation({ ignoreIncomingRequestHook: req => req.url === '/spans' }).enable()
+
+// Copy this block into your application. It works with every middleware and store.
+const tracer = trace.getTracer('tribeline')
+const spans = new WeakMap()
+for (const channel of ['tribeline.session.load', 'tribeline.session.commit']) {
+  tracingChannel(channel).subscribe({
+    start(message) {
+      const attributes = { 'tribeline.source': message.source, 'tribeline.bytes': message.bytes }
+      spans.set(message, tracer.startSpan(channel, { attributes }))
+    },
+    asyncEnd(message) {
+      const span = spans.get(message)
+      if (message.result) span?.setAttribute('tribeline.result', message.result)
+      if (message.error) span?.setStatus({ code: SpanStatusCode.ERROR, message: message.error.code })
+      span?.end()
+    },
+  })
+}
+
+// The instrumentation patches node:http when Express loads it, so Express must come after it.
+const { default: express } = await import('express')
+
+const [name = 'node1', port = '8080'] = process.argv.slice(2)
+const cluster = await createCluster({
+  name,
+  secret: readSecrets(process.env.CLUSTER_SECRET),
+  // These two lines keep the cluster on this machine. Leave them out to join servers on other machines.
+  membership: { bind: '127.0.0.1' },
+  receiver: { address: '127.0.0.1' },
+})
+
+const app = express()
+// Prints each request's span with its children.
+app.get('/spans', (_req, res) => {
+  const finished = exporter.getFinishedSpans()
+  exporter.reset()
+  const below = id => finished.filter(span => span.parentSpanContext?.spanId === id)
+  const lines = below(undefined).flatMap(root => [
+    root.name,
+    ...below(root.spanContext().spanId).map(span => `  ${span.name} ${JSON.stringify(span.attributes)}`),
+  ])
+  res.type('text').send(`${lines.join('\n')}\n`)
+})
+app.use(clusterSession({ cluster }))
+app.get('/', (req, res) => {
+  req.session.visits = (req.session.visits ?? 0) + 1
+  res.send(`${name}: visit ${req.session.visits}\n`)
+})
+const server = app.listen(Number(port), () => console.log(`${name}: http://localhost:${port}/`))
+
+process.once('SIGINT', () => cluster.drain({ server, graceMs: 0 }).finally(() => process.exit(0)))
