@@ -97,7 +97,7 @@ inBrowser('the page shows the cluster, and what goes wrong', async (t, browser) 
 
 inBrowser('the heading and the title name the group, as text', async (t, browser) => {
   const { page } = await open(t, browser, await loopbackGroup(t)('a'))
-  t.regex(await page.locator('h1').innerText(), /^Cluster test-\w+$/)
+  t.regex((await page.locator('h1').textContent()) ?? '', /^Cluster test-\w+$/)
   t.regex(await page.title(), /^(\(\d+\) )?Cluster test-\w+$/)
   // The option allows no markup, but the page must not rely on that.
   const report = await (await fetch(`${page.url()}api/report`)).text()
