@@ -10,6 +10,7 @@ import { ChannelCoordinator } from './coordinator.js'
 import { Fragments, MESSAGE_BYTES_MAX } from './fragments.js'
 import { type ChainEnds, interceptorChain, payloadBytes, takesWhole } from './interceptor.js'
 import { ListedMembers } from './membership/discovery/listed-members.js'
+import { probeLiveness } from './membership/discovery/liveness-probe.js'
 import { type AloneReport, warnAlone } from './membership/discovery/solitude.js'
 import { HintService } from './membership/hint-service.js'
 import { MEMBER_ID_RANDOM_BYTES, type Member, type MemberId, memberId } from './membership/member.js'
@@ -83,12 +84,16 @@ export class Channel extends Emitter<ChannelEvents> {
   readonly #warnings = new Warnings({ monotonic: () => this.#runtime.clock.monotonic() })
   readonly #refusals: Refusals
   readonly #isSimulated: boolean
+  readonly #stopped: (() => void) | undefined
   #started: Promise<void> | undefined
   #left: Promise<void> | undefined
   #state: 'new' | 'starting' | 'running' | 'stopping' | 'stopped' = 'new'
 
   /** `isSimulated`: no other process can reach this member. */
-  constructor(deps: { readonly runtime: Runtime; readonly isSimulated?: boolean }, options: ChannelOptions) {
+  constructor(
+    deps: { readonly runtime: Runtime; readonly isSimulated?: boolean; readonly stopped?: () => void },
+    options: ChannelOptions,
+  ) {
     super()
     const { runtime } = deps
     const { clock, random } = runtime
@@ -96,6 +101,7 @@ export class Channel extends Emitter<ChannelEvents> {
     this.#runtime = runtime
     this.#options = options
     this.#isSimulated = deps.isSimulated === true
+    this.#stopped = deps.stopped
     const { security } = options
     this.#refusals = new Refusals(() => this.local.name)
     const network = security === undefined ? runtime.network : this.#secured(security)
@@ -110,6 +116,7 @@ export class Channel extends Emitter<ChannelEvents> {
       silent: () => this.#coordinator.silent,
       clusterTime: () => this.clusterTime(),
       pollDiscovery: () => this.#coordinator.pollDiscovery(),
+      pollFailures: () => this.#coordinator.pollFailures(),
       heartbeats: () => this.#coordinator,
       running: () => this.#state === 'running' || this.#state === 'starting',
       send: message => this.#chain.send(message),
@@ -128,6 +135,7 @@ export class Channel extends Emitter<ChannelEvents> {
         options: membership,
         service: serviceOf(world, options),
         discovery: discoveryOf(network, membership),
+        probe: (endpoint, done) => probeLiveness(runtime, endpoint, done),
         events: {
           advertisements: () => this.#hub.advertisements(),
           needsAll: () => this.#hub.needsAll(),
@@ -404,6 +412,7 @@ export class Channel extends Emitter<ChannelEvents> {
   #finish(): void {
     this.#state = 'stopped'
     this.#hub.stop()
+    this.#stopped?.()
   }
 
   #emitSafely(emit: () => void): void {

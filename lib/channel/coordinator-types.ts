@@ -1,4 +1,4 @@
-import type { Clock, Random } from '../base/runtime/runtime.js'
+import type { Clock, Endpoint, Random } from '../base/runtime/runtime.js'
 import type { MembershipOptions } from './channel-options.js'
 import type { Discovery } from './membership/discovery/discovery.js'
 import type { AloneReport } from './membership/discovery/solitude.js'
@@ -29,6 +29,8 @@ export interface CoordinatorDeps {
   readonly service: MembershipService
   /** Unset: members find each other only through the membership service. */
   readonly discovery?: Discovery | undefined
+  /** See `probeLiveness`. */
+  probe(endpoint: Endpoint, done: (isRunning: boolean) => void): void
   readonly options: MembershipOptions
   readonly group: string
   readonly events: CoordinatorEvents

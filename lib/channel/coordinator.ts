@@ -16,6 +16,7 @@ import { MemberTable } from './membership/member-table.js'
 import { type HeardVia, type MemberEffect, memberTableDefaults } from './membership/member-table-types.js'
 import { Ring } from './membership/ring.js'
 import { RingWatch } from './membership/ring-watch.js'
+import type { DiscoveryFailure } from './topic.js'
 import { TRANSPORT_TICK_MS } from './transport/response-watch.js'
 import type { ReceiverHandlers, SenderHandlers } from './transport/types.js'
 import type { TransportPort } from './transport-port.js'
@@ -76,6 +77,7 @@ export class ChannelCoordinator {
       members: () => this.members,
       running: () => this.#state === 'running',
       ask: (endpoint, settled) => this.#transport.ask(endpoint, settled),
+      probe: deps.probe,
       hint: (member, source) => this.#table?.hint(member, this.#clock.monotonic(), source),
       after: (delayMs, run) => this.#after(delayMs, run),
       alone: report => deps.events.alone(report),
@@ -149,6 +151,10 @@ export class ChannelCoordinator {
 
   pollDiscovery(): string[] {
     return this.#search.poll(this.#table?.pendingDials ?? [])
+  }
+
+  pollFailures(): DiscoveryFailure[] {
+    return this.#search.pollFailures()
   }
 
   get silent(): ReadonlyMap<MemberId, number> {
@@ -258,7 +264,7 @@ export class ChannelCoordinator {
     if (this.#state !== 'running') return this.#close()
     this.#heartbeats.send(true)
     this.#state = 'stopping'
-    for (const member of this.members) this.#transport.control(member, { kind: 'goodbye', member: this.#local.id })
+    this.#transport.goodbye(this.members, this.#local.id)
     for (const timer of this.#timers) timer.cancel()
     await sleep(this.#clock, GOODBYE_MS)
     this.#close()

@@ -12,6 +12,7 @@ import { SendTracker } from './send-tracker.js'
 import type {
   AckMode,
   DeliveryOutcome,
+  DiscoveryFailure,
   DroppedMessage,
   FaultyMember,
   SendReceipt,
@@ -42,6 +43,7 @@ interface TopicHubDeps {
   silent(): ReadonlyMap<MemberId, number>
   clusterTime(): number
   pollDiscovery(): readonly string[]
+  pollFailures(): readonly DiscoveryFailure[]
   heartbeats(): Required<Pick<Topic, 'isOnRing' | 'slowdown' | 'lastHeartbeat' | 'hasEnded'>>
   running(): boolean
   send(message: ChannelMessage): void
@@ -111,6 +113,10 @@ class OpenTopic implements Topic {
 
   pollDiscovery(): readonly string[] {
     return this.#deps.pollDiscovery()
+  }
+
+  pollFailures(): readonly DiscoveryFailure[] {
+    return this.#deps.pollFailures()
   }
 
   send(payload: Uint8Array, options?: TopicSendOptions, settled?: (receipt: SendReceipt) => void): void {

@@ -124,6 +124,8 @@ export interface Topic {
    * them: they are then dialled more often than usual.
    */
   pollDiscovery?(): readonly string[]
+  /** Why names and addresses have not led to members. They are checked again for as long as you keep calling this. */
+  pollFailures?(): readonly DiscoveryFailure[]
   /**
    * Encoded once and sent to all in parallel. `settled` is called exactly once, possibly within the call.
    *
@@ -133,4 +135,11 @@ export interface Topic {
   send(payload: Uint8Array, options?: TopicSendOptions, settled?: (receipt: SendReceipt) => void): void
   /** Stops listening and frees the name; later messages of others are `rejected`. Receipts under way are still settled. */
   close(): void
+}
+
+/** Why a name or an address has not led to a member. */
+export interface DiscoveryFailure {
+  /** `refused`: nothing listens there. With `rejected` and `handshake timeout`, a process is running there. */
+  readonly reason: 'dns failure' | 'refused' | 'rejected' | 'handshake timeout'
+  readonly peer: string
 }

@@ -38,6 +38,11 @@ export function transportOf(
     control(member, frame) {
       sender.sendControl(member.id, frame)
     },
+    goodbye(members, id) {
+      const frame = { kind: 'goodbye', member: id } as const
+      for (const member of members) sender.sendControl(member.id, frame)
+      receiver.tellOthers(members, frame)
+    },
     echo: (member, timeoutMs, settled) => sender.echo(member.id, timeoutMs, settled),
     probe(member, timeoutMs, settled) {
       // If another process responds at that address, this one is gone.

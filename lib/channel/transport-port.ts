@@ -22,6 +22,8 @@ export interface TransportPort {
   whenRoom(): Promise<void> | undefined
   /** Writes a frame to the member's control connection. */
   control(member: Member, frame: Frame): void
+  /** Says goodbye to the members, and to newcomers that have dialled this one but are not members here yet. */
+  goodbye(members: readonly Member[], local: MemberId): void
   /** Asks for the member's cluster time. Undefined: no response in time. */
   echo(member: Member, timeoutMs: number, settled: (clusterTime: number | undefined) => void): void
   probe(member: Member, timeoutMs: number, settled: (verdict: SuspicionVerdict) => void): void

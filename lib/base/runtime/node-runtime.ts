@@ -7,9 +7,11 @@ import { hostname, networkInterfaces, totalmem } from 'node:os'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { getHeapStatistics } from 'node:v8'
 import { ListenError } from '../errors.js'
+import { isNoSuchName } from './dns-errors.js'
 import { NodeClock } from './node-clock.js'
 import { EncryptedStreams } from './node-encryption.js'
 import { NodeStream, readInto, remoteOf, serve } from './node-stream.js'
+import { supervisorOfProcess } from './node-supervisor.js'
 import type {
   DatagramHandlers,
   DatagramOptions,
@@ -43,6 +45,7 @@ export function createNodeRuntime(): Runtime {
     random: new NodeRandom(),
     network: new NodeNetwork(),
     measureWaits: measureLoopWaits,
+    supervisor: supervisorOfProcess(),
     memoryLimits: {
       // Without a limit, Node reports undefined, 0 or a huge number, depending on its version.
       processBytes: Math.min(process.constrainedMemory() || Infinity, totalmem()),
@@ -97,12 +100,13 @@ class NodeNetwork implements Network {
 
   async services(name: string): Promise<readonly Endpoint[]> {
     const records = (await resolveSrv(name)).slice(0, SERVICES_MAX)
-    const found = await Promise.all(
-      records.map(async ({ name: host, port }) =>
-        (await this.lookup(host).catch(() => [])).map(address => ({ host: address, port })),
-      ),
+    const results = await Promise.allSettled(
+      records.map(async ({ name: host, port }) => (await this.lookup(host)).map(address => ({ host: address, port }))),
     )
-    return found.flat()
+    const found = results.flatMap(result => (result.status === 'fulfilled' ? result.value : []))
+    for (const result of found.length === 0 ? results : [])
+      if (result.status === 'rejected' && !isNoSuchName(result.reason)) throw result.reason
+    return found
   }
 
   async listen(

@@ -188,6 +188,12 @@ export interface WaitMeter {
   stop(): void
 }
 
+/** A process manager that may replace a process by starting its successor beside it. */
+export interface Supervisor {
+  /** How long after its signal it kills the process. Unset: not known. */
+  readonly killTimeoutMs?: number
+}
+
 /** What a member runs on. */
 export interface Runtime {
   /** Time and timers. */
@@ -198,6 +204,8 @@ export interface Runtime {
   readonly network: Network
   /** Begins to measure. Unset: nothing ever waits. */
   measureWaits?(): WaitMeter
+  /** PM2, or the primary of `node:cluster`. Unset: there is none. */
+  readonly supervisor?: Supervisor | undefined
   /** How much memory the process may use. Unset: there is no limit. */
   readonly memoryLimits?: {
     /** The limit of its container, or else the memory of the machine. */

@@ -106,6 +106,13 @@ export class ChannelReceiver {
     for (const connection of this.#connections) connection.destroy()
   }
 
+  /** Writes a frame back on the control connections of all callers but these. */
+  tellOthers(except: readonly Member[], frame: Frame): void {
+    const ids = new Set(except.map(({ id }) => id))
+    for (const connection of this.#connections)
+      if (connection.purpose === 'control' && !ids.has(connection.member?.id ?? '')) connection.send(frame)
+  }
+
   disconnect(id: MemberId): void {
     for (const connection of this.#connections) if (connection.member?.id === id) connection.destroy()
   }
@@ -180,6 +187,10 @@ class AcceptedConnection {
 
   destroy(): void {
     this.#connection.destroy()
+  }
+
+  send(frame: Frame): void {
+    this.#connection.send(encodeFrame(frame))
   }
 
   refuseForLimit(): void {

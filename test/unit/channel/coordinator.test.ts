@@ -35,6 +35,7 @@ test('a member that was heard is heard no more once it has left', async t => {
     remove() {},
     send: (_message, to) => void sent.push(to),
     control() {},
+    goodbye() {},
     echo() {},
     probe() {},
     silent: new Map(),
@@ -63,6 +64,7 @@ test('a member that was heard is heard no more once it has left', async t => {
         waited() {},
         alone() {},
       },
+      probe() {},
       transport: receiverHandlers => {
         receiver = receiverHandlers
         return transport

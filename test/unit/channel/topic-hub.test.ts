@@ -30,6 +30,7 @@ function hub(
     silent: () => new Map(),
     clusterTime: () => 0,
     pollDiscovery: () => [],
+    pollFailures: () => [],
     heartbeats: () => ({ isOnRing: false, slowdown: 1, lastHeartbeat: () => undefined, hasEnded: () => false }),
     running: () => true,
     send: message => void sent.push(message),

@@ -1,12 +1,11 @@
 import { InvalidOptionError } from '../../../base/errors.js'
+import { isNoSuchName } from '../../../base/runtime/dns-errors.js'
 import type { Endpoint, Network } from '../../../base/runtime/runtime.js'
 import { isAddress, parseAddress, type WrittenAddress } from '../address-text.js'
 import type { Discovery, DiscoveryHandlers } from './discovery.js'
 
 /** Look-ups at a time. The system has few threads for them, and files are read by the same ones. */
 const LOOKUPS_MAX = 2
-/** Errors that do not show whether a name has addresses, because no name server gave a result. */
-const TEMPORARY = new Set(['EAI_AGAIN', 'ETIMEOUT', 'ESERVFAIL', 'EREFUSED', 'ECONNREFUSED'])
 
 /** A name to look up. Without a port, its SRV records have the ports. */
 type Name = Pick<WrittenAddress, 'host' | 'port'>
@@ -62,7 +61,7 @@ export class ListedMembers implements Discovery {
         else failed(name, 'no address')
       } catch (error) {
         const { code, message } = error as Error & { readonly code?: string }
-        if (!TEMPORARY.has(code ?? '')) this.unanswered.delete(name)
+        if (isNoSuchName({ code })) this.unanswered.delete(name)
         failed(name, code ?? message)
       }
     }

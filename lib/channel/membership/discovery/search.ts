@@ -1,11 +1,13 @@
 import debugging from 'debug'
 import type { Clock, Endpoint, Random } from '../../../base/runtime/runtime.js'
+import type { DiscoveryFailure } from '../../topic.js'
 import type { Hello, Welcome } from '../../wire/messages.js'
 import { addressText } from '../address-text.js'
 import { DialBook, type DialResult, endpointKey, type HintSource, jitter } from '../dial-book.js'
 import type { Member } from '../member.js'
 import { memberTableDefaults } from '../member-table-types.js'
 import type { Discovery } from './discovery.js'
+import { FailedDials } from './failed-dials.js'
 import { Solitude, type SolitudeDeps } from './solitude.js'
 import { UnansweredDials } from './unanswered-dials.js'
 
@@ -18,6 +20,8 @@ interface SearchDeps extends SolitudeDeps {
   running(): boolean
   /** Asks at an address who is there. The response makes no member. */
   ask(endpoint: Endpoint, settled: (response: DialResult) => void): void
+  /** See `probeLiveness`. */
+  probe(endpoint: Endpoint, done: (isRunning: boolean) => void): void
   /** A member exists, or so somebody says: worth a dial at the address it announces. */
   hint(member: Member, source?: HintSource): void
 }
@@ -27,7 +31,7 @@ interface SearchDeps extends SolitudeDeps {
  * be up to twice as long by chance.
  */
 const GAP_MIN_MS = 1_000
-/** The limit while this member is alone: names may get their addresses only after the members have started. */
+/** The limit while this member is alone, or a name has never been resolved. Names may get their addresses late. */
 const GAP_ALONE_MS = 2_000
 /** The limit while there are others. */
 const GAP_IN_COMPANY_MS = 30_000
@@ -44,12 +48,14 @@ export class Search {
   readonly #solitude: Solitude
   readonly #book: DialBook
   readonly #unanswered: UnansweredDials
+  readonly #failed: FailedDials
   #gapMs = GAP_MIN_MS
 
   constructor(deps: SearchDeps) {
     this.#deps = deps
     this.#solitude = new Solitude(deps)
     this.#unanswered = new UnansweredDials(deps.random)
+    this.#failed = new FailedDials({ clock: deps.clock, probe: deps.probe, redial: this.#redial })
     const { dialsMax: atOnceMax, membersMax: entriesMax, backOffMinMs, backOffMaxMs } = memberTableDefaults
     this.#book = new DialBook(deps.random, { atOnceMax, entriesMax, backOffMinMs, backOffMaxMs })
   }
@@ -60,6 +66,7 @@ export class Search {
     discovery.find({
       found: (endpoints, asked) => {
         if (asked !== undefined) this.#solitude.resolved(asked)
+        this.#failed.listed(asked, endpoints)
         this.found(endpoints)
       },
       failed: (asked, reason) => {
@@ -82,20 +89,23 @@ export class Search {
 
   /** See `Topic.pollDiscovery`. `dialling`: addresses that the member table is trying. */
   poll(dialling: readonly Endpoint[]): string[] {
-    const { clock, discovery, members, ask, running } = this.#deps
+    const { clock, discovery, members, running } = this.#deps
     if (!running()) return []
-    this.#unanswered.retry(clock.monotonic(), (endpoint, done) =>
-      ask(endpoint, response => {
-        done()
-        if (running()) this.#learn(endpoint, response)
-      }),
-    )
+    this.#unanswered.retry(clock.monotonic(), this.#redial)
     const addresses = new Set([...dialling, ...this.#book.pending, ...this.#unanswered.endpoints].map(addressText))
     for (const member of members()) addresses.delete(addressText(member))
     return [...Array.from(discovery?.unanswered ?? [], name => `the DNS for ${name}`), ...addresses]
   }
 
+  /** See `Topic.pollFailures`. */
+  pollFailures(): DiscoveryFailure[] {
+    const { discovery, members } = this.#deps
+    const names = Array.from(discovery?.unanswered ?? [], peer => ({ reason: 'dns failure', peer }) as const)
+    return [...names, ...this.#failed.poll(members())]
+  }
+
   dialled(endpoint: Endpoint, response: DialResult): void {
+    this.#failed.finished(endpoint, response)
     this.#unanswered.finished(endpoint, response, this.#deps.clock.monotonic())
     if (isSelf(response)) {
       this.#solitude.noticed(addressText(endpoint), 'is announced by another member and leads back to this one')
@@ -114,8 +124,9 @@ export class Search {
   }
 
   #nextGapMs(): number {
-    const { members, random } = this.#deps
-    const gapMs = Math.min(this.#gapMs, members().length > 0 ? GAP_IN_COMPANY_MS : GAP_ALONE_MS)
+    const { discovery, members, random } = this.#deps
+    const isSettled = members().length > 0 && !discovery?.unanswered?.size
+    const gapMs = Math.min(this.#gapMs, isSettled ? GAP_IN_COMPANY_MS : GAP_ALONE_MS)
     this.#gapMs = gapMs * 2
     return gapMs + jitter(random, gapMs)
   }
@@ -146,7 +157,17 @@ export class Search {
     this.#ask(nowMs)
   }
 
+  readonly #redial = (endpoint: Endpoint, done: () => void): void => {
+    const { ask, running } = this.#deps
+    if (!running()) return
+    ask(endpoint, response => {
+      if (running()) this.#learn(endpoint, response)
+      done()
+    })
+  }
+
   #learn(endpoint: Endpoint, response: DialResult): void {
+    this.#failed.finished(endpoint, response)
     this.#unanswered.finished(endpoint, response, this.#deps.clock.monotonic())
     this.#solitude.responded(endpoint, response)
     if (response.kind === 'welcome') this.#met(endpoint, response.welcome)

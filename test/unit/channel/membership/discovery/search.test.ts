@@ -45,6 +45,7 @@ class Lone {
           if (this.resolves && failed !== undefined) handlers.found([a], failed)
         },
       },
+      probe: (_endpoint, done) => done(false),
       group: 'shop',
       local: () => a,
       members: () => this.members,

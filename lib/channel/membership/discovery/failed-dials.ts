@@ -1,0 +1,110 @@
+import { LRUCache } from 'lru-cache'
+import { upTo } from '../../../base/collections/up-to.js'
+import type { Clock, Endpoint } from '../../../base/runtime/runtime.js'
+import type { DiscoveryFailure } from '../../topic.js'
+import { addressText } from '../address-text.js'
+import type { DialResult } from '../dial-book.js'
+
+const ENTRIES_MAX = 1_024
+const CHECKS_AT_ONCE_MAX = 8
+/** Short, because a peer may come up just before the wait for it ends. */
+const RETRY_MS = 200
+const REJECTED_RETRY_MS = 1_000
+
+/** `closed` and `timeout` do not show whether a process runs there. */
+type Outcome = 'rejected' | 'refused' | 'closed' | 'timeout'
+
+interface Entry {
+  readonly endpoint: Endpoint
+  outcome: Outcome
+  /** Whether a process was running there when that was last known. */
+  isRunning: boolean
+  checkAtMs: number
+}
+
+interface FailedDialsDeps {
+  readonly clock: Clock
+  /** Dials, and passes the result to `finished` before it calls `done`. */
+  redial(endpoint: Endpoint, done: () => void): void
+  /** See `probeLiveness`. */
+  probe(endpoint: Endpoint, done: (isRunning: boolean) => void): void
+}
+
+/** Knows why addresses have not led to a member. It checks them again only while somebody polls. */
+export class FailedDials {
+  readonly #deps: FailedDialsDeps
+  readonly #entries = new LRUCache<string, Entry>(upTo(ENTRIES_MAX))
+  /** The configured addresses, by the name that resolved to them. */
+  readonly #listed = new Map<string | undefined, readonly string[]>()
+  #checking = 0
+
+  constructor(deps: FailedDialsDeps) {
+    this.#deps = deps
+  }
+
+  listed(name: string | undefined, endpoints: readonly Endpoint[]): void {
+    this.#listed.set(name, endpoints.map(addressText))
+  }
+
+  finished(endpoint: Endpoint, result: DialResult): void {
+    const address = addressText(endpoint)
+    const outcome = outcomeOf(result)
+    if (outcome === undefined) return void this.#entries.delete(address)
+    const entry = this.#entries.get(address) ?? { endpoint, outcome, isRunning: false, checkAtMs: this.#next(outcome) }
+    entry.outcome = outcome
+    if (!needsProbe(outcome)) entry.isRunning = outcome === 'rejected'
+    this.#entries.set(address, entry)
+  }
+
+  /** `members`: addresses that work by now. */
+  poll(members: readonly Endpoint[]): DiscoveryFailure[] {
+    if (this.#entries.size === 0) return []
+    for (const member of members) this.#entries.delete(addressText(member))
+    const listed = new Set([...this.#listed.values()].flat())
+    // The one that was dialled longest ago comes first, so that each gets its turn.
+    return [...this.#entries].reverse().flatMap(([peer, entry]): DiscoveryFailure[] => {
+      const { outcome, isRunning } = entry
+      // An address that is not configured may belong to a foreign group by now, so its rejection means nothing.
+      if (outcome !== 'timeout' && !listed.has(peer)) return []
+      this.#check(entry)
+      if (outcome === 'timeout') return isRunning ? [{ reason: 'handshake timeout', peer }] : []
+      return [{ reason: isRunning ? 'rejected' : 'refused', peer }]
+    })
+  }
+
+  #check(entry: Entry): void {
+    const { clock, redial, probe } = this.#deps
+    if (clock.monotonic() < entry.checkAtMs || this.#checking >= CHECKS_AT_ONCE_MAX) return
+    this.#checking++
+    entry.checkAtMs = Infinity
+    // The dial comes last, because the probe may have met a member that has only just started.
+    const dial = (isRunning: boolean): void =>
+      redial(entry.endpoint, () => {
+        if (needsProbe(entry.outcome)) entry.isRunning = isRunning
+        entry.checkAtMs = this.#next(entry.outcome)
+        this.#checking--
+      })
+    if (needsProbe(entry.outcome)) probe(entry.endpoint, dial)
+    else dial(entry.isRunning)
+  }
+
+  #next(outcome: Outcome): number {
+    return this.#deps.clock.monotonic() + (outcome === 'rejected' ? REJECTED_RETRY_MS : RETRY_MS)
+  }
+}
+
+function needsProbe(outcome: Outcome): boolean {
+  return outcome === 'closed' || outcome === 'timeout'
+}
+
+/** Undefined: a member has answered, or this one itself. */
+function outcomeOf(result: DialResult): Outcome | undefined {
+  if (result.kind === 'welcome') return undefined
+  if (result.kind === 'refused') {
+    if (result.reason === 'self') return undefined
+    return result.reason === 'stopping' || result.reason === 'limit' ? 'refused' : 'rejected'
+  }
+  if (result.end === 'untrusted') return 'rejected'
+  if (result.end === 'timeout' || result.end === 'local') return 'timeout'
+  return result.end === 'refused' || result.end === 'unreachable' ? 'refused' : 'closed'
+}
