@@ -65,6 +65,8 @@ const SUITES = {
         'long/drop-in',
       ],
       'large-groups': [1, 'long/large-groups'],
+      // A logger takes the warnings of its process, so these have their own.
+      deployments: [1, 'long/deployments/'],
       package: [1, 'long/package'],
       'lent-values': [1, 'long/lent-values'],
     },

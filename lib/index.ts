@@ -3,6 +3,7 @@
 export type { SessionLimitOptions } from './backends/embedded/limit/limit-options.js'
 export type { SessionPlacementOptions } from './backends/embedded/placement/placement-options.js'
 export * from './base/errors.js'
+export type { Logger } from './base/log.js'
 export type * from './base/runtime/runtime.js'
 export { Channel, type ChannelEvents, type ChannelSendOptions } from './channel/channel.js'
 export type { ChannelOptions, MembershipOptions, ReceiverOptions, SenderOptions } from './channel/channel-options.js'
@@ -37,6 +38,7 @@ export type {
   AckMode,
   ApplicationListener,
   DeliveryOutcome,
+  DiscoveryFailure,
   DroppedMessage,
   FaultyMember,
   SendReceipt,
@@ -121,5 +123,5 @@ export type { RebalanceOptions } from './web/balance/options.js'
 export type { RebalanceEvents, Rebalancer, RebalanceStats } from './web/balance/rebalancer.js'
 export type { ClientMover } from './web/http/cookies/better-route.js'
 export type { HostUsers, SessionHost } from './web/http/requests/session-host.js'
-export type { ClusterState } from './web/http/service/readiness.js'
+export type { ClusterState, StartupProblem } from './web/http/service/readiness.js'
 export type { EndableServer } from './web/http/service/server-end.js'

@@ -26,6 +26,7 @@ passport.serializeUser((user, done) => done(null, user.name))
 passport.deserializeUser((name, done) => done(null, users.find(user => user.name === name) ?? false))
 
 const cluster = sharedCluster({ group: 'shop', secret: readSecrets(process.env.CLUSTER_SECRET) }) // ADDED
+cluster.drainOnSignal() // ADDED
 const app = express()
 app.use(express.urlencoded({ extended: false }))
 app.use(

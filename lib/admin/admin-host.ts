@@ -9,7 +9,7 @@ import type { SessionManager } from '../sessions/session/session-manager.js'
 import type { Users } from '../sessions/users/users.js'
 import type { SharedStatus } from '../state/shared-status.js'
 import type { Rebalancer } from '../web/balance/rebalancer.js'
-import type { ClusterState } from '../web/http/service/readiness.js'
+import type { ClusterState, StartupProblem } from '../web/http/service/readiness.js'
 import type { MemberStatus, PlacementStatus } from './requests.js'
 
 /** The part of a channel that an administrator uses. Pass the result of `createChannel`. */
@@ -22,6 +22,7 @@ export type AdminChannel = Pick<
 export interface AdminCluster {
   readonly name: string
   readonly state: ClusterState
+  readonly startupProblem?: StartupProblem | undefined
   readonly channel: AdminChannel
   readonly sessions: SessionManager & {
     /** Brings a session here that other members own. Unset: every member owns every session. */

@@ -191,7 +191,7 @@ export class AdminService {
   /**
    * Begins the planned stop of the member with this name or id.
    *
-   * @throws {DrainRefusedError} with `ifSafe`, if sessions would be lost
+   * @throws {DrainRefusedError} with `ifSafe`, if sessions would be lost, or the other members could not serve
    * @throws {InvalidOptionError} if there is no such member
    * @throws {AdminActionError} if it did not respond
    */

@@ -2,11 +2,12 @@ import { TribelineError } from '../base/errors.js'
 import { brand } from '../base/library-copies.js'
 import type { Member } from '../channel/membership/member.js'
 import { holdingOf } from './holdings.js'
+import { isReady } from './member-readiness.js'
 import type { MemberStatus } from './requests.js'
 import { onlyCopyOf } from './shared-report.js'
 import { databaseOf } from './storage-problems.js'
 
-/** A drain with `ifSafe` has not begun, because it would lose sessions or a map. */
+/** A drain with `ifSafe` has not begun, because it would lose sessions or a map, or the other members could not serve. */
 export class DrainRefusedError extends TribelineError {
   constructor(message: string) {
     super('DRAIN_REFUSED', message, { retriable: true })
@@ -15,37 +16,64 @@ export class DrainRefusedError extends TribelineError {
 
 brand({ DrainRefusedError })
 
-/** Throws a DrainRefusedError unless its sessions outlive this member, on other servers, its disk or a database, and its maps too. */
+/** Throws a DrainRefusedError unless this member's data outlives it, and the remaining members can serve without it. */
 export function checkDrain({ id, name }: Member, statuses: readonly MemberStatus[], members: readonly Member[]): void {
   const own = statuses.find(status => status.id === id)
   if (own === undefined) throw new DrainRefusedError(`${name} does not answer, so sessions may be lost`)
+  const others = statuses.filter(other => other !== own)
+  const isApplication = (status: MemberStatus): boolean =>
+    !members.some(one => one.id === status.id && one.isSessionServer)
+  checkLoss(own, others, others.filter(isApplication))
+  // The only member leaves nobody behind, and one that does not serve is not missed.
+  if (members.length === 1 || !serves(own)) return
+  const serving = others.filter(serves)
+  const refuse = (why: string): never => {
+    throw new DrainRefusedError(`Without ${name} the other members could not serve, because ${why}`)
+  }
+  if (takesSessions(own) && own.isInGrid !== true) {
+    const owners = new Set(serving.filter(takesSessions).map(status => status.name)).size
+    const quorum = Math.max(...statuses.map(status => status.quorum?.size ?? 1))
+    if (owners === 0) refuse('no other session server or member with sessions is ready')
+    if (owners < quorum)
+      refuse(`sessions.quorum needs ${quorum} members with sessions, and only ${owners} would be ready`)
+  }
+  if (isApplication(own) && !serving.some(isApplication)) refuse('no other web server is ready')
+}
+
+function serves(status: MemberStatus): boolean {
+  return isReady(status) && databaseOf(status)?.problem === undefined
+}
+
+/** Throws unless its sessions are on other members, its disk or in a database, and its maps on one of the `applications`. */
+function checkLoss(own: MemberStatus, others: readonly MemberStatus[], applications: readonly MemberStatus[]): void {
   const database = databaseOf(own)
-  const { foreign, disk, isInGrid, silent, servers } = own
+  const { name, foreign, disk, isInGrid, silent, servers } = own
   if (database?.problem !== undefined && database.pending > 0) {
     throw new DrainRefusedError(
       `${name} would lose changes that ${database.product} has not stored: ${database.problem}`,
     )
   }
-  const isApplication = (other: string): boolean => !members.some(one => one.id === other && one.isSessionServer)
-  const serving = statuses.filter(other => other !== own && other.state === 'ready' && isApplication(other.id))
-  const only = onlyCopyOf(own, serving)
+  const only = onlyCopyOf(
+    own,
+    applications.filter(({ state }) => state === 'ready'),
+  )
   if (only !== undefined)
     throw new DrainRefusedError(`${name} would lose ${only}, because no other server has copied it`)
   const { sessions } = holdingOf(own)
   if (isInGrid === true || sessions <= 0 || (disk !== undefined && disk.problem === undefined)) return
   const isReached = (other: MemberStatus): boolean =>
     !silent.includes(other.name) && servers?.includes(other.name) !== false
-  const others = statuses.filter(other => other !== own && isReached(other) && takesSessions(other))
+  const takers = others.filter(other => isReached(other) && takesSessions(other))
   const shared = foreign?.sessions ?? 0
   const areSharedKept =
-    others.some(other => other.foreign !== undefined) || foreign?.members.some(one => one.hasSessions && !one.isSilent)
-  const lost = (areSharedKept ? 0 : shared) + (others.length > 0 ? 0 : sessions - shared)
+    takers.some(other => other.foreign !== undefined) || foreign?.members.some(one => one.hasSessions && !one.isSilent)
+  const lost = (areSharedKept ? 0 : shared) + (takers.length > 0 ? 0 : sessions - shared)
   if (lost <= 0) return
   const count = lost === 1 ? 'one session' : `${lost} sessions`
   throw new DrainRefusedError(`${name} would lose ${count}, because no other server is ready to take over`)
 }
 
 /** Older versions do not report their weight. */
-function takesSessions({ state, weight, placement }: MemberStatus): boolean {
-  return state === 'ready' && (weight ?? placement?.held ?? 1) > 0
+function takesSessions({ state, startupProblem, weight, placement }: MemberStatus): boolean {
+  return state === 'ready' && startupProblem === undefined && (weight ?? placement?.held ?? 1) > 0
 }

@@ -1,8 +1,10 @@
 /** Everything that applications import from `tribeline/admin`. */
 
+export type { LatencyStatus } from '../sessions/session/ack-latency.js'
 export type { DeployStatus } from '../state/deploy/deploy-status.js'
 export type { EntriesStatus } from '../state/entries/map-entries.js'
 export type { LeaderStatus, MapStatus, SharedStatus } from '../state/shared-status.js'
+export type { RequestOutcomes } from '../web/http/requests/request-outcomes.js'
 export { type AdminFetchOptions, type AdminHandlerOptions, adminFetch, adminHandler } from './admin-handler.js'
 export type { AdminChannel, AdminCluster, AdminGrid, AdminHost, AdminParts, AdminStore } from './admin-host.js'
 export type { AdminRequest } from './admin-request.js'

@@ -103,6 +103,7 @@ export class MemberResponder implements Responder {
       state: host.state,
       fresh: host.sessions.fresh,
       hasQuorum: host.state === 'joining' ? undefined : host.sessions.hasQuorum,
+      startupProblem: host.startupProblem,
       quorum: this.#quorum(),
       group: this.#deps.group,
       requests: { unavailable: { ...unavailable }, stale },

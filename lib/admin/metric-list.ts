@@ -1,4 +1,4 @@
-import { whyNotReady } from '../web/http/service/readiness.js'
+import { isReady } from './member-readiness.js'
 import type { ClusterReport, MemberReport } from './report.js'
 import type { MemberStatus } from './requests.js'
 
@@ -22,10 +22,7 @@ interface ClusterMetric {
 
 /** A name that ends in `_total` is a counter, any other one a gauge. */
 export const MEMBER_METRICS: readonly MemberMetric[] = [
-  one('ready', 'Whether the member serves and is up to date', ({ state, fresh, hasQuorum = true, shared }) => {
-    const isCopying = shared?.maps.some(({ isReady }) => !isReady) === true
-    return Number(whyNotReady({ state, sessions: { fresh, hasQuorum }, isCopying }) === undefined)
-  }),
+  one('ready', 'Whether the member serves and is up to date', status => Number(isReady(status))),
   {
     name: 'info',
     help: 'Always 1. The labels tell the versions',

@@ -176,7 +176,7 @@ function incompleteOf(statuses: readonly MemberStatus[]): string[] {
 
 function problemsOf({ name, status, behind = 0 }: MemberReport, writesPerSecond: number): string[] {
   if (status === undefined) return []
-  const { clock, fresh, load, rebalancing, silent, state } = status
+  const { clock, fresh, load, rebalancing, silent, startupProblem, state } = status
   const problems: string[] = []
   // Without load every member must have every write. Under load, some are always under way.
   if (behind > writesPerSecond && state === 'ready') problems.push(`${name} lacks ${behind} writes of the others`)
@@ -184,6 +184,8 @@ function problemsOf({ name, status, behind = 0 }: MemberReport, writesPerSecond:
   if (status.hasQuorum === false) problems.push(`${name} has no quorum, so its requests get status 503`)
   problems.push(...storageProblemsOf(status).map(({ text }) => text))
   if (status.waitsFor !== undefined) problems.push(`${name} has not started: it waits for ${status.waitsFor}`)
+  if (startupProblem !== undefined)
+    problems.push(`${name} is not ready, because ${startupProblem.detail}. ${startupProblem.remedy}`)
   for (const other of silent) problems.push(`${name} gets no answer from ${other}`)
   if (rebalancing?.stopped !== undefined) {
     problems.push(`${name} does not move clients any more. ${rebalancing.stopped}`)

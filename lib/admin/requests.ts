@@ -4,7 +4,7 @@ import type { LatencyStatus } from '../sessions/session/ack-latency.js'
 import type { SharedStatus } from '../state/shared-status.js'
 import type { RebalanceStats } from '../web/balance/rebalancer.js'
 import type { RequestOutcomes } from '../web/http/requests/request-outcomes.js'
-import type { ClusterState } from '../web/http/service/readiness.js'
+import type { ClusterState, StartupProblem } from '../web/http/service/readiness.js'
 
 /**
  * The requests that members send each other (`ask`), and the responses (`answer`). Each request has a name, so a member of an older
@@ -65,6 +65,8 @@ export interface MemberStatus {
   readonly hasQuorum?: boolean | undefined
   /** `sessions.quorum`, and how many members own sessions, without the surge of a rolling update. Older versions do not report it. */
   readonly quorum?: { readonly size: number; readonly owners: number } | undefined
+  /** Why it is not ready although it has started. */
+  readonly startupProblem?: StartupProblem | undefined
   /** The option `group`. Older versions do not report it. */
   readonly group?: string | undefined
   /** Requests that got status 503 or a stale session. Older versions do not report it. */

@@ -1,4 +1,5 @@
 import { inspect } from 'node:util'
+import { Log } from './log.js'
 import { steadyMs } from './runtime/node-clock.js'
 import type { Clock } from './runtime/runtime.js'
 
@@ -21,6 +22,7 @@ export const WARNINGS = {
   /** The cause is that the files or their flaw have changed. */
   TRIBELINE_CERTIFICATE: {},
   TRIBELINE_CLEAR_TEXT: { subjects: 1, isPerProcess: true },
+  TRIBELINE_DATA_LOST: { subjects: 10, everyMs: 60_000 },
   /** The cause is that the disk has a new problem. */
   TRIBELINE_DISK: {},
   TRIBELINE_DUPLICATE_NAME: { subjects: 1 },
@@ -36,16 +38,22 @@ export const WARNINGS = {
   TRIBELINE_LARGE_ATTRIBUTE: { subjects: 1_000 },
   /** For each map. */
   TRIBELINE_LARGE_MAP: { subjects: 100 },
+  TRIBELINE_LAST_PEER_LOST: { everyMs: 60_000 },
   TRIBELINE_LISTENER_ERROR: { subjects: 10 },
   TRIBELINE_LISTENER_FAILED: { everyMs: 60_000 },
   TRIBELINE_MAP_CLOSED: { subjects: 1 },
   TRIBELINE_MAP_LOST: {},
+  /** For each member. */
+  TRIBELINE_MEMBER_DIED: { subjects: 32, everyMs: 60_000 },
   TRIBELINE_MESSAGE_DROPPED: { everyMs: 60_000 },
   TRIBELINE_NO_ADDRESSES: {},
   TRIBELINE_NO_QUORUM: { afterQuietMs: 60_000 },
   TRIBELINE_NOT_DEPLOYED: {},
+  /** For each cause. */
+  TRIBELINE_NOT_READY: { subjects: 5, everyMs: 60_000 },
   TRIBELINE_OPEN_FILES: { subjects: 1, isPerProcess: true },
   TRIBELINE_OPTIONS_CHANGED: {},
+  TRIBELINE_PM2: {},
   /** For each kind of failure, until PostgreSQL is available again. */
   TRIBELINE_POSTGRES: { subjects: 20 },
   TRIBELINE_PRINCIPAL_DROPPED: { subjects: 1, isPerProcess: true },
@@ -56,6 +64,7 @@ export const WARNINGS = {
   /** For each host and reason. The limit is low, so that strangers cannot fill a log. */
   TRIBELINE_REFUSED: { subjects: 16 },
   TRIBELINE_RESPONSE_FAILED: { subjects: 10, everyMs: 60_000, isPerProcess: true },
+  TRIBELINE_SECRET: {},
   TRIBELINE_SESSION_LIMIT: { afterQuietMs: 3_600_000 },
   TRIBELINE_SESSION_NOT_STORED: { subjects: 10, everyMs: 60_000, isPerProcess: true },
   TRIBELINE_SIGNALS: {},
@@ -79,20 +88,42 @@ export const WARNINGS = {
 /** The `code` of a process warning. */
 export type WarningCode = keyof typeof WARNINGS
 
+/** A logger gets these at the level `error`. */
+const ERRORS: readonly WarningCode[] = [
+  'TRIBELINE_DATA_LOST',
+  'TRIBELINE_INTERNAL_ERROR',
+  'TRIBELINE_MAP_LOST',
+  'TRIBELINE_START_FAILED',
+]
+
 /** One source of warnings, such as a channel. Each has its own memory, so members in one process do not mute each other. */
 export class Warnings {
   readonly #clock: Pick<Clock, 'monotonic'>
+  readonly #log: () => Log | undefined
   /** When each subject last counted. */
   readonly #lastMs = new Map<string, number>()
 
-  constructor(clock: Pick<Clock, 'monotonic'> = { monotonic: steadyMs }) {
+  /** `log` gives the log that takes the place of process warnings. */
+  constructor(
+    clock: Pick<Clock, 'monotonic'> = { monotonic: steadyMs },
+    log: () => Log | undefined = () => Log.ofProcess,
+  ) {
+    this.#log = log
     this.#clock = clock
   }
 
   /** Warns if the rule of the code allows it, and returns whether it did. Pass a function if the text is costly. */
-  emit(code: WarningCode, text: string | (() => string), subject = '', detail?: string): boolean {
+  emit(
+    code: WarningCode,
+    text: string | (() => string),
+    subject = '',
+    fields: { readonly detail?: string | undefined } = {},
+  ): boolean {
     if (!this.#isDue(code, subject)) return false
-    process.emitWarning(typeof text === 'string' ? text : text(), detail === undefined ? { code } : { code, detail })
+    const message = typeof text === 'string' ? text : text()
+    if (this.#log()?.write(ERRORS.includes(code) ? 'error' : 'warn', code, message, fields) === true) return true
+    const { detail } = fields
+    process.emitWarning(message, detail === undefined ? { code } : { code, detail })
     return true
   }
 

@@ -8,7 +8,7 @@ import { printable } from './terminal.js'
 const FLAGS = {
   ...CONNECTION_FLAGS,
   grace: { value: 'SECONDS', about: 'How long it goes on serving, until load balancers have noticed. Default: 5' },
-  force: { about: 'Also if sessions are lost by it' },
+  force: { about: 'Even if sessions are lost, or the other servers cannot serve' },
 } as const
 
 /** Has a member leave in order. */
@@ -18,13 +18,13 @@ export const drain: Command = {
   about: [
     'The server tells load balancers, finishes its requests, gives its sessions to the others, and leaves the group. Whether ' +
       'its process ends then, and starts again, is up to the application and to what runs it.',
-    'The command refuses if sessions would be lost, for example because no other server could take them.',
+    'The command refuses if sessions would be lost, or if the remaining servers could not serve, as without their quorum.',
   ],
   operands: ['NAME'],
   flags: FLAGS,
   exitCodes: {
     [ExitCode.done]: 'the server has left',
-    [ExitCode.failed]: 'sessions would be lost, or it could not be asked, or ended without a goodbye',
+    [ExitCode.failed]: 'it is not safe, or the server could not be asked, or ended without a goodbye',
     [ExitCode.nobody]: 'no server was found',
   },
   example: 'web2 --group shop --secret-file /etc/tribeline/secret',

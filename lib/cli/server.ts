@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
 import { AdminService } from '../admin/index.js'
 import { ListenError } from '../base/errors.js'
-import type { Endpoint } from '../base/runtime/runtime.js'
+import type { Clock, Endpoint } from '../base/runtime/runtime.js'
 import { addressText, parseAddress } from '../channel/membership/address-text.js'
 import type { Member } from '../channel/membership/member.js'
 import { type Cluster, createSessionServer } from '../cluster/cluster.js'
@@ -107,6 +107,7 @@ const DRAIN_SECONDS = '8'
 const HOST_LENGTH_MAX = 55
 /** A server joins in a few seconds, also if it gets many sessions. */
 const HINT_MS = 15_000
+const POLL_MS = 100
 const GONE = { left: 'left', dead: 'does not answer and was taken out', superseded: 'was restarted' } as const
 
 /** Runs a member that only stores sessions. */
@@ -156,11 +157,7 @@ async function runServer(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
     await cluster.leave()
     throw error
   }
-  const { local } = cluster.channel
-  const others = cluster.channel.hosts.map(({ name }) => name).join(', ')
-  terminal.print(
-    `Ready: ${local.name} at ${addressText(local)}, ${others === '' ? 'no other member yet' : `with ${others}`}`,
-  )
+  printWhenReady(cluster, call.runtime.clock, terminal)
   await Promise.race([stopped, asked])
   terminal.print('Stopping: the others get what only this server has')
   const report = await cluster.drain({
@@ -184,6 +181,18 @@ async function storageOf({ disk, memory }: Values<typeof DISK_FLAGS>): Promise<P
     throw new UsageError('--disk needs the package classic-level: npm install classic-level')
   })
   return { storage: diskStorage({ path: disk, memoryMaxBytes: megabytes * 1_000_000 }) }
+}
+
+/** Whoever reads this line may stop the server that this one replaces. */
+function printWhenReady(cluster: Cluster, clock: Clock, terminal: Terminal): void {
+  if (cluster.state !== 'ready') return
+  if (cluster.startupProblem !== undefined)
+    return void clock.setTimer(POLL_MS, () => printWhenReady(cluster, clock, terminal))
+  const { local, hosts } = cluster.channel
+  const others = hosts.map(({ name }) => name).join(', ')
+  terminal.print(
+    `Ready: ${local.name} at ${addressText(local)}, ${others === '' ? 'no other member yet' : `with ${others}`}`,
+  )
 }
 
 function printMembers(cluster: Cluster, terminal: Terminal): void {

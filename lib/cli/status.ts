@@ -56,7 +56,11 @@ async function showStatus(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
 const COLUMNS: readonly Column<MemberReport>[] = [
   { title: 'SERVER', cell: ({ name }) => name },
   { title: 'ADDRESS', cell: member => addressText(member) },
-  { title: 'STATE', cell: ({ status: one }) => one?.state ?? 'no answer' },
+  {
+    title: 'STATE',
+    cell: ({ status: one }) =>
+      one?.state === 'ready' && one.startupProblem ? 'not ready' : (one?.state ?? 'no answer'),
+  },
   ...(
     [
       ['SESSIONS', ({ sessions }) => numberOf(sessions)],

@@ -1,4 +1,5 @@
 import { InvalidOptionError } from '../base/errors.js'
+import type { Log, Logger } from '../base/log.js'
 import {
   checkNames,
   custom,
@@ -131,6 +132,11 @@ export interface ClusterOptions extends SecurityOptions {
    * `json`: as JSON, which servers in other languages can read if the sessions are in a database.
    */
   readonly codec?: SessionCodec | 'json'
+  /**
+   * Gets structured records of membership changes, state transfers and drains, and all warnings: a pino logger or `console`.
+   * Default: only the warnings are reported, as process warnings.
+   */
+  readonly logger?: Logger | undefined
   /** Clock, random numbers and network. Tests pass a simulated runtime. Default: those of this host. */
   readonly runtime?: Runtime
 }
@@ -163,6 +169,7 @@ export interface ResolvedClusterOptions extends ResolvedSessionsOptions {
   /** Undefined: clients stay where they are. */
   readonly rebalance: Required<RebalanceOptions> | undefined
   readonly codec: SessionCodec | undefined
+  readonly log?: Log | undefined
 }
 
 const NAMES: readonly string[] = [
@@ -175,6 +182,7 @@ const NAMES: readonly string[] = [
   'sessions',
   'users',
   'rebalance',
+  'logger',
   'codec',
   'runtime',
 ]
@@ -205,6 +213,7 @@ export function resolveClusterOptions(
     secret: _secret,
     tls: _tls,
     plain: _plain,
+    logger: _logger,
     runtime: _runtime,
     ...rest
   } = options

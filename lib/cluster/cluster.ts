@@ -5,6 +5,7 @@ import { checkWeight } from '../backends/embedded/placement/placement-options.js
 import { Emitter } from '../base/emitter.js'
 import { InvalidStateError } from '../base/errors.js'
 import { brand } from '../base/library-copies.js'
+import { Log } from '../base/log.js'
 import { createNodeRuntime } from '../base/runtime/node-runtime.js'
 import type { Runtime } from '../base/runtime/runtime.js'
 import { Channel } from '../channel/channel.js'
@@ -23,7 +24,8 @@ import type { MapOptions, ReplicatedMap } from '../state/replicated-map.js'
 import { SharedState } from '../state/shared-state.js'
 import { Rebalancer } from '../web/balance/rebalancer.js'
 import type { SessionHost } from '../web/http/requests/session-host.js'
-import type { ClusterState } from '../web/http/service/readiness.js'
+import type { ClusterState, StartupProblem } from '../web/http/service/readiness.js'
+import { ClusterLog } from './cluster-log.js'
 import {
   type ClusterOptions,
   type ClusterOptionsInput,
@@ -34,6 +36,7 @@ import {
 import { Departures } from './departures.js'
 import { type DrainOptions, type DrainReport, drain, type ResolvedDrainOptions, resolveDrainOptions } from './drain.js'
 import { DuplicateNames } from './duplicate-names.js'
+import { handOverAll } from './hand-over.js'
 import { adminDepsOf, SessionLayer } from './session-layer.js'
 import { StartWatch } from './start-watch.js'
 
@@ -91,6 +94,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   readonly #options: ResolvedClusterOptions
   readonly #shared: SharedState
   readonly #departures: Departures
+  readonly #log: ClusterLog
   readonly #start: StartWatch
   readonly #layer: SessionLayer
   readonly #backend: SessionBackend
@@ -110,6 +114,8 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     this.#runtime = runtime
     this.#options = options
     this.channel = channel
+    const log = new ClusterLog(runtime.clock, channel, options.channel.group, options.log)
+    this.#log = log
     const duplicates = new DuplicateNames({
       clock: runtime.clock,
       local: () => channel.local,
@@ -131,12 +137,13 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     const hasLeft = (): boolean => this.#left !== undefined
     const maxBytes = cacheBytesOf(runtime.memoryLimits)
     this.#shared = new SharedState({ runtime, channel, replication: options.replication, maxBytes, isLeaving, hasLeft })
-    this.#layer = new SessionLayer(runtime, channel, options, isLeaving)
+    this.#layer = new SessionLayer(runtime, channel, options, isLeaving, log)
     const { backend } = this.#layer
     this.#backend = backend
     this.routeOf = backend.topology.kind === 'partitioned' ? id => backend.topology.routeOf(id) : undefined
     this.rebalancer = options.rebalance && new Rebalancer(this, runtime, options.rebalance)
-    this.#start = new StartWatch(runtime.clock, this.#layer, channel)
+    this.#start = new StartWatch(runtime.clock, this.#layer, channel, log)
+    log.watch(this.sessions, ({ id }) => backend.readiness?.ownsSessions(id) !== false)
     AdminService.of(this, {
       ...adminDepsOf(this.#layer),
       clock: runtime.clock,
@@ -224,6 +231,11 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     return this.#state
   }
 
+  /** Why this member is not ready although it has started. `readyHandler` responds with 503 meanwhile. Once undefined, it stays so. */
+  get startupProblem(): StartupProblem | undefined {
+    return this.#start.problem
+  }
+
   /** Whether an open map or counters still lack what the other members have. `readyHandler` responds with 503 meanwhile. */
   get isCopying(): boolean {
     return this.#shared.isCopying
@@ -277,7 +289,8 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
    * 1. The state becomes `draining`, and `readyHandler` responds with 503. Sessions begin to move to the members that stay.
    *    Requests are served for another `graceMs`.
    * 2. `signal` aborts, and the given servers close. Running requests get time to finish.
-   * 3. The member waits until the other members have all its sessions and map entries. Then it leaves.
+   * 3. The member waits until the other members have all its sessions and map entries. If it has the last copy, it also
+   *    waits for a member that is joining, and under PM2 or `node:cluster` for one to appear. Then it leaves.
    *
    * Each step has a time limit. A cluster installs no signal handlers; an application does:
    *
@@ -290,7 +303,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
    * @throws {InvalidOptionError} for an unknown name or a value that is not allowed. The member then stays in service
    */
   async drain(options: DrainOptions = {}): Promise<DrainReport> {
-    const resolved = resolveDrainOptions(options)
+    const resolved = resolveDrainOptions(options, this.#runtime.supervisor)
     this.#drained ??= this.#drain(resolved)
     return await this.#drained
   }
@@ -308,9 +321,20 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     await this.leave()
   }
 
-  #drain(options: ResolvedDrainOptions): Promise<DrainReport> {
+  async #drain(options: ResolvedDrainOptions): Promise<DrainReport> {
+    const { graceMs, handOverTimeoutMs } = options
+    this.#log.record('TRIBELINE_DRAIN_STARTED', 'begins its graceful shutdown', { graceMs, handOverTimeoutMs })
     if (this.#left === undefined) this.#become('draining')
-    return drain(
+    const parts = {
+      runtime: this.#runtime,
+      channel: this.channel,
+      layer: this.#layer,
+      shared: this.#shared,
+      log: this.#log,
+      isLeaving: this.#departures.isLeaving,
+      endsSessions: this.#options.sessions.expireSessionsOnShutdown,
+    }
+    const report = await drain(
       {
         clock: this.#runtime.clock,
         left: this.#leaving.signal,
@@ -319,12 +343,13 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
           return this.#departures.announce(timeoutMs, signal)
         },
         endConnections: () => this.#ending.abort(),
-        handOver: (timeoutMs, signal) =>
-          Promise.all([this.#backend, ...this.#shared.replicated].map(part => part.handOver(timeoutMs, signal))),
+        handOver: (timeoutMs, signal) => handOverAll(parts, timeoutMs, signal),
         leave: () => this.leave(),
       },
       options,
     )
+    this.#log.record('TRIBELINE_DRAIN_FINISHED', 'has finished its graceful shutdown', report)
+    return report
   }
 
   async #leave(): Promise<void> {
@@ -339,13 +364,16 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     this.rebalancer?.close()
     this.#shared.close()
     await this.channel.stop()
+    this.#log.record('TRIBELINE_LEFT', 'has left the group')
     this.#become('left')
   }
 
   #become(state: ClusterState): void {
     this.#state = state
-    this.#start.stop()
-    if (state === 'draining') this.#shared.beginLeaving()
+    if (state === 'draining') {
+      this.#start.stop()
+      this.#shared.beginLeaving()
+    }
     try {
       this.emit('stateChanged', state)
     } catch (error) {
@@ -397,7 +425,10 @@ async function join(options: ClusterOptionsInput, role: Role): Promise<Cluster> 
  * @throws {InvalidOptionError} for an unknown name or a value that is not allowed
  */
 export function createChannel(options: Omit<ClusterOptionsInput, 'sessions' | 'replication'> = {}): Channel {
-  return channelOf(options, { isGuest: true }).channel
+  const { runtime, channel, resolved } = channelOf(options, { isGuest: true })
+  // Its listeners keep it alive.
+  if (resolved.log !== undefined) new ClusterLog(runtime.clock, channel, resolved.channel.group, resolved.log)
+  return channel
 }
 
 function channelOf(
@@ -409,9 +440,20 @@ function channelOf(
   checkClusterOptions(options)
   const runtime = options.runtime ?? createNodeRuntime()
   const defaultName = `node-${Buffer.from(runtime.random.bytes(4)).toString('hex')}`
-  const resolved = resolveClusterOptions(options, defaultName, runtime.network.hostName)
-  const channel = new Channel({ runtime, isSimulated: options.runtime !== undefined }, { ...resolved.channel, ...role })
-  return { runtime, channel, resolved }
+  // First, because the other options can cause warnings.
+  const log = Log.open(options.logger, runtime.clock)
+  const stopped = (): void => log?.end()
+  try {
+    const resolved = { ...resolveClusterOptions(options, defaultName, runtime.network.hostName), log }
+    const channel = new Channel(
+      { runtime, isSimulated: options.runtime !== undefined, stopped },
+      { ...resolved.channel, ...role },
+    )
+    return { runtime, channel, resolved }
+  } catch (error) {
+    stopped()
+    throw error
+  }
 }
 
 function databaseStats(database: DatabaseStatus | undefined): Pick<ClusterStats, 'database' | 'redis'> {

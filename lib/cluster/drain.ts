@@ -1,9 +1,10 @@
 import { InvalidOptionError } from '../base/errors.js'
 import { checkNames, type RulesOf, resolve, wholeNumber } from '../base/options.js'
-import type { Clock } from '../base/runtime/runtime.js'
+import type { Clock, Supervisor } from '../base/runtime/runtime.js'
 import { TimeLimit } from '../base/runtime/time-limit.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
 import { type EndableServer, ServerEnd } from '../web/http/service/server-end.js'
+import { timeToKillMs } from './hand-over.js'
 
 /** Options of `Cluster.drain`. Times are in milliseconds. */
 export interface DrainOptions {
@@ -22,7 +23,10 @@ export interface DrainOptions {
   readonly graceMs?: number
   /** How long running requests may take after that. Then their connections are cut. 0 to 600,000; default 10,000. */
   readonly requestTimeoutMs?: number
-  /** How long to wait until the other members have everything that this member has. 0 to 600,000; default 5,000. */
+  /**
+   * How long to wait until the other members, or a successor, have everything that this member has. 0 to 600,000; default
+   * 5,000, or more if PM2's `kill_timeout` allows it.
+   */
   readonly handOverTimeoutMs?: number
   /** Aborting this signal ends all waiting at once, also for running requests, and the member leaves. */
   readonly signal?: AbortSignal
@@ -78,7 +82,7 @@ const RULES: RulesOf<Times> = {
 }
 
 /** Checks the options and fills in the defaults. Throws an InvalidOptionError. */
-export function resolveDrainOptions(options: DrainOptions = {}): ResolvedDrainOptions {
+export function resolveDrainOptions(options: DrainOptions = {}, supervisor?: Supervisor): ResolvedDrainOptions {
   checkNames(options, ['server', ...Object.keys(RULES), 'signal'])
   const { server, signal, ...times } = options
   const servers = server === undefined ? [] : Array.isArray(server) ? server : [server]
@@ -88,7 +92,9 @@ export function resolveDrainOptions(options: DrainOptions = {}): ResolvedDrainOp
   if (signal !== undefined && typeof signal?.addEventListener !== 'function') {
     throw new InvalidOptionError('signal', 'an AbortSignal', signal)
   }
-  return { ...resolve<Times>(RULES, times), servers, signal }
+  const resolved = resolve<Times>(RULES, times)
+  const allowedMs = times.handOverTimeoutMs === undefined ? (timeToKillMs(supervisor) ?? 0) - resolved.graceMs : 0
+  return { ...resolved, handOverTimeoutMs: Math.max(resolved.handOverTimeoutMs, allowedMs), servers, signal }
 }
 
 /** Takes a member out of service; see `Cluster.drain`. What requests write after the hand-over would be lost. */

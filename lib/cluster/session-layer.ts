@@ -28,6 +28,7 @@ import { whyOf } from '../sessions/session/session-invalidation.js'
 import { LocalIndex } from '../sessions/users/local-index.js'
 import { UserRecords } from '../sessions/users/user-records.js'
 import { Users } from '../sessions/users/users.js'
+import type { ClusterLog } from './cluster-log.js'
 import type { ResolvedClusterOptions } from './cluster-options.js'
 
 const REPLACED_TOPIC = '~replaced'
@@ -56,6 +57,7 @@ export class SessionLayer {
     channel: Channel,
     options: ResolvedClusterOptions,
     isLeaving: (id: MemberId) => boolean,
+    log: ClusterLog,
   ) {
     const { clock, random, memoryLimits } = runtime
     const { collecting, placement, replication, codec = OWN_CODEC } = options
@@ -66,6 +68,7 @@ export class SessionLayer {
       ...base,
       // With partitions, only sign-ons and the like are fully replicated. They are sent at once.
       outbox: placement.options === undefined ? outbox : undefined,
+      onTransfer: log.transferred,
       signOnOf: key => this.users.signOnKey(key),
     })
     const { store, stored, onChange } = replicated
@@ -99,6 +102,7 @@ export class SessionLayer {
       new EmbeddedBackend({
         ...context,
         outbox,
+        observer: log,
         place: { ...placement.place, name: channel.local.name },
         options: placement.options,
         cachedMax: placement.cachedSessions,

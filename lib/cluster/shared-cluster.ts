@@ -21,7 +21,7 @@ export interface SharedCluster {
   /** As `Cluster.drain`, after a join that is under way. Without a member, it closes no server and resolves with undefined. */
   drain(options?: DrainOptions): Promise<DrainReport | undefined>
   /**
-   * For frameworks that hide their HTTP server. At SIGTERM, drains all shared clusters of this process with the HTTP/1 servers
+   * Installs a graceful shutdown. At SIGTERM, drains all shared clusters of this process with the HTTP/1 servers
    * that have had a request since this call, and ends the process. At SIGINT it does so without `graceMs`.
    *
    * @throws {InvalidOptionError} for an unknown name or a value that is not allowed

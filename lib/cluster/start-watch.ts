@@ -1,47 +1,106 @@
 import type { Clock, Timer } from '../base/runtime/runtime.js'
-import { Warnings, warn } from '../base/warnings.js'
 import type { Channel } from '../channel/channel.js'
+import type { Readiness } from '../replication/repair/readiness.js'
+import type { StartupProblem } from '../web/http/service/readiness.js'
+import type { ClusterLog } from './cluster-log.js'
+import { pm2Risks } from './pm2-check.js'
 import type { SessionLayer } from './session-layer.js'
+import { listed, problemOf } from './startup-problems.js'
 
 const REPORT_AFTER_MS = 5_000
-const NAMED_MAX = 5
+/** By this time after the start, the application has installed its signal handlers. */
+const CHECK_MS = 1_000
 
-/** Says in process warnings what a slow start waits for, once for each reason, and if the member starts without some peers. */
+/** Reports what a slow start waits for, if the member starts without some peers, and why it is not ready afterwards. */
 export class StartWatch {
-  readonly #reason: () => string
-  readonly #member: string
+  readonly #clock: Clock
   readonly #layer: SessionLayer
+  readonly #channel: Channel
+  readonly #log: ClusterLog
+  readonly #readiness: Readiness
   #isSlow = false
   #timer: Timer
 
-  constructor(clock: Clock, layer: SessionLayer, channel: Channel) {
-    const member = `The member ${channel.local.name}`
-    const warnings = new Warnings()
-    this.#member = member
+  constructor(clock: Clock, layer: SessionLayer, channel: Channel, log: ClusterLog) {
+    const { scope } = layer.replicated
+    this.#clock = clock
     this.#layer = layer
-    this.#reason = () => awaitedAtStart(layer, channel)
+    this.#channel = channel
+    this.#log = log
+    this.#readiness = scope.replica.readiness
     const check = (): void => {
-      const awaited = this.#reason()
       this.#isSlow = true
-      warnings.emit('TRIBELINE_WAITING', `${member} has not started: it waits for ${awaited}`, awaited)
+      log.warn('TRIBELINE_WAITING', `has not started: it waits for ${this.waitsFor}`)
       this.#timer = clock.setTimer(REPORT_AFTER_MS, check)
     }
     this.#timer = clock.setTimer(REPORT_AFTER_MS, check)
-    layer.replicated.scope.onAwait = (phase, peers) => {
+    scope.onAwait = (phase, peers) => {
       const response = `a response from ${listed(peers)}`
-      const effect = 'It may lack sessions, so requests with an unknown session id get 503 for up to a minute'
-      if (phase === 'waiting') warn('TRIBELINE_WAITING', `${member} waits for ${response} before it starts`)
-      else warn('TRIBELINE_INCOMPLETE', `${member} starts without ${response}. ${effect}`)
+      const effect = 'It may lack sessions, so requests with an unknown session id get 503 for now'
+      if (phase === 'waiting') log.warn('TRIBELINE_WAITING', `waits for ${response} before it starts`)
+      else log.warn('TRIBELINE_INCOMPLETE', `starts without ${response}. ${effect}`)
     }
+    this.#readiness.begin(layer.backend.readiness, {
+      ready: () =>
+        log.record('TRIBELINE_READY', 'is ready', { sessions: layer.sessions.size, peers: channel.hosts.length }),
+      lost: donors =>
+        log.warn(
+          'TRIBELINE_DATA_LOST',
+          `lacks sessions, because ${listed(donors)} went away before the state transfer had finished`,
+        ),
+    })
   }
 
   /** Undefined in the first seconds, and after the start. */
   get waitsFor(): string | undefined {
-    return this.#isSlow ? this.#reason() : undefined
+    return this.#isSlow ? awaitedAtStart(this.#layer, this.#channel) : undefined
+  }
+
+  get problem(): StartupProblem | undefined {
+    const { obstacle } = this.#readiness
+    return obstacle && problemOf(obstacle)
   }
 
   /** Call when the member starts to serve. */
   started(): void {
+    this.stop()
+    this.#warnOfMissingCopies()
+    this.#readiness.started()
+    const first = this.problem?.reason
+    this.#timer = this.#clock.setTimer(CHECK_MS, () => {
+      this.#warnOfPm2()
+      this.#warnWhileNotReady(first)
+    })
+  }
+
+  stop(): void {
+    this.#timer.cancel()
+    this.#isSlow = false
+  }
+
+  /** A problem counts if two checks in a row find it. To wait for listed peers is normal at a first start. */
+  #warnWhileNotReady(before: string | undefined): void {
+    if (this.problem === undefined) return
+    const { reason, detail, remedy } = this.problem
+    if (reason === before && reason !== 'discovering')
+      this.#log.warn('TRIBELINE_NOT_READY', `is not ready, because ${detail}. ${remedy}`, { reason })
+    this.#timer = this.#clock.setTimer(CHECK_MS, () => this.#warnWhileNotReady(reason))
+  }
+
+  #warnOfPm2(): void {
+    const {
+      backend: { readiness },
+      storage,
+    } = this.#layer
+    const { local, hosts } = this.#channel
+    if (storage !== undefined || readiness?.ownsSessions(local.id) !== true) return
+    if (hosts.some(({ id, host }) => host !== local.host && readiness.ownsSessions(id))) return
+    const risks = pm2Risks()
+    if (risks.length > 0)
+      this.#log.warn('TRIBELINE_PM2', `may lose its sessions in a reload by PM2. ${risks.join('. ')}`)
+  }
+
+  #warnOfMissingCopies(): void {
     const { topology, store } = this.#layer.backend
     const placement = topology.placement()
     if (placement === undefined || (store.ready && placement.incomplete === 0)) return
@@ -49,16 +108,9 @@ export class StartWatch {
       placement.incomplete === 0
         ? 'its own copies are not complete'
         : `${placement.incomplete} of ${placement.partitions} partitions lack copies`
+    const awaited = awaitedAtStart(this.#layer, this.#channel)
     const effect = 'It serves the sessions that it can reach'
-    warn(
-      'TRIBELINE_INCOMPLETE',
-      `${this.#member} starts although ${lack}. It has waited in vain for ${this.#reason()}. ${effect}`,
-    )
-  }
-
-  stop(): void {
-    this.#timer.cancel()
-    this.#isSlow = false
+    this.#log.warn('TRIBELINE_INCOMPLETE', `starts although ${lack}. It has waited in vain for ${awaited}. ${effect}`)
   }
 }
 
@@ -81,9 +133,4 @@ function awaitedAtStart(
   if (owners.length === 0) return 'a session server, because every member that it has found has sessions.weight 0'
   const donors = (replica.ready ? owners : hosts).filter(({ id }) => id !== local.id).map(({ name }) => name)
   return donors.length === 0 ? 'other members to respond' : `${listed(donors)} to respond and to finish copying`
-}
-
-function listed(names: readonly string[]): string {
-  const rest = names.length - NAMED_MAX
-  return names.slice(0, NAMED_MAX).join(', ') + (rest > 0 ? ` and ${rest} more` : '')
 }

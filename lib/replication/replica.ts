@@ -13,6 +13,7 @@ import { TombstoneCollector } from './invalidation/tombstone-collector.js'
 import { Touches } from './invalidation/touches.js'
 import { MessageHandler } from './message-handler.js'
 import type { ReplicationMessage } from './messages/messages.js'
+import { debug } from './model/debug.js'
 import type { Delta, RecordSnapshot } from './model/delta.js'
 import { type ReplicaOptionsInput, resolveReplicaOptions } from './model/options.js'
 import type { RecordKey } from './model/record-key.js'
@@ -38,6 +39,7 @@ import { Joining } from './repair/joining.js'
 import { Participants } from './repair/participants.js'
 import { PersistedCopy } from './repair/persisted-copy.js'
 import type { QuorumRule } from './repair/quorum.js'
+import { Readiness } from './repair/readiness.js'
 import { StallFence } from './repair/stall-fence.js'
 import { TransferClient } from './repair/transfer-client.js'
 import { TransferDonor } from './repair/transfer-donor.js'
@@ -63,6 +65,8 @@ interface ReplicaListener {
 export class Replica implements RecordStore {
   /** Use it before this member leaves. */
   readonly handOver: HandOver
+  /** Does nothing unless it is begun. */
+  readonly readiness: Readiness
   /** For persistence. Use it before the first message. */
   readonly kept: PersistedCopy
   readonly #copy: LocalCopy
@@ -97,15 +101,15 @@ export class Replica implements RecordStore {
     this.#repeatedRemovals = new RepeatedRemovals(copy, peers, key => this.#deltaWriter.invalidate(key).dot)
     this.#merger = new Merger(copy, key => this.#objectToExpiry(key), this.#repeatedRemovals)
     this.#deltaWriter = new DeltaWriter(copy, this.#merger)
-    this.#originRetirement = new OriginRetirement(copy, peers, () =>
-      env.send('all', this.#digestExchange.digestMessage()),
-    )
+    const announce = (): void => env.send('all', this.#digestExchange.digestMessage())
+    this.#originRetirement = new OriginRetirement(copy, peers, announce)
     this.#awaitedPeers = new AwaitedPeers(copy, peers, listener.awaits ?? (() => {}))
     this.#digestExchange = new DigestExchange(copy, peers, this.#originRetirement, this.#awaitedPeers, from =>
       this.#transferClient.start(from),
     )
     this.#transferClient = new TransferClient(
       copy,
+      peers,
       this.#merger,
       header => this.#messageHandler.inherit(header),
       claimed => {
@@ -128,6 +132,7 @@ export class Replica implements RecordStore {
     this.#catchUp = new CatchUp(copy, peers)
     this.#fence = new StallFence(copy, peers, () => this.#caughtUp())
     this.#joining = new Joining(copy, peers, this.#transferClient, () => this.#becomeReady())
+    this.readiness = new Readiness({ copy, peers, announce, isStuck: () => this.#joining.isStuck })
     const deps = {
       copy,
       peers,
@@ -285,6 +290,7 @@ export class Replica implements RecordStore {
 
   /** Call after the last `tick` and `receive`. */
   close(): void {
+    this.#transferClient.abandon('cancelled')
     this.#catchUp.close()
     this.handOver.close()
   }
@@ -333,6 +339,7 @@ export class Replica implements RecordStore {
       message.kind === 'delta'
         ? this.#receiveDelta(message.delta, from, encoded)
         : this.#messageHandler.handle(message, from)
+    if (message.kind === 'digest') this.readiness.heard(from)
     if (this.#fence.up) this.#fence.judge()
     if (this.#catchUp.size > 0) this.#catchUp.merged(message.kind === 'delta' ? message.delta.stamp : undefined)
     this.#copy.records.pack()
@@ -372,7 +379,12 @@ export class Replica implements RecordStore {
 
   /** See `TopicListener.needsAll`. */
   needsAll(): boolean {
-    return this.#tombstoneCollector.hasNewBacklog() || !this.#isComplete || this.isAwaitingPeers
+    return (
+      this.#tombstoneCollector.hasNewBacklog() ||
+      !this.#isComplete ||
+      this.isAwaitingPeers ||
+      this.readiness.obstacle !== undefined
+    )
   }
 
   advertised(bytes: Uint8Array, from: MemberId): void {
@@ -410,6 +422,7 @@ export class Replica implements RecordStore {
     this.#transferClient.tick()
     this.#valueRepair.tick()
     this.#joining.tick(!this.#awaitedPeers.delaysStart)
+    this.readiness.tick()
     this.#repeatedRemovals.tick()
     this.#touches.tick()
     this.#expiry.tick()
@@ -557,6 +570,7 @@ export class Replica implements RecordStore {
     // The monotonic clock may have stopped while the machine was suspended. Subtract only the time that it counted.
     this.#copy.stalledMs += Math.min(lateMs, sinceMs)
     this.#copy.absentMs += lateMs
+    debug('%s was paused for %d ms, and catches up', this.#copy.env.name, Math.round(lateMs))
     this.#copy.counters.stalls++
     this.#expiry.stalled()
     this.#digestExchange.stalled()

@@ -42,7 +42,9 @@ export class ScopeErrors {
     else {
       const warning = error instanceof Error ? error : new Error(String(error))
       const code = source === 'internal' ? 'TRIBELINE_INTERNAL_ERROR' : 'TRIBELINE_LISTENER_ERROR'
-      this.#warnings.emit(code, warning.message, `error ${this.internal + this.listener}`, warning.stack ?? '')
+      this.#warnings.emit(code, warning.message, `error ${this.internal + this.listener}`, {
+        detail: warning.stack ?? '',
+      })
     }
   }
 }

@@ -35,6 +35,7 @@ export interface SharedEnvironment {
   readonly origin?: MemberId | undefined
   /** See `ReplicaEnvironment.runningWriter`. */
   readonly runningWriter?: ReplicaEnvironment['runningWriter']
+  readonly onTransfer?: ReplicaEnvironment['onTransfer']
   /** Persists the records. Default: they are only in memory. */
   readonly persistence?: RecordPersistence | undefined
 }
@@ -50,6 +51,7 @@ export class TopicEnvironment implements ReplicaEnvironment {
   readonly name: string
   readonly origin: MemberId | undefined
   readonly runningWriter: ReplicaEnvironment['runningWriter']
+  readonly onTransfer: ReplicaEnvironment['onTransfer']
   readonly isInMemory: boolean
   readonly lacking: Set<MemberId> | undefined
   readonly wholeBytes: number | undefined
@@ -77,7 +79,18 @@ export class TopicEnvironment implements ReplicaEnvironment {
 
   constructor(
     topic: Topic,
-    { clock, random, hybridClock, limits, packsNew, outbox, origin, runningWriter, persistence }: SharedEnvironment,
+    {
+      clock,
+      random,
+      hybridClock,
+      limits,
+      packsNew,
+      outbox,
+      origin,
+      runningWriter,
+      persistence,
+      onTransfer,
+    }: SharedEnvironment,
     isOptional = false,
   ) {
     this.id = topic.local.id
@@ -85,6 +98,7 @@ export class TopicEnvironment implements ReplicaEnvironment {
     this.wholeBytes = topic.payloadBytesMax
     this.origin = origin
     this.runningWriter = runningWriter
+    this.onTransfer = onTransfer
     this.isInMemory = persistence === undefined
     this.lacking = isOptional ? new Set() : undefined
     this.random = random

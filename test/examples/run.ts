@@ -206,13 +206,13 @@ async function runServers(file: string, { names = ['node1', 'node2'], steps, mor
   }
 }
 
-/** @throws if more than 4 lines of the application are there because of this package, or one of them has no mark */
+/** @throws if more than 5 lines of the application are there because of this package, or one of them has no mark */
 function checkChangedLines(app: string): void {
   const code = ['app.js', 'bin/www', 'routes/index.js'].map(file => readFileSync(join(app, file), 'utf8')).join('')
   const changed = code
     .split('\n')
     .filter(line => !line.startsWith(' *') && /tribeline|cluster|CHANGED|ADDED/i.test(line))
-  assert.ok(changed.length <= 4 && changed.every(line => /\/\/ (CHANGED|ADDED)/.test(line)), changed.join('\n'))
+  assert.ok(changed.length <= 5 && changed.every(line => /\/\/ (CHANGED|ADDED)/.test(line)), changed.join('\n'))
 }
 
 /** A login with Passport survives the kill of its server, and the command `logout` ends it. */

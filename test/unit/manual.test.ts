@@ -11,6 +11,7 @@ import { type PostgresHomeOptions, postgresHome } from '../../lib/backends/postg
 import { connectRedisLayout, type RedisHomeOptions, redisHome } from '../../lib/backends/redis/index.js'
 import { fromServerXml, tomcatHome } from '../../lib/backends/tomcat/index.js'
 import { WARNINGS } from '../../lib/base/warnings.js'
+import { RECORDS } from '../../lib/cluster/cluster-log.js'
 import { resolveClusterOptions } from '../../lib/cluster/cluster-options.js'
 import { BACKUP_TIME_DEFAULTS } from '../../lib/cluster/sessions-options.js'
 import {
@@ -98,9 +99,17 @@ test('each class of an error in the manual is exported', t => {
   t.deepEqual(without(column(rows(REFERENCE, 'Errors'), 'Class'), exported), [])
 })
 
-test('the manual has all warnings, and no others', t => {
-  const codes = Object.keys(WARNINGS).toSorted()
-  t.deepEqual(column(rows(REFERENCE, 'Warnings'), 'Code').toSorted(), codes)
+test('the manual has all warnings and log records, and no others', t => {
+  t.deepEqual(column(rows(REFERENCE, 'Warnings'), 'Code').toSorted(), Object.keys(WARNINGS).toSorted())
+  t.deepEqual(
+    rows('monitoring.md', 'Logs')
+      .map(row => `${row['Code']} ${row['Level']}`)
+      .toSorted(),
+    Object.entries(RECORDS)
+      .map(([name, level]) => `\`${name}\` ${level}`)
+      .toSorted(),
+  )
+  const codes = Object.keys({ ...WARNINGS, ...RECORDS }).toSorted()
   t.deepEqual(found(code, /'(TRIBELINE_\w+)'/g), codes, 'each one is raised')
   t.deepEqual(without(found(files('lib', '.md').map(read).join('\n'), /(TRIBELINE_\w+)/g), codes), [], 'in any page')
 })
@@ -281,7 +290,7 @@ test('the manual has the defaults of createCluster', t => {
   const spread = { ...sessions, ...limit, ...PLACEMENT_DEFAULTS, ...BACKUP_TIME_DEFAULTS, quorum }
   const all = defaults({ ...plain, replication: tuning, sessions: spread, users, rebalance: REBALANCE_DEFAULTS })
   const table = documented(CLUSTER)
-  const others = ['codec', 'secret', 'tls', 'plain', 'interceptors', 'runtime']
+  const others = ['codec', 'secret', 'tls', 'plain', 'interceptors', 'logger', 'runtime']
   const objects = ['sessions.home', 'sessions.storage', 'replication.rules']
   t.deepEqual([...table.keys()].toSorted(), [...others, ...objects, ...all.map(([option]) => option)].toSorted())
   for (const [option, fallback] of all) if (!IN_WORDS.has(option)) t.is(table.get(option), String(fallback), option)

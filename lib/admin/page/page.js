@@ -165,12 +165,18 @@ function showHealth(kind, verdict, problems) {
   part('problems').replaceChildren(...problems.map(text => element('li', text)))
 }
 
+/** @param {NonNullable<MemberReport['status']>} status */
+function stateOf({ state, fresh, startupProblem }) {
+  if (state === 'ready' && startupProblem !== undefined) return 'not ready'
+  return fresh || state === 'joining' ? STATES[state] : 'catching up'
+}
+
 /** @param {MemberReport} member */
 function textsOf({ status, problem, behind }) {
   if (status === undefined) return [problem ?? '']
   const { load } = status
   return [
-    status.fresh || status.state === 'joining' ? STATES[status.state] : 'catching up',
+    stateOf(status),
     copyOf(status, behind),
     status.sessions.toLocaleString(),
     rounded(status.writesPerSecond),

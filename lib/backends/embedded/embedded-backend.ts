@@ -11,6 +11,7 @@ import type { RecordMemory } from '../../replication/records/record-table.js'
 import { AWAITED_MS } from '../../replication/repair/awaited-disks.js'
 import type { HandOverReport } from '../../replication/repair/hand-over.js'
 import { STUCK_MS } from '../../replication/repair/joining.js'
+import type { ReadinessRule } from '../../replication/repair/readiness.js'
 import type { Freshness } from '../../replication/repair/stall-fence.js'
 import type { ReplicaScope, ScopeStats } from '../../replication/replica-scope.js'
 import { untilFlushed } from '../../replication/until-flushed.js'
@@ -26,6 +27,7 @@ import { encodeNote, optionsOf } from './placement/notes.js'
 import { isOpeningOf, partitionOfOrigin } from './placement/opening-id.js'
 import type { PartitionCopy } from './placement/partition-copy.js'
 import { PartitionedStore } from './placement/partitioned-store.js'
+import type { PartitionsObserver } from './placement/partitions.js'
 import { PersistedPartitions } from './placement/persisted-partitions.js'
 import type { Place, PlacementOptions } from './placement/placement.js'
 import { NOTHING, PAUSES, sumOf, withClosed } from './placement/placement-stats.js'
@@ -42,6 +44,7 @@ const LOADS_MAX = 4
 type Introduction = 'partitions' | 'settled' | 'silence'
 
 interface EmbeddedBackendDeps extends BackendContext {
+  readonly observer: PartitionsObserver
   readonly place: Place
   /** Undefined with `manager: 'delta'`. The member then takes the options from those that use partitions. */
   readonly options: PlacementOptions | undefined
@@ -68,6 +71,10 @@ export class EmbeddedBackend implements SessionBackend {
   readonly freshness: Freshness
   /** Resolves when all partitions have as many copies as they should, so that another member may stop, or if that is stuck. */
   readonly ready: Promise<void>
+  readonly readiness: ReadinessRule = {
+    ownsSessions: id => this.topology.weightOf(id) !== 0,
+    lacksPartitions: () => this.#partitioned?.isInSync === false,
+  }
   readonly #deps: EmbeddedBackendDeps
   readonly #replicated: ReplicaScope
   readonly #start: StartDoubt
@@ -77,6 +84,8 @@ export class EmbeddedBackend implements SessionBackend {
   #partitionWatch: Topic | undefined
   #closedStats = NOTHING
   #hasHandedOver = false
+  /** Writes of the near cache that were lost before the first hand-over. */
+  #lostBefore: number | undefined
   #isClosed = false
 
   constructor(deps: EmbeddedBackendDeps) {
@@ -211,7 +220,9 @@ export class EmbeddedBackend implements SessionBackend {
     const limit = new TimeLimit(clock, timeoutMs)
     const until = (isDone: () => boolean): Promise<void> =>
       pollUntil(clock, () => isDone() || signal?.aborted === true, timeoutMs)
-    const reports = this.#partitioned === undefined ? [] : await handOverPartitions(this.#partitioned, until)
+    const store = this.#partitioned
+    this.#lostBefore ??= store?.unacknowledged.lost ?? 0
+    const reports = store === undefined ? [] : await handOverPartitions(store, this.#lostBefore, until)
     reports.push(await this.#replicated.handOver(limit.leftMs, signal))
     limit.cancel()
     this.#hasHandedOver = true
@@ -263,6 +274,7 @@ export class EmbeddedBackend implements SessionBackend {
       mayOpen: () => this.#replicated.replica.ready,
       hasQuorum: () => this.#replicated.replica.hasQuorum,
       start: this.#start,
+      observer: this.#deps.observer,
       hasEnded: id => channel.hasEnded(id),
       place,
       options,
@@ -316,7 +328,7 @@ export class EmbeddedBackend implements SessionBackend {
     })
     if (this.#partitionWatch !== undefined) await copied.then(() => this.#introduced())
     const isInSync = (partitioned = this.#partitioned): boolean =>
-      partitioned === undefined || (partitioned.ready && partitioned.partitions.incomplete === 0)
+      partitioned === undefined || (partitioned.isInSync && partitioned.partitions.incomplete === 0)
     const difference = (): InvalidOptionError | undefined => this.#partitioned?.partitions.introductions.difference
     const isStuck = this.#stuckCheck()
     await this.#until(() => difference() !== undefined || (isCopied && (isInSync() || isStuck())))
@@ -385,11 +397,11 @@ export class EmbeddedBackend implements SessionBackend {
  */
 async function handOverPartitions(
   store: PartitionedStore,
+  lostBefore: number,
   until: (isDone: () => boolean) => Promise<void>,
 ): Promise<HandOverReport[]> {
   const { partitions } = store
   const { copies, introductions, topic } = partitions
-  const lostBefore = store.unacknowledged.lost
   const canMove = (): boolean =>
     [...copies].some(
       ([each, copy]) => partitions.wanted(each).length > 0 && (introductions.doAllPlace || !copy.isEmpty),

@@ -30,6 +30,7 @@ export class StartDoubt implements StartKnowledge {
   }
 
   isInDoubt(): boolean {
+    if (this.#scope.replica.readiness.isInDoubt) return true
     return this.mayLackPartitions || this.#isShared || this.#disks.isInDoubt || this.#scope.isAwaitingPeers
   }
 

@@ -1,6 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { InvalidOptionError } from '../../base/errors.js'
 import { fileText } from '../../base/runtime/file-text.js'
+import { warn } from '../../base/warnings.js'
 
 /** Shorter secrets are refused. */
 export const SECRET_LENGTH_MIN = 16
@@ -14,6 +15,9 @@ const MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/^\[\s*".*"\s*\]$/, 'a list in JSON. Separate secrets by commas only'],
   [/^(\/[a-z._-]+){2,}$/, 'the name of a file'],
 ]
+
+const UNEXPANDED = /^["']?(\$\(.*\)|\$\{.*\}|`.*`)["']?$/
+const QUOTED = /(?:^|,)(["']).*\1(?:,|$)/
 
 /** The value of an environment variable, the bytes of a file, or a file. */
 export type SecretSource = string | Uint8Array | { readonly file: string | URL } | undefined
@@ -50,6 +54,19 @@ export function readSecrets(source: SecretSource): string[] {
 /** The secrets as they are, and then their trimmed forms. So the same file works, whether or not its reader trims it. */
 export function withTrimmed(secrets: readonly string[]): string[] {
   return [...new Set([...secrets, ...secrets.map(one => one.trim()).filter(one => one.length >= SECRET_LENGTH_MIN)])]
+}
+
+/** Warns of shell syntax that no shell has read. Such a secret keeps working, so that a running group can rotate it. */
+export function warnOfShellSyntax(secrets: readonly string[]): void {
+  const trimmed = secrets.map(one => one.trim())
+  const mistake = trimmed.some(one => UNEXPANDED.test(one))
+    ? 'is an unexpanded shell command or variable, so anybody can guess it'
+    : QUOTED.test(trimmed.join()) &&
+      'has literal quotes, as Docker keeps them from an env file, and they count as part of it'
+  if (mistake === false) return
+  const remedy =
+    'Run "openssl rand -base64 32" in a shell, and rotate to its output, without quotes (lib/docs/security.md)'
+  warn('TRIBELINE_SECRET', `The secret ${mistake}. ${remedy}`)
 }
 
 function inVariable(value: string): string[] {

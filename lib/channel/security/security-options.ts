@@ -2,7 +2,7 @@ import { InvalidOptionError } from '../../base/errors.js'
 import { checkNames } from '../../base/options.js'
 import type { CertificateFiles } from '../../base/runtime/runtime.js'
 import { GroupKeys } from './group-keys.js'
-import { readSecrets, SECRET_LENGTH_MIN, withTrimmed } from './secrets.js'
+import { readSecrets, SECRET_LENGTH_MIN, warnOfShellSyntax, withTrimmed } from './secrets.js'
 import type { GroupSecurity } from './secure-network.js'
 
 /** How the members of a group protect their traffic. Without `secret` and `tls`, everything is sent in clear text. */
@@ -41,6 +41,7 @@ export function resolveSecurity(options: SecurityOptions, group: string): GroupS
   const { tls, plain = 'refuse' } = options
   if (plain !== 'refuse' && plain !== 'accept') throw new InvalidOptionError('plain', "'refuse' or 'accept'", plain)
   const secrets = 'secret' in options ? secretsOf(options.secret) : []
+  warnOfShellSyntax(secrets)
   if (tls !== undefined) checkCertificates(tls)
   const isProtected = secrets.length > 0 || tls !== undefined
   if (!isProtected && options.plain !== undefined) {

@@ -2,7 +2,7 @@ import { type Hash64, xor } from '../../base/collections/hash64.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import type { AckMode, SendReceipt, Topic } from '../../channel/topic.js'
 import type { FrameRoom } from '../../channel/wire/frame-space.js'
-import type { ReplicationMessage } from '../messages/messages.js'
+import { type ReplicationMessage, Startup } from '../messages/messages.js'
 import type { Context } from '../model/delta.js'
 import { HybridClock, type HybridTime } from '../model/hybrid-clock.js'
 import type { ReplicaOptions } from '../model/options.js'
@@ -32,6 +32,9 @@ export interface MessageSendOptions {
   /** Largest number of bytes in one frame that the receivers accept. */
   readonly wholeBytes?: number | undefined
 }
+
+/** Called at the start and the end of each state transfer to this member. `cancelled`: the donor is busy or gone, or the copy closes. */
+export type TransferListener = (phase: 'started' | 'finished' | 'failed' | 'cancelled', donor: string) => void
 
 /** Everything that a replica needs from outside: time, randomness, and a way to send. */
 export interface ReplicaEnvironment {
@@ -70,7 +73,8 @@ export interface ReplicaEnvironment {
   /** See `Topic.pollDiscovery`. If it is set, every member is expected to hold this scope. */
   readonly pollDiscovery?: (() => readonly string[]) | undefined
   /** Default: every member's heartbeats come often. */
-  readonly heartbeats?: Pick<Topic, 'isOnRing' | 'slowdown' | 'lastHeartbeat' | 'hasEnded'>
+  readonly heartbeats?: Pick<Topic, 'isOnRing' | 'slowdown' | 'lastHeartbeat' | 'hasEnded' | 'pollFailures'>
+  readonly onTransfer?: TransferListener | undefined
   /** If writes to this record are collected and not sent yet, sends them now. */
   flush?(key: RecordKey): void
   readonly random: { uint32(): number }
@@ -135,6 +139,8 @@ export class LocalCopy implements LimitedCopy {
   readonly receivers: Map<MemberId, Serving> = new Map()
   readonly counters: ReplicaCounters = new ReplicaCounters()
   ready = false
+  /** What this member tells the others; see `Readiness`. */
+  startup: number = Startup.ready
   /** The origin of this member's writes. `issued` is the number of the last one. */
   origin: MemberId
   issued = 0

@@ -1,7 +1,7 @@
 import { hashText } from '../../base/collections/hash64.js'
 import { compareMembers, type Member, type MemberId } from '../../channel/membership/member.js'
 import { surplusOf } from '../../channel/membership/past-members.js'
-import type { KnownMember } from '../messages/messages.js'
+import { type KnownMember, Startup } from '../messages/messages.js'
 import { type Digest, SeenSet } from '../model/seen-set.js'
 import type { ReplicationRules } from '../model/test-rules.js'
 
@@ -25,6 +25,8 @@ export class Peer {
   lacksScope = false
   /** How much longer it awaits peers of its own, as it last said; see `AwaitedPeers`. */
   awaitsSeconds = 0
+  /** Its readiness, as it last said. */
+  startup: number = Startup.ready
   presentSinceMs: number = -Infinity
   awaySinceMs: number
   askedAtMs: number = -Infinity

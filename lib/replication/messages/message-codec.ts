@@ -111,7 +111,7 @@ const CODECS: { readonly [Kind in MessageKind]: MessageCodec<MessageOf<Kind>> } 
       { ...rest, ...(origin !== undefined && { origin: idBytes(origin) }) },
     ],
     fields => {
-      const { ready, origin, round, fenced, awaitsSeconds, membersHash, isInMemory, distrusts } = fields
+      const { ready, origin, round, fenced, awaitsSeconds, membersHash, isInMemory, distrusts, startup } = fields
       const { digest, members } = readKnown(fields)
       return {
         kind: 'digest',
@@ -119,6 +119,7 @@ const CODECS: { readonly [Kind in MessageKind]: MessageCodec<MessageOf<Kind>> } 
         ...(origin.length > 0 && { origin: readId(origin) }),
         ...(round !== 0 && { round, fenced }),
         ...(awaitsSeconds !== 0 && { awaitsSeconds }),
+        ...(startup !== 0 && { startup }),
         ...(isInMemory && { isInMemory }),
         ...(distrusts && { distrusts }),
         ...(membersHash !== 0 && { membersHash }),

@@ -86,6 +86,8 @@ export type ReplicationMessage =
       readonly isInMemory?: boolean
       /** How much longer the sender awaits peers that may have records it lacks. Unset: it awaits none. */
       readonly awaitsSeconds?: number
+      /** See {@link Startup}. Unset: the sender is ready. */
+      readonly startup?: number
     }
   /** If `hint` is true, deltas that are no longer kept need no response. */
   | { readonly kind: 'pull'; readonly missing: readonly MissingDots[]; readonly hint?: boolean }
@@ -145,3 +147,6 @@ export type Known = Pick<
 
 /** The name of a message. */
 export type MessageKind = ReplicationMessage['kind']
+
+/** What a member says about its readiness. `blocked`: it has evidence of sessions that it cannot get. */
+export const Startup = { ready: 0, waiting: 1, blocked: 2 } as const

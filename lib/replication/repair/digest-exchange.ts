@@ -3,7 +3,8 @@ import type { MemberId } from '../../channel/membership/member.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import { type Peer, type Peers, rememberDigest } from '../copy/peers.js'
 import type { OriginRetirement } from '../invalidation/origin-retirement.js'
-import type { Known, ReplicationMessage } from '../messages/messages.js'
+import { type Known, type ReplicationMessage, Startup } from '../messages/messages.js'
+import { debug } from '../model/debug.js'
 import type { Delta } from '../model/delta.js'
 import type { RecordKey } from '../model/record-key.js'
 import { type Digest, digestHash } from '../model/seen-set.js'
@@ -17,6 +18,7 @@ const FETCH_RETRY_MS = 1_000
 const DIVERGENCE_AFTER_MS = 1_000
 /** The other seven bits of the first byte are `AwaitedPeers.seconds`. */
 const READY_FLAG = 1
+/** A member that is not ready adds a byte with its `Startup`. */
 const ADVERT_BYTES = 21
 
 /** Finds lost deltas: compares hashes in heartbeats, asks for the full digest if they differ, and pulls what is missing. */
@@ -71,6 +73,7 @@ export class DigestExchange {
       ready: this.#copy.ready,
       origin: this.#copy.origin,
       ...(awaitsSeconds > 0 && { awaitsSeconds }),
+      ...(this.#copy.startup !== Startup.ready && { startup: this.#copy.startup }),
       ...(this.#copy.env.isInMemory === true && { isInMemory: true }),
     }
   }
@@ -84,7 +87,8 @@ export class DigestExchange {
 
   /** The 21 bytes in each heartbeat: whether this member is ready, and hashes of its digest, records and known members. */
   advertise(): Uint8Array {
-    const bytes = new Uint8Array(ADVERT_BYTES)
+    const { startup } = this.#copy
+    const bytes = new Uint8Array(ADVERT_BYTES + (startup === Startup.ready ? 0 : 1)).fill(startup, ADVERT_BYTES)
     const view = new DataView(bytes.buffer)
     bytes[0] = (this.#copy.ready ? READY_FLAG : 0) | (this.#awaitedPeers.seconds << 1)
     const hash = this.hash()
@@ -107,6 +111,8 @@ export class DigestExchange {
     const awaitsSeconds = bytes[0]! >> 1
     // If its wait has ended with new records, this member's wait must go on until the digest names them.
     if (awaitsSeconds > 0 || !peer.ready || hash === this.hash()) peer.awaitsSeconds = awaitsSeconds
+    if (!peer.ready || peer.digest === undefined || hash === this.hash())
+      peer.startup = bytes[ADVERT_BYTES] ?? Startup.ready
     if (hash !== this.hash()) {
       // No deltas are pulled from a joining member, and its digest is at its longest.
       if (peer.ready) this.ask(peer)
@@ -146,6 +152,7 @@ export class DigestExchange {
     peer.isInMemory = message.isInMemory === true
     peer.membersHash = message.membersHash ?? peer.membersHash
     peer.awaitsSeconds = message.awaitsSeconds ?? 0
+    peer.startup = message.startup ?? Startup.ready
     const couldFollow = this.#originRetirement.met(message.digest)
     if (!copy.ready || !message.ready) return
     if (!couldFollow) {
@@ -166,6 +173,7 @@ export class DigestExchange {
     if (busy) return
     this.#pulling = { from: peer.id, untilMs: now + copy.options.digestIntervalMs }
     copy.counters.pulls++
+    debug('%s pulls missed deltas from %s', copy.env.name, peer.name)
     copy.env.send([peer.id], { kind: 'pull', missing })
   }
 

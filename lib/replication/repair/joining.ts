@@ -1,9 +1,13 @@
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Peers } from '../copy/peers.js'
+import { Startup } from '../messages/messages.js'
+import { debug } from '../model/debug.js'
 import type { TransferClient } from './transfer-client.js'
 
 /** After a failed state transfer a joining member waits this long, and up to as long again, before it tries another. */
 const RETRY_MS = 100
+/** The same after it has given up. A donor serves few members at a time, and healthy ones must get their turn. */
+const STUCK_RETRY_MS = 6_000
 /** A start that makes no progress for this long goes on without what it waits for. */
 export const STUCK_MS = 30_000
 
@@ -11,6 +15,8 @@ export const STUCK_MS = 30_000
 export class Joining {
   /** Whether this member has started without a copy, although members had one. */
   hasGivenUp = false
+  /** Whether it has given up, and no state transfer has finished since. It keeps trying. */
+  isStuck = false
   readonly #copy: LocalCopy
   readonly #peers: Peers
   readonly #transferClient: TransferClient
@@ -31,15 +37,16 @@ export class Joining {
 
   /** Starts a state transfer from a random ready member, if this member still needs one. */
   try(): void {
-    if (this.#copy.ready || this.#transferClient.running || this.#copy.now() < this.#retryAtMs) return
-    const donors = this.#peers.ready()
+    if (this.#copy.ready && !this.isStuck) return
+    if (this.#transferClient.running || this.#copy.now() < this.#retryAtMs) return
+    const donors = this.#peers.ready().filter(({ startup }) => !this.isStuck || startup === Startup.ready)
     if (donors.length === 0) return
     this.#transferClient.start(donors[this.#copy.env.random.uint32() % donors.length]!.id)
   }
 
   /** @param mayStartAlone - false while a member may be there that has not responded yet */
   tick(mayStartAlone: boolean): void {
-    if (!this.#copy.ready) this.try()
+    this.try()
     if (!this.#copy.ready && mayStartAlone) this.#tryAlone()
     const { pollDiscovery, lacking } = this.#copy.env
     // A partition must not give up, because its other owners would take it for a complete copy.
@@ -53,12 +60,15 @@ export class Joining {
 
   /** Call at the end of a state transfer. `claimed`: it was complete. */
   transferred(claimed: boolean): void {
+    this.isStuck &&= !claimed
     if (!claimed) {
-      this.#retryAtMs = this.#copy.now() + RETRY_MS + (this.#copy.env.random.uint32() % RETRY_MS)
+      const gapMs = this.isStuck ? STUCK_RETRY_MS : RETRY_MS
+      this.#retryAtMs = this.#copy.now() + gapMs + (this.#copy.env.random.uint32() % gapMs)
     } else if (!this.#copy.ready) this.#done()
   }
 
   startEmpty(): void {
+    debug('%s starts a copy without a donor', this.#copy.env.name)
     this.#copy.counters.startedAlone++
     this.#done()
   }
@@ -72,7 +82,7 @@ export class Joining {
     this.#progressAtMs ??= now
     if (now - this.#progressAtMs < STUCK_MS * (this.#copy.env.heartbeats?.slowdown ?? 1)) return
     this.#transferClient.abandon()
-    this.hasGivenUp = true
+    this.hasGivenUp = this.isStuck = true
     this.startEmpty()
   }
 

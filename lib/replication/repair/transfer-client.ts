@@ -1,9 +1,11 @@
 import { sameHash } from '../../base/collections/hash64.js'
 import type { MemberId } from '../../channel/membership/member.js'
-import type { LocalCopy } from '../copy/local-copy.js'
+import type { LocalCopy, TransferListener } from '../copy/local-copy.js'
 import type { Merger } from '../copy/merger.js'
+import type { Peers } from '../copy/peers.js'
 import { isAhead } from '../invalidation/origin-retirement.js'
 import type { BucketPart, KeyHash, ReplicationMessage } from '../messages/messages.js'
+import { debug } from '../model/debug.js'
 import { creationDot, type RecordKey } from '../model/record-key.js'
 import { type Digest, SeenSet } from '../model/seen-set.js'
 import { BUCKETS, bucketOf } from '../records/bucket-index.js'
@@ -80,6 +82,7 @@ export class TransferClient {
   /** Grows while transfers get on: a donor has sent a piece that could be merged, or serves others first. */
   progress = 0
   readonly #copy: LocalCopy
+  readonly #peers: Peers
   readonly #merger: Merger
   readonly #inherit: (header: Header) => void
   readonly #finished: (claimed: boolean) => void
@@ -90,11 +93,13 @@ export class TransferClient {
 
   constructor(
     copy: LocalCopy,
+    peers: Peers,
     merger: Merger,
     inherit: (header: Header) => void,
     finished: (claimed: boolean) => void,
   ) {
     this.#copy = copy
+    this.#peers = peers
     this.#merger = merger
     this.#inherit = inherit
     this.#finished = finished
@@ -112,6 +117,7 @@ export class TransferClient {
     this.#interrupted = false
     copy.counters.reconciles++
     this.#running = new Running(this.#nextId++, donor, copy.now())
+    this.#report('started', this.#running)
     this.#sendStart(this.#running)
   }
 
@@ -182,11 +188,11 @@ export class TransferClient {
   busy(id: number, from: MemberId): void {
     if (this.#current(id, from) === undefined) return
     this.progress++
-    this.abandon()
+    this.abandon('cancelled')
   }
 
   memberDisappeared(id: MemberId): void {
-    if (this.#running?.donor === id) this.abandon()
+    if (this.#running?.donor === id) this.abandon('cancelled')
   }
 
   tick(): void {
@@ -210,13 +216,21 @@ export class TransferClient {
   }
 
   /** Gives up this state transfer. Records already merged stay. */
-  abandon(): void {
+  abandon(why: 'failed' | 'cancelled' = 'failed'): void {
     const run = this.#running
     if (run === undefined) return
     this.#end()
     this.#copy.counters.reconcilesAbandoned++
     this.#interrupted = run.seen !== undefined
+    this.#report(why, run)
     this.#finished(false)
+  }
+
+  #report(phase: Parameters<TransferListener>[0], { donor }: Running): void {
+    const { env, records } = this.#copy
+    const name = this.#peers.get(donor)?.name ?? donor
+    debug('%s: state transfer from %s %s, %d records here', env.name, name, phase, records.size)
+    env.onTransfer?.(phase, name)
   }
 
   #end(): void {
@@ -263,6 +277,7 @@ export class TransferClient {
       this.#copy.counters.originsClosedAsOthers += this.#copy.seen.closedBy(run.claim!).length
       this.#copy.incomplete = !this.#copy.seen.claim(run.claim!)
     }
+    this.#report(claimed ? 'finished' : 'failed', run)
     this.#finished(claimed)
   }
 

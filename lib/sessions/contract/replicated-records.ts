@@ -3,6 +3,7 @@ import type { Channel } from '../../channel/channel.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import type { RpcChannel, RpcHandler } from '../../channel/rpc-channel.js'
 import type { Topic, TopicListener } from '../../channel/topic.js'
+import type { TransferListener } from '../../replication/copy/local-copy.js'
 import { HybridClock } from '../../replication/model/hybrid-clock.js'
 import type { ReplicaOptionsInput } from '../../replication/model/options.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
@@ -29,6 +30,7 @@ interface ReplicatedRecordsDeps {
   readonly storage: MemberStorage | undefined
   /** Whether another member drains, so that a hand-over must not count it. */
   isLeaving(id: MemberId): boolean
+  readonly onTransfer: TransferListener
   /** The sign-on of a session. An access to the session is an access to the sign-on. */
   signOnOf(key: RecordKey): RecordKey | undefined
 }
@@ -46,7 +48,8 @@ export class ReplicatedRecords {
   readonly stored: StoredReceipt | undefined
   readonly #listeners = new Set<(change: RecordChange) => void>()
 
-  constructor({ clock, random, channel, replication, outbox, storage, isLeaving, signOnOf }: ReplicatedRecordsDeps) {
+  constructor(deps: ReplicatedRecordsDeps) {
+    const { clock, random, channel, replication, outbox, storage, isLeaving, onTransfer, signOnOf } = deps
     const persistence = storage?.scope(PERSISTED_AS)
     const openTopic = (listener: TopicListener): Topic => channel.topic(SESSIONS_TOPIC, listener, false)
     const environment = {
@@ -57,12 +60,13 @@ export class ReplicatedRecords {
       outbox,
       persistence,
       isLeaving,
+      onTransfer,
     }
     this.scope = new ReplicaScope(environment, replication, { onChange: this.emit })
     const { replica } = this.scope
     const openRpc = (handler: RpcHandler): RpcChannel => channel.rpc(STORED_TOPIC, handler)
-    const deps = { clock, copy: replica.kept, members: () => channel.members, openRpc }
-    this.stored = persistence && new StoredWrites({ ...deps, persistence }).receipt
+    const writes = { clock, copy: replica.kept, members: () => channel.members, openRpc }
+    this.stored = persistence && new StoredWrites({ ...writes, persistence }).receipt
     this.store = new CompositeStore(replica, signOnOf)
   }
 

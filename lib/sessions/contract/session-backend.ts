@@ -5,6 +5,7 @@ import type { AttributeWrites } from '../../replication/model/record-store.js'
 import type { Dot, SeenDot } from '../../replication/model/stamp.js'
 import type { RecordMemory } from '../../replication/records/record-table.js'
 import type { HandOverReport } from '../../replication/repair/hand-over.js'
+import type { ReadinessRule } from '../../replication/repair/readiness.js'
 import type { Freshness } from '../../replication/repair/stall-fence.js'
 import type { ScopeStats } from '../../replication/replica-scope.js'
 import type { CompositeStore } from './composite-store.js'
@@ -42,6 +43,8 @@ export interface SessionBackend {
    * from those of the other members.
    */
   readonly ready: Promise<void>
+  /** Unset: the sessions do not depend on other members, so this one is ready when it has started. */
+  readonly readiness?: ReadinessRule
   /**
    * Brings a session into the store. This counts as an access. `seen`: writes that the client knows of. The result holds for
    * this client only, because it depends on `seen`. Undefined: there is nothing to wait for, and `stateOf` has the result.

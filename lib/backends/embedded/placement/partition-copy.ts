@@ -84,6 +84,11 @@ export class PartitionCopy {
     return this.#isComplete
   }
 
+  /** Whether it is known to have what the other copies had when it met them. */
+  get isInSync(): boolean {
+    return this.#isComplete && this.#targets.state === 'in sync'
+  }
+
   /** Whether it is still merging a copy that was cut off from it, or came back from a disk. */
   get isBehind(): boolean {
     this.#isRechecking &&= !this.replica.fresh

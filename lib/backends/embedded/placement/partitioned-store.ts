@@ -31,7 +31,7 @@ import { isLoadRequest, LATER, Loader } from './loader.js'
 import { NearCache } from './near-cache.js'
 import { idWithin, partitionOf, partitionOfKey } from './opening-id.js'
 import type { PartitionCopy } from './partition-copy.js'
-import { Partitions } from './partitions.js'
+import { Partitions, type PartitionsObserver } from './partitions.js'
 import { PersistedPartitions } from './persisted-partitions.js'
 import type { Place, PlacementOptions } from './placement.js'
 import {
@@ -68,6 +68,7 @@ export interface PartitionedStoreDeps {
   hasEnded(id: MemberId): boolean
   /** Default: the member started with nothing awaited. */
   readonly start?: StartKnowledge
+  readonly observer?: PartitionsObserver
   readonly place: Place
   readonly options: PlacementOptions
   /** For tests: which rules are on. */
@@ -118,6 +119,7 @@ export class PartitionedStore implements RecordStore {
       replication,
       persisted: new PersistedPartitions(deps.storage),
       start: deps.start,
+      observer: deps.observer,
       openTopic: listener => deps.openTopic(listener),
       mayOpen: () => deps.mayOpen?.() ?? true,
       hasEnded: id => deps.hasEnded(id),
@@ -165,6 +167,12 @@ export class PartitionedStore implements RecordStore {
     return (
       introductions.isComplete && this.partitions.held.every(partition => copies.get(partition)?.isComplete === true)
     )
+  }
+
+  /** As `ready`, and its copies have also merged those that they met later. */
+  get isInSync(): boolean {
+    const { held, copies } = this.partitions
+    return this.ready && held.every(partition => copies.get(partition)?.isInSync === true)
   }
 
   /** How many entries the near cache has. */

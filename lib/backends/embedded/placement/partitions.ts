@@ -3,6 +3,7 @@ import { untilTick } from '../../../base/runtime/tick.js'
 import { type Member, type MemberId, startedAtMs } from '../../../channel/membership/member.js'
 import type { DisappearedReason } from '../../../channel/membership/member-table-types.js'
 import type { DeliveryOutcome, SendReceipt, Topic, TopicListener } from '../../../channel/topic.js'
+import type { TransferListener } from '../../../replication/copy/local-copy.js'
 import { SharedLimits } from '../../../replication/copy/shared-limits.js'
 import { isPart } from '../../../replication/messages/fragments.js'
 import { isDelta } from '../../../replication/messages/message-codec.js'
@@ -16,6 +17,7 @@ import { type Announcement, Announcements, type OpenPartition, PASSED_ON_MS } fr
 import { Doubts, type StartKnowledge } from './doubts.js'
 import { HashNotes } from './hash-notes.js'
 import { Introductions } from './introductions.js'
+import { lastCopiesFor } from './last-copies.js'
 import { decodeNote, encodeNote, type Note } from './notes.js'
 import { isOpeningOf, OpeningTimes } from './opening-id.js'
 import { OwnerPlan } from './owner-plan.js'
@@ -39,7 +41,15 @@ const BACK_MS = 30_000
 /** The copies of a member that was unreachable may lack logouts for this long after its return. */
 const RETURNED_MS = 10_000
 
+/** For the log. */
+export interface PartitionsObserver {
+  readonly transferred: TransferListener
+  /** This member has died with the last copies of so many partitions. */
+  partitionsLost(owner: Member, count: number): void
+}
+
 interface PartitionsDeps {
+  readonly observer: PartitionsObserver | undefined
   readonly clock: Clock
   readonly random: Random
   readonly hybridClock: HybridClock
@@ -363,6 +373,17 @@ export class Partitions implements TopicListener {
     this.#doubts.memberDisappeared(member.id)
     this.#introduce()
     if (hasEnded) this.#writerEnded(member.id)
+    // A member that drains knows better what it could not hand over.
+    if (reason !== 'left') this.#reportLoss(member)
+  }
+
+  #reportLoss(member: Member): void {
+    const last = this.#announcements.get(member.id)
+    if (last === undefined || last.disk !== undefined) return
+    const isKept = (each: number): boolean =>
+      this.copies.get(each)?.isComplete === true || this.first(each) !== undefined
+    const lost = [...last.open].filter(([partition, { isComplete }]) => isComplete && !isKept(partition))
+    if (lost.length > 0) this.#deps.observer?.partitionsLost(member, lost.length)
   }
 
   #ownersAway(): number {
@@ -420,7 +441,12 @@ export class Partitions implements TopicListener {
     for (const copy of this.copies.values()) copy.tick()
     if (now >= this.#compareAtMs) this.#poll()
     const steadyMs = now - this.#viewSinceMs
-    if (steadyMs >= OPEN_AFTER_MS && this.introductions.isComplete && this.#deps.mayOpen()) this.#open()
+    const { isComplete, present } = this.introductions
+    if (this.#deps.mayOpen() && (isComplete || this.#hasOpened)) {
+      const urgent = lastCopiesFor(this.local.id, present, partition => this.wanted(partition))
+      if (urgent.length > 0) this.#open(urgent)
+      else if (steadyMs >= OPEN_AFTER_MS && isComplete) this.#open(this.held)
+    }
     if (steadyMs >= (this.#isLeaving ? OPEN_AFTER_MS : SETTLE_MS) && !this.#hasDiskOfSuccessor()) {
       for (const partition of this.copies.keys()) {
         if (!this.wanted(partition).includes(this.local.id)) this.#deps.surplus(partition)
@@ -458,7 +484,8 @@ export class Partitions implements TopicListener {
     this.#isUsing = isUsing
   }
 
-  #open(): void {
+  /** Opens these partitions, and those that are on the disk. */
+  #open(partitions: readonly number[]): void {
     const isFirstStart = !this.#hasOpened && this.#deps.start?.isInDoubt() !== true
     if (!this.#hasOpened) {
       this.#hasOpened = true
@@ -466,10 +493,10 @@ export class Partitions implements TopicListener {
       this.#doubts.started(this.#all.filter(partition => !this.#deps.persisted.returns(partition)))
     }
     const { clock, random, hybridClock, outbox, persisted, replication, changed } = this.#deps
-    for (const partition of persisted.hasDisk ? this.#all : this.held) {
+    for (const partition of persisted.hasDisk ? this.#all : partitions) {
       if (this.copies.has(partition)) continue
       const isRestored = persisted.returns(partition)
-      if (!isRestored && !this.wanted(partition).includes(this.local.id)) continue
+      if (!isRestored && !partitions.includes(partition)) continue
       const openedAtMs = this.rules.ownId ? this.openingTimes.next(partition, this.topic.clusterTime()) : 1
       const completed = (): void => {
         this.#deps.completed(partition)
@@ -483,6 +510,7 @@ export class Partitions implements TopicListener {
         outbox,
         persistence: persisted.persistence(partition),
         limits: this.#limits,
+        onTransfer: this.#deps.observer?.transferred,
         runningWriter: (origin: MemberId) => this.#announcements.running(origin, this.nowMs),
         topic: this.topic,
       }

@@ -3,6 +3,7 @@ import { steadyMs } from '../../../base/runtime/node-clock.js'
 import { type EndTrace, traceLoad } from '../../../sessions/session/diagnostics.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
+import { cookiesIn } from '../cookies/cookie-header.js'
 import { NONE_SEEN, type SeenCookies } from '../cookies/seen-cookie.js'
 import type { SessionCookie } from '../cookies/session-cookie.js'
 import { type Admission, type Admitted, PROCEED } from './admission.js'
@@ -23,6 +24,8 @@ interface WaitsDeps {
   readonly routeCookie: string | undefined
   readonly readYourWrites: ReadYourWrites | undefined
   readonly stats: SessionHttpStats
+  /** Whether this member is not ready, because running members reject it. */
+  isRejected(): boolean
   /** Who loads the session; see `SessionGate`. */
   readonly loader: 'gate' | 'store'
   /** The session with this id, if the application's cookie may open it. */
@@ -87,6 +90,9 @@ export class RequestWaits {
     if (header === undefined) return admitted
     if (loader === 'store') return { tokens: readYourWrites?.tokens(seen) ?? [], ...admitted }
     const ids = cookie.ids(header, routeCookie)
+    // If the secret of this member is wrong, so are the keys with which it checks cookies.
+    if (ids.length === 0 && this.#deps.isRejected() && cookiesIn(header, `${cookie.name}=`).length > 0)
+      return this.unavailable()
     const loaded = ids.length === 1 ? this.#ownSession(ids[0] as string, seen) : undefined
     if (loaded !== undefined) return { loaded, ...admitted }
     return this.#loadIds(ids, readYourWrites?.tokens(seen) ?? [], admitted, LOADS_MAX)

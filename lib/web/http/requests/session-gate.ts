@@ -139,7 +139,8 @@ export class SessionGate<R> {
     this.logins = new DerivedLogins(cluster, options.principalOf, this.#usualView)
     const { sessions, access, readYourWrites, stats, route } = this
     const open = (id: string): Session | undefined => this.#open(id, this.#usualView)
-    const deps = { sessions, access, readYourWrites, stats, loader, open }
+    const isRejected = (): boolean => cluster.startupProblem?.reason === 'rejected'
+    const deps = { sessions, access, readYourWrites, stats, loader, open, isRejected }
     this.#waits = new RequestWaits({ ...deps, cookie: this.cookie, routeCookie: route.cookie })
   }
 

@@ -1,6 +1,7 @@
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
 import type { Users } from '../../../sessions/users/users.js'
 import type { ClientMover } from '../cookies/better-route.js'
+import type { StartupProblem } from '../service/readiness.js'
 
 /** The part of a cluster that the HTTP layer uses. Pass the result of `createCluster`. */
 export interface SessionHost {
@@ -16,6 +17,8 @@ export interface SessionHost {
   serve?(): void
   /** Reads and writes the sessions. */
   readonly sessions: SessionManager
+  /** Set while the member is not ready, because it may lack sessions. */
+  readonly startupProblem?: StartupProblem | undefined
   /** Sign the cookies of applications that have no `secret` of their own: the first signs, all are accepted. */
   readonly cookieSecrets?: readonly string[]
   /** Knows the logged-in users. `login`, `logout` and the option `signOn` need it. */

@@ -15,6 +15,15 @@ import { Http2Connections } from './http2-connections.js'
  */
 export type ClusterState = 'joining' | 'ready' | 'draining' | 'left'
 
+/** Why a member that has started is not ready yet: it may lack sessions, so the process that it replaces must not stop. */
+export interface StartupProblem {
+  /** `rejected`, `dns failure`, `handshake timeout`, `state transfer`, `peer not ready` or `discovering`. */
+  readonly reason: string
+  /** The cause in words, with names and addresses. The readiness check leaves it out, because it may be public. */
+  readonly detail: string
+  readonly remedy: string
+}
+
 /** The part of a cluster that the readiness check reads. Pass the result of `createCluster`. */
 export interface ReadinessHost {
   readonly state: ClusterState
@@ -22,6 +31,7 @@ export interface ReadinessHost {
   readonly sessions: { readonly fresh: boolean; readonly hasQuorum?: boolean }
   /** Whether an open map or counters are not copied yet. */
   readonly isCopying?: boolean
+  readonly startupProblem?: StartupProblem | undefined
 }
 
 /** The response to a readiness check. */
@@ -43,7 +53,8 @@ const HEADERS: ReadyAnswer['headers'] = Object.freeze({
 
 /**
  * Tells a load balancer whether this member wants requests now. If not, the reason is `joining`, `draining`, `left`,
- * `stalled` (the process was paused and is catching up), `no quorum`, or `copying` (a map or counters).
+ * `stalled` (the process was paused and is catching up), `no quorum`, `copying` (a map or counters), or that of
+ * a {@link StartupProblem}, which comes with its `remedy`.
  * For `node:http`, Connect and Express there is {@link readyHandler}.
  *
  * ```ts
@@ -56,7 +67,8 @@ const HEADERS: ReadyAnswer['headers'] = Object.freeze({
 export function readyAnswer(cluster: ReadinessHost): ReadyAnswer {
   const reason = whyNotReady(cluster)
   const status = reason === undefined ? 200 : 503
-  return { status, headers: HEADERS, body: JSON.stringify({ ready: reason === undefined, reason }) }
+  const remedy = cluster.state === 'ready' ? cluster.startupProblem?.remedy : undefined
+  return { status, headers: HEADERS, body: JSON.stringify({ ready: reason === undefined, reason, remedy }) }
 }
 
 /**
@@ -91,8 +103,9 @@ export async function readyResponse(cluster: Lazy<ReadinessHost>): Promise<Respo
 }
 
 /** Undefined if the member is ready. */
-export function whyNotReady({ state, sessions, isCopying }: ReadinessHost): string | undefined {
+export function whyNotReady({ state, sessions, isCopying, startupProblem }: ReadinessHost): string | undefined {
   if (state !== 'ready') return state
+  if (startupProblem !== undefined) return startupProblem.reason
   if (!sessions.fresh) return 'stalled'
   if (sessions.hasQuorum === false) return 'no quorum'
   return isCopying === true ? 'copying' : undefined

@@ -304,3 +304,10 @@ test('a digest says how long its sender awaits peers', t => {
   t.deepEqual(decodeMessage(bytes), message)
   t.deepEqual([...bytes.subarray(-3)], [...varint(27 << 3), 60])
 })
+
+test('a digest says whether its sender is ready', t => {
+  const message: ReplicationMessage = { kind: 'digest', digest, members, ready: true, startup: 2 }
+  const bytes = encodeMessage(message)
+  t.deepEqual(decodeMessage(bytes), message)
+  t.deepEqual([...bytes.subarray(-3)], [...varint(32 << 3), 2])
+})

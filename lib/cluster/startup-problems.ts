@@ -1,0 +1,40 @@
+import type { Obstacle } from '../replication/repair/readiness.js'
+import type { StartupProblem } from '../web/http/service/readiness.js'
+
+const NAMED_MAX = 5
+
+const TEXTS: Record<Obstacle['reason'], readonly [cause: string, remedy: string]> = {
+  rejected: [
+    'a configured peer is running but rejects it',
+    'Give all members the same secret, tls and group, and synchronize their clocks. To rotate a secret, list the old one too',
+  ],
+  'dns failure': ['a DNS lookup fails', 'Repair the DNS, or correct membership.dns and membership.members'],
+  'handshake timeout': [
+    'a peer is running but its handshake times out',
+    'Check whether the network drops large packets (MTU), or the peer is overloaded',
+  ],
+  'state transfer': [
+    'a state transfer has not finished',
+    'If this lasts, check whether the network drops large packets (MTU), or a member is overloaded',
+  ],
+  'peer not ready': [
+    'a peer cannot get the sessions either',
+    'See the readiness check and the log of the other members',
+  ],
+  discovering: [
+    'listed peers have not answered yet',
+    'Wait for them or for replication.discoveryTimeoutMs. Raise that option if a proxy starts later',
+  ],
+}
+
+/** An obstacle in words. */
+export function problemOf({ reason, peers }: Obstacle): StartupProblem {
+  const [cause, remedy] = TEXTS[reason]
+  return { reason, detail: peers.length === 0 ? cause : `${cause} (${listed(peers.toSorted())})`, remedy }
+}
+
+/** The first few names, and the number of the others. */
+export function listed(names: readonly string[]): string {
+  const rest = names.length - NAMED_MAX
+  return names.slice(0, NAMED_MAX).join(', ') + (rest > 0 ? ` and ${rest} more` : '')
+}
