@@ -84,6 +84,7 @@ const SUITES = {
         'long/state-stores',
         'long/round-robin',
         'long/package-start',
+        'long/mode-processes',
       ],
       logins: [4, 'long/parallel-requests', 'long/sign-on', 'long/unavailable-sessions', 'long/careless-handlers'],
       disks: [4, 'long/disk-', 'long/memory-cap'],
@@ -144,4 +145,8 @@ function configOf(suite) {
   }
 }
 
-export default { ...configOf(process.env.SUITE ?? 'quick'), timeout: '4m' }
+export default {
+  ...configOf(process.env.SUITE ?? 'quick'),
+  environmentVariables: { TRIBELINE_MODE: 'member' },
+  timeout: '4m',
+}

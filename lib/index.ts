@@ -47,8 +47,9 @@ export type {
   TopicSendOptions,
 } from './channel/topic.js'
 export type { MemberOutcome } from './channel/transport/types.js'
-export { Cluster, type ClusterEvents, type ClusterStats, createChannel, createCluster } from './cluster/cluster.js'
+export { Cluster, type ClusterEvents, type ClusterStats } from './cluster/cluster.js'
 export type { ClusterOptions, ClusterOptionsInput } from './cluster/cluster-options.js'
+export { createChannel, createCluster } from './cluster/create.js'
 export type { DrainOptions, DrainReport } from './cluster/drain.js'
 export type { BackupTimeOptions, SessionsOptions } from './cluster/sessions-options.js'
 export { type SharedCluster, sharedCluster } from './cluster/shared-cluster.js'

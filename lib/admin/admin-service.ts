@@ -2,7 +2,7 @@ import { InvalidOptionError, TribelineError } from '../base/errors.js'
 import { brand, processWide } from '../base/library-copies.js'
 import { createNodeRuntime } from '../base/runtime/node-runtime.js'
 import type { Clock } from '../base/runtime/runtime.js'
-import { TimeLimit } from '../base/runtime/time-limit.js'
+import { held, TimeLimit } from '../base/runtime/time-limit.js'
 import type { Member } from '../channel/membership/member.js'
 import type { RpcChannel } from '../channel/rpc-channel.js'
 import type { AdminChannel, AdminCluster, AdminParts } from './admin-host.js'
@@ -243,7 +243,7 @@ export class AdminService {
   /** Members that can do something, this one first. */
   #members(): Member[] {
     const { local, hosts } = this.#channel
-    return this.#own === undefined ? [...hosts] : [local, ...hosts]
+    return this.#own === undefined || local.isClient ? [...hosts] : [local, ...hosts]
   }
 
   #named(name: string): Member {
@@ -273,7 +273,8 @@ export class AdminService {
     fields: AdminQuestions[Name]['ask'],
     member: Member,
   ): Promise<MemberAnswer<Name>> {
-    if (member.id === this.#channel.local.id) return { member, ...(await this.#respondLocally(name, fields)) }
+    if (member.id === this.#channel.local.id)
+      return { member, ...(await held(this.#clock, this.#respondLocally(name, fields))) }
     const limit = new TimeLimit(this.#clock, TIMEOUT_MS - 100)
     const request = { ask: name, ...fields }
     const { replies } = await this.#rpc.request(request, { to: [member.id], timeoutMs: TIMEOUT_MS })

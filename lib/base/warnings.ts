@@ -54,6 +54,7 @@ export const WARNINGS = {
   TRIBELINE_OPEN_FILES: { subjects: 1, isPerProcess: true },
   TRIBELINE_OPTIONS_CHANGED: {},
   TRIBELINE_PM2: {},
+  TRIBELINE_PORT: { subjects: 1, isPerProcess: true },
   /** For each kind of failure, until PostgreSQL is available again. */
   TRIBELINE_POSTGRES: { subjects: 20 },
   TRIBELINE_PRINCIPAL_DROPPED: { subjects: 1, isPerProcess: true },
@@ -68,8 +69,10 @@ export const WARNINGS = {
   TRIBELINE_SESSION_LIMIT: { afterQuietMs: 3_600_000 },
   TRIBELINE_SESSION_NOT_STORED: { subjects: 10, everyMs: 60_000, isPerProcess: true },
   TRIBELINE_SIGNALS: {},
+  TRIBELINE_STANDALONE: { subjects: 1, isPerProcess: true },
   /** For each reason. */
   TRIBELINE_START_FAILED: { subjects: 10 },
+  TRIBELINE_TEST_RUNNER: { subjects: 1, isPerProcess: true },
   TRIBELINE_TOMCAT_ALONE: { everyMs: 600_000 },
   TRIBELINE_TOMCAT_CLASS_CHANGED: { subjects: 100, isPerProcess: true },
   TRIBELINE_TOMCAT_CLEAR_TEXT: { everyMs: 600_000 },

@@ -34,10 +34,11 @@ export function isApplicationTopic(name: string): boolean {
   return name === APPLICATION || /^(~rpc:)?[^~]/.test(name)
 }
 
-/** Whom a message for all goes to. Those of the application leave out members that cannot have a listener. */
+/** Whom a message for all goes to. It leaves out clients, and one of the application also members that cannot have a listener. */
 export function allOf({ name, members }: Pick<Topic, 'name' | 'members'>): readonly Member[] {
-  const isLeftOut = ({ isSessionServer }: Member): boolean => isSessionServer === true
-  return members.some(isLeftOut) && isApplicationTopic(name) ? members.filter(member => !isLeftOut(member)) : members
+  const isLeftOut = ({ isSessionServer, isClient }: Member): boolean =>
+    isClient === true || (isSessionServer === true && isApplicationTopic(name))
+  return members.some(isLeftOut) ? members.filter(member => !isLeftOut(member)) : members
 }
 
 /** Throws an InvalidOptionError for a wrong payload or option. */

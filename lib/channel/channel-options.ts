@@ -41,8 +41,12 @@ export interface MembershipOptions {
 export interface ChannelOptions {
   /** Stable over restarts: letters, digits, `-`, `_`. */
   readonly name: string
-  /** Whether this is a client member: one that has no sessions. */
+  /** See `Member.isGuest`. */
   readonly isGuest?: boolean
+  /** See `Member.isClient`. */
+  readonly isClient?: boolean
+  /** Whether this process is alone on purpose, so that a write needs no acknowledgement. */
+  readonly isStandalone?: boolean
   /** See `Member.isSessionServer`. */
   readonly isSessionServer?: boolean
   /** Only members of one group see each other. */

@@ -18,6 +18,7 @@ import type { DisappearedReason } from './membership/member-table-types.js'
 import type { MembershipService } from './membership/membership-service.js'
 import { MulticastService } from './membership/multicast-service.js'
 import { StaticService } from './membership/static-service.js'
+import { watchPortConflict } from './port-conflict.js'
 import { RpcChannel, type RpcHandler } from './rpc-channel.js'
 import { Refusals, refusalText } from './security/refusals.js'
 import { type GroupSecurity, SecureNetwork } from './security/secure-network.js'
@@ -85,6 +86,7 @@ export class Channel extends Emitter<ChannelEvents> {
   readonly #refusals: Refusals
   readonly #isSimulated: boolean
   readonly #stopped: (() => void) | undefined
+  #unwatchPort: (() => void) | undefined
   #started: Promise<void> | undefined
   #left: Promise<void> | undefined
   #state: 'new' | 'starting' | 'running' | 'stopping' | 'stopped' = 'new'
@@ -125,6 +127,7 @@ export class Channel extends Emitter<ChannelEvents> {
       dropped: message => this.#dropped(message),
       payloadBytesMax,
       messageBytesMax,
+      isStandalone: options.isStandalone === true,
       whole: options.interceptors.some(takesWhole),
     })
     this.#coordinator = new ChannelCoordinator(
@@ -158,6 +161,7 @@ export class Channel extends Emitter<ChannelEvents> {
         host: receiver.address,
         port: receiver.port,
         ...(options.isGuest === true ? { isGuest: true } : {}),
+        ...(options.isClient === true ? { isClient: true } : {}),
         ...(options.isSessionServer === true ? { isSessionServer: true } : {}),
       },
     )
@@ -385,7 +389,9 @@ export class Channel extends Emitter<ChannelEvents> {
     }
     if (this.#hasEnded()) throw new InvalidStateError('a channel that starts', 'stopped meanwhile')
     this.#state = 'running'
-    if (this.#options.security === undefined && !this.#isSimulated) warnOfClearText(this.local)
+    if (this.#isSimulated || this.#options.isStandalone === true) return
+    this.#unwatchPort = watchPortConflict(this.local)
+    if (this.#options.security === undefined) warnOfClearText(this.local)
   }
 
   async #leave(): Promise<void> {
@@ -412,6 +418,7 @@ export class Channel extends Emitter<ChannelEvents> {
   #finish(): void {
     this.#state = 'stopped'
     this.#hub.stop()
+    this.#unwatchPort?.()
     this.#stopped?.()
   }
 

@@ -9,7 +9,7 @@ import { decodeValue, encodeValue } from './wire/value-codec.js'
 
 /** How a request is sent. */
 export interface RpcRequestOptions {
-  /** Who is asked; unset: every member but `tribeline server`. One that is not present counts as one that does not respond. */
+  /** Who is asked; unset: every member but clients and `tribeline server`. One that is not present counts as not responding. */
   readonly to?: readonly MemberId[]
   /** How many responses without error are waited for: one, more than half of those asked, or each. Default `all`. */
   readonly mode?: 'first' | 'majority' | 'all'
@@ -125,7 +125,7 @@ export class RpcChannel {
         // One receipt for all would be settled by the first failure, and say nothing of the others.
         for (const member of asked) {
           this.#topic.send(payload, { to: [member.id], ack: 'received' }, ({ faulty: [fault] }) => {
-            // A command such as `tribeline status` is a member for a moment, and has none of the application's handlers.
+            // A process with only a channel may have none of the application's handlers.
             if (fault?.reason === 'rejected' && to === undefined && member.isGuest && !local.isGuest) pending.total--
             if (fault !== undefined && fault.reason !== 'timeout') this.#without(pending, member.id)
           })

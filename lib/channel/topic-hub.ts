@@ -56,6 +56,7 @@ interface TopicHubDeps {
   readonly messageBytesMax: number
   /** Whether an interceptor needs each message as a single buffer. */
   readonly whole: boolean
+  readonly isStandalone?: boolean
 }
 
 /** A class, because V8 stores an object literal with getters as a hash table, which would slow down every message. */
@@ -89,6 +90,10 @@ class OpenTopic implements Topic {
 
   get members(): readonly Member[] {
     return this.withClients ? this.#deps.members() : this.#hub.hosts
+  }
+
+  get clients(): readonly Member[] {
+    return this.#hub.clients
   }
 
   get isOnRing(): boolean {
@@ -148,6 +153,7 @@ export class TopicHub {
   #lastTopic: OpenTopic | undefined
   #lastMembers: readonly Member[] = []
   #hosts: readonly Member[] = []
+  #clients: readonly Member[] = []
   readonly #board = new AdvertisementBoard(ADVERTISEMENT_BUDGET_BYTES)
   /** A topic with advertisements was opened or closed, which all members should notice. */
   #hasNews = false
@@ -159,13 +165,23 @@ export class TopicHub {
     this.#trackers = new Deadlines(deps.clock)
   }
 
-  /** All members except client members. The same list as long as nobody comes or goes, because the transport recognizes it. */
+  /** All members except guests. The same list as long as nobody comes or goes, because the transport recognizes it. */
   get hosts(): readonly Member[] {
-    const members = this.#deps.members()
-    if (members === this.#lastMembers) return this.#hosts
-    this.#lastMembers = members
-    this.#hosts = members.some(isClient) ? members.filter(member => !isClient(member)) : members
+    this.#sortMembers()
     return this.#hosts
+  }
+
+  get clients(): readonly Member[] {
+    this.#sortMembers()
+    return this.#clients
+  }
+
+  #sortMembers(): void {
+    const members = this.#deps.members()
+    if (members === this.#lastMembers) return
+    this.#lastMembers = members
+    this.#hosts = members.some(isGuest) ? members.filter(member => !isGuest(member)) : members
+    this.#clients = members.filter(({ isClient }) => isClient)
   }
 
   /** Receipts not yet settled. */
@@ -225,6 +241,7 @@ export class TopicHub {
     const { ack = 'none', copies = 'all', timeoutMs = TIMEOUT_MS, key, bulk, rest } = options
     const { name } = topic
     const to = receivers(topic, options)
+    if (!topic.withClients && this.clients.length > 0) this.#copyToClients(name, payload, options)
     if (ack === 'none') {
       if (to.length > 0) this.#deps.send({ topic: name, payload, rest, to, ack, key, bulk })
       settled?.(NOTHING_WANTED)
@@ -232,7 +249,7 @@ export class TopicHub {
     }
     if (to.length === 0) {
       // The outcome is certain, so no timer is set. It would cost a lone member more than the rest of its write.
-      const wanted = copies === 'all' ? 1 : copies
+      const wanted = this.#deps.isStandalone ? 0 : copies === 'all' ? 1 : copies
       const receipt: SendReceipt = { ...NOTHING_WANTED, outcome: wanted === 0 ? 'met' : 'short', wanted }
       this.#count(receipt)
       if (settled) this.#emit(topic, settled, receipt)
@@ -252,6 +269,22 @@ export class TopicHub {
     if (silent.size > 0 && !tracker.done) giveUp(tracker, silent)
   }
 
+  /** Clients follow what the members replicate, and get responses. No receipt waits for them. */
+  #copyToClients(topic: string, payload: Uint8Array, { to: named, key, bulk, rest = [] }: TopicSendOptions): void {
+    const to = named === undefined ? this.clients : this.clients.filter(({ id }) => named.includes(id))
+    // A copy, because the payload may lie in a frame that asks for an acknowledgement.
+    if (to.length > 0)
+      this.#deps.send({
+        topic,
+        payload: Buffer.concat([payload, ...rest]),
+        rest: undefined,
+        to,
+        ack: 'none',
+        key,
+        bulk,
+      })
+  }
+
   /** The receipt counts every member that was named, and each message that does not arrive is reported. */
   #sendChecked(
     topic: OpenTopic,
@@ -269,8 +302,8 @@ export class TopicHub {
     const tracker = ack === 'none' ? undefined : this.#tracker(topic, [...present, ...missing], ack, copies, settled)
     const faulty: FaultyMember[] = []
     const onOutcome = (member: Member, outcome: MemberOutcome): void => {
-      // A command such as `tribeline status` is a member for a moment, and has none of the application's topics.
-      if (outcome === 'rejected' && options.to === undefined && isClient(member) && !isClient(local))
+      // A process with only a channel may have none of the application's topics.
+      if (outcome === 'rejected' && options.to === undefined && isGuest(member) && !isGuest(local))
         return tracker?.excuse(member)
       tracker?.outcome(member, outcome)
       if (outcome !== 'queue-full' && outcome !== 'disappeared' && !(outcome === 'rejected' && isLarge)) return
@@ -313,9 +346,11 @@ export class TopicHub {
     settled: ((receipt: SendReceipt) => void) | undefined,
   ): SendTracker {
     let tracker: SendTracker | undefined
+    const hold = this.#deps.clock.hold?.()
     this.#outstanding[topic.traffic]++
     tracker = new SendTracker(to, ack, copies, receipt => {
       this.#outstanding[topic.traffic]--
+      hold?.cancel()
       if (tracker) this.#trackers.remove(tracker)
       this.#count(receipt)
       if (settled) this.#emit(topic, settled, receipt)
@@ -366,7 +401,7 @@ export class TopicHub {
   }
 
   #topicsWith(member: Member): OpenTopic[] {
-    return [...this.#topics.values()].filter(({ withClients }) => withClients || !isClient(member))
+    return [...this.#topics.values()].filter(({ withClients }) => withClients || !isGuest(member))
   }
 
   advertisements(): Advertisement[] {
@@ -393,7 +428,7 @@ export class TopicHub {
   advertised(advertisements: readonly Advertisement[], from: Member): void {
     for (const { topic: name, bytes } of advertisements) {
       const topic = this.#topics.get(name)
-      if (topic) this.#guard(topic, listener => listener.advertised?.(bytes, from))
+      if (topic && from.isClient !== true) this.#guard(topic, listener => listener.advertised?.(bytes, from))
     }
   }
 
@@ -455,6 +490,6 @@ function outcomeListener(tracker: SendTracker): (member: Member, outcome: Member
   return (member, outcome) => tracker.outcome(member, outcome)
 }
 
-function isClient(member: Member): boolean {
+function isGuest(member: Member): boolean {
   return member.isGuest === true
 }

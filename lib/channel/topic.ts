@@ -109,6 +109,8 @@ export interface Topic {
   readonly members: readonly Member[]
   /** Largest message that goes in one piece: `receiver.maxFrameBytes` less 1,024. Unset if unknown. */
   readonly payloadBytesMax?: number
+  /** See `Member.isClient`. They get the library's messages for all, but are in no receipt. */
+  readonly clients?: readonly Member[]
   /** Whether the group is so large that most members' heartbeats come seldom; see `membership.ringAbove`. */
   readonly isOnRing?: boolean
   /** 1 to 6: how many times as long responses may take, because this process gets too little CPU. */

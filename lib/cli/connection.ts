@@ -1,11 +1,12 @@
 import { Buffer } from 'node:buffer'
 import { AdminService } from '../admin/index.js'
-import type { Clock, Runtime, Stream } from '../base/runtime/runtime.js'
+import { unreachable } from '../base/runtime/no-network.js'
+import type { Clock, Runtime } from '../base/runtime/runtime.js'
 import { sleep } from '../base/runtime/time-limit.js'
 import type { Channel } from '../channel/channel.js'
 import { isLoopback } from '../channel/membership/address-text.js'
-import { createChannel } from '../cluster/cluster.js'
 import type { ClusterOptions } from '../cluster/cluster-options.js'
+import { createCommandChannel } from '../cluster/create.js'
 import { clusterOptionsOf, explained, GROUP_FLAGS, RECEIVER_FLAGS } from './cluster-flags.js'
 import { type AnyValues, type Call, ExitCode, type Flags, type Values } from './command.js'
 import { PROGRAM } from './help.js'
@@ -44,7 +45,7 @@ export async function connected(
     ...(isSecured ? {} : ofThisHost(given)),
     runtime: isSecured ? runtime : onThisHost(runtime),
   }
-  const channel = await explained(flags, () => createChannel(options))
+  const channel = await explained(flags, () => createCommandChannel(options))
   const hint = runtime.clock.setTimer(HINT_MS, () => {
     if (channel.hosts.length === 0) terminal.warn(`Waiting for a server of the group ${options.group ?? 'tribeline'}`)
   })
@@ -103,8 +104,7 @@ function onThisHost({ clock, random, network }: Runtime): Runtime {
       listen: (...parameters) => network.listen(...parameters),
       connect(endpoint, timeoutMs, handlers) {
         if (isHere(endpoint.host)) return network.connect(endpoint, timeoutMs, handlers)
-        clock.soon(() => handlers.closed('unreachable'))
-        return { ...NOWHERE, remote: endpoint }
+        return unreachable(clock, endpoint, handlers)
       },
       bindDatagram: (options, handlers) =>
         network.bindDatagram(options, {
@@ -115,13 +115,4 @@ function onThisHost({ clock, random, network }: Runtime): Runtime {
         }),
     },
   }
-}
-
-const NOWHERE: Omit<Stream, 'remote'> = {
-  bufferedBytes: 0,
-  write: () => true,
-  end() {},
-  destroy() {},
-  pause() {},
-  resume() {},
 }

@@ -95,6 +95,12 @@ export interface ClusterOptions extends SecurityOptions {
   readonly name?: string
   /** Name of the group to join. Members of different groups ignore each other. Default: `tribeline`. */
   readonly group?: string
+  /**
+   * `member`: a server. `client`: a script or job, which joins but owns nothing and never counts as a copy, voter or leader.
+   * `standalone`: a test or build, without discovery or a listening socket. The last two do not keep an idle process alive.
+   * Default: the environment variable `TRIBELINE_MODE`, or else `member`.
+   */
+  readonly mode?: 'member' | 'client' | 'standalone' | undefined
   /** How members find each other, and how they notice that one has died. Default: multicast, as in Tomcat. */
   readonly membership?: Partial<MembershipOptions>
   /** Where this member listens for the others. Default: the host's first address, and a free port from 4000 on. */
@@ -169,6 +175,8 @@ export interface ResolvedClusterOptions extends ResolvedSessionsOptions {
   /** Undefined: clients stay where they are. */
   readonly rebalance: Required<RebalanceOptions> | undefined
   readonly codec: SessionCodec | undefined
+  /** Unset: `member`. */
+  readonly mode?: 'client' | 'standalone'
   readonly log?: Log | undefined
 }
 
@@ -182,6 +190,7 @@ const NAMES: readonly string[] = [
   'sessions',
   'users',
   'rebalance',
+  'mode',
   'logger',
   'codec',
   'runtime',
@@ -213,6 +222,7 @@ export function resolveClusterOptions(
     secret: _secret,
     tls: _tls,
     plain: _plain,
+    mode,
     logger: _logger,
     runtime: _runtime,
     ...rest
@@ -223,7 +233,8 @@ export function resolveClusterOptions(
     const expected = `at least twice membership.frequency (${membership.frequency})`
     throw new InvalidOptionError('membership.dropTime', expected, membership.dropTime)
   }
-  if (membership.members.length + membership.dns.length === 0) warnOfNoAddresses(options.membership ?? {})
+  if (mode !== 'standalone' && membership.members.length + membership.dns.length === 0)
+    warnOfNoAddresses(options.membership ?? {})
   checkInterceptors(interceptors)
   const codec = given === 'json' ? JSON_CODEC : given
   if (codec !== undefined && (typeof codec?.encode !== 'function' || typeof codec.decode !== 'function')) {

@@ -1,14 +1,12 @@
-import { Buffer } from 'node:buffer'
 import { AdminService } from '../admin/admin-service.js'
 import { cacheBytesOf } from '../backends/embedded/limit/limit-options.js'
 import { checkWeight } from '../backends/embedded/placement/placement-options.js'
 import { Emitter } from '../base/emitter.js'
 import { InvalidStateError } from '../base/errors.js'
 import { brand } from '../base/library-copies.js'
-import { Log } from '../base/log.js'
-import { createNodeRuntime } from '../base/runtime/node-runtime.js'
 import type { Runtime } from '../base/runtime/runtime.js'
-import { Channel } from '../channel/channel.js'
+import { held } from '../base/runtime/time-limit.js'
+import type { Channel } from '../channel/channel.js'
 import type { AloneReport } from '../channel/membership/discovery/solitude.js'
 import type { Member } from '../channel/membership/member.js'
 import type { ReplicaScope, ScopeStats } from '../replication/replica-scope.js'
@@ -26,13 +24,7 @@ import { Rebalancer } from '../web/balance/rebalancer.js'
 import type { SessionHost } from '../web/http/requests/session-host.js'
 import type { ClusterState, StartupProblem } from '../web/http/service/readiness.js'
 import { ClusterLog } from './cluster-log.js'
-import {
-  type ClusterOptions,
-  type ClusterOptionsInput,
-  checkClusterOptions,
-  type ResolvedClusterOptions,
-  resolveClusterOptions,
-} from './cluster-options.js'
+import type { ResolvedClusterOptions } from './cluster-options.js'
 import { Departures } from './departures.js'
 import { type DrainOptions, type DrainReport, drain, type ResolvedDrainOptions, resolveDrainOptions } from './drain.js'
 import { DuplicateNames } from './duplicate-names.js'
@@ -83,8 +75,6 @@ export interface ClusterStats {
   /** Replication of the sessions. Each map has its own figures. */
   readonly replication: ScopeStats
 }
-
-type Role = Pick<Member, 'isGuest' | 'isSessionServer'>
 
 /** This process as a member of its group (Tomcat: SimpleTcpCluster). End it with `drain()` or `leave()`. */
 export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
@@ -142,7 +132,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     this.#backend = backend
     this.routeOf = backend.topology.kind === 'partitioned' ? id => backend.topology.routeOf(id) : undefined
     this.rebalancer = options.rebalance && new Rebalancer(this, runtime, options.rebalance)
-    this.#start = new StartWatch(runtime.clock, this.#layer, channel, log)
+    this.#start = new StartWatch(runtime, this.#layer, channel, log)
     log.watch(this.sessions, ({ id }) => backend.readiness?.ownsSessions(id) !== false)
     AdminService.of(this, {
       ...adminDepsOf(this.#layer),
@@ -303,8 +293,8 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
    * @throws {InvalidOptionError} for an unknown name or a value that is not allowed. The member then stays in service
    */
   async drain(options: DrainOptions = {}): Promise<DrainReport> {
-    const resolved = resolveDrainOptions(options, this.#runtime.supervisor)
-    this.#drained ??= this.#drain(resolved)
+    const resolved = resolveDrainOptions(options, this.#runtime.supervisor, this.#options.mode === 'client')
+    this.#drained ??= held(this.#runtime.clock, this.#drain(resolved))
     return await this.#drained
   }
 
@@ -313,7 +303,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
    * sessions, unless `expireSessionsOnShutdown` is set. From the call on, requests get status 503.
    */
   leave(): Promise<void> {
-    this.#left ??= this.#leave()
+    this.#left ??= held(this.#runtime.clock, this.#leave())
     return this.#left
   }
 
@@ -332,7 +322,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
       shared: this.#shared,
       log: this.#log,
       isLeaving: this.#departures.isLeaving,
-      endsSessions: this.#options.sessions.expireSessionsOnShutdown,
+      endsSessions: this.#options.mode !== undefined || this.#options.sessions.expireSessionsOnShutdown,
     }
     const report = await drain(
       {
@@ -386,75 +376,6 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
 }
 
 brand({ Cluster })
-
-/**
- * Joins the group. Resolves when this member has a copy of all sessions, and the last writes of the other members or
- * `replication.stallFenceTimeoutMs` has passed. If it finds no other member, it starts alone after
- * `replication.joinTimeoutMs`, or after `replication.discoveryTimeoutMs` while a look-up or a peer has not responded.
- *
- * @throws {InvalidOptionError} for an unknown name or a value that is not allowed, or if `sessions.partitions`,
- *   `backupCopies` or `backupChoice` differs from the other members
- * @throws {ListenError} if no port in the range is free, or if the address or multicast interface does not belong to
- *   this host
- */
-export async function createCluster(options: ClusterOptionsInput = {}): Promise<Cluster> {
-  return await join(options, {})
-}
-
-/** As {@link createCluster}, for `tribeline server`. */
-export function createSessionServer(options: ClusterOptionsInput): Promise<Cluster> {
-  return join(options, { isSessionServer: true })
-}
-
-async function join(options: ClusterOptionsInput, role: Role): Promise<Cluster> {
-  const { runtime, channel, resolved } = channelOf(options, role)
-  await channel.start()
-  const cluster = new Cluster(runtime, channel, resolved)
-  try {
-    await cluster.ready
-  } catch (error) {
-    await cluster.leave()
-    throw error
-  }
-  return cluster
-}
-
-/**
- * Creates a channel without sessions, for applications that only need members and messages. Call its `start()` to join.
- *
- * @throws {InvalidOptionError} for an unknown name or a value that is not allowed
- */
-export function createChannel(options: Omit<ClusterOptionsInput, 'sessions' | 'replication'> = {}): Channel {
-  const { runtime, channel, resolved } = channelOf(options, { isGuest: true })
-  // Its listeners keep it alive.
-  if (resolved.log !== undefined) new ClusterLog(runtime.clock, channel, resolved.channel.group, resolved.log)
-  return channel
-}
-
-function channelOf(
-  input: ClusterOptionsInput,
-  role: Role,
-): { runtime: Runtime; channel: Channel; resolved: ResolvedClusterOptions } {
-  // The rules of the options convert strings and bytes.
-  const options = input as ClusterOptions
-  checkClusterOptions(options)
-  const runtime = options.runtime ?? createNodeRuntime()
-  const defaultName = `node-${Buffer.from(runtime.random.bytes(4)).toString('hex')}`
-  // First, because the other options can cause warnings.
-  const log = Log.open(options.logger, runtime.clock)
-  const stopped = (): void => log?.end()
-  try {
-    const resolved = { ...resolveClusterOptions(options, defaultName, runtime.network.hostName), log }
-    const channel = new Channel(
-      { runtime, isSimulated: options.runtime !== undefined, stopped },
-      { ...resolved.channel, ...role },
-    )
-    return { runtime, channel, resolved }
-  } catch (error) {
-    stopped()
-    throw error
-  }
-}
 
 function databaseStats(database: DatabaseStatus | undefined): Pick<ClusterStats, 'database' | 'redis'> {
   if (database === undefined) return {}

@@ -1,5 +1,6 @@
 import { InvalidOptionError } from '../base/errors.js'
 import { checkNames, type RulesOf, resolve, wholeNumber } from '../base/options.js'
+import { isInWatchMode } from '../base/runtime/node-development.js'
 import type { Clock, Supervisor } from '../base/runtime/runtime.js'
 import { TimeLimit } from '../base/runtime/time-limit.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
@@ -19,9 +20,12 @@ export interface DrainOptions {
    * or `readyHandler`. `connectionsCut` counts the others.
    */
   readonly server?: EndableServer | readonly EndableServer[]
-  /** How long to serve requests after `/ready` says 503, which load balancers notice late. 0 to 600,000; default 5,000. */
+  /**
+   * How long to serve requests after `/ready` says 503, which load balancers notice late. 0 to 600,000; default 5,000, or 0 in watch
+   * mode and for a client.
+   */
   readonly graceMs?: number
-  /** How long running requests may take after that. Then their connections are cut. 0 to 600,000; default 10,000. */
+  /** How long running requests may take after that. Then their connections are cut. 0 to 600,000; default 10,000, or 200 in watch mode. */
   readonly requestTimeoutMs?: number
   /**
    * How long to wait until the other members, or a successor, have everything that this member has. 0 to 600,000; default
@@ -80,9 +84,21 @@ const RULES: RulesOf<Times> = {
   requestTimeoutMs: wholeNumber(10_000, 0, 600_000),
   handOverTimeoutMs: wholeNumber(5_000, 0, 600_000),
 }
+/** No load balancer sends requests to a client, or to a developer's process. */
+const CLIENT_RULES = { ...RULES, graceMs: upToTenMinutes(0) }
+/** A browser keeps connections open, for which a restart must not wait. */
+const WATCH_RULES = { ...CLIENT_RULES, requestTimeoutMs: upToTenMinutes(200) }
+
+function upToTenMinutes(fallbackMs: number): RulesOf<Times>['graceMs'] {
+  return wholeNumber(fallbackMs, 0, 600_000)
+}
 
 /** Checks the options and fills in the defaults. Throws an InvalidOptionError. */
-export function resolveDrainOptions(options: DrainOptions = {}, supervisor?: Supervisor): ResolvedDrainOptions {
+export function resolveDrainOptions(
+  options: DrainOptions = {},
+  supervisor?: Supervisor,
+  isClient = false,
+): ResolvedDrainOptions {
   checkNames(options, ['server', ...Object.keys(RULES), 'signal'])
   const { server, signal, ...times } = options
   const servers = server === undefined ? [] : Array.isArray(server) ? server : [server]
@@ -92,7 +108,8 @@ export function resolveDrainOptions(options: DrainOptions = {}, supervisor?: Sup
   if (signal !== undefined && typeof signal?.addEventListener !== 'function') {
     throw new InvalidOptionError('signal', 'an AbortSignal', signal)
   }
-  const resolved = resolve<Times>(RULES, times)
+  const rules = isInWatchMode() ? WATCH_RULES : isClient ? CLIENT_RULES : RULES
+  const resolved = resolve<Times>(rules, times)
   const allowedMs = times.handOverTimeoutMs === undefined ? (timeToKillMs(supervisor) ?? 0) - resolved.graceMs : 0
   return { ...resolved, handOverTimeoutMs: Math.max(resolved.handOverTimeoutMs, allowedMs), servers, signal }
 }

@@ -18,7 +18,7 @@ interface HandOverDeps {
   readonly layer: SessionLayer
   readonly shared: SharedState
   readonly log: ClusterLog
-  /** The option `expireSessionsOnShutdown`. */
+  /** Whether the sessions here are meant to end with this process. */
   readonly endsSessions: boolean
   isLeaving(id: MemberId): boolean
 }

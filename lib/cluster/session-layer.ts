@@ -178,6 +178,8 @@ export class SessionLayer {
     // The users start first, so that a listener of a session event finds `users` up to date.
     this.users.start()
     this.sessions.start()
+    // Without a timer, which a test may have faked.
+    if (options.mode === 'standalone' && storage === undefined) replica.startEmpty()
   }
 
   /** Refuses further writes, and waits for the pending ones. `hasJoined`: whether the group had accepted this member. */

@@ -4,8 +4,9 @@ import type { Server } from 'node:http'
 import { InvalidStateError, SessionUnavailableError } from '../base/errors.js'
 import { processWide } from '../base/library-copies.js'
 import { warn } from '../base/warnings.js'
-import { type Cluster, createCluster } from './cluster.js'
+import type { Cluster } from './cluster.js'
 import { type ClusterOptions, type ClusterOptionsInput, checkClusterOptions, DEFAULT_GROUP } from './cluster-options.js'
+import { createCluster } from './create.js'
 import { type DrainOptions, type DrainReport, resolveDrainOptions } from './drain.js'
 
 /** The function that {@link sharedCluster} returns. */

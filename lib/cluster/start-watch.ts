@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../base/runtime/runtime.js'
+import type { Clock, Runtime, Timer } from '../base/runtime/runtime.js'
 import type { Channel } from '../channel/channel.js'
 import type { Readiness } from '../replication/repair/readiness.js'
 import type { StartupProblem } from '../web/http/service/readiness.js'
@@ -18,12 +18,14 @@ export class StartWatch {
   readonly #channel: Channel
   readonly #log: ClusterLog
   readonly #readiness: Readiness
+  readonly #isSupervised: boolean
   #isSlow = false
   #timer: Timer
 
-  constructor(clock: Clock, layer: SessionLayer, channel: Channel, log: ClusterLog) {
+  constructor({ clock, supervisor }: Runtime, layer: SessionLayer, channel: Channel, log: ClusterLog) {
     const { scope } = layer.replicated
     this.#clock = clock
+    this.#isSupervised = supervisor !== undefined
     this.#layer = layer
     this.#channel = channel
     this.#log = log
@@ -93,7 +95,7 @@ export class StartWatch {
       storage,
     } = this.#layer
     const { local, hosts } = this.#channel
-    if (storage !== undefined || readiness?.ownsSessions(local.id) !== true) return
+    if (!this.#isSupervised || storage !== undefined || readiness?.ownsSessions(local.id) !== true) return
     if (hosts.some(({ id, host }) => host !== local.host && readiness.ownsSessions(id))) return
     const risks = pm2Risks()
     if (risks.length > 0)
@@ -103,7 +105,7 @@ export class StartWatch {
   #warnOfMissingCopies(): void {
     const { topology, store } = this.#layer.backend
     const placement = topology.placement()
-    if (placement === undefined || (store.ready && placement.incomplete === 0)) return
+    if (placement === undefined || this.#channel.local.isClient || (store.ready && placement.incomplete === 0)) return
     const lack =
       placement.incomplete === 0
         ? 'its own copies are not complete'

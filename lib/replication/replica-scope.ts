@@ -1,5 +1,6 @@
 import type { Clock, Timer } from '../base/runtime/runtime.js'
 import { untilTick } from '../base/runtime/tick.js'
+import { held } from '../base/runtime/time-limit.js'
 import type { MemberId } from '../channel/membership/member.js'
 import type { Topic, TopicListener } from '../channel/topic.js'
 import { type ReplicaOptionsInput, resolveReplicaOptions } from './model/options.js'
@@ -63,6 +64,8 @@ export class ReplicaScope implements Freshness {
   readonly #isLeaving: ScopeEnvironment['isLeaving']
   readonly #tickMs: number
   readonly #listener: ScopeListener
+  /** Until the copy is complete. */
+  readonly #hold: Timer | undefined
   #timer: Timer | undefined
   #closed = false
   #freshened: PromiseWithFulfil | undefined
@@ -79,6 +82,7 @@ export class ReplicaScope implements Freshness {
     this.#environment = new TopicEnvironment(this.#topic, env, env.isOptional)
     const { promise, fulfil } = promiseWithFulfil()
     this.ready = promise
+    this.#hold = env.clock.hold?.()
     this.replica = new Replica(this.#environment, options, {
       changed: change => {
         try {
@@ -93,6 +97,7 @@ export class ReplicaScope implements Freshness {
         } catch (error) {
           this.#errors.listenerThrew(error)
         }
+        this.#hold?.cancel()
         fulfil()
       },
       freshened: () => this.#freshen(),
@@ -121,7 +126,7 @@ export class ReplicaScope implements Freshness {
   whenFresh(): Promise<void> | undefined {
     if (this.fresh) return undefined
     this.#freshened ??= promiseWithFulfil()
-    return this.#freshened.promise
+    return held(this.#clock, this.#freshened.promise)
   }
 
   stats(): ScopeStats {
@@ -152,6 +157,7 @@ export class ReplicaScope implements Freshness {
   close(): void {
     if (this.#closed) return
     this.#closed = true
+    this.#hold?.cancel()
     this.#timer?.cancel()
     this.#environment.close()
     this.#topic.close()

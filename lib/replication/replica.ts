@@ -95,7 +95,7 @@ export class Replica implements RecordStore {
     this.#listener = listener
     const copy = new LocalCopy(env, resolveReplicaOptions(options), change => this.#changed(change))
     this.#copy = copy
-    const peers = new Peers({ id: env.id, name: env.name ?? env.id })
+    const peers = new Peers({ id: env.id, name: env.name ?? env.id }, env.isClient)
     this.#peers = peers
     this.#participants = env.lacking && new Participants(copy, peers, env.lacking)
     this.#repeatedRemovals = new RepeatedRemovals(copy, peers, key => this.#deltaWriter.invalidate(key).dot)
@@ -280,7 +280,11 @@ export class Replica implements RecordStore {
   }
 
   catchUp(dot: Dot, timeoutMs: number, done: (here: boolean) => void): void {
-    this.#catchUp.wait(dot, timeoutMs, done)
+    const hold = this.#copy.env.hold?.()
+    this.#catchUp.wait(dot, timeoutMs, isHere => {
+      hold?.cancel()
+      done(isHere)
+    })
   }
 
   /** Makes a new copy ready without the wait for other members. Call it only if none is known to have the scope. */
@@ -425,7 +429,7 @@ export class Replica implements RecordStore {
     this.readiness.tick()
     this.#repeatedRemovals.tick()
     this.#touches.tick()
-    this.#expiry.tick()
+    if (this.#copy.env.isClient !== true) this.#expiry.tick()
     if (!this.#transferDonor.isServing) this.#tombstoneCollector.tick()
     if (!this.#fence.up) this.#originRetirement.tick()
     this.#copy.records.pack()

@@ -1,4 +1,4 @@
-import { type Clock, type Random, recentOf, recentWallOf } from '../base/runtime/runtime.js'
+import { type Clock, type Random, recentOf, recentWallOf, type Timer } from '../base/runtime/runtime.js'
 import type { MemberId } from '../channel/membership/member.js'
 import { NOTHING_WANTED } from '../channel/receipt-rules.js'
 import type { AckMode, SendReceipt, Topic } from '../channel/topic.js'
@@ -53,6 +53,7 @@ export class TopicEnvironment implements ReplicaEnvironment {
   readonly runningWriter: ReplicaEnvironment['runningWriter']
   readonly onTransfer: ReplicaEnvironment['onTransfer']
   readonly isInMemory: boolean
+  readonly isClient: boolean
   readonly lacking: Set<MemberId> | undefined
   readonly wholeBytes: number | undefined
   readonly random: Random
@@ -99,6 +100,7 @@ export class TopicEnvironment implements ReplicaEnvironment {
     this.origin = origin
     this.runningWriter = runningWriter
     this.onTransfer = onTransfer
+    this.isClient = topic.local.isClient === true
     this.isInMemory = persistence === undefined
     this.lacking = isOptional ? new Set() : undefined
     this.random = random
@@ -113,6 +115,10 @@ export class TopicEnvironment implements ReplicaEnvironment {
 
   get heartbeats(): Topic {
     return this.#topic
+  }
+
+  hold(): Timer | undefined {
+    return this.#clock.hold?.()
   }
 
   monotonic(): number {
@@ -168,7 +174,8 @@ export class TopicEnvironment implements ReplicaEnvironment {
     settled: ((receipt: SendReceipt) => void) | undefined,
   ): void {
     const pieces = encodePieces(message)
-    const { ack, copies, timeoutMs, bulk } = options
+    const { ack, timeoutMs, bulk } = options
+    const copies = this.isClient ? this.#withOwnCopy(options.copies) : options.copies
     const rest = pieces.length === 1 ? undefined : pieces.slice(1)
     const key = keyOf(message)
     const target = { to: to === 'all' ? this.#participants() : to, ack, copies, timeoutMs, key, bulk, rest }
@@ -185,6 +192,13 @@ export class TopicEnvironment implements ReplicaEnvironment {
     const last = parts.pop() as Uint8Array
     for (const part of parts) this.#topic.send(part, { ...one, ack: 'none' })
     this.#topic.send(last, one, settled)
+  }
+
+  /** `copies` are those besides the writer's own. That of a client does not count, so one more member takes its place. */
+  #withOwnCopy(copies: MessageSendOptions['copies']): MessageSendOptions['copies'] {
+    return typeof copies === 'number' && copies < (this.#participants() ?? this.#topic.members).length
+      ? copies + 1
+      : copies
   }
 
   /** Undefined: all members. */

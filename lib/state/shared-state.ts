@@ -35,10 +35,12 @@ export class SharedState {
   readonly #open = new Map<string, { readonly name: string; readonly part: Part; readonly settings: Settings }>()
   readonly #budget: MemoryBudget
   #hasClosedOne = false
-  #isLeaving = false
+  /** A client may exit at any time, so it counts as leaving from its start. */
+  #isLeaving: boolean
 
   constructor(deps: SharedStateDeps) {
     this.#deps = deps
+    this.#isLeaving = deps.channel.local.isClient === true
     this.#budget = new MemoryBudget(deps.maxBytes)
   }
 

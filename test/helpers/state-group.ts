@@ -1,4 +1,4 @@
-import { createSessionServer } from '../../lib/cluster/cluster.js'
+import { createSessionServer } from '../../lib/cluster/create.js'
 import { type Cluster, createCluster } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 

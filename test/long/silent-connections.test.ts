@@ -1,6 +1,6 @@
 import test, { type ExecutionContext } from 'ava'
 import type { SendReceipt } from '../../lib/channel/topic.js'
-import { createCluster } from '../../lib/cluster/cluster.js'
+import { createCluster } from '../../lib/cluster/create.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 
 /** A session cluster on simulated machines. */

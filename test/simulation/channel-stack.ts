@@ -1,6 +1,6 @@
 import type { Channel } from '../../lib/channel/channel.js'
 import type { MemberId } from '../../lib/channel/membership/member.js'
-import { createChannel } from '../../lib/cluster/cluster.js'
+import { createChannel } from '../../lib/cluster/create.js'
 import type { ClusterOptions } from '../../lib/index.js'
 import type { Replica } from '../../lib/replication/replica.js'
 import { ReplicaScope } from '../../lib/replication/replica-scope.js'

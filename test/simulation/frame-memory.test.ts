@@ -4,7 +4,7 @@ import type { AckMode, Topic } from '../../lib/channel/topic.js'
 import { ackNumber } from '../../lib/channel/transport/types.js'
 import { frames } from '../../lib/channel/wire/frame-space.js'
 import { messageRoom } from '../../lib/channel/wire/hot-frames.js'
-import { createChannel } from '../../lib/cluster/cluster.js'
+import { createChannel } from '../../lib/cluster/create.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 
 // As small as can be, so that it is written again all the time.

@@ -109,7 +109,7 @@ test('the manual has all warnings and log records, and no others', t => {
       .map(([name, level]) => `\`${name}\` ${level}`)
       .toSorted(),
   )
-  const codes = Object.keys({ ...WARNINGS, ...RECORDS }).toSorted()
+  const codes = Object.keys({ ...WARNINGS, ...RECORDS, TRIBELINE_MODE: 'a variable' }).toSorted()
   t.deepEqual(found(code, /'(TRIBELINE_\w+)'/g), codes, 'each one is raised')
   t.deepEqual(without(found(files('lib', '.md').map(read).join('\n'), /(TRIBELINE_\w+)/g), codes), [], 'in any page')
 })
@@ -290,7 +290,7 @@ test('the manual has the defaults of createCluster', t => {
   const spread = { ...sessions, ...limit, ...PLACEMENT_DEFAULTS, ...BACKUP_TIME_DEFAULTS, quorum }
   const all = defaults({ ...plain, replication: tuning, sessions: spread, users, rebalance: REBALANCE_DEFAULTS })
   const table = documented(CLUSTER)
-  const others = ['codec', 'secret', 'tls', 'plain', 'interceptors', 'logger', 'runtime']
+  const others = ['codec', 'secret', 'tls', 'plain', 'interceptors', 'logger', 'mode', 'runtime']
   const objects = ['sessions.home', 'sessions.storage', 'replication.rules']
   t.deepEqual([...table.keys()].toSorted(), [...others, ...objects, ...all.map(([option]) => option)].toSorted())
   for (const [option, fallback] of all) if (!IN_WORDS.has(option)) t.is(table.get(option), String(fallback), option)

@@ -321,6 +321,7 @@ export class EmbeddedBackend implements SessionBackend {
 
   async #join(): Promise<void> {
     const { ready } = this.#replicated
+    const { isClient } = this.#deps.channel.local
     let isCopied = false
     const copied = ready.then(async () => {
       if (this.#deps.storage !== undefined) await this.#start.share()
@@ -328,7 +329,7 @@ export class EmbeddedBackend implements SessionBackend {
     })
     if (this.#partitionWatch !== undefined) await copied.then(() => this.#introduced())
     const isInSync = (partitioned = this.#partitioned): boolean =>
-      partitioned === undefined || (partitioned.isInSync && partitioned.partitions.incomplete === 0)
+      partitioned === undefined || (partitioned.isInSync && (isClient || partitioned.partitions.incomplete === 0))
     const difference = (): InvalidOptionError | undefined => this.#partitioned?.partitions.introductions.difference
     const isStuck = this.#stuckCheck()
     await this.#until(() => difference() !== undefined || (isCopied && (isInSync() || isStuck())))

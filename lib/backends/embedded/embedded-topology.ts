@@ -48,7 +48,7 @@ export class EmbeddedTopology implements Topology {
   owners(id: string): string[] {
     const { local, hosts } = this.#deps.channel
     const store = this.storeOf(this.#deps.keyOf(id))
-    if (store === undefined) return [local, ...hosts].map(({ name }) => name)
+    if (store === undefined) return (local.isClient ? hosts : [local, ...hosts]).map(({ name }) => name)
     const { partitions } = store
     const partition = store.partitionOf(id)
     const others = partitions.owners(partition).map(({ name }) => name)
@@ -63,7 +63,8 @@ export class EmbeddedTopology implements Topology {
     if (!replica.has(key)) return undefined
     // Without partitions, no other member is asked.
     if (this.#partitioned === undefined) return SOLE_OWNER
-    return { isPrimary: this.#deps.channel.hosts.every(({ id }) => replica.id < id), isInSync: replica.ready }
+    const { local, hosts } = this.#deps.channel
+    return { isPrimary: !local.isClient && hosts.every(({ id }) => replica.id < id), isInSync: replica.ready }
   }
 
   routeOf(id: string): string | undefined {
@@ -81,6 +82,8 @@ export class EmbeddedTopology implements Topology {
   }
 
   weightOf(id: MemberId): number | undefined {
+    const { local } = this.#deps.channel
+    if (local.isClient && id === local.id) return 0
     return this.#partitioned === undefined ? 1 : this.#partitioned.partitions.weightOf(id)
   }
 

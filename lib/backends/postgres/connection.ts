@@ -31,7 +31,7 @@ interface PoolParts {
 
 interface PgClient {
   readonly processID?: number | null
-  readonly connection?: { readonly stream?: { destroy(): void } }
+  readonly connection?: { readonly stream?: { destroy(): void; unref?(): void } }
   on(event: 'error', listener: (error: unknown) => void): unknown
   connect(): Promise<unknown>
   query(config: object): Promise<{ readonly rows?: readonly Row[] }>
@@ -123,6 +123,8 @@ export class Connection {
       // Without a listener, a restart of the database would end the process.
       opened.on('error', cause => isOpen && this.#lost(opened, errorOf(cause)))
       await this.#limited(opened.connect(), CONNECT_MS)
+      // Like all connections of a member, it does not keep the process alive.
+      opened.connection?.stream?.unref?.()
       const query: Query = (text, values) => this.#run(opened, text, values)
       await prepare(query)
       await this.#cancelAbandoned(query)

@@ -1,12 +1,13 @@
 import { uptime } from 'node:os'
 import { performance } from 'node:perf_hooks'
-import type { Clock } from './runtime.js'
+import type { Clock, Timer } from './runtime.js'
 
 /**
  * Milliseconds for which one reading of the wall clock is good. A session write needs it several times. After a
  * suspension, a request takes longer than this to reach its handler.
  */
 const WALL_READ_MS = 0.02
+const HOLD_MS = 3_600_000
 
 /** The host's clocks and timers. */
 export class NodeClock implements Clock {
@@ -58,6 +59,16 @@ export class NodeClock implements Clock {
   /** Runs after all settled promises, so that callers that waited for one acknowledgement continue in one batch. */
   next(run: () => void): void {
     process.nextTick(run)
+  }
+}
+
+/** For a process that exits when nothing waits any more. */
+export class HoldingClock extends NodeClock {
+  hold(): Timer {
+    // A test can switch to fake timers meanwhile.
+    const clear = clearInterval
+    const timer = setInterval(() => {}, HOLD_MS)
+    return { cancel: () => clear(timer) }
   }
 }
 

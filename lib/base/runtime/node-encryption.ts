@@ -104,7 +104,7 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
     })
     const unwatch = this.#certificates?.watch()
     return {
-      endpoint: listener.endpoint,
+      ...listener,
       close() {
         unwatch?.()
         listener.close()

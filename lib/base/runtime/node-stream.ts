@@ -191,5 +191,9 @@ export async function serve(
   await once(server, 'listening')
   server.on('error', () => {})
   const bound = server.address() as AddressInfo
-  return { endpoint: { host: bound.address, port: bound.port }, close: () => void server.close() }
+  return {
+    endpoint: { host: bound.address, port: bound.port },
+    unref: () => void server.unref(),
+    close: () => void server.close(),
+  }
 }

@@ -33,6 +33,8 @@ export interface Clock {
   uptime?(): number
   /** Runs once after `delayMs`; never keeps the process alive. */
   setTimer(delayMs: number, run: () => void): Timer
+  /** Keeps the process alive until the result is cancelled. Unset: a listening socket does that all the time. */
+  hold?(): Timer
   /** Runs once at the end of this turn of the event loop, after the input at hand has been read. */
   soon(run: () => void): void
   /** Runs once when the code that runs now has returned, before more input is read. Unset: `soon` is used. */
@@ -125,6 +127,8 @@ export interface StreamSecurity {
 export interface Listener {
   /** Where it listens, with the port it got. */
   readonly endpoint: Endpoint
+  /** Lets the process exit although this socket is open. */
+  unref?(): void
   /** Stops listening; accepted streams live on. */
   close(): void
 }

@@ -46,18 +46,22 @@ interface StepTimer extends Timer {
 /** A limit on the response of another process; see {@link stepOf}. Not for leases, which must count real time. */
 export class TimeLimit implements Timer {
   readonly #clock: Clock
+  readonly #hold: Timer | undefined
   #dueMs: number
   #step: StepTimer | undefined
 
   /** @param expired - called when the time is up, unless the limit is cancelled */
   constructor(clock: Clock, timeoutMs: number, expired?: () => void) {
     this.#clock = clock
+    this.#hold = clock.hold?.()
     const startMs = clock.monotonic()
     this.#dueMs = startMs + timeoutMs
     const next = (pauseMs: number, nowMs: number): void => {
       this.#dueMs += pauseMs
       this.#step = nowMs < this.#dueMs ? setStepTimer(clock, timeoutMs, nowMs, this.#dueMs, next) : undefined
-      if (this.#step === undefined) expired?.()
+      if (this.#step !== undefined) return
+      this.#hold?.cancel()
+      expired?.()
     }
     this.#step = setStepTimer(clock, timeoutMs, startMs, this.#dueMs, next)
   }
@@ -71,14 +75,21 @@ export class TimeLimit implements Timer {
   }
 
   cancel(): void {
+    this.#hold?.cancel()
     this.#step?.cancel()
     this.#step = undefined
   }
 }
 
+/** Returns the promise, and keeps the process alive until it has settled. See `Clock.hold`. */
+export function held<T>(clock: Clock, promise: Promise<T>): Promise<T> {
+  const hold = clock.hold?.()
+  return hold === undefined ? promise : promise.finally(() => hold.cancel())
+}
+
 /** Resolves after `ms` milliseconds. */
 export function sleep(clock: Clock, ms: number): Promise<void> {
-  return new Promise(resolve => void clock.setTimer(ms, resolve))
+  return held(clock, new Promise(resolve => void clock.setTimer(ms, resolve)))
 }
 
 /** Resolves when `isDone` returns true, or after a {@link TimeLimit} of `timeoutMs`. */

@@ -46,8 +46,10 @@ export interface Member {
   readonly host: string
   /** 1 to 65,535; of the local member before it listens: the one configured. */
   readonly port: number
-  /** Set for a client member: it has only a channel, and gets no sessions and no maps. */
+  /** Set if it holds no copy of sessions or maps: it has only a channel, or is a client. */
   readonly isGuest?: true
+  /** Set for `mode: 'client'` and for commands, together with `isGuest`. Messages and requests to all leave it out. */
+  readonly isClient?: true
   /** Set for `tribeline server`. It runs none of the application's code, so messages and requests to all leave it out. */
   readonly isSessionServer?: true
 }

@@ -54,7 +54,10 @@ export class MulticastService implements MembershipService {
       this.#handlers = undefined
       const { port, bind } = this.#options
       const group = addressText({ host: this.#group, port })
-      throw new ListenError(`Cannot join the multicast group ${group} on interface ${bind}`, error)
+      const remedy =
+        "On one host, set membership.bind to '127.0.0.1', or TRIBELINE_MODE=standalone for a single process. " +
+        "Without multicast, set membership.service to 'static', with membership.members or membership.dns"
+      throw new ListenError(`Cannot join the multicast group ${group} on interface ${bind}. ${remedy}`, error)
     }
   }
 

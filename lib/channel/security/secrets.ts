@@ -5,6 +5,9 @@ import { warn } from '../../base/warnings.js'
 
 /** Shorter secrets are refused. */
 export const SECRET_LENGTH_MIN = 16
+/** The remedy for a missing secret. */
+export const SET_SECRET =
+  'Set its environment variable, such as CLUSTER_SECRET, to the output of "openssl rand -base64 32"'
 /** A secret in base64 can begin with `//`, but has no space. */
 const COMMENT = /^\s*#.*|^\s*(\/\/|;)(\S*\s+[^\s#].*|\s.*|\s*)$|\s#\s.*/
 const PRIVATE_KEY = /^-----BEGIN [A-Z ]*PRIVATE KEY-----\n.{16}/
@@ -37,7 +40,7 @@ export function readSecrets(source: SecretSource): string[] {
   if (typeof source === 'string') return inVariable(source)
   if (source instanceof Uint8Array) return secretsInFile(source, 'the Buffer')
   if (source?.file === undefined)
-    throw new InvalidOptionError('secret', 'set, as a string, a Buffer or { file }', typeof source)
+    throw new InvalidOptionError('secret', `set, as a string, a Buffer or { file }. ${SET_SECRET}`, typeof source)
   let bytes: Uint8Array
   try {
     bytes = readFileSync(source.file)

@@ -2,7 +2,7 @@ import { InvalidOptionError } from '../../base/errors.js'
 import { checkNames } from '../../base/options.js'
 import type { CertificateFiles } from '../../base/runtime/runtime.js'
 import { GroupKeys } from './group-keys.js'
-import { readSecrets, SECRET_LENGTH_MIN, warnOfShellSyntax, withTrimmed } from './secrets.js'
+import { readSecrets, SECRET_LENGTH_MIN, SET_SECRET, warnOfShellSyntax, withTrimmed } from './secrets.js'
 import type { GroupSecurity } from './secure-network.js'
 
 /** How the members of a group protect their traffic. Without `secret` and `tls`, everything is sent in clear text. */
@@ -62,7 +62,7 @@ function secretsOf(secret: unknown): readonly string[] {
   const got = typeof one === 'string' ? `${one.length} characters` : typeof one
   throw new InvalidOptionError(
     'secret',
-    `text of at least ${SECRET_LENGTH_MIN} characters, or a list of such texts`,
+    `text of at least ${SECRET_LENGTH_MIN} characters, or a list of such texts${one ? '' : `. ${SET_SECRET}`}`,
     got,
   )
 }

@@ -89,6 +89,7 @@ export class ChannelReceiver {
     for (let tried = port; tried <= last; tried += 1) {
       try {
         this.#listener = await this.#network.listen({ host, port: tried }, stream => this.#accept(stream))
+        if (this.#context.clock.hold !== undefined) this.#listener.unref?.()
         return this.#listener.endpoint
       } catch (error) {
         if ((error as { code?: string }).code !== 'EADDRINUSE') {

@@ -1,4 +1,5 @@
 import { type Hash64, xor } from '../../base/collections/hash64.js'
+import type { Timer } from '../../base/runtime/runtime.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import type { AckMode, SendReceipt, Topic } from '../../channel/topic.js'
 import type { FrameRoom } from '../../channel/wire/frame-space.js'
@@ -48,6 +49,10 @@ export interface ReplicaEnvironment {
   readonly runningWriter?: ((origin: MemberId) => MemberId | undefined) | undefined
   /** Whether the copy has no disk, and so ends with this process. Default: it may have one. */
   readonly isInMemory?: boolean
+  /** A client follows the members and sends them its writes. They do not count it as a peer, so it decides nothing for them. */
+  readonly isClient?: boolean
+  /** See `Clock.hold`. */
+  hold?(): Timer | undefined
   readonly id: MemberId
   /** The member's configured name. It decides in which order members take turns. Default: the id. */
   readonly name?: string
@@ -73,7 +78,7 @@ export interface ReplicaEnvironment {
   /** See `Topic.pollDiscovery`. If it is set, every member is expected to hold this scope. */
   readonly pollDiscovery?: (() => readonly string[]) | undefined
   /** Default: every member's heartbeats come often. */
-  readonly heartbeats?: Pick<Topic, 'isOnRing' | 'slowdown' | 'lastHeartbeat' | 'hasEnded' | 'pollFailures'>
+  readonly heartbeats?: Pick<Topic, 'isOnRing' | 'slowdown' | 'lastHeartbeat' | 'hasEnded' | 'pollFailures' | 'clients'>
   readonly onTransfer?: TransferListener | undefined
   /** If writes to this record are collected and not sent yet, sends them now. */
   flush?(key: RecordKey): void

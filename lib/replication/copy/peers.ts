@@ -66,17 +66,20 @@ export interface Turn {
 /** The other members of the scope. Absent ones are remembered, because they may come back with records of their own. */
 export class Peers {
   readonly #self: Pick<Peer, 'id' | 'name'>
+  readonly #ownHash: number
   #peers = new Map<MemberId, Peer>()
   #hash: number | undefined
 
-  constructor(self: Pick<Peer, 'id' | 'name'>) {
+  /** A client is left out of the hash, because the members do not know it. */
+  constructor(self: Pick<Peer, 'id' | 'name'>, isClient = false) {
+    this.#ownHash = isClient ? 0 : hashText(self.id, 0)
     this.#self = self
   }
 
   /** Hash of the ids of this member and all that have not ended. If it is equal, two members know the same members. */
   get hash(): number {
     if (this.#hash === undefined) {
-      let hash = hashText(this.#self.id, 0)
+      let hash = this.#ownHash
       for (const { idHash, gone } of this.#peers.values()) if (!gone) hash ^= idHash
       this.#hash = hash >>> 0
     }

@@ -81,12 +81,12 @@ export class OriginRetirement {
   }
 
   tick(): void {
-    const { options, ready, incomplete } = this.#copy
+    const { env, options, ready, incomplete } = this.#copy
     const now = this.#copy.now()
     if (now < this.#nextMs) return
     this.#nextMs = now + Math.min(options.retireOriginAfterMs / POLLS, POLL_MAX_MS)
     this.#notice(now)
-    if (ready && !incomplete) this.#close(now)
+    if (ready && !incomplete && env.isClient !== true) this.#close(now)
   }
 
   /**
@@ -119,6 +119,11 @@ export class OriginRetirement {
     this.#renewed()
   }
 
+  /** They are no peers, but may write at any time. */
+  get #clients(): MemberId[] {
+    return this.#copy.env.heartbeats?.clients?.map(({ id }) => id) ?? []
+  }
+
   #end(origin: MemberId, sinceMs: number): void {
     keepEarliest(this.#ended, origin, sinceMs)
   }
@@ -126,7 +131,7 @@ export class OriginRetirement {
   /** Notes which processes have ended. All others get an entry, or closing an older origin would close theirs, too. */
   #notice(now: number): void {
     const { seen, ready } = this.#copy
-    seen.open(this.#copy.origin)
+    for (const origin of [this.#copy.origin, ...this.#clients]) seen.open(origin)
     for (const { id, gone, present, origin } of this.#peers.all()) {
       for (const each of origin === undefined ? [id] : [id, origin]) {
         if (present) this.#ended.delete(each)
@@ -144,7 +149,7 @@ export class OriginRetirement {
   /** The origins that are not known to have ended, and under which no known process writes. */
   #outOfUse(): MemberId[] {
     const { env, seen, origin: own } = this.#copy
-    const inUse = new Set([env.id, own])
+    const inUse = new Set([env.id, own, ...this.#clients])
     for (const { id, gone, origin = id } of this.#peers.all()) if (!gone) inUse.add(id).add(origin)
     const others = [...seen.origins()].filter(origin => !inUse.has(origin) && !this.#ended.has(origin)).sort()
     // A writer that is no member takes a new origin now and then, and uses only the last one.

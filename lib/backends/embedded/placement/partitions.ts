@@ -245,6 +245,7 @@ export class Partitions implements TopicListener {
   }
 
   weigh(weight: number): void {
+    if (this.local.isClient) return
     this.#weight = weight
     this.#changed()
   }
@@ -456,7 +457,8 @@ export class Partitions implements TopicListener {
     if (this.#hasNews || this.#areCompletionsDue(now)) this.#announce()
     const { isOnRing = false, slowdown = 1 } = this.topic
     this.#hashNotes.tick(now, slowdown)
-    if (now >= this.#compareAtMs) {
+    // Nobody greets a client, so it asks until it knows all members.
+    if (now >= this.#compareAtMs || (this.local.isClient && !isComplete)) {
       this.#compareAtMs = now + COMPARE_MS
       // While a group forms that is large or short of CPU, most of what is missing is on its way.
       const isForming = !this.#hasOpened && (isOnRing || slowdown > 1) && steadyMs < slowdown * COMPARE_MS
@@ -511,7 +513,9 @@ export class Partitions implements TopicListener {
         persistence: persisted.persistence(partition),
         limits: this.#limits,
         onTransfer: this.#deps.observer?.transferred,
-        runningWriter: (origin: MemberId) => this.#announcements.running(origin, this.nowMs),
+        runningWriter: (origin: MemberId) =>
+          this.#announcements.running(origin, this.nowMs) ??
+          this.topic.clients?.find(({ id }) => isOpeningOf(id, origin))?.id,
         topic: this.topic,
       }
       const deps = { ...shared, isRestored, replication, changed, completed, everyTick: this.#everyTick }
@@ -583,6 +587,8 @@ export class Partitions implements TopicListener {
 
   #send(note: Note, to?: readonly MemberId[], settled?: (receipt: SendReceipt) => void): void {
     if (this.isClosed) return
-    this.topic.send(encodeNote(note), { to, ack: settled === undefined ? 'none' : 'applied' }, settled)
+    // The members must not know a client, or they would miss it when it is gone.
+    const sent = note.kind === 'announcements' && this.local.isClient ? { ...note, all: [] } : note
+    this.topic.send(encodeNote(sent), { to, ack: settled === undefined ? 'none' : 'applied' }, settled)
   }
 }

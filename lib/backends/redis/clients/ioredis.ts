@@ -28,6 +28,7 @@ interface IoRedisOptions extends ServerAddress {
 export interface IoRedis {
   readonly isCluster: boolean
   readonly options: IoRedisOptions
+  readonly stream: { unref(): void }
   readonly startupNodes: readonly unknown[]
   on(event: string, listener: (...values: never[]) => void): unknown
   duplicate(first: object, second?: object): IoRedis
@@ -140,6 +141,7 @@ function endpointOf(name: string, make: () => IoRedis | Promise<IoRedis>): Endpo
     redis.on('error', lost)
     redis.on('end', () => lost(new Error('the connection was closed')))
     await redis.connect()
+    redis.stream.unref()
     return {
       host: redis.options.host,
       // Early versions recognize a command only in lower case.

@@ -41,6 +41,7 @@ export interface NodeRedis {
   listeners(event: string): unknown[]
   duplicate(overrides?: object): NodeRedis
   connect(): Promise<NodeRedis>
+  unref(): void
   sendCommand(command: readonly CommandPart[], options: object): Promise<unknown>
   subscribe(channel: string, listener: (keys: Buffer[] | null) => void, isBuffer: true): Promise<unknown>
   destroy(): unknown
@@ -201,6 +202,7 @@ function endpointOf(
     if (signal.aborted) void destroy(redis)
     signal.addEventListener('abort', () => void destroy(redis))
     redis.on('error', lost)
+    redis.unref()
     return {
       host: redis.options?.socket?.host ?? 'localhost',
       send: command => redis.sendCommand(command, AS_BUFFERS),

@@ -14,7 +14,10 @@ export interface ServerAddress {
   readonly port: number
 }
 
-/** One socket to one server. It never reconnects and never repeats a command, so `WAIT` counts the writes that were sent before. */
+/**
+ * One socket to one server. It never reconnects and never repeats a command, so `WAIT` counts the writes that were sent before. Like
+ * all connections of a member, it does not keep the process alive.
+ */
 export interface ClientSocket {
   readonly host: string
   /** Strings in the reply are Buffers. */

@@ -56,7 +56,8 @@ export class Connection {
     this.tried = new Promise(resolve => {
       this.#endFirstAttempt = resolve
     })
-    new TimeLimit(this.#deps.clock, RESPONSE_MS, () => this.#noteTried())
+    const limit = new TimeLimit(this.#deps.clock, RESPONSE_MS, () => this.#noteTried())
+    void this.tried.then(() => limit.cancel())
     void this.#attempt()
   }
 

@@ -2,7 +2,7 @@ import { inspect } from 'node:util'
 import test from 'ava'
 import { InvalidOptionError } from '../../../../lib/base/errors.js'
 import { resolveSecurity, type SecurityOptions } from '../../../../lib/channel/security/security-options.js'
-import { createChannel } from '../../../../lib/cluster/cluster.js'
+import { createChannel } from '../../../../lib/cluster/create.js'
 
 const SECRET = 'correct horse battery'
 

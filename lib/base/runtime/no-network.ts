@@ -1,0 +1,19 @@
+import type { Clock, Endpoint, Network, Stream, StreamHandlers } from './runtime.js'
+
+/** A network on which nobody else exists. It opens no socket. */
+export function noNetwork(clock: Clock): Network {
+  const network: Network = {
+    addresses: () => [],
+    listen: async endpoint => ({ endpoint, close() {} }),
+    connect: (endpoint, _timeoutMs, handlers) => unreachable(clock, endpoint, handlers),
+    secured: () => network,
+    bindDatagram: async () => ({ send() {}, close() {} }),
+  }
+  return network
+}
+
+/** A stream that fails to connect. */
+export function unreachable(clock: Clock, remote: Endpoint, handlers: StreamHandlers): Stream {
+  clock.soon(() => handlers.closed('unreachable'))
+  return { remote, bufferedBytes: 0, write: () => true, end() {}, destroy() {}, pause() {}, resume() {} }
+}

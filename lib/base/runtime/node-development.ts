@@ -1,0 +1,12 @@
+/** Whether a test runner has started this process. */
+export function isUnderTestRunner(): boolean {
+  const { JEST_WORKER_ID, VITEST, NODE_TEST_CONTEXT } = process.env
+  if (JEST_WORKER_ID || VITEST || NODE_TEST_CONTEXT) return true
+  return /node_modules[\\/](\.bin[\\/])?(ava|jasmine|_?mocha)([\\/]|$)/.test(process.argv[1] ?? '')
+}
+
+/** Whether this process is restarted when a file changes. Only `node --watch` says so; the others show in the command that ran. */
+export function isInWatchMode(): boolean {
+  const { WATCH_REPORT_DEPENDENCIES, npm_lifecycle_script: script, _: program } = process.env
+  return WATCH_REPORT_DEPENDENCIES !== undefined || /\bnodemon\b|\btsx watch\b/.test(`${script} ${program}`)
+}

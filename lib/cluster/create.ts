@@ -1,0 +1,104 @@
+import { Buffer } from 'node:buffer'
+import { Log } from '../base/log.js'
+import type { Runtime } from '../base/runtime/runtime.js'
+import { held } from '../base/runtime/time-limit.js'
+import { Channel } from '../channel/channel.js'
+import type { Member } from '../channel/membership/member.js'
+import { Cluster } from './cluster.js'
+import { ClusterLog } from './cluster-log.js'
+import {
+  type ClusterOptions,
+  type ClusterOptionsInput,
+  checkClusterOptions,
+  type ResolvedClusterOptions,
+  resolveClusterOptions,
+} from './cluster-options.js'
+import { modeOf, optionsFor, runtimeFor, warnOfMode } from './modes.js'
+
+type Role = Pick<Member, 'isGuest' | 'isClient' | 'isSessionServer'>
+
+/**
+ * Joins the group. Resolves when this member has a copy of all sessions, and the last writes of the other members or
+ * `replication.stallFenceTimeoutMs` has passed. If it finds no other member, it starts alone after
+ * `replication.joinTimeoutMs`, or after `replication.discoveryTimeoutMs` while a look-up or a peer has not responded.
+ *
+ * @throws {InvalidOptionError} for an unknown name or a value that is not allowed, or if `sessions.partitions`,
+ *   `backupCopies` or `backupChoice` differs from the other members
+ * @throws {ListenError} if no port in the range is free, or if the address or multicast interface does not belong to
+ *   this host
+ */
+export async function createCluster(options: ClusterOptionsInput = {}): Promise<Cluster> {
+  return await join(options, {})
+}
+
+/** As {@link createCluster}, for `tribeline server`. */
+export function createSessionServer(options: ClusterOptionsInput): Promise<Cluster> {
+  return join({ ...options, mode: 'member' }, { isSessionServer: true })
+}
+
+/** As {@link createChannel}, for the other commands. */
+export function createCommandChannel(options: ClusterOptionsInput): Channel {
+  return channelOf({ ...options, mode: 'member' }, { isGuest: true, isClient: true }).channel
+}
+
+async function join(options: ClusterOptionsInput, role: Role): Promise<Cluster> {
+  const { runtime, channel, resolved } = channelOf(options, role)
+  await channel.start()
+  const cluster = new Cluster(runtime, channel, resolved)
+  try {
+    await held(runtime.clock, cluster.ready)
+  } catch (error) {
+    await cluster.leave()
+    throw error
+  }
+  warnOfMode(resolved, channel.hosts.length)
+  const mayHavePending = resolved.mode === 'client' || (resolved.storage ?? resolved.home) !== undefined
+  if (runtime.clock.hold !== undefined && mayHavePending) leaveBeforeExit(cluster)
+  return cluster
+}
+
+/** Finishes the writes that nobody has awaited, when the process has nothing else to do. */
+function leaveBeforeExit(cluster: Cluster): void {
+  const leave = (): void => void cluster.leave()
+  process.once('beforeExit', leave)
+  cluster.signal.addEventListener('abort', () => process.off('beforeExit', leave))
+}
+
+/**
+ * Creates a channel without sessions, for applications that only need members and messages. Call its `start()` to join.
+ *
+ * @throws {InvalidOptionError} for an unknown name or a value that is not allowed
+ */
+export function createChannel(options: Omit<ClusterOptionsInput, 'sessions' | 'replication'> = {}): Channel {
+  const { runtime, channel, resolved } = channelOf(options, { isGuest: true })
+  // Its listeners keep it alive.
+  if (resolved.log !== undefined) new ClusterLog(runtime.clock, channel, resolved.channel.group, resolved.log)
+  return channel
+}
+
+function channelOf(
+  input: ClusterOptionsInput,
+  role: Role,
+): { runtime: Runtime; channel: Channel; resolved: ResolvedClusterOptions } {
+  // The rules of the options convert strings and bytes.
+  const options = input as ClusterOptions
+  checkClusterOptions(options)
+  const mode = modeOf(options)
+  const runtime = runtimeFor(mode, options.runtime)
+  const suffix = Buffer.from(runtime.random.bytes(4)).toString('hex')
+  // First, because the other options can cause warnings.
+  const log = Log.open(options.logger, runtime.clock)
+  const stopped = (): void => log?.end()
+  try {
+    const ofServer = resolveClusterOptions({ ...options, mode }, `node-${suffix}`, runtime.network.hostName)
+    const resolved = { ...optionsFor(mode, ofServer, suffix), log }
+    const channel = new Channel(
+      { runtime, isSimulated: options.runtime !== undefined, stopped },
+      { ...resolved.channel, ...role },
+    )
+    return { runtime, channel, resolved }
+  } catch (error) {
+    stopped()
+    throw error
+  }
+}
