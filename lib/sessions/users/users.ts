@@ -314,7 +314,8 @@ export class Users {
   }
 
   /** Whether `endAll` has reached a session. Only the owners end it, so a cache may still show it. For the HTTP layer. */
-  isRevoked({ key }: Session): boolean {
+  isRevoked(view: Session): boolean {
+    const { key } = sessionBehind(view)
     return key !== undefined && this.#records.isRevokedSession(key)
   }
 
