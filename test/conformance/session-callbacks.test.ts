@@ -115,7 +115,7 @@ for (const { name, serve } of adapters) {
     const names = ['cookie', 'destroy', 'reload', 'key', 'epoch', 'stored', 'reserved', 'pendingDelta']
     const handler: VisitHandler = async ({ url, session }) => {
       if (url === '/members') {
-        t.deepEqual([typeof session.destroy, typeof session.reload, session.epoch], ['function', 'function', 0])
+        t.deepEqual([typeof session.destroy, typeof session.reload, session.epoch], ['function', 'function', undefined])
         for (const [value, name] of names.entries()) session[name] = value
       }
       if (url === '/managers') {

@@ -364,7 +364,8 @@ export class DeltaManager implements SessionManager {
     return this.#writer.invalidate(sessionBehind(view), options)
   }
 
-  isOld({ key }: Session): boolean {
+  isOld(view: Session): boolean {
+    const { key } = sessionBehind(view)
     return key !== undefined && this.#deps.store.isOld?.(key) === true
   }
 
@@ -381,8 +382,8 @@ export class DeltaManager implements SessionManager {
     return this.#deps.lineages
   }
 
-  discard(session: Session): void {
-    this.#writer.discard(session)
+  discard(view: Session): void {
+    this.#writer.discard(sessionBehind(view))
   }
 
   wallMs(): number {

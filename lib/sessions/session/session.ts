@@ -30,7 +30,7 @@ export function idIn(attributes: AttributeWrites | undefined): string | undefine
 
 const SELF: unique symbol = Symbol.for('tribeline.session')
 
-/** Returns the session itself for `req.session`, a proxy on which an attribute can hide a method. */
+/** Returns the session itself for `req.session`, a proxy that hides the internal members. */
 export function sessionBehind(session: Session): Session {
   return (session as { [SELF]?: Session })[SELF] ?? session
 }
@@ -295,7 +295,7 @@ export class Session {
     return '[object Session]'
   }
 
-  // The members from here on are for this library only.
+  // The members from here on are for this library only. `req.session` does not have them: use `sessionBehind`.
 
   /** The key of the session's record. Undefined if it is not stored yet. */
   get key(): RecordKey | undefined {

@@ -1,5 +1,5 @@
 import type { SendReceipt } from '../../../channel/topic.js'
-import { Session } from '../../../sessions/session/session.js'
+import type { Session } from '../../../sessions/session/session.js'
 import type { SessionDelta } from '../../../sessions/session/session-delta.js'
 import { ignorable } from '../../../sessions/session/temporary.js'
 import type { LoginOptions } from '../../../sessions/users/users.js'
@@ -93,8 +93,10 @@ export interface ExpressMembers {
  * `req.session.set('cart', [])`. Names of its members, such as `id`, `save` and `get`, always mean the member, and
  * assigning to them throws a TypeError; use `set` for an attribute with such a name.
  */
-// biome-ignore lint/suspicious/noExplicitAny: an application's attributes have the application's types.
-export type RequestSession = Session & RequestSessionMethods & { [name: string]: any }
+export type RequestSession = Session &
+  RequestSessionMethods &
+  // biome-ignore lint/suspicious/noExplicitAny: an application's attributes have the application's types.
+  Record<Exclude<keyof Session, symbol | (typeof FIXED_NAMES)[number]>, any> & { [name: string]: any }
 
 /** Carries out the methods of `req.session` that need the request and not only the {@link Session}. */
 export interface FacadeOwner {
@@ -186,8 +188,8 @@ function calledBack(facade: RequestSession, callback: SessionCallback, work: () 
   return facade
 }
 
-/** Members that an attribute of the same name does not replace. Assigning to them throws. */
-const FIXED: ReadonlySet<string> = new Set([
+/** A member of `Session` that is not listed here is hidden. Otherwise `if (req.session.key)` would admit anybody. */
+const FIXED_NAMES = [
   'constructor',
   'id',
   'isNew',
@@ -216,12 +218,15 @@ const FIXED: ReadonlySet<string> = new Set([
   'login',
   'logout',
   'stale',
-] satisfies ('constructor' | keyof Session | keyof RequestSessionMethods)[])
+] as const
+
+/** Members that an attribute of the same name does not replace. Assigning to them throws. */
+export const FIXED: ReadonlySet<string> = new Set<'constructor' | (keyof (Session & RequestSessionMethods) & string)>(
+  FIXED_NAMES,
+)
 
 /** Members that an attribute of the same name replaces. */
-const YIELDING: ReadonlySet<string> = new Set(
-  [...Object.getOwnPropertyNames(Session.prototype), ...Object.keys(METHODS)].filter(name => !FIXED.has(name)),
-)
+export const YIELDING: ReadonlySet<string> = new Set<keyof ExpressMembers>(['cookie', 'destroy', 'reload'])
 
 /** Properties of the session itself that an application may assign. */
 const ASSIGNABLE: ReadonlySet<string> = new Set(['maxInactiveInterval', 'principal'])
@@ -293,6 +298,7 @@ class FacadeTraps implements ProxyHandler<Session> {
   }
 
   has(target: Session, name: string | symbol): boolean {
+    if (typeof name === 'symbol') return name in target
     return !isFree(name) || YIELDING.has(name) || this.#attributes(target).has(name)
   }
 
