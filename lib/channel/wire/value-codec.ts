@@ -3,11 +3,34 @@ import { Packr, Unpackr } from 'msgpackr'
 import { ProtocolError } from '../../base/errors.js'
 import { type FrameSpace, frames, scratch } from './frame-space.js'
 import { APART_BYTES } from './hot-frames.js'
+import { type Field, fieldsIn, restoreFields, unwrapFields, wrapFields } from './value-fields.js'
 import { memoryFor, POOLED_BYTES_MAX } from './value-memory.js'
 
 // msgpackr's records must be on. Without them a Map would come back as an object.
 const options = { structuredClone: true, moreTypes: true, mapsAsObjects: false }
-const packr = new Packr(options)
+
+/** Counts the objects that may have lost their fields. */
+let builtIns = 0
+
+/**
+ * msgpackr reads one of these options for each Map, Set, Error and RegExp, so other values need no search for fields.
+ * `addExtension` would change msgpackr for the whole process, and does not apply to Maps.
+ */
+class CountingPackr extends Packr {
+  get mapAsEmptyObject(): boolean {
+    builtIns++
+    return false
+  }
+
+  get moreTypes(): boolean {
+    builtIns++
+    return true
+  }
+
+  set moreTypes(_fromOptions: boolean) {}
+}
+
+const packr = new CountingPackr(options)
 // The application can change a decoded value, so it must not share memory with the stored bytes.
 const unpackr = new Unpackr({ ...options, copyBuffers: true })
 
@@ -30,12 +53,44 @@ const RENAMED = '__proto_'
 const NAME: Buffer = Buffer.from('__proto__')
 const PREFIX: Buffer = Buffer.from(RENAMED)
 
-/** Encodes a value. It keeps what structured clone keeps: Date, Map, Set, BigInt, typed arrays, undefined and cycles. */
+/**
+ * Encodes a value. It keeps what structured clone keeps: Date, Map, Set, BigInt, typed arrays, undefined and cycles. It also
+ * keeps the own enumerable fields of an Error, Map, Set or RegExp.
+ */
 export function encodeValue(value: unknown): Uint8Array {
   if (typeof value === 'string') return packText(value)
   if (typeof value === 'number' && value >>> 0 === value && value < 0x1_0000) return packCount(value)
   if (Buffer.isBuffer(value) && value.constructor === Buffer) return packBytes(value)
-  return packr.pack(value)
+  const before = builtIns
+  const bytes = packr.pack(value)
+  if (builtIns === before) return bytes
+  try {
+    return packWithFields(value, fieldsIn(value)) ?? bytes
+  } catch {
+    // Libraries attach anything to their errors. That must not keep the error itself from being stored.
+    return packWithFields(value, fieldsIn(value, isEncodable)) ?? bytes
+  }
+}
+
+/** Both are encoded in one call, so that the fields can refer to objects of the value. */
+function packWithFields(value: unknown, fields: readonly Field[]): Uint8Array | undefined {
+  if (fields.length === 0) return undefined
+  const items = packr.pack([value, fields]).subarray(1)
+  let valueEnd = 0
+  unpackr.unpackMultiple(items, (_value, _start, end) => {
+    valueEnd = end as number
+    return false
+  })
+  return wrapFields(items.subarray(0, valueEnd), items.subarray(valueEnd))
+}
+
+function isEncodable(owner: object, name: string): boolean {
+  try {
+    packr.pack(Reflect.get(owner, name))
+    return true
+  } catch {
+    return false
+  }
 }
 
 /** Encodes a large string or Buffer into memory that is soon used again (see `Loan`). Undefined for any other value. */
@@ -129,9 +184,10 @@ export function decodeValue(bytes: Uint8Array): unknown {
   try {
     // msgpackr returns a Buffer in a value as a Buffer only if it reads from one.
     const source = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-    const value = unpackr.unpack(source) as unknown
+    const pair = unwrapFields(source)
+    const value = unpackr.unpack(pair ?? source) as unknown
     if (hasProtoNames(source)) restoreProtoNames(value)
-    return value
+    return pair === undefined ? value : restoreFields(value as [unknown, Field[]])
   } catch (error) {
     throw new ProtocolError(`The bytes are no encoded value: ${error instanceof Error ? error.message : String(error)}`)
   }
