@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { SessionUnavailableError } from '../../../base/errors.js'
 import { removeCookies } from '../cookies/shared-caches.js'
 import { Http2Connections } from '../service/http2-connections.js'
 import { ExchangeWithMethods } from './exchange-methods.js'
@@ -13,7 +14,7 @@ import {
 } from './held-response.js'
 import { addCookies, guardHeaders, headersOf } from './node-headers.js'
 import { isSecureRequest, urlOf } from './node-request.js'
-import { endUse } from './running-accesses.js'
+import { endUse, runningUses } from './running-accesses.js'
 import type { SessionGate } from './session-gate.js'
 
 /** A request and response of `node:http`. `attach` has it called when the response is written. */
@@ -99,7 +100,8 @@ export class NodeExchange extends ExchangeWithMethods<IncomingMessage> {
       return Reflect.apply(original, res, args) as ServerResponse
     }
     this.beginLogin()
-    if (this.writes.isFresh) this.#finish(original, args)
+    if (isInner(res)) this.#finishInner(original, args)
+    else if (this.writes.isFresh) this.#finish(original, args)
     else this.#finishLater(original, fixedBody(args))
     return res
   }
@@ -118,14 +120,41 @@ export class NodeExchange extends ExchangeWithMethods<IncomingMessage> {
     }
   }
 
-  #finish(original: ServerResponse['end'], args: unknown[]): void {
+  /** An inner response cannot be held, so the response that the client gets waits in its place. */
+  #finishInner(original: ServerResponse['end'], args: unknown[]): void {
+    const { writes } = this
+    const { isFresh } = writes
+    if (isFresh) this.#commitAtEnd()
+    this.#isEnding = true
+    this.#send(original, args)
+    if (this.isClosed || (isFresh && !writes.isAwaitingReceipts)) return
+    const settled = new Promise<unknown>(resolve => {
+      if (isFresh) writes.afterReceipts(() => resolve(undefined))
+      else this.conclude(resolve)
+    })
+    // Only the cookies that Nuxt passes on link the two requests. So all running requests with these cookies wait.
+    for (const outer of runningUses()) {
+      if (!(outer instanceof NodeExchange) || isInner(outer.response)) continue
+      if (outer.header('cookie') !== this.header('cookie')) continue
+      const passOnFailure = (): void => {
+        if (this.refusal(200) !== undefined) outer.refuse(writes.lostBy ?? new SessionUnavailableError())
+      }
+      outer.writes.awaitToo(settled.then(passOnFailure))
+    }
+  }
+
+  #commitAtEnd(): void {
     const res = this.response
     endUse(this)
     if (res.headersSent) {
       if (!res.writableEnded) this.commit('end')
     } else addCookies(res, [], this.commitAndTakeCookies('end'))
+  }
+
+  #finish(original: ServerResponse['end'], args: unknown[]): void {
+    this.#commitAtEnd()
     this.#isEnding = true
-    if (!this.writes.isAwaitingReceipts || res.writableEnded) return this.#send(original, args)
+    if (!this.writes.isAwaitingReceipts || this.response.writableEnded) return this.#send(original, args)
     this.#endAfterReceipts(original, fixedBody(args))
   }
 
@@ -154,4 +183,9 @@ export class NodeExchange extends ExchangeWithMethods<IncomingMessage> {
       )
     }
   }
+}
+
+/** While Nuxt renders a page, it calls its own routes without a socket, and takes their body as soon as `end` returns. */
+function isInner(res: ServerResponse): boolean {
+  return '__unenv__' in res
 }

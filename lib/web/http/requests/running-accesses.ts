@@ -61,6 +61,11 @@ export function responsesUsing(id: string): ServerResponse[] {
   return [...responses]
 }
 
+/** The running requests of this process. */
+export function runningUses(): readonly RunningUse[] {
+  return running
+}
+
 /** The view that a store has loaded for a running request. */
 export function viewInUse(id: string): Session | undefined {
   return running.find(({ session }) => session?.id === id)?.session
