@@ -18,6 +18,7 @@ Object.assign(process.env, {
   ADMIN_PASSWORD: secret,
   HOSTNAME: '127.0.0.1',
   NEXT_TELEMETRY_DISABLED: '1',
+  NUXT_TELEMETRY_DISABLED: '1',
   DO_NOT_TRACK: '1',
   npm_config_update_notifier: 'false',
 })
@@ -364,6 +365,22 @@ async function sveltekit(): Promise<void> {
   await survivesEdits(`${scripts.dev} --host 127.0.0.1 --port $PORT`, hooks, page, group)
 }
 
+async function nuxt(): Promise<void> {
+  assert.equal(await new Program(scripts.build).ended, 0)
+  const [one, two] = await Promise.all([start(scripts.start), start(scripts.start)])
+  for (const server of [one, two]) await until(async () => (await server.get('/members')) === '200 1')
+  const client = await request.newContext({ failOnStatusCode: true, extraHTTPHeaders: { connection: 'close' } })
+  const visit = async ({ url }: Program, path = '/'): Promise<number> =>
+    Number(/visit (\d+)/.exec(await (await client.get(url + path)).text())?.[1])
+  assert.deepEqual([await visit(one), await visit(two), await visit(one, '/separate')], [1, 2, 3])
+  await one.stop('SIGKILL')
+  assert.equal(await visit(two), 4)
+  assert.equal(await visit(two, '/cached'), 1, 'a cached handler must not get the session')
+  const group = await watch()
+  await until(() => group.joined.size > 0)
+  await stopsCleanly(two, group)
+}
+
 async function nestjs(): Promise<void> {
   const group = await watch()
   assert.equal(await new Program('npm test -- --cacheDirectory .jest').ended, 0)
@@ -392,7 +409,7 @@ async function bun(): Promise<void> {
   }
 }
 
-const check = [next, next15, sveltekit, nestjs, bun].find(({ name }) => name === process.argv[2])
+const check = [next, next15, nuxt, sveltekit, nestjs, bun].find(({ name }) => name === process.argv[2])
 assert(check, 'There is no such example')
 await check()
 process.exit()

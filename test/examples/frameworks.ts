@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { execFile, spawnSync } from 'node:child_process'
-import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { blocksOf } from './manual-blocks.js'
 
@@ -30,11 +30,22 @@ async function check(name: string, cwd: string): Promise<void> {
   for (const source of [`examples/${example}`, `test/fixtures/frameworks/${example}`].filter(existsSync)) {
     cpSync(source, cwd, { recursive: true, filter: path => !GENERATED.test(path) })
   }
+  if (name === 'nuxt') writeNuxtRecipe(cwd)
   await run('npm', ['install', '--no-audit', '--no-fund', resolve(packed), ...(name === 'next15' ? [NEXT_15] : [])], {
     cwd,
   })
   const checks = resolve('dist/test/examples/frameworks-checks.js')
   await run('unshare', [...ISOLATED, 'bash', '-ec', `${NETWORK}\nnode "$0" ${name}`, checks], { cwd })
+}
+
+/** Each block of the recipe names its file in its first line. */
+function writeNuxtRecipe(cwd: string): void {
+  for (const { code } of blocksOf('lib/docs', 'more-frameworks.md')) {
+    const file = /^\/\/ (cluster\.mjs|server\/.+)/.exec(code)?.[1]?.replace(/^cluster/, 'server/cluster')
+    if (file === undefined) continue
+    mkdirSync(dirname(join(cwd, file)), { recursive: true })
+    writeFileSync(join(cwd, file), code)
+  }
 }
 
 async function work(names: string[], folder: string): Promise<void> {
@@ -62,6 +73,6 @@ for (const page of ['nextjs.md', 'sveltekit.md', 'nestjs.md']) comparePage(page)
 if (spawnSync('unshare', [...ISOLATED, 'ip', 'link', 'add', 'type', 'veth']).status === 0) {
   const folder = mkdtempSync(join(tmpdir(), 'frameworks-'))
   process.on('exit', () => rmSync(folder, { recursive: true }))
-  const names = chosen.length > 0 ? chosen : ['next15', 'next', 'sveltekit', 'nestjs', 'bun']
+  const names = chosen.length > 0 ? chosen : ['next15', 'next', 'nuxt', 'sveltekit', 'nestjs', 'bun']
   await Promise.all([work(names, folder), work(names, folder)])
 } else console.log('SKIP: namespaces cannot be made here')
