@@ -1,6 +1,5 @@
 import type { IncomingMessage } from 'node:http'
 import test, { type ExecutionContext } from 'ava'
-import { setCookieMaxAge } from '../../lib/web/http/cookies/cookie-lifetime.js'
 import { upgradeSession } from '../../lib/web/http/index.js'
 import { twoManagers } from '../helpers/session-managers.js'
 import { WebBrowser } from '../helpers/web-browser.js'
@@ -73,7 +72,7 @@ for (const { name: adapter, serve } of adapters) {
 
   check('remember me: one session outlives the browser, the others do not', async t => {
     const { browser, clock, ports } = await members(t, {}, visit => {
-      if (visit.url === '/remember') setCookieMaxAge(visit.session, 30 * 24 * 3_600_000)
+      if (visit.url === '/remember') visit.session.cookie.maxAge = 30 * 24 * 3_600_000
       return counting(visit)
     })
     const other = new WebBrowser(() => clock.nowMs)

@@ -95,8 +95,26 @@ export interface ExpressMembers {
  */
 export type RequestSession = Session &
   RequestSessionMethods &
-  // biome-ignore lint/suspicious/noExplicitAny: an application's attributes have the application's types.
-  Record<Exclude<keyof Session, symbol | (typeof FIXED_NAMES)[number]>, any> & { [name: string]: any }
+  // Attributes can have the names of the internal members of `Session`.
+  Record<
+    | 'key'
+    | 'epoch'
+    | 'pendingDelta'
+    | 'writtenBytes'
+    | 'reserved'
+    | 'setReserved'
+    | 'renewId'
+    | 'endBy'
+    | 'freeze'
+    | 'stored'
+    | 'wrote'
+    | 'renamed',
+    // biome-ignore lint/suspicious/noExplicitAny: an application's attributes have the application's types.
+    any
+  > & {
+    // biome-ignore lint/suspicious/noExplicitAny: as above.
+    [name: string]: any
+  }
 
 /** Carries out the methods of `req.session` that need the request and not only the {@link Session}. */
 export interface FacadeOwner {
@@ -188,8 +206,11 @@ function calledBack(facade: RequestSession, callback: SessionCallback, work: () 
   return facade
 }
 
-/** A member of `Session` that is not listed here is hidden. Otherwise `if (req.session.key)` would admit anybody. */
-const FIXED_NAMES = [
+/**
+ * Members that an attribute of the same name does not replace. Assigning to them throws. All other members of `Session` are
+ * hidden, or `if (req.session.key)` would admit anybody.
+ */
+export const FIXED: ReadonlySet<string> = new Set([
   'constructor',
   'id',
   'isNew',
@@ -218,12 +239,7 @@ const FIXED_NAMES = [
   'login',
   'logout',
   'stale',
-] as const
-
-/** Members that an attribute of the same name does not replace. Assigning to them throws. */
-export const FIXED: ReadonlySet<string> = new Set<'constructor' | (keyof (Session & RequestSessionMethods) & string)>(
-  FIXED_NAMES,
-)
+] satisfies ('constructor' | keyof Session | keyof RequestSessionMethods)[])
 
 /** Members that an attribute of the same name replaces. */
 export const YIELDING: ReadonlySet<string> = new Set<keyof ExpressMembers>(['cookie', 'destroy', 'reload'])
