@@ -1,6 +1,7 @@
 import type { ClusterReport, MemberReport, MemberStatus, SharedReport } from '../admin/index.js'
 import { sleep } from '../base/runtime/time-limit.js'
 import { addressText } from '../channel/membership/address-text.js'
+import type { DiscoveryFailure } from '../channel/topic.js'
 import { type Call, type Command, ExitCode, type Values } from './command.js'
 import { CONNECTION_FLAGS, connected } from './connection.js'
 import { countOf, durationOf, numberOf } from './figures.js'
@@ -35,7 +36,8 @@ export const status: Command = {
 
 async function showStatus(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
   const { values, terminal, runtime, stop } = call
-  const code = await connected(call, FLAGS, 'status', async ({ admin }) => {
+  const code = await connected(call, FLAGS, 'status', async ({ admin, channel }) => {
+    const discovery = channel.topic('~status', { receive() {} })
     const show = (report: ClusterReport): void => {
       if (values.json === true) terminal.print(jsonOf(report, values.watch === true ? 0 : 2))
       else if (values.watch === true) terminal.repaint(textOf(report, terminal))
@@ -43,7 +45,7 @@ async function showStatus(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
     }
     for (;;) {
       if (stop.aborted) return ExitCode.done
-      const report = await admin.report()
+      const report = withRejections(await admin.report(), discovery.pollFailures?.() ?? [])
       show(report)
       if (values.watch !== true) return report.problems.length === 0 ? ExitCode.done : ExitCode.failed
       await Promise.race([sleep(runtime.clock, WATCH_MS), aborted(stop)])
@@ -51,6 +53,14 @@ async function showStatus(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
   })
   // To watch ends with Ctrl-C.
   return code === ExitCode.interrupted && values.watch === true ? ExitCode.done : code
+}
+
+/** A server with a wrong secret or group is missing from the report of the others. */
+function withRejections(report: ClusterReport, failures: readonly DiscoveryFailure[]): ClusterReport {
+  const rejections = failures
+    .filter(({ reason }) => reason === 'rejected')
+    .map(({ peer }) => `${peer} is listed, but rejects this command: it has another secret, tls or group`)
+  return { ...report, problems: [...report.problems, ...rejections] }
 }
 
 const COLUMNS: readonly Column<MemberReport>[] = [

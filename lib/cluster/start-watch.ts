@@ -132,7 +132,7 @@ function awaitedAtStart(
   const unreached = topology.unreached?.() ?? []
   if (unreached.length > 0) return `a working link between ${local.name} and ${listed(unreached)}`
   const owners = [local, ...hosts].filter(({ id }) => topology.weightOf?.(id) !== 0)
-  if (owners.length === 0) return 'a session server, because every member that it has found has sessions.weight 0'
+  if (owners.length === 0) return 'a session server, because it knows no member with a sessions.weight above 0'
   const donors = (replica.ready ? owners : hosts).filter(({ id }) => id !== local.id).map(({ name }) => name)
   return donors.length === 0 ? 'other members to respond' : `${listed(donors)} to respond and to finish copying`
 }

@@ -21,6 +21,10 @@ const TEXTS: Record<Obstacle['reason'], readonly [cause: string, remedy: string]
     'a peer cannot get the sessions either',
     'See the readiness check and the log of the other members',
   ],
+  'no session server': [
+    'it has sessions.weight 0 and has found no member that owns sessions',
+    'Start a session server with the same secret and group. If one is running, "tribeline doctor" says why it is not found',
+  ],
   discovering: [
     'listed peers have not answered yet',
     'Wait for them or for replication.discoveryTimeoutMs. Raise that option if a proxy starts later',

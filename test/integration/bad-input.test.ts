@@ -121,7 +121,7 @@ test('if all ports of a range are taken, the error names the range', async t => 
   const error = await t.throwsAsync(join('a', { membership: silent, receiver: { port, autoBind: 2 } }), {
     instanceOf: ListenError,
   })
-  t.is(error?.message, `No free port on 127.0.0.1 from ${port} to ${port + 1}`)
+  t.regex(error.message, new RegExp(`^No free port on 127.0.0.1 from ${port} to ${port + 1}\\. .*receiver.autoBind$`))
   t.is(error?.code, 'LISTEN_FAILED')
   const b = await join('b', { membership: silent, receiver: { port, autoBind: 50 } })
   t.true(b.channel.local.port > port + 1)

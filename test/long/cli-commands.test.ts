@@ -59,6 +59,15 @@ async function login(cluster: Cluster, user: string, cart: string): Promise<void
   if (session !== undefined) await cluster.users.login(session, user)
 }
 
+test.serial('status reports listed servers with a wrong secret or group', async t => {
+  const group = new Group(t)
+  await group.start('old')
+  const wrong = [await group.start('new1', { secret: `not ${SECRET}` }), await group.start('new2', { group: 'typo' })]
+  const status = group.run('status')
+  t.is(await status.ended, 1)
+  for (const { channel } of wrong) t.regex(status.output(), new RegExp(`:${channel.local.port} is listed, but rejects`))
+})
+
 test.serial('status shows each server, and says whether all is well', async t => {
   const group = new Group(t)
   const web1 = await group.start('web1')

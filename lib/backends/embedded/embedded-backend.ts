@@ -73,7 +73,10 @@ export class EmbeddedBackend implements SessionBackend {
   readonly ready: Promise<void>
   readonly readiness: ReadinessRule = {
     ownsSessions: id => this.topology.weightOf(id) !== 0,
-    lacksPartitions: () => this.#partitioned?.isInSync === false,
+    partitionsLack: () => {
+      if (this.#partitioned?.partitions.copiesMax === 0) return 'no session server'
+      return this.#partitioned?.isInSync === false ? 'state transfer' : undefined
+    },
   }
   readonly #deps: EmbeddedBackendDeps
   readonly #replicated: ReplicaScope

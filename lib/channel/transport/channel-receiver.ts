@@ -98,7 +98,9 @@ export class ChannelReceiver {
         cause = error
       }
     }
-    throw new ListenError(`No free port on ${host} from ${port} to ${last}`, cause)
+    const remedy =
+      'Stop the member or tribeline command that listens there, or change receiver.port or receiver.autoBind'
+    throw new ListenError(`No free port on ${host} from ${port} to ${last}. ${remedy}`, cause)
   }
 
   stop(): void {

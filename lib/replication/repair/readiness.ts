@@ -7,7 +7,12 @@ import type { Digest } from '../model/seen-set.js'
 
 /** Why a new member may lack sessions. */
 export interface Obstacle {
-  readonly reason: Exclude<DiscoveryFailure['reason'], 'refused'> | 'state transfer' | 'peer not ready' | 'discovering'
+  readonly reason:
+    | Exclude<DiscoveryFailure['reason'], 'refused'>
+    | 'state transfer'
+    | 'peer not ready'
+    | 'discovering'
+    | 'no session server'
   /** Names or addresses. */
   readonly peers: readonly string[]
 }
@@ -15,8 +20,8 @@ export interface Obstacle {
 /** What a backend knows that stores the sessions in the members. */
 export interface ReadinessRule {
   ownsSessions(id: MemberId): boolean
-  /** Whether partitions of this member still lack what live owners have. */
-  lacksPartitions(): boolean
+  /** Whether partitions have no owner, or those of this member still lack what live owners have. */
+  partitionsLack(): 'no session server' | 'state transfer' | undefined
 }
 
 interface ReadinessListener {
@@ -100,7 +105,8 @@ export class Readiness {
     copy.startup = isEvidence && isOwn ? Startup.blocked : Startup.waiting
     if (!this.#hasStarted) return
     this.isInDoubt = isEvidence
-    this.obstacle = found ?? (this.#rule?.lacksPartitions() ? { reason: 'state transfer', peers: [] } : undefined)
+    const reason = this.#rule?.partitionsLack()
+    this.obstacle = found ?? (reason && { reason, peers: [] })
     if (!isEvidence) this.#reportLosses()
     if (this.obstacle !== undefined) return
     copy.startup = Startup.ready

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { answers, strangers } from '../../simulation/placement/outages.js'
+import { answers, logIn, strangers } from '../../simulation/placement/outages.js'
 import { type Faults, Rollout, TOPOLOGIES } from '../../simulation/rollout.js'
 
 const NEW = ['new1', 'new2']
@@ -150,4 +150,13 @@ test('neither a name that does not exist nor a foreign group on the multicast ad
   group.faults = { ...WRONG_SECRET, dns: 'ENOTFOUND' }
   await group.sim.started('new1')
   t.is(group.state('new1'), 'ready')
+})
+
+test('a web server without sessions is not ready until it reaches a session server', async t => {
+  const group = new Rollout('session servers')
+  await group.sim.started('newweb1', 'newweb2')
+  t.deepEqual(await group.states(['newweb1', 'newweb2'], STALL_MS), ['no session server'])
+  group.sim.start('new1')
+  await group.untilReady(['newweb1', 'newweb2', 'new1'], 15_000)
+  t.deepEqual(await answers(group.sim, 'newweb1', await logIn(group.sim, 'newweb2')), ['shown'])
 })
