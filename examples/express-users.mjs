@@ -54,6 +54,7 @@ app.get('/end-all/:user', async (req, res) => {
   await users.endAll(req.params.user)
   res.send(`${name}: ${req.params.user} is logged out everywhere\n`)
 })
-const server = app.listen(Number(port), () => console.log(`${name}: http://localhost:${port}/`))
+const server = app.listen(Number(port))
+server.on('listening', () => console.log(`${name}: http://localhost:${port}/`))
 
 process.once('SIGINT', () => cluster.drain({ server, graceMs: 0 }).finally(() => process.exit(0)))

@@ -40,7 +40,8 @@ app.get('/', (req, res) => {
 app.get('/logout', (req, res, next) => {
   req.session.destroy(error => (error ? next(error) : res.send('bye\n')))
 })
-const server = app.listen(Number(port), () => console.log(`${name}: http://localhost:${port}/`))
+const server = app.listen(Number(port))
+server.on('listening', () => console.log(`${name}: http://localhost:${port}/`))
 
 process.once('SIGINT', () => cluster.drain({ server, graceMs: 0 }).finally(() => process.exit(0)))
 // Serves for 5 more seconds, so that a load balancer notices that /ready answers 503.

@@ -52,6 +52,7 @@ app.get('/events', ({ session }, res) => {
     over.removeEventListener('abort', end)
   })
 })
-const server = app.listen(Number(port), () => console.log(`${name}: http://localhost:${port}/`))
+const server = app.listen(Number(port))
+server.on('listening', () => console.log(`${name}: http://localhost:${port}/`))
 
 process.once('SIGINT', () => cluster.drain({ server, graceMs: 0 }).finally(() => process.exit(0)))

@@ -65,6 +65,7 @@ app.get('/', (req, res) => {
   req.session.visits = (req.session.visits ?? 0) + 1
   res.send(`${name}: visit ${req.session.visits}\n`)
 })
-const server = app.listen(Number(port), () => console.log(`${name}: http://localhost:${port}/`))
+const server = app.listen(Number(port))
+server.on('listening', () => console.log(`${name}: http://localhost:${port}/`))
 
 process.once('SIGINT', () => cluster.drain({ server, graceMs: 0 }).finally(() => process.exit(0)))

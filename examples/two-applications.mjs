@@ -38,6 +38,7 @@ app.get('/login/:user', (req, res) => {
   req.session.user = req.params.user
   res.send(`${application}: hello ${req.params.user}\n`)
 })
-const server = app.listen(Number(port), () => console.log(`${application}: http://localhost:${port}/`))
+const server = app.listen(Number(port))
+server.on('listening', () => console.log(`${application}: http://localhost:${port}/`))
 
 process.once('SIGINT', () => cluster.drain({ server, graceMs: 0 }).finally(() => process.exit(0)))

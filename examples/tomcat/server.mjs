@@ -49,8 +49,7 @@ app.all('/shop/node/:action', async (req, res) => {
 
 // For Apache's mod_jk, which can send /shop/node/* here and the rest to Tomcat.
 await createAjpServer(app, { port: Number(ajpPort) })
-const server = app.listen(Number(httpPort), '127.0.0.1', () =>
-  console.log(`${name}: http://127.0.0.1:${httpPort}/shop/node/count`),
-)
+const server = app.listen(Number(httpPort), '127.0.0.1')
+server.on('listening', () => console.log(`${name}: http://127.0.0.1:${httpPort}/shop/node/count`))
 
 process.once('SIGINT', () => cluster.drain({ server, graceMs: 0 }).finally(() => process.exit(0)))

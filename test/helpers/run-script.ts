@@ -11,10 +11,13 @@ export function runScript(code: string, env: NodeJS.ProcessEnv): Promise<{ stdou
   })
 }
 
-/** Writes a session without waiting, in one standalone process, and returns what the next one reads. `setUp` defines `sessions`. */
-export async function readAfterExit(setUp: string): Promise<string> {
+/** Writes a session without waiting, in one process, and returns what the next one reads. `setUp` defines `sessions`. */
+export async function readAfterExit(setUp: string, mode = 'standalone'): Promise<string> {
+  const alone = "membership: { service: 'static' }, receiver: { address: '127.0.0.1', port: 0 }"
   const run = (rest: string) =>
-    runScript(`${setUp}\nconst cluster = await createCluster({ sessions })\n${rest}`, { TRIBELINE_MODE: 'standalone' })
+    runScript(`${setUp}\nconst cluster = await createCluster({ sessions, ${alone} })\n${rest}`, {
+      TRIBELINE_MODE: mode,
+    })
   await run("cluster.sessions.create({ id: 'pending', attributes: [['cart', 'tea']] })")
   const read = "await cluster.sessions.load?.('pending')\nconsole.log(cluster.sessions.find('pending')?.get('cart'))"
   return (await run(read)).stdout.trim()

@@ -83,13 +83,13 @@ test('a wrong mode, a missing secret and a missing multicast interface each name
 })
 
 test("an HTTP server that wants the member's port gets a warning with the option to change", async t => {
-  const { stderr } = await runScript(
+  const run = runScript(
     `import express from 'express'
     const cluster = ${START}
-    express().listen(cluster.channel.local.port, '127.0.0.1', () => cluster.leave())`,
+    express().listen(cluster.channel.local.port, '127.0.0.1', error => { throw error })`,
     {},
   )
-  t.regex(stderr, /TRIBELINE_PORT.*receiver\.port/)
+  await t.throwsAsync(run, { message: /TRIBELINE_PORT.*receiver\.port/ })
 })
 
 const NODEMON = resolve('node_modules/.bin/nodemon')

@@ -17,6 +17,7 @@ import { blocksOf } from '../examples/manual-blocks.js'
 import { anyText } from '../helpers/any-text.js'
 import { Gate } from '../helpers/gate.js'
 import { until } from '../helpers/loopback-cluster.js'
+import { readAfterExit } from '../helpers/run-script.js'
 import { takeTurns } from '../helpers/take-turns.js'
 import { begin, change, look, open, postgresGroup, sharedServer } from './postgres-group.js'
 
@@ -376,3 +377,12 @@ test('a plan that was made for an empty table does not read all sessions later',
   }
   await client.query('ROLLBACK')
 })
+
+for (const mode of ['standalone', 'client']) {
+  test(`a ${mode} process finishes its writes, and exits by itself`, async t => {
+    const setUp = `import pg from 'pg'
+      import { postgresHome } from 'tribeline/postgres'
+      const sessions = { home: postgresHome({ pool: new pg.Pool(${JSON.stringify(server().config)}), table: '${mode}' }) }`
+    t.is(await readAfterExit(setUp, mode), 'tea')
+  })
+}
