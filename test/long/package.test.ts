@@ -18,8 +18,8 @@ const modules = Object.entries(entries).flatMap(([entry, target]) =>
 )
 
 /** Runs a script in the root of the package, where its own name leads to itself. */
-async function run(kind: 'module' | 'commonjs', code: string): Promise<string> {
-  const { stdout } = await promisify(execFile)(process.execPath, [`--input-type=${kind}`, '--eval', code], {
+async function run(kind: 'module' | 'commonjs', code: string, flags: readonly string[] = []): Promise<string> {
+  const { stdout } = await promisify(execFile)(process.execPath, [...flags, `--input-type=${kind}`, '--eval', code], {
     cwd: root,
   })
   return stdout
@@ -63,6 +63,26 @@ test('tribeline/express-session loads neither express-session nor Express', asyn
     process.stdout.write(typeof session + Object.keys(require.cache).filter(file => /node_modules.express/.test(file)))`,
   )
   t.is(loaded, 'function')
+})
+
+for (const flags of [[], ['--no-experimental-require-module']]) {
+  test(`require gives the session function, also as .default, with flags [${flags}]`, async t => {
+    const code = `const session = require('${packageName}/express-session')
+      console.log(typeof session, session.default === session)`
+    t.is(await run('commonjs', code, flags), 'function true\n')
+  })
+}
+
+test('each CommonJS entry point has the names of its ES module, and loads only its own peers', async t => {
+  const peers: Readonly<Record<string, string[]>> = { express: ['express-session'], disk: ['classic-level'] }
+  for (const { specifier } of modules.filter(({ specifier }) => specifier !== NEEDS_NEXT)) {
+    const code = `const names = Object.keys(require('${specifier}')).sort()
+      const isLoaded = peer => Object.keys(require.cache).some(file => file.includes('/node_modules/' + peer + '/'))
+      console.log(JSON.stringify([names, Object.keys(require('./package.json').peerDependencies).filter(isLoaded)]))`
+    const names = Object.keys(await import(specifier)).filter(name => name !== 'module.exports')
+    const found: unknown = JSON.parse(await run('commonjs', code, ['--no-experimental-require-module']))
+    t.deepEqual(found, [names, peers[path.basename(specifier)] ?? []], specifier)
+  }
 })
 
 test('the types of tribeline/express-session follow SessionData', t => {
@@ -113,7 +133,8 @@ test('the types are found by a project that `tsc --init` of TypeScript 5 made', 
       fileExists: file => file.startsWith(installed) && existsSync(real(file)),
       readFile: file => readFileSync(real(file), 'utf8'),
     })
-    t.is(resolvedModule?.resolvedFileName, path.join(installed, packageName, types), specifier)
+    const expected = specifier.endsWith('/express-session') ? 'dist/cjs/express-session.d.cts' : types
+    t.is(resolvedModule?.resolvedFileName, path.join(installed, packageName, expected), specifier)
   }
 })
 

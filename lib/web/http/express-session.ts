@@ -1,5 +1,5 @@
 import type * as theirs from 'express-session'
-import { type SessionHandler, sessionOf } from './adapters/node.js'
+import { type SessionHandler as OurSessionHandler, sessionOf } from './adapters/node.js'
 import { expressSession, upgradeSession } from './drop-in/middleware.js'
 import type { ExpressSessionOptions, CookieOptions as OurCookieOptions } from './drop-in/options.js'
 import type { WithLazyCluster } from './requests/after-start.js'
@@ -15,15 +15,18 @@ import type { WithLazyCluster } from './requests/after-start.js'
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
  */
 const session: {
-  (options: WithLazyCluster<ExpressSessionOptions>): SessionHandler
+  (options: WithLazyCluster<ExpressSessionOptions>): OurSessionHandler
   readonly sessionOf: typeof sessionOf
   readonly upgradeSession: typeof upgradeSession
-} = Object.assign(expressSession, { sessionOf, upgradeSession })
+  /** The function itself, for `require('tribeline/express-session').default`. */
+  readonly default: typeof session
+} = Object.assign(expressSession, { sessionOf, upgradeSession, default: expressSession as typeof session })
 
 /** The types under the names that programs for express-session use, such as `session.SessionOptions`. */
 declare namespace session {
   type SessionOptions = ExpressSessionOptions
   type CookieOptions = OurCookieOptions
+  type SessionHandler = OurSessionHandler
   type Cookie = theirs.Cookie
   type Session = theirs.Session
   type SessionData = theirs.SessionData

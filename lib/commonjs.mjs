@@ -1,0 +1,59 @@
+// Part of the build: writes `dist/cjs` for loaders that cannot require an ES module, such as Jest.
+// The conditions `module-sync` and `module` in package.json keep Node and bundlers on `dist/lib`, so they load one copy.
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { basename } from 'node:path'
+import { build, transform } from 'esbuild'
+
+const OUT = 'dist/cjs'
+const write = (name, ...lines) => writeFileSync(`${OUT}/${name}`, `${lines.join('\n')}\n`)
+const entries = Object.values(JSON.parse(readFileSync('package.json', 'utf8')).exports)
+  .filter(entry => entry.require !== undefined)
+  .map(entry => ({ in: entry.default, out: basename(entry.require.types, '.d.cts') }))
+
+// The package has no room for source maps, and tools warn about a reference to a missing one.
+for (const name of readdirSync('dist/lib', { recursive: true }).filter(name => name.endsWith('.js'))) {
+  const [code, reference] = readFileSync(`dist/lib/${name}`, 'utf8').split(/^\/\/# sourceMappingURL=/m)
+  if (reference !== undefined) writeFileSync(`dist/lib/${name}`, code)
+}
+
+// Entry points share chunks, and load only the peers that they use. esbuild splits only ES modules, so there are two passes.
+const { outputFiles } = await build({
+  entryPoints: entries,
+  outdir: OUT,
+  outExtension: { '.js': '.cjs' },
+  bundle: true,
+  splitting: true,
+  format: 'esm',
+  platform: 'node',
+  packages: 'external',
+  keepNames: true,
+  // This drops the comments. The second pass formats the code again.
+  minifyWhitespace: true,
+  write: false,
+})
+rmSync(OUT, { recursive: true, force: true })
+mkdirSync(OUT)
+await Promise.all(
+  outputFiles.map(async ({ path, text }) => {
+    const { code } = await transform(text, {
+      format: 'cjs',
+      // Jest has `import()` only with a flag.
+      supported: { 'dynamic-import': false },
+      // Jest's fake timers replace it, and would stop callbacks such as that of `req.session.save`.
+      define: { 'process.nextTick': 'realNextTick' },
+      banner: "'use strict'; const realNextTick = process.nextTick;",
+    })
+    write(basename(path), code)
+  }),
+)
+
+// A copy of the declarations would make classes with private fields incompatible between `.cts` and `.mts` files.
+const IGNORE = '// @ts-ignore With "module": "node16", TypeScript objects to the ES module but reads its types.'
+for (const entry of entries) {
+  const esm = entry.in.replace('./dist/', '../')
+  if (entry.out === 'express-session') {
+    write(`${entry.out}.d.cts`, IGNORE, `import session from '${esm}'`, 'export = session')
+    // Only Node knows the export named `module.exports`.
+    write(`${entry.out}-function.cjs`, "module.exports = require('#express-session').default")
+  } else write(`${entry.out}.d.cts`, IGNORE, `export * from '${esm}'`)
+}
