@@ -5,6 +5,7 @@ import { type FrameSpace, frames, scratch } from './frame-space.js'
 import { APART_BYTES } from './hot-frames.js'
 import { type Field, fieldsIn, restoreFields, unwrapFields, wrapFields } from './value-fields.js'
 import { memoryFor, POOLED_BYTES_MAX } from './value-memory.js'
+import { IS_SANDBOXED, inOwnRealm } from './value-realm.js'
 
 // msgpackr's records must be on. Without them a Map would come back as an object.
 const options = { structuredClone: true, moreTypes: true, mapsAsObjects: false }
@@ -61,6 +62,7 @@ export function encodeValue(value: unknown): Uint8Array {
   if (typeof value === 'string') return packText(value)
   if (typeof value === 'number' && value >>> 0 === value && value < 0x1_0000) return packCount(value)
   if (Buffer.isBuffer(value) && value.constructor === Buffer) return packBytes(value)
+  if (IS_SANDBOXED) value = inOwnRealm(value)
   const before = builtIns
   const bytes = packr.pack(value)
   if (builtIns === before) return bytes
