@@ -25,7 +25,7 @@ export function checkDrain({ id, name }: Member, statuses: readonly MemberStatus
     !members.some(one => one.id === status.id && one.isSessionServer)
   checkLoss(own, others, others.filter(isApplication))
   // The only member leaves nobody behind, and one that does not serve is not missed.
-  if (members.length === 1 || !serves(own)) return
+  if (members.length <= 1 || !serves(own)) return
   const serving = others.filter(serves)
   const refuse = (why: string): never => {
     throw new DrainRefusedError(`Without ${name} the other members could not serve, because ${why}`)

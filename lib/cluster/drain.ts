@@ -11,7 +11,7 @@ import { timeToKillMs } from './hand-over.js'
 export interface DrainOptions {
   /**
    * The HTTP servers to close. From the start, their responses ask clients to open a new connection. After `graceMs`
-   * idle connections are closed, and the others when their requests are finished.
+   * they accept no new ones. Idle connections are closed 250 ms later, and the others when their requests are finished.
    *
    * Default: none. The application must then close its servers itself, before this member leaves. Sessions written
    * later are lost.

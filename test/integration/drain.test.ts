@@ -188,6 +188,26 @@ test('in a drain, streams end at the signal, requests that hang are cut, and the
   upgraded.socket.destroy()
 })
 
+test('a request that is on its way when the server closes gets its response, on a new or an idle connection', async t => {
+  const a = await loopbackGroup(t)('a', { membership: { service: 'static' } })
+  const server = web(a, (_req, res) => res.end('done'))
+  const port = await listen(t, server)
+  const REQUEST = 'GET / HTTP/1.1\r\nHost: shop\r\n\r\n'
+  const unused = connect(port, '127.0.0.1')
+  await once(server, 'connection')
+  const idle = connect(port, '127.0.0.1')
+  idle.write(REQUEST)
+  await once(idle, 'data')
+  const responses = Promise.all([unused, idle].map(socket => socket.toArray()))
+  const close = server.close.bind(server)
+  server.close = closed => {
+    if (server.listening) for (const socket of [unused, idle]) socket.write(REQUEST)
+    return close(closed)
+  }
+  t.like(await a.drain({ server, graceMs: 0 }), { connectionsCut: 0 })
+  for (const parts of await responses) t.regex(parts.join(''), /Connection: close.*done$/s)
+})
+
 test('a second signal cuts off what is under way', async t => {
   const a = await loopbackGroup(t)('a', { membership: { service: 'static' } })
   let asked = false

@@ -5,6 +5,8 @@ import { Http2Connections } from './http2-connections.js'
 
 /** How often to poll for connections that have become idle: a request with keep-alive leaves one behind. */
 const POLL_MS = 50
+/** A request may be on its way on an idle connection, also on one that was just accepted. So these stay open for some polls. */
+const IDLE_POLLS = 5
 
 /** The methods that are used of a server of `node:http`, `node:https` or `node:http2`. */
 export interface EndableServer {
@@ -43,6 +45,7 @@ export class ServerEnd {
     const server = this.#server
     return new Promise(resolve => {
       const deadline = this.#clock.monotonic() + timeoutMs
+      let polls = 0
       let timer = this.#clock.setTimer(POLL_MS, () => poll())
       const finish = (cut: number): void => {
         timer.cancel()
@@ -52,6 +55,7 @@ export class ServerEnd {
         resolve(cut)
       }
       const cutAll = (): void => {
+        server.closeIdleConnections?.()
         connections(server, count => {
           this.#http2?.destroy()
           // An HTTP/2 server that also accepts HTTP/1 has such connections, but lacks this method.
@@ -64,17 +68,25 @@ export class ServerEnd {
       }
       const poll = (): void => {
         if (this.#clock.monotonic() >= deadline) return cutAll()
-        server.closeIdleConnections?.()
+        if (++polls >= IDLE_POLLS) server.closeIdleConnections?.()
         this.#http2?.close()
         timer = this.#clock.setTimer(POLL_MS, poll)
       }
       signal.addEventListener('abort', cutAll, { once: true })
       // If the server is not running, it calls back with an error. Then there is nothing to wait for.
-      server.close(() => finish(0))
-      server.closeIdleConnections?.()
+      stopAccepting(server, () => finish(0))
       if (signal.aborted) cutAll()
     })
   }
+}
+
+/** Node's `close` would also close the idle connections at once. */
+function stopAccepting(server: EndableServer, closed: () => void): void {
+  const { closeIdleConnections } = server
+  if (closeIdleConnections === undefined) return void server.close(closed)
+  server.closeIdleConnections = () => {}
+  server.close(closed)
+  server.closeIdleConnections = closeIdleConnections
 }
 
 function sayClose(req: IncomingMessage, res: ServerResponse): void {
