@@ -54,6 +54,13 @@ for (const entry of entries) {
   if (entry.out === 'express-session') {
     write(`${entry.out}.d.cts`, IGNORE, `import session from '${esm}'`, 'export = session')
     // Only Node knows the export named `module.exports`.
-    write(`${entry.out}-function.cjs`, "module.exports = require('#express-session').default")
+    write(
+      `${entry.out}-function.cjs`,
+      "try { module.exports = require('#express-session').default } catch (error) {",
+      '  // Jest before 29.4 does not know `imports`. With `require`, bundlers would add a second copy.',
+      "  if (typeof jest === 'undefined' || error.code !== 'MODULE_NOT_FOUND') throw error",
+      "  module.exports = jest.requireActual('./express-session.cjs').default",
+      '}',
+    )
   } else write(`${entry.out}.d.cts`, IGNORE, `export * from '${esm}'`)
 }
