@@ -390,7 +390,10 @@ export class Channel extends Emitter<ChannelEvents> {
     if (this.#hasEnded()) throw new InvalidStateError('a channel that starts', 'stopped meanwhile')
     this.#state = 'running'
     if (this.#isSimulated || this.#options.isStandalone === true) return
-    this.#unwatchPort = watchPortConflict(this.local)
+    this.#unwatchPort = watchPortConflict(port => {
+      const user = [this.local, ...this.members].find(one => one.port === port && one.host === this.local.host)
+      return user && `The member ${user.name} uses it for replication`
+    })
     if (this.#options.security === undefined) warnOfClearText(this.local)
   }
 

@@ -11,7 +11,8 @@ import { warn } from '../base/warnings.js'
 import { parseAddress } from '../channel/membership/address-text.js'
 import type { ClusterOptions, ResolvedClusterOptions } from './cluster-options.js'
 
-type Mode = NonNullable<ClusterOptions['mode']>
+/** What a process is to its group. */
+export type Mode = NonNullable<ClusterOptions['mode']>
 
 const MODE = oneOf('member', 'member', 'client', 'standalone')
 const VARIABLE = 'TRIBELINE_MODE'

@@ -1,13 +1,14 @@
 import { createHash } from 'node:crypto'
-import { subscribe } from 'node:diagnostics_channel'
-import type { Server } from 'node:http'
 import { InvalidStateError, SessionUnavailableError } from '../base/errors.js'
 import { processWide } from '../base/library-copies.js'
 import { warn } from '../base/warnings.js'
+import { watchPortConflict } from '../channel/port-conflict.js'
 import type { Cluster } from './cluster.js'
 import { type ClusterOptions, type ClusterOptionsInput, checkClusterOptions, DEFAULT_GROUP } from './cluster-options.js'
 import { createCluster } from './create.js'
 import { type DrainOptions, type DrainReport, resolveDrainOptions } from './drain.js'
+import { type Mode, modeOf } from './modes.js'
+import { onStopSignal } from './stop-signals.js'
 
 /** The function that {@link sharedCluster} returns. */
 export interface SharedCluster {
@@ -23,7 +24,8 @@ export interface SharedCluster {
   drain(options?: DrainOptions): Promise<DrainReport | undefined>
   /**
    * Installs a graceful shutdown. At SIGTERM, drains all shared clusters of this process with the HTTP/1 servers
-   * that have had a request since this call, and ends the process. At SIGINT it does so without `graceMs`.
+   * that have had a request since this call, and ends the process. At SIGINT it does so without `graceMs`. A server exits
+   * with code 0. A client, or a standalone script or test run, was interrupted, and exits with 143 or 130.
    *
    * @throws {InvalidOptionError} for an unknown name or a value that is not allowed
    */
@@ -32,7 +34,7 @@ export interface SharedCluster {
 
 /** What this process has of one group. */
 interface Slot {
-  member?: { readonly joined: Promise<Cluster>; optionsHash: string } | undefined
+  member?: { readonly joined: Promise<Cluster>; readonly mode: Mode | undefined; optionsHash: string } | undefined
   isStopped?: boolean
 }
 
@@ -81,12 +83,25 @@ export function sharedCluster(
     const [slot] = await (found ??= find()).catch(forget)
     return await drainSlot(slot, drainOptions)
   }
-  return Object.assign(() => (joined ??= join().catch(forget)), { drain, drainOnSignal })
+  return Object.assign(() => (joined ??= join().catch(forget).finally(watchPortConflict(mayBeOfMember))), {
+    drain,
+    drainOnSignal,
+  })
+}
+
+/** The application listens before the join has found the other members, or even has its options. */
+function mayBeOfMember(port: number): string | undefined {
+  return port >= 4000 && port < 4100
+    ? 'Another member may use it: by default, each takes the first free port from 4000 on'
+    : undefined
 }
 
 function drainOnSignal(options: DrainOptions = {}): void {
   resolveDrainOptions(options)
-  onStopSignal(atSignal => Promise.all([...slots.values()].map(slot => drainSlot(slot, { ...options, ...atSignal }))))
+  onStopSignal({
+    stop: atSignal => Promise.all([...slots.values()].map(slot => drainSlot(slot, { ...options, ...atSignal }))),
+    modes: () => [...slots.values()].map(({ member }) => member?.mode),
+  })
 }
 
 async function drainSlot(slot: Slot, options?: DrainOptions): Promise<DrainReport | undefined> {
@@ -103,7 +118,7 @@ function memberOf(slot: Slot, options: ClusterOptionsInput): Promise<Cluster> {
     .digest('hex')
   if (slot.member === undefined) {
     if (slot.isStopped) throw new SessionUnavailableError('This process is stopping, and does not join the group')
-    slot.member = { joined: createCluster(options), optionsHash }
+    slot.member = { mode: modeOf(options as ClusterOptions), joined: createCluster(options), optionsHash }
     slot.member.joined.catch(() => (slot.member = undefined))
   } else if (slot.member.optionsHash !== optionsHash) {
     slot.member.optionsHash = optionsHash
@@ -123,37 +138,4 @@ function dataOf(value: unknown, depth: number): unknown {
   return Object.keys(value)
     .sort()
     .map(name => [name, dataOf(Reflect.get(value, name), depth - 1)])
-}
-
-type Stop = (options: DrainOptions) => Promise<unknown>
-
-/**
- * Calls `stop` at SIGTERM or SIGINT, and then ends the process. A later call replaces the earlier one. `stop` gets the HTTP
- * servers that have had a request, because a framework such as Next.js does not hand out its server.
- */
-function onStopSignal(stop: Stop): void {
-  processWide('stopSignals', () => listen({ stop })).stop = stop
-}
-
-function listen(handler: { stop: Stop }): { stop: Stop } {
-  const servers = new Set<Server>()
-  subscribe('http.server.request.start', message => {
-    const { server } = message as { readonly server: Server }
-    if (!servers.has(server)) servers.add(server.once('close', () => servers.delete(server)))
-  })
-  const stop = async (options: DrainOptions): Promise<void> => {
-    await handler.stop({ server: [...servers], ...options })
-    process.exit()
-  }
-  // Not `once`: npm passes signals on, so the same one can arrive twice.
-  process.on('SIGTERM', () => void stop({}))
-  process.on('SIGINT', () => void stop({ graceMs: 0 }))
-  if (
-    process.env['NEXT_RUNTIME'] &&
-    process.env['NODE_ENV'] === 'production' &&
-    !process.env['NEXT_MANUAL_SIG_HANDLE']
-  ) {
-    warn('TRIBELINE_SIGNALS', 'Next.js will end this process before it has drained. Set NEXT_MANUAL_SIG_HANDLE=true.')
-  }
-  return handler
 }

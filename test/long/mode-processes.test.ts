@@ -92,6 +92,46 @@ test("an HTTP server that wants the member's port gets a warning with the option
   await t.throwsAsync(run, { message: /TRIBELINE_PORT.*receiver\.port/ })
 })
 
+test('an HTTP server that listens before its member has started gets that warning too', async t => {
+  const run = runScript(
+    `import { createServer } from 'node:http'
+    import { sharedCluster } from 'tribeline'
+    sharedCluster(() => new Promise(() => {}))()
+    for (const _ of [1, 2]) createServer(() => {}).listen(4099, '127.0.0.1')`,
+    {},
+  )
+  await t.throwsAsync(run, { message: /TRIBELINE_PORT.*receiver\.port/ })
+})
+
+for (const [env, listens, signal, code] of [
+  [{ TRIBELINE_MODE: 'client' }, false, 'SIGTERM', 143],
+  [{ TRIBELINE_MODE: 'standalone' }, false, 'SIGINT', 130],
+  [{ TRIBELINE_MODE: 'standalone', VITEST: 'true' }, true, 'SIGTERM', 143],
+  [{ TRIBELINE_MODE: 'standalone' }, true, 'SIGINT', 0],
+  [{ TRIBELINE_MODE: 'member' }, false, 'SIGINT', 0],
+] as const) {
+  test(`with ${JSON.stringify(env)}, a ${listens ? 'server' : 'script'} exits with ${code} at ${signal}`, async t => {
+    const run = runScript(
+      `import { createServer } from 'node:http'
+      import { sharedCluster } from 'tribeline'
+      const cluster = sharedCluster(${JSON.stringify(ALONE)})
+      cluster.drainOnSignal()
+      await cluster()
+      if (${listens}) await new Promise(resolve => createServer().listen(0, '127.0.0.1', resolve))
+      setInterval(() => {}, 1_000)
+      process.kill(process.pid, '${signal}')`,
+      env,
+    )
+    t.is(
+      await run.then(
+        () => 0,
+        error => error.code,
+      ),
+      code,
+    )
+  })
+}
+
 const NODEMON = resolve('node_modules/.bin/nodemon')
 for (const [watcher, ...flags] of [['--watch'], [NODEMON], [NODEMON, '--signal', 'SIGTERM']]) {
   test(`the recipe for watch mode keeps the session, without a grace period: ${watcher?.slice(-7)} ${flags}`, async t => {

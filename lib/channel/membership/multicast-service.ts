@@ -56,7 +56,8 @@ export class MulticastService implements MembershipService {
       const group = addressText({ host: this.#group, port })
       const remedy =
         "On one host, set membership.bind to '127.0.0.1', or TRIBELINE_MODE=standalone for a single process. " +
-        "Without multicast, set membership.service to 'static', with membership.members or membership.dns"
+        "Without multicast, set membership.service to 'static', with membership.members or membership.dns. " +
+        'A tribeline command takes --member or --dns'
       throw new ListenError(`Cannot join the multicast group ${group} on interface ${bind}. ${remedy}`, error)
     }
   }
