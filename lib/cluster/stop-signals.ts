@@ -1,11 +1,13 @@
 import { subscribe } from 'node:diagnostics_channel'
 import type { Server } from 'node:http'
-import { constants } from 'node:os'
 import { processWide } from '../base/library-copies.js'
 import { isUnderTestRunner } from '../base/runtime/node-development.js'
 import { warn } from '../base/warnings.js'
 import type { DrainOptions } from './drain.js'
 import type { Mode } from './modes.js'
+
+/** What a shell reports for a process that the signal has ended. */
+const EXIT_CODES = { SIGTERM: 143, SIGINT: 130 }
 
 interface Handler {
   stop(options: DrainOptions): Promise<unknown>
@@ -31,11 +33,11 @@ function listen(handler: Handler): Handler {
     if (!servers.has(server)) servers.add(server.once('close', () => servers.delete(server)))
   })
   let isInterrupted: boolean | undefined
-  const stop = async (signal: 'SIGTERM' | 'SIGINT'): Promise<void> => {
+  const stop = async (signal: keyof typeof EXIT_CODES): Promise<void> => {
     const modes = handler.modes()
     isInterrupted ??= modes.length > 0 && modes.every(mode => isJob(mode, servers.size > 0))
     await handler.stop({ server: [...servers], ...((isInterrupted || signal === 'SIGINT') && { graceMs: 0 }) })
-    if (isInterrupted) process.exitCode = 128 + constants.signals[signal]
+    if (isInterrupted) process.exitCode = EXIT_CODES[signal]
     process.exit()
   }
   // Not `once`: npm passes signals on, so the same one can arrive twice.

@@ -84,10 +84,12 @@ export class ServerEnd {
 function stopAccepting(server: EndableServer, closed: () => void): void {
   const { closeIdleConnections } = server
   if (closeIdleConnections === undefined) return void server.close(closed)
-  server.closeIdleConnections = () => {}
+  server.closeIdleConnections = keepOpen
   server.close(closed)
   server.closeIdleConnections = closeIdleConnections
 }
+
+function keepOpen(): void {}
 
 function sayClose(req: IncomingMessage, res: ServerResponse): void {
   if (req.httpVersionMajor < 2 && !res.headersSent) res.setHeader('Connection', 'close')
