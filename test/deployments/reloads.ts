@@ -17,6 +17,7 @@ import { ask, Visitors } from './visitors.js'
 const [pm2Program = 'pm2', pattern = ''] = process.argv.slice(2)
 const root = fileURLToPath(new URL('../../../', import.meta.url))
 const SITE = 'http://127.0.0.1:8080/'
+const BATCH = 100
 const LINES = blocksOf(root, 'README.md')[0]!.code
 const VARIANTS = {
   delta: LINES,
@@ -51,6 +52,17 @@ class Project {
         res.send('visit ' + req.session.visits)
       })
       app.get('/members', async (req, res) => res.json(1 + (await cluster()).members.length))
+      app.get('/idle/:verb/:batch', async ({ params: { verb, batch } }, res) => {
+        const { sessions } = await cluster()
+        const cart = 'x'.repeat(500)
+        const ids = Array.from({ length: ${BATCH} }, (_, index) => 'idle-' + batch + '-' + index)
+        const create = id => sessions.commit(sessions.create({ id, deferred: true, attributes: [['cart', cart], ['visits', 1]] }))
+        const found = await Promise.all(ids.map(async id => {
+          await (verb === 'create' ? create(id) : sessions.load?.(id))
+          return sessions.find(id)?.get('cart') === cart
+        }))
+        res.json(found.filter(Boolean).length)
+      })
       app.listen(8080)`
     writeFileSync(join(this.#folder, 'app.js'), program)
   }
@@ -84,6 +96,12 @@ async function loggedIn(members: number, count: number): Promise<Visitors> {
   const visitors = new Visitors(count, () => SITE)
   await visitors.visitAll()
   return visitors
+}
+
+/** Creates or finds sessions in batches. A request for each would take minutes. */
+async function idleSessions(verb: 'create' | 'find', count: number): Promise<void> {
+  for (let batch = 0; batch < count / BATCH; batch++)
+    assert.equal((await ask(`${SITE}idle/${verb}/${batch}`)).text, String(BATCH))
 }
 
 async function survive(visitors: Visitors, reload: () => Promise<unknown>): Promise<void> {
@@ -125,9 +143,11 @@ for (const [manager, lines] of Object.entries(VARIANTS)) {
 
   await scenario(`${manager}: ecosystem.config.cjs, 20,000 sessions, a busy loop`, lines, async project => {
     await project.pm2('start', 'ecosystem.config.cjs')
-    const visitors = await loggedIn(4, 20_000)
+    const visitors = await loggedIn(4, 1_000)
+    await idleSessions('create', 19_000)
     const busy = project.node(['-e', 'while (performance.now() < 180_000);'])
     await survive(visitors, () => reloadByPm2(project, 'ecosystem.config.cjs').finally(() => busy.kill()))
+    await idleSessions('find', 19_000)
     assert.doesNotMatch(project.log, /TRIBELINE_(PM2|DATA_LOST|MEMBER_DIED)/)
   })
 
