@@ -16,7 +16,8 @@ import type { MemberStatus, PlacementStatus } from './requests.js'
 export type AdminChannel = Pick<
   Channel,
   'absent' | 'clockSettled' | 'clusterTime' | 'hosts' | 'local' | 'members' | 'rpc' | 'stats' | 'viewHash'
->
+> &
+  Partial<Pick<Channel, 'on' | 'off'>>
 
 /** The part of a cluster that an administrator sees. Pass the result of `createCluster`. */
 export interface AdminCluster {

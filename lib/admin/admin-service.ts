@@ -209,7 +209,17 @@ export class AdminService {
         this.#members(),
       )
     }
-    await this.#act('drain', options, [target])
+    // A member does not wait for a client, so its goodbye can overtake its response.
+    let hasLeft = false
+    const noteEnd = ({ id }: Member, reason: string): void => void (hasLeft ||= id === target.id && reason === 'left')
+    this.#channel.on?.('memberDisappeared', noteEnd)
+    try {
+      await this.#act('drain', options, [target])
+    } catch (error) {
+      if (!hasLeft) throw error
+    } finally {
+      this.#channel.off?.('memberDisappeared', noteEnd)
+    }
   }
 
   /**

@@ -15,6 +15,7 @@ const CONFLICT = 409
 const ID_LETTERS = 12
 const STATES = { joining: 'joining', ready: 'ready', draining: 'leaving soon', left: 'has left' }
 
+const heading = /** @type {HTMLElement} */ (document.querySelector('h1'))
 const sessionsChart = new Chart(part('sessions-chart'), 'Sessions')
 const writesChart = new Chart(part('writes-chart'), 'Changes per second')
 part('no-charts').hidden = sessionsChart.isShown
@@ -65,7 +66,7 @@ function showReport(report) {
   part('asked').textContent = `as ${report.askedBy} sees it, ${time(report.atMs)}`
   const { problems, members, sessions, writesPerSecond } = report
   const group = members.find(({ status }) => status?.group !== undefined)?.status?.group
-  if (group !== undefined) part('heading').textContent = `Cluster ${visible(group)}`
+  if (group !== undefined) heading.textContent = `Cluster ${visible(group)}`
   const present = members.filter(({ status }) => status !== undefined).length
   const count = present === 1 ? 'One member' : `${present} members`
   if (problems.length === 0) showHealth('good', `All is well. ${count}`, [])
@@ -159,7 +160,7 @@ function showHealth(kind, verdict, problems) {
   part('health').className = kind
   // Screen readers read out each change, so there must be none without need.
   if (part('verdict').textContent !== verdict) part('verdict').textContent = verdict
-  document.title = (problems.length === 0 ? '' : `(${problems.length}) `) + part('heading').textContent
+  document.title = (problems.length === 0 ? '' : `(${problems.length}) `) + heading.textContent
   if (shownProblems === problems.join()) return
   shownProblems = problems.join()
   part('problems').replaceChildren(...problems.map(text => element('li', text)))
