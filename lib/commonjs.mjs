@@ -61,6 +61,8 @@ for (const entry of entries) {
       "  if (typeof jest === 'undefined' || error.code !== 'MODULE_NOT_FOUND') throw error",
       "  module.exports = jest.requireActual('./express-session.cjs').default",
       '}',
+      '// Node reads the names from this line, for `import(require.resolve(…))`.',
+      '0 && (module.exports = { sessionOf, upgradeSession })',
     )
   } else write(`${entry.out}.d.cts`, IGNORE, `export * from '${esm}'`)
 }

@@ -73,6 +73,14 @@ for (const flags of [[], ['--no-experimental-require-module']]) {
   })
 }
 
+test('the file that require resolves has the named exports, if it is imported', async t => {
+  const specifier = `${packageName}/express-session`
+  const code = `import(require.resolve('${specifier}')).then(all => console.log(Object.keys(all).join()))`
+  const found = (await run('commonjs', code)).trim().split(',')
+  for (const name of Object.keys(await import(specifier)))
+    t.true(name === 'module.exports' || found.includes(name), name)
+})
+
 test('each CommonJS entry point has the names of its ES module, and loads only its own peers', async t => {
   const peers: Readonly<Record<string, string[]>> = { express: ['express-session'], disk: ['classic-level'] }
   for (const { specifier } of modules.filter(({ specifier }) => specifier !== NEEDS_NEXT)) {
