@@ -87,7 +87,7 @@ const SUITES = {
         'long/mode-processes',
       ],
       logins: [4, 'long/parallel-requests', 'long/sign-on', 'long/unavailable-sessions', 'long/careless-handlers'],
-      disks: [4, 'long/disk-', 'long/memory-cap'],
+      disks: [4, 'long/disk-', 'long/memory-cap', 'long/migrate/file-store'],
       adapters: [2, 'long/set-ups/adapters'],
       'admin-page': [1, 'long/admin-page'],
     },

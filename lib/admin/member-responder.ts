@@ -3,6 +3,7 @@ import type { Clock } from '../base/runtime/runtime.js'
 import { SeenSet } from '../replication/model/seen-set.js'
 import type { ReplicaStats } from '../replication/model/stats.js'
 import { outcomesOf } from '../web/http/requests/request-outcomes.js'
+import { Migrations } from '../web/http/stores/migrate/migrations.js'
 import type { AdminCluster, AdminParts } from './admin-host.js'
 import { EventLog } from './event-log.js'
 import { History } from './history.js'
@@ -108,6 +109,7 @@ export class MemberResponder implements Responder {
       group: this.#deps.group,
       requests: { unavailable: { ...unavailable }, stale },
       ackLatency: this.#deps.ackLatency?.(),
+      migrations: Migrations.of(host.sessions)?.status(),
       uptimeSeconds: Math.round(process.uptime()),
       viewHash: channel.viewHash(),
       silent: [...this.#log.silent],
@@ -179,7 +181,7 @@ export class MemberResponder implements Responder {
 
   async endUser({ principal }: AdminQuestions['endUser']['ask']): Promise<boolean> {
     const { channel, users } = this.#host
-    const isAlone = channel.hosts.length === 0 && !this.isInGrid
+    const isAlone = channel.hosts.length === 0 && !this.isInGrid && !Migrations.of(this.#host.sessions)?.areRead
     const { outcome } = await users.endAll(principal, { copies: 'all' })
     this.#log.noteLogout(principal)
     return (isAlone || outcome === 'met') && this.#unreached().length === 0

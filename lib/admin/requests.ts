@@ -5,6 +5,7 @@ import type { SharedStatus } from '../state/shared-status.js'
 import type { RebalanceStats } from '../web/balance/rebalancer.js'
 import type { RequestOutcomes } from '../web/http/requests/request-outcomes.js'
 import type { ClusterState, StartupProblem } from '../web/http/service/readiness.js'
+import type { MigrationStatus } from '../web/http/stores/migrate/migrations.js'
 
 /**
  * The requests that members send each other (`ask`), and the responses (`answer`). Each request has a name, so a member of an older
@@ -73,6 +74,8 @@ export interface MemberStatus {
   readonly requests?: Readonly<RequestOutcomes> | undefined
   /** How long session writes have waited for their acknowledgements. Older versions do not report it. */
   readonly ackLatency?: LatencyStatus | undefined
+  /** One entry for each application with the option `migrate`. Missing if there is none. */
+  readonly migrations?: readonly MigrationStatus[] | undefined
   readonly uptimeSeconds: number
   /** Equal on members that see the same members. */
   readonly viewHash: string

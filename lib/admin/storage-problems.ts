@@ -18,8 +18,9 @@ export function storageProblemsOf({
   foreign,
   disk,
   isFull,
+  migrations = [],
   ...rest
-}: Pick<MemberStatus, 'name' | 'database' | 'redis' | 'foreign' | 'disk' | 'isFull'>): StorageProblem[] {
+}: Pick<MemberStatus, 'name' | 'database' | 'redis' | 'foreign' | 'disk' | 'isFull' | 'migrations'>): StorageProblem[] {
   const problems: StorageProblem[] = []
   const add = (text: string, over: string): number =>
     problems.push({ text: `${name} ${text}`, over: `${name} ${over}` })
@@ -30,5 +31,7 @@ export function storageProblemsOf({
   if (disk?.problem !== undefined) add(`cannot write to its disk: ${disk.problem}`, 'can write to its disk again')
   if (isFull === true)
     add('is full: new sessions get status 503 (sessions.maxActiveSessions or maxMemoryBytes)', 'has room again')
+  for (const { problem } of migrations)
+    if (problem !== undefined) add(`has a problem with its migration: ${problem}`, 'can migrate again')
   return problems
 }

@@ -46,6 +46,8 @@ export const WARNINGS = {
   /** For each member. */
   TRIBELINE_MEMBER_DIED: { subjects: 32, everyMs: 60_000 },
   TRIBELINE_MESSAGE_DROPPED: { everyMs: 60_000 },
+  /** For each kind of failure. */
+  TRIBELINE_MIGRATION: { subjects: 10, everyMs: 600_000 },
   TRIBELINE_NO_ADDRESSES: {},
   TRIBELINE_NO_QUORUM: { afterQuietMs: 60_000 },
   TRIBELINE_NOT_DEPLOYED: {},

@@ -11,6 +11,10 @@ const NO_PRINCIPALS = [
 const OTHER_NAME =
   'The application may know the user by an id, as Passport often does. `tribeline sessions` shows these'
 
+const UNCONFIRMED = 'Some servers have not confirmed it. They will learn of it when they can be reached'
+const IN_STEP_1 =
+  'A migration is in step 1, so the old store may have further sessions of this user. Repeat this in step 2'
+
 /** Ends all sessions of a user. */
 export const logout: Command = {
   name: 'logout',
@@ -43,8 +47,10 @@ async function logOut(call: Call<Values<typeof CONNECTION_FLAGS>>): Promise<Exit
       for (const line of first?.answer?.lacksPrincipals === true ? NO_PRINCIPALS : [OTHER_NAME])
         call.terminal.warn(line)
     }
-    if (!confirmed)
-      call.terminal.warn('Some servers have not confirmed it. They will learn of it when they can be reached')
+    if (!confirmed) {
+      const migrations = (await admin.ask('status', {})).flatMap(({ answer }) => answer?.migrations ?? [])
+      call.terminal.warn(migrations.some(({ read }) => read === 'store') ? IN_STEP_1 : UNCONFIRMED)
+    }
     return ExitCode.done
   })
 }

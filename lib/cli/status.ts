@@ -6,6 +6,7 @@ import { type Call, type Command, ExitCode, type Values } from './command.js'
 import { CONNECTION_FLAGS, connected } from './connection.js'
 import { countOf, durationOf, numberOf } from './figures.js'
 import { foreignLines } from './foreign-lines.js'
+import { migrationLines } from './migration-lines.js'
 import { aborted } from './stopping.js'
 import { type Column, tableOf } from './table.js'
 import { jsonOf, printable, type Terminal } from './terminal.js'
@@ -105,6 +106,7 @@ function textOf(report: ClusterReport, terminal: Terminal): string {
     `${verdict}: ${countOf(members.length, 'server')}, ${countOf(sessions, 'session')}, ${rate}`,
     ...problems.map(problem => `  ${terminal.style('red', printable(problem))}`),
     ...foreignLines(report),
+    ...migrationLines(report),
     '',
     ...tableOf(COLUMNS, members, terminal),
     ...(shared === undefined ? [] : ['', ...tableOf(SHARED_COLUMNS, shared, terminal)]),

@@ -28,6 +28,7 @@ import { whyOf } from '../sessions/session/session-invalidation.js'
 import { LocalIndex } from '../sessions/users/local-index.js'
 import { UserRecords } from '../sessions/users/user-records.js'
 import { Users } from '../sessions/users/users.js'
+import { Migrations } from '../web/http/stores/migrate/migrations.js'
 import type { ClusterLog } from './cluster-log.js'
 import type { ResolvedClusterOptions } from './cluster-options.js'
 
@@ -165,6 +166,7 @@ export class SessionLayer {
         ...environment,
         sessions: this.sessions,
         receipts: options.sessions,
+        oldStores: new Migrations({ ...environment, channel, ids, sessions: this.sessions }),
         backend: {
           index,
           topology,

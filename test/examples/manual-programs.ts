@@ -93,6 +93,7 @@ const TRIALS: Readonly<Record<string, Trial>> = {
     program: code => `${SHOP}app.get('/try', async (req, res) => {\n${code}res.send('done') })`,
     check: answers('/try', /^done$/),
   },
+  'migrate.md js 1': { beside: REDIS, program: code => APP + code + COUNTER },
   'operations.md js 1': { program: code => SHOP + code, check: answers('/ready', /ready/) },
   'postgres.md js 2': {
     program: code =>

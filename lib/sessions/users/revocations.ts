@@ -6,10 +6,21 @@ import type { PendingReceipt } from '../session/receipts.js'
 import type { Session } from '../session/session.js'
 import { invalidationWrites } from '../session/session-invalidation.js'
 import type { SessionManager } from '../session/session-manager.js'
+import { ignorable } from '../session/temporary.js'
 import { writeToken } from '../session/write-token.js'
 import type { Enforcement } from './enforcement.js'
 import { signOnOf } from './login-writer.js'
 import type { UserRecords } from './user-records.js'
+
+/** The stores that applications migrate from. A session that is left in one of them would be copied again. */
+export interface OldStores {
+  /** Whether any member writes to such a store. */
+  readonly areWritten: boolean
+  /** Whether any member reads from one. Then sessions may exist of which the cluster has no copy. */
+  readonly areRead: boolean
+  /** Rejects with a SessionUnavailableError. */
+  delete(ids: readonly string[]): Promise<void>
+}
 
 interface RevocationsDeps {
   readonly store: ReplicatedStore
@@ -17,6 +28,7 @@ interface RevocationsDeps {
   readonly records: UserRecords
   readonly index: SessionIndex
   readonly enforcement: Enforcement
+  readonly oldStores?: OldStores
 }
 
 /** Carries out `Users.endAll`. The index ends the logins that this member knows of. The others end one by one. */
@@ -27,8 +39,29 @@ export class Revocations {
     this.#deps = deps
   }
 
-  /** `kept`: the session that goes on. `send.settled` gets the receipt. */
-  revoke(principal: string, kept: Session | undefined, send: PendingReceipt<undefined>): void {
+  /** `kept`: the session that goes on. */
+  revoke(principal: string, kept: Session | undefined, send: PendingReceipt<undefined>): Promise<SendReceipt> {
+    const { oldStores } = this.#deps
+    if (oldStores?.areWritten) return ignorable(this.#revokeInBoth(oldStores, principal, kept, send))
+    return this.#revoke(principal, kept, send)
+  }
+
+  /** The cluster comes second, because a further attempt needs its copies to find the ids. */
+  async #revokeInBoth(
+    oldStores: OldStores,
+    principal: string,
+    kept: Session | undefined,
+    send: PendingReceipt<undefined>,
+  ): Promise<SendReceipt> {
+    const { items, isComplete } = await this.#deps.index.byPrincipal([principal])
+    await oldStores.delete(items.flat().flatMap(({ id }) => (id === kept?.id ? [] : id)))
+    const receipt = await this.#revoke(principal, kept, send)
+    return receipt.outcome === 'met' && (oldStores.areRead || !isComplete)
+      ? { ...receipt, outcome: 'unknown' }
+      : receipt
+  }
+
+  #revoke(principal: string, kept: Session | undefined, send: PendingReceipt<undefined>): Promise<SendReceipt> {
     const { enforcement, index, records, sessions, store } = this.#deps
     const except = kept && { id: kept.id, key: kept.key, signOn: signOnOf(kept) }
     const spared = (kept && sessions.lineages?.spare(kept)) ?? []
@@ -48,6 +81,7 @@ export class Revocations {
     for (const signOn of records.signOns.keys(principal)) {
       if (signOn !== except?.signOn) store.invalidate(signOn, undefined, invalidationWrites('forced'))
     }
+    return send.promise()
   }
 
   /** Resolves to whether they have ended for certain. Never rejects. */

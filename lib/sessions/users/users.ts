@@ -23,7 +23,7 @@ import { clusterTimeOf, type SessionEnvironment } from '../session/session-envir
 import { type InvalidateOptions, type SessionWhy, whyOf } from '../session/session-invalidation.js'
 import type { SessionCause, SessionManager } from '../session/session-manager.js'
 import { readNumber } from '../session/session-numbers.js'
-import { temporary } from '../session/temporary.js'
+import { ignorable, temporary } from '../session/temporary.js'
 import { writeToken } from '../session/write-token.js'
 import type { Enforcement } from './enforcement.js'
 import { LocalIndex } from './local-index.js'
@@ -32,7 +32,7 @@ import type { LoginStrategy, StrategyDeps, UsersBackend } from './login-strategy
 import { distributedLogins, localLogins } from './login-strategy.js'
 import { checkValid, type LoginWriteOptions, signOnOf } from './login-writer.js'
 import { tellCaller } from './own-ends.js'
-import { Revocations } from './revocations.js'
+import { type OldStores, Revocations } from './revocations.js'
 import {
   type ListPrincipalsOptions,
   type PrincipalList,
@@ -78,6 +78,7 @@ export interface UsersDeps extends SessionEnvironment {
   readonly stored?: StoredReceipt | undefined
   /** Default: the store has all sessions. */
   readonly backend?: UsersBackend
+  readonly oldStores?: OldStores
 }
 
 /**
@@ -220,7 +221,9 @@ export class Users {
    * would have it, the receipt says so with `wanted: 0`. The promise rejects with a SessionUnavailableError if none responds.
    */
   end(id: string, options: CommitOptions = {}): Promise<SendReceipt> | undefined {
-    return this.#found(id, session => this.#end(session, { ...options, why: 'forced' }))
+    const { oldStores } = this.#deps
+    const end = () => this.#found(id, session => this.#end(session, { ...options, why: 'forced' }))
+    return oldStores?.areWritten ? ignorable(oldStores.delete([id]).then(() => end() ?? NOTHING_WANTED)) : end()
   }
 
   /**
@@ -228,7 +231,8 @@ export class Users {
    * within a day. Later logins stay: on this member those after the call, on others those after its result.
    *
    * The receipt tells which members know of it. Its outcome is not `met`
-   * if the owners of some sessions cannot be reached. The promise rejects with a SessionUnavailableError if a database is away.
+   * if the owners of some sessions cannot be reached, or a member has `migrate: { read: 'store' }`. The promise rejects with a
+   * SessionUnavailableError if a database or the old store of a migration is unavailable.
    *
    * @throws {InvalidOptionError} if the principal is not a string of 1 to 256 bytes, or `except` is no session of the cluster
    * @throws {InvalidStateError} if this member has left the group
@@ -244,8 +248,7 @@ export class Users {
     }
     const send = this.#receipts.of(undefined, { ...this.#strategy.revocation, ...options })
     tellCaller(session => session.principal === principal && session.id !== kept?.id)
-    this.#revocations.revoke(principal, kept, send)
-    return send.promise()
+    return this.#revocations.revoke(principal, kept, send)
   }
 
   /** Returns the principal of a sign-on, by the id in its cookie. Undefined if it has ended or is unknown here. */

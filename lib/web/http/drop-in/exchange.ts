@@ -10,7 +10,7 @@ import { addCookies } from '../requests/node-headers.js'
 import type { OwnCookie } from '../requests/own-cookie.js'
 import type { RegenerateOptions, RequestSession } from '../requests/request-session.js'
 import { NONE } from '../requests/session-gate.js'
-import { Cookie, isExpired } from './cookie.js'
+import { Cookie, isExpired } from '../stores/express-cookie.js'
 import type { ExpressGate } from './gate.js'
 import { RequestStore, type StoreOwner } from './request-store.js'
 import { SessionHandle, type SessionOwner } from './session-object.js'
@@ -96,13 +96,17 @@ export class ExpressExchange extends NodeExchange implements SessionOwner, Store
   }
 
   override save(session: Session): Promise<SendReceipt | undefined> {
-    return session === this.#handle.session ? this.#save(this.#handle) : super.save(session)
+    return session === this.#handle.session ? this.#save(this.#handle) : this.store(session)
   }
 
   #save(handle: SessionHandle): Promise<SendReceipt | undefined> {
     handle.session.touch()
     this.#keepCookie(handle)
-    return super.save(handle.session)
+    return this.store(handle.session)
+  }
+
+  protected store(session: Session): Promise<SendReceipt | undefined> {
+    return super.save(session)
   }
 
   override regenerate(old: Session, options: RegenerateOptions): RequestSession {

@@ -13,9 +13,9 @@ import type { SeenChange } from '../requests/read-your-writes.js'
 import { debug } from '../requests/request-outcomes.js'
 import { NONE, SessionGate } from '../requests/session-gate.js'
 import type { ClusterSessionOptions } from '../requests/session-options.js'
+import { attributeText, Cookie, isExpired, restoredCookie } from '../stores/express-cookie.js'
 import { COOKIE, onSharedClock, sameButExpiry, storedCookieOf } from '../stores/stored-cookie.js'
 import { StoredSessions, type StoreOptions } from '../stores/stored-sessions.js'
-import { attributeText, Cookie, isExpired, restoredCookie } from './cookie.js'
 import { type CookieOptions, checkExpressOptions, type ExpressSessionOptions, keysOf } from './options.js'
 
 type Client = GateRequest<IncomingMessage>
@@ -35,7 +35,7 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
   /** @throws {InvalidOptionError} if an option is unknown or has a wrong value */
   constructor(options: ExpressSessionOptions) {
     checkExpressOptions(options)
-    const { cookie, genid, key, prefix = '', proxy, resave, rolling, store, ttl, unset, ...shared } = options
+    const { cookie, genid, key, migrate, prefix = '', proxy, resave, rolling, store, ttl, unset, ...shared } = options
     const { cluster, application, detect, maxLifetime, merge, principalOf, saveUninitialized = true } = options
     const keys = keysOf(options)
     const signers = keys.map(one => idSigner(one, prefix))
@@ -63,7 +63,7 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
       merge,
       principalOf,
     }
-    this.stored = new StoredSessions(ofStore as StoreOptions)
+    this.stored = new StoredSessions(ofStore as StoreOptions, undefined, migrate)
     if (typeof cookie === 'function') return
     try {
       const usual = this.#newCookie(cookie, { isSecure: true })

@@ -11,23 +11,27 @@ import { endUse } from '../requests/running-accesses.js'
 import { upgradesThrough } from '../requests/upgrade-session.js'
 import { ExpressExchange, SocketExchange } from './exchange.js'
 import { ExpressGate } from './gate.js'
+import { MigratingGate, migrating } from './migrating.js'
 import { checkExpressOptions, type ExpressSessionOptions } from './options.js'
 
 type Next = (error?: unknown) => void
 
+const MigratingExchange = migrating(ExpressExchange)
+const MigratingSocketExchange = migrating(SocketExchange)
 const ID = accessorFor('sessionID')
 const STORE = accessorFor('sessionStore')
 
 /** Makes the middleware. */
 export function expressSession(options: WithLazyCluster<ExpressSessionOptions>): SessionHandler {
   const start = gateOf(options)
+  const Exchange = options.migrate ? MigratingExchange : ExpressExchange
   return function session(req: IncomingMessage & { session?: unknown }, res, next) {
     toDictionaryMode(req, res)
     if (exchangeOf(req) !== undefined || req.session) return next()
     if (typeof res.getHeaderNames !== 'function') return admitSocket(start, req, res, next)
     const gate = start.now
     if (gate === undefined) return start.delay(res, () => session(req, res, next))
-    const exchange = new ExpressExchange(gate, req, res)
+    const exchange = new Exchange(gate, req, res)
     carryOut(exchange.admit(), res, next, () => begin(exchange, res, next))
   }
 }
@@ -40,7 +44,9 @@ export function upgradeSession(
 }
 
 function gateOf(options: WithLazyCluster<ExpressSessionOptions>): AfterStart<ExpressGate> {
-  return gateAfterStart(options, checkExpressOptions, all => new ExpressGate(all))
+  return gateAfterStart(options, checkExpressOptions, all =>
+    all.migrate ? new MigratingGate(all) : new ExpressGate(all),
+  )
 }
 
 /** There is no response for a 503, so `next` gets the error. */
@@ -50,7 +56,8 @@ function admitSocket(start: AfterStart<ExpressGate>, req: IncomingMessage, res: 
       gate ? admitSocket(start, req, res, next) : next(new SessionUnavailableError()),
     )
   }
-  const exchange = new SocketExchange(start.now, req, res)
+  const Exchange = start.now.options.migrate ? MigratingSocketExchange : SocketExchange
+  const exchange = new Exchange(start.now, req, res)
   callAfter(Promise.resolve(exchange.admit()), ({ kind }) => {
     if (kind === 'proceed') begin(exchange, res, next)
     else next(kind === 'skip' ? undefined : new SessionUnavailableError())

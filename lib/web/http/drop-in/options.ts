@@ -5,6 +5,7 @@ import { InvalidOptionError } from '../../../base/errors.js'
 import { checkNames, custom, oneOf, pick } from '../../../base/options.js'
 import { secretsOf } from '../cookies/session-cookie.js'
 import { SESSION_OPTION_NAMES, type SessionOptions } from '../requests/session-options.js'
+import { checkMigrate, type MigrateOptions, missingLifetime } from '../stores/migrate/options.js'
 
 /** The attributes of a new session's cookie, as in express-session. */
 export interface CookieOptions extends Omit<TheirCookieOptions, 'sameSite'> {
@@ -39,6 +40,8 @@ export interface ExpressSessionOptions
   readonly prefix?: string | undefined
   /** Seconds without access after which a session whose cookie has no `maxAge` ends. Default: `maxInactiveInterval`. */
   readonly ttl?: number | undefined
+  /** Migrates from another store without logging anybody out. Needs `cookie.maxAge` or `ttl`. Not with `signOn`. */
+  readonly migrate?: MigrateOptions | undefined
   /** Refused, because the cluster stores the sessions. */
   readonly store?: undefined
 }
@@ -50,19 +53,28 @@ const RULES = {
   unset: oneOf('keep', 'keep', 'destroy'),
 }
 
-const OWN_NAMES = ['genid', 'key', 'prefix', 'proxy', 'resave', 'ttl', 'unset']
+const OWN_NAMES = ['genid', 'key', 'migrate', 'prefix', 'proxy', 'resave', 'ttl', 'unset']
 const NAMES = [...SESSION_OPTION_NAMES.filter(name => name !== 'trustProxy'), ...OWN_NAMES]
 
 /** Throws an InvalidOptionError for wrong values that `clusterSession` and the stores do not know. */
 export function checkExpressOptions(options: ExpressSessionOptions): void {
   // The message must not show the store, which may hold a password.
   if (options?.store !== undefined)
-    throw new InvalidOptionError('store', 'left out: the cluster stores the sessions', 'a store')
+    throw new InvalidOptionError(
+      'store',
+      'left out: the cluster stores the sessions. To keep its users, pass it as migrate.store',
+      'a store',
+    )
   if (options?.cluster === undefined) throw new InvalidOptionError('cluster', 'a cluster', undefined)
   pick(RULES, options)
   const { store, trustProxy, ...others }: ExpressSessionOptions & { trustProxy?: undefined } = options
   checkNames(others, NAMES)
   if (options.prefix && options.signOn) throw new InvalidOptionError('prefix', 'left out with signOn', options.prefix)
+  const { cookie, migrate, signOn, ttl } = options
+  if (migrate === undefined) return
+  checkMigrate(migrate)
+  if (signOn) throw new InvalidOptionError('signOn', 'left out until migrate is removed', true)
+  if (ttl === undefined && typeof cookie !== 'function' && !cookie?.maxAge) throw missingLifetime()
 }
 
 /** The secrets as a list. express-session also takes bytes. */

@@ -1,10 +1,11 @@
 import { EventEmitter } from 'node:events'
 import type { Session } from '../../../sessions/session/session.js'
-import { type Callback, respond, settle } from '../stores/callbacks.js'
+import { type Callback, respond } from '../stores/callbacks.js'
+import { restoredCookie } from '../stores/express-cookie.js'
+import { setInOldStore, settleBoth, touchInOldStore } from '../stores/migrate/store-calls.js'
 import { storedCookieOf } from '../stores/stored-cookie.js'
-import type { StoredData, StoredSessions } from '../stores/stored-sessions.js'
+import type { Saving, StoredData, StoredSessions } from '../stores/stored-sessions.js'
 import { remember, viewOf } from '../stores/stored-view.js'
-import { restoredCookie } from './cookie.js'
 import { callBack, type SessionHandle } from './session-object.js'
 
 /** The request that a store belongs to. Its own session is written through it, so that the response waits and names the write. */
@@ -27,26 +28,32 @@ export class RequestStore extends EventEmitter {
   }
 
   get(sid: string, callback?: Callback<[data?: StoredData | null]>): void {
-    respond(this.#stored, { sid }, later(callback), () => {
-      const view = this.#stored.findLoaded(sid)
-      return view === undefined ? null : this.#dataOf(view)
-    })
+    respond(this.#stored, { sid }, later(callback), () => this.#stored.read(sid, view => this.#dataOf(view)))
   }
 
   set(sid: string, data: StoredData, callback?: Callback<[]>): void {
     const own = this.#owner.running(sid)
     if (own !== undefined && own.object === data) return callBack(callback, () => this.#owner.save(own.session))
     const stored = this.#stored
-    const base = stored.baseOf(viewOf(data), sid)
-    settle(stored, { sid, view: base }, later(callback), () => {
-      const cookie = stored.cookieFrom(data.cookie, true)
-      return stored.save(sid, data, cookie, { base, isReadOnly: false, isSuccessor: false }).receipt
-    })
+    const saving = (): Saving => ({ base: stored.baseOf(viewOf(data), sid), isReadOnly: false, isSuccessor: false })
+    settleBoth(
+      stored,
+      { sid, view: saving().base },
+      later(callback),
+      migration => setInOldStore(stored, migration, sid, data, saving()),
+      () => stored.save(sid, data, stored.cookieFrom(data.cookie, true), saving()).receipt,
+    )
   }
 
   destroy(sid: string, callback?: Callback<[]>): void {
-    if (this.#owner.running(sid) !== undefined) callBack(callback, () => this.#owner.endCurrent())
-    else settle(this.#stored, { sid }, later(callback), () => this.#stored.end(sid))
+    if (this.#owner.running(sid) !== undefined) return callBack(callback, () => this.#owner.endCurrent())
+    settleBoth(
+      this.#stored,
+      { sid },
+      later(callback),
+      migration => migration.delete(this.#stored.idOf(sid)),
+      () => this.#stored.end(sid),
+    )
   }
 
   touch(sid: string, data: StoredData | undefined, callback?: Callback<[]>): void {
@@ -54,6 +61,7 @@ export class RequestStore extends EventEmitter {
       const view = this.#stored.findLoaded(sid)
       if (view === undefined || data?.cookie === undefined) view?.touch()
       else this.#stored.touch(view, this.#stored.cookieFrom(data.cookie, true))
+      return touchInOldStore(this.#stored, sid)
     })
   }
 
@@ -74,7 +82,13 @@ export class RequestStore extends EventEmitter {
   }
 
   clear(callback?: Callback<[]>): void {
-    settle(this.#stored, undefined, callback, () => this.#stored.clear())
+    settleBoth(
+      this.#stored,
+      undefined,
+      callback,
+      migration => migration.clear(),
+      () => this.#stored.clear(),
+    )
   }
 
   #dataOf(view: Session): StoredData {

@@ -107,11 +107,11 @@ export class NodeExchange extends ExchangeWithMethods<IncomingMessage> {
   }
 
   #finishLater(original: ServerResponse['end'], args: unknown[]): void {
-    this.writes.whenFresh(this.#hold(() => this.#finish(original, args)))
+    this.writes.whenFresh(this.hold(() => this.#finish(original, args)))
   }
 
   /** Holds the response until the returned function is called. */
-  #hold(send: () => void): () => void {
+  protected hold(send: () => void): () => void {
     const held = new HeldResponse(this.response)
     this.#held = true
     return () => {
@@ -165,7 +165,7 @@ export class NodeExchange extends ExchangeWithMethods<IncomingMessage> {
       if (outdated.length > 0) removeCookies(headersOf(res), { has: cookie => outdated.includes(cookie) })
       this.#send(original, args)
     }
-    this.writes.afterReceipts(this.#hold(send))
+    this.writes.afterReceipts(this.hold(send))
   }
 
   /** Ends the response. If a change was dropped, the client gets an error status, or else a broken response. */

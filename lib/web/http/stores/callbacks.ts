@@ -38,7 +38,7 @@ export function respondToGet<T>(
   stored: StoredSessions<never>,
   sid: string,
   callback: Callback<[T?]> | undefined,
-  find: () => T,
+  find: () => T | Promise<T>,
 ): void {
   if (callback === undefined) return respond(stored, { sid }, callback, find)
   const endTrace = traceLoad('store')

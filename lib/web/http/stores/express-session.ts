@@ -10,17 +10,28 @@ import type { Session } from '../../../sessions/session/session.js'
 import { nodeResponseOf } from '../requests/node-hooks.js'
 import { urlOf } from '../requests/node-request.js'
 import { keepAliveDuring } from '../requests/running-accesses.js'
-import { type Callback, respond, respondToGet, settle } from './callbacks.js'
+import { type Callback, respond, respondToGet } from './callbacks.js'
 import { saveEarly } from './early-save.js'
+import type { MigrateOptions } from './migrate/options.js'
+import { isChanged, setInOldStore, settleBoth, touchInOldStore } from './migrate/store-calls.js'
 import { guarded, guardResponse } from './response-guard.js'
 import { visitOf } from './store-visit.js'
-import { type LazyStoreOptions, type StoredData, StoredSessions, type StoreOptions } from './stored-sessions.js'
+import {
+  type LazyStoreOptions,
+  type Saving,
+  type StoredData,
+  StoredSessions,
+  type StoreOptions,
+} from './stored-sessions.js'
 import { remember, viewOf } from './stored-view.js'
 
 const Store: typeof session.Store = session.Store
 
 /** Options of {@link TribelineStore}. Pass `cluster`, or only its session manager as `sessions`. */
-export interface TribelineStoreOptions extends StoreOptions<IncomingMessage> {}
+export interface TribelineStoreOptions extends StoreOptions<IncomingMessage> {
+  /** Migrates from another store without logging anybody out. Needs `ttl`, unless every cookie has a `maxAge`. */
+  readonly migrate?: MigrateOptions | undefined
+}
 
 /**
  * A store for express-session that keeps the sessions in the cluster.
@@ -51,9 +62,11 @@ export class TribelineStore extends Store {
   #generate: ((req: Request) => void) | undefined
 
   /** @throws {InvalidOptionError} without a cluster, or when an option is out of range. */
-  constructor(options: LazyStoreOptions<IncomingMessage>) {
+  constructor(options: LazyStoreOptions<IncomingMessage> & Pick<TribelineStoreOptions, 'migrate'>) {
     super()
-    this.#stored = new StoredSessions(options)
+    const { migrate, ...others } = options ?? {}
+    // `options` may be a cluster itself.
+    this.#stored = new StoredSessions('migrate' in Object(options) ? others : options, undefined, migrate)
     // express-session assigns this method. It is the only call by which a store learns of a request without a session.
     Object.defineProperty(this, 'generate', {
       configurable: true,
@@ -69,10 +82,7 @@ export class TribelineStore extends Store {
   }
 
   override get(sid: string, callback?: Callback<[data?: SessionData | null]>): void {
-    const find = (): SessionData | null => {
-      const view = this.#stored.findLoaded(sid)
-      return view === undefined ? null : this.#load(view)
-    }
+    const find = () => this.#stored.read(sid, view => this.#load(view))
     // MemoryStore also waits for the next turn. Handling requests together costs a tenth less CPU for each.
     nextTurn(() => respondToGet(this.#stored, sid, callback, find))
   }
@@ -82,23 +92,36 @@ export class TribelineStore extends Store {
     const req = requestOf(data)
     // A session object without a view is new, so no other member can have it.
     const needed = base === undefined && req !== undefined ? undefined : { sid, view: base }
-    settle(this.#stored, needed, guarded(this.#stored, [nodeResponseOf(req)], callback), () => {
-      const cookie = this.#stored.cookieFrom(data?.cookie, true)
-      const { view, receipt } = this.#stored.save(sid, data as never as StoredData, cookie, {
-        base,
-        isReadOnly: this.#isReadOnly(data),
-        isSuccessor: base === undefined && req !== undefined && visitOf(req).isRegenerated === true,
-      })
-      if (view !== undefined) remember(data, view)
-      return receipt
+    const [stored, fields] = [this.#stored, data as never as StoredData]
+    const saving = (): Saving => ({
+      base: stored.baseOf(viewOf(data), sid),
+      isReadOnly: this.#isReadOnly(data),
+      isSuccessor: base === undefined && req !== undefined && visitOf(req).isRegenerated === true,
     })
+    settleBoth(
+      stored,
+      needed,
+      guarded(stored, [nodeResponseOf(req)], callback),
+      migration => setInOldStore(stored, migration, sid, fields, saving()),
+      () => {
+        const { view, receipt } = stored.save(sid, fields, stored.cookieFrom(data?.cookie, true), saving())
+        if (view !== undefined) remember(data, view)
+        return receipt
+      },
+    )
   }
 
   override destroy(sid: string, callback?: Callback<[]>): void {
     // express-session does not say which request calls. But it has taken the session from that request.
     const responses = this.#stored.responsesOf(sid).filter(({ req }) => !(req as { session?: object }).session)
     for (const res of responses) this.#guardChange(res)
-    settle(this.#stored, { sid }, guarded(this.#stored, responses, callback), () => this.#stored.end(sid))
+    settleBoth(
+      this.#stored,
+      { sid },
+      guarded(this.#stored, responses, callback),
+      migration => migration.delete(this.#stored.idOf(sid)),
+      () => this.#stored.end(sid),
+    )
   }
 
   /** Names the write that ended a session, for `SessionManager.whenCaughtUp`. The last 1,000 are remembered. */
@@ -109,10 +132,12 @@ export class TribelineStore extends Store {
   /** Keeps the session alive. Writes no data, and does not bring back a session that has ended. */
   override touch(sid: string, data: SessionData, callback?: Callback<[]>): void {
     const base = this.#stored.baseOf(viewOf(data), sid)
-    respond(this.#stored, { sid, view: base }, callback, () => {
+    const done = this.#stored.migrates ? guarded(this.#stored, [nodeResponseOf(requestOf(data))], callback) : callback
+    respond(this.#stored, { sid, view: base }, done, () => {
       const view = base?.isValid === true && !base.isRenamed ? base : this.#stored.find(sid)
-      if (view === undefined || (base !== undefined && base.key !== view.key)) return
+      if (view === undefined || (base !== undefined && base.key !== view.key)) return undefined
       this.#stored.touch(view, this.#stored.cookieFrom(data?.cookie, true), this.#isReadOnly(data))
+      return touchInOldStore(this.#stored, sid)
     })
   }
 
@@ -136,7 +161,13 @@ export class TribelineStore extends Store {
 
   /** Ends every session of this store (those with its `prefix`) on every member. */
   override clear(callback?: Callback<[]>): void {
-    settle(this.#stored, undefined, callback, () => this.#stored.clear())
+    settleBoth(
+      this.#stored,
+      undefined,
+      callback,
+      migration => migration.clear(),
+      () => this.#stored.clear(),
+    )
   }
 
   /** As in express-session. The new object also remembers the state that its changes are compared with. */
@@ -168,7 +199,10 @@ export class TribelineStore extends Store {
   /** Keeps the response of a request from reporting a change that is not stored, and its cookie from shared caches. Returns it. */
   #guard(req: Request, view: Session | undefined): ServerResponse | undefined {
     const res = nodeResponseOf(req)
-    if (res !== undefined) guardResponse(res, () => saveEarly(req))
+    // express-session would make its headers while the old store is written. Their cookies must name the write in the cluster.
+    const saveChanges = (): void =>
+      void (req.session && isChanged(this.#stored, req.session as never) && saveEarly(req))
+    if (res !== undefined) guardResponse(res, () => saveEarly(req), this.#stored.migrates ? saveChanges : undefined)
     if (typeof req.sessionID === 'string') this.#stored.guardCookie(res, req.sessionID, view)
     return res
   }

@@ -58,10 +58,12 @@ export function guarded(
 
 /**
  * Call it when a request gets its session, before later middleware such as `compression` takes `res.end` for itself.
- * `beforeEarlyHeaders` is called if the headers are made before `end`, as for a stream.
+ * `beforeEarlyHeaders` is called if the headers are made before `end`, as for a stream. `end` waits for what `beforeEnd` writes.
  */
-export function guardResponse(res: ServerResponse, beforeEarlyHeaders: () => void): void {
-  guardOf(res).beforeEarlyHeaders = beforeEarlyHeaders
+export function guardResponse(res: ServerResponse, beforeEarlyHeaders: () => void, beforeEnd?: () => void): void {
+  const guard = guardOf(res)
+  guard.beforeEarlyHeaders = beforeEarlyHeaders
+  guard.beforeEnd = beforeEnd
 }
 
 /** Calls `run` once: before the response makes its headers, when its client hangs up, or now if that is over. */
@@ -99,6 +101,7 @@ function guardOf(res: ServerResponse & { [GUARD]?: ResponseGuard }): ResponseGua
 
 class ResponseGuard {
   beforeEarlyHeaders: (() => void) | undefined
+  beforeEnd: (() => void) | undefined
   /** See {@link whenResponding}. */
   waiting: (() => void)[] | undefined
   cookies: readonly GuardedCookie[] = []
@@ -157,7 +160,12 @@ class ResponseGuard {
   #end(original: ServerResponse['end'], args: unknown[]): ServerResponse {
     const res = this.#res
     if (this.#delayedEnd !== undefined) return res
-    if (this.#pending === 0) this.runWaiting()
+    if (this.#pending === 0) {
+      const { beforeEnd } = this
+      this.beforeEnd = undefined
+      beforeEnd?.()
+      this.runWaiting()
+    }
     if (this.#pending > 0 && !this.#isEnding) {
       const fixed = fixedBody(args)
       const delayedEnd = () => this.#end(original, fixed)

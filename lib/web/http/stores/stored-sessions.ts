@@ -29,6 +29,8 @@ import { responsesUsing, viewInUse } from '../requests/running-accesses.js'
 import { SessionAccess } from '../requests/session-access.js'
 import type { SessionHost } from '../requests/session-host.js'
 import { refuseTomcat } from '../requests/tomcat-routing.js'
+import { Migration } from './migrate/migration.js'
+import { checkMigrate, type MigrateOptions } from './migrate/options.js'
 import { guardChange, guardCookie } from './response-guard.js'
 import { callingVisit, type StoreVisit } from './store-visit.js'
 import type { StoredCookie } from './stored-cookie.js'
@@ -101,6 +103,7 @@ interface Started {
   readonly users: SessionHost['users']
   readonly access: SessionAccess
   readonly logins: DerivedLogins
+  readonly migration: Migration | undefined
 }
 
 const NAMES: readonly string[] = Object.keys({
@@ -129,7 +132,7 @@ export interface Needed {
 }
 
 /** What a store knows of the request that saves. */
-interface Saving {
+export interface Saving {
   /** The view from which the data was loaded. */
   readonly base: Session | undefined
   readonly isReadOnly: boolean
@@ -155,6 +158,8 @@ interface Saved {
 export class StoredSessions<R = never> {
   /** Methods that read or write a session need `start.now`. */
   readonly start: AfterStart<Started, Pick<SessionHost, 'sessions' | 'users'>>
+  /** Whether there is a {@link migration} after the start. */
+  readonly migrates: boolean
   readonly #prefix: string
   readonly #ttl: number | undefined
   readonly #touchAfterMs: number | undefined
@@ -174,7 +179,9 @@ export class StoredSessions<R = never> {
    *
    * @throws {InvalidOptionError} without a cluster, or if an option is unknown or has a wrong value
    */
-  constructor(options: LazyStoreOptions<R>, isOwnName?: (name: string) => boolean) {
+  constructor(options: LazyStoreOptions<R>, isOwnName?: (name: string) => boolean, migrate?: MigrateOptions) {
+    checkMigrate(migrate)
+    this.migrates = migrate !== undefined
     // `users` is there if the options are a cluster.
     const host = options?.sessions === undefined ? options?.cluster : (options as unknown as SessionHost)
     if (host === undefined) throw notCluster(host)
@@ -202,7 +209,10 @@ export class StoredSessions<R = never> {
       if (typeof sessions?.find !== 'function') throw notCluster(options.cluster ?? options.sessions)
       refuseTomcat(sessions)
       const logins = new DerivedLogins(cluster, options.principalOf, this.#view)
-      return { sessions, users: cluster.users, access: new SessionAccess(sessions), logins }
+      const access = new SessionAccess(sessions)
+      const application = { sessions, access, logins, prefix, ttl, view: this.#view, create: this.#begin.bind(this) }
+      const migration = migrate && Migration.start(migrate, application)
+      return { sessions, users: cluster.users, access, logins, migration }
     })
   }
 
@@ -212,6 +222,10 @@ export class StoredSessions<R = never> {
 
   get logins(): DerivedLogins {
     return this.#started.logins
+  }
+
+  get migration(): Migration | undefined {
+    return this.#started.migration
   }
 
   get #access(): SessionAccess {
@@ -293,6 +307,15 @@ export class StoredSessions<R = never> {
     return view
   }
 
+  /** The result of `get` for express-session. Call it after {@link load}. */
+  read<T>(sid: string, dataOf: (view: Session) => T): T | null | Promise<T | null> {
+    const find = (): T | null => {
+      const view = this.findLoaded(sid)
+      return view === undefined ? null : dataOf(view)
+    }
+    return this.migration?.load(this.idOf(sid)).then(find) ?? find()
+  }
+
   /** The running responses whose requests have loaded this session. */
   responsesOf(sid: string): ServerResponse[] {
     return responsesUsing(this.idOf(sid))
@@ -365,21 +388,30 @@ export class StoredSessions<R = never> {
    * the cookie's lifetime is 0 or less, the session ends. Throws a SessionReadOnlyError if `isReadOnly` and changed.
    */
   save(sid: string, data: StoredData, cookie: StoredCookie, saving: Saving): Saved {
-    const { base, isReadOnly, isSuccessor, formerSid, hasNextUser } = saving
+    const { base, isReadOnly, hasNextUser } = saving
     if (isReadOnly) return { view: this.#unchanged(sid, data, cookie, base), receipt: undefined }
     if (hasNextUser) this.#checkLogin(base)
-    const old = base ?? this.find(sid)
-    if (this.#isToEnd(old, cookie)) {
-      return { view: undefined, receipt: old?.isInvalidated === false ? old.invalidate() : undefined }
+    const view = this.changedView(sid, data, cookie, saving)
+    if (view === undefined) {
+      const old = base ?? this.find(sid)
+      return { view, receipt: old?.isInvalidated === false ? old.invalidate() : undefined }
     }
-    const view = old ?? this.#begin(sid)
-    if (old === undefined && isSuccessor) markSuccessor(view)
-    if (formerSid !== undefined) view.setReserved(FORMER_ID, encodeText(digestOf(this.idOf(formerSid))))
-    this.#merge(view, data, cookie)
     const receipt = this.logins.commit(view, this.#send)
     if (receipt === undefined) view.touch()
     // A cache may learn of the end only from this write.
     return { view, receipt: hasNextUser ? receipt?.then(() => this.#checkLogin(view)) : receipt }
+  }
+
+  /** The first half of {@link save}: a view with the changes, before its commit. Undefined if the cookie ends the session. */
+  changedView(sid: string, data: StoredData, cookie: StoredCookie, saving: Saving): Session | undefined {
+    const { base, isSuccessor, formerSid } = saving
+    const old = base ?? this.find(sid)
+    if (this.#isToEnd(old, cookie)) return undefined
+    const view = old ?? this.#begin(this.idOf(sid))
+    if (old === undefined && isSuccessor) markSuccessor(view)
+    if (formerSid !== undefined) view.setReserved(FORMER_ID, encodeText(digestOf(this.idOf(formerSid))))
+    this.#merge(view, data, cookie)
+    return view
   }
 
   /** The library cannot give a copy another id if it has ended. So the login must fail, and not just be discarded. */
@@ -452,8 +484,8 @@ export class StoredSessions<R = never> {
     return view
   }
 
-  #begin(sid: string): Session {
-    return keepFromUnsigned(this.sessions.create({ ...this.#start, id: this.idOf(sid) }))
+  #begin(id: string): Session {
+    return keepFromUnsigned(this.sessions.create({ ...this.#start, id }))
   }
 
   /** The ids of all sessions of this store, in the whole cluster. Rejects with a SessionUnavailableError if some may be missing. */

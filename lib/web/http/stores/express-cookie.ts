@@ -1,6 +1,6 @@
 import { type SerializeOptions, stringifySetCookie } from 'cookie'
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
-import type { CookieData } from '../stores/stored-cookie.js'
+import type { CookieData } from './stored-cookie.js'
 
 /** How applications say that a cookie ends with the browser. */
 type NoExpiry = null | undefined | false

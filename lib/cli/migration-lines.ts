@@ -1,0 +1,24 @@
+import type { ClusterReport } from '../admin/index.js'
+import type { MigrationStatus } from '../web/http/stores/migrate/migrations.js'
+import { countOf } from './figures.js'
+import { printable } from './terminal.js'
+
+/** What `status` says of the members with the option `migrate`. */
+export function migrationLines({ members }: ClusterReport): string[] {
+  return members.flatMap(({ name, status }) =>
+    (status?.migrations ?? []).map(one =>
+      printable(`Migration on ${name}${one.prefix && ` (${one.prefix})`}: ${progressOf(one)}`),
+    ),
+  )
+}
+
+function progressOf({ read, lastFullPass }: MigrationStatus): string {
+  if (read === 'cluster') return 'step 2'
+  if (lastFullPass === undefined) return 'step 1, no full pass yet'
+  const { startedAtMs, includesIdle, skipped } = lastFullPass
+  return [
+    `step 1, the last full pass started at ${new Date(startedAtMs).toISOString()}`,
+    ...(skipped > 0 ? [`It could not copy ${countOf(skipped, 'session')}`] : []),
+    ...(includesIdle ? [] : ['The store cannot list idle sessions: stay in step 1 for one session lifetime']),
+  ].join('. ')
+}

@@ -1,0 +1,78 @@
+import { decodeText, encodeText } from '../../../../channel/wire/text.js'
+import { encodeValue } from '../../../../channel/wire/value-codec.js'
+import { RESERVED_PREFIX } from '../../../../sessions/session/attribute-scope.js'
+import { digestOf } from '../../../../sessions/session/former-ids.js'
+import type { Session } from '../../../../sessions/session/session.js'
+import type { SessionManager } from '../../../../sessions/session/session-manager.js'
+import { lifetimeSeconds } from '../../cookies/cookie-lifetime.js'
+import { restoredCookie } from '../express-cookie.js'
+import { COOKIE, type CookieData, sameButExpiry, storedCookieOf } from '../stored-cookie.js'
+import type { OldData } from './old-store.js'
+import { missingLifetime } from './options.js'
+
+/**
+ * Reserved attribute of a session that an old store has too. Other applications in the cluster have sessions without it. Its parts:
+ * the tag of the migration, a digest of what the old store had before this write, and a number that differs for each write.
+ */
+export const MIGRATED = '\u0000migrated'
+
+type WallClock = Pick<SessionManager, 'wallMs'>
+
+/** The parts of {@link MIGRATED}. */
+export function markIn(bytes: Uint8Array | undefined): string[] {
+  return bytes === undefined ? [] : decodeText(bytes).split(' ')
+}
+
+/** Sets {@link MIGRATED}. */
+export function setMark(view: Session, ...parts: readonly (string | number)[]): void {
+  view.setReserved(MIGRATED, encodeText(parts.join(' ')))
+}
+
+/** A digest of the id and the attributes. Throws a TypeError for a value that JSON cannot hold. */
+export function stateOf(view: Session): string {
+  return digestOf(`${view.id} ${jsonOf(Object.fromEntries(view.entries()))}`)
+}
+
+/** The session as express-session would pass it to a store now. */
+export function oldDataOf(view: Session, clock: WallClock): OldData {
+  const cookie = restoredCookie(clock, storedCookieOf(view)?.data ?? { expires: null }, 0)
+  return { ...Object.fromEntries(view.entries()), cookie }
+}
+
+/** Changes a view to match the old store, and returns whether it has differed. `ttl`: the lifetime without a `maxAge`. */
+export function matchOld(view: Session, data: OldData, clock: WallClock, ttl: number | undefined): boolean {
+  const { cookie, ...attributes } = data
+  const removed = view.names().filter(name => !Object.hasOwn(attributes, name) && jsonOf(view.get(name)) !== undefined)
+  const changed = Object.entries(attributes).filter(
+    ([name, value]) => !name.startsWith(RESERVED_PREFIX) && jsonOf(value) !== jsonOf(view.get(name)),
+  )
+  for (const name of removed) view.delete(name)
+  for (const [name, value] of changed) view.set(name, value)
+  return matchCookie(view, Object(cookie), clock, ttl) || removed.length + changed.length > 0
+}
+
+/** The date in `expires` says nothing, because stores renew only their key or row. */
+function matchCookie(view: Session, old: CookieData, clock: WallClock, ttl: number | undefined): boolean {
+  const lifetimeMs = Number(old.originalMaxAge) > 0 ? Number(old.originalMaxAge) : null
+  const { data } = restoredCookie(clock, { ...old, originalMaxAge: lifetimeMs, expires: null }, 0)
+  const known = storedCookieOf(view)
+  if (known !== undefined && sameButExpiry(known.data, data)) return false
+  if (lifetimeMs === null && ttl === undefined) throw missingLifetime()
+  view.setReserved(COOKIE, encodeValue({ data, lifetimeMs }))
+  view.maxInactiveInterval = lifetimeSeconds(lifetimeMs ?? Number(ttl) * 1_000)
+  return true
+}
+
+/** With sorted keys, because a column of the type `jsonb` changes their order. */
+function jsonOf(value: unknown): string | undefined {
+  const text: string | undefined = JSON.stringify(value)
+  return text && JSON.stringify(JSON.parse(text, (_name, one) => (isRecord(one) ? sorted(one) : one)))
+}
+
+function isRecord(value: unknown): value is object {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+function sorted(record: object): object {
+  return Object.fromEntries(Object.entries(record).sort(([a], [b]) => (a < b ? -1 : 1)))
+}

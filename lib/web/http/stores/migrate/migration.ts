@@ -1,0 +1,221 @@
+import { InvalidOptionError, SessionUnavailableError } from '../../../../base/errors.js'
+import { SendError } from '../../../../channel/send-error.js'
+import { digestOf } from '../../../../sessions/session/former-ids.js'
+import type { Session } from '../../../../sessions/session/session.js'
+import { invalidationWrites } from '../../../../sessions/session/session-invalidation.js'
+import type { SessionManager, ViewOptions } from '../../../../sessions/session/session-manager.js'
+import { isTemporary } from '../../../../sessions/session/temporary.js'
+import { pausedTooOften, untilFresh } from '../../requests/after-wait.js'
+import type { DerivedLogins } from '../../requests/derived-logins.js'
+import type { SessionAccess } from '../../requests/session-access.js'
+import { storedCookieOf } from '../stored-cookie.js'
+import { BackgroundPass, GRACE_MS, pause } from './background-pass.js'
+import { MIGRATED, markIn, matchOld, oldDataOf, setMark, stateOf } from './copies.js'
+import { FollowUps } from './follow-ups.js'
+import { type MigrationStatus, Migrations, type MigrationsDeps, type RunningMigration } from './migrations.js'
+import { type OldData, OldStore } from './old-store.js'
+import { type MigrateOptions, missingLifetime } from './options.js'
+
+/** How often a copy is compared if the session keeps changing. */
+const ROUNDS_MAX = 5
+
+/** The sessions of the application that migrates. */
+interface Application {
+  readonly sessions: SessionManager
+  readonly access: SessionAccess
+  readonly logins: DerivedLogins
+  readonly prefix: string
+  readonly ttl: number | undefined
+  readonly view: ViewOptions | undefined
+  /** A session that is not stored yet. */
+  create(id: string): Session
+}
+
+/**
+ * Keeps the sessions of one application in its old store and in the cluster. All ids are those of the cluster, with the prefix.
+ *
+ * Requests write the old store first. So that store is never behind, and in step 1 the cluster's copy can always be made to match it.
+ */
+export class Migration implements RunningMigration {
+  readonly tag: string
+  readonly options: MigrateOptions
+  readonly followUps: FollowUps
+  readonly #app: Application
+  readonly #deps: MigrationsDeps
+  readonly #old: OldStore
+  readonly #pass: BackgroundPass | undefined
+
+  private constructor(options: MigrateOptions, app: Application, deps: MigrationsDeps) {
+    const { prefix } = app
+    this.tag = tagOf(prefix)
+    this.options = { ...options }
+    this.#app = app
+    this.#deps = deps
+    this.#old = new OldStore(options.store, deps.clock)
+    this.followUps = new FollowUps({
+      ...deps,
+      tag: this.tag,
+      write: (id, known) => this.#writeStored(id, known),
+      delete: id => this.delete(id),
+    })
+    if (options.read === 'store' && deps.channel.local.isClient !== true)
+      this.#pass = new BackgroundPass({ ...deps, prefix, listOld: () => this.#old.ids(), check: id => this.#check(id) })
+  }
+
+  /** A middleware, its `upgradeSession` and a `TribelineStore` with the same options share one migration. */
+  static start(options: MigrateOptions, app: Application): Migration {
+    const migrations = Migrations.of(app.sessions)
+    if (migrations === undefined)
+      throw new InvalidOptionError('cluster', 'made by createCluster for migrate', 'another')
+    const { deps, running } = migrations
+    const known = running.find(
+      ({ tag, options: { store, read } }) =>
+        tag === tagOf(app.prefix) && store === options.store && read === options.read,
+    )
+    if (known !== undefined) return known as Migration
+    const migration = new Migration(options, app, deps)
+    running.push(migration)
+    deps.channel.kick()
+    return migration
+  }
+
+  /** Loads a session as the option `read` says, and returns the cluster's copy. That counts as an access of the copy. */
+  async load(id: string): Promise<Session | undefined> {
+    const view = this.options.read === 'store' ? await this.#refresh(id) : await this.#find(id)
+    view?.touch()
+    return view
+  }
+
+  /** Call it for a new session. */
+  claim(view: Session): void {
+    if (!view.isReadOnly) setMark(view, this.tag)
+  }
+
+  /** Writes a view to the old store, unless its session has ended. Commit it afterwards. */
+  async write(view: Session): Promise<void> {
+    const { sessions, ttl } = this.#app
+    if (view.isReadOnly || this.#hasEnded(view)) return
+    if (ttl === undefined && storedCookieOf(view)?.lifetimeMs === null) throw missingLifetime()
+    const [id, state] = [view.id, stateOf(view)]
+    await this.#old.set(this.#sidOf(id), oldDataOf(view, sessions))
+    // A logout on another member may have come before this write. A cached copy does not show that.
+    if (view.key !== undefined) await sessions.peek?.(id)
+    if (this.#hasEnded(view)) await this.delete(id)
+    else this.#mark(view, state)
+  }
+
+  /** Call it if the commit after {@link write} has failed. The old store must not keep a login or a value that was refused. */
+  async undo(view: Session, error: unknown): Promise<void> {
+    if (isTemporary(error) || error instanceof SendError) return
+    await (view.key === undefined ? this.delete(view.id) : this.#writeStored(view.id)).catch(() => {})
+  }
+
+  async touch(view: Session): Promise<void> {
+    await this.#old.touch(this.#sidOf(view.id), oldDataOf(view, this.#app.sessions))
+  }
+
+  async delete(id: string): Promise<void> {
+    if (id.startsWith(this.#app.prefix)) await this.#old.destroy(this.#sidOf(id))
+  }
+
+  clear(): Promise<void> {
+    return this.#old.clear()
+  }
+
+  status(): MigrationStatus {
+    const [problem = this.#pass?.problem] = this.#old.problems.values()
+    return { prefix: this.#app.prefix, read: this.options.read, lastFullPass: this.#pass?.last, problem }
+  }
+
+  #sidOf(id: string): string {
+    return id.slice(this.#app.prefix.length)
+  }
+
+  /** The record of a view can also be gone because another member's copy of the same session has replaced it. */
+  #hasEnded(view: Session): boolean {
+    const { access, sessions } = this.#app
+    return view.isInvalidated || access.isOutdated(sessions.find(view.id) ?? view)
+  }
+
+  #mark(view: Session, state: string): void {
+    setMark(view, this.tag, state, this.#deps.random.uint32().toString(36))
+  }
+
+  async #writeStored(id: string, known?: string): Promise<void> {
+    const view = this.#app.sessions.find(id, this.#app.view)
+    if (view !== undefined && stateOf(view) !== known) await this.write(view)
+  }
+
+  /** Rejects if this member cannot tell whether the session exists. */
+  async #find(id: string): Promise<Session | undefined> {
+    const { access, sessions, view } = this.#app
+    if (!(await untilFresh(sessions))) throw pausedTooOften()
+    if (access.isUnknown(id)) await sessions.peek?.(id)
+    if (access.isUnknown(id)) throw new SessionUnavailableError()
+    return sessions.find(id, view)
+  }
+
+  async #readOld(id: string): Promise<OldData | undefined> {
+    const data = await this.#old.get(this.#sidOf(id))
+    return this.followUps.isDeleting(id) ? undefined : data
+  }
+
+  /** For the background pass. A copy that matches is not written, so it does not live longer. */
+  async #check(id: string): Promise<unknown> {
+    const { sessions, ttl } = this.#app
+    if ((await sessions.peek?.(id)) === 'stale') throw new SessionUnavailableError()
+    const view = await this.#find(id)
+    if (view === undefined) return await this.#refresh(id)
+    const data = await this.#readOld(id)
+    const isOwn = markIn(view.reserved(MIGRATED))[0] === this.tag
+    if (data === undefined ? !isOwn : isOwn && !matchOld(view, data, sessions, ttl)) return this.#dropOthers(id, view)
+    if (view.idleMs < 10 * GRACE_MS) await pause(this.#deps.clock, GRACE_MS)
+    return await this.#refresh(id)
+  }
+
+  /**
+   * Makes the copy match the old store. That can overwrite a write or a logout that is on its way from another member. But the old
+   * store has those already, so each change of the copy is followed by another comparison.
+   */
+  async #refresh(id: string): Promise<Session | undefined> {
+    for (let round = 0; round < ROUNDS_MAX; round++) {
+      const before = versionOf(await this.#find(id))
+      const data = await this.#readOld(id)
+      await this.#find(id)
+      const view = this.#app.sessions.find(id, this.#app.view)
+      if (versionOf(view) !== before) continue
+      const written = data === undefined ? view?.invalidate({ why: 'expired' }) : this.#copy(id, view, data)
+      if (written === undefined) break
+      await written
+    }
+    return await this.#find(id)
+  }
+
+  #copy(id: string, found: Session | undefined, data: OldData): Promise<unknown> | undefined {
+    const { create, logins, sessions, ttl } = this.#app
+    this.#dropOthers(id, found)
+    const view = found ?? create(id)
+    const formerUser = logins.namedIn(view.pendingDelta)
+    if (!matchOld(view, data, sessions, ttl) && view.reserved(MIGRATED) !== undefined) return undefined
+    const user = logins.namedIn(view.pendingDelta)
+    // The user has logged in on a server of step 0, so no limit may refuse that now.
+    if (user !== formerUser) view.principal = user
+    this.#mark(view, stateOf(view))
+    return sessions.commit(view, { storeEmpty: true, detect: 'set', merge: 'attribute' })
+  }
+
+  /** Removes a copy that has expired, or that is hidden because two members have copied the session at the same moment. */
+  #dropOthers(id: string, view: Session | undefined): void {
+    const { ids, store } = this.#deps
+    for (const key of ids.claimants(id).slice(view === undefined ? 0 : 1))
+      store.invalidate(key, {}, invalidationWrites('expired'))
+  }
+}
+
+function tagOf(prefix: string): string {
+  return digestOf(prefix).slice(0, 4)
+}
+
+function versionOf(view: Session | undefined): string | undefined {
+  return view && `${view.key} ${stateOf(view)}`
+}

@@ -1,0 +1,34 @@
+import { InvalidOptionError } from '../../../../base/errors.js'
+import { checkNames } from '../../../../base/options.js'
+
+/** A store for express-session, such as that of connect-redis or connect-pg-simple. */
+export interface ExpressSessionStore {
+  get(sid: string, callback: (error: unknown, data?: unknown) => void): unknown
+  set(sid: string, data: never, callback: (error?: unknown) => void): unknown
+  destroy(sid: string, callback: (error?: unknown) => void): unknown
+}
+
+/** A dual-write migration from another store. Writes, touches and logouts go to that store and to the cluster. */
+export interface MigrateOptions {
+  /** The store that express-session has used so far, with the same options. */
+  readonly store: ExpressSessionStore
+  /** Where requests read their session. Deploy `store` first (step 1), then `cluster` (step 2). */
+  readonly read: 'store' | 'cluster'
+}
+
+/** Throws an InvalidOptionError. No message shows the store, which may hold a password. */
+export function checkMigrate(migrate: MigrateOptions | undefined): void {
+  if (migrate === undefined) return
+  const store = migrate?.store
+  if (![store?.get, store?.set, store?.destroy].every(method => typeof method === 'function'))
+    throw new InvalidOptionError('migrate.store', 'a store for express-session, as in { store, read }', typeof store)
+  if (migrate.read !== 'store' && migrate.read !== 'cluster')
+    throw new InvalidOptionError('migrate.read', "'store' (step 1) or 'cluster' (step 2)", String(migrate.read))
+  checkNames(migrate, ['store', 'read'], 'migrate.')
+}
+
+/** The default lifetime of the cluster is shorter than that of other stores, so it would log users out early. */
+export function missingLifetime(): InvalidOptionError {
+  const expected = "set with migrate if a cookie has no maxAge: the old store's ttl in seconds, often 86400"
+  return new InvalidOptionError('ttl', expected, undefined)
+}

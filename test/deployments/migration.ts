@@ -1,0 +1,104 @@
+/**
+ * Takes three processes from connect-redis through all steps of `migrate`, back and forth, under traffic without sticky sessions.
+ * It uses the default ports and multicast, so give it a network namespace of its own.
+ */
+import assert from 'node:assert/strict'
+import { type ChildProcess, execFile, fork } from 'node:child_process'
+import { once } from 'node:events'
+import { setTimeout as delay } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import { RedisProcess } from '../../bench/harness/redis-process.js'
+import { ask } from './visitors.js'
+
+const STEPS = [0, 1, 2, 1, 0, 1, 2, 3]
+const SECRET = 'a secret that all members share'
+const env = { ...process.env, CLUSTER_SECRET: SECRET, TRIBELINE_SECRET: SECRET }
+const pathOf = (file: string): string => fileURLToPath(new URL(file, import.meta.url))
+
+interface User {
+  readonly jar: Map<string, string>
+  page: string
+}
+
+const servers: ChildProcess[] = []
+/** The servers that the load balancer uses. */
+const serving = new Set<number>()
+const running = new Set<Promise<unknown>>()
+/** Users who send no request until the end, and the cookies that others had before their logout. */
+const resting: User[] = []
+let requests = 0
+let isOver = false
+
+async function visit(user: User, path = '/', page = user.page): Promise<void> {
+  const number = [...serving][requests++ % serving.size]!
+  const request = ask(`http://127.0.0.1:${8080 + number}${path}`, [...user.jar.values()].join('; '))
+  running.add(request)
+  const { status, text, cookies } = await request.finally(() => running.delete(request))
+  assert.equal(`${status} ${text}`, `200 ${page}`, `${path} on server ${number}: ${status} ${text}, not ${page}`)
+  for (const [pair = ''] of cookies.map(line => line.split(';'))) user.jar.set(pair.split('=')[0]!, pair)
+  user.page = page
+}
+
+async function logIn(name: string): Promise<User> {
+  const user = { jar: new Map(), page: `${name}:` }
+  await visit(user, `/login/${name}`)
+  return user
+}
+
+async function browse(name: string): Promise<void> {
+  const regular = await logIn(name)
+  for (let round = 0; !isOver; round++) {
+    const guest = await logIn('guest')
+    for (const action of [
+      () => visit(regular, `/put/${round}`, `${name}:${round}`),
+      () => visit(regular),
+      () => visit(guest),
+      () => (round % 2 === 0 ? visit(guest, '/put/tea', 'guest:tea') : visit(guest, '/logout', 'nobody:')),
+    ])
+      await action().then(() => delay(100))
+    resting.push(guest)
+  }
+}
+
+async function restart(number: number, step: number): Promise<void> {
+  serving.delete(number)
+  await Promise.all(running)
+  const old = servers[number]
+  old?.disconnect()
+  if (old !== undefined) await once(old, 'exit')
+  servers[number] = fork(pathOf('migration-server.js'), [String(number), String(step)], { env })
+  await once(servers[number], 'message')
+  serving.add(number)
+}
+
+/** Waits as the manual tells an operator to. */
+async function fullPassSince(sinceMs: number): Promise<void> {
+  for (;;) {
+    await delay(3_000)
+    const status = promisify(execFile)(
+      process.execPath,
+      [pathOf('../../lib/cli/main.js'), 'status', '--group', 'shop'],
+      { env },
+    )
+    // A busy machine counts as a problem.
+    const { stdout } = await status.catch(error => (error.code === 1 ? error : Promise.reject(error)))
+    if ([...stdout.matchAll(/full pass started at (\S+)/g)].some(([, time]) => Date.parse(time) > sinceMs)) return
+  }
+}
+
+const redis = await RedisProcess.start(6379)
+assert.ok(redis, 'redis-server is not installed')
+await Promise.all([0, 1, 2].map(number => restart(number, 0)))
+const traffic = Promise.all(['ann', 'bob', 'cy'].map(browse))
+for (const step of STEPS.slice(1)) {
+  if (step === 2) await fullPassSince(Date.now())
+  for (const number of servers.keys()) await restart(number, step)
+  console.log(`step ${step} after ${requests} requests`)
+}
+await redis.stop()
+isOver = true
+await traffic
+for (const user of resting) await visit(user)
+console.log(`Without Redis, ${resting.length} idle or logged-out users see what they saw last. No request has failed.`)
+for (const server of servers) server.disconnect()
