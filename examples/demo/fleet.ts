@@ -16,7 +16,6 @@ import {
 
 /** Far more than a start takes on a busy machine. */
 const READY_WITHIN_MS = 120_000
-const EXIT_WITHIN_MS = 2_000
 const GRACE_MS = 4_000
 const SERVER = fileURLToPath(new URL('server.js', import.meta.url))
 
@@ -198,18 +197,11 @@ export class Fleet extends EventEmitter<FleetEvents> {
     return this.nodes.map(({ name, state, child, status }) => ({ name, state, pid: child?.pid, ...status }))
   }
 
-  /** Stops every server, then kills the processes that still run. */
+  /** Ends all processes. A graceful shutdown would wait in vain for a server that takes the sessions. */
   async stop(): Promise<void> {
-    const leaving = this.nodes.flatMap(node => (node.child && node.state !== 'down' ? [node.child] : []))
-    const exits = leaving.map(child => once(child, 'exit'))
-    for (const child of leaving) child.send({ type: 'leave' } satisfies NodeCommand, () => {})
-    let timer: NodeJS.Timeout | undefined
-    const patience = new Promise(resolve => {
-      timer = setTimeout(resolve, EXIT_WITHIN_MS)
-    })
-    await Promise.race([Promise.all(exits), patience])
-    clearTimeout(timer)
+    const exits = this.nodes.flatMap(({ child, state }) => (child && state !== 'down' ? [once(child, 'exit')] : []))
     this.killAll()
+    await Promise.all(exits)
   }
 
   /** Kills every child by its pid; safe to call at any time. */
