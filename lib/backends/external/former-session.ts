@@ -3,11 +3,10 @@ import { encodeText } from '../../channel/wire/text.js'
 import { encodeValue } from '../../channel/wire/value-codec.js'
 import { type AttributeWrites, MAX_INACTIVE } from '../../replication/model/record-store.js'
 import { RESERVED_PREFIX } from '../../sessions/session/attribute-scope.js'
+import { COOKIE, cookieFrom } from '../../sessions/session/library-cookie.js'
 import { CREATED, ENDS_AT, PUBLIC_ID } from '../../sessions/session/session.js'
 import type { SessionCodec } from '../../sessions/session/session-codec.js'
-import { writeInterval, writeNumber } from '../../sessions/session/session-numbers.js'
-import { lifetimeSeconds } from '../../web/http/cookies/cookie-lifetime.js'
-import { COOKIE, cookieFrom } from '../../web/http/stores/stored-cookie.js'
+import { lifetimeSeconds, writeInterval, writeNumber } from '../../sessions/session/session-numbers.js'
 
 /** What a session gets when it is taken over. */
 export interface TakeOver {

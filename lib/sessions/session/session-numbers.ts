@@ -30,3 +30,11 @@ export function isOverdue(idleMs: number, intervalSeconds: number): boolean {
   const intervalMs = intervalSeconds * 1000
   return intervalMs > 0 && idleMs >= intervalMs + Math.min(60_000, intervalMs / 20)
 }
+
+/** The lifetime of a session whose cookie has this `maxAge`: whole seconds, from 1 to a hundred years. */
+export function lifetimeSeconds(maxAgeMs: number): number {
+  if (typeof maxAgeMs !== 'number' || Number.isNaN(maxAgeMs)) {
+    throw new InvalidOptionError('cookie.maxAge', 'a number of milliseconds', maxAgeMs)
+  }
+  return Math.min(Math.max(1, Math.ceil(maxAgeMs / 1000)), MAX_INTERVAL_SECONDS)
+}

@@ -1,7 +1,6 @@
 import { Buffer } from 'node:buffer'
-import { InvalidOptionError } from '../../../base/errors.js'
 import type { Session } from '../../../sessions/session/session.js'
-import { MAX_INTERVAL_SECONDS } from '../../../sessions/session/session-numbers.js'
+import { lifetimeSeconds, MAX_INTERVAL_SECONDS } from '../../../sessions/session/session-numbers.js'
 
 /** Reserved attribute: `1` if the cookie stays when the browser closes, `0` if not. Default: the option `cookie`. */
 const IS_LASTING = '\u0000cookieLasts'
@@ -31,12 +30,4 @@ export function hasOwnMaxAge(session: Session): boolean {
 export function setCookieMaxAge(session: Session, maxAgeMs: number | null): void {
   if (maxAgeMs !== null) session.maxInactiveInterval = lifetimeSeconds(maxAgeMs)
   session.setReserved(IS_LASTING, maxAgeMs === null ? NO : YES)
-}
-
-/** The lifetime of a session whose cookie has this `maxAge`: whole seconds, from 1 to a hundred years. */
-export function lifetimeSeconds(maxAgeMs: number): number {
-  if (typeof maxAgeMs !== 'number' || Number.isNaN(maxAgeMs)) {
-    throw new InvalidOptionError('cookie.maxAge', 'a number of milliseconds', maxAgeMs)
-  }
-  return Math.min(Math.max(1, Math.ceil(maxAgeMs / 1000)), MAX_INTERVAL_SECONDS)
 }

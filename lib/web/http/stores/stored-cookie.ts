@@ -1,27 +1,15 @@
-import { InvalidOptionError } from '../../../base/errors.js'
 import { decodeValue } from '../../../channel/wire/value-codec.js'
+import { COOKIE, type CookieData, type StoredCookie } from '../../../sessions/session/library-cookie.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { sameBytes } from '../../../sessions/session/session-delta.js'
 
-/** Reserved attribute: the cookie of another session library. It changes with every request. */
-export const COOKIE = '\u0000cookie'
+export { COOKIE, type CookieData, cookieFrom, type StoredCookie } from '../../../sessions/session/library-cookie.js'
+
 /** Two values of `originalMaxAge` that differ by less are the same. */
 const DRIFT_MAX_MS = 10
 /** Two clocks that differ by less are treated as the same: members know their shared time only this exactly. */
 const CLOCKS_APART_MS = 1_000
 const DATE_MAX_MS = 8.64e15
-
-/** A cookie as a session library keeps it. */
-export type CookieData = Readonly<Record<string, unknown>>
-
-/** A cookie as our stores keep it. */
-export interface StoredCookie {
-  readonly data: CookieData
-  /** How long the session lives after its last access. Null: as long as the manager says. */
-  readonly lifetimeMs: number | null
-  /** When the cookie expires, by the clock that all members share. Only if an access to the session moves the expiry. */
-  readonly endsAtMs?: number
-}
 
 /** The cookie that was decoded last. If cookies have no expiry, all sessions of an application have the same bytes. */
 let lastCookie: { readonly bytes: Uint8Array; readonly cookie: StoredCookie } | undefined
@@ -80,29 +68,6 @@ function hasAll(a: CookieData, b: CookieData): boolean {
     if (name !== 'expires' && name !== 'originalMaxAge' && (a[name] ?? null) !== (b[name] ?? null)) return false
   }
   return true
-}
-
-/**
- * The cookie to store, made from that of a session library. One with an infinite `maxAge` has no date. `isChecked`: the
- * library itself reports an invalid date; the session is then stored without an expiry.
- *
- * @throws {InvalidOptionError} if the expiry is an invalid date, unless `isChecked`
- */
-export function cookieFrom(cookie: unknown, wallMs: number, isChecked = false): StoredCookie {
-  const given = cookie as { toJSON?: () => unknown } | undefined
-  const data = { ...((typeof given?.toJSON === 'function' ? given.toJSON() : given) as Record<string, unknown>) }
-  const maxAge = data.originalMaxAge ?? data.maxAge
-  // express-session takes a number as `maxAge`, but turns it into a date only when the response ends.
-  if (typeof data.expires === 'number' && data.expires === data.originalMaxAge) data.expires += wallMs
-  const isWritten = typeof data.expires === 'string' || typeof data.expires === 'number'
-  const expires = isWritten ? new Date(data.expires as string | number) : data.expires
-  if (!(expires instanceof Date)) return { data, lifetimeMs: typeof maxAge === 'number' ? maxAge : null }
-  if (!Number.isNaN(expires.getTime())) {
-    return { data: { ...data, expires }, lifetimeMs: expires.getTime() - wallMs }
-  }
-  if (maxAge === Infinity) return { data: { ...data, expires: null }, lifetimeMs: Infinity }
-  if (!isChecked) throw new InvalidOptionError('cookie.expires', 'a valid date', data.expires)
-  return { data: { ...data, expires: null, originalMaxAge: null }, lifetimeMs: null }
 }
 
 /** By how many milliseconds an access extends the cookie's lifetime. */
