@@ -14,7 +14,9 @@ export const SWEEP_ROWS = 1_000
 const UNEXPIRED = '(s.expires_at > now()) IS TRUE'
 /** Whether the row `s` is a session. Rows that have expired stay until the next sweep. */
 const LIVE = `s.ended IS NULL AND ${UNEXPIRED}`
-const TTL = 'CASE WHEN isfinite(s.expires_at) THEN extract(epoch FROM s.expires_at - now()) * 1000 ELSE -1 END'
+const msUntil = (time: string): string =>
+  `CASE WHEN isfinite(${time}) THEN extract(epoch FROM ${time} - now()) * 1000 ELSE -1 END`
+const TTL = msUntil('s.expires_at')
 /** Until when a row says that its session has ended or moved. */
 const REMEMBERED = "now() + interval '30 s'"
 /** The sessions of a batch; see `StatementQueue.row`. */
@@ -102,7 +104,7 @@ export function statementsOf({ sessions, former }: Tables): Statements {
         WHERE (SELECT 1 FROM ${sessions} s WHERE s.id = w.id) IS NULL ORDER BY w.id ON CONFLICT DO NOTHING RETURNING id)
       SELECT id, ended FROM ended UNION ALL SELECT id, 'none' FROM noted`,
     // `expire` has no time zone. It was written in that of the connection.
-    readFormer: `SELECT sess::text FROM ${former} WHERE sid = $1 AND (expire >= now()) IS TRUE`,
+    readFormer: `SELECT sess::text, ${msUntil('expire')} FROM ${former} WHERE sid = $1 AND (expire >= now()) IS TRUE`,
     scan: `SELECT s.id, ${LIVE} FROM ${sessions} s WHERE s.id >= $1 AND s.id > $2 AND s.id < $3 ORDER BY s.id LIMIT $4`,
     sessionsOf: `SELECT s.id, ${TTL}, jsonb_build_array(${SUMMARY_FIELDS.map(field => `s.attributes->'${field}'`).join()})
       FROM ${sessions} s WHERE s.principal = $1 AND ${LIVE}`,
