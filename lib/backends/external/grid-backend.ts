@@ -75,8 +75,8 @@ export class GridBackend implements SessionBackend {
       writer: writerIn(channel.local.id),
       readFormer:
         readFormer &&
-        ((id, text) =>
-          readFormer(id, text, { ...sessions, codec, wallMs: clock.wall(), clusterMs: channel.clusterTime() })),
+        ((id, { text, ttlMs }) =>
+          readFormer(id, text, { ...sessions, codec, ttlMs, wallMs: clock.wall(), clusterMs: channel.clusterTime() })),
       // Otherwise writes wait until the grid responds.
       failsFast: sessions.onShortfall === 'throw',
       clusterMs: () => channel.clusterTime(),

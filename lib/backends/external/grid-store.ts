@@ -1,4 +1,3 @@
-import type { Buffer } from 'node:buffer'
 import { mapLimited } from '../../base/collections/map-limited.js'
 import type { Clock } from '../../base/runtime/runtime.js'
 import { pollUntil, sleep, TimeLimit } from '../../base/runtime/time-limit.js'
@@ -23,6 +22,7 @@ import { CONTINUED, endsLineage, WHY } from '../../sessions/session/session-inva
 import { readNumber } from '../../sessions/session/session-numbers.js'
 import { SIGN_ON } from '../../sessions/users/user-records.js'
 import type { ComingWrites } from './coming-writes.js'
+import type { FormerSession } from './former-session.js'
 import { GridReceipt } from './grid-receipt.js'
 import type { GridRecord, Sent } from './grid-record.js'
 import { GridWriter } from './grid-writer.js'
@@ -51,7 +51,7 @@ export interface GridStoreDeps {
   readonly clock: Clock
   open(deps: DatabaseDeps): SessionDatabase
   /** Only if sessions of another library are taken over. */
-  readonly readFormer: ((id: string, text: Buffer) => AttributeWrites | undefined) | undefined
+  readonly readFormer: ((id: string, former: FormerSession) => AttributeWrites | undefined) | undefined
   /** Names this member in the grid. */
   readonly writer: string
   /** Number of sessions in the cache, and bytes of writes that can wait for the grid. */
@@ -414,8 +414,8 @@ export class GridStore implements RecordStore {
       if (known !== undefined && this.#cache.get(known.key) !== known) return await this.#ask(id, isAccess)
       if (known !== undefined) return this.#renewed(known, reply, sent, isAccess)
       if (reply.kind !== 'none' || readFormer === undefined || !takesOver) return this.#found(id, reply, sent, isAccess)
-      const text = await database.readFormer(id)
-      const writes = text && this.#fitting(() => readFormer(id, text))
+      const former = await database.readFormer(id)
+      const writes = former && this.#fitting(() => readFormer(id, former))
       // Another member may have taken the session over between the two requests.
       return writes === undefined ? await this.#ask(id, isAccess, false) : this.#takeOver(id, writes)
     } catch {

@@ -1,9 +1,9 @@
-import type { Buffer } from 'node:buffer'
 import type { Clock } from '../../base/runtime/runtime.js'
 import type { WarningCode } from '../../base/warnings.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { AttributeWrites } from '../../replication/model/record-store.js'
 import type { Page, PrincipalCount, ScanQuery, SessionSummary } from '../../sessions/contract/session-index.js'
+import type { FormerSession } from './former-session.js'
 
 /** A session that exists. */
 export interface Found {
@@ -102,7 +102,7 @@ export interface SessionDatabase {
    */
   end(id: string, why: string, copies: CopiesWanted): Promise<Written>
   /** What another library has stored for this id. */
-  readFormer(id: string): Promise<Buffer | undefined>
+  readFormer(id: string): Promise<FormerSession | undefined>
   /** The id for a session that had the id `old`. Default: `random`. */
   nextId?(random: string, old: string): string
   scan(query: ScanQuery): Promise<Page<string>>

@@ -4,6 +4,7 @@ import type { Page, PrincipalCount, ScanQuery, SessionSummary } from '../../sess
 import { ENDS_AT } from '../../sessions/session/session.js'
 import { readNumber } from '../../sessions/session/session-numbers.js'
 import { distinct } from '../../sessions/users/session-summaries.js'
+import type { FormerSession } from '../external/former-session.js'
 import {
   type DatabaseDeps,
   type Found,
@@ -112,10 +113,10 @@ export class PostgresDatabase implements SessionDatabase {
     })
   }
 
-  async readFormer(id: string): Promise<Buffer | undefined> {
+  async readFormer(id: string): Promise<FormerSession | undefined> {
     const { reads, statements, hasFormer } = this.#link
-    const [[text] = []] = hasFormer ? await reads.query(statements.readFormer, [stored(id)]) : []
-    return typeof text === 'string' ? Buffer.from(text) : undefined
+    const [[text, ttl] = []] = hasFormer ? await reads.query(statements.readFormer, [stored(id)]) : []
+    return typeof text === 'string' ? { text: Buffer.from(text), ttlMs: Number(ttl) } : undefined
   }
 
   async scan({ idPrefix, cursor = '', limit }: ScanQuery): Promise<Page<string>> {

@@ -4,6 +4,7 @@ import type { AttributeWrites } from '../../replication/model/record-store.js'
 import type { Page, PrincipalCount, ScanQuery, SessionSummary } from '../../sessions/contract/session-index.js'
 import { PRINCIPAL } from '../../sessions/session/principal.js'
 import { ENDS_AT } from '../../sessions/session/session.js'
+import type { FormerSession } from '../external/former-session.js'
 import type {
   CopiesWanted,
   DatabaseDeps,
@@ -105,9 +106,12 @@ export class RedisDatabase implements SessionDatabase {
     return [reply, counted]
   }
 
-  async readFormer(id: string): Promise<Buffer | undefined> {
-    const texts = await Promise.all(this.#formerKeys(id).map(key => this.#link.send(['GET', key])))
-    return texts.find(text => text !== null) as Buffer | undefined
+  async readFormer(id: string): Promise<FormerSession | undefined> {
+    for (const key of this.#formerKeys(id)) {
+      const [ttl, text] = await Promise.all([this.#link.send(['PTTL', key]), this.#link.send(['GET', key])])
+      if (text !== null) return { text: text as Buffer, ttlMs: Number(ttl) }
+    }
+    return undefined
   }
 
   nextId(random: string, old: string): string {
