@@ -70,6 +70,7 @@ export const WARNINGS = {
   TRIBELINE_SECRET: {},
   TRIBELINE_SESSION_LIMIT: { afterQuietMs: 3_600_000 },
   TRIBELINE_SESSION_NOT_STORED: { subjects: 10, everyMs: 60_000, isPerProcess: true },
+  TRIBELINE_SIGN_ON: { subjects: 1, isPerProcess: true },
   TRIBELINE_SIGNALS: {},
   TRIBELINE_STANDALONE: { subjects: 1, isPerProcess: true },
   /** For each reason. */

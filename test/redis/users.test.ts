@@ -1,5 +1,6 @@
 import test from 'ava'
 import type { Cluster, Session, SessionEndedError } from '../../lib/index.js'
+import { signOnWithoutGroup } from '../conformance/separate-servers.js'
 import { until } from '../helpers/loopback-cluster.js'
 import { gridGroup } from './grid-group.js'
 
@@ -78,4 +79,8 @@ test.serial('a logout ends all sessions of the sign-on, also those that no membe
   await a.users.logout(shop)
   await until(() => b.users.signedOn(id) === undefined)
   for (const cluster of [a, b]) await untilGone(cluster, forum)
+})
+
+test.serial('a sign-on does not undo a logout on a server outside of the group', async t => {
+  await signOnWithoutGroup(t, (await gridGroup(t)).member)
 })

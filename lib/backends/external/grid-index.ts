@@ -9,6 +9,7 @@ import type {
   SessionIndex,
   SessionSummary,
   SparedSession,
+  StoredSignOns,
 } from '../../sessions/contract/session-index.js'
 import { isSpared, NO_RESPONSE, principalsPage } from '../../sessions/contract/session-index.js'
 import { whyOf } from '../../sessions/session/session-invalidation.js'
@@ -17,6 +18,13 @@ import type { GridStore } from './grid-store.js'
 
 /** Finds and ends sessions in the grid. */
 export class GridIndex implements SessionIndex {
+  readonly signOns: StoredSignOns = {
+    hasSession: async (principal, key) =>
+      (await this.#store.sessionsOf(principal)).some(({ signOn }) => signOn === key),
+    // If the grid does not respond, the sessions end when a member that knows of the end accesses them.
+    endSessions: (principal, key, why) =>
+      void this.#end(principal, why, ({ signOn }) => signOn === key).catch(() => {}),
+  }
   readonly #store: GridStore
   readonly #copies: number
 
@@ -66,9 +74,7 @@ export class GridIndex implements SessionIndex {
   signOnEnded(change: RecordChange): void {
     const subject = change.cause === 'local' ? change.before?.get(SUBJECT) : undefined
     if (subject === undefined) return
-    const why = whyOf(change) === 'forced' ? 'forced' : 'signOff'
-    // If the grid does not respond, the sessions end when a member accesses them.
-    this.#end(decodeText(subject), why, ({ signOn }) => signOn === change.key).catch(() => {})
+    this.signOns.endSessions(decodeText(subject), change.key, whyOf(change) === 'forced' ? 'forced' : 'signOff')
   }
 
   /** Resolves to how many servers have confirmed the end of each selected session, and to the sign-ons of these. */

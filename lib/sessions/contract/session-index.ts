@@ -76,6 +76,15 @@ export interface SessionIndex {
   /** Ends all sessions of a principal. `send.settled` gets the receipt, as for any other write. The caller ends what is returned. */
   // biome-ignore lint/suspicious/noConfusingVoidType: an index that misses nothing returns nothing.
   revoke(principal: string, except: SparedSession | undefined, send: WriteOptions): Promise<MissedLogins> | void
+  /** Only for a database. */
+  readonly signOns?: StoredSignOns
+}
+
+/** The sessions of sign-ons in a database. Servers outside of this group may share it, and they do not share their sign-ons. */
+export interface StoredSignOns {
+  /** Whether the sign-on still has a session. Rejects if the database does not respond. */
+  hasSession(principal: string, signOn: RecordKey): Promise<boolean>
+  endSessions(principal: string, signOn: RecordKey, why: string): void
 }
 
 /** Logins on other members that may not have reached this one before a revocation. */

@@ -35,7 +35,7 @@ export interface Enforcement {
   /** Call it if a session of this sign-on is new. */
   linked(signOn: RecordKey, cause: SessionCause): void
   /** Call it if a session has left this sign-on: it has ended, or belongs to another sign-on now. */
-  unlinked(signOn: RecordKey, cause: SessionCause, why?: SessionWhy): void
+  unlinked(signOn: RecordKey, cause: SessionCause, why?: SessionWhy, principal?: string): void
   /** Call it if a sign-on is new or changed. */
   signOn(signOn: RecordKey): void
   /** Call it if a sign-on has ended. */

@@ -88,7 +88,7 @@ export function distributedLogins(deps: StrategyDeps, backend: UsersBackend, def
   checkDistributedPolicy(defaults, 'users.')
   const { records, store } = deps
   const { index, topology, onMember } = backend
-  const enforcement = new OwnerEnforcement(deps, topology)
+  const enforcement = new OwnerEnforcement({ ...deps, storedSignOns: index.signOns }, topology)
   const writer = new LoginWriter({ ...deps, enforcement, signOnsExpire: true })
   const limits = new LoginLimits({ ...deps, index, topology, onMember, logins: writer })
   return {

@@ -67,7 +67,7 @@ export class LoginWriter {
     const { clock, records, enforcement, sessions, store } = this.#deps
     const note = encodeLogin({ atMs: clock.wall(), policy })
     const before = loginAttributes(session)
-    const { id, key } = session
+    const { id, key, principal: formerPrincipal } = session
     const link = signOnOf(session)
     const isSame = link !== undefined && records.signOns.text(link) === principal
     const isAgain = key !== undefined && keepId !== true && session.principal === principal
@@ -95,7 +95,7 @@ export class LoginWriter {
     })
     if (isAgain) sessions.lineages?.loggedInAgain(id, session.id)
     if (isSame) store.write(link, new Map([[LOGIN, note]]))
-    else if (link !== undefined) enforcement.unlinked(link, 'local', 'logout')
+    else if (link !== undefined) enforcement.unlinked(link, 'local', 'logout', formerPrincipal)
     enforcement.flush()
     return receipt
   }

@@ -1,6 +1,7 @@
 import type { RecordKey } from '../../replication/model/record-key.js'
 import { MAX_INACTIVE, type RecordStore, type ReplicatedStore } from '../../replication/model/record-store.js'
 import { isPartitioned } from '../contract/partition-mark.js'
+import type { StoredSignOns } from '../contract/session-index.js'
 import type { Topology } from '../contract/topology.js'
 import { idIn } from '../session/session.js'
 import { invalidationWrites, type SessionWhy, type ToldWhy } from '../session/session-invalidation.js'
@@ -23,6 +24,7 @@ type Kind = 'principal' | 'signOn' | 'signOff' | 'interval' | 'lasting'
 
 interface OwnerEnforcementDeps extends EnforcementDeps {
   readonly sessions: Pick<SessionManager, 'peek'>
+  readonly storedSignOns?: StoredSignOns | undefined
 }
 
 /**
@@ -40,15 +42,17 @@ export class OwnerEnforcement implements Enforcement {
   readonly #records: UserRecords
   readonly #topology: Pick<Topology, 'ownership'>
   readonly #sessions: Pick<SessionManager, 'peek'>
+  readonly #storedSignOns: StoredSignOns | undefined
   readonly #tasks: TaskList
   /** Why sign-ons ended, until their sessions have ended as well. */
   readonly #reasons = new Map<RecordKey, ToldWhy>()
 
   constructor(
-    { store, clock, random, records, sessions }: OwnerEnforcementDeps,
+    { store, clock, random, records, sessions, storedSignOns }: OwnerEnforcementDeps,
     topology: Pick<Topology, 'ownership'>,
   ) {
     this.#sessions = sessions
+    this.#storedSignOns = storedSignOns
     this.#store = store
     this.#records = records
     this.#topology = topology
@@ -63,10 +67,13 @@ export class OwnerEnforcement implements Enforcement {
     if (!this.#store.has(signOn)) this.#later('signOn', signOn, ARRIVAL_LEAST_MS, ARRIVAL_MAX_MS)
   }
 
-  unlinked(signOn: RecordKey, cause: SessionCause, why?: SessionWhy): void {
-    if (why === undefined || why === 'expired' || why === 'unknown' || !this.#store.has(signOn)) return
-    if (cause === 'local') this.#end(signOn, 'signOff')
-    else this.#later('signOff', signOn)
+  unlinked(signOn: RecordKey, cause: SessionCause, why?: SessionWhy, principal?: string): void {
+    if (why === undefined || why === 'expired' || why === 'unknown') return
+    if (this.#store.has(signOn))
+      return cause === 'local' ? this.#end(signOn, 'signOff') : this.#later('signOff', signOn)
+    // A server that this one cannot reach may have the sign-on. Without a session, it logs nobody in there.
+    if (cause === 'local' && why !== 'signOff' && principal !== undefined && !isGone(this.#store, signOn))
+      this.#storedSignOns?.endSessions(principal, signOn, 'signOff')
   }
 
   signOn(signOn: RecordKey): void {

@@ -257,6 +257,22 @@ export class Users {
     return key === undefined ? undefined : this.#records.signOns.text(key)
   }
 
+  /** Whether a database has the sessions, so that {@link confirmSignOn} must precede {@link join}. For the HTTP layer. */
+  get confirmsSignOns(): boolean {
+    return this.#index.signOns !== undefined
+  }
+
+  /**
+   * Whether a sign-on stands, also by the sessions in the database. A server outside of this group may have logged its user out.
+   * Rejects if the database does not respond.
+   */
+  async confirmSignOn(signOnId: string): Promise<boolean> {
+    const key = this.#standing(signOnId)
+    const principal = key === undefined ? undefined : this.#records.signOns.text(key)
+    if (key === undefined || principal === undefined) return false
+    return (await this.#index.signOns?.hasSession(principal, key)) ?? true
+  }
+
   /** Returns the id for the client's sign-on cookie. It is a secret. Undefined if the session belongs to no sign-on. */
   signOnOf(session: Session): string | undefined {
     const link = signOnOf(session)
@@ -402,7 +418,7 @@ export class Users {
       const wasSignOn = records.signOns.text(key) !== undefined
       records.forget(key)
       const why = whyOf(change)
-      if (signOnBefore !== undefined) this.#enforcement.unlinked(signOnBefore, cause, why)
+      if (signOnBefore !== undefined) this.#enforcement.unlinked(signOnBefore, cause, why, principal)
       if (wasSignOn) this.#enforcement.signedOff(key, cause, why)
       if (principal !== undefined) this.#emitEnded(principal, why, change)
       return

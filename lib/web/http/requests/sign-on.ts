@@ -1,4 +1,5 @@
 import { InvalidOptionError } from '../../../base/errors.js'
+import { warn } from '../../../base/warnings.js'
 import { hidePrincipal, type Session } from '../../../sessions/session/session.js'
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
 import { CATCH_UP_MS } from '../../../sessions/session/write-token.js'
@@ -9,6 +10,10 @@ import type { HostUsers } from './session-host.js'
 import type { SessionOptions } from './session-options.js'
 import type { Reauthenticate, SignOnOptions } from './sign-on-options.js'
 
+const UNKNOWN_SERVER =
+  'A sign-on is refused, because the server that began it has stopped or is not in this group. Its user must log in again. ' +
+  'If your servers cannot reach each other, use sticky sessions or remove the option signOn'
+
 /** The sign-ons of one application, as its option `signOn` says. Holds everything that is the same for all requests. */
 export class SignOnGate {
   readonly users: HostUsers
@@ -17,6 +22,8 @@ export class SignOnGate {
   readonly reauthenticate: Reauthenticate | undefined
   /** Whether `reauthenticate` is called for every request, and not only when a session joins the sign-on. */
   readonly asksAlways: boolean
+  /** Whether a session joins a sign-on only after `reauthenticate` or a database has agreed. */
+  readonly needsApproval: boolean
   /** Milliseconds that a request waits for a sign-on that has not arrived yet. */
   readonly catchUpMs: number
   readonly #prefix: string
@@ -45,6 +52,7 @@ export class SignOnGate {
     this.sessions = cluster.sessions
     this.reauthenticate = reauthenticate
     this.asksAlways = asksAlways
+    this.needsApproval = asks || cluster.users.confirmsSignOns === true
     this.catchUpMs = catchUpMs
     const secrets = secretsOf(options.secret ?? secret, cluster.cookieSecrets)
     this.cookie = new SessionCookie(name, secrets, cookieOptions(options, cookie))
@@ -87,7 +95,7 @@ export class SignOnVisit {
   #isRead = false
   /** Whether the client may need another cookie now. */
   #hasChanged = false
-  /** The principal for which `reauthenticate` returned true. */
+  /** The principal that {@link approve} has accepted. */
   #approved: string | undefined
   #isLate = false
 
@@ -113,10 +121,10 @@ export class SignOnVisit {
     return this.#isLate
   }
 
-  /** Whether {@link approve} may call the application. */
+  /** Whether {@link approve} may call the application or the database. */
   get mayAsk(): boolean {
-    const { reauthenticate, asksAlways } = this.#gate
-    return reauthenticate !== undefined && (this.sent !== undefined || (asksAlways && this.#header !== undefined))
+    const { needsApproval, asksAlways } = this.#gate
+    return needsApproval && (this.sent !== undefined || (asksAlways && this.#header !== undefined))
   }
 
   /** Whether it may do so also for a session that joins no sign-on. */
@@ -131,16 +139,30 @@ export class SignOnVisit {
   async approve(find: () => Session | undefined): Promise<void> {
     const { reauthenticate, asksAlways } = this.#gate
     const own = find()?.principal
-    if (reauthenticate === undefined || (own !== undefined && !asksAlways)) return
-    const principal = own ?? this.#signedOn()
-    if (principal !== undefined && (await reauthenticate(principal)) === true) this.#approved = principal
+    if (own !== undefined && !asksAlways) return
+    const principal = own ?? (await this.#confirmed())
+    if (principal === undefined) return
+    if (reauthenticate === undefined || (await reauthenticate(principal)) === true) this.#approved = principal
+  }
+
+  /** The principal of the client's sign-on, if the database agrees. Without its response, the request is stale. */
+  async #confirmed(): Promise<string | undefined> {
+    if (this.sent === undefined) return undefined
+    if (this.#isOutside(this.sent)) warn('TRIBELINE_SIGN_ON', UNKNOWN_SERVER)
+    try {
+      return (await this.#gate.users.confirmSignOn?.(this.sent.id)) === false ? undefined : this.#signedOn()
+    } catch {
+      this.#isLate = true
+      return undefined
+    }
   }
 
   /** Logs a session in as the principal of the client's sign-on, if it has no principal yet. */
   join(session: Session): void {
     if (session.principal !== undefined || session.isReadOnly || this.sent === undefined) return
-    const { reauthenticate, users } = this.#gate
-    if (reauthenticate !== undefined && (this.#approved === undefined || this.#signedOn() !== this.#approved)) return
+    const { needsApproval, users } = this.#gate
+    const principal = this.#signedOn()
+    if (needsApproval && principal !== undefined && principal !== this.#approved) return
     if (users.join(session, this.sent.id) === undefined) this.#hasChanged = true
   }
 
@@ -168,7 +190,15 @@ export class SignOnVisit {
     const id = session.isValid ? users.signOnOf(session) : undefined
     if (id !== undefined)
       return id === this.sent?.id && isCurrent ? [] : [this.#gate.issue(id, session, client.isSecure)]
-    return this.sent === undefined || !this.#isOver(this.sent) ? [] : [cookie.clear(client.isSecure)]
+    const { sent } = this
+    const hasEnded = sent !== undefined && (this.#isOver(sent) || (session.isInvalidated && this.#isOutside(sent)))
+    return hasEnded ? [cookie.clear(client.isSecure)] : []
+  }
+
+  /** Whether the sign-on is of a server that shares only the database with this one. */
+  #isOutside({ token }: SentSignOn): boolean {
+    const { users, sessions } = this.#gate
+    return users.confirmsSignOns === true && sessions.whereabouts(token) === 'missing'
   }
 
   /** Whether the sign-on has ended. If it is only unknown here, it may still exist at another member. */
