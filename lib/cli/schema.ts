@@ -3,7 +3,7 @@ import { explained } from './cluster-flags.js'
 import { type Call, type Command, ExitCode, type Values } from './command.js'
 
 const FLAGS = {
-  schema: { value: 'NAME', about: 'The option schema of postgresHome. Default: public', sets: 'schema' },
+  schema: { value: 'NAME', about: 'The option schema of postgresHome. Default: follows search_path', sets: 'schema' },
   table: { value: 'NAME', about: 'The option table of postgresHome. Default: tribeline_sessions', sets: 'table' },
 } as const
 

@@ -78,5 +78,5 @@ export function postgresHome(options: PostgresHomeOptions): SessionHome {
 export function connectPgSimpleLayout(options?: ConnectPgSimpleOptions): FormerTable {
   const rules = { schemaName: nameRule('', 63), tableName: nameRule('session', 63) }
   const { schemaName, tableName } = resolve<Required<ConnectPgSimpleOptions>>(rules, options)
-  return { sqlName: schemaName === '' ? quoted(tableName) : quoted(schemaName, tableName) }
+  return { sqlName: quoted(schemaName, tableName) }
 }

@@ -1,18 +1,15 @@
 import { type OptionRule, type RulesOf, resolve, text } from '../../base/options.js'
-import { GridRefusedError } from '../external/session-database.js'
-import { LostError, type Query, SetUpError } from './postgres-errors.js'
 
 /** Later formats only add to the schema, so a member also works with a higher number. */
-const FORMAT = 1
-const COMMENT = 'tribeline sessions, format '
-const TRIGGERS = 3
-const RIGHTS = ['SELECT', 'INSERT', 'UPDATE', 'DELETE']
+const FORMAT = 2
+/** How the comment of the table begins. */
+export const COMMENT = 'tribeline sessions, format '
 
 /** Where the sessions are in the database. */
 export interface TableOptions {
-  /** Default: `public`. */
+  /** Default: the schema of `search_path` that has the table, or `public` if that has it, or else the first of the path. */
   readonly schema?: string
-  /** The table of the sessions. The names of a second table and of a function begin with it. Default: `tribeline_sessions`. */
+  /** The table of the sessions. The names of a second table and of two functions begin with it. Default: `tribeline_sessions`. */
   readonly table?: string
 }
 
@@ -32,13 +29,16 @@ export function nameRule(fallback: string, lengthMax: number): OptionRule<string
 
 /** PostgreSQL cuts names after 63 bytes, and ours get endings. */
 export const TABLE_RULES: RulesOf<Required<TableOptions>> = {
-  schema: nameRule('public', 63),
+  schema: nameRule('', 63),
   table: nameRule('tribeline_sessions', 48),
 }
 
-/** Names that {@link nameRule} has accepted, as SQL writes them. */
+/** A name with its schema, as SQL writes it. An empty schema is left to `search_path`. */
 export function quoted(...names: string[]): string {
-  return names.map(name => `"${name}"`).join('.')
+  return names
+    .filter(Boolean)
+    .map(name => `"${name.replaceAll('"', '""')}"`)
+    .join('.')
 }
 
 /** The tables for checked options. */
@@ -46,29 +46,70 @@ export function tablesOf({ schema, table }: Required<TableOptions>): Tables {
   return { schema, table, sessions: quoted(schema, table), changes: quoted(schema, `${table}_changes`) }
 }
 
+/** SQL for the schema if no option names it. Earlier releases created the table in `public`, whatever the path. */
+export function defaultSchemaOf(table: string): string {
+  return `coalesce((
+  SELECT nspname FROM unnest(current_schemas(false) || 'public'::name) WITH ORDINALITY path (nspname, place)
+    JOIN pg_namespace n USING (nspname) JOIN pg_class ON relnamespace = n.oid
+  WHERE relname = '${table}' ORDER BY place LIMIT 1
+), current_schema())`
+}
+
 /** A version is the time in microseconds. So it does not come again after a failover, or if an id is used again. */
-const NOW_AS_VERSION = '(extract(epoch FROM clock_timestamp()) * 1000000)::bigint'
+export const NOW_AS_VERSION = '(extract(epoch FROM clock_timestamp()) * 1000000)::bigint'
 
 /**
- * The SQL that creates the tables, for a migration tool. It can run again, and then restores what is missing. The command
- * `tribeline schema` prints it.
+ * The SQL that creates the tables, for a migration tool. It can run again, and then restores what is missing and upgrades the
+ * format. The command `tribeline schema` prints it.
  *
  * @throws {InvalidOptionError} for an unknown name or a value that is not allowed
  */
 export function postgresSchema(options?: TableOptions): string {
+  const { schema, table } = resolve(TABLE_RULES, options)
+  if (schema !== '') return schemaSql(quoted(schema), table)
+  return `-- The schema is the one that has the table already, or else the first of search_path.
+DO $do$ BEGIN EXECUTE format($sql$
+${tablesSql('%1$I', table)}$sql$, ${defaultSchemaOf(table)});
+END $do$;
+`
+}
+
+/** As {@link postgresSchema}, for a quoted schema. `IF NOT EXISTS` would need the right to create schemas, also if this one exists. */
+export function schemaSql(schema: string, table: string): string {
+  return `DO $do$ BEGIN
+  IF to_regnamespace($name$${schema}$name$) IS NULL THEN CREATE SCHEMA ${schema}; END IF;
+END $do$;
+${tablesSql(schema, table)}`
+}
+
+function tablesSql(schema: string, table: string): string {
+  const named = (ending: string): string => `${schema}."${table}${ending}"`
+  const [sessions, changes] = [named(''), named('_changes')]
+  const [log, setPrincipal] = [`${named('_log')}()`, `${named('_set_principal')}()`]
   // With `toast_tuple_target`, a session of 4 KB is not compressed. That halves the time of an update.
-  const { schema, table, sessions, changes } = tablesOf(resolve(TABLE_RULES, options))
-  const log = `${quoted(schema, `${table}_log`)}()`
   return `CREATE TABLE IF NOT EXISTS ${sessions} (
   id text COLLATE "C" PRIMARY KEY,
   attributes jsonb NOT NULL DEFAULT '{}',
-  principal text COLLATE "C" GENERATED ALWAYS AS (attributes->>'~principal') STORED,
+  principal text COLLATE "C",
   version bigint NOT NULL DEFAULT ${NOW_AS_VERSION},
   writers text NOT NULL DEFAULT '',
   expires_at timestamptz NOT NULL,
   ended text,
   moved_to text
 ) WITH (fillfactor = 70, toast_tuple_target = 8160);
+-- Format 1 generated this column. PostgreSQL 18 refuses writes to such a table if it is published with REPLICA IDENTITY FULL.
+ALTER TABLE ${sessions} ALTER principal DROP EXPRESSION IF EXISTS;
+CREATE OR REPLACE FUNCTION ${setPrincipal} RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+  NEW.principal := NEW.attributes->>'~principal';
+  RETURN NEW;
+END
+$$;
+DROP TRIGGER IF EXISTS principal ON ${sessions};
+CREATE TRIGGER principal BEFORE INSERT OR UPDATE ON ${sessions} FOR EACH ROW
+  WHEN (NEW.principal IS DISTINCT FROM NEW.attributes->>'~principal') EXECUTE FUNCTION ${setPrincipal};
+ALTER TABLE ${sessions} ENABLE ALWAYS TRIGGER principal;
+UPDATE ${sessions} SET principal = attributes->>'~principal' WHERE principal IS NULL AND attributes->>'~principal' IS NOT NULL;
 CREATE INDEX IF NOT EXISTS "${table}_expires_at" ON ${sessions} (expires_at);
 CREATE INDEX IF NOT EXISTS "${table}_principal" ON ${sessions} (principal) WHERE principal IS NOT NULL;
 COMMENT ON TABLE ${sessions} IS '${COMMENT}${FORMAT}';
@@ -102,54 +143,4 @@ CREATE TRIGGER deleted AFTER DELETE ON ${sessions} FOR EACH ROW
 DROP TRIGGER IF EXISTS truncated ON ${sessions};
 CREATE TRIGGER truncated AFTER TRUNCATE ON ${sessions} EXECUTE FUNCTION ${log};
 `
-}
-
-/** It reads only the catalog, so it waits for no lock on our tables. */
-const CHECK = `SELECT current_setting('server_version_num'), current_setting('server_encoding'), current_user,
-  to_regnamespace($1) IS NOT NULL, s IS NOT NULL, c IS NOT NULL, to_regclass($4) IS NOT NULL, obj_description(s, 'pg_class'),
-  (SELECT count(*) FROM pg_trigger WHERE tgrelid = s AND tgname IN ('changed', 'deleted', 'truncated') AND tgenabled IN ('O', 'A')),
-  (SELECT bool_and(has_table_privilege(t, r)) FROM unnest(ARRAY[s, c]) t, unnest($5::text[]) r),
-  has_table_privilege(to_regclass($4), 'SELECT') AND has_table_privilege(to_regclass($4), 'DELETE')
-FROM to_regclass($2) s, to_regclass($3) c`
-
-/**
- * Creates the tables if they are missing, and checks them. Resolves to whether the table `former` exists.
- *
- * @throws {SetUpError} with the remedy, if the database cannot store sessions as it is
- */
-export async function prepareTables(query: Query, tables: Tables, failure?: Error): Promise<boolean> {
-  const { schema, table, sessions, changes, former } = tables
-  const [row = []] = await query(CHECK, [quoted(schema), sessions, changes, former, RIGHTS])
-  const [version, encoding, role, hasSchema, hasSessions, hasChanges, hasFormer, comment, triggers, may, mayTake] = row
-  const flags = Object.entries({ schema, table }).filter(
-    ([name, value]) => TABLE_RULES[name as 'table'].fallback !== value,
-  )
-  const command = `"${['npx --no tribeline schema', ...flags.map(([name, value]) => `--${name} ${value}`)].join(' ')}"`
-  if (Number(version) < 130_000) throw new SetUpError(`its version is ${version}. Use PostgreSQL 13 or later`)
-  if (encoding !== 'UTF8' && encoding !== 'SQL_ASCII')
-    throw new SetUpError(`the encoding of the database is ${encoding}. Use a database with the encoding UTF8`)
-  if (hasSessions === 'f') {
-    if (failure !== undefined) {
-      const remedy = `Run the SQL that ${command} prints, as a role that may create tables`
-      throw new SetUpError(`${sessions} is missing and cannot be created: ${failure.message}. ${remedy}`)
-    }
-    // If members start together, one creates the tables. The others wait for it, fail, and then find them.
-    const sql = (hasSchema === 'f' ? `CREATE SCHEMA ${quoted(schema)};` : '') + postgresSchema({ schema, table })
-    const result = await query(sql).catch((error: Error) =>
-      error instanceof LostError ? Promise.reject(error) : error,
-    )
-    return await prepareTables(query, tables, result instanceof Error ? result : new GridRefusedError('it has gone'))
-  }
-  if (!comment?.startsWith(COMMENT)) {
-    const remedy = `Choose another name with the option table, or compare it with the SQL that ${command} prints`
-    throw new SetUpError(`${sessions} lacks the comment "${COMMENT}${FORMAT}", so it may not be ours. ${remedy}`)
-  }
-  if (hasChanges === 'f' || Number(triggers) !== TRIGGERS) {
-    const what = hasChanges === 'f' ? `${changes} is missing` : `a trigger of ${sessions} is missing or disabled`
-    throw new SetUpError(`${what}, so logouts would not reach all servers. Run the SQL that ${command} prints`)
-  }
-  if (may !== 't')
-    throw new SetUpError(`rights are missing. Run: GRANT ${RIGHTS.join(', ')} ON ${sessions}, ${changes} TO "${role}"`)
-  if (mayTake === 'f') throw new SetUpError(`rights are missing. Run: GRANT SELECT, DELETE ON ${former} TO "${role}"`)
-  return hasFormer === 't'
 }

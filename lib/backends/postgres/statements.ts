@@ -1,6 +1,6 @@
 import { WRITERS_MAX } from '../external/grid-record.js'
 import { SUMMARY_FIELDS } from '../external/stored-session.js'
-import type { Tables } from './schema.js'
+import { NOW_AS_VERSION, type Tables } from './schema.js'
 
 /** The length of one writer's entry in the column `writers`: 16 digits, a colon, 13 digits and a space. */
 const WRITER_LENGTH = 31
@@ -68,12 +68,13 @@ export function statementsOf({ sessions, former }: Tables): Statements {
     LATERAL (SELECT ${columns} FROM ${sessions} s WHERE s.id = w.id AND ${condition} FOR UPDATE SKIP LOCKED) l
     WHERE s.id = w.id AND s.id = ANY($2)`
   const isNew = `w.seq > coalesce(substring(s.writers FROM w.writer || ':(\\d+)')::bigint, 0)`
-  // If `expires_at` stays, no index changes, and the update is much cheaper.
-  const update = (id: string): string => `UPDATE ${sessions} s SET ${id}
+  // If `expires_at` stays, no index changes, and the update is much cheaper. The version also rises during a restore, without triggers.
+  const update = (id = '', condition = ''): string => `UPDATE ${sessions} s SET ${id}
+      version = greatest(s.version + 1, ${NOW_AS_VERSION}),
       attributes = jsonb_strip_nulls(s.attributes || w.patch),
       writers = left(${OWN_ENTRY} || regexp_replace(s.writers, w.writer || ':\\d+ ', ''), ${WRITERS_MAX * WRITER_LENGTH}),
       expires_at = CASE WHEN s.expires_at BETWEEN l.due - l.slack AND l.due + '1 s' THEN s.expires_at ELSE l.due END
-    FROM ${locked(`s.version, ${lifetime(mergedField)}`, `${LIVE} AND ${isNew}`)}
+    FROM ${locked(`s.version, ${lifetime(mergedField)}`, `${LIVE} AND ${isNew}`)} ${condition}
     RETURNING w.id, s.version, ${TTL}, s.writers, CASE WHEN l.version IS DISTINCT FROM w.known THEN s.attributes END`
   const create = (condition: string): string => `INSERT INTO ${sessions} AS s (id, attributes, writers, expires_at)
     SELECT w.id, jsonb_strip_nulls(w.patch), ${OWN_ENTRY}, l.due
@@ -83,6 +84,11 @@ export function statementsOf({ sessions, former }: Tables): Statements {
     RETURNING s.id, s.version, ${TTL}, s.writers, NULL`
   // Otherwise the session would be taken over again after its logout.
   const deleteFormer = `former AS (DELETE FROM ${former} WHERE sid = ANY($2::text[]) RETURNING sid)`
+  const endAs = (why: string): string =>
+    `UPDATE ${sessions} s SET attributes = '{}', ended = ${why}, moved_to = NULL, expires_at = ${REMEMBERED}`
+  const endOfNewId = `(SELECT s.ended FROM ${sessions} s WHERE s.id = w.more AND s.moved_to IS NULL AND ${UNEXPIRED})`
+  // The count makes the deletion run before the update.
+  const isNewIdFree = `AND ${endOfNewId} IS NULL AND (SELECT count(*) FROM freed) >= 0`
   return {
     read: `SELECT s.id, s.version, ${TTL}, s.writers, CASE WHEN s.version IS DISTINCT FROM w.known THEN s.attributes END,
         s.ended, s.moved_to
@@ -92,16 +98,21 @@ export function statementsOf({ sessions, former }: Tables): Statements {
       former === undefined
         ? create('')
         : `WITH ${deleteFormer} ${create('AND w.id IN (SELECT sid::text COLLATE "C" FROM former)')}`,
-    update: update(''),
-    rename: `WITH renamed (id, version, ttl, writers, attributes, new_id) AS (${update('id = w.more,')}, s.id),
+    update: update(),
+    // The new id can have a row. `freed`: a failed login is rolled back to its old id. `overtaken`: a logout came first, and counts.
+    rename: `WITH freed AS (DELETE FROM ${sessions} WHERE id = ANY(ARRAY(SELECT w.more FROM ${INPUT}))
+        AND (moved_to = ANY($2) OR expires_at <= now()) IS TRUE RETURNING 1),
+      overtaken AS (${endAs(endOfNewId)} FROM ${locked('1', LIVE)} AND ${endOfNewId} IS NOT NULL),
+      renamed (id, version, ttl, writers, attributes, new_id) AS (${update('id = w.more,', isNewIdFree)}, s.id),
       noted AS (INSERT INTO ${sessions} (id, ended, moved_to, expires_at) SELECT id, 'moved', new_id, ${REMEMBERED} FROM renamed)
       SELECT id, version, ttl, writers, attributes FROM renamed`,
     renew: `UPDATE ${sessions} s SET expires_at = l.due FROM ${locked(lifetime(storedField), LIVE)} AND l.due > s.expires_at`,
+    // `ON CONFLICT (id)` fails until a restore has added the primary key, which a second row for an id would prevent.
     end: `WITH ${former === undefined ? '' : `${deleteFormer},`}
-      ended AS (UPDATE ${sessions} s SET attributes = '{}', ended = w.more, moved_to = NULL, expires_at = ${REMEMBERED}
+      ended AS (${endAs('w.more')}
         FROM ${locked('s.ended', '(s.ended IS NULL OR s.expires_at <= now())')} RETURNING s.id, l.ended),
       noted AS (INSERT INTO ${sessions} (id, ended, expires_at) SELECT w.id, w.more, ${REMEMBERED} FROM ${INPUT}
-        WHERE (SELECT 1 FROM ${sessions} s WHERE s.id = w.id) IS NULL ORDER BY w.id ON CONFLICT DO NOTHING RETURNING id)
+        WHERE (SELECT 1 FROM ${sessions} s WHERE s.id = w.id) IS NULL ORDER BY w.id ON CONFLICT (id) DO NOTHING RETURNING id)
       SELECT id, ended FROM ended UNION ALL SELECT id, 'none' FROM noted`,
     // `expire` has no time zone. It was written in that of the connection.
     readFormer: `SELECT sess::text, ${msUntil('expire')} FROM ${former} WHERE sid = $1 AND (expire >= now()) IS TRUE`,
