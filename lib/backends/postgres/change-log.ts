@@ -29,12 +29,13 @@ interface Seen {
  * and does not pass PgBouncer.
  *
  * PostgreSQL empties the table after a crash or a failover. An entry with the transaction 0 shows whether that has happened.
+ * A restore brings that entry back, but with another `xmin`.
  */
 export class ChangeLog {
   /** See `SessionDatabase.epoch`. */
   epoch = 0
   readonly #deps: DatabaseDeps
-  readonly #table: string
+  readonly #table: () => string
   readonly #reads: StatementQueue
   readonly #writes: StatementQueue
   #epochs = 0
@@ -42,7 +43,7 @@ export class ChangeLog {
   #running: { readonly done: Promise<void>; readonly startMs: number } | undefined
   #prunable: Seen | undefined
 
-  constructor(deps: DatabaseDeps, table: string, reads: StatementQueue, writes: StatementQueue) {
+  constructor(deps: DatabaseDeps, table: () => string, reads: StatementQueue, writes: StatementQueue) {
     this.#deps = deps
     this.#table = table
     this.#reads = reads
@@ -76,7 +77,7 @@ export class ChangeLog {
     this.#prunable = { snapshot, log, atMs }
     if (old?.log !== log) return
     // Entries with a transaction of the future come from the dump of another server.
-    const prune = `DELETE FROM ${this.#table} WHERE ctid = ANY(ARRAY(SELECT ctid FROM ${this.#table}
+    const prune = `DELETE FROM ${this.#table()} WHERE ctid = ANY(ARRAY(SELECT ctid FROM ${this.#table()}
       WHERE xid > '0' AND xid < $2 AND pg_visible_in_snapshot(xid, $1) OR xid >= pg_snapshot_xmax(${SNAPSHOT})
       LIMIT ${SWEEP_ROWS} FOR UPDATE SKIP LOCKED)) RETURNING 1`
     while ((await this.#writes.query(prune, [old.snapshot, old.snapshot.split(':')[1]])).length === SWEEP_ROWS);
@@ -92,10 +93,10 @@ export class ChangeLog {
   }
 
   async #poll(atMs: number, mayMark = true): Promise<void> {
-    const table = this.#table
+    const table = this.#table()
     const before = atMs - (this.#seen?.atMs ?? 0) < GAP_MS ? this.#seen : undefined
     const [, xmax = null, running = ''] = before?.snapshot.split(':') ?? []
-    const poll = `SELECT ${SNAPSHOT}, ${STARTED} || (SELECT min(id) FROM ${table} WHERE xid = '0'),
+    const poll = `SELECT ${SNAPSHOT}, ${STARTED} || (SELECT min(id || xmin) FROM ${table} WHERE xid = '0'),
       (SELECT json_agg(json_build_array(id, version)) FROM (SELECT id, version FROM ${table}
         WHERE xid >= $1 AND xid < pg_snapshot_xmax(${SNAPSHOT}) OR xid = ANY($2) LIMIT ${ENTRIES_MAX}) c)`
     const [row] = await this.#reads.query(poll, [xmax, `{${running}}`])

@@ -8,14 +8,14 @@ export type Query = (text: string, values?: readonly unknown[]) => Promise<reado
 
 /** The codes are those of SQLSTATE. The connection is lost, or the server starts or stops. */
 const AWAY = /^(08|57P0|53300)/
-/** The server has become a standby or read-only, or the tables have gone. A new connection finds out which. */
-const UNUSABLE = /^(25006|0A000|42P01|3F000)/
+/** The server has become a standby or read-only, or the tables have gone or changed. A new connection finds out which. */
+const UNUSABLE = /^(25006|0A000|42P01|42P10|3F000)/
 /** Another transaction was in the way, so the statement can be repeated. */
 const CONFLICT = /^40/
 /** One row is the cause. The text of such an error can quote the row. */
 const BAD_ROW = /^(22|23|54|P0)/
-/** The login was refused, the database does not exist, or PgBouncer does not know a setting. */
-const WRONG_SETTINGS = /^(28|3D|08P01 unsupported startup)/
+/** The login was refused, a right is missing, the database does not exist, or PgBouncer does not know a setting. */
+const WRONG_SETTINGS = /^(28|3D|42501|08P01 unsupported startup)/
 
 const REMEDIES: readonly (readonly [RegExp, string])[] = [
   [/^28|^3D|password/, 'Check the user, the password, the database and ssl in the settings of the pool'],

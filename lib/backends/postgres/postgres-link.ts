@@ -7,9 +7,10 @@ import type { DatabaseDeps } from '../external/session-database.js'
 import { ChangeLog } from './change-log.js'
 import { Connection, type PostgresPool, RESPONSE_MS } from './connection.js'
 import { type Query, SetUpError, SilenceError } from './postgres-errors.js'
-import { prepareTables, type Tables } from './schema.js'
+import type { Tables } from './schema.js'
 import { StatementQueue } from './statement-queue.js'
 import { type Statements, SWEEP_ROWS, statementsOf } from './statements.js'
+import { TableSetUp } from './table-set-up.js'
 
 /** How often a member checks its connections. So `status` shows an outage also if no request comes. */
 const PROBE_MS = 5_000
@@ -36,6 +37,7 @@ export class PostgresLink {
   hasFormer: boolean
   readonly #deps: DatabaseDeps
   readonly #settings: PostgresSettings
+  readonly #setUp: TableSetUp
   readonly #reader: Connection
   readonly #writer: Connection
   /** What was reported since the last connection. */
@@ -50,6 +52,7 @@ export class PostgresLink {
     const { pool, tables } = settings
     this.#deps = deps
     this.#settings = settings
+    this.#setUp = new TableSetUp(clock, tables)
     this.#recent = new RecentProblem(clock)
     this.statements = statementsOf(tables)
     this.hasFormer = tables.former !== undefined
@@ -69,7 +72,7 @@ export class PostgresLink {
     this.#writer = connect('writes', () => {})
     this.reads = new StatementQueue(clock, this.#reader, error => this.failed(error))
     this.writes = new StatementQueue(clock, this.#writer, error => this.failed(error))
-    this.log = new ChangeLog(deps, tables.changes, this.reads, this.writes)
+    this.log = new ChangeLog(deps, () => this.#setUp.tables.changes, this.reads, this.writes)
     this.ready = this.#start()
   }
 
@@ -115,15 +118,15 @@ export class PostgresLink {
   }
 
   async #prepare(query: Query): Promise<void> {
-    const { tables } = this.#settings
     await query(PROBE)
-    const hasFormer = await prepareTables(query, tables)
+    const hasFormer = await this.#setUp.prepare(query)
+    const { tables } = this.#setUp
+    this.statements = statementsOf(hasFormer ? tables : { ...tables, former: undefined })
     if (hasFormer === this.hasFormer) return
     const missing = `the table ${tables.former} of the option reads is missing`
     if (this.#state === 'starting') throw new SetUpError(`${missing}. Correct its name, or remove the option`)
     if (!hasFormer) this.#warn(`In PostgreSQL, ${missing}. Remove the option.`)
     this.hasFormer = hasFormer
-    this.statements = statementsOf(hasFormer ? tables : { ...tables, former: undefined })
   }
 
   #up(): void {
