@@ -95,6 +95,19 @@ export class PostgresProcess {
     return await queryAt(this.config, text, values)
   }
 
+  /** Runs a client program, such as pg_dump, as the superuser. */
+  async run(program: string, ...flags: string[]): Promise<void> {
+    await promisify(execFile)(programOf(program), [
+      '-h',
+      '127.0.0.1',
+      '-p',
+      String(this.port),
+      '-U',
+      'postgres',
+      ...flags,
+    ])
+  }
+
   /** Starts a PgBouncer in transaction mode in front of this server. Returns its port. */
   async bouncer(): Promise<number> {
     const port = await freePort()

@@ -12,6 +12,7 @@ import { statementsOf } from '../../lib/backends/postgres/statements.js'
 import { Browser } from '../conformance/adapter-suite.js'
 import { adapters } from '../conformance/adapters.js'
 import { SHOP_OPTIONS, SUCCESSORS, shop } from '../conformance/former-shop.js'
+import { signOnWithoutGroup } from '../conformance/separate-servers.js'
 import { visitTwoServers } from '../conformance/two-servers.js'
 import { blocksOf } from '../examples/manual-blocks.js'
 import { anyText } from '../helpers/any-text.js'
@@ -248,6 +249,44 @@ test('a new id replaces the old one on all members, and a late write follows it'
   t.like(await AdminService.of(b).report(), { problems: [] })
 })
 
+test('a logout of a new id counts, also if it arrives before that id', async t => {
+  const { table, sql, member } = postgresGroup(t, server())
+  const a = await member('a', { sessions: { ackTimeoutMs: 10_000 } })
+  const session = (await open(a, await begin(a, { n: 1 })))!
+  const other = await transaction(t, `SELECT FROM ${table} FOR UPDATE`)
+  const login = a.users.login(session, 'ann')
+  const { id } = session
+  await other.query(statementsOf(tablesOf({ schema: 'public', table })).end, [
+    JSON.stringify([{ id, more: 'logout' }]),
+    [id],
+  ])
+  await other.query('COMMIT')
+  await login
+  t.deepEqual(await sql('SELECT ended FROM TABLE_'), [{ ended: 'logout' }, { ended: 'logout' }])
+  t.is(a.stats().database?.problem, undefined)
+})
+
+test('a login that is stored after its timeout is rolled back to the old id', async t => {
+  const { table, sql, member } = postgresGroup(t, server())
+  const a = await member('a')
+  const id = await begin(a, { n: 1 })
+  const session = (await open(a, id))!
+  const other = await transaction(t, `SELECT FROM ${table} FOR UPDATE`)
+  await t.throwsAsync(async () => a.users.login(session, 'ann', { ackTimeoutMs: 50 }), { code: UNAVAILABLE })
+  await other.query('COMMIT')
+  await until(
+    async () =>
+      a.stats().database?.problem !== undefined ||
+      (await sql('SELECT FROM TABLE_ WHERE moved_to = $1', [id])).length > 0,
+  )
+  t.is(a.stats().database?.problem, undefined)
+  t.deepEqual(await sql('SELECT id, principal FROM TABLE_ WHERE ended IS NULL'), [{ id, principal: null }])
+})
+
+test('a sign-on does not undo a logout on a server outside of the group', async t => {
+  await signOnWithoutGroup(t, postgresGroup(t, server()).member)
+})
+
 for (const [name, successor] of Object.entries(SUCCESSORS)) {
   test(`${name}: sessions of connect-pg-simple go on, and their logout is final`, async t => {
     const { table, sql, member } = postgresGroup(t, server())
@@ -265,6 +304,12 @@ for (const [name, successor] of Object.entries(SUCCESSORS)) {
     const browsers = Array.from({ length: 20 }, () => new Browser(before))
     const text = async (browser: Browser, port: number, path: string) => (await browser.at(port, path)).text
     for (const browser of browsers) await text(browser, before, '/put/pear')
+    // As after a long time of reads, which renew only the row.
+    await sql(`UPDATE "${tableName}" SET sess = jsonb_set(sess::jsonb, '{cookie,expires}', '"2001-01-01T00:00:00Z"')`)
+    await sql(
+      `INSERT INTO "${tableName}" SELECT 'idle', sess, now() AT TIME ZONE 'Pacific/Honolulu' + '30 s' FROM "${tableName}" LIMIT 1`,
+    )
+    t.is(Math.ceil(Number((await open(members[0], 'idle'))?.maxInactiveInterval) / 10) * 10, 30)
     const [leaving, unseen, ...others] = browsers as [Browser, Browser]
     for (const browser of others) {
       const both = await Promise.all(ports.map(port => text(browser, port, '/')))
@@ -307,6 +352,13 @@ test('a role without the right to create tables is told what to run, step by ste
   )
   await sql(postgresSchema({ schema: table, table }))
   await sql(/Run: (.*)/.exec(await refusal())?.[1] ?? '')
+  for (const denial of [
+    'REVOKE USAGE ON SCHEMA TABLE_ FROM TABLE_',
+    'ALTER TABLE TABLE_.TABLE_ ENABLE ROW LEVEL SECURITY',
+  ]) {
+    await sql(denial)
+    await sql(/Run: (.*)/.exec(await refusal())?.[1] ?? '')
+  }
   await sql('ALTER TABLE TABLE_.TABLE_ DISABLE TRIGGER deleted')
   t.regex(await refusal(), /a trigger .* is missing or disabled/)
   await sql(postgresSchema({ schema: table, table }))

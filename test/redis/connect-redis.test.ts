@@ -5,7 +5,7 @@ import { createClient } from 'redis'
 import { connectRedisLayout } from '../../lib/backends/redis/index.js'
 import { Browser } from '../conformance/adapter-suite.js'
 import { SHOP_OPTIONS, SUCCESSORS, shop } from '../conformance/former-shop.js'
-import { gridGroup } from './grid-group.js'
+import { gridGroup, open } from './grid-group.js'
 
 for (const [name, successor] of Object.entries(SUCCESSORS)) {
   test.serial(`${name}: sessions of connect-redis go on, and their logout is final`, async t => {
@@ -21,7 +21,17 @@ for (const [name, successor] of Object.entries(SUCCESSORS)) {
     t.is(await look(before, '/put/pear'), 'pear')
     // express-session reads the clock twice for this value, so it can store 59999.
     const [key = ''] = await admin.keys('sess:*')
-    const { originalMaxAge } = JSON.parse((await admin.get(key)) ?? '').cookie
+    const stored = JSON.parse((await admin.get(key)) ?? '')
+    const { originalMaxAge } = stored.cookie
+    // As after a long time of reads, which renew only the key.
+    const touched = JSON.stringify({ ...stored, cookie: { ...stored.cookie, expires: new Date(0) } })
+    await Promise.all([
+      admin.set(key, touched, 'KEEPTTL'),
+      admin.set('sess:idle', touched, 'EX', 30),
+      admin.set('sess:lasting', touched),
+    ])
+    for (const [id, seconds] of Object.entries({ idle: 30, lasting: 60 }))
+      t.is(Math.ceil(Number((await open(cluster, id))?.maxInactiveInterval) / 10) * 10, seconds)
     t.is(await look(after, '/'), `pear ${originalMaxAge}`)
     t.is(await look(after, '/put/plum'), 'pear,plum')
     t.deepEqual(await admin.keys('sess:*'), [])
