@@ -426,7 +426,11 @@ export class GridStore implements RecordStore {
   #found(id: string, reply: Reply, sent: Sent, isAccess: boolean): LoadOutcome {
     if (reply.kind === 'none') return 'none'
     if (reply.kind !== 'found' || this.#writer.isInvalidating(id)) return 'gone'
-    if (this.#cache.find(id) !== undefined) return 'here'
+    const copy = this.#cache.find(id)
+    // An old copy may have followed the session to this id while the response was on its way.
+    if (copy?.version && Number(copy.version) < Number(reply.version))
+      return this.#renewed(copy, reply, { ...sent, epoch: 0 }, isAccess)
+    if (copy !== undefined) return 'here'
     const nowMs = this.#deps.clock.monotonic()
     const record = this.#cache.begin(id, isAccess ? nowMs : Number.NEGATIVE_INFINITY)
     // Another member may have changed the session while the response was on its way.
