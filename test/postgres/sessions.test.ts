@@ -249,6 +249,15 @@ test('a new id replaces the old one on all members, and a late write follows it'
   t.like(await AdminService.of(b).report(), { problems: [] })
 })
 
+test('a copy that learns its new id while that id is loaded shows the current session', async t => {
+  const { member } = postgresGroup(t, server())
+  const [a, b] = await Promise.all([member('a'), member('b', { mode: 'standalone', home: { tracking: false } })])
+  const old = await begin(b, { n: 1 })
+  const session = (await open(a, old))!.set('n', 2)
+  await a.users.login(session, 'ann')
+  t.deepEqual(await Promise.all([look(b, old), look(b, session.id)]), [undefined, 2])
+})
+
 test('a logout of a new id counts, also if it arrives before that id', async t => {
   const { table, sql, member } = postgresGroup(t, server())
   const a = await member('a', { sessions: { ackTimeoutMs: 10_000 } })
