@@ -11,7 +11,7 @@ import { decodeText, encodeText } from '../../channel/wire/text.js'
 import { creationDot, type RecordKey } from '../../replication/model/record-key.js'
 import { MAX_INACTIVE, type RecordChange } from '../../replication/model/record-store.js'
 import type { StoredReceipt } from '../../replication/stored-writes.js'
-import { PAGE_MAX, type SessionIndex } from '../contract/session-index.js'
+import { PAGE_MAX, type SessionIndex, type StoredSignOns } from '../contract/session-index.js'
 import type { Ownership } from '../contract/topology.js'
 import { COMMIT_NAMES, type CommitOptions } from '../session/delta-manager-options.js'
 import { debug } from '../session/diagnostics.js'
@@ -92,6 +92,11 @@ export interface UsersDeps extends SessionEnvironment {
  * member. {@link listSessions} and {@link listPrincipals} ask all members.
  */
 export class Users {
+  /**
+   * Only with a database: whether a sign-on still has a session there. Ask before {@link join}, because a server outside of this group
+   * may have logged its user out. Rejects if the database does not respond.
+   */
+  readonly confirmSignOn?: ((signOnId: string) => Promise<boolean>) | undefined
   readonly #deps: UsersDeps
   readonly #policy: LoginPolicy
   readonly #records: UserRecords
@@ -110,6 +115,8 @@ export class Users {
     const { backend = localBackend(deps) } = deps
     this.#records = backend.records
     this.#index = backend.index
+    const { signOns } = backend.index
+    this.confirmSignOn = signOns && (id => this.#hasSessionIn(signOns, id))
     const strategyDeps: StrategyDeps = {
       ...deps,
       records: backend.records,
@@ -257,22 +264,6 @@ export class Users {
     return key === undefined ? undefined : this.#records.signOns.text(key)
   }
 
-  /** Whether a database has the sessions, so that {@link confirmSignOn} must precede {@link join}. For the HTTP layer. */
-  get confirmsSignOns(): boolean {
-    return this.#index.signOns !== undefined
-  }
-
-  /**
-   * Whether a sign-on stands, also by the sessions in the database. A server outside of this group may have logged its user out.
-   * Rejects if the database does not respond.
-   */
-  async confirmSignOn(signOnId: string): Promise<boolean> {
-    const key = this.#standing(signOnId)
-    const principal = key === undefined ? undefined : this.#records.signOns.text(key)
-    if (key === undefined || principal === undefined) return false
-    return (await this.#index.signOns?.hasSession(principal, key)) ?? true
-  }
-
   /** Returns the id for the client's sign-on cookie. It is a secret. Undefined if the session belongs to no sign-on. */
   signOnOf(session: Session): string | undefined {
     const link = signOnOf(session)
@@ -371,6 +362,11 @@ export class Users {
     if (endsAt !== undefined && endsAt <= clusterTimeOf(this.#deps)()) return undefined
     // All sessions of the sign-on may have expired without being removed yet. Then the sign-on has ended as well.
     return this.#strategy.isInUse(key) ? key : undefined
+  }
+
+  async #hasSessionIn(stored: StoredSignOns, signOnId: string): Promise<boolean> {
+    const [key, principal] = [this.#standing(signOnId), this.signedOn(signOnId)]
+    return key !== undefined && principal !== undefined && (await stored.hasSession(principal, key))
   }
 
   /** Calls `use` with a session, which is loaded first if other members own it. */

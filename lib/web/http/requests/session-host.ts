@@ -27,4 +27,4 @@ export interface SessionHost {
 
 /** What the HTTP layer needs to know of the users. */
 export type HostUsers = Pick<Users, 'login' | 'logout' | 'signedOn' | 'signOnOf' | 'signOnToken' | 'join' | 'settle'> &
-  Partial<Pick<Users, 'isRevoked' | 'confirmsSignOns' | 'confirmSignOn'>>
+  Partial<Pick<Users, 'isRevoked' | 'confirmSignOn'>>

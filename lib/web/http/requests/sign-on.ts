@@ -52,7 +52,7 @@ export class SignOnGate {
     this.sessions = cluster.sessions
     this.reauthenticate = reauthenticate
     this.asksAlways = asksAlways
-    this.needsApproval = asks || cluster.users.confirmsSignOns === true
+    this.needsApproval = asks || cluster.users.confirmSignOn !== undefined
     this.catchUpMs = catchUpMs
     const secrets = secretsOf(options.secret ?? secret, cluster.cookieSecrets)
     this.cookie = new SessionCookie(name, secrets, cookieOptions(options, cookie))
@@ -198,7 +198,7 @@ export class SignOnVisit {
   /** Whether the sign-on is of a server that shares only the database with this one. */
   #isOutside({ token }: SentSignOn): boolean {
     const { users, sessions } = this.#gate
-    return users.confirmsSignOns === true && sessions.whereabouts(token) === 'missing'
+    return users.confirmSignOn !== undefined && sessions.whereabouts(token) === 'missing'
   }
 
   /** Whether the sign-on has ended. If it is only unknown here, it may still exist at another member. */
