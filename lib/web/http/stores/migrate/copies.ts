@@ -4,7 +4,7 @@ import { RESERVED_PREFIX } from '../../../../sessions/session/attribute-scope.js
 import { digestOf } from '../../../../sessions/session/former-ids.js'
 import type { Session } from '../../../../sessions/session/session.js'
 import type { SessionManager } from '../../../../sessions/session/session-manager.js'
-import { lifetimeSeconds } from '../../cookies/cookie-lifetime.js'
+import { lifetimeSeconds } from '../../../../sessions/session/session-numbers.js'
 import { restoredCookie } from '../express-cookie.js'
 import { COOKIE, type CookieData, sameButExpiry, storedCookieOf } from '../stored-cookie.js'
 import type { OldData } from './old-store.js'
