@@ -17,7 +17,12 @@ export type AdminChannel = Pick<
   Channel,
   'absent' | 'clockSettled' | 'clusterTime' | 'hosts' | 'local' | 'members' | 'rpc' | 'stats' | 'viewHash'
 > &
-  Partial<Pick<Channel, 'on' | 'off'>>
+  Partial<
+    Record<
+      'on' | 'off',
+      (event: 'memberDisappeared', listener: (member: Member, reason: DisappearedReason) => void) => unknown
+    >
+  >
 
 /** The part of a cluster that an administrator sees. Pass the result of `createCluster`. */
 export interface AdminCluster {
