@@ -31,6 +31,8 @@ import { type ResolvedSessionsOptions, resolveSessionsOptions, type SessionsOpti
 
 /** The group of members that name none. */
 export const DEFAULT_GROUP = 'tribeline'
+/** A member listens on the first of these ports that is free. */
+export const DEFAULT_PORTS = { first: 4_000, count: 100 }
 
 const BYTE = '(25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)'
 
@@ -71,8 +73,8 @@ const CHANNEL_RULES: RulesOf<
   receiver: {
     address: text('auto', /^[\w.:%-]{1,255}$/, "'auto', an IP address or a host name"),
     announce: custom('auto', "'auto', 'host' or 'host:port' (of IPv6 '[address]:port')", isAnnounced),
-    port: portNumber(4_000, 0),
-    autoBind: wholeNumber(100, 1, 10_000),
+    port: portNumber(DEFAULT_PORTS.first, 0),
+    autoBind: wholeNumber(DEFAULT_PORTS.count, 1, 10_000),
     maxMessageBytes: wholeNumber(MESSAGE_BYTES_MAX, 65_536, 1_073_741_824),
     maxFrameBytes: wholeNumber(1_048_576, 65_536, 67_108_864),
   },

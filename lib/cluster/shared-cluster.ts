@@ -4,7 +4,13 @@ import { processWide } from '../base/library-copies.js'
 import { warn } from '../base/warnings.js'
 import { watchPortConflict } from '../channel/port-conflict.js'
 import type { Cluster } from './cluster.js'
-import { type ClusterOptions, type ClusterOptionsInput, checkClusterOptions, DEFAULT_GROUP } from './cluster-options.js'
+import {
+  type ClusterOptions,
+  type ClusterOptionsInput,
+  checkClusterOptions,
+  DEFAULT_GROUP,
+  DEFAULT_PORTS,
+} from './cluster-options.js'
 import { createCluster } from './create.js'
 import { type DrainOptions, type DrainReport, resolveDrainOptions } from './drain.js'
 import { type Mode, modeOf } from './modes.js'
@@ -91,8 +97,9 @@ export function sharedCluster(
 
 /** The application listens before the join has found the other members, or even has its options. */
 function mayBeOfMember(port: number): string | undefined {
-  return port >= 4000 && port < 4100
-    ? 'Another member may use it: by default, each takes the first free port from 4000 on'
+  const { first, count } = DEFAULT_PORTS
+  return port >= first && port < first + count
+    ? `Another member may use it: by default, each takes the first free port from ${first} on`
     : undefined
 }
 
