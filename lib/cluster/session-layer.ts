@@ -96,6 +96,7 @@ export class SessionLayer {
       endedById,
       codec,
       sessions: options.sessions,
+      ackTimeoutMs: options.ackTimeoutMs,
     }
     const backend: SessionBackend =
       options.home?.open(context) ??

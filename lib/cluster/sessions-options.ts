@@ -60,6 +60,8 @@ export interface ResolvedSessionsOptions {
   readonly collecting: OutboxOptions | undefined
   /** Undefined: the members store the sessions. */
   readonly home: SessionHome | undefined
+  /** See `BackendContext`. */
+  readonly ackTimeoutMs?: number | undefined
   /** Undefined: the sessions end with the last member. */
   readonly storage: SessionStorage | undefined
   /** Unset: a member always serves. */
@@ -98,7 +100,7 @@ export function resolveSessionsOptions(given: SessionsOptions | undefined, hostN
   const storage = storageOf(given)
   const part = (names: readonly string[]): object =>
     Object.fromEntries(Object.entries(given).filter(([name]) => names.includes(name)))
-  const { copies, ack, backupCopies }: SessionsOptions = given
+  const { copies, ack, ackTimeoutMs, backupCopies }: SessionsOptions = given
   const collecting = collectingOf(part(TIME_NAMES), ack)
   const quorum = quorumOf(given)
   // A write that a quorum has is also on a member of any other majority.
@@ -118,6 +120,7 @@ export function resolveSessionsOptions(given: SessionsOptions | undefined, hostN
     collecting,
     home,
     storage,
+    ...(home !== undefined && { ackTimeoutMs }),
     ...(quorum > 0 && { quorum }),
   }
 }

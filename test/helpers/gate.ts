@@ -10,6 +10,8 @@ export class Gate {
   target: number
   /** Limits the speed towards the server. 0: no limit. */
   bytesPerMs = 0
+  /** Delays the bytes in each direction. Do not lower it while some are on their way. */
+  delayMs = 0
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
   #isShut = false
@@ -66,14 +68,19 @@ export class Gate {
     from.on('data', data => {
       if (this.#dead.has(from)) return
       this.bytes[way] += data.length
-      to.write(data)
+      this.#later(() => to.write(data))
       if (way === 1 || this.bytesPerMs === 0) return
       from.pause()
       setTimeout(() => from.resume(), data.length / this.bytesPerMs)
     })
     from.on('close', () => {
       this.#sockets.delete(from)
-      to.destroy()
+      this.#later(() => to.destroy())
     })
+  }
+
+  #later(run: () => void): void {
+    if (this.delayMs === 0) run()
+    else setTimeout(run, this.delayMs)
   }
 }

@@ -51,7 +51,7 @@ test('in a crash all requests get 503, the administrator sees it, and no session
 
 test('connections that are closed fail no request, and silent ones are replaced', async t => {
   const { gate, sql, member } = await started(t)
-  const a = await member('a', { pool: { port: gate.port } })
+  const a = await member('a', { pool: { port: gate.port, query_timeout: 2_000 } })
   const id = await begin(a, { n: 1 })
   const closing = sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query LIKE '/* tribeline%'")
   for (let n = 0; n < 30; n++, await delay(2)) t.is(await change(a, id, n), 'met')

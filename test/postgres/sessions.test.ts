@@ -208,7 +208,7 @@ test('a bad row fails only its own request, and the error names no session', asy
 
 test('a row that the application locks holds up only its own requests', async t => {
   const { table, member } = postgresGroup(t, server())
-  const a = await member('a')
+  const a = await member('a', { sessions: { ackTimeoutMs: 1_000 } })
   const [locked, leaving, free] = [await begin(a, { n: 0 }), await begin(a, { n: 0 }), await begin(a, { n: 0 })]
   const other = await transaction(t, `UPDATE ${table} SET writers = writers WHERE id <> '${free}'`)
   const logout = (await open(a, leaving))?.invalidate()
@@ -221,7 +221,7 @@ test('a row that the application locks holds up only its own requests', async t 
 
 test('a lock on the table does not pile up connections', async t => {
   const { table, sql, member } = postgresGroup(t, server())
-  const a = await member('a', { pool: { application_name: table }, home: { tracking: false } })
+  const a = await member('a', { pool: { application_name: table, query_timeout: 2_000 }, home: { tracking: false } })
   const id = await begin(a, { n: 0 })
   const other = await transaction(t, `LOCK ${table}`)
   const connections = "SELECT FROM pg_stat_activity WHERE application_name = 'TABLE_'"

@@ -105,7 +105,7 @@ for (const client of PACKAGES) {
     const session = a.sessions.create({ deferred: true }).set('n', 1)
     await a.sessions.commit(session)
     gate.swallow()
-    t.like(await a.sessions.commit(session.set('n', 2)), { outcome: 'unknown' })
+    t.like(await a.sessions.commit(session.set('n', 2)), { outcome: 'met' })
     const result = await a.drain({ graceMs: 0, handOverTimeoutMs: 20_000 })
     t.is(result.undelivered, 0)
     const b = await member('b')

@@ -52,7 +52,7 @@ export class GridBackend implements SessionBackend {
       product: this.#sessions.database.product,
       problem: this.#sessions.database.problem,
       pending: this.#sessions.pending,
-      isTracked: this.#sessions.database.epoch !== 0,
+      isTracked: this.#sessions.activity.isTracked,
     }),
   }
   readonly freshness: Freshness
@@ -64,7 +64,7 @@ export class GridBackend implements SessionBackend {
   readonly #absent = new AbsentIds()
 
   constructor(
-    { clock, channel, replicated, sessions, codec, endedBefore, endedById }: BackendContext,
+    { clock, channel, replicated, sessions, codec, ackTimeoutMs, endedBefore, endedById }: BackendContext,
     { readFormer, ...settings }: GridSettings,
   ) {
     this.#clock = clock
@@ -79,6 +79,7 @@ export class GridBackend implements SessionBackend {
           readFormer(id, text, { ...sessions, codec, wallMs: clock.wall(), clusterMs: channel.clusterTime() })),
       // Otherwise writes wait until the grid responds.
       failsFast: sessions.onShortfall === 'throw',
+      ackTimeoutMs,
       clusterMs: () => channel.clusterTime(),
       coming: new ComingWrites(channel, id => this.#sessions.expects(id)),
       changed: replicated.emit,
@@ -95,7 +96,7 @@ export class GridBackend implements SessionBackend {
     this.store = replicated.store
     this.store.attach(this.#sessions, writes => writes.has(PUBLIC_ID))
     this.freshness = replicated.scope
-    this.ready = Promise.all([replicated.scope.ready, this.#sessions.database.ready]).then()
+    this.ready = Promise.all([replicated.scope.ready, this.#sessions.activity.during(({ ready }) => ready)]).then()
   }
 
   load(id: string, seen: readonly Dot[]): Promise<SessionState> | undefined {

@@ -27,11 +27,13 @@ export class GridIndex implements SessionIndex {
   }
 
   scan(query: ScanQuery): Promise<Page<string>> {
-    const { database, hasBacklog } = this.#store
-    return database.scan(query).then(
-      page => ({ ...page, isComplete: page.isComplete && !hasBacklog }),
-      () => NO_RESPONSE,
-    )
+    const { activity, hasBacklog } = this.#store
+    return activity
+      .during(database => database.scan(query))
+      .then(
+        page => ({ ...page, isComplete: page.isComplete && !hasBacklog }),
+        () => NO_RESPONSE,
+      )
   }
 
   byPrincipal(names: readonly string[]): Promise<Page<readonly SessionSummary[]>> {
@@ -43,10 +45,12 @@ export class GridIndex implements SessionIndex {
   }
 
   principals({ cursor = '', limit }: PageQuery): Promise<Page<PrincipalCount>> {
-    return this.#store.database.principals(cursor, limit).then(
-      items => principalsPage(items, limit, true),
-      () => NO_RESPONSE,
-    )
+    return this.#store.activity
+      .during(database => database.principals(cursor, limit))
+      .then(
+        items => principalsPage(items, limit, true),
+        () => NO_RESPONSE,
+      )
   }
 
   /** The sign-ons are left to the caller, because the members store them. */

@@ -15,15 +15,16 @@ export class GridReceipt {
   isPromised = false
   readonly #clock: Clock
   readonly #settled: WriteOptions['settled']
-  readonly #timer: Timer | undefined
+  #timer: Timer | undefined
   readonly #failsFast: boolean
   #isSettled = false
 
-  /** `failsFast`: a write that is not confirmed in time counts as lost. */
+  /** `failsFast`: a write that is not confirmed in time counts as lost. While `waitsOn` returns true, the time limit begins again. */
   constructor(
     clock: Clock,
     { ack = 'none', copies = 1, timeoutMs = 1_000, settled }: WriteOptions = {},
-    failsFast = false,
+    failsFast: boolean,
+    waitsOn: () => boolean,
   ) {
     this.#clock = clock
     this.#failsFast = failsFast
@@ -31,7 +32,12 @@ export class GridReceipt {
     this.timeoutMs = timeoutMs
     this.#settled = settled
     if (settled === undefined || this.wanted === 0) return
-    this.#timer = new TimeLimit(clock, timeoutMs + (this.wanted > 1 ? REPLICAS_MS : 0), () => this.unconfirmed())
+    const wait = (): void => {
+      this.#timer = new TimeLimit(clock, timeoutMs + (this.wanted > 1 ? REPLICAS_MS : 0), () =>
+        waitsOn() ? wait() : this.unconfirmed(),
+      )
+    }
+    wait()
   }
 
   /** The write is in the queue. That is enough for a writer that waits for no copy. */

@@ -22,16 +22,17 @@ import { CREATED, PUBLIC_ID } from '../../sessions/session/session.js'
 import { CONTINUED, endsLineage, WHY } from '../../sessions/session/session-invalidation.js'
 import { readNumber } from '../../sessions/session/session-numbers.js'
 import { SIGN_ON } from '../../sessions/users/user-records.js'
+import { Activity } from './activity.js'
 import type { ComingWrites } from './coming-writes.js'
 import { GridReceipt } from './grid-receipt.js'
 import type { GridRecord, Sent } from './grid-record.js'
 import { GridWriter } from './grid-writer.js'
 import { keyOf, SessionCache } from './session-cache.js'
-import { CONTINUED_MARK, type DatabaseDeps, type Reply, type SessionDatabase } from './session-database.js'
+import { CONTINUED_MARK, type DatabaseDeps, type Reply, type SessionDatabase, TIMEOUT_MS } from './session-database.js'
 import { loginStamp } from './stored-session.js'
 import { isWriteTo, originOf } from './write-name.js'
 
-/** How long a request waits for a write that its client has seen and that is still on its way to the grid. */
+/** How long a request waits for a write that its client has seen and that is still on its way to the grid, if it can do without. */
 const CATCH_UP_MS = 250
 /** A timer of Node can run so much too early. */
 const EARLY_MS = 2
@@ -59,6 +60,8 @@ export interface GridStoreDeps {
   readonly queueBytes: number
   /** Whether writes fail while the grid does not respond. Otherwise they wait. */
   readonly failsFast: boolean
+  /** Only if the application has set it. */
+  readonly ackTimeoutMs: number | undefined
   /** Milliseconds on the group's common clock. */
   clusterMs(): number
   readonly coming: ComingWrites
@@ -78,6 +81,8 @@ interface Read {
 export class GridStore implements RecordStore {
   readonly ready = true
   readonly database: SessionDatabase
+  readonly activity: Activity
+  readonly #timeoutMs: number
   readonly #deps: GridStoreDeps
   readonly #cache: SessionCache
   readonly #writer: GridWriter
@@ -99,7 +104,9 @@ export class GridStore implements RecordStore {
     const { clock, writer, clusterMs } = deps
     this.#deps = deps
     this.#cache = new SessionCache(clock, deps.cachedSessions, change => deps.changed(change))
+    this.#timeoutMs = Math.max(TIMEOUT_MS, deps.ackTimeoutMs ?? 0)
     this.database = deps.open({
+      timeoutMs: this.#timeoutMs,
       clock,
       writer,
       clusterMs,
@@ -112,6 +119,12 @@ export class GridStore implements RecordStore {
     })
     this.#failsFast = deps.failsFast || this.database.lease !== undefined
     this.#writer = new GridWriter({ ...deps, database: this.database, cache: this.#cache, failsFast: this.#failsFast })
+    this.activity = new Activity({
+      clock,
+      database: this.database,
+      isWriting: () => this.pending > 0,
+      distrust: () => this.#outdate(undefined, undefined),
+    })
   }
 
   get size(): number {
@@ -136,7 +149,7 @@ export class GridStore implements RecordStore {
         return [storedId, { id, owner, signOn }]
       }),
     )
-    const stored = await this.database.sessionsOf(principal)
+    const stored = await this.activity.during(database => database.sessionsOf(principal))
     return [
       ...[...unsent.values()].filter(({ owner }) => owner === principal),
       ...stored.map(one => unsent.get(one.id) ?? one),
@@ -146,7 +159,9 @@ export class GridStore implements RecordStore {
   /** The stored sessions of each principal, without those that this member has ended. The query can overtake such an end. */
   async loginsOf(principals: readonly string[]): Promise<SessionSummary[][]> {
     const ended = this.#writer.invalidating
-    const stored = await Promise.all(principals.map(principal => this.database.sessionsOf(principal)))
+    const stored = await Promise.all(
+      principals.map(principal => this.activity.during(database => database.sessionsOf(principal))),
+    )
     return stored.map(sessions => sessions.filter(({ id }) => !ended.has(id)))
   }
 
@@ -175,6 +190,7 @@ export class GridStore implements RecordStore {
 
   /** Brings a session here; see `SessionBackend.load`. A current copy needs no request to the grid. */
   load(id: string, seen: readonly SeenDot[]): Promise<LoadOutcome> | undefined {
+    this.activity.use()
     if (!this.#isTrusted(id, seen)) return this.#load(id, seen)
     return this.database.lease?.renew()?.then(
       () => (this.#isTrusted(id, seen) ? 'here' : this.#load(id, seen)),
@@ -237,7 +253,7 @@ export class GridStore implements RecordStore {
   invalidate(key: RecordKey, send?: WriteOptions, last?: AttributeWrites): IssuedDelta | undefined {
     const record = this.#cache.get(key)
     if (record === undefined) return undefined
-    const receipt = new GridReceipt(this.#deps.clock, send, this.#failsFast)
+    const receipt = this.#beginWrite(record, send)
     const stamp = this.#nextStamp(record.id)
     const issued = { key, dot: stamp, stamp, bytes: 0 }
     if (this.#isRefused(0)) {
@@ -286,6 +302,7 @@ export class GridStore implements RecordStore {
         `This member has left, and ${product} has not confirmed the last changes of ${this.pending} sessions.`,
       )
     }
+    this.activity.close()
     this.#writer.close()
     this.database.close()
   }
@@ -302,16 +319,24 @@ export class GridStore implements RecordStore {
     this.#deps.endedById?.(id)
     return new Promise(resolve => {
       const settled: WriteOptions['settled'] = ({ applied }) => resolve(applied)
-      const receipt = new GridReceipt(clock, { ...send, ack: 'applied', settled })
-      this.#writer.end(known ?? this.#cache.begin(id, clock.monotonic()), why, receipt)
+      const record = known ?? this.#cache.begin(id, clock.monotonic())
+      this.#writer.end(record, why, this.#beginWrite(record, { ...send, ack: 'applied', settled }, false))
       if (known !== undefined) this.#cache.end(known, 'local', why)
     })
+  }
+
+  /** The default of `ackTimeoutMs` is meant for members. Without one of the application, the timeouts of the database end the wait. */
+  #beginWrite(record: GridRecord, send: WriteOptions | undefined, failsFast = this.#failsFast): GridReceipt {
+    const { clock, ackTimeoutMs } = this.#deps
+    const isLimited = ackTimeoutMs !== undefined || send?.hasOwnTimeout === true
+    this.activity.use()
+    return new GridReceipt(clock, send, failsFast, () => !isLimited && !this.#isClosed && !this.#writer.isHeld(record))
   }
 
   #write(record: GridRecord, writes: AttributeWrites, send: WriteOptions | undefined): IssuedDelta {
     const bytes = checkSize(writes, record.attributes)
     const stamp = this.#nextStamp(record.id)
-    const receipt = new GridReceipt(this.#deps.clock, send, this.#failsFast)
+    const receipt = this.#beginWrite(record, send)
     if (this.#isRefused(bytes)) receipt.lost()
     else {
       // The caller may use the memory of its values again.
@@ -354,31 +379,58 @@ export class GridStore implements RecordStore {
     return true
   }
 
-  async #load(id: string, seen: readonly SeenDot[]): Promise<LoadOutcome> {
-    const outcome = await this.#readSeen(id, seen)
-    const lacks = (dot: SeenDot): boolean => dot.isDecisive === true && this.#cache.find(id)?.covers(dot) === false
-    return outcome === 'old' && seen.some(lacks) ? 'busy' : outcome
+  /** A request that can do with its copy does not wait until a slow read has failed. */
+  #load(id: string, seen: readonly SeenDot[]): Promise<LoadOutcome> {
+    const loaded = this.#readSeen(id, seen)
+    const staleAfterMs = this.#survivesOutage(id) ? this.database.staleAfterMs : undefined
+    if (staleAfterMs === undefined) return loaded
+    return new Promise((resolve, reject) => {
+      const limit = new TimeLimit(this.#deps.clock, staleAfterMs, () => {
+        if (this.#survivesOutage(id) && this.#canServe(id, seen)) resolve('old')
+      })
+      loaded.then(resolve, reject).finally(() => limit.cancel())
+    })
+  }
+
+  #survivesOutage(id: string): boolean {
+    // The process may have been frozen while the read was running.
+    this.activity.use()
+    return (
+      this.database.lease === undefined && this.#cache.find(id)?.survivesOutage(this.#deps.clock.monotonic()) === true
+    )
+  }
+
+  /** Whether there is a copy with the writes that its client must see. */
+  #canServe(id: string, seen: readonly SeenDot[]): boolean {
+    const record = this.#cache.find(id)
+    return record !== undefined && seen.every(dot => dot.isDecisive !== true || record.covers(dot))
   }
 
   /** Reads until the session has the writes that its client has seen, for a limited time. */
-  async #readSeen(id: string, seen: readonly Dot[]): Promise<LoadOutcome> {
+  async #readSeen(id: string, seen: readonly SeenDot[]): Promise<LoadOutcome> {
     const { clock, coming } = this.#deps
     let limit: TimeLimit | undefined
     let isOver = false
     // A read that is running may have begun before the write arrived.
     const noteOver = (): void => void Promise.resolve(this.#reads.get(id)?.outcome).then(() => (isOver = true))
-    for (let waitMs = FIRST_WAIT_MS; ; waitMs *= 2) {
-      const wasOver = isOver
-      const outcome = await this.#read(id)
-      if (outcome !== 'here' && (outcome !== 'none' || wasOver)) return outcome
-      const record = this.#cache.find(id)
-      const missing = seen.filter(dot => isWriteTo(dot, id) && record?.covers(dot) !== true && coming.isPossible(dot))
-      if (missing.length === 0) return outcome
-      if (limit === undefined && record === undefined) coming.ask(id, missing.reduce(later), noteOver)
-      limit ??= new TimeLimit(clock, CATCH_UP_MS)
-      // Its client knows that the session exists.
-      if (limit.leftMs === 0) return record === undefined ? 'busy' : 'old'
-      await sleep(clock, waitMs)
+    try {
+      for (let waitMs = FIRST_WAIT_MS; ; waitMs = Math.min(2 * waitMs, CATCH_UP_MS)) {
+        const wasOver = isOver
+        const outcome = await this.#read(id)
+        if (outcome === 'old' && !this.#canServe(id, seen)) return 'busy'
+        if (outcome !== 'here' && (outcome !== 'none' || wasOver)) return outcome
+        const record = this.#cache.find(id)
+        const missing = seen.filter(dot => isWriteTo(dot, id) && record?.covers(dot) !== true && coming.isPossible(dot))
+        if (missing.length === 0) return outcome
+        if (limit === undefined && record === undefined) coming.ask(id, missing.reduce(later), noteOver)
+        // The grid may be slow only for the writer, so a request fails no sooner than the write does.
+        const canServe = this.#canServe(id, seen)
+        limit ??= new TimeLimit(clock, canServe ? CATCH_UP_MS : this.#timeoutMs)
+        if (limit.leftMs === 0) return canServe ? 'old' : 'busy'
+        await sleep(clock, waitMs)
+      }
+    } finally {
+      limit?.cancel()
     }
   }
 
@@ -389,14 +441,16 @@ export class GridStore implements RecordStore {
     const running = reads.get(id)
     if (running !== undefined) {
       // A logout may have been confirmed since a slow request began.
-      const isOld = startMs - running.startMs > (this.database.lease?.ms ?? Number.POSITIVE_INFINITY)
+      const isOld = startMs - running.startMs > (this.database.lease?.ms ?? this.database.trustMs)
       return isOld ? running.outcome.then(() => this.#read(id, isAccess)) : running.outcome
     }
     this.#missed.delete(id)
-    const outcome = this.#ask(id, isAccess).finally(() => {
-      reads.delete(id)
-      this.#missed.delete(id)
-    })
+    const outcome = this.activity
+      .during(() => this.#ask(id, isAccess))
+      .finally(() => {
+        reads.delete(id)
+        this.#missed.delete(id)
+      })
     reads.set(id, { outcome, startMs })
     return outcome
   }
@@ -419,7 +473,7 @@ export class GridStore implements RecordStore {
       // Another member may have taken the session over between the two requests.
       return writes === undefined ? await this.#ask(id, isAccess, false) : this.#takeOver(id, writes)
     } catch {
-      return database.lease === undefined && this.#cache.find(id)?.survivesOutage(clock.monotonic()) ? 'old' : 'busy'
+      return this.#survivesOutage(id) ? 'old' : 'busy'
     }
   }
 
@@ -512,6 +566,7 @@ export class GridStore implements RecordStore {
     this.#isWatching = true
     this.#deps.clock.setTimer(WATCH_MS, () => {
       this.#isWatching = false
+      this.activity.use()
       this.database.lease?.renew()?.catch(() => {})
       const oldMs = this.#deps.clock.monotonic() - WATCHED_TRUST_MS
       for (const key of this.#cache.watched.keys()) {

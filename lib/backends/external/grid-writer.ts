@@ -84,6 +84,11 @@ export class GridWriter {
     return new Set(this.#invalidations.keys())
   }
 
+  /** Whether the writes of a session wait for the end of an outage. */
+  isHeld(record: GridRecord): boolean {
+    return this.#held.has(record)
+  }
+
   hasRoom(bytes: number): boolean {
     return this.#queuedBytes + bytes + OVERHEAD <= this.#deps.queueBytes
   }

@@ -5,6 +5,9 @@ import type { RecordKey } from '../../replication/model/record-key.js'
 import type { AttributeWrites } from '../../replication/model/record-store.js'
 import type { Page, PrincipalCount, ScanQuery, SessionSummary } from '../../sessions/contract/session-index.js'
 
+/** How long a response may take, unless the application has set a timeout. A pooler that pauses for some seconds is no outage. */
+export const TIMEOUT_MS = 5_000
+
 /** A session that exists. */
 export interface Found {
   readonly kind: 'found'
@@ -82,6 +85,16 @@ export interface SessionDatabase {
   readonly epoch: number
   /** How long a copy is shown without asking again. A notice can always be lost. */
   readonly trustMs: number
+  /** How long a read waits if there is a copy that may be shown in an outage. Unset: until it fails. */
+  readonly staleAfterMs?: number
+  /** Only if it has connections. They are open at first. While they are closed, there is no traffic and no {@link problem}. */
+  readonly connection?: {
+    /** Whether requests fail for lack of a connection. */
+    readonly isDown: boolean
+    /** Requests wait for the new connections. Those that `close` has just interrupted are repeated. */
+    open(): void
+    close(): void
+  }
   /**
    * Only if members fetch the notices. A copy is then shown only if it was checked at most `ms` before the request, also in an
    * outage. A logout is confirmed after that time, so it is final on every member. Writes do not wait for the end of an outage.
@@ -118,6 +131,8 @@ export interface DatabaseDeps {
   readonly clock: Clock
   /** Names this member as a writer. */
   readonly writer: string
+  /** How long a response may take, unless the application's client has a timeout. */
+  readonly timeoutMs: number
   /** Milliseconds on the group's common clock. */
   clusterMs(): number
   /** The key under which this member knows a session. */

@@ -1,13 +1,12 @@
 import type { Clock, Timer } from '../../base/runtime/runtime.js'
-import { TimeLimit } from '../../base/runtime/time-limit.js'
-import { errorOf, LostError, type Query, type Row, SilenceError } from './postgres-errors.js'
+import { held, TimeLimit } from '../../base/runtime/time-limit.js'
+import { Latch } from '../external/latch.js'
+import { type PgClient, type PoolParts, type PostgresPool, runHooks, timeoutsOf } from './pool.js'
+import { errorOf, FullError, LostError, openingErrorOf, type Query, type Row, SilenceError } from './postgres-errors.js'
 
-/** A statement without a response for so long has failed. */
-export const RESPONSE_MS = 2_000
 /** A statement gets one more second for each so many characters. */
 const LARGE_CHARACTERS = 524_288
-/** A database that has scaled to zero needs some seconds to wake. */
-const CONNECT_MS = 10_000
+const TIMER_MAX_MS = 2_147_483_647
 const RETRY_STEP_MS = 100
 const RETRY_MAX_MS = 1_000
 /**
@@ -18,33 +17,15 @@ const KEEP_PLANS = `SELECT set_config('plan_cache_mode', 'force_generic_plan', f
   set_config('jit', 'off', false) WHERE pg_backend_pid() = $1::bigint`
 const AS_TEXT = { getTypeParser: () => (text: string) => text }
 
-/** A `Pool` of the package `pg`. */
-export interface PostgresPool {
-  connect(): unknown
-}
-
-/** What this library uses of a pool. `options` is passed on whole, because a copy would lack its password. */
-interface PoolParts {
-  readonly Client: new (options: object) => PgClient
-  readonly options: object
-}
-
-interface PgClient {
-  readonly processID?: number | null
-  readonly connection?: { readonly stream?: { destroy(): void; unref?(): void } }
-  on(event: 'error', listener: (error: unknown) => void): unknown
-  connect(): Promise<unknown>
-  query(config: object): Promise<{ readonly rows?: readonly Row[] }>
-  end(): Promise<unknown>
-}
-
 /** What a connection needs. */
 export interface ConnectionDeps {
   readonly clock: Clock
   readonly pool: PostgresPool
+  /** See `DatabaseDeps`. */
+  readonly timeoutMs: number
   /** Marks the statements of this connection in `pg_stat_activity`. No other connection has it. */
   readonly name: string
-  /** Runs on each new socket, before any other statement. */
+  /** Runs on each new socket, after the hooks of the pool and before any other statement. */
   prepare(query: Query): Promise<void>
   up(): void
   /** The socket is lost, or an attempt to connect has failed. */
@@ -58,33 +39,44 @@ export interface ConnectionDeps {
 export class Connection {
   /** Why statements fail at once. Undefined: they are sent, or wait for an attempt to connect. */
   error: Error | undefined
+  /** A statement without a response for so long has failed. */
+  responseMs: number
   readonly #deps: ConnectionDeps
   readonly #mark: string
   #client: PgClient | undefined
   /** The names of the prepared statements, by their text. Undefined through a pooler. */
   #names: Map<string, string> | undefined
   /** While statements wait for a new socket. */
-  #opening: Promise<void> | undefined
+  readonly #latch = new Latch()
+  #heldSinceMs = 0
   #retry: Timer | undefined
   #failures = 0
   #openedMs = 0
   /** Whether the server may still be running a statement that we have given up. */
   #hasAbandoned = false
-  #isClosed = false
 
   constructor(deps: ConnectionDeps) {
     this.#deps = deps
     this.#mark = `/* tribeline ${deps.name} */ `
-    this.#openAndHold()
+    this.responseMs = deps.timeoutMs
+  }
+
+  /** Resolves when the attempt has succeeded or failed. Statements wait for that, so a socket that was only closed fails no request. */
+  async open(): Promise<void> {
+    this.error = undefined
+    this.#heldSinceMs = this.#deps.clock.monotonic()
+    this.#latch.hold()
+    void this.#attempt()
+    await this.#whenTried()
   }
 
   /** Rejects with a GridAwayError or a GridRefusedError. */
   async query(text: string, values?: readonly unknown[]): Promise<readonly Row[]> {
-    if (this.#opening !== undefined) await this.#opening
+    if (this.#latch.released !== undefined) await this.#whenTried()
     const client = this.#client
     if (this.error !== undefined || client === undefined) throw this.error
     try {
-      return await this.#run(client, text, values)
+      return await this.#run(client, text, values, this.responseMs, errorOf)
     } catch (error) {
       if (error instanceof LostError) this.#lost(client, error)
       throw error
@@ -92,50 +84,49 @@ export class Connection {
   }
 
   close(): void {
-    this.#isClosed = true
     this.error = new LostError('the connection was closed')
+    this.#failures = 0
     this.#retry?.cancel()
     this.#destroy()
+    this.#latch.release()
   }
 
-  /** Statements wait for this attempt, for a limited time. So a socket that was only closed fails no request. */
-  #openAndHold(): void {
-    this.#opening = new Promise<void>(resolve => {
-      const limit = new TimeLimit(this.#deps.clock, RESPONSE_MS, () => {
-        this.error ??= new SilenceError()
-        resolve()
-      })
-      void this.#open().then(() => resolve(limit.cancel()))
-    }).then(() => {
-      this.#opening = undefined
-    })
+  async #whenTried(): Promise<void> {
+    while (this.#latch.released !== undefined) await held(this.#deps.clock, this.#latch.released)
   }
 
-  async #open(): Promise<void> {
-    const { clock, pool, prepare, up } = this.#deps
+  async #attempt(): Promise<void> {
+    const { clock, timeoutMs, prepare, up } = this.#deps
+    const pool = this.#deps.pool as unknown as PoolParts
     let client: PgClient | undefined
     try {
-      const { Client, options } = pool as unknown as PoolParts
-      const opened = new Client(options)
+      const opened = new pool.Client(pool.options)
+      const [responseMs, connectMs] = timeoutsOf(pool, opened, timeoutMs)
       this.#client = client = opened
       this.#names = undefined
+      this.responseMs = responseMs
       let isOpen = false
       // Without a listener, a restart of the database would end the process.
       opened.on('error', cause => isOpen && this.#lost(opened, errorOf(cause)))
-      await this.#limited(opened.connect(), CONNECT_MS)
+      await this.#limited(opened.connect(), connectMs, openingErrorOf)
       // Like all connections of a member, it does not keep the process alive.
       opened.connection?.stream?.unref?.()
-      const query: Query = (text, values) => this.#run(opened, text, values)
+      // A pooler accepts the login itself, and connects at the first statement.
+      const firstMs = Math.max(connectMs, responseMs)
+      await this.#limited(runHooks(pool, opened), firstMs, openingErrorOf)
+      const query: Query = (text, values) => this.#run(opened, text, values, firstMs, openingErrorOf)
       await prepare(query)
       await this.#cancelAbandoned(query)
-      if ((await query(KEEP_PLANS, [opened.processID ?? 0])).length > 0) this.#names = new Map()
-      if (this.#isClosed) return
+      const isDirect = (await query(KEEP_PLANS, [opened.processID ?? 0])).length > 0
+      if (client !== this.#client) return
+      if (isDirect) this.#names = new Map()
       isOpen = true
       this.error = undefined
       this.#openedMs = clock.monotonic()
+      this.#latch.release()
       up()
     } catch (error) {
-      if (!this.#isClosed) this.#retryLater(client === undefined ? errorOf(error) : (error as Error))
+      if (client === this.#client) this.#retryLater(client === undefined ? errorOf(error) : (error as Error))
     }
   }
 
@@ -148,7 +139,13 @@ export class Connection {
     this.#hasAbandoned = false
   }
 
-  async #run(client: PgClient, text: string, values?: readonly unknown[]): Promise<readonly Row[]> {
+  async #run(
+    client: PgClient,
+    text: string,
+    values: readonly unknown[] | undefined,
+    timeoutMs: number,
+    classify: typeof errorOf,
+  ): Promise<readonly Row[]> {
     const [first] = values ?? []
     const moreMs = typeof first === 'string' ? Math.floor(first.length / LARGE_CHARACTERS) * 1_000 : 0
     if (values !== undefined && this.#names?.has(text) === false) this.#names.set(text, `tribeline ${this.#names.size}`)
@@ -158,17 +155,19 @@ export class Connection {
       values,
       rowMode: 'array',
       types: AS_TEXT,
+      // The timer of `pg` would count a pause of this process, and leave the statement running.
+      query_timeout: client.connectionParameters?.query_timeout && TIMER_MAX_MS,
     })
-    return (await this.#limited(result, RESPONSE_MS + moreMs)).rows ?? []
+    return (await this.#limited(result, timeoutMs + moreMs, classify)).rows ?? []
   }
 
-  #limited<T>(result: Promise<T>, timeoutMs: number): Promise<T> {
+  #limited<T>(result: Promise<T>, timeoutMs: number, classify: typeof errorOf): Promise<T> {
     return new Promise((resolve, reject) => {
       const limit = new TimeLimit(this.#deps.clock, timeoutMs, () => {
         this.#hasAbandoned = true
         reject(new SilenceError())
       })
-      result.then(resolve, cause => reject(errorOf(cause))).finally(() => limit.cancel())
+      result.then(resolve, cause => reject(classify(cause))).finally(() => limit.cancel())
     })
   }
 
@@ -176,18 +175,21 @@ export class Connection {
     if (client !== this.#client) return
     const hasLasted = this.#deps.clock.monotonic() - this.#openedMs > RETRY_MAX_MS
     if (hasLasted) this.#failures = 0
-    if (this.#hasAbandoned || this.#failures > 0) return this.#retryLater(error)
+    if (error instanceof SilenceError || this.#failures > 0) return this.#retryLater(error)
     this.#failures++
     this.#destroy()
     this.#deps.down()
-    this.#openAndHold()
+    void this.open()
   }
 
   #retryLater(error: Error): void {
     this.#destroy()
-    this.error = error
     const delayMs = Math.min(RETRY_STEP_MS * this.#failures++, RETRY_MAX_MS)
-    this.#retry = this.#deps.clock.setTimer(delayMs, () => void this.#open())
+    this.#retry = this.#deps.clock.setTimer(delayMs, () => void this.#attempt())
+    const mayWait = this.error === undefined && this.#deps.clock.monotonic() - this.#heldSinceMs < this.responseMs
+    if (error instanceof FullError && mayWait) return this.#latch.hold()
+    this.error = error
+    this.#latch.release()
     this.#deps.down()
   }
 

@@ -16,7 +16,6 @@ import {
 } from '../external/session-database.js'
 import { summaryOf } from '../external/stored-session.js'
 import { LEASE_MS } from './change-log.js'
-import { RESPONSE_MS } from './connection.js'
 import type { Row } from './postgres-errors.js'
 import { PostgresLink, type PostgresSettings } from './postgres-link.js'
 import type { Statements } from './statements.js'
@@ -44,6 +43,10 @@ export class PostgresDatabase implements SessionDatabase {
     this.#link = new PostgresLink(deps, settings)
     this.lease = { ms: LEASE_MS, renew: () => (this.epoch === 0 ? undefined : this.#link.log.renew()) }
     this.ready = this.#link.ready
+  }
+
+  get connection(): NonNullable<SessionDatabase['connection']> {
+    return this.#link
   }
 
   get isOpen(): boolean {
@@ -147,7 +150,7 @@ export class PostgresDatabase implements SessionDatabase {
   }
 
   close(): void {
-    this.#link.close()
+    this.#link.stop()
   }
 
   /** Repeats an attempt that has no reply because another transaction has locked the row. */
@@ -161,7 +164,7 @@ export class PostgresDatabase implements SessionDatabase {
         return [reply]
       }
       if (limit !== undefined) await sleep(clock, waitMs)
-      limit ??= new TimeLimit(clock, RESPONSE_MS)
+      limit ??= new TimeLimit(clock, this.#link.responseMs)
     }
     const error = new GridAwayError('another transaction keeps a session locked. Look for it in pg_stat_activity')
     this.#link.failed(error)

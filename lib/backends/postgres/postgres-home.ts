@@ -3,7 +3,7 @@ import { resolve } from '../../base/options.js'
 import type { SessionHome } from '../../sessions/contract/session-backend.js'
 import { readExpressSession } from '../external/former-session.js'
 import { CACHE_RULES, GridBackend, QUEUE_BYTES } from '../external/grid-backend.js'
-import type { PostgresPool } from './connection.js'
+import type { PostgresPool } from './pool.js'
 import { PostgresDatabase } from './postgres-database.js'
 import { nameRule, quoted, TABLE_RULES, type TableOptions, tablesOf } from './schema.js'
 

@@ -5,15 +5,18 @@ import { Warnings } from '../../base/warnings.js'
 import { RecentProblem } from '../external/recent-problem.js'
 import type { DatabaseDeps } from '../external/session-database.js'
 import { ChangeLog } from './change-log.js'
-import { Connection, type PostgresPool, RESPONSE_MS } from './connection.js'
+import { Connection } from './connection.js'
+import type { PostgresPool } from './pool.js'
 import { type Query, SetUpError, SilenceError } from './postgres-errors.js'
 import { prepareTables, type Tables } from './schema.js'
 import { StatementQueue } from './statement-queue.js'
 import { type Statements, SWEEP_ROWS, statementsOf } from './statements.js'
 
-/** How often a member checks its connections. So `status` shows an outage also if no request comes. */
+/** How long a start tries again if the database is away. */
+const START_MS = 3_000
+/** How often a member checks its connections while they are open. */
 const PROBE_MS = 5_000
-const PROBES_PER_SWEEP = 12
+const SWEEP_MS = 60_000
 /** A standby would respond to reads with old rows. This fails there, and does nothing on a primary. */
 const PROBE = 'SELECT CASE WHEN pg_is_in_recovery() THEN pg_current_xact_id() END'
 
@@ -43,10 +46,12 @@ export class PostgresLink {
   readonly #recent: RecentProblem
   #timer: Timer | undefined
   #opened = 0
-  #state: 'starting' | 'running' | 'closed' = 'starting'
+  #sweepAtMs = Number.NEGATIVE_INFINITY
+  #isClosed = false
+  #state: 'starting' | 'running' | 'stopped' = 'starting'
 
   constructor(deps: DatabaseDeps, settings: PostgresSettings) {
-    const { clock, writer } = deps
+    const { clock, writer, timeoutMs } = deps
     const { pool, tables } = settings
     this.#deps = deps
     this.#settings = settings
@@ -57,6 +62,7 @@ export class PostgresLink {
       new Connection({
         clock,
         pool,
+        timeoutMs,
         name: `${writer} ${name}`,
         prepare: query => this.#prepare(query),
         up: () => this.#up(),
@@ -65,7 +71,7 @@ export class PostgresLink {
           this.#warnOfOutage()
         },
       })
-    this.#reader = connect('reads', () => this.log?.reset())
+    this.#reader = connect('reads', () => this.log.reset())
     this.#writer = connect('writes', () => {})
     this.reads = new StatementQueue(clock, this.#reader, error => this.failed(error))
     this.writes = new StatementQueue(clock, this.#writer, error => this.failed(error))
@@ -77,6 +83,15 @@ export class PostgresLink {
     return this.#writer.error === undefined
   }
 
+  get isDown(): boolean {
+    return this.#outage !== undefined
+  }
+
+  /** See {@link Connection.responseMs}. */
+  get responseMs(): number {
+    return this.#writer.responseMs
+  }
+
   get problem(): string | undefined {
     return this.#outage?.message ?? this.#recent.message
   }
@@ -85,33 +100,46 @@ export class PostgresLink {
   failed(error: Error): void {
     const { message } = error
     const isOutage = this.#outage !== undefined
-    if (isOutage && !(error instanceof SilenceError)) return
+    if (this.#isClosed || (isOutage && !(error instanceof SilenceError))) return
     this.#recent.note(message)
     if (!isOutage) this.#warn(`PostgreSQL has not done what the sessions need: ${message}`)
   }
 
+  /** Resolves when both attempts have succeeded or failed. */
+  async open(): Promise<void> {
+    this.#isClosed = false
+    await Promise.all([this.#reader.open(), this.#writer.open()])
+  }
+
   close(): void {
-    this.#state = 'closed'
-    this.#timer?.cancel()
+    this.#isClosed = true
     this.#reader.close()
     this.#writer.close()
+    this.log.reset()
+  }
+
+  /** Closes it for good. */
+  stop(): void {
+    this.#state = 'stopped'
+    this.#timer?.cancel()
+    this.close()
   }
 
   get #outage(): Error | undefined {
-    return this.#writer.error ?? this.#reader.error
+    return this.#isClosed ? undefined : (this.#writer.error ?? this.#reader.error)
   }
 
   /** If the database is only away, the member starts, and responds with 503 until it is back. */
   async #start(): Promise<void> {
     const isRefused = (): boolean => [this.#reader, this.#writer].every(({ error }) => error instanceof SetUpError)
-    await pollUntil(this.#deps.clock, () => this.#opened >= 2 || isRefused(), RESPONSE_MS * 1.5)
+    await Promise.all([this.open(), pollUntil(this.#deps.clock, () => this.#opened >= 2 || isRefused(), START_MS)])
     if (isRefused())
       throw new TribelineError('DATABASE_UNUSABLE', `PostgreSQL cannot store the sessions: ${this.problem}`)
     await this.#track()
-    if (this.#state === 'closed') return
+    if (this.#state === 'stopped') return
     this.#state = 'running'
     this.#warnOfOutage()
-    this.#probeLater(0)
+    this.#probeLater()
   }
 
   async #prepare(query: Query): Promise<void> {
@@ -138,16 +166,19 @@ export class PostgresLink {
     if (this.#settings.tracking && this.log.epoch === 0) await this.log.renew()?.catch(() => {})
   }
 
-  #probeLater(probes: number): void {
-    if (this.#state === 'closed') return
-    const next = (): void => this.#probeLater(probes + 1)
-    this.#timer = this.#deps.clock.setTimer(PROBE_MS, () => void this.#probe(probes).then(next, next))
+  #probeLater(): void {
+    if (this.#state === 'stopped') return
+    const next = (): void => this.#probeLater()
+    this.#timer = this.#deps.clock.setTimer(PROBE_MS, () => void this.#probe().then(next, next))
   }
 
-  async #probe(probes: number): Promise<void> {
+  async #probe(): Promise<void> {
+    if (this.#isClosed) return
     await Promise.all([this.reads, this.writes].map(queue => queue.query(PROBE)))
     await this.#track()
-    if (probes % PROBES_PER_SWEEP !== 0) return
+    const nowMs = this.#deps.clock.monotonic()
+    if (nowMs < this.#sweepAtMs) return
+    this.#sweepAtMs = nowMs + SWEEP_MS
     while ((await this.writes.query(this.statements.sweep)).length === SWEEP_ROWS);
     await this.log.prune()
   }

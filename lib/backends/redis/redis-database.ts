@@ -18,6 +18,7 @@ import type { CommandPart, GridClient } from './clients/redis-client.js'
 import type { FormerLayout } from './connect-redis.js'
 import { scanKeys } from './key-scan.js'
 import { type GridLayout, nextId } from './layout.js'
+import { RESPONSE_MS } from './link/connection.js'
 import { ignoreRefusal } from './link/grid-errors.js'
 import { GridLink, type GridResponse } from './link/grid-link.js'
 import { END, READ, type ScriptCall, WRITE } from './scripts.js'
@@ -53,12 +54,21 @@ export class RedisDatabase implements SessionDatabase {
     this.#link = new GridLink({
       ...deps,
       client,
+      timeoutMs: Math.max(deps.timeoutMs, ...client.timeouts.map(ms => Number(ms) || 0)),
       probeKey: layout.probe,
       isTracked: tracking,
       invalid: key => deps.changed(key === undefined ? undefined : layout.idOf(key)),
     })
     this.#users = new UserLists({ ...deps, link: this.#link, layout })
     this.ready = this.#link.ready
+  }
+
+  get staleAfterMs(): number {
+    return this.#link.isSilent ? 0 : RESPONSE_MS
+  }
+
+  get connection(): NonNullable<SessionDatabase['connection']> {
+    return this.#link
   }
 
   get isOpen(): boolean {

@@ -91,6 +91,8 @@ export interface WriteOptions {
    */
   readonly over?: ReadonlyMap<string, Uint8Array> | undefined
   readonly settled?: (receipt: import('../../channel/topic.js').SendReceipt, isLost?: boolean) => void
+  /** Whether the application has set `timeoutMs` for this write. */
+  readonly hasOwnTimeout?: boolean
 }
 
 /** A view of a record that does not unpack it. Valid only until the record changes. */

@@ -102,6 +102,8 @@ export interface BackendContext {
     readonly maxLifetime: number
   }
   readonly codec: { encode(value: unknown): Uint8Array; decode(bytes: Uint8Array): unknown }
+  /** `sessions.ackTimeoutMs`, only if the application has set it. */
+  readonly ackTimeoutMs?: number | undefined
 }
 
 /** Creates a backend that stores the sessions in another way than the members' own replication. Pass it as `sessions.home`. */

@@ -34,7 +34,10 @@ export interface DeltaManagerOptions extends AttributeScopeOptions {
   readonly ack?: AckMode
   /** How many other members must acknowledge a write. `all`: every other member, and at least one. Default: 1. */
   readonly copies?: number | 'all'
-  /** Milliseconds until a write stops waiting for acknowledgements; the outcome is then `unknown`. Default: 1,000. */
+  /**
+   * Milliseconds until a write stops waiting for acknowledgements; the outcome is then `unknown`. Default: 1,000. With Redis or
+   * PostgreSQL, a write by default waits for the database as long as a read does.
+   */
   readonly ackTimeoutMs?: number
   /**
    * What the promise of a write does if too few members acknowledged. `report`: it resolves. `throw`: it rejects with a

@@ -116,6 +116,7 @@ export class PendingReceipt<Subject> implements Required<Omit<WriteOptions, 'ove
   readonly ack: Required<WriteOptions>['ack']
   readonly copies: number | 'all'
   readonly timeoutMs: number
+  readonly hasOwnTimeout: boolean
   readonly over: ReadonlyMap<string, Uint8Array> | undefined
   readonly settled: (receipt: SendReceipt, isLost?: boolean) => void
   readonly #receipts: Receipts<Subject>
@@ -136,6 +137,7 @@ export class PendingReceipt<Subject> implements Required<Omit<WriteOptions, 'ove
     this.ack = wanted === 'stored' ? 'applied' : wanted
     this.copies = options.copies ?? copies
     this.timeoutMs = options.ackTimeoutMs ?? ackTimeoutMs
+    this.hasOwnTimeout = options.ackTimeoutMs !== undefined
     this.over = over
     const settled = (receipt: SendReceipt, isLost = false): void => {
       this.#isLost = isLost

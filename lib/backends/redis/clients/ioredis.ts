@@ -10,10 +10,15 @@ import type {
 } from './redis-client.js'
 import { addressName, mapped } from './redis-client.js'
 
-interface IoRedisOptions extends ServerAddress {
+interface Timeouts {
+  readonly commandTimeout?: number
+  readonly socketTimeout?: number
+}
+
+interface IoRedisOptions extends ServerAddress, Timeouts {
   readonly keyPrefix?: string
   readonly natMap?: AddressMap
-  readonly redisOptions?: object
+  readonly redisOptions?: Timeouts
   readonly tls?: object
   readonly name: string
   readonly sentinels?: readonly Partial<ServerAddress>[] | null
@@ -62,9 +67,13 @@ const OWN = {
 /** Opens sockets with the settings of a client of `ioredis`. */
 export function fromIoRedis(client: IoRedis): GridClient {
   const keyPrefix = String(client.options.keyPrefix ?? '')
-  if (client.isCluster) return { ...clusterOf(client), keyPrefix }
-  if (client.options.sentinels) return { ...sentinelOf(client), keyPrefix }
-  return { kind: 'single', endpoint: endpointOf('', () => client.duplicate(OWN)), keyPrefix }
+  const timeouts = [client.options, client.options.redisOptions].flatMap(one => [
+    one?.commandTimeout,
+    one?.socketTimeout,
+  ])
+  if (client.isCluster) return { ...clusterOf(client), keyPrefix, timeouts }
+  if (client.options.sentinels) return { ...sentinelOf(client), keyPrefix, timeouts }
+  return { kind: 'single', endpoint: endpointOf('', () => client.duplicate(OWN)), keyPrefix, timeouts }
 }
 
 function sentinelOf(client: IoRedis): SentinelClient {

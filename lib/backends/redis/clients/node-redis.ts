@@ -14,7 +14,12 @@ import { addressName, mapped } from './redis-client.js'
 
 interface ServerOptions {
   readonly url?: string | undefined
-  readonly socket?: Partial<ServerAddress> & { readonly signal?: AbortSignal; readonly [name: string]: unknown }
+  readonly commandOptions?: { readonly timeout?: number }
+  readonly socket?: Partial<ServerAddress> & {
+    readonly signal?: AbortSignal
+    readonly socketTimeout?: number | undefined
+    readonly [name: string]: unknown
+  }
 }
 
 interface ClusterSettings {
@@ -102,9 +107,26 @@ export function fromNodeRedis(client: NodeRedis): GridClient {
     throw new InvalidOptionError('client', "a client of the package 'redis' 5 or later, or of 'ioredis'", found)
   }
   const keyPrefix = String(client._keyPrefix ?? '')
-  if ('slots' in client) return { ...clusterOf(client), keyPrefix }
-  if ('getSentinelNode' in client) return { ...sentinelOf(client), keyPrefix }
-  return { kind: 'single', endpoint: endpointOf('', client.options, own => connect(client.duplicate(own))), keyPrefix }
+  const timeouts = timeoutsOf(client)
+  if ('slots' in client) return { ...clusterOf(client), keyPrefix, timeouts }
+  if ('getSentinelNode' in client) return { ...sentinelOf(client), keyPrefix, timeouts }
+  return {
+    kind: 'single',
+    endpoint: endpointOf('', client.options, own => connect(client.duplicate(own))),
+    keyPrefix,
+    timeouts,
+  }
+}
+
+function timeoutsOf(client: NodeRedis): GridClient['timeouts'] {
+  const isSingle = !('slots' in client || 'getSentinelNode' in client)
+  const settings: (ServerOptions & Partial<ClusterSettings & SentinelSettings>) | undefined = isSingle
+    ? client.options
+    : settingsOf(client)
+  return [settings, settings?.defaults, settings?.nodeClientOptions].flatMap(one => [
+    one?.commandOptions?.timeout,
+    one?.socket?.socketTimeout,
+  ])
 }
 
 function clusterOf(client: NodeRedis): ClusterClient {

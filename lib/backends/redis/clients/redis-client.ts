@@ -57,7 +57,11 @@ export interface ClusterClient {
 }
 
 /** The settings of the application's client, in the same form for both packages. */
-export type GridClient = (SingleClient | SentinelClient | ClusterClient) & { readonly keyPrefix: string }
+export type GridClient = (SingleClient | SentinelClient | ClusterClient) & {
+  readonly keyPrefix: string
+  /** Its limits on the time for a response, in milliseconds. */
+  readonly timeouts: readonly (number | undefined)[]
+}
 
 /** `natMap` of `ioredis`, or `nodeAddressMap` of `redis`. */
 export type AddressMap = Readonly<Record<string, ServerAddress>> | ((name: string) => ServerAddress | null | undefined)

@@ -45,13 +45,13 @@ export class ClusterDiscovery implements Discovery {
     this.#deps = deps
     this.#others = new ConnectionSet({
       clock: deps.clock,
+      timeoutMs: deps.timeoutMs,
       probe: PING,
       up: connection => void this.#ask(connection),
       down: (_, { message }) => {
         this.#failure = message
       },
     })
-    this.#poll()
   }
 
   get primaries(): readonly Endpoint[] {
@@ -81,6 +81,13 @@ export class ClusterDiscovery implements Discovery {
     await this.#askNext()
     const moving = await Promise.all(this.#owners.map(owner => this.#findTargets(this.#deps.connections.to(owner))))
     return { digest: this.#digest, isMoving: moving.includes(true) }
+  }
+
+  open(): Promise<unknown> {
+    this.#others.open()
+    this.#poll()
+    const all = [...this.#deps.connections.all, ...this.#others.all]
+    return Promise.any(all.map(async connection => (await this.#ask(connection)) || Promise.reject()))
   }
 
   close(): void {
@@ -118,15 +125,18 @@ export class ClusterDiscovery implements Discovery {
     this.#targets.set(endpoint.name, { endpoint, untilMs: this.#deps.clock.monotonic() + TARGET_MS })
   }
 
-  async #ask(connection: Connection): Promise<void> {
+  /** Resolves to whether the server has named slots. */
+  async #ask(connection: Connection): Promise<boolean> {
     this.#refreshAtMs = this.#deps.clock.monotonic() + REFRESH_MS
     try {
       const ranges = (await connection.send(['CLUSTER', 'SLOTS'])) as SlotRange[]
       this.#failure = undefined
       // A server that has not joined yet knows nothing.
       if (ranges.length > 0) this.#note(ranges, connection)
+      return ranges.length > 0
     } catch (error) {
       this.#failure = (error as Error).message
+      return false
     }
   }
 

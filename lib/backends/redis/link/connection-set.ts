@@ -20,8 +20,8 @@ export class ConnectionSet {
     let connection = this.#connections.get(endpoint.name)
     if (connection === undefined) {
       connection = new Connection(endpoint, this.#deps)
-      this.#connections.set(endpoint.name, connection)
       if (this.#isClosed) connection.close()
+      else this.#connections.set(endpoint.name, connection)
     }
     return connection
   }
@@ -40,6 +40,11 @@ export class ConnectionSet {
   set(endpoints: readonly Endpoint[]): void {
     this.retain(endpoints)
     for (const endpoint of endpoints) this.to(endpoint)
+  }
+
+  /** Allows connections again after `close`. */
+  open(): void {
+    this.#isClosed = false
   }
 
   close(): void {

@@ -1,15 +1,16 @@
 import type { Clock, Timer } from '../../../base/runtime/runtime.js'
 import { TimeLimit } from '../../../base/runtime/time-limit.js'
+import { Latch } from '../../external/latch.js'
 import { GridAwayError, GridRefusedError } from '../../external/session-database.js'
 import type { ClientSocket, CommandPart, Endpoint } from '../clients/redis-client.js'
 import { gridErrorOf, ignoreRefusal, needsReconnect } from './grid-errors.js'
 
-/** A command without a response for so long has failed. */
+/** Without any response for so long, a socket is silent. Its server may be slow or gone. */
 export const RESPONSE_MS = 1_000
 /** Shows that a server responds. */
 export const PING: readonly string[] = ['PING']
 const PROBE_MS = 1_000
-/** How much longer a socket may be silent before it is replaced. */
+/** How much longer a socket may be silent before another one is opened. The first of them that responds is kept. */
 const SILENT_MS = 1_500
 const RETRY_STEP_MS = 50
 const RETRY_MAX_MS = 1_000
@@ -20,6 +21,8 @@ const ATTEMPTS_MAX = 4
 /** What a connection needs besides its endpoint. */
 export interface ConnectionDeps {
   readonly clock: Clock
+  /** How long a command waits for its response, and for a socket that is opening or silent. */
+  readonly timeoutMs: number
   /** The command that shows whether the server is usable. It is sent first, and then every second. */
   readonly probe: readonly string[]
   /** Runs on each new socket before the probe. */
@@ -33,17 +36,18 @@ export interface ConnectionDeps {
 /** A connection to one server. It notices if its socket fails or is silent, and opens another one. */
 export class Connection {
   readonly endpoint: Endpoint
-  /** Resolves when the first attempt has succeeded or failed, or is late. */
-  readonly tried: Promise<void>
   readonly #deps: ConnectionDeps
   /** One for each socket that is open or opening, the oldest first. */
   #attempts: AbortController[] = []
   #socket: ClientSocket | undefined
+  /** The attempt that has opened `#socket`. */
+  #current: AbortController | undefined
   /** What commands fail with. A refused login is a refusal, so that no writer believes that its change only waits. */
   #error: Error | undefined = new GridAwayError('there is no connection yet')
   #refusal: string | undefined
-  #endFirstAttempt: (() => void) | undefined
-  /** For the next attempt, the next probe, or the end of a silent socket. */
+  readonly #latch = new Latch()
+  #holdLimit: Timer | undefined
+  /** For the next attempt or the next probe. */
   #timer: Timer | undefined
   #failures = 0
   #pending = 0
@@ -53,17 +57,18 @@ export class Connection {
   constructor(endpoint: Endpoint, deps: ConnectionDeps) {
     this.endpoint = endpoint
     this.#deps = deps
-    this.tried = new Promise(resolve => {
-      this.#endFirstAttempt = resolve
-    })
-    const limit = new TimeLimit(this.#deps.clock, RESPONSE_MS, () => this.#noteTried())
-    void this.tried.then(() => limit.cancel())
+    this.#hold(deps.timeoutMs)
     void this.#attempt()
   }
 
-  /** Why commands fail at once. Undefined: they are sent. */
+  /** Only while commands wait for a socket. Resolves when one responds, the attempts have failed, or the time is up. */
+  get waiting(): Promise<void> | undefined {
+    return this.#latch.released
+  }
+
+  /** Why commands fail at once. Undefined: they are sent, or wait. */
   get problem(): string | undefined {
-    return this.#error?.message
+    return this.waiting === undefined ? this.#error?.message : undefined
   }
 
   /** Why the server has refused the last probe. */
@@ -75,14 +80,19 @@ export class Connection {
     return this.#error === undefined
   }
 
+  get isSilent(): boolean {
+    return !this.isOpen && this.#socket !== undefined
+  }
+
   /** Changes with each reconnect. */
   get socket(): Pick<ClientSocket, 'host'> | undefined {
     return this.#socket
   }
 
-  /** Rejects with a GridAwayError or a GridRefusedError. */
-  send(command: readonly CommandPart[], timeoutMs: number = RESPONSE_MS): Promise<unknown> {
-    if (this.#endFirstAttempt !== undefined) return this.tried.then(() => this.send(command, timeoutMs))
+  /** `moreMs`: how long the command itself may take. Rejects with a GridAwayError or a GridRefusedError. */
+  send(command: readonly CommandPart[], moreMs = 0): Promise<unknown> {
+    if (this.waiting !== undefined) return this.waiting.then(() => this.send(command, moreMs))
+    const { clock, timeoutMs } = this.#deps
     const socket = this.#socket
     if (socket === undefined || !this.isOpen) return Promise.reject(this.#error)
     return new Promise((resolve, reject) => {
@@ -93,11 +103,11 @@ export class Connection {
         isOver = true
         timer.cancel()
       }
-      const timer = new TimeLimit(this.#deps.clock, timeoutMs, () => {
+      let timer = new TimeLimit(clock, RESPONSE_MS + moreMs, () => {
         end()
         const error = new GridAwayError('it does not answer')
         if (responses === this.#responses && socket === this.#socket) this.#silent(error)
-        reject(error)
+        timer = new TimeLimit(clock, timeoutMs - RESPONSE_MS, () => reject(error))
       })
       this.#pending++
       socket.send(command).then(
@@ -123,13 +133,16 @@ export class Connection {
     this.#socket = undefined
     this.#timer?.cancel()
     this.#keep(() => false)
-    this.#noteTried()
+    this.#release()
   }
 
   async #attempt(): Promise<void> {
     const attempt = new AbortController()
     this.#attempts.push(attempt)
-    this.#keep((_, index) => index >= this.#attempts.length - ATTEMPTS_MAX)
+    // A slow server responds on the oldest socket first.
+    this.#keep(
+      (_, index) => index >= this.#attempts.length - ATTEMPTS_MAX || (index === 0 && this.waiting !== undefined),
+    )
     this.#after(ATTEMPT_MS, () => {
       void this.#attempt()
       this.#down(new GridAwayError('it does not answer'))
@@ -142,7 +155,7 @@ export class Connection {
       await this.#deps.prepare?.(socket)
       await socket.send(this.#deps.probe).catch(cause => ignoreRefusal(gridErrorOf(cause)))
       if (attempt.signal.aborted) return
-      this.#keep(other => other === attempt)
+      this.#current = attempt
       this.#socket = socket
       this.#responded(socket)
     } catch (cause) {
@@ -155,7 +168,8 @@ export class Connection {
     this.#responses++
     if (this.isOpen) return
     this.#error = undefined
-    this.#noteTried()
+    this.#keep(other => other === this.#current)
+    this.#release()
     this.#probeLater()
     this.#deps.up?.(this)
   }
@@ -176,13 +190,18 @@ export class Connection {
   /** If the server's host is gone, nothing ever ends the socket. */
   #silent(error: Error): void {
     if (!this.isOpen) return
-    this.#after(SILENT_MS, () => this.#reconnect(error))
+    this.#hold(this.#deps.timeoutMs - RESPONSE_MS)
+    this.#after(SILENT_MS, () => void this.#attempt())
     this.#down(error)
   }
 
-  #reconnect(error: Error, failed = this.#attempts[0]): void {
-    this.#socket = undefined
+  #reconnect(error: Error, failed = this.#current): void {
+    const wasInUse = failed === this.#current
+    if (wasInUse) this.#socket = undefined
     this.#keep(other => other !== failed)
+    // Commands wait for one attempt, so a socket that was only closed fails no request.
+    if (this.isOpen) this.#hold(this.#deps.timeoutMs)
+    else if (!wasInUse && this.#attempts.length === 0) this.#release()
     this.#after(Math.min(RETRY_STEP_MS * this.#failures++, RETRY_MAX_MS), () => void this.#attempt())
     this.#down(error)
   }
@@ -191,7 +210,6 @@ export class Connection {
     if (this.#isClosed) return
     this.#error = error
     this.#refusal = undefined
-    this.#noteTried()
     this.#deps.down?.(this, error)
   }
 
@@ -202,9 +220,17 @@ export class Connection {
     for (const attempt of all) if (!this.#attempts.includes(attempt)) attempt.abort()
   }
 
-  #noteTried(): void {
-    this.#endFirstAttempt?.()
-    this.#endFirstAttempt = undefined
+  #hold(timeoutMs: number): void {
+    this.#latch.hold()
+    this.#holdLimit = new TimeLimit(this.#deps.clock, timeoutMs, () => {
+      this.#release()
+      this.#down(new GridAwayError('it does not answer'))
+    })
+  }
+
+  #release(): void {
+    this.#holdLimit?.cancel()
+    this.#latch.release()
   }
 
   #after(delayMs: number, run: () => void): void {

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../base/runtime/runtime.js'
 import { type CopiesWanted, GridRefusedError } from '../../external/session-database.js'
-import { type Connection, RESPONSE_MS } from './connection.js'
+import type { Connection } from './connection.js'
 
 /** The longest time for which one `WAIT` holds up later writes. */
 const WAIT_MAX_MS = 1_000
@@ -49,10 +49,10 @@ export class CopiedWrites {
   }
 
   async #rounds(): Promise<void> {
-    await this.#connection.tried
     while (this.#queue.length + this.#waiters.length > 0) {
+      await this.#connection.waiting
       await Promise.all(this.#queue.splice(0).map(write => write()))
-      this.#settle(({ socket }) => socket !== this.#connection.socket)
+      this.#settleReplaced()
       if (this.#waiters.length > 0) await this.#wait()
     }
     this.#isRunning = false
@@ -67,8 +67,8 @@ export class CopiedWrites {
       waitMs = Math.min(waitMs, Math.ceil(Math.max(1, endMs - startMs, timeoutMs / 4)))
     }
     try {
-      const copies =
-        1 + Number(await this.#connection.send(['WAIT', String(replicas), String(waitMs)], waitMs + RESPONSE_MS))
+      const copies = 1 + Number(await this.#connection.send(['WAIT', String(replicas), String(waitMs)], waitMs))
+      this.#settleReplaced()
       for (const waiter of this.#waiters) waiter.copies = Math.max(waiter.copies, copies)
       this.#settle(waiter => waiter.copies >= waiter.wanted)
       const isLate = (waiter: Waiter): boolean => waiter.endMs <= startMs + waitMs
@@ -79,6 +79,11 @@ export class CopiedWrites {
       this.#failed(error as Error)
       this.#settle(() => true)
     }
+  }
+
+  /** A `WAIT` on a new socket says nothing about the writes of the old one. */
+  #settleReplaced(): void {
+    this.#settle(({ socket }) => socket !== this.#connection.socket)
   }
 
   #settle(isOver: (waiter: Waiter) => boolean): void {

@@ -21,12 +21,15 @@ export interface Discovery {
   redirect?(error: Error, from: Connection): { readonly endpoint: Endpoint; readonly isAsking: boolean } | undefined
   /** Asks for the primaries now. Resolves to what a scan must know of the slots. */
   refresh?(): Promise<SlotState>
+  /** Begins to ask, also after `close`. Settles when a server has named the primaries, or none has responded. */
+  open?(): Promise<unknown>
   close?(): void
 }
 
 /** What a discovery needs. */
 export interface DiscoveryDeps {
   readonly clock: Clock
+  readonly timeoutMs: number
   readonly connections: ConnectionSet
   /** The primaries may be others now. */
   changed(): void

@@ -58,10 +58,12 @@ export class GridLink {
   /** What was reported since the last connection. */
   readonly #warnings = new Warnings()
   readonly #recent: RecentProblem
+  /** While commands wait for the discovery. The primaries may have changed while the link was closed. */
+  #discovering: Promise<void> | undefined
   #isClosed = false
 
   constructor(deps: GridLinkDeps) {
-    const { clock, client } = deps
+    const { clock, timeoutMs, client } = deps
     this.#deps = deps
     this.#recent = new RecentProblem(clock)
     // A write that changes nothing. It shows whether a primary has become a replica. In a Redis Cluster, redirects show that.
@@ -70,14 +72,23 @@ export class GridLink {
     this.#tracking = tracking
     this.#connections = new ConnectionSet({
       clock,
+      timeoutMs,
       probe,
       up: connection => this.#up(connection),
       down: () => this.#down(),
     })
-    this.#waiting = new ConnectionSet({ clock, probe })
-    this.#discovery = discoveryOf(client, { clock, connections: this.#connections, changed: () => this.#changed() })
-    this.#changed()
-    const isReady = (): boolean => this.#outage === undefined && (tracking?.epoch !== 0 || tracking.wasRefused)
+    this.#waiting = new ConnectionSet({ clock, timeoutMs, probe })
+    this.#discovery = discoveryOf(client, {
+      clock,
+      timeoutMs,
+      connections: this.#connections,
+      changed: () => this.#changed(),
+    })
+    this.open()
+    const isReady = (): boolean =>
+      !this.isDown &&
+      this.#connections.all.every(({ isOpen }) => isOpen) &&
+      (tracking?.epoch !== 0 || tracking.wasRefused)
     this.ready = pollUntil(clock, isReady, CONNECT_MS).then(() => this.#warnOfOutage())
   }
 
@@ -86,9 +97,17 @@ export class GridLink {
     return this.#tracking?.epoch ?? 0
   }
 
-  /** Whether any server responds. */
+  /** Whether any server responds, or is still waited for. */
   get isOpen(): boolean {
-    return this.#connections.all.some(({ isOpen }) => isOpen)
+    return this.#discovering !== undefined || this.#connections.all.some(({ problem }) => problem === undefined)
+  }
+
+  get isDown(): boolean {
+    return this.#outage !== undefined
+  }
+
+  get isSilent(): boolean {
+    return this.#connections.all.some(({ isSilent }) => isSilent)
   }
 
   /** Why some or all sessions cannot be read or written. */
@@ -96,11 +115,15 @@ export class GridLink {
     // The right to `PING` is not needed.
     const probed = this.#deps.client.kind === 'cluster' ? undefined : this.#connections.all[0]?.refusal
     const problem =
-      this.#outage ?? this.#recent.message ?? probed ?? this.#waiting.all.find(({ isOpen }) => !isOpen)?.problem
+      this.#outage ??
+      this.#recent.message ??
+      probed ??
+      this.#waiting.all.find(({ problem }) => problem !== undefined)?.problem
     return problem && withHint(problem)
   }
 
   async primaries(): Promise<Primaries> {
+    await this.#discovering
     const slots = await this.#discovery.refresh?.()
     if (this.#discovery.problem !== undefined) throw new GridAwayError(this.#discovery.problem)
     return { names: this.#discovery.primaries.map(({ name }) => name).sort(), ...slots }
@@ -108,30 +131,50 @@ export class GridLink {
 
   /** Sends a command whose first argument is its key. */
   send(command: readonly [name: string, key: string, ...rest: string[]]): Promise<unknown> {
-    return this.#route(this.#connections, this.#discovery.primaryOf(command[1]), (to, isAsking) =>
-      send(to, command, isAsking),
+    return this.#route(
+      this.#connections,
+      () => this.#discovery.primaryOf(command[1]),
+      (to, isAsking) => send(to, command, isAsking),
     )
   }
 
   /** Sends a command to one of the {@link primaries}. */
   sendTo(primary: string, command: readonly string[]): Promise<unknown> {
-    const endpoint = this.#discovery.primaries.find(({ name }) => name === primary)
-    return this.#route(this.#connections, endpoint, to => to.send(command))
+    const find = (): Endpoint | undefined => this.#discovery.primaries.find(({ name }) => name === primary)
+    return this.#route(this.#connections, find, to => to.send(command))
   }
 
   run(call: ScriptCall): Promise<GridResponse> {
-    return this.#route(this.#connections, this.#discovery.primaryOf(call.keys[0] ?? ''), (to, isAsking) =>
-      run(to, call, isAsking),
+    return this.#route(
+      this.#connections,
+      () => this.#discovery.primaryOf(call.keys[0] ?? ''),
+      (to, isAsking) => run(to, call, isAsking),
     )
   }
 
   /** Runs a script that writes; see {@link CopiedWrites.run}. The server does not track the keys that it reads. */
   runCopied(call: ScriptCall, want: CopiesWanted): Promise<[response: GridResponse, copies: Promise<number>]> {
-    return this.#route(this.#waiting, this.#discovery.primaryOf(call.keys[0] ?? ''), (to, isAsking) => {
-      const copied = this.#copied.get(to) ?? new CopiedWrites(this.#deps.clock, to, error => this.#failed(error))
-      this.#copied.set(to, copied)
-      return copied.run(() => run(to, call, isAsking), want)
-    })
+    return this.#route(
+      this.#waiting,
+      () => this.#discovery.primaryOf(call.keys[0] ?? ''),
+      (to, isAsking) => {
+        const copied = this.#copied.get(to) ?? new CopiedWrites(this.#deps.clock, to, error => this.#failed(error))
+        this.#copied.set(to, copied)
+        return copied.run(() => run(to, call, isAsking), want)
+      },
+    )
+  }
+
+  open(): void {
+    this.#isClosed = false
+    this.#connections.open()
+    this.#waiting.open()
+    this.#changed()
+    const end = (): void => {
+      if (this.#discovering === discovering) this.#discovering = undefined
+    }
+    const discovering = this.#discovery.open?.().then(end, end)
+    this.#discovering = discovering
   }
 
   close(): void {
@@ -143,7 +186,7 @@ export class GridLink {
   }
 
   get #outage(): string | undefined {
-    const down = this.#connections.all.find(({ isOpen }) => !isOpen)
+    const down = this.#connections.all.find(({ problem }) => problem !== undefined)
     return (
       this.#discovery.problem ??
       (down && (down.endpoint.name === '' ? down.problem : `${down.endpoint.name}: ${down.problem}`))
@@ -152,25 +195,35 @@ export class GridLink {
 
   async #route<T>(
     connections: ConnectionSet,
-    first: Endpoint | undefined,
+    findPrimary: () => Endpoint | undefined,
     attempt: (to: Connection, isAsking: boolean) => Promise<T>,
   ): Promise<T> {
-    if (first === undefined) throw new GridAwayError('the primary is unknown')
-    let target = { endpoint: first, isAsking: false }
-    for (let [redirects, waits] = [0, 0]; ; redirects++) {
-      const connection = connections.to(target.endpoint)
+    let target: { readonly endpoint: Endpoint; readonly isAsking: boolean } | undefined
+    for (let [redirects, waits, repeats] = [0, 0, 0]; ; ) {
+      while (this.#discovering !== undefined) await this.#discovering
+      const endpoint = target?.endpoint ?? findPrimary()
+      if (this.#isClosed) throw new GridAwayError('the connection was closed')
+      if (endpoint === undefined) throw new GridAwayError('the primary is unknown')
+      const connection = connections.to(endpoint)
+      const { socket, waiting } = connection
+      if (waiting !== undefined) {
+        await waiting
+        continue
+      }
       try {
-        return await attempt(connection, target.isAsking)
+        return await attempt(connection, target?.isAsking === true)
       } catch (error) {
+        // The response was lost with its socket. Each command is safe to repeat.
+        if (socket !== connection.socket && repeats++ === 0) continue
         const waitMs = isSlotMoving(error as Error) ? MOVING_WAITS_MS[waits++] : undefined
         if (waitMs !== undefined) {
           await sleep(this.#deps.clock, waitMs)
-          target = { endpoint: first, isAsking: false }
+          target = undefined
           redirects = 0
           continue
         }
         const next = this.#discovery.redirect?.(error as Error, connection)
-        if (next === undefined || redirects === REDIRECTS_MAX) {
+        if (next === undefined || redirects++ === REDIRECTS_MAX) {
           if (connection.isOpen) this.#failed(error as Error)
           throw error
         }
@@ -224,10 +277,9 @@ function discoveryOf(client: GridClient, deps: DiscoveryDeps): Discovery {
 }
 
 function send(to: Connection, command: readonly CommandPart[], isAsking: boolean): Promise<unknown> {
-  const timeoutMs =
-    RESPONSE_MS + Math.floor(command.reduce((bytes, part) => bytes + part.length, 0) / LARGE_BYTES) * RESPONSE_MS
-  if (!isAsking) return to.send(command, timeoutMs)
-  return Promise.all([to.send(['ASKING']), to.send(command, timeoutMs)]).then(([, response]) => response)
+  const moreMs = Math.floor(command.reduce((bytes, part) => bytes + part.length, 0) / LARGE_BYTES) * RESPONSE_MS
+  if (!isAsking) return to.send(command, moreMs)
+  return Promise.all([to.send(['ASKING']), to.send(command, moreMs)]).then(([, response]) => response)
 }
 
 /** Redis forgets its scripts when it restarts. */

@@ -22,6 +22,7 @@ export class SentinelDiscovery implements Discovery {
   readonly #deps: DiscoveryDeps
   readonly #sentinels: ConnectionSet
   readonly #opinions = new WeakMap<Connection, Opinion>()
+  #known: readonly Endpoint[]
   #current: Opinion | undefined
   #failure = 'there is no connection yet'
   #learnAtMs = Number.NEGATIVE_INFINITY
@@ -30,9 +31,8 @@ export class SentinelDiscovery implements Discovery {
   constructor(client: SentinelClient, deps: DiscoveryDeps) {
     this.#client = client
     this.#deps = deps
-    this.#sentinels = new ConnectionSet({ clock: deps.clock, probe: PING })
-    this.#sentinels.set(client.seeds)
-    this.#poll()
+    this.#sentinels = new ConnectionSet({ clock: deps.clock, timeoutMs: deps.timeoutMs, probe: PING })
+    this.#known = client.seeds
   }
 
   get primaries(): readonly Endpoint[] {
@@ -49,19 +49,29 @@ export class SentinelDiscovery implements Discovery {
     return this.#current?.primary
   }
 
+  open(): Promise<unknown> {
+    this.#sentinels.open()
+    this.#sentinels.set(this.#known)
+    return Promise.any(this.#poll())
+  }
+
   close(): void {
     this.#timer?.cancel()
     this.#sentinels.close()
   }
 
-  #poll(): void {
+  #poll(): Promise<void>[] {
     this.#timer = this.#deps.clock.setTimer(POLL_MS, () => this.#poll())
-    for (const sentinel of this.#sentinels.all) {
-      this.#ask(sentinel).catch((error: Error) => {
-        this.#opinions.delete(sentinel)
-        this.#failure = error.message
-      })
-    }
+    return this.#sentinels.all.map(sentinel => {
+      const asked = this.#ask(sentinel)
+      asked
+        .then(() => this.#learn(sentinel))
+        .catch((error: Error) => {
+          this.#opinions.delete(sentinel)
+          this.#failure = error.message
+        })
+      return asked
+    })
   }
 
   async #ask(sentinel: Connection): Promise<void> {
@@ -75,7 +85,6 @@ export class SentinelDiscovery implements Discovery {
     const primary = server({ host: String(address[0]), port: Number(address[1]) })
     this.#opinions.set(sentinel, { primary, epoch: Number(fieldIn(state, 'config-epoch')) })
     this.#choose()
-    await this.#learn(sentinel)
   }
 
   #choose(): void {
@@ -86,7 +95,8 @@ export class SentinelDiscovery implements Discovery {
     const same = latest.find(({ primary }) => primary.name === current?.primary.name)
     // A Sentinel that was cut off must not lead back to an old primary. But Sentinels that were set up anew begin at 0. They show
     // that by naming the present primary, and their next failover counts.
-    const isOld = current !== undefined && epoch < current.epoch && this.#deps.connections.to(current.primary).isOpen
+    const isOld =
+      current !== undefined && epoch < current.epoch && this.#deps.connections.to(current.primary).problem === undefined
     this.#current = same ?? (isOld ? current : (latest[0] ?? current))
     if (this.#current?.primary.name !== current?.primary.name) this.#deps.changed()
   }
@@ -103,7 +113,8 @@ export class SentinelDiscovery implements Discovery {
       .map(other => sentinel({ host: fieldIn(other, 'ip'), port: Number(fieldIn(other, 'port')) }))
     const responding = this.#sentinels.all.filter(other => this.#opinions.has(other)).map(({ endpoint }) => endpoint)
     const distinct = new Map([...responding, ...named].map(endpoint => [endpoint.name, endpoint]))
-    this.#sentinels.set([...seeds, ...[...distinct.values()].slice(0, LEARNED_MAX)])
+    this.#known = [...seeds, ...[...distinct.values()].slice(0, LEARNED_MAX)]
+    this.#sentinels.set(this.#known)
   }
 }
 

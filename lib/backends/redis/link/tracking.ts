@@ -12,6 +12,7 @@ const RETRY_MAX_MS = 30_000
 /** What tracking needs. */
 export interface TrackingDeps {
   readonly clock: Clock
+  readonly timeoutMs: number
   /** Fails on a replica. */
   readonly probe: readonly string[]
   /** Another client has changed this key. Undefined: any key may have changed. */
@@ -39,10 +40,11 @@ export class Tracking {
   /** Call it whenever the connection for commands is up. The feed is opened anew, because the address may lead to another server. */
   start(commands: Connection): void {
     this.stop()
-    const { clock, probe, invalid } = this.#deps
+    const { clock, timeoutMs, probe, invalid } = this.#deps
     const ids = new WeakMap<object, string>()
     this.#feed = new Connection(commands.endpoint, {
       clock,
+      timeoutMs,
       probe: PING,
       async prepare(socket) {
         await socket.send(probe).catch(cause => ignoreRefusal(gridErrorOf(cause)))
