@@ -100,7 +100,7 @@ export class PostgresProcess {
     const port = await freePort()
     const lines = [
       `[databases]\n* = host=127.0.0.1 port=${this.port} user=postgres`,
-      `[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = ${port}\nunix_socket_dir =\nauth_type = any`,
+      `[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = ${port}\nunix_socket_dir =\nauth_type = any\nadmin_users = postgres`,
       'pool_mode = transaction\ndefault_pool_size = 3\nserver_round_robin = 1\nserver_login_retry = 1',
     ]
     const env = { PATH: `${process.env.PATH}:/usr/sbin` }

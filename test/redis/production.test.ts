@@ -4,6 +4,7 @@ import test, { type ExecutionContext } from 'ava'
 import { AdminService, metricsText } from '../../lib/admin/index.js'
 import { redisHome } from '../../lib/backends/redis/index.js'
 import { type Cluster, createCluster, type Session } from '../../lib/index.js'
+import { type JumpingRuntime, jumpingRuntime } from '../helpers/jumping-runtime.js'
 import { multicastPort, until } from '../helpers/loopback-cluster.js'
 import { Deployment, type Kind, RIGHTS } from './deployment.js'
 import { open } from './grid-group.js'
@@ -18,6 +19,7 @@ const TRACKED: readonly Kind[] = ['single', 'sentinel']
 /** One member for each client. The events of a deployment follow each other on the same servers. */
 interface World {
   readonly redis: Deployment
+  readonly runtime: JumpingRuntime
   readonly members: readonly Cluster[]
   each<T>(run: (member: Cluster) => Promise<T>): Promise<T[]>
 }
@@ -279,6 +281,15 @@ const EVENTS: readonly (readonly [
     },
   ],
   [
+    'idle members close all connections, and their next writes find the new primary',
+    async (t, { redis, runtime, each }) => {
+      await each(member => until(() => member.stats().redis?.pending === 0))
+      runtime.jump(15_000)
+      await until(() => redis.connections === 0)
+      await each(async member => t.is((await write(member)).outcome, 'met'))
+    },
+  ],
+  [
     'members that have left keep no connection',
     async (t, { redis, each }) => {
       await each(member => member.leave())
@@ -290,10 +301,12 @@ const EVENTS: readonly (readonly [
 async function worldOf(kind: Kind): Promise<World> {
   warnings.length = 0
   const redis = await Deployment.plan(kind)
+  const runtime = jumpingRuntime()
   const members = await Promise.all(
     Object.entries(redis.clients()).map(([name, client]) =>
       createCluster({
         name,
+        runtime,
         group: randomUUID(),
         membership: { bind: '127.0.0.1', port: multicastPort() },
         receiver: { address: '127.0.0.1', port: 0 },
@@ -301,7 +314,7 @@ async function worldOf(kind: Kind): Promise<World> {
       }),
     ),
   )
-  return { redis, members, each: run => Promise.all(members.map(run)) }
+  return { redis, runtime, members, each: run => Promise.all(members.map(run)) }
 }
 
 for (const kind of ['single', 'sentinel', 'cluster'] as const) {

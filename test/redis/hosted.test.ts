@@ -1,0 +1,49 @@
+import test from 'ava'
+import { Redis } from 'ioredis'
+import { createClient } from 'redis'
+import { hostedSuite, servesAll } from '../conformance/hosted-suite.js'
+import { until } from '../helpers/loopback-cluster.js'
+import { begin, look } from '../postgres/postgres-group.js'
+import { clientOf, gridGroup, PACKAGES } from './grid-group.js'
+
+const mode = 'standalone'
+
+hostedSuite(async t => {
+  const { redis, gate, admin, member } = await gridGroup(t)
+  const url = `redis://127.0.0.1:${gate.port}`
+  return {
+    gate,
+    member: (options, timeout) =>
+      member('a', { ...options, home: timeout ? { client: createClient({ url, commandOptions: { timeout } }) } : {} }),
+    direct: options => member('b', { ...options, home: { client: clientOf('ioredis', redis.port) } }),
+    pause: ms => admin.call('CLIENT', 'PAUSE', ms),
+  }
+})
+
+test('commandTimeout of ioredis allows a longer pause', async t => {
+  const { gate, admin, member } = await gridGroup(t)
+  const client = new Redis({ host: '127.0.0.1', port: gate.port, lazyConnect: true, commandTimeout: 20_000 })
+  await servesAll(t, await member('a', { mode, home: { client } }), await member('b', { mode }), () =>
+    admin.call('CLIENT', 'PAUSE', 6_500),
+  )
+})
+
+test('a current copy is shown as stale before a slow read has ended', async t => {
+  const { admin, member } = await gridGroup(t)
+  const a = await member('a', { mode })
+  const id = await begin(a, { n: 1 })
+  await admin.call('CLIENT', 'PAUSE', 4_000)
+  await until(() => a.stats().database?.isTracked === false)
+  t.is(await a.sessions.load?.(id), 'stale')
+})
+
+for (const client of PACKAGES) {
+  test(`${client}: a connection that was only closed fails no request`, async t => {
+    const { gate, member } = await gridGroup(t)
+    const a = await member('a', { mode, client, home: { tracking: false }, sessions: { onShortfall: 'throw' } })
+    const id = await begin(a, { n: 1 })
+    gate.shut()
+    gate.open()
+    t.is((await Promise.all([look(a, id), begin(a, { n: 2 })]))[0], 1)
+  })
+}
