@@ -50,7 +50,8 @@ export class FullError extends LostError {}
 export class SilenceError extends LostError {
   constructor() {
     super(
-      'it does not respond. If it runs, look for a lock on the tables, or a missing synchronous standby. If it is only slow, raise query_timeout of the pool',
+      'it does not respond. If it runs, look for a lock on the tables, or a missing synchronous standby. ' +
+        'If it is only slow, raise query_timeout of the pool',
     )
   }
 }
