@@ -2,6 +2,7 @@ import test from 'ava'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { hostedSuite, servesAll } from '../conformance/hosted-suite.js'
+import { fasterRuntime } from '../helpers/faster-runtime.js'
 import { until } from '../helpers/loopback-cluster.js'
 import { begin, look } from '../postgres/postgres-group.js'
 import { clientOf, gridGroup, PACKAGES } from './grid-group.js'
@@ -38,6 +39,14 @@ test('a current copy is shown as stale before a slow read has ended', async t =>
 })
 
 for (const client of PACKAGES) {
+  test(`${client}: a write arrives after a pause that outlasts several attempts to connect`, async t => {
+    const { admin, member } = await gridGroup(t)
+    const a = await member('a', { mode, client, runtime: fasterRuntime(5) })
+    await admin.call('CLIENT', 'PAUSE', 3_000)
+    await begin(a, { n: 1 })
+    await t.notThrowsAsync(until(() => a.stats().database?.pending === 0, 10_000))
+  })
+
   test(`${client}: a connection that was only closed fails no request`, async t => {
     const { gate, member } = await gridGroup(t)
     const a = await member('a', { mode, client, home: { tracking: false }, sessions: { onShortfall: 'throw' } })

@@ -196,12 +196,10 @@ export class Connection {
   }
 
   #reconnect(error: Error, failed = this.#current): void {
-    const wasInUse = failed === this.#current
-    if (wasInUse) this.#socket = undefined
     this.#keep(other => other !== failed)
     // Commands wait for one attempt, so a socket that was only closed fails no request.
     if (this.isOpen) this.#hold(this.#deps.timeoutMs)
-    else if (!wasInUse && this.#attempts.length === 0) this.#release()
+    else if (failed !== this.#current && this.#attempts.length === 0) this.#release()
     this.#after(Math.min(RETRY_STEP_MS * this.#failures++, RETRY_MAX_MS), () => void this.#attempt())
     this.#down(error)
   }
@@ -217,6 +215,7 @@ export class Connection {
   #keep(isKept: (attempt: AbortController, index: number) => boolean): void {
     const all = this.#attempts
     this.#attempts = all.filter(isKept)
+    if (!this.#attempts.some(attempt => attempt === this.#current)) this.#socket = undefined
     for (const attempt of all) if (!this.#attempts.includes(attempt)) attempt.abort()
   }
 
