@@ -132,6 +132,8 @@ export function hostedSuite(start: (t: ExecutionContext) => Promise<Hosted>): vo
     const { gate, member } = await start(t)
     const a = await member(faster())
     gate.shut()
+    // After a slow start the member may be idle already, and would not notice the outage.
+    t.is(await look(a, 'any'), 'SESSION_UNAVAILABLE')
     await delay(17_000 / FASTER)
     await t.notThrowsAsync(until(() => a.stats().database?.problem !== undefined))
     gate.open()

@@ -62,6 +62,18 @@ test('dropped tables are left to a restore at first, and then created again', as
   await until(async () => (await look(a, 'any')) === undefined)
 })
 
+test('a logout is final while a restore has not created the triggers yet', async t => {
+  const { sql, member } = await database(t)
+  const [a, b] = [await member(), await member()]
+  const id = await begin(a, { n: 1 })
+  await sql('DROP TRIGGER changed ON TABLE_')
+  t.is(await look(a, id), 1)
+  await b.users.end(id)
+  t.is(await look(a, id), undefined)
+  await sql(postgresSchema())
+  await until(async () => (await look(a, id)) === undefined && a.stats().database?.isTracked === true)
+})
+
 test('new tables follow search_path, also those of a migration tool', async t => {
   const { name, sql, member } = await database(t)
   await t.throwsAsync(member(withPath('north')), { message: /search_path has no schema.*option schema/ })

@@ -1,4 +1,5 @@
 import type { DatabaseDeps } from '../external/session-database.js'
+import type { Tables } from './schema.js'
 import type { StatementQueue } from './statement-queue.js'
 import { SWEEP_ROWS } from './statements.js'
 import { restored } from './stored-text.js'
@@ -35,7 +36,7 @@ export class ChangeLog {
   /** See `SessionDatabase.epoch`. */
   epoch = 0
   readonly #deps: DatabaseDeps
-  readonly #table: () => string
+  readonly #tables: () => Tables
   readonly #reads: StatementQueue
   readonly #writes: StatementQueue
   #epochs = 0
@@ -43,9 +44,9 @@ export class ChangeLog {
   #running: { readonly done: Promise<void>; readonly startMs: number } | undefined
   #prunable: Seen | undefined
 
-  constructor(deps: DatabaseDeps, table: () => string, reads: StatementQueue, writes: StatementQueue) {
+  constructor(deps: DatabaseDeps, tables: () => Tables, reads: StatementQueue, writes: StatementQueue) {
     this.#deps = deps
-    this.#table = table
+    this.#tables = tables
     this.#reads = reads
     this.#writes = writes
   }
@@ -77,7 +78,7 @@ export class ChangeLog {
     this.#prunable = { snapshot, log, atMs }
     if (old?.log !== log) return
     // Entries with a transaction of the future come from the dump of another server.
-    const prune = `DELETE FROM ${this.#table()} WHERE ctid = ANY(ARRAY(SELECT ctid FROM ${this.#table()}
+    const prune = `DELETE FROM ${this.#tables().changes} WHERE ctid = ANY(ARRAY(SELECT ctid FROM ${this.#tables().changes}
       WHERE xid > '0' AND xid < $2 AND pg_visible_in_snapshot(xid, $1) OR xid >= pg_snapshot_xmax(${SNAPSHOT})
       LIMIT ${SWEEP_ROWS} FOR UPDATE SKIP LOCKED)) RETURNING 1`
     while ((await this.#writes.query(prune, [old.snapshot, old.snapshot.split(':')[1]])).length === SWEEP_ROWS);
@@ -93,14 +94,17 @@ export class ChangeLog {
   }
 
   async #poll(atMs: number, mayMark = true): Promise<void> {
-    const table = this.#table()
+    const { changes: table, sessions } = this.#tables()
     const before = atMs - (this.#seen?.atMs ?? 0) < GAP_MS ? this.#seen : undefined
     const [, xmax = null, running = ''] = before?.snapshot.split(':') ?? []
     const poll = `SELECT ${SNAPSHOT}, ${STARTED} || (SELECT min(id || xmin) FROM ${table} WHERE xid = '0'),
       (SELECT json_agg(json_build_array(id, version)) FROM (SELECT id, version FROM ${table}
-        WHERE xid >= $1 AND xid < pg_snapshot_xmax(${SNAPSHOT}) OR xid = ANY($2) LIMIT ${ENTRIES_MAX}) c)`
-    const [row] = await this.#reads.query(poll, [xmax, `{${running}}`])
-    const [snapshot, log, json] = row as [string, string | null, string | null]
+        WHERE xid >= $1 AND xid < pg_snapshot_xmax(${SNAPSHOT}) OR xid = ANY($2) LIMIT ${ENTRIES_MAX}) c),
+      (SELECT count(*) = 2 FROM pg_trigger WHERE tgrelid = to_regclass($3) AND tgname IN ('changed', 'deleted') AND tgenabled <> 'D')`
+    const [row] = await this.#reads.query(poll, [xmax, `{${running}}`, sessions])
+    const [snapshot, log, json, hasTriggers] = row as [string, string | null, string | null, string]
+    // A restore creates the triggers last. Until then the log misses logouts, so each request must read its row.
+    if (hasTriggers !== 't') return this.reset()
     if (log === null) {
       this.reset()
       if (!mayMark) return

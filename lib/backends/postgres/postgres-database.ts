@@ -31,7 +31,7 @@ const LOCKED_WAIT_MAX_MS = 100
 export class PostgresDatabase implements SessionDatabase {
   readonly product = 'PostgreSQL'
   readonly warning = 'TRIBELINE_POSTGRES'
-  /** The log misses a change only if triggers do not run, as during a restore. */
+  /** The log misses a change only if triggers do not run, as with `session_replication_role`. */
   readonly trustMs = 30_000
   readonly lease: NonNullable<SessionDatabase['lease']>
   readonly ready: Promise<void>

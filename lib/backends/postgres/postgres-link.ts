@@ -78,7 +78,7 @@ export class PostgresLink {
     this.#writer = connect('writes', () => {})
     this.reads = new StatementQueue(clock, this.#reader, error => this.failed(error))
     this.writes = new StatementQueue(clock, this.#writer, error => this.failed(error))
-    this.log = new ChangeLog(deps, () => this.#setUp.tables.changes, this.reads, this.writes)
+    this.log = new ChangeLog(deps, () => this.#setUp.tables, this.reads, this.writes)
     this.ready = this.#start()
   }
 
