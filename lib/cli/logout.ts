@@ -12,6 +12,7 @@ const OTHER_NAME =
   'The application may know the user by an id, as Passport often does. `tribeline sessions` shows these'
 
 const UNCONFIRMED = 'Some servers have not confirmed it. They will learn of it when they can be reached'
+const NEEDS_OLD_STORE = 'During a migration, servers respond only when the old store has. Check that it is available'
 const IN_STEP_1 =
   'A migration is in step 1, so the old store may have further sessions of this user. Repeat this in step 2'
 
@@ -34,10 +35,18 @@ export const logout: Command = {
 async function logOut(call: Call<Values<typeof CONNECTION_FLAGS>>): Promise<ExitCode> {
   const [user = ''] = call.operands
   return await connected(call, CONNECTION_FLAGS, 'logout', async ({ admin, channel }) => {
-    const { sessions, confirmed } = await admin.endUser(user)
-    const ended = sessions === 0 ? 'had no session' : `is logged out of ${countOf(sessions, 'session')}`
+    const migrations = async () => (await admin.ask('status', {})).flatMap(({ answer }) => answer?.migrations ?? [])
+    const { sessions, confirmed } = await admin.endUser(user).catch(async error => {
+      if ((await migrations()).length > 0) call.terminal.warn(NEEDS_OLD_STORE)
+      throw error
+    })
+    const isInStep1 = !confirmed && (await migrations()).some(({ read }) => read === 'store')
+    const ended =
+      sessions === 0
+        ? `had no session${isInStep1 ? ' in the cluster' : ''}`
+        : `is logged out of ${countOf(sessions, 'session')}`
     call.terminal.print(`${printable(user)} ${ended}`)
-    if (sessions === 0) {
+    if (sessions === 0 && !isInStep1) {
       // One server responds for all. One of an older release does not know this field.
       const [first] = await admin.ask(
         'sessions',
@@ -47,10 +56,7 @@ async function logOut(call: Call<Values<typeof CONNECTION_FLAGS>>): Promise<Exit
       for (const line of first?.answer?.lacksPrincipals === true ? NO_PRINCIPALS : [OTHER_NAME])
         call.terminal.warn(line)
     }
-    if (!confirmed) {
-      const migrations = (await admin.ask('status', {})).flatMap(({ answer }) => answer?.migrations ?? [])
-      call.terminal.warn(migrations.some(({ read }) => read === 'store') ? IN_STEP_1 : UNCONFIRMED)
-    }
+    if (!confirmed) call.terminal.warn(isInStep1 ? IN_STEP_1 : UNCONFIRMED)
     return ExitCode.done
   })
 }

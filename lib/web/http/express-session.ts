@@ -1,3 +1,4 @@
+import { EventEmitter } from 'node:events'
 import type * as theirs from 'express-session'
 import { type SessionHandler as OurSessionHandler, sessionOf } from './adapters/node.js'
 import { expressSession, upgradeSession } from './drop-in/middleware.js'
@@ -18,9 +19,16 @@ const session: {
   (options: WithLazyCluster<ExpressSessionOptions>): OurSessionHandler
   readonly sessionOf: typeof sessionOf
   readonly upgradeSession: typeof upgradeSession
+  /** The base class for `migrate.store`, so that lines such as `require('connect-pg-simple')(session)` keep working. */
+  readonly Store: typeof EventEmitter
   /** The function itself, for `require('tribeline/express-session').default`. */
   readonly default: typeof session
-} = Object.assign(expressSession, { sessionOf, upgradeSession, default: expressSession as typeof session })
+} = Object.assign(expressSession, {
+  sessionOf,
+  upgradeSession,
+  Store: EventEmitter,
+  default: expressSession as typeof session,
+})
 
 /** The types under the names that programs for express-session use, such as `session.SessionOptions`. */
 declare namespace session {

@@ -337,6 +337,7 @@ test('migrate: wrong options name the remedy', async t => {
   const options = { cluster: group.web[2], secret: 'secret', ttl: 60, migrate }
   for (const [wrong, message] of [
     [{ migrate: store }, /migrate.store must be/],
+    [{ migrate: { ...migrate, store: { get() {}, set() {}, destroy() {}, sendCommand() {} } } }, /new RedisStore/],
     [{ migrate: { store } }, /migrate.read must be 'store'/],
     [{ migrate: { ...migrate, rate: 1 } }, /migrate.rate/],
     [{ cluster: (await TOMCAT.start(t)).web[0] }, /tomcat/i],

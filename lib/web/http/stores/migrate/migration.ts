@@ -123,7 +123,7 @@ export class Migration implements RunningMigration {
   }
 
   status(): MigrationStatus {
-    const [problem = this.#pass?.problem] = this.#old.problems.values()
+    const problem = this.#old.problem ?? this.#pass?.problem
     return { prefix: this.#app.prefix, read: this.options.read, lastFullPass: this.#pass?.last, problem }
   }
 

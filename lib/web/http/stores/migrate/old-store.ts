@@ -18,19 +18,23 @@ type AnyStore = Partial<Record<Method, (...args: unknown[]) => unknown>> & {
 
 /** The store that an application migrates from. Its failures are SessionUnavailableErrors, with the store's error as `cause`. */
 export class OldStore {
-  /** By method, why its last call has failed. */
-  readonly problems: Map<string, string> = new Map()
   readonly #store: AnyStore
   readonly #clock: Clock
   readonly #warnings: Warnings
   /** The last running write of each session. A pool of connections does not keep the order of calls. */
   readonly #writing = new Map<string, Promise<unknown>>()
   #allHasIds = true
+  #failed: { readonly method: Method; readonly problem: string; readonly atMs: number } | undefined
 
   constructor(store: ExpressSessionStore, clock: Clock) {
     this.#store = store as unknown as AnyStore
     this.#clock = clock
     this.#warnings = new Warnings(clock)
+  }
+
+  /** Why a call has failed, until the store has recovered. */
+  get problem(): string | undefined {
+    return this.#failed?.problem
   }
 
   async get(sid: string): Promise<OldData | undefined> {
@@ -95,7 +99,9 @@ export class OldStore {
           .then(() => this.#store[method]?.(...args, done))
           .catch(reject)
       })
-      this.problems.delete(method)
+      // A full or read-only store still responds to reads.
+      if (this.#failed?.method === method || this.#clock.monotonic() - (this.#failed?.atMs ?? 0) > TIMEOUT_MS)
+        this.#failed = undefined
       return result
     } catch (cause) {
       throw this.#failure(method, args[0], cause)
@@ -111,7 +117,7 @@ export class OldStore {
     const text = String(message || (code ?? cause))
     const reason = typeof sid === 'string' ? text.replaceAll(sid, '…') : text
     const problem = `${method} has failed in the old store: ${reason}`
-    this.problems.set(method, problem)
+    this.#failed = { method, problem, atMs: this.#clock.monotonic() }
     this.#warnings.emit('TRIBELINE_MIGRATION', `${problem}. It is needed for as long as migrate is set`, method)
     return Object.assign(new SessionUnavailableError(problem), { cause })
   }

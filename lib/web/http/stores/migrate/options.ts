@@ -22,6 +22,7 @@ export function checkMigrate(migrate: MigrateOptions | undefined): void {
   const store = migrate?.store
   if (![store?.get, store?.set, store?.destroy].every(method => typeof method === 'function'))
     throw new InvalidOptionError('migrate.store', 'a store for express-session, as in { store, read }', typeof store)
+  if ('sendCommand' in store) throw new InvalidOptionError('migrate.store', 'new RedisStore({ client })', 'the client')
   if (migrate.read !== 'store' && migrate.read !== 'cluster')
     throw new InvalidOptionError('migrate.read', "'store' (step 1) or 'cluster' (step 2)", String(migrate.read))
   checkNames(migrate, ['store', 'read'], 'migrate.')
