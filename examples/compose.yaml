@@ -7,7 +7,7 @@
 #   curl -c jar -b jar localhost:8080                     # then with 8081 and 8082: the counter goes on
 #
 # The sessions outlive the end of one container, but NOT an update: "docker compose up" replaces all containers together. To keep
-# them, use a disk (deployment/compose.yaml), or session servers that you do not update with the shop (lib/docs/session-servers.md).
+# them, use a disk (deployment/compose.yaml), or session servers that you do not update with the shop (lib/docs/backends/session-servers.md).
 #
 # Tested: container.mjs with this environment, on two hosts with a DNS server, and the commands that build the image. The
 # file itself was only checked against the schema of Compose. No container was started from it.

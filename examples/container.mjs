@@ -15,7 +15,7 @@ const { CLUSTER_DNS: dns, CLUSTER_ADDRESS: address = 'auto', CLUSTER_LOCATION: l
 const [name = HOSTNAME?.split('.')[0], port = '8080'] = process.argv.slice(2)
 const cluster = await createCluster({
   name,
-  // Encrypts the traffic between servers, and signs the cookies. To change it, set "old,fresh" first: see lib/docs/security.md.
+  // Encrypts the traffic between servers, and signs the cookies. To change it, set "old,fresh" first: see lib/docs/operations/security.md.
   secret: readSecrets(process.env.CLUSTER_SECRET),
   membership: { service: 'static', dns },
   receiver: { address },

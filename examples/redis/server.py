@@ -3,7 +3,7 @@
 Install: pip install redis (or Debian's python3-redis)
 Run:     python3 server.py PORT REDIS_PORT SECRET
 
-The Node application needs `codec: 'json'`, `redisHome` and the same secret. lib/docs/redis.md describes the keys and fields.
+The Node application needs `codec: 'json'`, `redisHome` and the same secret. lib/docs/backends/redis.md describes the keys and fields.
 
 GET /                 all attributes of the session, as JSON
 GET /set/NAME/VALUE   changes one attribute; VALUE is JSON

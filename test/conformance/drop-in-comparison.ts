@@ -1,6 +1,6 @@
 /**
  * Sends the same generated requests to express-session and to two servers with our middleware, and compares what handlers, clients
- * and stores see. The requests avoid the differences that lib/docs/express-session.md lists; drop-in.test.ts tests those.
+ * and stores see. The requests avoid the differences that lib/docs/migration/from-express-session.md lists; drop-in.test.ts tests those.
  */
 import assert from 'node:assert/strict'
 import type { ExecutionContext } from 'ava'

@@ -6,7 +6,8 @@ import { oneManager } from '../helpers/session-managers.js'
 import { Browser, secret, type VisitHandler } from './adapter-suite.js'
 import { adapters } from './adapters.js'
 
-const section = /^## Reserved names$(.*?)^## /ms.exec(readFileSync('lib/docs/frameworks.md', 'utf8'))?.[1] ?? ''
+const section =
+  /^## Reserved names$(.*?)^## /ms.exec(readFileSync('lib/docs/getting-started/session.md', 'utf8'))?.[1] ?? ''
 const [refused = [], settings = [], yielding = []] = [...section.matchAll(/^\| `(.*?)` \|/gm)].map(([, cell = '']) =>
   cell.split('`, `'),
 )

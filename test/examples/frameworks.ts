@@ -20,6 +20,7 @@ ip route add 224.0.0.0/4 dev here
 until ip link show here | grep -q 'state UP'; do sleep 0.1; done`
 const GENERATED = /\/(node_modules|\.next|\.svelte-kit|build|dist|package-lock\.json)$/
 
+const PAGES = 'lib/docs/getting-started'
 const NEXT_15 = 'next@15.5.31'
 
 const run = promisify(execFile)
@@ -40,7 +41,7 @@ async function check(name: string, cwd: string): Promise<void> {
 
 /** Each block of the recipe names its file in its first line. */
 function writeNuxtRecipe(cwd: string): void {
-  for (const { code } of blocksOf('lib/docs', 'more-frameworks.md')) {
+  for (const { code } of blocksOf(PAGES, 'more-frameworks.md')) {
     const file = /^\/\/ (cluster\.mjs|server\/.+)/.exec(code)?.[1]?.replace(/^cluster/, 'server/cluster')
     if (file === undefined) continue
     mkdirSync(dirname(join(cwd, file)), { recursive: true })
@@ -62,10 +63,10 @@ async function work(names: string[], folder: string): Promise<void> {
 
 /** Each block of code in a page must equal the file that is linked above it. */
 function comparePage(page: string): void {
-  const links = readFileSync(join('lib/docs', page), 'utf8').matchAll(/\]\(([^)]+)\):\n\n```/g)
+  const links = readFileSync(join(PAGES, page), 'utf8').matchAll(/\]\(([^)]+)\):\n\n```/g)
   assert.deepEqual(
-    blocksOf('lib/docs', page).flatMap(({ language, code }) => (language === 'console' ? [] : code)),
-    [...links].map(([, file = '']) => readFileSync(join('lib/docs', file), 'utf8')),
+    blocksOf(PAGES, page).flatMap(({ language, code }) => (language === 'console' ? [] : code)),
+    [...links].map(([, file = '']) => readFileSync(join(PAGES, file), 'utf8')),
   )
 }
 

@@ -1,5 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 
 /** A block of code in a page. */
 export interface Block {
@@ -15,13 +15,18 @@ export function blocksOf(folder: string, page: string): Block[] {
   return [...readFileSync(join(folder, page), 'utf8').matchAll(/^```(\w*)\n(.*?)^```/gms)].map(
     ([, language = '', code = '']) => {
       counts[language] = (counts[language] ?? 0) + 1
-      return { name: `${page} ${language} ${counts[language]}`, language, code }
+      return { name: `${basename(page)} ${language} ${counts[language]}`, language, code }
     },
   )
 }
 
+/** The paths of the manual's pages within `lib/docs`, without the generated ones. */
+export function manualPages(root: string): string[] {
+  const files = readdirSync(join(root, 'lib/docs'), { recursive: true, encoding: 'utf8' })
+  return files.filter(file => file.endsWith('.md') && !file.startsWith('api/')).sort()
+}
+
 /** The blocks of all pages of the manual. `root`: the folder of the package. */
 export function manualBlocks(root: string): Block[] {
-  const folder = join(root, 'lib/docs')
-  return readdirSync(folder).flatMap(page => blocksOf(folder, page))
+  return manualPages(root).flatMap(page => blocksOf(join(root, 'lib/docs'), page))
 }

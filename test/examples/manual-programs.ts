@@ -41,28 +41,28 @@ const REDIS = "redis-server --bind 127.0.0.1 --save ''"
 const answers = (path: string, pattern: RegExp) => (): void => assert.match(curl(`localhost:8080${path}`), pattern)
 
 const TRIALS: Readonly<Record<string, Trial>> = {
-  'admin.md js 1': {
+  'dashboard.md js 1': {
     program: code => `${SHOP}const isAdministrator = () => true\n${code}`,
     check: answers('/admin/api/report', /"web2"/),
   },
-  'admin.md js 2': {
+  'dashboard.md js 2': {
     program: code =>
-      codeOf('frameworks.md js 3').replace(
+      codeOf('frameworks.md js 1').replace(
         'await app.listen',
         `import { adminHandler } from 'tribeline/admin'\n{ const fastify = app, authorize = () => ['read']\n${code}}\nawait app.listen`,
       ),
     check: answers('/admin/api/report', /"members"/),
   },
-  'commands.md sh 1': {
+  'cli.md sh 1': {
     program: () => `${SHOP}await cluster.users.login(cluster.sessions.create(), 'ann')`,
     check: code => assert.match(shell(code), /ann/),
   },
-  'express-session.md js 2': {
+  'express.md js 2': {
     program: code =>
       `${APP}const require = (await import('node:module')).createRequire(import.meta.url)\n${code}${COUNTER}`,
   },
-  'express-session.md js 3': {
-    program: code => codeOf('express-session.md js 1') + code,
+  'express.md js 3': {
+    program: code => codeOf('express.md js 1') + code,
     check: () => {
       const url = 'localhost:8081/socket.io/?EIO=4&transport=polling'
       const connection = `'${url}&sid=${JSON.parse(curl(`'${url}'`).slice(1)).sid}'`
@@ -72,13 +72,13 @@ const TRIALS: Readonly<Record<string, Trial>> = {
       assert.equal(curl(connection), '42["visits",4]')
     },
   },
-  'deploy.md js 1': {
+  'file-distribution.md js 1': {
     check: () =>
-      shell(`${codeOf('deploy.md sh 2')}until cmp -s prices.json web2/deployed/prices.json; do sleep 0.2; done
-        ${codeOf('deploy.md sh 3')}while [ -e web2/deployed/prices.json ]; do sleep 0.2; done`),
+      shell(`${codeOf('file-distribution.md sh 2')}until cmp -s prices.json web2/deployed/prices.json; do sleep 0.2; done
+        ${codeOf('file-distribution.md sh 3')}while [ -e web2/deployed/prices.json ]; do sleep 0.2; done`),
   },
-  'frameworks.md js 9': {
-    program: code => codeOf('frameworks.md js 8') + code.replace('const over =', 'socket.end()\nconst over ='),
+  'frameworks.md js 5': {
+    program: code => codeOf('frameworks.md js 4') + code.replace('const over =', 'socket.end()\nconst over ='),
     check: () => {
       const headers = [
         'Connection: Upgrade',
@@ -93,21 +93,22 @@ const TRIALS: Readonly<Record<string, Trial>> = {
     program: code => `${SHOP}app.get('/try', async (req, res) => {\n${code}res.send('done') })`,
     check: answers('/try', /^done$/),
   },
-  'migrate.md js 1': { beside: REDIS, program: code => APP + code + COUNTER },
-  'operations.md js 1': { program: code => SHOP + code, check: answers('/ready', /ready/) },
+  'from-another-store.md js 1': { beside: REDIS, program: code => APP + code + COUNTER },
+  'lifecycle.md js 1': { program: code => SHOP + code, check: answers('/ready', /ready/) },
   'postgres.md js 2': {
     program: code =>
       `${APP}import session from 'express-session'\n${codeOf('postgres.md js 1')
         .match(/^.*\bpg\b.*\n/gm)
         ?.join('')}${code}${COUNTER}`,
   },
-  'rebalancing.md js 1': { program: code => SHOP + code },
+  'load-balancing.md js 1': { program: code => SHOP + code },
   'redis.md js 1': { beside: REDIS },
   'redis.md js 2': {
     beside: REDIS,
     program: code =>
       `${APP}import session from 'express-session'\nconst client = (await import('redis')).createClient()\n${code}${COUNTER}`,
   },
+  'session.md js 1': { program: code => SHOP + code },
   'session-servers.md js 1': { beside: codeOf('session-servers.md sh 1') },
   'testing.md js 1': { isAlone: true },
   'testing.md js 2': {
@@ -135,9 +136,9 @@ function curl(rest: string): string {
 }
 
 function tryReadme(): void {
-  const [glance, , , program, ...rest] = blocksOf(ROOT, 'README.md')
+  const [glance, , , , program, ...rest] = blocksOf(ROOT, 'README.md')
   // That block is run with the manual.
-  assert.equal(glance?.code, codeOf('express-session.md js 2'))
+  assert.equal(glance?.code, codeOf('express.md js 2'))
   writeFileSync('server.mjs', program?.code ?? '')
   const script = rest.map(({ code }) => code).join('')
   // `wait` fails if SIGTERM has killed the server, in place of a drain.
@@ -181,13 +182,21 @@ async function tryBlock({ name, code }: Block): Promise<void> {
   }
 }
 
-/** Each block goes on from the first one of its page. A comment after `console.log` says what it prints. */
-function tryShared({ name, code }: Block): void {
-  const first = codeOf('shared-state.md js 1')
-  writeFileSync('shared.mjs', `${first}${code === first ? '' : code}await Promise.all([one.leave(), two.leave()])`)
+/** The pages whose blocks together are one program without a server, and its last line. */
+const SCRIPTS: Readonly<Record<string, string>> = {
+  'channel.md': 'await Promise.all([one.stop(), two.stop()])',
+  'interceptors.md': '',
+  'merge-functions.md': '',
+  'shared-state.md': 'await two.leave()',
+}
+
+/** A comment after `console.log` says what it prints. */
+function tryScript(page: string): void {
+  const code = blocks.flatMap(({ name, code }) => (name.startsWith(page) ? code : [])).join('')
+  writeFileSync('script.mjs', code + SCRIPTS[page])
   const expected = [...code.matchAll(/console\.log.* \/\/ (.*\n)/g)].map(([, line]) => line)
-  assert.equal(shell('node shared.mjs'), expected.join(''), name)
-  console.log(`PASS ${name}`)
+  assert.equal(shell('node script.mjs'), expected.join(''), page)
+  console.log(`PASS ${page}`)
 }
 
 if (process.argv[2] === 'readme') tryReadme()
@@ -198,12 +207,13 @@ else {
   process.env.DATABASE_URL = `postgres://postgres@127.0.0.1:${postgres.port}/postgres`
   mkdirSync('conf')
   writeFileSync('conf/server.xml', SERVER_XML)
-  shell(codeOf('deploy.md sh 1'))
+  shell(codeOf('file-distribution.md sh 1'))
+  for (const page of Object.keys(SCRIPTS)) tryScript(page)
   for (const block of blocks) {
     const isPart =
-      block.name.startsWith('deploy.md sh') || Object.values(TRIALS).some(({ beside }) => beside === block.code)
-    if (block.name.startsWith('shared-state.md')) tryShared(block)
-    else if (!isPart) await tryBlock(block)
+      block.name.startsWith('file-distribution.md sh') ||
+      Object.values(TRIALS).some(({ beside }) => beside === block.code)
+    if (!isPart && !(block.name.split(' ')[0]! in SCRIPTS)) await tryBlock(block)
   }
   await postgres.stop()
 }

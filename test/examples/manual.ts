@@ -37,7 +37,7 @@ function checkLinks(root: string): void {
 
 function main(folder: string): void {
   const [clone, shop] = [join(folder, 'tribeline'), join(folder, 'shop')]
-  const [, commands, install] = blocksOf('.', 'README.md')
+  const [, commands, , install] = blocksOf('.', 'README.md')
   // These are steps of their own in `.ci/run`.
   assert.equal(commands?.code, 'npm ci && npm run demo\nnpm cit\n')
   // With `dist`, as `npm ci` leaves it.

@@ -35,6 +35,7 @@ const COUNTER: Servers = {
 
 /** A pattern is what a program prints before it ends by itself. */
 const EXAMPLES: Readonly<Record<string, Servers | RegExp>> = {
+  'channel.mjs': /left says hello\nmet: applied by 1 of 1\nright replies 42\nright is gone: left/,
   'custom-interceptor.mjs': /right received [1-9]\d* bytes from left/,
   'express-users.mjs': {
     steps: [

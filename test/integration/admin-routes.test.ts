@@ -243,7 +243,7 @@ test('metrics are those of the manual, of one member or of all', async t => {
   t.regex(all, /^tribeline_writes_behind\{member="b"\} 0$/m)
   t.regex(all, /^tribeline_cluster_members_answering 2$/m)
   const manual =
-    readFileSync('lib/docs/monitoring.md', 'utf8')
+    readFileSync('lib/docs/operations/monitoring.md', 'utf8')
       .split(/^##+ /m)
       .find(part => part.startsWith('Metrics')) ?? ''
   t.deepEqual(

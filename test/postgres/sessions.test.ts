@@ -119,7 +119,7 @@ test("the manual's SQL reads a session, and logs a user out", async t => {
   const a = await member('a', { codec: 'json' })
   const session = a.sessions.create({ deferred: true }).set('cart', { z: 1, a: ['tea'] })
   await a.users.login(session, 'ann')
-  const { code = '' } = blocksOf('lib/docs', 'postgres.md').find(({ language }) => language === 'sql') ?? {}
+  const { code = '' } = blocksOf('lib/docs', 'backends/postgres.md').find(({ language }) => language === 'sql') ?? {}
   const [read = '', logOut = ''] = code.replaceAll('tribeline_sessions', 'TABLE_').split(';')
   t.deepEqual(await sql(read, [session.id]), [{ principal: 'ann', cart: { z: 1, a: ['tea'] } }])
   await sql(logOut)

@@ -1,7 +1,7 @@
 /** Holds the manual against the code, in both directions. What exists only as a type is read from the sources as text. */
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import { adminHandler } from '../../lib/admin/index.js'
@@ -34,6 +34,7 @@ import { REBALANCE_DEFAULTS } from '../../lib/web/balance/options.js'
 import session from '../../lib/web/http/express-session.js'
 import { clusterSession, type RouteCookieOptions } from '../../lib/web/http/index.js'
 import { StoredSessions } from '../../lib/web/http/stores/stored-sessions.js'
+import { manualPages } from '../examples/manual-blocks.js'
 
 /** A row of a table: its cells, by the titles of the columns. */
 type Row = Readonly<Record<string, string>>
@@ -155,7 +156,7 @@ const interceptor = (of: string, call: (options: never) => unknown): Subject => 
   rules: 'channel/interceptors',
 })
 const shared = (of: string, rest: Omit<Subject, 'page' | 'headings'>): Subject => ({
-  ...at('shared-state.md', 'Messages, maps, counters and a leader'),
+  ...at('shared-state.md', 'Maps, counters and leader election'),
   of,
   ...rest,
 })
@@ -184,7 +185,7 @@ const SUBJECTS: Readonly<Record<string, Subject>> = {
     }),
   },
   'tribeline/express-session': {
-    ...at('express-session.md', 'Options'),
+    ...at('express.md', 'Options'),
     call: options => session(withCluster(options)),
     more: ['store'],
     elsewhere: () => [...documented(MIDDLEWARE).keys()],
@@ -199,7 +200,7 @@ const SUBJECTS: Readonly<Record<string, Subject>> = {
   dispatch: interceptor('dispatch', dispatch),
   tcpFailureDetector: interceptor('tcpFailureDetector', tcpFailureDetector),
   throughput: interceptor('throughput', throughput),
-  adminHandler: { ...at('admin.md', 'Options'), call: options => adminHandler(cluster, options) },
+  adminHandler: { ...at('dashboard.md', 'Options'), call: options => adminHandler(cluster, options) },
   diskStorage: { ...at('disk.md', 'Options'), call: diskStorage, rules: 'backends/embedded/disk' },
   redisHome: {
     ...at('redis.md', 'Options'),
@@ -220,12 +221,18 @@ const SUBJECTS: Readonly<Record<string, Subject>> = {
     rules: 'backends/tomcat',
   },
   fromServerXml: { ...at('tomcat.md', 'fromServerXml'), call: options => fromServerXml('server.xml', options) },
-  startDeployer: { ...at('deploy.md', 'Options'), of: 'startDeployer', call: startDeployer },
-  signFile: { ...at('deploy.md', 'Options'), of: 'signFile', call: options => signFile('file', options) },
-  'topic.send': shared('send', {
-    more: namesOf<TopicSendOptions>({ to: 0, ack: 0, copies: 0, timeoutMs: 0, key: 0, bulk: 0, rest: 0 }),
-  }),
-  'rpc.request': shared('request', { more: namesOf<RpcRequestOptions>({ to: 0, mode: 0, timeoutMs: 0, signal: 0 }) }),
+  startDeployer: { ...at('file-distribution.md', 'Options'), of: 'startDeployer', call: startDeployer },
+  signFile: { ...at('file-distribution.md', 'Options'), of: 'signFile', call: options => signFile('file', options) },
+  'topic.send': {
+    ...at('channel.md', 'Options'),
+    of: 'send',
+    more: namesOf<Omit<TopicSendOptions, 'rest'>>({ to: 0, ack: 0, copies: 0, timeoutMs: 0, key: 0, bulk: 0 }),
+  },
+  'rpc.request': {
+    ...at('channel.md', 'Options'),
+    of: 'request',
+    more: namesOf<RpcRequestOptions>({ to: 0, mode: 0, timeoutMs: 0, signal: 0 }),
+  },
   'cluster.map': shared('map', { call: options => cluster.map('other', options) }),
   'map.set': shared('set', { call: options => cluster.map('map').set('key', 1, options) }),
   'map.setAcked': shared('setAcked', { call: options => cluster.map('map').setAcked('key', 1, options) }),
@@ -302,7 +309,7 @@ test('the manual has the options that are given in one cell', async t => {
     ['redis.md', '`connectRedisLayout(', connectRedisLayout],
   ] as const) {
     const names = await knownNames({ call }, { unknown: 1 })
-    t.true(read(`lib/docs/${page}`).includes(`${before}{ ${names.join(', ')} }`), `${page}: ${names}`)
+    t.true(readPage(page).includes(`${before}{ ${names.join(', ')} }`), `${page}: ${names}`)
   }
 })
 
@@ -326,6 +333,25 @@ test('the paths of this repository in all other pages exist', t => {
     paths.filter(name => !existsSync(root + name)),
     [],
   )
+})
+
+test('the pages that error messages, comments and examples name exist', t => {
+  const examples = readdirSync(`${root}examples`).filter(name => /\.(mjs|yaml)$/.test(name))
+  const paths = found(code + examples.map(name => read(`examples/${name}`)).join(), /(lib\/docs\/[\w/-]+\.md)/g)
+  t.true(paths.length > 0)
+  t.deepEqual(
+    paths.filter(name => !existsSync(root + name)),
+    [],
+  )
+})
+
+test('the README links to every page, and together they stay below 38,000 words', t => {
+  const pages = manualPages(root).map(page => `lib/docs/${page}`)
+  t.deepEqual(
+    pages.filter(page => !read('README.md').includes(`(${page})`)),
+    [],
+  )
+  t.true(['README.md', ...pages].map(read).join(' ').split(/\s+/).length < 38_000)
 })
 
 test('each group of lib has a README', t => {
@@ -401,7 +427,7 @@ function rows(page: string, heading: string): Row[] {
 
 /** The text from a heading to the next one of the same or a higher level. */
 function section(page: string, heading: string): string {
-  const text = read(`lib/docs/${page}`)
+  const text = readPage(page)
   const start = [...text.matchAll(/^(#+) (.+)$/gm)].find(([, , title]) => title === heading)
   if (start === undefined) throw new Error(`${page} has no heading "${heading}"`)
   return text.slice(start.index + start[0].length).split(new RegExp(`^#{1,${start[1]?.length}} `, 'm'))[0] ?? ''
@@ -419,6 +445,10 @@ function without(names: readonly string[], others: readonly string[]): string[] 
 function files(folder: string, ending: string): string[] {
   const names = readdirSync(root + folder, { recursive: true, encoding: 'utf8' })
   return names.filter(name => name.endsWith(ending)).map(name => `${folder}/${name}`)
+}
+
+function readPage(name: string): string {
+  return read(`lib/docs/${manualPages(root).find(page => basename(page) === name)}`)
 }
 
 function read(path: string): string {

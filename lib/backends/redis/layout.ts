@@ -3,7 +3,7 @@ import type { ScriptCall, SessionScript } from './scripts.js'
 
 const TAG_LENGTH = 4
 
-/** The names of keys in Redis. `lib/docs/redis.md` describes them for programs in other languages. */
+/** The names of keys in Redis. `lib/docs/backends/redis.md` describes them for programs in other languages. */
 export class GridLayout {
   /** All keys of sessions begin with this, and no other keys. */
   readonly sessions: string

@@ -68,7 +68,7 @@ export function warnOfShellSyntax(secrets: readonly string[]): void {
       'has literal quotes, as Docker keeps them from an env file, and they count as part of it'
   if (mistake === false) return
   const remedy =
-    'Run "openssl rand -base64 32" in a shell, and rotate to its output, without quotes (lib/docs/security.md)'
+    'Run "openssl rand -base64 32" in a shell, and rotate to its output, without quotes (lib/docs/operations/security.md)'
   warn('TRIBELINE_SECRET', `The secret ${mistake}. ${remedy}`)
 }
 
