@@ -16,8 +16,8 @@ const UNAVAILABLE = { code: 'SESSION_UNAVAILABLE' }
 const IDS = Array.from({ length: 24 }, (_, n) => `session-${n * 7_919}`)
 
 /**
- * Checks `lib/docs/concepts/guarantees.md` for one set-up. Each title begins with the row of its table. Most tests write on one member,
- * act on a second one, and check on a third.
+ * Checks `lib/docs/concepts/guarantees.md` for one set-up. Each title begins with the row of its table.
+ * Most tests write on one member, act on a second one, and check on a third.
  */
 export function backendSuite(test: Register, setUp: SetUp): void {
   const { kind, isDurable } = setUp
