@@ -48,6 +48,7 @@ const SUITES = {
         'integration/http-hooks',
         'integration/shared-',
       ],
+      upstream: [1, 'upstream/'],
       memory: [1, 'integration/frozen-member', 'integration/frame-memory'],
     },
   },

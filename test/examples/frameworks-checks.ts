@@ -270,6 +270,12 @@ async function next15(): Promise<void> {
   await next('middleware.ts', 'webpack', 1)
 }
 
+const PROXY_THAT_WRITES = `session => {
+  const way = new URL(request.url).searchParams.get('begin')
+  if (way !== null) session.visits = 41
+  return way === 'rewrite' ? NextResponse.rewrite(new URL('/visits', request.url)) : NextResponse.next()
+}`
+
 async function next(proxy = 'proxy.ts', bundler = 'turbopack', edits?: number): Promise<void> {
   edit(
     'next.config.js',
@@ -278,6 +284,7 @@ async function next(proxy = 'proxy.ts', bundler = 'turbopack', edits?: number): 
   )
   edit('session.ts', 'cluster: getCluster', 'cluster: getCluster, rolling: true')
   edit('session.ts', "group: 'shop'", "group: 'shop', sessions: { exclude: 'local' }")
+  edit(proxy, '() => NextResponse.next()', PROXY_THAT_WRITES)
   const group = await watch()
   await build(group)
   // The standalone server must have all that it needs.
@@ -289,6 +296,9 @@ async function next(proxy = 'proxy.ts', bundler = 'turbopack', edits?: number): 
   const textAt = async ({ url }: Program, path: string): Promise<unknown> => (await page.goto(url + path))?.text()
 
   await nextInPractice(two, page)
+  for (const path of ['/visits?begin=next', '/elsewhere?begin=rewrite']) {
+    assert.equal(await (await fetch(two.url + path)).text(), '42', `x-middleware-* forwards a new session to ${path}`)
+  }
   assert.match(await two.get('/prerendered'), /next build/)
   assert.match(String(await textAt(two, '/enter')), /Hello bob/)
   assert.equal((await page.goto(`${two.url}/writes`))?.status(), 500)

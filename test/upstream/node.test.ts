@@ -1,0 +1,106 @@
+/** Private details of Node and V8. The library mostly falls back silently without them, so only these tests notice a change. */
+import { execFile } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import http from 'node:http'
+import net from 'node:net'
+import { text } from 'node:stream/consumers'
+import tls from 'node:tls'
+import { promisify } from 'node:util'
+import test, { type ExecutionContext } from 'ava'
+import { readInto, readSecuredInto } from '../../lib/base/runtime/node-stream.js'
+import { replaceResponse } from '../../lib/web/http/requests/held-response.js'
+import { nodeResponseOf } from '../../lib/web/http/requests/node-hooks.js'
+
+const host = '127.0.0.1'
+
+async function listen(t: ExecutionContext, server: net.Server): Promise<number> {
+  await once(server.listen(0, host), 'listening')
+  t.teardown(() => void server.close())
+  return (server.address() as net.AddressInfo).port
+}
+
+/** Resolves with what a socket has read into our buffer when it closes. */
+async function readBy(adopt: typeof readInto, accepted: net.Socket): Promise<string> {
+  const buffer = Buffer.alloc(64)
+  let read = ''
+  const callback = (length: number): boolean => {
+    read += buffer.toString('latin1', 0, length)
+    return true
+  }
+  await once(adopt({ buffer, callback }, accepted).resume(), 'close')
+  return read
+}
+
+/** The raw response of a server with this handler. */
+async function responseOf(t: ExecutionContext, handler: http.RequestListener): Promise<string> {
+  const client = net.connect(await listen(t, http.createServer(handler)), host)
+  return text(client.end('GET / HTTP/1.0\r\n\r\n'))
+}
+
+test('net.Socket: an accepted socket reads into our buffer through _handle', async t => {
+  const server = net.createServer({ pauseOnConnect: true })
+  net.connect(await listen(t, server), host).end('hello')
+  const [accepted] = await once(server, 'connection')
+  t.is(await readBy(readInto, accepted), 'hello')
+})
+
+test('TLSSocket: an accepted socket reads into our buffer through useUserBuffer and the kBuffer symbols', async t => {
+  const psk = randomBytes(32)
+  const ciphers = 'TLS_AES_128_GCM_SHA256'
+  const server = tls.createServer({ ciphers, pskCallback: () => psk })
+  const port = await listen(t, server)
+  const client = tls.connect({
+    host,
+    port,
+    ciphers,
+    pskCallback: () => ({ psk, identity: 'test' }),
+    checkServerIdentity: () => undefined,
+  })
+  const [accepted] = await once(server, 'secureConnection')
+  const read = readBy(readSecuredInto, accepted)
+  client.end('hello').resume()
+  t.is(await read, 'hello')
+})
+
+test('ServerResponse: _hasBody drops the body', async t => {
+  const response = await responseOf(t, (_req, res) => {
+    replaceResponse(res, { status: 503, headers: {} })
+    res.end('saved')
+  })
+  t.regex(response, /^HTTP\/1.1 503 .*\r\n\r\n$/s)
+})
+
+test('IncomingMessage: socket._httpMessage is its response', async t => {
+  t.regex(await responseOf(t, (req, res) => res.end(String(nodeResponseOf(req) === res))), /\r\ntrue$/)
+})
+
+test('Buffer: latin1Write, utf8Write and utf8Slice work on a plain Uint8Array', t => {
+  const { latin1Write, utf8Write, utf8Slice } = Buffer.prototype
+  const bytes = new Uint8Array(16).subarray(4)
+  t.is(latin1Write.call(bytes, 'tea', 1, 3), 3)
+  t.is(utf8Write.call(bytes, '€', 4, 3), 3)
+  t.is(utf8Slice.call(bytes, 1, 7), 'tea€')
+})
+
+test('V8: requests with a replaced prototype share a hidden class in dictionary mode, which we use before Node 24', async t => {
+  const code = `
+    import { IncomingMessage, ServerResponse } from 'node:http'
+    import { toDictionaryMode } from '${new URL('../../lib/web/http/requests/dictionary-mode.js', import.meta.url)}'
+    const prototypes = [IncomingMessage, ServerResponse].map(type => Object.create(type.prototype))
+    const [one, two] = [1, 2].map(() => {
+      const req = new IncomingMessage()
+      const pair = [req, new ServerResponse(req)].map((object, at) => Object.setPrototypeOf(object, prototypes[at]))
+      toDictionaryMode(...pair)
+      return pair.map(object => Object.assign(object, { added: true }))
+    })
+    console.log(JSON.stringify(one.map((object, at) => !%HasFastProperties(object) && %HaveSameMap(object, two[at]))))`
+  const { stdout } = await promisify(execFile)(process.execPath, [
+    '--allow-natives-syntax',
+    '--input-type=module',
+    '-e',
+    code,
+  ])
+  const isUsed = Number.parseInt(process.versions.node, 10) < 24
+  t.deepEqual(JSON.parse(stdout), [isUsed, isUsed])
+})
