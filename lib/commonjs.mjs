@@ -62,7 +62,7 @@ for (const entry of entries) {
       "  module.exports = jest.requireActual('./express-session.cjs').default",
       '}',
       '// Node reads the names from this line, for `import(require.resolve(…))`.',
-      '0 && (module.exports = { sessionOf, upgradeSession })',
+      '0 && (module.exports = { Store, sessionOf, upgradeSession })',
     )
   } else write(`${entry.out}.d.cts`, IGNORE, `export * from '${esm}'`)
 }

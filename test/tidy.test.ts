@@ -176,11 +176,16 @@ test('no test is skipped or run alone', t => {
 })
 
 test('links between pages lead to files and headings that exist', t => {
-  const pages = ['README.md', 'CHANGELOG.md', ...['lib', 'examples', 'bench'].flatMap(folder => files(folder, '.md'))]
+  const pages = [
+    'README.md',
+    'CHANGELOG.md',
+    ...['.github', 'lib', 'examples', 'bench'].flatMap(folder => files(folder, '.md')),
+  ]
+  const anchors = new Map(pages.map(page => [page, anchorsOf(page)]))
   const wrong = pages.flatMap(page =>
     [...read(page).matchAll(/\]\((?!\w+:)([^)#]*)#?([^)]*)\)/g)].flatMap(([link, file, heading]) => {
       const target = file === '' ? page : new URL(file as string, `file:///${page}`).pathname.slice(1)
-      const exists = existsSync(root + target) && (heading === '' || headings(target).includes(heading as string))
+      const exists = existsSync(root + target) && (heading === '' || anchors.get(target)?.includes(heading as string))
       return exists ? [] : [`${page}: ${link}`]
     }),
   )
@@ -199,15 +204,16 @@ test('programs for users have a secret, but no fixed one, and install no package
   )
 })
 
-/** The headings of a page as links name them. */
-function headings(page: string): string[] {
+/** The headings of a page as links name them, and its explicit anchors. */
+function anchorsOf(page: string): string[] {
   const titles = read(page).matchAll(/^#+ (.+)$/gm)
-  return [...titles].map(([, title = '']) =>
+  const headings = [...titles].map(([, title = '']) =>
     title
       .toLowerCase()
       .replace(/[^\w -]/g, '')
       .replaceAll(' ', '-'),
   )
+  return [...headings, ...(read(page).match(/(?<=<a id=")[^"]+/g) ?? [])]
 }
 
 function findRoot(): string {

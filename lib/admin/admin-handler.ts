@@ -36,18 +36,22 @@ export interface AdminFetchOptions extends Omit<AdminHandlerOptions, 'authorize'
 const debug = createDebug('tribeline:admin')
 
 /**
- * Serves the page, the REST routes and the metrics of the whole cluster, for `node:http`, Connect and Express:
- *
- * ```ts
- * app.use('/admin', adminHandler(cluster, {
- *   authorize: req => (isAdministrator(req) ? ['read', 'act'] : []),
- * }))
- * ```
+ * Serves the dashboard, the REST routes and the metrics of the whole cluster, for `node:http`, Connect and Express.
  *
  * `cluster` may be the promise that `createCluster` returns, or the result of `sharedCluster`. Requests wait for its start,
- * and get status 503 if that fails. A process that has only a channel can serve the page, too.
+ * and get status 503 if that fails. A process that has only a channel can serve the dashboard, too.
  *
  * @throws {InvalidOptionError} without `authorize`, for an unknown name, or for a value that is not allowed
+ *
+ * @example
+ * ```ts
+ * import type { IncomingMessage } from 'node:http'
+ * import express from 'express'
+ * import { adminHandler } from 'tribeline/admin'
+ *
+ * declare function isAdministrator(req: IncomingMessage): boolean
+ * express().use('/admin', adminHandler(cluster, { authorize: req => (isAdministrator(req) ? ['read', 'act'] : []) }))
+ * ```
  */
 export function adminHandler(
   cluster: Lazy<AdminCluster | AdminChannel>,

@@ -75,13 +75,13 @@ export interface AdminCluster {
   on(event: 'stateChanged', listener: (state: ClusterState) => void): unknown
 }
 
-/** An {@link AdminCluster} with its whole channel and all of `users`. */
+/** An {@link AdminCluster} with its whole channel and all of `users`. @internal */
 export interface AdminHost extends AdminCluster {
   readonly channel: Channel
   readonly users: Users
 }
 
-/** A member's copies of sessions, as records. */
+/** A member's copies of sessions, as records. @internal */
 export interface AdminStore {
   keys(): Iterable<string>
   attribute(key: string, name: string): Uint8Array | undefined
@@ -89,7 +89,10 @@ export interface AdminStore {
   idleMs?(key: string): number | undefined
 }
 
-/** Finds sessions in a data grid, such as Redis. The grid has all sessions. A member has only copies of the sessions it uses. */
+/**
+ * Finds sessions in a data grid, such as Redis. The grid has all sessions. A member has only copies of the sessions it uses.
+ * @internal
+ */
 export interface AdminGrid {
   /** Brings a session here, if it exists. */
   look(id: string): Promise<void>
@@ -101,7 +104,7 @@ export interface AdminGrid {
   ): Promise<{ readonly ids: readonly string[]; readonly more: boolean }>
 }
 
-/** What the service of a cluster runs on. */
+/** What the service of a cluster runs on. @internal */
 export interface AdminParts {
   /** Default: that of the host. */
   readonly clock?: Clock

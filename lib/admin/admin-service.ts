@@ -60,6 +60,7 @@ export class AdminService {
   readonly #rpc: RpcChannel
   #report: Promise<ClusterReport> | undefined
 
+  /** @internal */
   private constructor(channel: AdminChannel, own: MemberResponder | undefined, clock: Clock) {
     this.#channel = channel
     this.#clock = clock
@@ -105,6 +106,7 @@ export class AdminService {
    * Asks members, and resolves when each has responded or 3 s have passed. Default: all members, this one included.
    *
    * @throws {InvalidOptionError} for a value that is not allowed. Then no member was asked
+   * @internal
    */
   async ask<Name extends QuestionName>(
     name: Name,

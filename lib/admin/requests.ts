@@ -10,6 +10,7 @@ import type { MigrationStatus } from '../web/http/stores/migrate/migrations.js'
 /**
  * The requests that members send each other (`ask`), and the responses (`answer`). Each request has a name, so a member of an older
  * release can say that it does not know it. New fields may be added to a response; a field never changes its meaning.
+ * @internal
  */
 export interface AdminQuestions {
   /** The state of the member. With `checksForeign`, it first asks the servers of another product, before a drain. */
@@ -34,10 +35,10 @@ export interface AdminQuestions {
   setRebalancing: { readonly ask: { readonly isOn: boolean }; readonly answer: true }
 }
 
-/** The name of a request. */
+/** The name of a request. @internal */
 export type QuestionName = keyof AdminQuestions
 
-/** The response of one member. */
+/** The response of one member. @internal */
 export interface MemberAnswer<Name extends QuestionName> {
   readonly member: Member
   /** The response. Undefined if there is none. */
@@ -226,7 +227,7 @@ export interface SessionQuery {
   readonly limit?: number
 }
 
-/** Sessions that one member found. */
+/** Sessions that one member found. @internal */
 export interface SessionPage {
   readonly sessions: readonly FoundSession[]
   /** Whether there may be more sessions than the listed ones. */
@@ -272,7 +273,7 @@ export interface MemberEvent {
   readonly text: string
 }
 
-/** Figures of one member, noted every `everyMs` milliseconds. The lists are equally long, the oldest figure first. */
+/** Figures of one member, noted every `everyMs` milliseconds. The lists are equally long, the oldest figure first. @internal */
 export interface MemberHistory {
   readonly everyMs: number
   /** The moment of the last figures, in milliseconds since the epoch, on the group's clock. */

@@ -57,7 +57,7 @@ export interface ChannelOptions {
   readonly receiver: ReceiverOptions
   /** Connections and queues to the others. */
   readonly sender: SenderOptions
-  /** Unset: everything is sent in clear text. */
+  /** Unset: everything is sent in clear text. @internal */
   readonly security?: GroupSecurity | undefined
   /** Top first: `send` passes them in this order, what is received in the opposite one. */
   readonly interceptors: readonly Interceptor[]

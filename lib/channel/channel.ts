@@ -91,7 +91,7 @@ export class Channel extends Emitter<ChannelEvents> {
   #left: Promise<void> | undefined
   #state: 'new' | 'starting' | 'running' | 'stopping' | 'stopped' = 'new'
 
-  /** `isSimulated`: no other process can reach this member. */
+  /** `isSimulated`: no other process can reach this member. @internal */
   constructor(
     deps: { readonly runtime: Runtime; readonly isSimulated?: boolean; readonly stopped?: () => void },
     options: ChannelOptions,
@@ -198,7 +198,7 @@ export class Channel extends Emitter<ChannelEvents> {
     return this.#coordinator.local
   }
 
-  /** The others, ordered by name. */
+  /** The other members, ordered by name. */
   get members(): readonly Member[] {
     return this.#coordinator.members
   }
@@ -208,7 +208,7 @@ export class Channel extends Emitter<ChannelEvents> {
     return this.#hub.hosts
   }
 
-  /** Members held for dead and still remembered. */
+  /** Members that were declared dead and are still remembered. */
   get absent(): readonly Member[] {
     return this.#coordinator.absent
   }
@@ -218,7 +218,7 @@ export class Channel extends Emitter<ChannelEvents> {
     return this.#coordinator.hasEnded(id)
   }
 
-  /** Whether the clock is the group's. */
+  /** Whether this member has synchronized with the group's clock. */
   get clockSettled(): boolean {
     return this.#coordinator.clockSettled
   }
@@ -234,7 +234,7 @@ export class Channel extends Emitter<ChannelEvents> {
   }
 
   /**
-   * Listens and joins: resolves when the first heartbeat is sent. A channel starts once.
+   * Listens and joins. Resolves when the first heartbeat is sent, before discovery finishes. A channel starts only once.
    *
    * @throws {ListenError} when all ports are taken, the address is not ours, or the interface does not exist; everything
    *   that was opened is closed again
@@ -271,17 +271,30 @@ export class Channel extends Emitter<ChannelEvents> {
    *
    * @throws {InvalidOptionError} when the name is taken, empty, or longer than 128 bytes
    * @throws {InvalidStateError} when 1,024 topics are open
+   *
+   * @example
+   * ```ts
+   * const news = channel.topic('news', { receive: (bytes, from) => console.log(from.name, bytes.length) })
+   * news.send(Buffer.from('extra'), { ack: 'applied' }, receipt => console.log(receipt.outcome))
+   * ```
    */
   topic(name: string, listener: ApplicationListener, withClients: boolean = true): Topic {
     return this.#hub.open(name, listener as TopicListener, withClients)
   }
 
   /**
-   * Sends a value, which arrives as a `message` event. Rejects with the signal's reason when aborted.
+   * Sends a value to the other members, which emit `message`. Delivery is at most once. A failed delivery does not reject:
+   * pass `ack` and check the receipt's `outcome`. Rejects with the signal's reason when aborted.
    *
    * @throws {MessageTooLargeError} when the encoded value is larger than `receiver.maxMessageBytes`
    * @throws {InvalidStateError} when the channel is not running
    * @throws {Error} for a value that cannot be encoded, such as a symbol (a function arrives as undefined)
+   *
+   * @example
+   * ```ts
+   * const receipt = await channel.send({ text: 'hello' }, { ack: 'applied' })
+   * if (receipt.outcome !== 'met') console.warn('Too few members acknowledged', receipt)
+   * ```
    */
   async send(value: unknown, options: ChannelSendOptions = {}): Promise<SendReceipt> {
     const { signal, ...rest } = options
@@ -305,21 +318,27 @@ export class Channel extends Emitter<ChannelEvents> {
   }
 
   /**
-   * Requests and responses under a name, the same on all members. Without a `handler`, requests of others are refused.
+   * Opens a request/response channel. Use the same name on all members. Without a `handler`, incoming requests are refused.
    *
    * @throws {InvalidOptionError} when the name is taken, or longer than 123 bytes
    * @throws {InvalidStateError} when 1,024 topics are open
+   *
+   * @example
+   * ```ts
+   * const double = channel.rpc('double', value => Number(value) * 2)
+   * const { complete, replies } = await double.request(21)
+   * ```
    */
   rpc(name: string, handler?: RpcHandler): RpcChannel {
     return new RpcChannel(this.#runtime.clock, listener => this.#hub.open(`~rpc:${name}`, listener), handler)
   }
 
-  /** Sends the next heartbeat to all members now, for an advertisement that cannot wait; rate-limited. */
+  /** Sends the next heartbeat to all members now, for an advertisement that cannot wait; rate-limited. @internal */
   kick(): void {
     this.#coordinator.kick()
   }
 
-  /** Plain figures of one moment, for people and dashboards: their names may change with any version. */
+  /** A snapshot of the metrics, for diagnostics. Their names may change in any release. */
   stats(): Readonly<Record<string, unknown>> {
     return {
       members: this.members.length,

@@ -63,6 +63,20 @@ export interface InterceptorContext {
 /**
  * Something between the channel and the network: Tribes' ChannelInterceptor with every hook optional. A hook calls `next`
  * to pass a message or event on. Hooks are synchronous, so the order of calls is the order of messages.
+ *
+ * @example
+ * ```ts
+ * import { createChannel, dispatch, type Interceptor, tcpFailureDetector } from 'tribeline'
+ *
+ * const logging: Interceptor = {
+ *   name: 'logging',
+ *   send(message, next) {
+ *     console.log(`sending to ${message.to.length} members`)
+ *     next(message)
+ *   },
+ * }
+ * const channel = createChannel({ secret, interceptors: [logging, dispatch(), tcpFailureDetector()] })
+ * ```
  */
 export interface Interceptor {
   /** For people who look at the chain; need not be unique. */

@@ -67,6 +67,7 @@ export class RpcChannel {
   #next = 0
   #handling = 0
 
+  /** @internal */
   constructor(clock: Clock, open: (listener: TopicListener) => Topic, handler: RpcHandler | undefined) {
     this.#clock = clock
     this.#handler = handler

@@ -111,11 +111,11 @@ export interface Topic {
   readonly payloadBytesMax?: number
   /** See `Member.isClient`. They get the library's messages for all, but are in no receipt. */
   readonly clients?: readonly Member[]
-  /** Whether the group is so large that most members' heartbeats come seldom; see `membership.ringAbove`. */
+  /** Whether the group is so large that most members' heartbeats come seldom; see `membership.ringAbove`. @internal */
   readonly isOnRing?: boolean
-  /** 1 to 6: how many times as long responses may take, because this process gets too little CPU. */
+  /** 1 to 6: how many times as long responses may take, because this process gets too little CPU. @internal */
   readonly slowdown?: number
-  /** The number of the last heartbeat that came from a member. */
+  /** The number of the last heartbeat that came from a member. @internal */
   lastHeartbeat?(id: MemberId): number | undefined
   /** Whether the process of a member that is gone has certainly ended. Otherwise it may only be cut off. */
   hasEnded?(id: MemberId): boolean
@@ -124,9 +124,10 @@ export interface Topic {
   /**
    * The names and addresses behind which a member may be that has not responded yet. Call it again and again while you wait for
    * them: they are then dialled more often than usual.
+   * @internal
    */
   pollDiscovery?(): readonly string[]
-  /** Why names and addresses have not led to members. They are checked again for as long as you keep calling this. */
+  /** Why names and addresses have not led to members. They are checked again for as long as you keep calling this. @internal */
   pollFailures?(): readonly DiscoveryFailure[]
   /**
    * Encoded once and sent to all in parallel. `settled` is called exactly once, possibly within the call.
@@ -139,7 +140,7 @@ export interface Topic {
   close(): void
 }
 
-/** Why a name or an address has not led to a member. */
+/** Why a name or an address has not led to a member. @internal */
 export interface DiscoveryFailure {
   /** `refused`: nothing listens there. With `rejected` and `handshake timeout`, a process is running there. */
   readonly reason: 'dns failure' | 'refused' | 'rejected' | 'handshake timeout'

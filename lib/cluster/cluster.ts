@@ -88,7 +88,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   readonly #start: StartWatch
   readonly #layer: SessionLayer
   readonly #backend: SessionBackend
-  /** Names the member to which a session's clients should go. Only if the sessions are partitioned. */
+  /** Names the member to which a session's clients should go. Only if the sessions are partitioned. @internal */
   readonly routeOf: ((id: string) => string | undefined) | undefined
   /** Moves clients to members that have too few. Undefined without the option `rebalance`. */
   readonly rebalancer: Rebalancer | undefined
@@ -98,7 +98,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   #drained: Promise<DrainReport> | undefined
   #left: Promise<void> | undefined
 
-  /** For `createCluster`, which passes a channel that is already running. */
+  /** For `createCluster`, which passes a channel that is already running. @internal */
   constructor(runtime: Runtime, channel: Channel, options: ResolvedClusterOptions) {
     super()
     this.#runtime = runtime
@@ -170,7 +170,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     return this.#options.channel.security?.keys.map(one => one.cookie()) ?? []
   }
 
-  /** The sessions. Every member has all of them, unless the option `sessions.manager` is `backup`. */
+  /** The session manager. Every member holds all sessions, except with `sessions.manager: 'backup'` or a database. */
   get sessions(): DeltaManager {
     return this.#layer.sessions
   }
@@ -183,6 +183,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   /**
    * Replication of the sessions, for tools and tests that read its stamps and digests. With `manager: 'backup'`: of the
    * records that are still fully replicated, such as sign-ons.
+   * @internal
    */
   get replication(): ReplicaScope {
     return this.#layer.replicated.scope
@@ -211,7 +212,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     this.#backend.topology.setWeight(weight)
   }
 
-  /** For the middleware: announces that this member serves requests of clients. */
+  /** For the middleware: announces that this member serves requests of clients. @internal */
   serve(): void {
     this.#backend.topology.serve()
   }
@@ -274,7 +275,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   }
 
   /**
-   * Takes this member out of service without failed requests, for a planned stop:
+   * Shuts this member down gracefully:
    *
    * 1. The state becomes `draining`, and `readyHandler` responds with 503. Sessions begin to move to the members that stay.
    *    Requests are served for another `graceMs`.
@@ -284,13 +285,17 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
    *
    * Each step has a time limit. A cluster installs no signal handlers; an application does:
    *
-   * ```ts
-   * process.once('SIGTERM', () => cluster.drain({ server }).then(() => process.exit(0)))
-   * ```
-   *
    * Further calls return the result of the first one. Calling `leave` in the meantime ends the waiting.
    *
    * @throws {InvalidOptionError} for an unknown name or a value that is not allowed. The member then stays in service
+   *
+   * @example
+   * ```ts
+   * import { createServer } from 'node:http'
+   *
+   * const server = createServer().listen(8080)
+   * process.once('SIGTERM', () => cluster.drain({ server }).then(() => process.exit(0)))
+   * ```
    */
   async drain(options: DrainOptions = {}): Promise<DrainReport> {
     const resolved = resolveDrainOptions(options, this.#runtime.supervisor, this.#options.mode === 'client')

@@ -18,14 +18,25 @@ import { modeOf, optionsFor, runtimeFor, warnOfMode } from './modes.js'
 type Role = Pick<Member, 'isGuest' | 'isClient' | 'isSessionServer'>
 
 /**
- * Joins the group. Resolves when this member has a copy of all sessions, and the last writes of the other members or
- * `replication.stallFenceTimeoutMs` has passed. If it finds no other member, it starts alone after
- * `replication.joinTimeoutMs`, or after `replication.discoveryTimeoutMs` while a look-up or a peer has not responded.
+ * Joins the group, and resolves when this member can serve sessions. With full replication (the default), it has then
+ * copied all sessions. With `sessions.manager: 'backup'` it holds only its share, and with a database it loads them on demand.
+ *
+ * It waits up to `replication.stallFenceTimeoutMs` for the latest writes of the other members. If it finds no other member,
+ * it starts alone after `replication.joinTimeoutMs`, or after `replication.discoveryTimeoutMs` while a DNS lookup or a peer
+ * has not responded.
  *
  * @throws {InvalidOptionError} for an unknown name or a value that is not allowed, or if `sessions.partitions`,
  *   `backupCopies` or `backupChoice` differs from the other members
  * @throws {ListenError} if no port in the range is free, or if the address or multicast interface does not belong to
  *   this host
+ *
+ * @example
+ * ```ts
+ * import { createCluster, readSecrets } from 'tribeline'
+ *
+ * const cluster = await createCluster({ group: 'shop', secret: readSecrets(process.env.CLUSTER_SECRET) })
+ * console.log(cluster.members.map(member => member.name))
+ * ```
  */
 export async function createCluster(options: ClusterOptionsInput = {}): Promise<Cluster> {
   return await join(options, {})
@@ -68,6 +79,16 @@ function leaveBeforeExit(cluster: Cluster): void {
  * Creates a channel without sessions, for applications that only need members and messages. Call its `start()` to join.
  *
  * @throws {InvalidOptionError} for an unknown name or a value that is not allowed
+ *
+ * @example
+ * ```ts
+ * import { createChannel } from 'tribeline'
+ *
+ * const channel = createChannel({ group: 'chat', secret })
+ * channel.on('message', (value, from) => console.log(from.name, value))
+ * channel.on('memberAdded', member => console.log(`${member.name} joined`))
+ * await channel.start()
+ * ```
  */
 export function createChannel(options: Omit<ClusterOptionsInput, 'sessions' | 'replication'> = {}): Channel {
   const { runtime, channel, resolved } = channelOf(options, { isGuest: true })

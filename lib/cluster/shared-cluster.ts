@@ -50,12 +50,15 @@ const slots = processWide('clusters', () => new Map<string, Slot>())
  * Gives a process one member for each group, however often this module is loaded: by hot reloads, or in several bundles.
  * Nothing happens until the returned function is called.
  *
- * ```ts
- * export const getCluster = sharedCluster(() => ({ group: 'shop', secret: readSecrets(process.env.CLUSTER_SECRET) }))
- * ```
- *
  * A function for the options lets a build run without secrets. Each loaded copy calls it, so it should open no connections.
  * The options of the first join stay in force; other ones cause the warning `TRIBELINE_OPTIONS_CHANGED`.
+ *
+ * @example
+ * ```ts
+ * import { readSecrets, sharedCluster } from 'tribeline'
+ *
+ * export const getCluster = sharedCluster(() => ({ group: 'shop', secret: readSecrets(process.env.CLUSTER_SECRET) }))
+ * ```
  */
 export function sharedCluster(
   options: ClusterOptionsInput | (() => ClusterOptionsInput | PromiseLike<ClusterOptionsInput>) = {},

@@ -31,6 +31,6 @@ export interface MemberStorage {
 
 /** Where members persist their sessions in addition to their memory. Pass it as `sessions.storage`. */
 export interface SessionStorage {
-  /** For `createCluster`. */
+  /** For `createCluster`. @internal */
   open(clock: Clock): MemberStorage
 }

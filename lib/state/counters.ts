@@ -70,6 +70,13 @@ export interface CountersDeps {
 /**
  * Counts hits on all members, for rate limits. Each process has its own entry for a key and window, named
  * `<end>/<window> <member> <key>`, and the count is their sum. So no hit counts twice, whatever is repeated or merged.
+ *
+ * @example
+ * ```ts
+ * const attempts = cluster.counters('attempts')
+ * await attempts.ready
+ * const { count, resetAt } = await attempts.add('ann', 1, { windowMs: 60_000, exact: true })
+ * ```
  */
 export class Counters {
   readonly #entries: MapEntries
@@ -81,7 +88,7 @@ export class Counters {
   #timer: Timer | undefined
   #isClosed = false
 
-  /** For `Cluster.counters`. */
+  /** For `Cluster.counters`. @internal */
   constructor(deps: CountersDeps) {
     this.#deps = deps
     this.#counts = new Counts(deps.env.random.uint32(), row => this.#entries.keyAt(row))
@@ -147,19 +154,19 @@ export class Counters {
     )
   }
 
-  /** For `Cluster.drain`. */
+  /** For `Cluster.drain`. @internal */
   handOver(timeoutMs: number, signal?: AbortSignal): Promise<HandOverReport> {
     this.#send()
     return this.#entries.handOver(timeoutMs, signal)
   }
 
-  /** For `Cluster.leave`, which calls it until the last hits have arrived. */
+  /** For `Cluster.leave`, which calls it until the last hits have arrived. @internal */
   flush(): boolean {
     this.#send()
     return this.#entries.flush()
   }
 
-  /** For `Cluster.leave`. Requests for exact counts are passed on until the channel stops. */
+  /** For `Cluster.leave`. Requests for exact counts are passed on until the channel stops. @internal */
   close(): void {
     this.#isClosed = true
     this.#timer?.cancel()

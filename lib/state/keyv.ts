@@ -29,8 +29,15 @@ export interface LazyKeyvOptions extends Omit<KeyvTribelineOptions, 'cluster'> {
 }
 
 /**
- * A store for Keyv 5 and 6 in a replicated map: `new Keyv({ store: new KeyvTribeline({ cluster }) })`. If memory gets short, it evicts
- * the keys that were written longest ago.
+ * A store for Keyv 5 and 6, backed by a replicated map. When memory is low, it evicts the least recently written keys.
+ *
+ * @example
+ * ```ts
+ * import Keyv from 'keyv'
+ * import { KeyvTribeline } from 'tribeline/keyv'
+ *
+ * const cache = new Keyv({ store: new KeyvTribeline({ cluster, maxSize: 10_000 }) })
+ * ```
  */
 export class KeyvTribeline extends EventEmitter {
   /** Keyv offers `iterator` only for dialects that it knows. */

@@ -51,6 +51,12 @@ export interface LeaderDeps {
  * their acknowledgements are their votes. A member that hears an older one stays silent.
  *
  * A member that reaches too few for a quorum only probes (Raft: pre-vote). Otherwise it would bind votes that a younger one needs.
+ *
+ * @example
+ * ```ts
+ * const jobs = cluster.leader('jobs', { quorum: 2 })
+ * jobs.on('elected', signal => signal.addEventListener('abort', () => console.log('no longer the leader')))
+ * ```
  */
 export class Leader extends Emitter<LeaderEvents> {
   readonly #deps: LeaderDeps
@@ -70,7 +76,7 @@ export class Leader extends Emitter<LeaderEvents> {
   #isClosed = false
   readonly #warnings = new Warnings()
 
-  /** For `Cluster.leader`. */
+  /** For `Cluster.leader`. @internal */
   constructor(deps: LeaderDeps) {
     super()
     this.#deps = deps
@@ -88,7 +94,7 @@ export class Leader extends Emitter<LeaderEvents> {
     return this.#term !== undefined
   }
 
-  /** Whether this member has not had the time to take part in an election. For the status. */
+  /** Whether this member has not had the time to take part in an election. For the status. @internal */
   get isNew(): boolean {
     return this.#deps.clock.monotonic() < this.#ballot.openedAtMs + VOTE_MS + RESPONSE_MS
   }

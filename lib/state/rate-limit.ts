@@ -36,8 +36,15 @@ export interface RateLimitHits {
 }
 
 /**
- * A store for express-rate-limit: `rateLimit({ windowMs, limit, store: new RateLimitStore({ cluster }) })`. Windows are cut from
- * the group's clock, and do not begin at a client's first hit.
+ * A store for express-rate-limit. Windows are aligned to the group's clock, and do not begin at a client's first hit.
+ *
+ * @example
+ * ```ts
+ * import { rateLimit } from 'express-rate-limit'
+ * import { RateLimitStore } from 'tribeline/rate-limit'
+ *
+ * const limiter = rateLimit({ windowMs: 60_000, limit: 100, store: new RateLimitStore({ cluster }) })
+ * ```
  */
 export class RateLimitStore {
   readonly prefix: string

@@ -85,6 +85,14 @@ export const ACK_RULES: RulesOf<Required<AckOptions>> = {
  * A value may be unreadable because another version or a fault wrote it. Reads do not throw then: `get` returns
  * undefined, `entries` skips the key, and `undecodable` counts it. `has`, `keys` and `size` include the key, so that
  * `set` or `delete` can repair it.
+ *
+ * @example
+ * ```ts
+ * const prices = cluster.map<number>('prices', { maxSize: 10_000 })
+ * await prices.ready
+ * await prices.setAcked('tea', 250, { ttlMs: 60_000 })
+ * console.log(prices.get('tea'))
+ * ```
  */
 export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
   readonly #scope: ReplicaScope
@@ -95,7 +103,7 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
   #listenerErrors = 0
   #undecodable = 0
 
-  /** For `Cluster.map`. Throws an InvalidOptionError. */
+  /** For `Cluster.map`. Throws an InvalidOptionError. @internal */
   constructor(env: MapEnvironment, options: ReplicaOptionsInput = {}, maxSize: number = 0, closed?: () => void) {
     super()
     this.#closed = closed
@@ -210,12 +218,12 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
     this.#changing().clear()
   }
 
-  /** Waits until the other members have this copy. `Cluster.drain` calls it. */
+  /** Waits until the other members have this copy. `Cluster.drain` calls it. @internal */
   handOver(timeoutMs: number, signal?: AbortSignal): Promise<HandOverReport> {
     return this.#entries.handOver(timeoutMs, signal)
   }
 
-  /** Sends pending writes. Returns whether they have arrived. For `Cluster.leave`, which calls it until they have. */
+  /** Sends pending writes. Returns whether they have arrived. For `Cluster.leave`, which calls it until they have. @internal */
   flush(): boolean {
     return this.#entries.flush()
   }

@@ -39,7 +39,7 @@ export class SimMember<Node> {
   /** The result of `launch`. Undefined until `launch` has finished, and when 32 other processes have died after this one. */
   node: Node | undefined
 
-  /** For {@link SimCluster}. */
+  /** For {@link SimCluster}. @internal */
   constructor(name: string, host: SimHost, runtime: SimRuntime, life: number) {
     this.name = name
     this.host = host
@@ -57,12 +57,16 @@ export class SimMember<Node> {
  * Several members in one process, on virtual time, from one seed: started, killed, paused, cut off from each other,
  * and with clocks that disagree. Time moves only in `run` and `runUntil`.
  *
+ * @example
  * ```ts
- * const cluster = new SimCluster({ seed: 1, launch: ({ name, runtime }) => createCluster({ name, runtime }) })
- * await cluster.started('a', 'b', 'c')
- * cluster.partition(['a'], ['b', 'c'])
- * await cluster.run(30_000)
- * cluster.heal()
+ * import { createCluster } from 'tribeline'
+ * import { SimCluster } from 'tribeline/testing'
+ *
+ * const sim = new SimCluster({ seed: 1, launch: ({ name, runtime }) => createCluster({ name, runtime, secret }) })
+ * await sim.started('a', 'b', 'c')
+ * sim.partition(['a'], ['b', 'c'])
+ * await sim.run(30_000)
+ * sim.heal()
  * ```
  */
 export class SimCluster<Node> {

@@ -7,7 +7,7 @@ export class SimRandom implements Random {
   #c: number
   #counter = 1
 
-  /** @param seed any text or number; different seeds give unrelated streams */
+  /** Different seeds give unrelated streams. */
   constructor(seed: string | number) {
     const text = String(seed)
     this.#a = hash32(text, 0x9e3779b9)

@@ -268,6 +268,34 @@ test('every type that a public signature names can be imported', t => {
   t.deepEqual([...missing].sort(), [])
 })
 
+test('the API reference lists the exports of each entry point, except those tagged @internal', t => {
+  const graph = new Declarations()
+  for (const { specifier, types } of modules) {
+    const supported = [...graph.exportsOf(path.join(root, types))]
+      .filter(([name, declaration]) => name !== 'module.exports' && graph.isSupported(declaration))
+      .map(([name]) => name)
+    const [contents = ''] = readFileSync(`lib/docs/api/${path.basename(specifier)}.md`, 'utf8').split('\n## ')
+    t.deepEqual(contents.match(/(?<=\[)\w+(?=\]\()/g)?.sort(), supported.sort(), specifier)
+  }
+})
+
+test('every @example compiles', t => {
+  // lib/docs/api/README.md introduces these names.
+  const programs: Record<string, string> = {
+    'given.mts': `import type { Channel, Cluster } from '${packageName}'
+      declare global { const cluster: Cluster, channel: Channel, secret: string }`,
+  }
+  for (const file of readdirSync('lib', { recursive: true, encoding: 'utf8' }).filter(file => file.endsWith('.ts'))) {
+    for (const [at, text] of readFileSync(`lib/${file}`, 'utf8').split('@example').slice(1).entries()) {
+      const code = /^\n```ts\n(.+?)```/s.exec(text.replace(/^ *\* ?/gm, ''))?.[1]
+      t.truthy(code, `an @example in ${file} does not begin with a ts block`)
+      programs[`${file.replaceAll(path.sep, '_')}.${at}.mts`] = code ?? ''
+    }
+  }
+  t.true(Object.keys(programs).length > modules.length)
+  t.deepEqual(check(programs), [])
+})
+
 /** The .d.ts files, read without a type checker: which names a module exports, and which a declaration uses. */
 class Declarations {
   readonly #files = new Map<string, ts.SourceFile>()
@@ -292,6 +320,13 @@ class Declarations {
       }
     }
     return result
+  }
+
+  /** Whether this package declares it, and does not tag it as internal. */
+  isSupported(declaration: string): boolean {
+    const [file = '', name = ''] = declaration.split('#')
+    const statement = this.#parse(file).statements.find(each => declaredNames(each).includes(name))
+    return statement !== undefined && !ts.getJSDocTags(statement).some(({ tagName }) => tagName.text === 'internal')
   }
 
   /** Declarations of this package that a declaration refers to, each with the name of the one that refers to it. */

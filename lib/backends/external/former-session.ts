@@ -15,7 +15,7 @@ export interface FormerSession {
   readonly ttlMs: number
 }
 
-/** What a session gets when it is taken over. */
+/** What a session gets when it is taken over. @internal */
 export interface TakeOver {
   readonly codec: SessionCodec
   /** This host's clock, and the group's. */

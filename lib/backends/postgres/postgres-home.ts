@@ -36,12 +36,17 @@ export interface ConnectPgSimpleOptions {
 /**
  * Stores the sessions in PostgreSQL 13 or later. The members have copies of those that they access.
  *
+ * @throws {InvalidOptionError} for an unknown name or a value that is not allowed
+ *
+ * @example
  * ```ts
+ * import pg from 'pg'
+ * import { createCluster } from 'tribeline'
+ * import { postgresHome } from 'tribeline/postgres'
+ *
  * const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL })
  * const cluster = await createCluster({ secret, sessions: { home: postgresHome({ pool }) } })
  * ```
- *
- * @throws {InvalidOptionError} for an unknown name or a value that is not allowed
  */
 export function postgresHome(options: PostgresHomeOptions): SessionHome {
   const { pool, reads, ...rest } = options ?? {}

@@ -6,7 +6,7 @@ import { readExpressSession, type TakeOver } from '../external/former-session.js
 /** How another library keeps sessions in Redis, as strings. */
 export interface FormerLayout {
   key(id: string): string
-  /** The session as ours. Undefined if the string is none. */
+  /** The session as ours. Undefined if the string is none. @internal */
   read(id: string, text: Buffer, how: TakeOver): AttributeWrites | undefined
 }
 

@@ -46,12 +46,17 @@ const RULES: RulesOf<Omit<Required<RedisHomeOptions>, 'client' | 'reads'>> = {
 /**
  * Stores the sessions in Redis or Valkey. The members have copies of those that they access.
  *
- * ```ts
- * const client = createClient({ url: 'redis://cache:6379' })
- * const cluster = await createCluster({ sessions: { home: redisHome({ client }) } })
- * ```
- *
  * @throws {InvalidOptionError} for an unknown name or a value that is not allowed
+ *
+ * @example
+ * ```ts
+ * import { createClient } from 'redis'
+ * import { createCluster } from 'tribeline'
+ * import { redisHome } from 'tribeline/redis'
+ *
+ * const client = createClient({ url: 'redis://cache:6379' })
+ * const cluster = await createCluster({ secret, sessions: { home: redisHome({ client }) } })
+ * ```
  */
 export function redisHome(options: RedisHomeOptions): SessionHome {
   const { client: given, reads, ...rest } = options ?? {}

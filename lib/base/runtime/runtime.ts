@@ -6,12 +6,12 @@ export interface Timer {
   cancel(): void
 }
 
-/** The clock's last monotonic reading, or a new one if the clock keeps none. */
+/** The clock's last monotonic reading, or a new one if the clock keeps none. @internal */
 export function recentOf(clock: Clock): number {
   return clock.recent?.() ?? clock.monotonic()
 }
 
-/** The wall clock's time to the precision of {@link recentOf}, or a new reading of it. */
+/** The wall clock's time to the precision of {@link recentOf}, or a new reading of it. @internal */
 export function recentWallOf(clock: Clock): number {
   return clock.recentWall?.() ?? clock.wall()
 }
@@ -57,10 +57,13 @@ export interface Endpoint {
   readonly port: number
 }
 
-/** Why a stream is over. `local`: we destroyed it. `untrusted`: one end does not accept the key or certificate of the other. */
+/**
+ * Why a stream is over. `local`: we destroyed it. `untrusted`: one end does not accept the key or certificate of the other.
+ * @internal
+ */
 export type StreamEnd = 'end' | 'reset' | 'refused' | 'timeout' | 'unreachable' | 'local' | 'untrusted'
 
-/** One reliable, ordered stream of bytes. */
+/** One reliable, ordered stream of bytes. @internal */
 export interface Stream {
   /** The other end: for an accepted stream, where it came from. */
   readonly remote: Endpoint
@@ -82,7 +85,7 @@ export interface Stream {
   resume(): void
 }
 
-/** The callbacks of a stream. Nothing is called after `closed`, which is called exactly once. */
+/** The callbacks of a stream. Nothing is called after `closed`, which is called exactly once. @internal */
 export interface StreamHandlers {
   /** The stream is connected (once, for streams made by `connect`; never for accepted ones). */
   opened?(): void
@@ -96,7 +99,7 @@ export interface StreamHandlers {
   closed(end: StreamEnd): void
 }
 
-/** A key that two ends share. */
+/** A key that two ends share. @internal */
 export interface StreamKey {
   /** Names the key in clear text. */
   readonly id: string
@@ -111,7 +114,7 @@ export interface CertificateFiles {
   readonly ca: string
 }
 
-/** How streams are encrypted, and which other ends are accepted. */
+/** How streams are encrypted, and which other ends are accepted. @internal */
 export interface StreamSecurity {
   /** Streams are opened with the first key; other ends may use any of them. */
   readonly keys: readonly StreamKey[]
@@ -123,7 +126,7 @@ export interface StreamSecurity {
   refused(remote: Endpoint, why: string): void
 }
 
-/** A listening socket. It keeps the process alive until closed. */
+/** A listening socket. It keeps the process alive until closed. @internal */
 export interface Listener {
   /** Where it listens, with the port it got. */
   readonly endpoint: Endpoint
@@ -133,7 +136,7 @@ export interface Listener {
   close(): void
 }
 
-/** A bound datagram socket. */
+/** A bound datagram socket. @internal */
 export interface DatagramSocket {
   /** Best effort: may be lost, repeated or overtaken. */
   send(bytes: Uint8Array, to: Endpoint): void
@@ -141,7 +144,7 @@ export interface DatagramSocket {
   close(): void
 }
 
-/** What to bind for datagrams. */
+/** What to bind for datagrams. @internal */
 export interface DatagramOptions {
   /** The port to receive on; 0: any. */
   readonly port: number
@@ -154,7 +157,7 @@ export interface DatagramOptions {
   }
 }
 
-/** The callbacks of a datagram socket. */
+/** The callbacks of a datagram socket. @internal */
 export interface DatagramHandlers {
   /** A datagram came in, whole. */
   message(bytes: Uint8Array, from: Endpoint): void
@@ -162,7 +165,7 @@ export interface DatagramHandlers {
   failed(error: Error): void
 }
 
-/** The network. */
+/** The network. @internal */
 export interface Network {
   /** The host's name. Unset: it has none. */
   readonly hostName?: string
@@ -185,14 +188,14 @@ export interface Network {
   bindDatagram(options: DatagramOptions, handlers: DatagramHandlers): Promise<DatagramSocket>
 }
 
-/** Measures how long input waits for this process. */
+/** Measures how long input waits for this process. @internal */
 export interface WaitMeter {
   /** The average since the last call, in milliseconds. */
   read(): number
   stop(): void
 }
 
-/** A process manager that may replace a process by starting its successor beside it. */
+/** A process manager that may replace a process by starting its successor beside it. @internal */
 export interface Supervisor {
   /** How long after its signal it kills the process. Unset: not known. */
   readonly killTimeoutMs?: number

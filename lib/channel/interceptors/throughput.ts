@@ -72,7 +72,8 @@ const RULES: RulesOf<{ windowMs: number }> = {
  * Counts messages and payload bytes that pass, as Tribes' ThroughputInterceptor does. Make one for each channel. A list
  * of interceptors replaces the default one, so name those too.
  *
- * @param options `windowMs`: milliseconds over which the rates are averaged, default 10,000
+ * The rates are averaged over `windowMs` milliseconds, by default 10,000.
+ *
  * @throws {InvalidOptionError} which option, what is allowed, what came
  */
 export function throughput(options: { readonly windowMs?: number } = {}): ThroughputInterceptor {

@@ -29,12 +29,15 @@ export type SecretSource = string | Uint8Array | { readonly file: string | URL }
  * Reads the value for the option `secret`. Line ends and commas separate secrets. Comments, a byte order mark and the spaces
  * around a secret are dropped.
  *
- * ```ts
- * await createCluster({ secret: readSecrets(process.env.CLUSTER_SECRET) })
- * await createCluster({ secret: readSecrets({ file: '/run/secrets/cluster' }) })
- * ```
- *
  * @throws {InvalidOptionError} if there is no secret, or one is too short. The error contains no part of a secret
+ *
+ * @example
+ * ```ts
+ * import { readSecrets } from 'tribeline'
+ *
+ * const fromVariable = readSecrets(process.env.CLUSTER_SECRET)
+ * const fromFile = readSecrets({ file: '/run/secrets/cluster' })
+ * ```
  */
 export function readSecrets(source: SecretSource): string[] {
   if (typeof source === 'string') return inVariable(source)

@@ -74,12 +74,13 @@ export interface ReplicaOptions {
   readonly granularityMinMs: number
   /** An access is always announced if the last one is older than this. At least `granularityMinMs`. Default 60,000. */
   readonly granularityMaxMs: number
-  /** For tests only: switches correctness off. */
+  /** For tests only: switches correctness off. @internal */
   readonly rules: ReplicationRules
 }
 
 /** The settings an application can give: any part of {@link ReplicaOptions}. */
 export type ReplicaOptionsInput = Partial<Omit<ReplicaOptions, 'rules'>> & {
+  /** @internal */
   readonly rules?: Partial<ReplicationRules & RuleAliases>
 }
 

@@ -20,6 +20,7 @@ import type { Topology } from './topology.js'
  * - `stale`: the store has a copy that may be shown, but that may lack changes.
  * - `absent`: there is no such session.
  * - `unavailable`: this member cannot tell whether it exists. It must not be shown, and no new session may replace it.
+ * @internal
  */
 export type SessionState = 'current' | 'stale' | 'absent' | 'unavailable'
 
@@ -108,10 +109,10 @@ export interface BackendContext {
 
 /** Creates a backend that stores the sessions in another way than the members' own replication. Pass it as `sessions.home`. */
 export interface SessionHome {
-  /** Whether every member holds all sessions, so that the limits of its memory apply. Default false. */
+  /** Whether every member holds all sessions, so that the limits of its memory apply. Default false. @internal */
   readonly isInMembers?: boolean
-  /** The highest `sessions.copies` that it can confirm. Default: any. */
+  /** The highest `sessions.copies` that it can confirm. Default: any. @internal */
   readonly copiesMax?: number
-  /** For `createCluster`. */
+  /** For `createCluster`. @internal */
   open(context: BackendContext): SessionBackend
 }

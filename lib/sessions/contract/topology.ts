@@ -66,7 +66,7 @@ export interface ForeignStatus {
   readonly problem: string | undefined
 }
 
-/** The session cookie of another product. */
+/** The session cookie of another product. @internal */
 export interface ForeignCookie {
   readonly name: string
   readonly path: string

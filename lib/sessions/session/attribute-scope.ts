@@ -19,6 +19,7 @@ export interface AttributeScopeOptions {
 /**
  * Translates the attribute names of one application to stored names, and back. So applications that use one session
  * have a namespace each, beside the attributes that they share.
+ * @internal
  */
 export class AttributeScope {
   /** All attributes that belong to no application. */

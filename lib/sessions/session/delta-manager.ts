@@ -90,7 +90,7 @@ export interface DeltaManagerDeps extends SessionEnvironment {
   readonly codec?: SessionCodec
 }
 
-/** The session manager of a cluster (Tomcat: DeltaManager). {@link SessionManager} describes its methods. */
+/** The session manager of a cluster (Tomcat: DeltaManager). {@link SessionManager} describes its methods. @internal */
 export class DeltaManager implements SessionManager {
   readonly #deps: DeltaManagerDeps
   readonly #options: Required<DeltaManagerOptions>

@@ -14,6 +14,15 @@ export interface MergeValues {
  *
  * If two members write at nearly the same moment, neither knows the other's write yet, and the later one wins. So a
  * merge function makes lost updates rare, but cannot exclude them.
+ *
+ * @example
+ * ```ts
+ * import { createCluster, type MergeFunction } from 'tribeline'
+ *
+ * const merge: MergeFunction = (name, { base, mine, theirs }) =>
+ *   name === 'visits' ? Number(theirs ?? 0) + Number(mine ?? 0) - Number(base ?? 0) : mine
+ * const cluster = await createCluster({ secret, sessions: { merge } })
+ * ```
  */
 export type MergeFunction = (name: string, values: MergeValues) => unknown
 

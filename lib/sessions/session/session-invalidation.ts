@@ -11,7 +11,7 @@ export const CONTINUED = '\u0000continued'
 /** For how long an end still reaches the sessions of members that return after a disconnection: one day. */
 export const REVOCATION_SECONDS = 86_400
 
-/** Reasons that a caller of `invalidate` can give; see {@link SessionWhy}. */
+/** Reasons that a caller of `invalidate` can give; see {@link SessionWhy}. @internal */
 export type ToldWhy = 'logout' | 'limit' | 'forced' | 'signOff' | 'expired'
 
 const REASONS: readonly ToldWhy[] = ['logout', 'limit', 'forced', 'signOff', 'expired']

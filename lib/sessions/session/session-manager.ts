@@ -117,9 +117,11 @@ export interface SessionStats {
  * If this process was paused for more than a second (SIGSTOP, a suspended machine, a blocked event loop), its copy is
  * out of date. If you call `find` and `commit` yourself, wait before `find`:
  *
+ * @example
  * ```ts
- * await sessions.whenFresh()
- * const session = sessions.find(id)
+ * const session = cluster.sessions.create()
+ * session.set('cart', ['tea'])
+ * await cluster.sessions.commit(session)
  * ```
  */
 export interface SessionManager extends Iterable<Session> {
@@ -127,7 +129,7 @@ export interface SessionManager extends Iterable<Session> {
   readonly size: number
   /** The highest value of the option `copies`, if not every member owns every session. */
   readonly copiesMax?: number | undefined
-  /** For the middleware: the cookie of another product that shares the sessions. */
+  /** For the middleware: the cookie of another product that shares the sessions. @internal */
   readonly foreignCookie?: ForeignCookie | undefined
   /** Whether this member has copied the group's sessions. Until then, sessions may be missing. */
   readonly ready: boolean
@@ -138,7 +140,7 @@ export interface SessionManager extends Iterable<Session> {
    * undefined if there is nothing to wait for. With each further pause, that time begins again. Never rejects.
    */
   whenFresh(): Promise<void> | undefined
-  /** As `whenFresh`, but further pauses do not make it longer. Check {@link fresh} afterwards. For this library's HTTP layer. */
+  /** As `whenFresh`, but further pauses do not make it longer. Check {@link fresh} afterwards. For this library's HTTP layer. @internal */
   waitForFresh?(): Promise<void>
   /**
    * Waits for a write that the client made on another member, named by {@link Session.writeToken}. Returns undefined if
@@ -213,13 +215,16 @@ export interface SessionManager extends Iterable<Session> {
   isOld?(session: Session): boolean
   /** False while this member is not up to date with `sessions.quorum` members. `load` rejects then, and `find` may be wrong. */
   readonly hasQuorum?: boolean
-  /** Whether a token names a write that is missing here, and that another member may have. For this library's HTTP layer. */
+  /** Whether a token names a write that is missing here, and that another member may have. For this library's HTTP layer. @internal */
   isAwaited?(token: string): boolean
-  /** Whether this member has left the group. For this library's HTTP layer. */
+  /** Whether this member has left the group. For this library's HTTP layer. @internal */
   readonly isStopped?: boolean
-  /** What this member knows of a session without asking others. For this library's HTTP layer. */
+  /** What this member knows of a session without asking others. For this library's HTTP layer. @internal */
   stateOf?(id: string): SessionState
-  /** Whether this member owns a session and has these writes, so that `load` has nothing to do. For this library's HTTP layer. */
+  /**
+   * Whether this member owns a session and has these writes, so that `load` has nothing to do. For this library's HTTP layer.
+   * @internal
+   */
   readonly isCurrent?: ((id: string, tokens: readonly string[]) => boolean) | undefined
   /** As `load`, but the session does not live longer because of it. */
   peek?(id: string): Promise<unknown> | undefined
@@ -228,23 +233,23 @@ export interface SessionManager extends Iterable<Session> {
    * {@link SessionUnavailableError} if some may be missing.
    */
   scan?(idPrefix: string): Promise<Iterable<string>>
-  /** Whether members that cannot be reached may be storing new sessions. For this library's HTTP layer. */
+  /** Whether members that cannot be reached may be storing new sessions. For this library's HTTP layer. @internal */
   mayBeSplit?(): Promise<boolean>
-  /** Whether a client got a new id for this one in the last 10 seconds, or `withinMs`. For this library's HTTP layer. */
+  /** Whether a client got a new id for this one in the last 10 seconds, or `withinMs`. For this library's HTTP layer. @internal */
   isFormerId?(id: string, withinMs?: number): boolean
-  /** Lets a logout end the sessions that `regenerate` makes. For this library's HTTP layer. */
+  /** Lets a logout end the sessions that `regenerate` makes. For this library's HTTP layer. @internal */
   readonly lineages?: Lineages | undefined
-  /** Drops the changes of a new session's view, and emits `discarded`. For this library's HTTP layer. */
+  /** Drops the changes of a new session's view, and emits `discarded`. For this library's HTTP layer. @internal */
   discard?(session: Session): void
-  /** Milliseconds since the epoch on the group's common clock. For this library's HTTP layer. */
+  /** Milliseconds since the epoch on the group's common clock. For this library's HTTP layer. @internal */
   clusterMs?(): number
   /** This host's wall clock in milliseconds since the epoch. Dates in cookies use it. */
   wallMs(): number
   /** Returns a copy of the current figures. */
   stats(): SessionStats
-  /** Begins to emit events and to accept new sessions. `Cluster` calls it. */
+  /** Begins to emit events and to accept new sessions. `Cluster` calls it. @internal */
   start(): void
-  /** Ends the events, with `expireSessionsOnShutdown` also all sessions, and refuses writes. `Cluster` calls it. */
+  /** Ends the events, with `expireSessionsOnShutdown` also all sessions, and refuses writes. `Cluster` calls it. @internal */
   stop(): Promise<void>
   /**
    * Calls `listener` for each such event, synchronously within the call that made the change. If a listener throws, or

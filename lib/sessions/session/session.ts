@@ -102,7 +102,7 @@ export class Session {
   /** For a `signal` that was requested before the session was stored. */
   #abortController: AbortController | undefined
 
-  /** For a SessionManager. Applications call `create` or `find` of the manager. */
+  /** For a SessionManager. Applications call `create` or `find` of the manager. @internal */
   constructor(backing: SessionBacking, start: SessionStart) {
     this.#backing = backing
     this.#delta = new SessionDelta(backing.codec, start.base, start.terms)
@@ -297,37 +297,41 @@ export class Session {
 
   // The members from here on are for this library only. `req.session` does not have them: use `sessionBehind`.
 
-  /** The key of the session's record. Undefined if it is not stored yet. */
+  /** The key of the session's record. Undefined if it is not stored yet. @internal */
   get key(): RecordKey | undefined {
     return this.#key
   }
 
-  /** `Freshness.epoch` when the view was opened. */
+  /** `Freshness.epoch` when the view was opened. @internal */
   get epoch(): number {
     return this.#epoch
   }
 
-  /** What this view changed. */
+  /** What this view changed. @internal */
   get pendingDelta(): SessionDelta {
     return this.#delta
   }
 
-  /** Total length of all writes of this view. */
+  /** Total length of all writes of this view. @internal */
   get writtenBytes(): number {
     return this.#writtenBytes
   }
 
+  /** @internal */
   reserved(name: string): Uint8Array | undefined {
     return this.#delta.reserved(name)
   }
 
-  /** Changes a reserved attribute. The next commit writes it. */
+  /** Changes a reserved attribute. The next commit writes it. @internal */
   setReserved(name: string, bytes: Uint8Array | undefined): void {
     this.#checkWritable()
     this.#delta.setReserved(name, bytes)
   }
 
-  /** Gives the session a new id for a login. The next commit writes it, together with the other changes. `before` gets what undoes that. */
+  /**
+   * Gives the session a new id for a login. The next commit writes it, together with the other changes. `before` gets what undoes that.
+   * @internal
+   */
   renewId(before?: Map<string, Uint8Array | undefined>): void {
     const change = this.#key === undefined ? undefined : this.#backing.loginId?.(this)
     const id = change?.id ?? this.#backing.newId(this.#key, this.#id)
@@ -337,7 +341,7 @@ export class Session {
     for (const [name, bytes] of writes) this.setReserved(name, bytes)
   }
 
-  /** Ends the session no later than another one, whose reserved attribute `ENDS_AT` has these bytes. */
+  /** Ends the session no later than another one, whose reserved attribute `ENDS_AT` has these bytes. @internal */
   endBy(bytes: Uint8Array | undefined): void {
     const [endsAt, own] = [readNumber(bytes), readNumber(this.#delta.reserved(ENDS_AT))]
     if (endsAt === undefined || (own !== undefined && own <= endsAt)) return
@@ -347,11 +351,12 @@ export class Session {
     this.maxInactiveInterval = maxInactiveInterval
   }
 
+  /** @internal */
   freeze(): void {
     this.#readOnly = true
   }
 
-  /** The session has been stored under `key`. */
+  /** The session has been stored under `key`. @internal */
   stored(key: RecordKey): void {
     if (this.#key === undefined && this.#abortController !== undefined)
       this.#backing.signals.adopt(key, this.#abortController)
@@ -361,12 +366,14 @@ export class Session {
   /**
    * A write of this view, with this length, has been sent. Undefined: no member has taken the last one, so its name must not
    * reach the client.
+   * @internal
    */
   wrote(dot: Dot | undefined, bytes: number): void {
     this.#written = dot
     this.#writtenBytes += bytes
   }
 
+  /** @internal */
   renamed(id: string): void {
     this.#id = id
   }

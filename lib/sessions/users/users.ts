@@ -90,6 +90,12 @@ export interface UsersDeps extends SessionEnvironment {
  *
  * With `manager: 'backup'`, {@link sessions}, {@link count} and {@link principals} know only the sessions that are on this
  * member. {@link listSessions} and {@link listPrincipals} ask all members.
+ *
+ * @example
+ * ```ts
+ * const { sessions } = await cluster.users.listSessions('ann')
+ * await cluster.users.endAll('ann')
+ * ```
  */
 export class Users {
   /**
@@ -108,7 +114,7 @@ export class Users {
   readonly #emitter = new SafeEmitter<UsersEvents>()
   #unsubscribe: (() => void) | undefined
 
-  /** For `Cluster`. Throws an InvalidOptionError. */
+  /** For `Cluster`. Throws an InvalidOptionError. @internal */
   constructor(deps: UsersDeps, options?: UsersOptions) {
     this.#deps = deps
     this.#policy = resolveLoginPolicy(options, 'users.')
@@ -314,7 +320,7 @@ export class Users {
     return this
   }
 
-  /** The sign-on of a session that is here. An access of the session is an access of the sign-on. For `Cluster`. */
+  /** The sign-on of a session that is here. An access of the session is an access of the sign-on. For `Cluster`. @internal */
   signOnKey(session: RecordKey): RecordKey | undefined {
     const { linked } = this.#records
     const signOn = linked.size === 0 ? undefined : linked.text(session)
@@ -323,25 +329,25 @@ export class Users {
     return expires ? signOn : undefined
   }
 
-  /** Whether `endAll` has reached a session. Only the owners end it, so a cache may still show it. For the HTTP layer. */
+  /** Whether `endAll` has reached a session. Only the owners end it, so a cache may still show it. For the HTTP layer. @internal */
   isRevoked(view: Session): boolean {
     const { key } = sessionBehind(view)
     return key !== undefined && this.#records.isRevokedSession(key)
   }
 
-  /** Ends now, and not at the end of this turn, what must end because of the last changes. For the HTTP layer. */
+  /** Ends now, and not at the end of this turn, what must end because of the last changes. For the HTTP layer. @internal */
   settle(): void {
     this.#enforcement.flush()
   }
 
-  /** Reads the stored sessions and follows all changes from now on. `Cluster` calls it. */
+  /** Reads the stored sessions and follows all changes from now on. `Cluster` calls it. @internal */
   start(): void {
     if (this.#unsubscribe !== undefined) return
     this.#records.fill()
     this.#unsubscribe = this.#deps.onChange(change => this.#changed(change))
   }
 
-  /** Stops following changes and forgets all users. `Cluster.leave` calls it. */
+  /** Stops following changes and forgets all users. `Cluster.leave` calls it. @internal */
   stop(): void {
     this.#unsubscribe?.()
     this.#unsubscribe = undefined

@@ -95,7 +95,7 @@ export class Deployer extends Emitter<DeployerEvents> {
   #timer: Timer | undefined
   #running: Promise<void> | undefined
 
-  /** For {@link startDeployer}. */
+  /** For {@link startDeployer}. @internal */
   constructor({ channel, signal }: DeployOptions['cluster'], deps: DeployerDeps) {
     super()
     this.#deps = deps
@@ -202,9 +202,18 @@ function textOf({ name, from = 'watchDir', error }: DeployProblem): string {
 }
 
 /**
- * Has this member take part in deployments. Resolves when it has checked the files that are already in `deployDir`.
+ * Starts file distribution on this member. Resolves when it has checked the files that are already in `deployDir`.
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value, or the cluster has a deployer already
+ *
+ * @example
+ * ```ts
+ * import { readFileSync } from 'node:fs'
+ * import { startDeployer } from 'tribeline/deploy'
+ *
+ * const deployer = await startDeployer({ cluster, publicKeys: [readFileSync('deploy.pub')], deployDir: 'deployed' })
+ * deployer.on('deployed', file => console.log(file.path, file.version))
+ * ```
  */
 export async function startDeployer(options: DeployOptions): Promise<Deployer> {
   checkNames(options, ['cluster', 'deployDir', 'publicKeys', 'watchDir', 'intervalMs'])

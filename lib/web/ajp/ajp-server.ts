@@ -71,7 +71,7 @@ export class AjpServer {
     this.#empty = resolve
   })
 
-  /** For {@link createAjpServer}. */
+  /** For {@link createAjpServer}. @internal */
   constructor(
     context: Omit<AjpContext, 'closed'>,
     limits: Required<Pick<AjpServerOptions, 'maxConnections' | 'idleTimeoutMs'>>,
@@ -121,7 +121,7 @@ export class AjpServer {
     return this
   }
 
-  /** For {@link createAjpServer}. */
+  /** For {@link createAjpServer}. @internal */
   async listen(runtime: Pick<Runtime, 'network'>, endpoint: Endpoint): Promise<void> {
     try {
       this.#listener = await runtime.network.listen(endpoint, stream => this.#accept(stream), true)
@@ -187,6 +187,14 @@ export class AjpServer {
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value, or if other hosts can reach `host` and
  *   there is no `secret`
  * @throws {ListenError} if the server cannot listen on this address and port
+ *
+ * @example
+ * ```ts
+ * import express from 'express'
+ * import { createAjpServer } from 'tribeline/ajp'
+ *
+ * const server = await createAjpServer(express(), { host: '127.0.0.1', port: 8009 })
+ * ```
  */
 export async function createAjpServer(
   target: Server | RequestListener,

@@ -95,7 +95,7 @@ export class Rebalancer extends Emitter<RebalanceEvents> {
   #movedHere = 0
   #returned = 0
 
-  /** `host` is a running member. */
+  /** `host` is a running member. @internal */
   constructor(host: BalanceHost, runtime: Runtime, options: Required<RebalanceOptions>) {
     super()
     this.#host = host
@@ -166,6 +166,7 @@ export class Rebalancer extends Emitter<RebalanceEvents> {
    * For the middleware, with each response: notes the request, and returns the member that the client's cookie should name.
    * `route`: the one that it names. `formerId`: the id in the client's session cookie. Without it the
    * client cannot be redirected, so its cookie is changed.
+   * @internal
    */
   answer(id: string, route: string | undefined, formerId: string | undefined): string {
     this.#isReached = true
@@ -177,12 +178,12 @@ export class Rebalancer extends Emitter<RebalanceEvents> {
     return this.#clients.use(id, route, nowMs)
   }
 
-  /** For the middleware, before a page is made: whether the client should get it from another member. */
+  /** For the middleware, before a page is made: whether the client should get it from another member. @internal */
   sendsAway(id: string, route: string | undefined): boolean {
     return this.redirects && this.#clients.move(id, route, this.#now())
   }
 
-  /** Ends it. The cluster calls this when it leaves. */
+  /** Ends it. The cluster calls this when it leaves. @internal */
   close(): void {
     this.#isClosed = true
     this.#roundTimer?.cancel()

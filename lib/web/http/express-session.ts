@@ -5,15 +5,21 @@ import { expressSession, upgradeSession } from './drop-in/middleware.js'
 import type { ExpressSessionOptions, CookieOptions as OurCookieOptions } from './drop-in/options.js'
 import type { WithLazyCluster } from './requests/after-start.js'
 
+/** The base class for `migrate.store`, also available as `session.Store`. */
+export const Store: typeof EventEmitter = EventEmitter
+
 /**
- * Takes the place of express-session, and keeps the sessions in the cluster. It has the promises of `clusterSession`.
- *
- * ```ts
- * import session from 'tribeline/express-session'
- * app.use(session({ cluster, secret, saveUninitialized: false }))
- * ```
+ * A drop-in replacement for express-session that keeps the sessions in the cluster. It has the guarantees of `clusterSession`.
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
+ *
+ * @example
+ * ```ts
+ * import express from 'express'
+ * import session from 'tribeline/express-session'
+ *
+ * express().use(session({ cluster, secret, saveUninitialized: false }))
+ * ```
  */
 const session: {
   (options: WithLazyCluster<ExpressSessionOptions>): OurSessionHandler
@@ -26,7 +32,7 @@ const session: {
 } = Object.assign(expressSession, {
   sessionOf,
   upgradeSession,
-  Store: EventEmitter,
+  Store,
   default: expressSession as typeof session,
 })
 
@@ -43,5 +49,6 @@ declare namespace session {
 export type { Cookie, Session, SessionData } from 'express-session'
 export type { SessionHandler } from './adapters/node.js'
 export type { CookieOptions, ExpressSessionOptions as SessionOptions } from './drop-in/options.js'
+export type { ExpressSessionStore, MigrateOptions } from './stores/migrate/options.js'
 // `require` returns the export with the name `module.exports`.
 export { session as default, session as 'module.exports', sessionOf, upgradeSession }

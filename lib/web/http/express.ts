@@ -1,6 +1,7 @@
 export type { RequestTest } from './requests/request-test.js'
 export type { TribelineStoreOptions } from './stores/express-session.js'
 export { sessionOf, TribelineStore } from './stores/express-session.js'
+export type { ExpressSessionStore, MigrateOptions } from './stores/migrate/options.js'
 export { routeCookie } from './stores/route-cookie.js'
 export type { RouteCookieOptions } from './stores/routed-request.js'
 export { isStale } from './stores/routed-request.js'

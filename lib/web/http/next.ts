@@ -9,11 +9,15 @@ export * from './shared-exports.js'
 /**
  * Sessions of the cluster for the App Router of Next.js.
  *
- * ```ts
- * export const { withSession, readSession } = nextSession({ cluster: getCluster })
- * ```
- *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
+ *
+ * @example
+ * ```ts
+ * import { sharedCluster } from 'tribeline'
+ * import { nextSession } from 'tribeline/next'
+ *
+ * export const { withSession, readSession } = nextSession({ cluster: sharedCluster(() => ({ secret })) })
+ * ```
  */
 export function nextSession(options: NextSessionOptions): NextSession {
   return nextSessionOn({ cookies, headers }, options)

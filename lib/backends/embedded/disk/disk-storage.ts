@@ -67,14 +67,19 @@ const RULES: RulesOf<Required<DiskStorageOptions>> = {
 }
 
 /**
- * Persists the sessions also on this member's disk, so that they outlive the end of all members.
- *
- * ```ts
- * const cluster = await createCluster({ sessions: { storage: diskStorage({ path: '/var/lib/shop/sessions' }) } })
- * ```
+ * Also persists the sessions on this member's disk, so that they survive a restart of all members.
  *
  * @throws {InvalidOptionError} for an unknown name or a value that is not allowed
  * @throws {TribelineError} with the code `MISSING_PACKAGE` if classic-level is older than version 3
+ *
+ * @example
+ * ```ts
+ * import { createCluster } from 'tribeline'
+ * import { diskStorage } from 'tribeline/disk'
+ *
+ * const storage = diskStorage({ path: '/var/lib/shop/sessions' })
+ * const cluster = await createCluster({ name: 'web1', secret, sessions: { storage } })
+ * ```
  */
 export function diskStorage(options: DiskStorageOptions): SessionStorage {
   checkLevelVersion()

@@ -35,10 +35,6 @@ export function sessionOf(request: FastifyRequest): RequestSession | undefined {
  * A Fastify plugin that puts the cluster's sessions on `request.session`. The session is loaded when first read; assign
  * null or undefined to end it.
  *
- * ```ts
- * await app.register(fastifySession, { cluster, secret })
- * ```
- *
  * Register it once, on the root instance: it applies to the whole application.
  *
  * All changes of a request are written together, after the `onSend` hooks that were registered earlier. If the response
@@ -49,6 +45,14 @@ export function sessionOf(request: FastifyRequest): RequestSession | undefined {
  * FastifyRequest { session: RequestSession } }`.
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value; `app.ready()` rejects with it.
+ *
+ * @example
+ * ```ts
+ * import fastify from 'fastify'
+ * import { fastifySession } from 'tribeline/fastify'
+ *
+ * await fastify().register(fastifySession, { cluster })
+ * ```
  */
 export async function fastifySession(
   app: FastifyInstance,

@@ -29,15 +29,18 @@ const LOST_COOKIE =
 /**
  * Sessions of the cluster for servers that turn a `Request` into a `Response`.
  *
- * ```ts
- * const withSession = fetchSession({ cluster })
- * const response = await withSession(request, session => Response.json(session.cart ?? []))
- * ```
- *
  * If the handler throws, its changes are written and the error is thrown again. Only a thrown `Response` can carry cookies.
  * Everything else is as with `clusterSession` of `tribeline/http`.
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
+ *
+ * @example
+ * ```ts
+ * import { fetchSession } from 'tribeline/fetch'
+ *
+ * const withSession = fetchSession({ cluster })
+ * export const GET = (request: Request) => withSession(request, session => Response.json(session.cart ?? []))
+ * ```
  */
 export function fetchSession(options: FetchSessionOptions): WithSession {
   const getGate = lazyGate(options)

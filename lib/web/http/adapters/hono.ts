@@ -101,11 +101,6 @@ class HonoExchange extends FetchExchange<Context> {
  * Hono middleware that puts the cluster's sessions on `c.get('session')` and `c.var.session`. Set the variable to null
  * to end the session; another value is an error that goes to `onError`.
  *
- * ```ts
- * const app = new Hono<HonoSession>()
- * app.use(honoSession({ cluster, secret }))
- * ```
- *
  * Hono's variables are plain values, so the session is loaded for every request, except those that `filter` excludes.
  *
  * Changes are written when the handlers have returned, also after an error. If the response is a stream, changes made while it
@@ -114,6 +109,15 @@ class HonoExchange extends FetchExchange<Context> {
  * Behind a proxy that ends TLS, set `trustProxy` or `cookie.secure`.
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
+ *
+ * @example
+ * ```ts
+ * import { Hono } from 'hono'
+ * import { type HonoSession, honoSession } from 'tribeline/hono'
+ *
+ * const app = new Hono<HonoSession>()
+ * app.use(honoSession({ cluster }))
+ * ```
  */
 export function honoSession<Name extends string = 'session'>(
   options: WithLazyCluster<HonoSessionOptions<Name>>,

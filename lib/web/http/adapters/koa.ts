@@ -48,10 +48,6 @@ export function sessionOf(ctx: Pick<Context, 'req'>): RequestSession | undefined
  * Koa middleware that puts the cluster's sessions on `ctx.session`. The session is loaded when first read; assign null
  * or undefined to end it.
  *
- * ```ts
- * app.use(koaSession({ cluster, secret }))
- * ```
- *
  * Changes are written when the response goes out, also an error response or one that the handler writes itself after
  * `ctx.respond = false`. If the response is a stream, start the session before the headers go out. Everything else is
  * as with `clusterSession` of `tribeline/http`.
@@ -60,6 +56,14 @@ export function sessionOf(ctx: Pick<Context, 'req'>): RequestSession | undefined
  * DefaultContext { session: RequestSession } }`.
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
+ *
+ * @example
+ * ```ts
+ * import Koa from 'koa'
+ * import { koaSession } from 'tribeline/koa'
+ *
+ * new Koa().use(koaSession({ cluster }))
+ * ```
  */
 export function koaSession(options: WithLazyCluster<ClusterSessionOptions>): Middleware {
   const start = gateOf<IncomingMessage>(options)

@@ -32,14 +32,6 @@ export function sessionOf(req: IncomingMessage): RequestSession | undefined {
 /**
  * Sessions of the cluster on `req.session`, for `node:http`, Connect and Express.
  *
- * ```ts
- * app.use(clusterSession({ cluster, secret }))
- * app.post('/cart', (req, res) => {
- *   req.session.cart = [...(req.session.cart ?? []), req.body.item]
- *   res.redirect('/cart')
- * })
- * ```
- *
  * - All changes of a request are written together, just before the response's headers go out; later changes when the
  *   response ends. The response ends when other members have acknowledged the write (`ack`, `ackTimeoutMs`).
  * - Any member may respond: one that lacks the client's last write waits for it first. See {@link
@@ -53,6 +45,19 @@ export function sessionOf(req: IncomingMessage): RequestSession | undefined {
  *   already gone out, the connection breaks.
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
+ *
+ * @example
+ * ```ts
+ * import express from 'express'
+ * import { clusterSession, sessionOf } from 'tribeline/http'
+ *
+ * const app = express()
+ * app.use(clusterSession({ cluster }))
+ * app.post('/cart/:item', (req, res) => {
+ *   sessionOf(req)?.set('item', req.params.item) // in JavaScript: req.session.item = req.params.item
+ *   res.redirect('/cart')
+ * })
+ * ```
  */
 export function clusterSession(options: WithLazyCluster<ClusterSessionOptions>): SessionHandler {
   const start = gateOf<IncomingMessage>(options)

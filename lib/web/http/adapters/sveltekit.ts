@@ -54,15 +54,20 @@ class StrangerExchange extends FetchExchange {
 }
 
 /**
- * Sessions of the cluster for SvelteKit. In `hooks.server.ts`:
- *
- * ```ts
- * export const { init, handle } = sveltekitSession({ cluster: getCluster, building })
- * ```
+ * Sessions of the cluster for SvelteKit. Call it in `hooks.server.ts`.
  *
  * `event.fetch` shares the session of its request. Everything else is as with `clusterSession` of `tribeline/http`.
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
+ *
+ * @example
+ * ```ts
+ * import { sharedCluster } from 'tribeline'
+ * import { sveltekitSession } from 'tribeline/sveltekit'
+ *
+ * declare const building: boolean // import it from '$app/environment'
+ * export const { init, handle } = sveltekitSession({ cluster: sharedCluster(() => ({ secret })), building })
+ * ```
  */
 export function sveltekitSession(options: SvelteKitSessionOptions): SvelteKitHooks {
   checkNames(options, [...SESSION_OPTION_NAMES, 'building'])

@@ -12,7 +12,7 @@ interface RouteAdvice {
   readonly rebalancer?: ClientMover | undefined
 }
 
-/** See `Rebalancer`. `route`: the member that the client's cookie names. */
+/** See `Rebalancer`. `route`: the member that the client's cookie names. @internal */
 export interface ClientMover {
   /** Whether clients are sent away by redirects. */
   readonly redirects: boolean

@@ -36,7 +36,7 @@ export interface ClientConnection {
   readonly isSecure: boolean
 }
 
-/** What a request's cookies say. */
+/** What a request's cookies say. @internal */
 export interface SentCookies {
   /** The session's id, if one of the secrets signed it. */
   readonly id: string | undefined
@@ -55,7 +55,7 @@ interface Verified {
 /** A request without a session cookie. */
 export const NO_COOKIES: SentCookies = { id: undefined, route: undefined, isCurrent: true }
 
-/** Reads and writes the session cookie, in the format of express-session or with a route; see {@link CookieValue}. */
+/** Reads and writes the session cookie, in the format of express-session or with a route; see {@link CookieValue}. @internal */
 export class SessionCookie {
   readonly name: string
   /** Its attributes, as passed to the constructor. */

@@ -25,6 +25,6 @@ export interface SessionHost {
   readonly users?: HostUsers
 }
 
-/** What the HTTP layer needs to know of the users. */
+/** What the HTTP layer needs to know of the users. @internal */
 export type HostUsers = Pick<Users, 'login' | 'logout' | 'signedOn' | 'signOnOf' | 'signOnToken' | 'join' | 'settle'> &
   Partial<Pick<Users, 'isRevoked' | 'confirmSignOn'>>

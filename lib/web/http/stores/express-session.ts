@@ -36,10 +36,6 @@ export interface TribelineStoreOptions extends StoreOptions<IncomingMessage> {
 /**
  * A store for express-session that keeps the sessions in the cluster.
  *
- * ```ts
- * app.use(session({ secret, store: new TribelineStore({ cluster }), resave: false, saveUninitialized: false }))
- * ```
- *
  * Use one store object for each `session()` call. Any number of stores may share a cluster.
  *
  * - Parallel requests are merged by attribute: each writes only what it changed since it loaded the session.
@@ -56,6 +52,17 @@ export interface TribelineStoreOptions extends StoreOptions<IncomingMessage> {
  *
  * express-session compares JSON to find changes, so it misses those inside a Map or Set. It never responds to a request
  * whose session has a BigInt or a circular reference.
+ *
+ * @example
+ * ```ts
+ * import express from 'express'
+ * import session from 'express-session'
+ * import { routeCookie, TribelineStore } from 'tribeline/express'
+ *
+ * const app = express()
+ * app.use(routeCookie({ cluster }))
+ * app.use(session({ secret, store: new TribelineStore({ cluster }), resave: false, saveUninitialized: false }))
+ * ```
  */
 export class TribelineStore extends Store {
   readonly #stored: StoredSessions<IncomingMessage>
@@ -81,12 +88,14 @@ export class TribelineStore extends Store {
     })
   }
 
+  /** Loads the data of a session, if it exists. */
   override get(sid: string, callback?: Callback<[data?: SessionData | null]>): void {
     const find = () => this.#stored.read(sid, view => this.#load(view))
     // MemoryStore also waits for the next turn. Handling requests together costs a tenth less CPU for each.
     nextTurn(() => respondToGet(this.#stored, sid, callback, find))
   }
 
+  /** Writes the attributes that changed since the session was loaded. */
   override set(sid: string, data: SessionData, callback?: Callback<[]>): void {
     const base = this.#stored.baseOf(viewOf(data), sid)
     const req = requestOf(data)
@@ -111,6 +120,7 @@ export class TribelineStore extends Store {
     )
   }
 
+  /** Ends a session on every member. */
   override destroy(sid: string, callback?: Callback<[]>): void {
     // express-session does not say which request calls. But it has taken the session from that request.
     const responses = this.#stored.responsesOf(sid).filter(({ req }) => !(req as { session?: object }).session)
@@ -124,7 +134,7 @@ export class TribelineStore extends Store {
     )
   }
 
-  /** Names the write that ended a session, for `SessionManager.whenCaughtUp`. The last 1,000 are remembered. */
+  /** Names the write that ended a session, for `SessionManager.whenCaughtUp`. The last 1,000 are remembered. @internal */
   endOf(sid: string): string | undefined {
     return this.#stored.endOf(sid)
   }

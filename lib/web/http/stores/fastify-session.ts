@@ -148,17 +148,25 @@ function attend(reply: FastifyReply): boolean {
 /**
  * A store for `@fastify/session` that keeps the sessions in the cluster. It also reads sessions of a `TribelineStore`.
  *
- * ```ts
- * await app.register(fastifyCookie)
- * await app.register(fastifySession, { secret, store: new FastifySessionStore({ cluster }) })
- * ```
- *
  * Parallel requests, destroyed sessions and pauses of the process are handled as by `TribelineStore`. A request that
  * only reads the session writes nothing, except a new expiry that has moved by 5 % of the lifetime (`touchAfterMs`).
  *
  * {@link FastifySessionStore.plugin} is needed in two cases only: with `@fastify/session` before 11.1.2, where the last
  * write would win without it; and with `readOnly`, to refuse `session.destroy()` too. If a hook responds before the handler,
  * the store needs it or `routeCookie` to protect the cookie of a login from an older request.
+ *
+ * @example
+ * ```ts
+ * import cookie from '@fastify/cookie'
+ * import session from '@fastify/session'
+ * import fastify from 'fastify'
+ * import { FastifySessionStore, routeCookie } from 'tribeline/fastify'
+ *
+ * const app = fastify()
+ * await app.register(routeCookie, { cluster })
+ * await app.register(cookie)
+ * await app.register(session, { secret, store: new FastifySessionStore({ cluster }) })
+ * ```
  */
 export class FastifySessionStore {
   /**
@@ -335,7 +343,7 @@ export class FastifySessionStore {
     }
   }
 
-  /** Names the write that ended a session, for `SessionManager.whenCaughtUp`. The last 1,000 are remembered. */
+  /** Names the write that ended a session, for `SessionManager.whenCaughtUp`. The last 1,000 are remembered. @internal */
   endOf(sid: string): string | undefined {
     return this.#stored.endOf(sid)
   }

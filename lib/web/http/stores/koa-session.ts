@@ -11,7 +11,7 @@ import { type StoredCookie, storedCookieOf } from './stored-cookie.js'
 import { type LazyStoreOptions, type Needed, type StoredData, StoredSessions } from './stored-sessions.js'
 import { noteOwnEnds, Succession } from './succession.js'
 
-/** The last argument that koa-session passes to every method of a store. */
+/** The last argument that koa-session passes to every method of a store. @internal */
 export interface KoaStoreContext {
   /** The request's context. */
   readonly ctx?: object
@@ -40,14 +40,21 @@ function isOwnName(name: string): boolean {
 /**
  * An external store for koa-session that keeps the sessions in the cluster.
  *
- * ```ts
- * app.use(session({ store: new KoaSessionStore({ cluster }) }, app))
- * ```
- *
  * Parallel requests, destroyed sessions and pauses of the process are handled as by `TribelineStore`. A forced or
  * rolling save of an unchanged session writes nothing, except a new expiry that has moved by 5 % of the lifetime
  * (`touchAfterMs`). Attributes of other applications whose names begin with `_`, which koa-session uses itself, are
  * kept.
+ *
+ * @example
+ * ```ts
+ * import Koa from 'koa'
+ * import session from 'koa-session'
+ * import { KoaSessionStore, routeCookie } from 'tribeline/koa'
+ *
+ * const app = new Koa({ keys: [secret] })
+ * app.use(routeCookie({ cluster }))
+ * app.use(session({ store: new KoaSessionStore({ cluster }) }, app))
+ * ```
  */
 export class KoaSessionStore {
   readonly #stored: StoredSessions<Context>

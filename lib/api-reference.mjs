@@ -1,0 +1,172 @@
+// Generates `docs/api` from the doc comments: one page for each entry point. An argument names another output folder.
+import { readFileSync, writeFileSync } from 'node:fs'
+import { Application, Converter, ReflectionKind } from 'typedoc'
+import { MarkdownTheme, ModuleRouter } from 'typedoc-plugin-markdown'
+
+/** A name that several entry points export is described on the first of their pages. */
+const PAGES = {
+  tribeline: 'Cluster, channel, interceptors, sessions, users, shared state and errors',
+  http: 'Middleware for Express, Connect and `node:http`; the type of `req.session`; readiness probes',
+  'express-session': 'The drop-in replacement for express-session',
+  express: 'The store for express-session',
+  fastify: 'The Fastify plugin, and the store for @fastify/session',
+  koa: 'Koa middleware, and the store for koa-session',
+  hono: 'Hono middleware',
+  fetch: 'Sessions for handlers that turn a `Request` into a `Response`',
+  next: 'Sessions for the Next.js App Router',
+  sveltekit: 'SvelteKit server hooks',
+  disk: 'Session persistence on disk',
+  postgres: 'The PostgreSQL backend',
+  redis: 'The Redis and Valkey backend',
+  tomcat: 'Sessions shared with a Tomcat cluster',
+  keyv: 'The store for Keyv',
+  'rate-limit': 'The store for express-rate-limit',
+  admin: 'Dashboard, REST API and Prometheus metrics',
+  ajp: 'An AJP server for Apache httpd',
+  deploy: 'Distribution of signed files',
+  testing: 'A deterministic cluster simulator',
+}
+
+const out = process.argv[2] ?? 'lib/docs/api'
+const names = Object.keys(PAGES)
+const { exports } = JSON.parse(readFileSync('package.json', 'utf8'))
+const subpathOf = name => (name === 'tribeline' ? '' : `/${name}`)
+const sourceOf = name => exports[`.${subpathOf(name)}`].default.replace(/^\.\/dist\/(.*)js$/, '$1ts')
+
+const INDEX = `# API reference
+
+| Import from | Contents |
+| --- | --- |
+${names.map(name => `| [\`tribeline${subpathOf(name)}\`](${name}.md) | ${PAGES[name]} |`).join('\n')}
+
+In the examples, \`cluster\` is the result of [createCluster](tribeline.md#function-createcluster), \`channel\` is a started
+[Channel](tribeline.md#class-channel), and \`secret\` is a string from your configuration.
+
+Exports and members tagged \`@internal\` are left out: applications should not need them. \`npm run docs\` generates these
+pages from the doc comments, so edit those.
+`
+
+/** Anchors such as `method-channel-send`. The default ones are numbered, so they change whenever a name is added. */
+class StableRouter extends ModuleRouter {
+  buildPages(project) {
+    const pages = super.buildPages(project)
+    for (const target of this.anchors.keys()) {
+      const named = target.isSignature() ? target.parent : target
+      const [page, ...path] = named.getFriendlyFullName().split('.')
+      const anchor = [ReflectionKind[named.kind], ...path]
+        .join('-')
+        .toLowerCase()
+        .replace(/[^\w-]/g, '')
+      this.anchors.set(target, anchor)
+      this.fullUrls.set(target, `${page}.md#${anchor}`)
+    }
+    return pages
+  }
+}
+
+/** Lists the exports at the top of each page, and leaves out the sections that only repeat a signature. */
+class CompactTheme extends MarkdownTheme {
+  getRenderContext(page) {
+    const context = super.getRenderContext(page)
+    const { partials } = context
+    const { body, memberTitle } = partials
+    const link = child =>
+      `[${child.name}](${context.urlTo(child.isReference() ? child.getTargetReflectionDeep() : child)})`
+    partials.inheritance = partials.signatureReturns = () => ''
+    partials.pageTitle = () => `tribeline${subpathOf(page.model.name)}`
+    partials.memberTitle = model => (model.parent === page.model ? '' : `${model.parent.name}.`) + memberTitle(model)
+    partials.body = (model, options) => {
+      if (!model.kindOf(ReflectionKind.Module)) return body(model, options)
+      const contents = model.groups.map(({ title, children }) => `- **${title}:** ${children.map(link).join(', ')}`)
+      model.groups = model.groups.filter(({ title }) => title !== 'References')
+      return `${contents.join('\n').replace('**References', '**Re-exports')}\n\n${body(model, options)}`
+    }
+    return context
+  }
+
+  render(page) {
+    return super
+      .render(page)
+      .replace(/^(#+ (Get|Set|Call) Signature|\*\*\*)\n\n/gm, '')
+      .replace(/^#+ (Throws|Deprecated)\n\n/gm, '**$1:** ')
+      .replace(/^#+ (Example|Extends|Extended by|Implements)$/gm, '**$1**')
+      .replace(/^- `Emitter`/gm, '- `EventEmitter`')
+      .replaceAll('__namedParameters', 'options')
+  }
+}
+
+function nameModules({ project }) {
+  for (const [at, module] of project.children.entries()) module.name = names[at]
+  // The namespace and the name `module.exports` only repeat the other exports for CommonJS.
+  for (const child of [...project.getChildByName('express-session').children]) {
+    if (child.kindOf(ReflectionKind.Namespace) || child.name === 'default') project.removeReflection(child)
+    else if (child.name === 'module.exports') child.name = 'default'
+  }
+}
+
+/** Links the class in `@throws {Class}`, and names that the comment's file does not import. */
+function linkComments({ project }) {
+  const find = name => project.children.map(module => module.getChildByName(name)).find(Boolean)
+  for (const { comment } of Object.values(project.reflections)) {
+    if (comment === undefined) continue
+    for (const { typeAnnotation, content } of comment.getTags('@throws')) {
+      if (typeAnnotation === undefined) continue
+      const text = typeAnnotation.slice(1, -1)
+      content.unshift(find(text) ? { kind: 'inline-tag', tag: '@link', text } : { kind: 'text', text }, {
+        kind: 'text',
+        text: ' ',
+      })
+    }
+    for (const part of [...comment.summary, ...comment.blockTags.flatMap(tag => tag.content)]) {
+      if (part.tag === '@link') part.target ??= find(part.text)
+    }
+  }
+}
+
+const app = await Application.bootstrapWithPlugins({
+  plugin: ['typedoc-plugin-markdown'],
+  theme: 'compact',
+  tsconfig: '.ci/tsconfig.json',
+  entryPoints: names.map(sourceOf),
+  out,
+  router: 'stable',
+  readme: 'none',
+  logLevel: 'Warn',
+  skipErrorChecking: true,
+  disableSources: true,
+  excludeExternals: true,
+  excludeInternal: true,
+  preservedTypeAnnotationTags: ['@throws'],
+  // test/long/package.test.ts checks that.
+  validation: { notExported: false },
+  sort: ['alphabetical'],
+  groupOrder: ['Functions', 'Variables', 'Classes', 'Constructors', 'Properties', 'Accessors', '*', 'References'],
+  hidePageHeader: true,
+  hideBreadcrumbs: true,
+  useHTMLAnchors: true,
+  expandObjects: true,
+  expandParameters: true,
+  parametersFormat: 'none',
+  interfacePropertiesFormat: 'table',
+  classPropertiesFormat: 'table',
+  typeAliasPropertiesFormat: 'table',
+  typeDeclarationFormat: 'table',
+  propertyMembersFormat: 'table',
+  tableColumnSettings: {
+    hideInherited: true,
+    hideModifiers: true,
+    hideOverrides: true,
+    hideSources: true,
+    hideDefaults: true,
+  },
+})
+app.renderer.defineTheme('compact', CompactTheme)
+app.renderer.defineRouter('stable', StableRouter)
+app.converter.on(Converter.EVENT_RESOLVE_BEGIN, nameModules)
+app.converter.on(Converter.EVENT_RESOLVE_END, linkComments)
+
+const project = await app.convert()
+app.validate(project)
+await app.generateOutputs(project)
+writeFileSync(`${out}/README.md`, INDEX)
+if (app.logger.hasErrors() || app.logger.hasWarnings()) process.exitCode = 1
