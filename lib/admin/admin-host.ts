@@ -90,7 +90,7 @@ export interface AdminStore {
 }
 
 /**
- * Finds sessions in a data grid, such as Redis. The grid has all sessions. A member has only copies of the sessions it uses.
+ * Finds sessions in a database, such as Redis. The database has all sessions. A member has only copies of the sessions it uses.
  * @internal
  */
 export interface AdminGrid {
@@ -112,7 +112,7 @@ export interface AdminParts {
   readonly store?: AdminStore
   /** For `createCluster`: finds the sessions if they are stored outside of the members. */
   readonly external?: Pick<SessionIndex, 'scan' | 'byPrincipal'> | undefined
-  /** Finds the sessions of a host of your own that stores them in a data grid. */
+  /** Finds the sessions of a host of your own that stores them in a database. */
   readonly grid?: AdminGrid | undefined
   /** How long a server that is gone counts as missing. Default: one hour. */
   readonly forgetAfterMs?: number

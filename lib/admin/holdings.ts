@@ -13,7 +13,7 @@ export function holdingOf({
   placement,
   isInGrid = false,
 }: Pick<MemberStatus, 'sessions' | 'placement' | 'isInGrid'>): Holding {
-  // Nobody knows how many there are in the grid.
+  // Nobody knows how many there are in the database.
   if (isInGrid) return { sessions, share: 0 }
   if (placement === undefined) return { sessions, share: 1 }
   return { sessions: sessions - placement.cached, share: placement.held / placement.partitions }

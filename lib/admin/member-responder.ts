@@ -40,7 +40,7 @@ type Responder = {
 export class MemberResponder implements Responder {
   /** Begins the planned stop that an administrator asked for. Default: `Cluster.drain`. */
   stop: (options: { readonly graceMs?: number }) => Promise<unknown>
-  /** Whether the sessions are stored in a data grid. This member only has copies. */
+  /** Whether the sessions are stored in a database. This member only has copies. */
   readonly isInGrid: boolean
   readonly #host: AdminCluster
   readonly #log: EventLog

@@ -11,8 +11,8 @@ import { limitOf } from './request-rules.js'
 import type { FoundSession, SessionPage, SessionQuery } from './requests.js'
 import { byUse, idOf, type LocalFinder, localFinder, type Matches } from './session-finders.js'
 
-/** A data grid must respond in this time, so that the member can still respond to its caller. */
-const GRID_MS = 2_600
+/** A database must respond in this time, so that the member can still respond to its caller. */
+const DATABASE_MS = 2_600
 const NAMES_MAX = 64
 const TEXT_MAX = 1_000
 /** Members refuse messages above 1 MiB, unless their option `receiver.maxFrameBytes` says otherwise. */
@@ -45,7 +45,7 @@ export class SessionSearch {
   readonly #store: AdminStore
   readonly #local: LocalFinder
   readonly #grid: AdminGrid | undefined
-  /** Ids of listed sessions by their `ref`. Only for a data grid, where the key of a session has its id in it. */
+  /** Ids of listed sessions by their `ref`. Only for a database, where the key of a session has its id in it. */
   readonly #refs = new LRUCache<string, string>(upTo(REFS_MAX))
   /** Keys of listed sessions by their `ref`, if their keys differ between members. */
   readonly #keys = new LRUCache<string, string>(upTo(REFS_MAX))
@@ -109,7 +109,7 @@ export class SessionSearch {
       return await this.#open({ ...stored, ids: [...new Set([...local.ids, ...stored.ids])] }, grid)
     }
     const found = await new Promise<Found | undefined>(resolve => {
-      const timer = new TimeLimit(this.#clock, GRID_MS, () => resolve(undefined))
+      const timer = new TimeLimit(this.#clock, DATABASE_MS, () => resolve(undefined))
       void search()
         .then(resolve, () => resolve(undefined))
         .finally(() => timer.cancel())

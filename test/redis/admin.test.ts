@@ -1,10 +1,10 @@
 import test from 'ava'
 import { AdminService } from '../../lib/admin/index.js'
 import { until } from '../helpers/loopback-cluster.js'
-import { gridGroup } from './grid-group.js'
+import { redisGroup } from './redis-group.js'
 
 test('an administrator finds and ends sessions that no member has used', async t => {
-  const { member, admin } = await gridGroup(t)
+  const { member, admin } = await redisGroup(t)
   const before = await member('before')
   const sessions = await Promise.all(
     ['ada', 'ada', 'grace', '*'].map(async user => {
@@ -45,7 +45,7 @@ test('an administrator finds and ends sessions that no member has used', async t
 })
 
 test('without Redis, an administrator sees the copies, and that there may be more', async t => {
-  const { member, gate } = await gridGroup(t)
+  const { member, gate } = await redisGroup(t)
   const a = await member('a')
   a.sessions.create({ attributes: [['cart', 1]] })
   const service = AdminService.of(a)
@@ -60,7 +60,7 @@ test('without Redis, an administrator sees the copies, and that there may be mor
 })
 
 test('the list begins with the sessions that were used last, and listing is no use', async t => {
-  const { member, admin } = await gridGroup(t)
+  const { member, admin } = await redisGroup(t)
   const before = await member('before')
   const ids = Array.from(
     { length: 20 },

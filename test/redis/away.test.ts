@@ -1,11 +1,11 @@
 import test from 'ava'
 import type { Session } from '../../lib/index.js'
 import { until } from '../helpers/loopback-cluster.js'
-import { clientOf, gridGroup, open, PACKAGES } from './grid-group.js'
+import { clientOf, open, PACKAGES, redisGroup } from './redis-group.js'
 
 for (const client of PACKAGES) {
   test.serial(`${client}: without Redis, cached sessions are stale, others unavailable, and writes wait`, async t => {
-    const { gate, member } = await gridGroup(t)
+    const { gate, member } = await redisGroup(t)
     const [a, b] = await Promise.all([member('a', { client }), member('b', { client })])
     const known = a.sessions.create({ attributes: [['n', 1]] })
     const unknown = b.sessions.create({ attributes: [['n', 2]] })
@@ -35,7 +35,7 @@ for (const client of PACKAGES) {
 }
 
 test.serial('writes that would wait fail if the cluster is told so, and leave the session as it was', async t => {
-  const { gate, member } = await gridGroup(t)
+  const { gate, member } = await redisGroup(t)
   const a = await member('a', { sessions: { onShortfall: 'throw' } })
   const session = a.sessions.create({ attributes: [['n', 1]] })
   await open(a, session.id)
@@ -48,7 +48,7 @@ test.serial('writes that would wait fail if the cluster is told so, and leave th
 })
 
 test.serial('the queue is bounded', async t => {
-  const { gate, member } = await gridGroup(t)
+  const { gate, member } = await redisGroup(t)
   const a = await member('a', { home: { queueBytes: 65_536 } })
   const session = a.sessions.create({ attributes: [['n', 1]] })
   await open(a, session.id)
@@ -62,7 +62,7 @@ test.serial('the queue is bounded', async t => {
 })
 
 test.serial('a Redis that hangs is like none, and goes on where it was', async t => {
-  const { redis, member } = await gridGroup(t)
+  const { redis, member } = await redisGroup(t)
   const [a, b] = await Promise.all([member('a'), member('b')])
   const session = a.sessions.create({ deferred: true })
   await a.sessions.commit(session.set('n', 1))
@@ -77,7 +77,7 @@ test.serial('a Redis that hangs is like none, and goes on where it was', async t
 })
 
 test.serial('what Redis loses is lost everywhere', async t => {
-  const { admin, gate, member } = await gridGroup(t)
+  const { admin, gate, member } = await redisGroup(t)
   const [a, b] = await Promise.all([member('a'), member('b')])
   const session = a.sessions.create({ deferred: true })
   await a.sessions.commit(session.set('n', 1))
@@ -100,7 +100,7 @@ test.serial('what Redis loses is lost everywhere', async t => {
 
 for (const client of PACKAGES) {
   test.serial(`${client}: a connection that never answers again is replaced`, async t => {
-    const { gate, member } = await gridGroup(t)
+    const { gate, member } = await redisGroup(t)
     const a = await member('a', { client })
     const session = a.sessions.create({ deferred: true }).set('n', 1)
     await a.sessions.commit(session)
@@ -116,7 +116,7 @@ for (const client of PACKAGES) {
 test.serial(
   'without tracking no copy is shown in an outage, because it may be of a session that has ended',
   async t => {
-    const { gate, member } = await gridGroup(t)
+    const { gate, member } = await redisGroup(t)
     const a = await member('a', { home: { tracking: false } })
     const session = a.sessions.create({ deferred: true }).set('n', 1)
     await a.sessions.commit(session)
@@ -126,7 +126,7 @@ test.serial(
 )
 
 test.serial('of a change that waited and one that was confirmed meanwhile, the later one wins', async t => {
-  const { gate, redis, member } = await gridGroup(t)
+  const { gate, redis, member } = await redisGroup(t)
   const [a, b] = await Promise.all([member('a'), member('b', { home: { client: clientOf('redis', redis.port) } })])
   const session = a.sessions.create({ deferred: true }).set('gone', 0).set('back', 0)
   await a.sessions.commit(session)
@@ -160,7 +160,7 @@ test.serial('of a change that waited and one that was confirmed meanwhile, the l
 })
 
 test.serial('a session that is evicted while it is read is not taken for one that has ended', async t => {
-  const { member } = await gridGroup(t)
+  const { member } = await redisGroup(t)
   const a = await member('a', { home: { cachedSessions: 2, tracking: false } })
   const ids = Array.from({ length: 30 }, (_, n) => `session-${n}`)
   for (const id of ids) await a.sessions.commit(a.sessions.create({ id, deferred: true }).set('n', 1))

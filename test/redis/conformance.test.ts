@@ -7,7 +7,7 @@ import { adapters } from '../conformance/adapters.js'
 import { reused } from '../conformance/session-places.js'
 import { loopbackGroup } from '../helpers/loopback-cluster.js'
 import { takeTurns } from '../helpers/take-turns.js'
-import { clientOf } from './grid-group.js'
+import { clientOf } from './redis-group.js'
 
 let redis: RedisProcess | undefined
 test.before(async () => {

@@ -5,11 +5,11 @@ import { createClient } from 'redis'
 import { connectRedisLayout } from '../../lib/backends/redis/index.js'
 import { Browser } from '../conformance/adapter-suite.js'
 import { SHOP_OPTIONS, SUCCESSORS, shop } from '../conformance/former-shop.js'
-import { gridGroup, open } from './grid-group.js'
+import { open, redisGroup } from './redis-group.js'
 
 for (const [name, successor] of Object.entries(SUCCESSORS)) {
   test.serial(`${name}: sessions of connect-redis go on, and their logout is final`, async t => {
-    const { redis, admin, member } = await gridGroup(t)
+    const { redis, admin, member } = await redisGroup(t)
     const client = createClient({ url: `redis://127.0.0.1:${redis.port}` })
     await client.connect()
     t.teardown(() => client.destroy())

@@ -5,12 +5,12 @@ import { hostedSuite, servesAll } from '../conformance/hosted-suite.js'
 import { fasterRuntime } from '../helpers/faster-runtime.js'
 import { until } from '../helpers/loopback-cluster.js'
 import { begin, look } from '../postgres/postgres-group.js'
-import { clientOf, gridGroup, PACKAGES } from './grid-group.js'
+import { clientOf, PACKAGES, redisGroup } from './redis-group.js'
 
 const mode = 'standalone'
 
 hostedSuite(async t => {
-  const { redis, gate, admin, member } = await gridGroup(t)
+  const { redis, gate, admin, member } = await redisGroup(t)
   const url = `redis://127.0.0.1:${gate.port}`
   return {
     gate,
@@ -22,7 +22,7 @@ hostedSuite(async t => {
 })
 
 test('commandTimeout of ioredis allows a longer pause', async t => {
-  const { gate, admin, member } = await gridGroup(t)
+  const { gate, admin, member } = await redisGroup(t)
   const client = new Redis({ host: '127.0.0.1', port: gate.port, lazyConnect: true, commandTimeout: 20_000 })
   await servesAll(t, await member('a', { mode, home: { client } }), await member('b', { mode }), () =>
     admin.call('CLIENT', 'PAUSE', 6_500),
@@ -30,7 +30,7 @@ test('commandTimeout of ioredis allows a longer pause', async t => {
 })
 
 test('a current copy is shown as stale before a slow read has ended', async t => {
-  const { admin, member } = await gridGroup(t)
+  const { admin, member } = await redisGroup(t)
   const a = await member('a', { mode })
   const id = await begin(a, { n: 1 })
   await admin.call('CLIENT', 'PAUSE', 4_000)
@@ -40,7 +40,7 @@ test('a current copy is shown as stale before a slow read has ended', async t =>
 
 for (const client of PACKAGES) {
   test(`${client}: a write arrives after a pause that outlasts several attempts to connect`, async t => {
-    const { admin, member } = await gridGroup(t)
+    const { admin, member } = await redisGroup(t)
     const a = await member('a', { mode, client, runtime: fasterRuntime(5) })
     await admin.call('CLIENT', 'PAUSE', 3_000)
     await begin(a, { n: 1 })
@@ -48,7 +48,7 @@ for (const client of PACKAGES) {
   })
 
   test(`${client}: a connection that was only closed fails no request`, async t => {
-    const { gate, member } = await gridGroup(t)
+    const { gate, member } = await redisGroup(t)
     const a = await member('a', { mode, client, home: { tracking: false }, sessions: { onShortfall: 'throw' } })
     const id = await begin(a, { n: 1 })
     gate.shut()

@@ -5,7 +5,7 @@ import { createClient } from 'redis'
 import { connectRedisLayout, redisHome } from '../../lib/backends/redis/index.js'
 import type { Cluster, Session } from '../../lib/index.js'
 import { until } from '../helpers/loopback-cluster.js'
-import { gridGroup, open } from './grid-group.js'
+import { open, redisGroup } from './redis-group.js'
 
 async function login({ sessions, users }: Cluster, user: string, maxInactiveInterval = 600): Promise<Session> {
   const session = sessions.create({ deferred: true, maxInactiveInterval })
@@ -22,7 +22,7 @@ for (const [name, clientOf] of Object.entries(prefixed)) {
   test.serial(
     `${name}: keyPrefix gives a warning, moves no key, and applies to the sessions of connect-redis`,
     async t => {
-      const { redis, admin, member } = await gridGroup(t)
+      const { redis, admin, member } = await redisGroup(t)
       const client = clientOf(redis.port)
       redisHome({ client })
       t.regex((await once(process, 'warning'))[0].message, /keyPrefix "shop:".*prefix: "shop:tl:"/)
@@ -41,7 +41,7 @@ for (const [name, clientOf] of Object.entries(prefixed)) {
 }
 
 test.serial('servers move to another prefix one after the other, and nobody is logged out', async t => {
-  const { admin, member } = await gridGroup(t)
+  const { admin, member } = await redisGroup(t)
   const steps = [{}, { fallbackPrefix: 'shop:' }, { prefix: 'shop:', fallbackPrefix: 'tl:' }, { prefix: 'shop:' }]
   const servers = await Promise.all(steps.map((home, n) => member(`step${n}`, { home })))
   const [first, , third, last] = servers as [Cluster, Cluster, Cluster, Cluster]
@@ -60,7 +60,7 @@ test.serial('servers move to another prefix one after the other, and nobody is l
 })
 
 test.serial('the keys of a user go with the last session, however it ends', async t => {
-  const { admin, member } = await gridGroup(t)
+  const { admin, member } = await redisGroup(t)
   const [a, b] = await Promise.all([member('a'), member('b')])
   await login(a, 'stays')
   t.true((await admin.pttl('tl:users')) >= 660_000)

@@ -4,10 +4,10 @@ import test from 'ava'
 import { createClient } from 'redis'
 import { RedisProcess } from '../../bench/harness/redis-process.js'
 import { until } from '../helpers/loopback-cluster.js'
-import { clientOf, gridGroup, open } from './grid-group.js'
+import { clientOf, open, redisGroup } from './redis-group.js'
 
 test.serial('a server that ends while changes wait loses only these, and a warning counts them', async t => {
-  const { gate, redis, member } = await gridGroup(t)
+  const { gate, redis, member } = await redisGroup(t)
   const [a, b] = await Promise.all([member('a'), member('b', { home: { client: clientOf('redis', redis.port) } })])
   const session = a.sessions.create({ deferred: true })
   await a.sessions.commit(session.set('n', 1))
@@ -20,7 +20,7 @@ test.serial('a server that ends while changes wait loses only these, and a warni
 })
 
 test.serial('if Redis restarts without its data, the sessions end, and new ones work', async t => {
-  const { redis, admin, member } = await gridGroup(t)
+  const { redis, admin, member } = await redisGroup(t)
   admin.disconnect()
   const a = await member('a')
   const session = a.sessions.create({ deferred: true })
@@ -35,7 +35,7 @@ test.serial('if Redis restarts without its data, the sessions end, and new ones 
 })
 
 test.serial('if all servers restart, sessions stay and sign-ons end', async t => {
-  const { member } = await gridGroup(t)
+  const { member } = await redisGroup(t)
   const a = await member('a')
   const [plain, signedOn] = [a.sessions.create({ deferred: true }), a.sessions.create({ deferred: true })]
   await a.users.login(plain, 'ann')
@@ -49,7 +49,7 @@ test.serial('if all servers restart, sessions stay and sign-ons end', async t =>
 })
 
 test.serial('a forced logout needs as many copies as a write', async t => {
-  const { member } = await gridGroup(t)
+  const { member } = await redisGroup(t)
   const a = await member('a', { sessions: { copies: 2, ackTimeoutMs: 100 } })
   await a.users.login(a.sessions.create({ deferred: true }), 'ann')
   t.like(await a.users.endAll('ann'), { outcome: 'short', wanted: 2, applied: 1 })
@@ -58,7 +58,7 @@ test.serial('a forced logout needs as many copies as a write', async t => {
 
 for (const setting of ['min-replicas-to-write', 'maxmemory']) {
   test.serial(`changes and logouts that wait outlast a refusal because of ${setting}`, async t => {
-    const { gate, admin, member } = await gridGroup(t)
+    const { gate, admin, member } = await redisGroup(t)
     const a = await member('a')
     const [changed, ended] = [a.sessions.create({ deferred: true }), a.sessions.create({ deferred: true })]
     for (const session of [changed, ended]) await a.sessions.commit(session.set('n', 1))
@@ -77,7 +77,7 @@ for (const setting of ['min-replicas-to-write', 'maxmemory']) {
 }
 
 test.serial('a slow link gets the changes that waited once', async t => {
-  const { gate, member } = await gridGroup(t)
+  const { gate, member } = await redisGroup(t)
   const a = await member('a')
   gate.shut()
   await until(() => a.stats().redis?.problem !== undefined)
@@ -93,7 +93,7 @@ test.serial('a slow link gets the changes that waited once', async t => {
 })
 
 test.serial('a password that is wrong or missing fails each write, and one that is not needed does not', async t => {
-  const { redis, admin, member } = await gridGroup(t)
+  const { redis, admin, member } = await redisGroup(t)
   const write = async (name: string, login: string): Promise<unknown> => {
     const { sessions } = await member(name, {
       home: { client: createClient({ url: `redis://${login}127.0.0.1:${redis.port}` }) },
@@ -108,7 +108,7 @@ test.serial('a password that is wrong or missing fails each write, and one that 
 })
 
 test.serial('a logout reaches a member to which Redis sends no notice', async t => {
-  const { member } = await gridGroup(t, ['--tracking-table-max-keys', '10'])
+  const { member } = await redisGroup(t, ['--tracking-table-max-keys', '10'])
   const [a, b] = await Promise.all([member('a'), member('b')])
   const all = Array.from({ length: 50 }, () => a.sessions.create({ deferred: true }).set('user', 'ann'))
   await Promise.all(all.map(session => a.sessions.commit(session)))
@@ -119,7 +119,7 @@ test.serial('a logout reaches a member to which Redis sends no notice', async t 
 })
 
 test.serial('if Redis refuses writes, a session that needs a renewal can still be read', async t => {
-  const { admin, member } = await gridGroup(t)
+  const { admin, member } = await redisGroup(t)
   const [a, b] = await Promise.all([member('a'), member('b', { home: { prefix: 'new:', fallbackPrefix: 'tl:' } })])
   const session = a.sessions.create({ deferred: true }).set('user', 'ann')
   await a.sessions.commit(session)

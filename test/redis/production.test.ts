@@ -7,7 +7,7 @@ import { type Cluster, createCluster, type Session } from '../../lib/index.js'
 import { type JumpingRuntime, jumpingRuntime } from '../helpers/jumping-runtime.js'
 import { multicastPort, until } from '../helpers/loopback-cluster.js'
 import { Deployment, type Kind, RIGHTS } from './deployment.js'
-import { open } from './grid-group.js'
+import { open } from './redis-group.js'
 
 /** The promise of the manual. */
 const HEAL_MS = 5_000

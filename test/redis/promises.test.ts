@@ -10,14 +10,14 @@ import { cartAt, frontEnds } from '../conformance/front-ends.js'
 import { sessionStoreSuite } from '../conformance/session-store-suite.js'
 import type { SetUp } from '../conformance/set-ups.js'
 import { Gate } from '../helpers/gate.js'
-import { clientOf, gridGroup } from './grid-group.js'
+import { clientOf, redisGroup } from './redis-group.js'
 
 const inRedis: SetUp = {
   name: 'Redis',
   kind: 'redis',
   isDurable: true,
   async start(t, options) {
-    const { redis, admin, member } = await gridGroup(t)
+    const { redis, admin, member } = await redisGroup(t)
     const members = new Map<string, Cluster>()
     const gates = new Map<Cluster, Gate>()
     const join = async (name: string): Promise<Cluster> => {
@@ -58,7 +58,7 @@ const inRedis: SetUp = {
 backendSuite(test.serial, inRedis)
 
 sessionStoreSuite(test.serial, 'Redis, store', async t => {
-  const { admin, member } = await gridGroup(t)
+  const { admin, member } = await redisGroup(t)
   const { clock, ...host } = createNodeRuntime()
   let aheadMs = 0
   const wall = (): number => clock.wall() + aheadMs
@@ -88,7 +88,7 @@ sessionStoreSuite(test.serial, 'Redis, store', async t => {
 test.serial(
   'Redis: memory: if Redis is full, new sessions and logins get 503, and existing ones can be read',
   async t => {
-    const { admin, member } = await gridGroup(t)
+    const { admin, member } = await redisGroup(t)
     const a = await member('a')
     for (const front of frontEnds) {
       const port = await front.serve(t, a)
@@ -109,7 +109,7 @@ test.serial(
 )
 
 test.serial("Redis: dropped change: with onShortfall 'throw', a write to a Redis that hangs fails", async t => {
-  const { redis, member } = await gridGroup(t)
+  const { redis, member } = await redisGroup(t)
   const { sessions } = await member('a', { sessions: { onShortfall: 'throw' } })
   const session = sessions.create({ deferred: true })
   await sessions.commit(session.set('n', 1))

@@ -5,12 +5,12 @@ import test from 'ava'
 import { freePort } from '../../examples/demo/free-port.js'
 import { Browser, secret, type VisitHandler } from '../conformance/adapter-suite.js'
 import { adapters } from '../conformance/adapters.js'
-import { gridGroup } from './grid-group.js'
+import { redisGroup } from './redis-group.js'
 
 const SERVER = fileURLToPath(new URL('../../../examples/redis/server.py', import.meta.url))
 
 test.serial('a Python server and a Node server share the sessions', async t => {
-  const { redis, member } = await gridGroup(t)
+  const { redis, member } = await redisGroup(t)
   const port = await freePort()
   // Debian's Python has Debian's package for Redis.
   const python = spawn('/usr/bin/python3', [SERVER, String(port), String(redis.port), secret], {

@@ -4,8 +4,8 @@ import slotOf from 'cluster-key-slot'
 import { Cluster as RedisCluster } from 'ioredis'
 import { redisHome } from '../../lib/backends/redis/index.js'
 import { loopbackGroup } from '../helpers/loopback-cluster.js'
-import { open } from './grid-group.js'
 import { type ClusterServer, redisCluster } from './redis-cluster.js'
+import { open } from './redis-group.js'
 
 /** Moves a slot as `redis-cli --cluster reshard` does, but slowly. */
 async function move(slot: number, from: ClusterServer, to: ClusterServer): Promise<void> {

@@ -2,7 +2,7 @@ import test from 'ava'
 import { LIBRARIES } from '../balancers/counter-libraries.js'
 import { CounterNodes } from '../balancers/counter-nodes.js'
 import { roundRobin } from '../balancers/round-robin.js'
-import { gridGroup } from './grid-group.js'
+import { redisGroup } from './redis-group.js'
 
 const NONE_WRONG = { staleReads: 0, lostUpdates: 0, errors: 0, sessionsThatDiffer: 0 }
 
@@ -10,7 +10,7 @@ for (const library of [undefined, ...LIBRARIES]) {
   test.serial(
     `${library ?? 'our middleware'}: clients that change the process with every request miss nothing`,
     async t => {
-      const { redis } = await gridGroup(t)
+      const { redis } = await redisGroup(t)
       const options = {
         ack: 'none' as const,
         catchUpMs: 5_000,

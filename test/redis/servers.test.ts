@@ -10,14 +10,14 @@ import { freePort } from '../../examples/demo/free-port.js'
 import { type AnyRedisClient, redisHome } from '../../lib/backends/redis/index.js'
 import type { Cluster } from '../../lib/index.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
-import { gridGroup } from './grid-group.js'
 import { redisCluster } from './redis-cluster.js'
+import { redisGroup } from './redis-group.js'
 
 /** Otherwise a replica leaves a file that the next server reads. */
 const DISKLESS = ['--repl-diskless-load', 'on-empty-db']
 
 test.serial('a write can wait for replicas, and says how many have it', async t => {
-  const { redis, member } = await gridGroup(t)
+  const { redis, member } = await redisGroup(t)
   const a = await member('a')
   const session = a.sessions.create({ attributes: [['n', 1]] })
   t.like(await a.sessions.commit(session.set('n', 2), { copies: 2, ackTimeoutMs: 100 }), {

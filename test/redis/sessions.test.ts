@@ -1,7 +1,7 @@
 import test from 'ava'
 import type { Cluster, Session, SessionEndedError } from '../../lib/index.js'
 import { until } from '../helpers/loopback-cluster.js'
-import { gridGroup, PACKAGES, scriptCalls } from './grid-group.js'
+import { PACKAGES, redisGroup, scriptCalls } from './redis-group.js'
 
 /** Loads a session as a request does whose client knows of these writes. */
 async function open(cluster: Cluster, id: string, ...tokens: (string | undefined)[]): Promise<Session | undefined> {
@@ -16,7 +16,7 @@ for (const client of PACKAGES) {
   test.serial(
     `${client}: each member sees what the others wrote, and reads of an unchanged session cost nothing`,
     async t => {
-      const { admin, member } = await gridGroup(t)
+      const { admin, member } = await redisGroup(t)
       const [a, b] = await Promise.all([member('a', { client }), member('b', { client })])
       const first = a.sessions.create({ attributes: [['cart', [1, 2]]] })
       first.set('name', 'Ann')
@@ -41,7 +41,7 @@ for (const client of PACKAGES) {
 }
 
 test.serial('parallel writes on several members lose nothing', async t => {
-  const { member } = await gridGroup(t)
+  const { member } = await redisGroup(t)
   const members = await Promise.all(['a', 'b', 'c'].map(name => member(name)))
   const [a] = members as [Cluster]
   const first = a.sessions.create({ attributes: [['n', 0]] })
@@ -62,7 +62,7 @@ test.serial('parallel writes on several members lose nothing', async t => {
 })
 
 test.serial('a logout is final, whatever other members still write', async t => {
-  const { admin, member } = await gridGroup(t)
+  const { admin, member } = await redisGroup(t)
   const [a, b] = await Promise.all([member('a'), member('b')])
   const session = a.sessions.create({ attributes: [['n', 1]] })
   const late = (await open(b, session.id, session.writeToken)) as Session
@@ -79,7 +79,7 @@ test.serial('a logout is final, whatever other members still write', async t => 
 })
 
 test.serial('a member that watches a session learns why it ended', async t => {
-  const { member } = await gridGroup(t)
+  const { member } = await redisGroup(t)
   const [a, b] = await Promise.all([member('a'), member('b')])
   const session = a.sessions.create({ attributes: [['n', 1]] })
   await a.users.login(session, 'ann')
@@ -90,7 +90,7 @@ test.serial('a member that watches a session learns why it ended', async t => {
 })
 
 test.serial('a new id at login takes the writes along that are still made under the old one', async t => {
-  const { member } = await gridGroup(t)
+  const { member } = await redisGroup(t)
   const [a, b] = await Promise.all([member('a'), member('b')])
   const session = a.sessions.create({ attributes: [['cart', 1]] })
   const running = (await open(b, session.id, session.writeToken)) as Session
@@ -108,7 +108,7 @@ test.serial('a new id at login takes the writes along that are still made under 
 })
 
 test.serial('a logout under the old id also ends the copy that its member has under the new one', async t => {
-  const { member } = await gridGroup(t)
+  const { member } = await redisGroup(t)
   const [a, b] = await Promise.all([member('a'), member('b')])
   const session = a.sessions.create({ attributes: [['cart', 1]] })
   const running = (await open(b, session.id, session.writeToken)) as Session
@@ -118,8 +118,8 @@ test.serial('a logout under the old id also ends the copy that its member has un
   t.is(await open(b, session.id), undefined)
 })
 
-test.serial('the grid ends sessions that are unused, or as old as they may become', async t => {
-  const { admin, member } = await gridGroup(t)
+test.serial('the database ends sessions that are unused, or as old as they may become', async t => {
+  const { admin, member } = await redisGroup(t)
   const a = await member('a')
   const create = async (maxInactiveInterval: number, maxLifetime: number): Promise<Session> => {
     const session = a.sessions.create({ maxInactiveInterval, maxLifetime, deferred: true }).set('n', 1)
@@ -136,8 +136,8 @@ test.serial('the grid ends sessions that are unused, or as old as they may becom
   t.is(await admin.pttl((await admin.keys('tl:{*'))[0] ?? ''), -1)
 })
 
-test.serial('a write that the grid refuses leaves the session as it was', async t => {
-  const { admin, member } = await gridGroup(t)
+test.serial('a write that the database refuses leaves the session as it was', async t => {
+  const { admin, member } = await redisGroup(t)
   const [a, b] = await Promise.all([member('a'), member('b')])
   const session = a.sessions.create({ attributes: [['cart', 1]] })
   const { id } = (await open(b, session.id, session.writeToken)) as Session
@@ -153,7 +153,7 @@ test.serial('a write that the grid refuses leaves the session as it was', async 
 })
 
 test.serial('the cache is bounded', async t => {
-  const { member } = await gridGroup(t)
+  const { member } = await redisGroup(t)
   const a = await member('a', { home: { cachedSessions: 10 } })
   const sessions = Array.from({ length: 50 }, (_, n) => a.sessions.create({ attributes: [['n', n]] }))
   await until(() => a.sessions.size <= 10)

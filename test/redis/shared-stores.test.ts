@@ -9,12 +9,12 @@ import request from 'supertest'
 import { KeyvTribeline } from '../../lib/state/keyv.js'
 import { RateLimitStore } from '../../lib/state/rate-limit.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
-import { gridGroup } from './grid-group.js'
+import { redisGroup } from './redis-group.js'
 
 /** Our stores beside their counterparts for Redis. Each call may go to another member. */
 
 test.serial('Keyv gives the same results as with Redis', async t => {
-  const { redis } = await gridGroup(t)
+  const { redis } = await redisGroup(t)
   const join = loopbackGroup(t)
   const members = await Promise.all([join('a'), join('b')])
   const pairs = ['one', 'one-more'].flatMap(namespace =>
@@ -58,7 +58,7 @@ test.serial('Keyv gives the same results as with Redis', async t => {
 
 for (const exact of [false, true]) {
   test.serial(`a rate limit answers as with Redis${exact ? ', also to a burst' : ''}`, async t => {
-    const { admin } = await gridGroup(t)
+    const { admin } = await redisGroup(t)
     const join = loopbackGroup(t)
     const members = await Promise.all([join('a'), join('b')])
     const trial = async (stores: Store[]): Promise<string[]> => {

@@ -2,7 +2,7 @@ import test from 'ava'
 import type { Cluster, Session, SessionEndedError } from '../../lib/index.js'
 import { signOnWithoutGroup } from '../conformance/separate-servers.js'
 import { until } from '../helpers/loopback-cluster.js'
-import { gridGroup } from './grid-group.js'
+import { redisGroup } from './redis-group.js'
 
 async function login(cluster: Cluster, principal: string, signOn = false): Promise<Session> {
   const session = cluster.sessions.create({ attributes: [['at', cluster.name]] })
@@ -21,7 +21,7 @@ async function untilGone(cluster: Cluster, session: Session): Promise<void> {
 }
 
 test.serial('the sessions of a user are listed and ended wherever they are used', async t => {
-  const { member } = await gridGroup(t)
+  const { member } = await redisGroup(t)
   const [a, b, c] = await Promise.all([member('a'), member('b'), member('c')])
   const [first, second, other] = [await login(a, 'ann'), await login(b, 'ann'), await login(b, 'bob')]
   const { sessions } = await c.users.listSessions('ann')
@@ -40,7 +40,7 @@ test.serial('the sessions of a user are listed and ended wherever they are used'
 })
 
 test.serial('a user can end all other sessions', async t => {
-  const { member } = await gridGroup(t)
+  const { member } = await redisGroup(t)
   const [a, b] = await Promise.all([member('a'), member('b')])
   const [mine, other] = [await login(a, 'ann'), await login(b, 'ann')]
   await a.users.endAll('ann', { except: mine })
@@ -49,7 +49,7 @@ test.serial('a user can end all other sessions', async t => {
 })
 
 test.serial('a limit holds for logins on all members', async t => {
-  const { member } = await gridGroup(t)
+  const { member } = await redisGroup(t)
   const users = { maxSessions: 1 }
   const [a, b] = await Promise.all([member('a', { users }), member('b', { users })])
   const first = await login(a, 'ann')
@@ -65,7 +65,7 @@ test.serial('a limit holds for logins on all members', async t => {
 })
 
 test.serial('a logout ends all sessions of the sign-on, also those that no member has in memory', async t => {
-  const { member } = await gridGroup(t)
+  const { member } = await redisGroup(t)
   const [a, b] = await Promise.all([member('a'), member('b', { home: { cachedSessions: 1 } })])
   const shop = await login(a, 'ann', true)
   const id = a.users.signOnOf(shop) as string
@@ -82,5 +82,5 @@ test.serial('a logout ends all sessions of the sign-on, also those that no membe
 })
 
 test.serial('a sign-on does not undo a logout on a server outside of the group', async t => {
-  await signOnWithoutGroup(t, (await gridGroup(t)).member)
+  await signOnWithoutGroup(t, (await redisGroup(t)).member)
 })

@@ -6,20 +6,20 @@ import { decodeText, encodeText } from '../../channel/wire/text.js'
 import type { Dot } from '../../replication/model/stamp.js'
 import { writerIn, writerOf } from './write-name.js'
 
-/** The message is a session id. The receiver rejects it if it expects the grid to have that session. So does an earlier release. */
+/** The message is a session id. The receiver rejects it if it expects the database to have that session. So does an earlier release. */
 const TOPIC = '~missing-session'
 /** A write that has not arrived after this is lost. */
 const COMING_MS = 60_000
 
 /**
- * Whether a write that a client has seen can still reach the grid. If the grid lacks the whole session, the write may be on its
+ * Whether a write that a client has seen can still reach the database. If the database lacks the whole session, the write may be on its
  * way, or the session may have expired since. Only the member that made the write knows which.
  */
 export class ComingWrites {
   readonly #channel: Channel
   readonly #topic: Topic
 
-  /** `expects`: whether the grid has a session or will get it, as far as this member knows. */
+  /** `expects`: whether the database has a session or will get it, as far as this member knows. */
   constructor(channel: Channel, expects: (id: string) => boolean) {
     this.#channel = channel
     this.#topic = channel.topic(TOPIC, { receive: id => (expects(decodeText(id)) ? 'rejected' : 'applied') }, false)
@@ -30,7 +30,7 @@ export class ComingWrites {
     return this.#channel.clusterTime() - dot.seq < COMING_MS && this.#writerOf(dot) !== undefined
   }
 
-  /** Asks the member that made the write. Calls `isOver` if it does not expect the grid to have the session. */
+  /** Asks the member that made the write. Calls `isOver` if it does not expect the database to have the session. */
   ask(id: string, dot: Dot, isOver: () => void): void {
     const writer = this.#writerOf(dot)
     if (writer === undefined) return

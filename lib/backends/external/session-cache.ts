@@ -6,7 +6,7 @@ import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange } from '../../replication/model/record-store.js'
 import { PUBLIC_ID } from '../../sessions/session/session.js'
 import { WHY } from '../../sessions/session/session-invalidation.js'
-import { GridRecord } from './grid-record.js'
+import { DatabaseRecord } from './database-record.js'
 import { CONTINUED_MARK } from './session-database.js'
 
 /** How many sessions are kept because somebody waits for their end. Above it, the first ones are given up. */
@@ -17,8 +17,8 @@ const RENAMED_MAX = 10_000
 export class SessionCache {
   /** Sessions whose end this member must notice. */
   readonly watched: LRUCache<RecordKey, true>
-  readonly #records = new Map<RecordKey, GridRecord>()
-  readonly #ids = new Map<string, GridRecord>()
+  readonly #records = new Map<RecordKey, DatabaseRecord>()
+  readonly #ids = new Map<string, DatabaseRecord>()
   readonly #used: LRUCache<RecordKey, true>
   /** By id, the keys of evicted sessions that had got another id. A running request finds its session again only under that key. */
   readonly #renamed = new LRUCache<string, RecordKey>(upTo(RENAMED_MAX))
@@ -39,16 +39,16 @@ export class SessionCache {
     return this.#records.keys()
   }
 
-  all(): IterableIterator<GridRecord> {
+  all(): IterableIterator<DatabaseRecord> {
     return this.#records.values()
   }
 
-  get(key: RecordKey): GridRecord | undefined {
+  get(key: RecordKey): DatabaseRecord | undefined {
     return this.#records.get(key)
   }
 
-  /** Finds a session by the id that its clients use, or by the one that the grid still has. */
-  find(id: string): GridRecord | undefined {
+  /** Finds a session by the id that its clients use, or by the one that the database still has. */
+  find(id: string): DatabaseRecord | undefined {
     return this.#ids.get(id)
   }
 
@@ -58,15 +58,15 @@ export class SessionCache {
   }
 
   /** Begins the copy of a session. Call `add` when it has attributes. */
-  begin(id: string, nowMs: number): GridRecord {
+  begin(id: string, nowMs: number): DatabaseRecord {
     const key = this.#renamed.get(id)
-    if (key !== undefined && !this.#records.has(key)) return new GridRecord(key, id, nowMs)
+    if (key !== undefined && !this.#records.has(key)) return new DatabaseRecord(key, id, nowMs)
     let number = 0
     while (this.#records.has(keyOf(id, number))) number++
-    return new GridRecord(keyOf(id, number), id, nowMs)
+    return new DatabaseRecord(keyOf(id, number), id, nowMs)
   }
 
-  add(record: GridRecord, cause: 'local' | 'remote'): void {
+  add(record: DatabaseRecord, cause: 'local' | 'remote'): void {
     const { key, id } = record
     this.#records.set(key, record)
     this.#ids.set(id, record)
@@ -75,7 +75,12 @@ export class SessionCache {
   }
 
   /** Emits a change of attributes. `before`: the ids that the session had until now. */
-  changed(record: GridRecord, names: readonly string[], cause: 'local' | 'remote', before: readonly string[]): void {
+  changed(
+    record: DatabaseRecord,
+    names: readonly string[],
+    cause: 'local' | 'remote',
+    before: readonly string[],
+  ): void {
     const { key, id, storedId } = record
     for (const old of before) if (old !== id && old !== storedId && this.#ids.get(old) === record) this.#ids.delete(old)
     this.#ids.set(storedId, record)
@@ -83,8 +88,8 @@ export class SessionCache {
     if (names.length > 0) this.#emit({ kind: 'changed', key, cause, names })
   }
 
-  /** Call it if the grid says that a session has another id. If it was loaded under that id too, one of the two copies goes. */
-  moved(record: GridRecord, id: string): void {
+  /** Call it if the database says that a session has another id. If it was loaded under that id too, one of the two copies goes. */
+  moved(record: DatabaseRecord, id: string): void {
     const other = this.#ids.get(id)
     const spare =
       other === undefined || other === record ? undefined : [record, other].find(one => !this.#isNeeded(one))
@@ -95,28 +100,28 @@ export class SessionCache {
     this.changed(record, [PUBLIC_ID], 'remote', before)
   }
 
-  end(record: GridRecord, cause: 'local' | 'remote', why: string | undefined): void {
+  end(record: DatabaseRecord, cause: 'local' | 'remote', why: string | undefined): void {
     const before = new Map(record.attributes)
     if (why !== undefined) before.set(WHY, encodeText(why.replace(CONTINUED_MARK, '')))
     this.#remove(record, { cause, reason: why === 'expired' ? 'expired' : 'invalidated', before })
   }
 
-  /** Removes a copy that nobody needs. The session goes on in the grid. */
+  /** Removes a copy that nobody needs. The session goes on in the database. */
   release(key: RecordKey): void {
     const record = this.#records.get(key)
     if (record !== undefined && !this.#isNeeded(record) && !this.#used.has(key)) this.evict(record)
   }
 
-  #isNeeded(record: GridRecord): boolean {
+  #isNeeded(record: DatabaseRecord): boolean {
     return record.isBusy || this.watched.has(record.key)
   }
 
-  evict(record: GridRecord): void {
+  evict(record: DatabaseRecord): void {
     if (record.key !== keyOf(record.id)) this.#renamed.set(record.id, record.key)
     this.#remove(record, { cause: 'remote', reason: 'moved' })
   }
 
-  #remove(record: GridRecord, how: Pick<RecordChange, 'cause' | 'reason' | 'before'>): void {
+  #remove(record: DatabaseRecord, how: Pick<RecordChange, 'cause' | 'reason' | 'before'>): void {
     const { key } = record
     if (!this.#records.delete(key)) return
     for (const id of [record.id, record.storedId]) if (this.#ids.get(id) === record) this.#ids.delete(id)

@@ -70,7 +70,7 @@ export interface CopiesWanted {
 /** The reply to a write, and later the number of servers that have it. Without that number, one has it. */
 export type Written = readonly [reply: Reply, copies?: Promise<number> | undefined]
 
-/** A database that stores the sessions. All methods reject with a GridAwayError or a GridRefusedError. */
+/** A database that stores the sessions. All methods reject with a DatabaseUnavailableError or a DatabaseRefusedError. */
 export interface SessionDatabase {
   /** Its name for people. */
   readonly product: string
@@ -146,10 +146,10 @@ export interface DatabaseDeps {
 }
 
 /** The database has not responded. If there was a connection, it may still have made the change. */
-export class GridAwayError extends Error {}
+export class DatabaseUnavailableError extends Error {}
 
 /** The database has refused a request. It has changed nothing. */
-export class GridRefusedError extends Error {
+export class DatabaseRefusedError extends Error {
   /** Whether the request itself is the cause. Other refusals end when the database has room, replicas or other rights. */
   readonly isFinal: boolean
 

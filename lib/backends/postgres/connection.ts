@@ -70,7 +70,7 @@ export class Connection {
     await this.#whenTried()
   }
 
-  /** Rejects with a GridAwayError or a GridRefusedError. */
+  /** Rejects with a DatabaseUnavailableError or a DatabaseRefusedError. */
   async query(text: string, values?: readonly unknown[]): Promise<readonly Row[]> {
     if (this.#latch.released !== undefined) await this.#whenTried()
     const client = this.#client

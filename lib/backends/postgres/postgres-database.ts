@@ -7,8 +7,8 @@ import { distinct } from '../../sessions/users/session-summaries.js'
 import type { FormerSession } from '../external/former-session.js'
 import {
   type DatabaseDeps,
+  DatabaseUnavailableError,
   type Found,
-  GridAwayError,
   type Reply,
   type SessionChange,
   type SessionCopy,
@@ -167,7 +167,9 @@ export class PostgresDatabase implements SessionDatabase {
       if (limit !== undefined) await sleep(clock, waitMs)
       limit ??= new TimeLimit(clock, this.#link.responseMs)
     }
-    const error = new GridAwayError('another transaction keeps a session locked. Look for it in pg_stat_activity')
+    const error = new DatabaseUnavailableError(
+      'another transaction keeps a session locked. Look for it in pg_stat_activity',
+    )
     this.#link.failed(error)
     throw error
   }

@@ -1,4 +1,4 @@
-import { GridAwayError, GridRefusedError } from '../external/session-database.js'
+import { DatabaseRefusedError, DatabaseUnavailableError } from '../external/session-database.js'
 
 /** A row of a result. All values are text. */
 export type Row = readonly (string | null)[]
@@ -35,13 +35,13 @@ const REMEDIES: readonly (readonly [RegExp, string])[] = [
 ]
 
 /** The database cannot store sessions until somebody changes it, or the options. The message names the remedy. */
-export class SetUpError extends GridRefusedError {}
+export class SetUpError extends DatabaseRefusedError {}
 
 /** The statement has changed nothing, and may succeed if it is repeated. */
-export class ConflictError extends GridAwayError {}
+export class ConflictError extends DatabaseUnavailableError {}
 
 /** The connection must be replaced. */
-export class LostError extends GridAwayError {}
+export class LostError extends DatabaseUnavailableError {}
 
 /** A connection may become free in a moment. */
 export class FullError extends LostError {}
@@ -60,14 +60,14 @@ export class SilenceError extends LostError {
 export function errorOf(error: unknown): Error {
   const { message = '', code = '', severity } = Object(error) as { message?: string; code?: string; severity?: string }
   if (severity !== undefined && BAD_ROW.test(code))
-    return new GridRefusedError(`it has refused a session with the error code ${code}. See its log`, true)
+    return new DatabaseRefusedError(`it has refused a session with the error code ${code}. See its log`, true)
   const is = (pattern: RegExp): boolean => pattern.test(`${code} ${message}`)
   const remedy = REMEDIES.find(([pattern]) => is(pattern))?.[1]
   const text = (message || code || String(error)) + (remedy === undefined ? '' : `. ${remedy}`)
   if (is(WRONG_LOGIN) || is(WRONG_SETTING)) return new SetUpError(text)
   if (is(FULL)) return new FullError(text)
   if (severity === undefined || AWAY.test(code) || UNUSABLE.test(code)) return new LostError(text)
-  return CONFLICT.test(code) ? new ConflictError(text) : new GridRefusedError(text)
+  return CONFLICT.test(code) ? new ConflictError(text) : new DatabaseRefusedError(text)
 }
 
 /** Like {@link errorOf}, while a connection is opened and prepared. No session can be the cause then. */

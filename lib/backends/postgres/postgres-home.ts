@@ -1,8 +1,8 @@
 import { InvalidOptionError } from '../../base/errors.js'
 import { resolve } from '../../base/options.js'
 import type { SessionHome } from '../../sessions/contract/session-backend.js'
+import { CACHE_RULES, DatabaseBackend, QUEUE_BYTES } from '../external/database-backend.js'
 import { readExpressSession } from '../external/former-session.js'
-import { CACHE_RULES, GridBackend, QUEUE_BYTES } from '../external/grid-backend.js'
 import type { PostgresPool } from './pool.js'
 import { PostgresDatabase } from './postgres-database.js'
 import { nameRule, quoted, TABLE_RULES, type TableOptions, tablesOf } from './schema.js'
@@ -61,7 +61,7 @@ export function postgresHome(options: PostgresHomeOptions): SessionHome {
   return {
     copiesMax: 1,
     open: context =>
-      new GridBackend(context, {
+      new DatabaseBackend(context, {
         cachedSessions,
         queueBytes: QUEUE_BYTES,
         readFormer: reads && readExpressSession,

@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/runtime/runtime.js'
-import { GridRefusedError } from '../external/session-database.js'
+import { DatabaseRefusedError } from '../external/session-database.js'
 import type { Connection } from './connection.js'
 import { ConflictError, LostError, type Row } from './postgres-errors.js'
 
@@ -96,7 +96,7 @@ export class StatementQueue {
 
   #repeatOrFail(batch: readonly Job[], error: Error): void {
     // A bad row must fail only its own request.
-    const isSplit = error instanceof GridRefusedError && error.isFinal && batch.length > 1
+    const isSplit = error instanceof DatabaseRefusedError && error.isFinal && batch.length > 1
     const isReplaced = error instanceof LostError && this.#connection.error === undefined
     const repeatsMax = error instanceof ConflictError ? CONFLICTS_MAX : isReplaced ? 1 : 0
     const again: Job[] = []

@@ -1,4 +1,4 @@
-import { WRITERS_MAX } from '../external/grid-record.js'
+import { WRITERS_MAX } from '../external/database-record.js'
 import { SUMMARY_FIELDS } from '../external/stored-session.js'
 import { NOW_AS_VERSION, type Tables } from './schema.js'
 

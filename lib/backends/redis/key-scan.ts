@@ -1,8 +1,8 @@
 import type { Buffer } from 'node:buffer'
 import { mapLimited } from '../../base/collections/map-limited.js'
 import type { Page, ScanQuery } from '../../sessions/contract/session-index.js'
-import type { GridLayout } from './layout.js'
-import type { GridLink, Primaries } from './link/grid-link.js'
+import type { RedisLayout } from './layout.js'
+import type { Primaries, RedisLink } from './link/redis-link.js'
 
 /** How many keys a server checks in one step. It responds to nobody else meanwhile, for less than a millisecond. */
 const STEP_KEYS = '1000'
@@ -22,7 +22,7 @@ interface Position {
  * Finds ids by scanning the keys of every primary. A pass misses a key that moves to a server which it has scanned already. If slots
  * have moved, a second pass follows, and finds the key where it is then.
  */
-export async function scanKeys(link: GridLink, layout: GridLayout, query: ScanQuery): Promise<Page<string>> {
+export async function scanKeys(link: RedisLink, layout: RedisLayout, query: ScanQuery): Promise<Page<string>> {
   const { idPrefix, cursor } = query
   const position: Position =
     cursor === undefined ? { primaries: await link.primaries(), at: 0, from: '0', pass: 1 } : JSON.parse(cursor)

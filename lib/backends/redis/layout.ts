@@ -4,7 +4,7 @@ import type { ScriptCall, SessionScript } from './scripts.js'
 const TAG_LENGTH = 4
 
 /** The names of keys in Redis. `lib/docs/backends/redis.md` describes them for programs in other languages. */
-export class GridLayout {
+export class RedisLayout {
   /** All keys of sessions begin with this, and no other keys. */
   readonly sessions: string
   /** The principals that have sessions: a sorted set. */
@@ -12,12 +12,12 @@ export class GridLayout {
   /** Never exists. */
   readonly probe: string
   /** The layout of the fallback prefix, if there is one, and this one. */
-  readonly all: readonly GridLayout[]
+  readonly all: readonly RedisLayout[]
   readonly #prefix: string
-  readonly #fallback: GridLayout | undefined
+  readonly #fallback: RedisLayout | undefined
 
   constructor(prefix: string, fallbackPrefix: string = prefix) {
-    this.#fallback = fallbackPrefix === prefix ? undefined : new GridLayout(fallbackPrefix)
+    this.#fallback = fallbackPrefix === prefix ? undefined : new RedisLayout(fallbackPrefix)
     this.all = this.#fallback === undefined ? [this] : [this.#fallback, this]
     this.probe = `${prefix}probe`
     this.#prefix = prefix

@@ -1,7 +1,7 @@
 import type { Buffer } from 'node:buffer'
 import type { Clock } from '../../base/runtime/runtime.js'
-import type { GridLayout } from './layout.js'
-import type { GridLink } from './link/grid-link.js'
+import type { RedisLayout } from './layout.js'
+import type { RedisLink } from './link/redis-link.js'
 import { NAME } from './scripts.js'
 
 const SWEEP_MS = 2_000
@@ -18,13 +18,13 @@ const MISSING = -2
  */
 export class PrincipalNames {
   readonly #clock: Clock
-  readonly #link: GridLink
-  readonly #layout: GridLayout
+  readonly #link: RedisLink
+  readonly #layout: RedisLayout
   /** The number of the next sample. Members begin at different places. */
   #sample: number
   #isClosed = false
 
-  constructor(clock: Clock, link: GridLink, layout: GridLayout) {
+  constructor(clock: Clock, link: RedisLink, layout: RedisLayout) {
     this.#clock = clock
     this.#link = link
     this.#layout = layout

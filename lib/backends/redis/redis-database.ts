@@ -15,13 +15,13 @@ import type {
   Written,
 } from '../external/session-database.js'
 import { fieldOf, nameOf } from '../external/stored-session.js'
-import type { CommandPart, GridClient } from './clients/redis-client.js'
+import type { CommandPart, RedisClient } from './clients/redis-client.js'
 import type { FormerLayout } from './connect-redis.js'
 import { scanKeys } from './key-scan.js'
-import { type GridLayout, nextId } from './layout.js'
+import { nextId, type RedisLayout } from './layout.js'
 import { RESPONSE_MS } from './link/connection.js'
-import { ignoreRefusal } from './link/grid-errors.js'
-import { GridLink, type GridResponse } from './link/grid-link.js'
+import { ignoreRefusal } from './link/redis-errors.js'
+import { RedisLink, type RedisResponse } from './link/redis-link.js'
 import { END, READ, type ScriptCall, WRITE } from './scripts.js'
 import { UserLists } from './user-lists.js'
 
@@ -30,8 +30,8 @@ const FIELDS_AT = 4
 
 /** The options of `redisHome` that concern Redis itself, checked. */
 interface RedisSettings {
-  readonly client: GridClient
-  readonly layout: GridLayout
+  readonly client: RedisClient
+  readonly layout: RedisLayout
   readonly tracking: boolean
   readonly reads: FormerLayout | undefined
 }
@@ -45,14 +45,14 @@ export class RedisDatabase implements SessionDatabase {
   readonly ready: Promise<void>
   readonly #deps: DatabaseDeps
   readonly #settings: RedisSettings
-  readonly #link: GridLink
+  readonly #link: RedisLink
   readonly #users: UserLists
 
   constructor(deps: DatabaseDeps, settings: RedisSettings) {
     const { client, layout, tracking } = settings
     this.#deps = deps
     this.#settings = settings
-    this.#link = new GridLink({
+    this.#link = new RedisLink({
       ...deps,
       client,
       timeoutMs: Math.max(deps.timeoutMs, ...client.timeouts.map(ms => Number(ms) || 0)),
@@ -149,7 +149,7 @@ export class RedisDatabase implements SessionDatabase {
     return String(Math.floor(this.#deps.clusterMs()))
   }
 
-  async #run(call: ScriptCall, copies: CopiesWanted): Promise<[response: GridResponse, copies?: Promise<number>]> {
+  async #run(call: ScriptCall, copies: CopiesWanted): Promise<[response: RedisResponse, copies?: Promise<number>]> {
     return copies.wanted > 1 ? await this.#link.runCopied(call, copies) : [await this.#link.run(call)]
   }
 
@@ -183,7 +183,7 @@ export class RedisDatabase implements SessionDatabase {
   }
 }
 
-function replyOf(response: GridResponse): Reply {
+function replyOf(response: RedisResponse): Reply {
   const [kind, first, second, writers] = response
   if (String(kind) === 'none') return { kind: 'none' }
   if (String(kind) === 'ended')
@@ -199,7 +199,7 @@ function replyOf(response: GridResponse): Reply {
 }
 
 /** The fields of a response as attributes. Their bytes are copied, because the client's Buffers are parts of larger ones. */
-function fieldsOf(response: GridResponse): AttributeWrites {
+function fieldsOf(response: RedisResponse): AttributeWrites {
   const fields = new Map<string, Uint8Array | undefined>()
   if (response.length === FIELDS_AT) return fields
   let length = 0

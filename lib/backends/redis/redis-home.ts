@@ -2,12 +2,12 @@ import { InvalidOptionError } from '../../base/errors.js'
 import { type RulesOf, resolve, text, wholeNumber } from '../../base/options.js'
 import { warn } from '../../base/warnings.js'
 import type { SessionHome } from '../../sessions/contract/session-backend.js'
-import { CACHE_RULES, GridBackend, QUEUE_BYTES } from '../external/grid-backend.js'
+import { CACHE_RULES, DatabaseBackend, QUEUE_BYTES } from '../external/database-backend.js'
 import { fromIoRedis, type IoRedis } from './clients/ioredis.js'
 import { fromNodeRedis, type NodeRedis } from './clients/node-redis.js'
-import type { AnyRedisClient, GridClient } from './clients/redis-client.js'
+import type { AnyRedisClient, RedisClient } from './clients/redis-client.js'
 import type { FormerLayout } from './connect-redis.js'
-import { GridLayout } from './layout.js'
+import { RedisLayout } from './layout.js'
 import { RedisDatabase } from './redis-database.js'
 
 /** Options of {@link redisHome}. */
@@ -60,17 +60,17 @@ const RULES: RulesOf<Omit<Required<RedisHomeOptions>, 'client' | 'reads'>> = {
  */
 export function redisHome(options: RedisHomeOptions): SessionHome {
   const { client: given, reads, ...rest } = options ?? {}
-  const client = gridClientOf(given)
+  const client = redisClientOf(given)
   if (reads !== undefined && typeof reads?.read !== 'function') {
     throw new InvalidOptionError('reads', 'the result of connectRedisLayout', reads)
   }
   const { prefix, fallbackPrefix, tracking, ...settings } = resolve(RULES, rest)
-  const layout = new GridLayout(prefix, fallbackPrefix || prefix)
+  const layout = new RedisLayout(prefix, fallbackPrefix || prefix)
   if (![prefix, fallbackPrefix].some(one => one.startsWith(client.keyPrefix.replace(/[{}]/g, ''))))
     warnOfKeyPrefix(client.keyPrefix, prefix)
   return {
     open: context =>
-      new GridBackend(context, {
+      new DatabaseBackend(context, {
         ...settings,
         readFormer: reads?.read.bind(reads),
         open: deps => new RedisDatabase(deps, { client, layout, tracking, reads }),
@@ -79,7 +79,7 @@ export function redisHome(options: RedisHomeOptions): SessionHome {
 }
 
 /** Recognizes the application's client by its methods, so that neither package is needed here. */
-function gridClientOf(client: unknown): GridClient {
+function redisClientOf(client: unknown): RedisClient {
   const { duplicate, callBuffer, sendCommand, getSentinelNode } = (client ?? {}) as Record<string, unknown>
   if (typeof duplicate === 'function' && typeof callBuffer === 'function') return fromIoRedis(client as IoRedis)
   if (typeof duplicate === 'function' && typeof sendCommand === 'function') return fromNodeRedis(client as NodeRedis)

@@ -1,24 +1,24 @@
 import { createHash } from 'node:crypto'
 import type { CommandPart } from './clients/redis-client.js'
 
-interface GridScript {
+interface RedisScript {
   readonly text: string
   readonly sha: string
 }
 
 /** A script with its keys and arguments. */
 export interface ScriptCall {
-  readonly script: GridScript
+  readonly script: RedisScript
   readonly keys: readonly string[]
   readonly args: readonly CommandPart[]
 }
 
 /** A script for one session. `withFallback` takes one more key: that of the session under the fallback prefix. */
-export interface SessionScript extends GridScript {
-  readonly withFallback: GridScript
+export interface SessionScript extends RedisScript {
+  readonly withFallback: RedisScript
 }
 
-function script(text: string): GridScript {
+function script(text: string): RedisScript {
   return { text, sha: createHash('sha1').update(text).digest('hex') }
 }
 
@@ -39,7 +39,7 @@ local function ended(why)
   return {'ended', why, redis.call('HGET', key, '~to')}
 end
 
--- Uses are only told after a tenth of the interval. So the grid waits a tenth longer.
+-- Uses are only told after a tenth of the interval. So the database waits a tenth longer.
 -- A read goes on if the server refuses writes. A later access renews the session then.
 local function renew(now, always)
   local call = always and redis.call or redis.pcall
@@ -236,7 +236,7 @@ return {redis.call('PTTL', key), unpack(redis.call('HMGET', key, unpack(ARGV)))}
  * Changes the list of a principal, and lets it live as long as its last entry. Arguments: the id of a session, until when it may live
  * or 0 to remove it, and the time. Returns `PTTL` of the list.
  */
-export const LIST: GridScript = script(`
+export const LIST: RedisScript = script(`
 local listed = tonumber(redis.call('ZSCORE', KEYS[1], ARGV[1]) or '0')
 if ARGV[2] == '0' then redis.call('ZREM', KEYS[1], ARGV[1]) end
 if listed < tonumber(ARGV[2]) then redis.call('ZADD', KEYS[1], ARGV[2], ARGV[1]) end
@@ -251,7 +251,7 @@ return {redis.call('PTTL', KEYS[1])}
 `)
 
 /** Adds a name to the principals, which then live at least as long as its list. Arguments: the name, and `PTTL` of its list. */
-export const NAME: GridScript = script(`
+export const NAME: RedisScript = script(`
 local left = redis.call('PTTL', KEYS[1])
 redis.call('ZADD', KEYS[1], 0, ARGV[1])
 if ARGV[2] == '-1' then

@@ -8,9 +8,9 @@ import { readNumber } from '../../sessions/session/session-numbers.js'
 import { distinct } from '../../sessions/users/session-summaries.js'
 import type { DatabaseDeps, SessionCopy } from '../external/session-database.js'
 import { fieldOf, SUMMARY_FIELDS, summaryOf } from '../external/stored-session.js'
-import type { GridLayout } from './layout.js'
+import type { RedisLayout } from './layout.js'
 import { RESPONSE_MS } from './link/connection.js'
-import type { GridLink } from './link/grid-link.js'
+import type { RedisLink } from './link/redis-link.js'
 import { PrincipalNames } from './principal-names.js'
 import { FIELDS, LIST } from './scripts.js'
 
@@ -22,8 +22,8 @@ const NEEDED = 1.2
 const WRITTEN = 1.4
 
 interface UserListsDeps extends Pick<DatabaseDeps, 'clock' | 'clusterMs' | 'keyOf'> {
-  readonly link: GridLink
-  readonly layout: GridLayout
+  readonly link: RedisLink
+  readonly layout: RedisLayout
 }
 
 /**
@@ -32,7 +32,7 @@ interface UserListsDeps extends Pick<DatabaseDeps, 'clock' | 'clusterMs' | 'keyO
  */
 export class UserLists {
   readonly #deps: UserListsDeps
-  readonly #names: ReadonlyMap<GridLayout, PrincipalNames>
+  readonly #names: ReadonlyMap<RedisLayout, PrincipalNames>
   /** Until when the list of its principal has a session. */
   readonly #listedUntilMs = new WeakMap<SessionCopy, number>()
 
@@ -98,7 +98,7 @@ export class UserLists {
     this.#listedUntilMs.set(record, untilMs)
   }
 
-  async #write(layout: GridLayout, principal: string, id: string, untilMs: number): Promise<void> {
+  async #write(layout: RedisLayout, principal: string, id: string, untilMs: number): Promise<void> {
     const { link, clusterMs } = this.#deps
     const until = untilMs === Number.POSITIVE_INFINITY ? 'inf' : String(Math.ceil(untilMs))
     const [ttlMs] = await link.run({

@@ -1,8 +1,8 @@
-import { CACHE_RULES, GridBackend, QUEUE_BYTES } from '../../../lib/backends/external/grid-backend.js'
+import { CACHE_RULES, DatabaseBackend, QUEUE_BYTES } from '../../../lib/backends/external/database-backend.js'
 import {
   type DatabaseDeps,
+  DatabaseUnavailableError,
   type Found,
-  GridAwayError,
   type Reply,
   type SessionChange,
   type SessionDatabase,
@@ -76,7 +76,7 @@ export class MemoryDatabase {
   /** The option `sessions.home` of a member. */
   home(member: string, cachedSessions: number = CACHE_RULES.cachedSessions.fallback): SessionHome {
     const settings = { cachedSessions, queueBytes: QUEUE_BYTES, readFormer: undefined }
-    return { open: context => new GridBackend(context, { ...settings, open: deps => this.#connect(member, deps) }) }
+    return { open: context => new DatabaseBackend(context, { ...settings, open: deps => this.#connect(member, deps) }) }
   }
 
   #connect(member: string, deps: DatabaseDeps): SessionDatabase {
@@ -106,13 +106,13 @@ export class MemoryDatabase {
     const ask = async <T>(run: () => T): Promise<T> => {
       const travel = async (): Promise<void> => {
         await sleep(clock, Math.max(delayMs(), this.stalledUntilMs - nowMs()))
-        if (!check()) throw new GridAwayError('it is away')
+        if (!check()) throw new DatabaseUnavailableError('it is away')
       }
       await travel()
       const before = epoch
       const result = run()
       await travel()
-      if (epoch !== before) throw new GridAwayError('the connection is lost')
+      if (epoch !== before) throw new DatabaseUnavailableError('the connection is lost')
       return result
     }
     const poll = async (startMs: number): Promise<void> => {

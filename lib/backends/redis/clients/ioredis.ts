@@ -4,7 +4,7 @@ import type {
   ClusterClient,
   CommandPart,
   Endpoint,
-  GridClient,
+  RedisClient,
   SentinelClient,
   ServerAddress,
 } from './redis-client.js'
@@ -65,7 +65,7 @@ const OWN = {
 }
 
 /** Opens sockets with the settings of a client of `ioredis`. */
-export function fromIoRedis(client: IoRedis): GridClient {
+export function fromIoRedis(client: IoRedis): RedisClient {
   const keyPrefix = String(client.options.keyPrefix ?? '')
   const timeouts = [client.options, client.options.redisOptions].flatMap(one => [
     one?.commandTimeout,

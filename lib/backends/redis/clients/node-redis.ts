@@ -6,7 +6,7 @@ import type {
   ClusterClient,
   CommandPart,
   Endpoint,
-  GridClient,
+  RedisClient,
   SentinelClient,
   ServerAddress,
 } from './redis-client.js'
@@ -100,7 +100,7 @@ export function withSentinelOptions(
 }
 
 /** Opens sockets with the settings of a client of `redis`. @throws {InvalidOptionError} for a version before 5 */
-export function fromNodeRedis(client: NodeRedis): GridClient {
+export function fromNodeRedis(client: NodeRedis): RedisClient {
   // Those versions ignore `typeMapping`, so they would turn the bytes of a session into text. `destroy` came with it.
   if ('quit' in client && typeof client.destroy !== 'function') {
     const found = typeof client.connect === 'function' ? 'redis 4' : 'redis 3 or earlier'
@@ -118,7 +118,7 @@ export function fromNodeRedis(client: NodeRedis): GridClient {
   }
 }
 
-function timeoutsOf(client: NodeRedis): GridClient['timeouts'] {
+function timeoutsOf(client: NodeRedis): RedisClient['timeouts'] {
   const isSingle = !('slots' in client || 'getSentinelNode' in client)
   const settings: (ServerOptions & Partial<ClusterSettings & SentinelSettings>) | undefined = isSingle
     ? client.options

@@ -57,7 +57,7 @@ export interface ClusterClient {
 }
 
 /** The settings of the application's client, in the same form for both packages. */
-export type GridClient = (SingleClient | SentinelClient | ClusterClient) & {
+export type RedisClient = (SingleClient | SentinelClient | ClusterClient) & {
   readonly keyPrefix: string
   /** Its limits on the time for a response, in milliseconds. */
   readonly timeouts: readonly (number | undefined)[]

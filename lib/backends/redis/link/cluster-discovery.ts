@@ -6,7 +6,7 @@ import type { ClusterClient, Endpoint } from '../clients/redis-client.js'
 import { type Connection, PING } from './connection.js'
 import { ConnectionSet } from './connection-set.js'
 import type { Discovery, DiscoveryDeps, SlotState } from './discovery.js'
-import { ignoreRefusal } from './grid-errors.js'
+import { ignoreRefusal } from './redis-errors.js'
 
 const SLOTS = 16_384
 const POLL_MS = 500

@@ -1,9 +1,9 @@
 import type { Clock, Timer } from '../../../base/runtime/runtime.js'
 import { TimeLimit } from '../../../base/runtime/time-limit.js'
 import { Latch } from '../../external/latch.js'
-import { GridAwayError, GridRefusedError } from '../../external/session-database.js'
+import { DatabaseRefusedError, DatabaseUnavailableError } from '../../external/session-database.js'
 import type { ClientSocket, CommandPart, Endpoint } from '../clients/redis-client.js'
-import { gridErrorOf, ignoreRefusal, needsReconnect } from './grid-errors.js'
+import { ignoreRefusal, needsReconnect, redisErrorOf } from './redis-errors.js'
 
 /** Without any response for so long, a socket is silent. Its server may be slow or gone. */
 export const RESPONSE_MS = 1_000
@@ -43,7 +43,7 @@ export class Connection {
   /** The attempt that has opened `#socket`. */
   #current: AbortController | undefined
   /** What commands fail with. A refused login is a refusal, so that no writer believes that its change only waits. */
-  #error: Error | undefined = new GridAwayError('there is no connection yet')
+  #error: Error | undefined = new DatabaseUnavailableError('there is no connection yet')
   #refusal: string | undefined
   readonly #latch = new Latch()
   #holdLimit: Timer | undefined
@@ -89,7 +89,7 @@ export class Connection {
     return this.#socket
   }
 
-  /** `moreMs`: how long the command itself may take. Rejects with a GridAwayError or a GridRefusedError. */
+  /** `moreMs`: how long the command itself may take. Rejects with a DatabaseUnavailableError or a DatabaseRefusedError. */
   send(command: readonly CommandPart[], moreMs = 0): Promise<unknown> {
     if (this.waiting !== undefined) return this.waiting.then(() => this.send(command, moreMs))
     const { clock, timeoutMs } = this.#deps
@@ -105,7 +105,7 @@ export class Connection {
       }
       let timer = new TimeLimit(clock, RESPONSE_MS + moreMs, () => {
         end()
-        const error = new GridAwayError('it does not answer')
+        const error = new DatabaseUnavailableError('it does not answer')
         if (responses === this.#responses && socket === this.#socket) this.#silent(error)
         timer = new TimeLimit(clock, timeoutMs - RESPONSE_MS, () => reject(error))
       })
@@ -118,7 +118,7 @@ export class Connection {
         },
         cause => {
           end()
-          const error = gridErrorOf(cause)
+          const error = redisErrorOf(cause)
           if (needsReconnect(error) && socket === this.#socket) this.#reconnect(error)
           else this.#responded(socket)
           reject(error)
@@ -129,7 +129,7 @@ export class Connection {
 
   close(): void {
     this.#isClosed = true
-    this.#error = new GridAwayError('the connection was closed')
+    this.#error = new DatabaseUnavailableError('the connection was closed')
     this.#socket = undefined
     this.#timer?.cancel()
     this.#keep(() => false)
@@ -145,15 +145,15 @@ export class Connection {
     )
     this.#after(ATTEMPT_MS, () => {
       void this.#attempt()
-      this.#down(new GridAwayError('it does not answer'))
+      this.#down(new DatabaseUnavailableError('it does not answer'))
     })
     const lost = (cause: unknown): void => {
-      if (!attempt.signal.aborted) this.#reconnect(gridErrorOf(cause), attempt)
+      if (!attempt.signal.aborted) this.#reconnect(redisErrorOf(cause), attempt)
     }
     try {
       const socket = await this.endpoint.open(attempt.signal, lost)
       await this.#deps.prepare?.(socket)
-      await socket.send(this.#deps.probe).catch(cause => ignoreRefusal(gridErrorOf(cause)))
+      await socket.send(this.#deps.probe).catch(cause => ignoreRefusal(redisErrorOf(cause)))
       if (attempt.signal.aborted) return
       this.#current = attempt
       this.#socket = socket
@@ -181,7 +181,7 @@ export class Connection {
       // A pending command has a time limit of its own. If it is a `WAIT`, the probe would be late without a fault.
       if (this.#pending > 0) return
       const note = (result: unknown): void => {
-        this.#refusal = result instanceof GridRefusedError ? result.message : undefined
+        this.#refusal = result instanceof DatabaseRefusedError ? result.message : undefined
       }
       this.send(this.#deps.probe).then(note, note)
     })
@@ -223,7 +223,7 @@ export class Connection {
     this.#latch.hold()
     this.#holdLimit = new TimeLimit(this.#deps.clock, timeoutMs, () => {
       this.#release()
-      this.#down(new GridAwayError('it does not answer'))
+      this.#down(new DatabaseUnavailableError('it does not answer'))
     })
   }
 

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../base/runtime/runtime.js'
-import { type CopiesWanted, GridRefusedError } from '../../external/session-database.js'
+import { type CopiesWanted, DatabaseRefusedError } from '../../external/session-database.js'
 import type { Connection } from './connection.js'
 
 /** The longest time for which one `WAIT` holds up later writes. */
@@ -73,7 +73,7 @@ export class CopiedWrites {
       this.#settle(waiter => waiter.copies >= waiter.wanted)
       const isLate = (waiter: Waiter): boolean => waiter.endMs <= startMs + waitMs
       if (this.#waiters.some(isLate))
-        this.#failed(new GridRefusedError(`only ${copies - 1} of ${replicas} replicas confirm writes in time`))
+        this.#failed(new DatabaseRefusedError(`only ${copies - 1} of ${replicas} replicas confirm writes in time`))
       this.#settle(isLate)
     } catch (error) {
       this.#failed(error as Error)

@@ -3,7 +3,7 @@ import type { Endpoint, SentinelClient } from '../clients/redis-client.js'
 import { type Connection, PING } from './connection.js'
 import { ConnectionSet } from './connection-set.js'
 import type { Discovery, DiscoveryDeps } from './discovery.js'
-import { ignoreRefusal } from './grid-errors.js'
+import { ignoreRefusal } from './redis-errors.js'
 
 /** After a planned failover the old primary takes writes for some seconds, and then drops them. Only the Sentinels know. */
 const POLL_MS = 500

@@ -1,8 +1,8 @@
 import type { Clock, Timer } from '../../../base/runtime/runtime.js'
 import { warn } from '../../../base/warnings.js'
-import { GridRefusedError } from '../../external/session-database.js'
+import { DatabaseRefusedError } from '../../external/session-database.js'
 import { Connection, PING } from './connection.js'
-import { gridErrorOf, ignoreRefusal } from './grid-errors.js'
+import { ignoreRefusal, redisErrorOf } from './redis-errors.js'
 
 const INVALIDATE = '__redis__:invalidate'
 const OUTAGE_MS = 1_000
@@ -47,7 +47,7 @@ export class Tracking {
       timeoutMs,
       probe: PING,
       async prepare(socket) {
-        await socket.send(probe).catch(cause => ignoreRefusal(gridErrorOf(cause)))
+        await socket.send(probe).catch(cause => ignoreRefusal(redisErrorOf(cause)))
         ids.set(socket, String(await socket.send(['CLIENT', 'ID'])))
         await socket.subscribe(INVALIDATE, keys => {
           for (const key of keys ?? [undefined]) invalid(key?.toString())
@@ -94,14 +94,14 @@ export class Tracking {
     }
     if (this.epoch !== 0) clock.setTimer(OUTAGE_MS, check)
     this.#end()
-    if (error instanceof GridRefusedError) this.#startLater(commands, error)
+    if (error instanceof DatabaseRefusedError) this.#startLater(commands, error)
   }
 
   #startLater(commands: Connection, error: Error): void {
     this.stop()
     this.#retry = this.#deps.clock.setTimer(this.#retryMs, () => this.start(commands))
     this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MAX_MS)
-    if (this.wasRefused || !(error instanceof GridRefusedError)) return
+    if (this.wasRefused || !(error instanceof DatabaseRefusedError)) return
     this.wasRefused = true
     warn(
       'TRIBELINE_REDIS',

@@ -1,6 +1,6 @@
 import test from 'ava'
 import { fieldOf, nameOf } from '../../../../lib/backends/external/stored-session.js'
-import { GridLayout, nextId } from '../../../../lib/backends/redis/layout.js'
+import { nextId, RedisLayout } from '../../../../lib/backends/redis/layout.js'
 
 test('attribute names survive as hash fields, and never look like those of the library', t => {
   for (const name of ['cart', '~v', '~~', '', 'é~', '\u0000principal', '\u0000@shop\u0000cart']) {
@@ -11,7 +11,7 @@ test('attribute names survive as hash fields, and never look like those of the l
 })
 
 test('a session keeps its place in a Redis Cluster when it gets a new id', t => {
-  const layout = new GridLayout('tl:')
+  const layout = new RedisLayout('tl:')
   const old = 'abcdefgh'
   const id = nextId('ABCDEFGH', old)
   t.is(layout.session(old), 'tl:{efgh}abcdefgh')

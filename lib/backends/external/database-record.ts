@@ -6,18 +6,18 @@ import { PRINCIPAL } from '../../sessions/session/principal.js'
 import { PUBLIC_ID } from '../../sessions/session/session.js'
 import { sameBytes } from '../../sessions/session/session-delta.js'
 import { readNumber } from '../../sessions/session/session-numbers.js'
-import type { GridReceipt } from './grid-receipt.js'
+import type { DatabaseReceipt } from './database-receipt.js'
 import type { Found, SessionCopy } from './session-database.js'
 import { isWriteTo, writerOf } from './write-name.js'
 
-/** A write on its way to the grid. */
-export interface GridWrite {
+/** A write on its way to the database. */
+export interface DatabaseWrite {
   readonly seq: number
   /** Which version this member had seen, and when it wrote; see `SessionChange.originOf`. */
   readonly origin: string
   readonly writes: AttributeWrites
   readonly bytes: number
-  readonly receipt: GridReceipt
+  readonly receipt: DatabaseReceipt
 }
 
 /** What is remembered while a command is on its way. */
@@ -32,30 +32,30 @@ type Attributes = ReadonlyMap<string, Uint8Array>
 
 const NO_ATTRIBUTES: Attributes = new Map()
 const NO_NAMES: string[] = []
-/** The grid remembers only so many writers of a session. */
+/** The database remembers only so many writers of a session. */
 export const WRITERS_MAX = 12
 
 /**
- * This member's copy of one session. It shows the state in the grid, and on top of that the own writes that the grid has not
+ * This member's copy of one session. It shows the state in the database, and on top of that the own writes that the database has not
  * confirmed yet. If one of them fails, the rest is left as if it had never been made.
  */
-export class GridRecord implements SessionCopy {
+export class DatabaseRecord implements SessionCopy {
   readonly key: RecordKey
-  /** The id under which the grid has it. */
+  /** The id under which the database has it. */
   storedId: string
-  /** Empty: the grid does not have it yet. */
+  /** Empty: the database does not have it yet. */
   version = ''
   /** The version whose changes are here. Empty: unknown, so that everything must be read again. */
   known = ''
-  /** Whether the session is one of another library. The grid may have it already, from another member. */
+  /** Whether the session is one of another library. The database may have it already, from another member. */
   isTakenOver = false
-  /** Writes that wait for the ones before them, or for the grid. */
-  waiting: GridWrite[] = []
-  sending: GridWrite[] = []
+  /** Writes that wait for the ones before them, or for the database. */
+  waiting: DatabaseWrite[] = []
+  sending: DatabaseWrite[] = []
   usedAtMs: number
-  /** When the grid ends the session if nobody accesses it. */
+  /** When the database ends the session if nobody accesses it. */
   expiresAtMs: number = Number.POSITIVE_INFINITY
-  /** An access after this must be reported to the grid. */
+  /** An access after this must be reported to the database. */
   renewAtMs: number = Number.POSITIVE_INFINITY
   /** When the request began with which the database last confirmed the copy. */
   checkedAtMs: number = Number.NEGATIVE_INFINITY
@@ -94,7 +94,7 @@ export class GridRecord implements SessionCopy {
     return this.#shown
   }
 
-  /** The principal that the grid has. */
+  /** The principal that the database has. */
   get storedPrincipal(): Uint8Array | undefined {
     return this.#confirmed.get(PRINCIPAL)
   }
@@ -119,7 +119,7 @@ export class GridRecord implements SessionCopy {
   }
 
   /**
-   * Whether the copy may be shown while the grid does not respond: it was current when the outage began, or only this member
+   * Whether the copy may be shown while the database does not respond: it was current when the outage began, or only this member
    * has the session. Any other copy may be of a session that has ended.
    */
   survivesOutage(nowMs: number): boolean {
@@ -132,7 +132,7 @@ export class GridRecord implements SessionCopy {
     return { epoch, marks: this.#marks, version: this.version, atMs }
   }
 
-  /** Others have changed the session. `isLost`: the grid itself may have lost changes, so that its versions say nothing. */
+  /** Others have changed the session. `isLost`: the database itself may have lost changes, so that its versions say nothing. */
   outdate(isLost = false): void {
     this.#epoch = 0
     this.#marks++
@@ -153,7 +153,7 @@ export class GridRecord implements SessionCopy {
     return seq === undefined ? this.#writers.size >= WRITERS_MAX : seq >= dot.seq
   }
 
-  write(write: GridWrite, stamp: Stamp): void {
+  write(write: DatabaseWrite, stamp: Stamp): void {
     this.waiting.push(write)
     this.#shown = changed(this.#shown, write.writes)
     this.#writers.set(writerOf(stamp), write.seq)
@@ -175,7 +175,7 @@ export class GridRecord implements SessionCopy {
     if (this.version !== sent.version && Number(version) < Number(this.version)) return this.#overtaken(isWritten)
     this.#noteVersion(reply, sent)
     if (!isComplete && fields.size === 0 && (!isWritten || (this.waiting.length === 0 && this.id === this.storedId))) {
-      // The usual case: nobody else wrote. After a write, the grid has what is shown.
+      // The usual case: nobody else wrote. After a write, the database has what is shown.
       if (isWritten) {
         this.#confirmed = this.#shown
         this.sending = []
@@ -242,9 +242,9 @@ export class GridRecord implements SessionCopy {
       this.renewAtMs = Number.POSITIVE_INFINITY
       return
     }
-    // The grid waits a tenth longer than the interval. If less than the interval is left, somebody must have accessed it since.
+    // The database waits a tenth longer than the interval. If less than the interval is left, somebody must have accessed it since.
     this.renewAtMs = nowMs + (ttlMs > intervalMs ? ttlMs - intervalMs : intervalMs / 10)
-    // The last renewal is the last access that the grid knows of.
+    // The last renewal is the last access that the database knows of.
     this.usedAtMs = Math.max(this.usedAtMs, nowMs - Math.max(0, intervalMs * 1.1 - ttlMs))
   }
 }

@@ -14,22 +14,22 @@ import type {
 import { isSpared, NO_RESPONSE, principalsPage } from '../../sessions/contract/session-index.js'
 import { whyOf } from '../../sessions/session/session-invalidation.js'
 import { SUBJECT } from '../../sessions/users/user-records.js'
-import type { GridStore } from './grid-store.js'
+import type { DatabaseStore } from './database-store.js'
 
-/** Finds and ends sessions in the grid. */
-export class GridIndex implements SessionIndex {
+/** Finds and ends sessions in the database. */
+export class DatabaseIndex implements SessionIndex {
   readonly signOns: StoredSignOns = {
     hasSession: async (principal, key) =>
       (await this.#store.sessionsOf(principal)).some(({ signOn }) => signOn === key),
-    // If the grid does not respond, the sessions end when a member that knows of the end accesses them.
+    // If the database does not respond, the sessions end when a member that knows of the end accesses them.
     endSessions: (principal, key, why) =>
       void this.#end(principal, why, ({ signOn }) => signOn === key).catch(() => {}),
   }
-  readonly #store: GridStore
+  readonly #store: DatabaseStore
   readonly #copies: number
 
   /** `copies`: how many servers must have a write by default. */
-  constructor(store: GridStore, copies: number) {
+  constructor(store: DatabaseStore, copies: number) {
     this.#copies = copies
     this.#store = store
   }

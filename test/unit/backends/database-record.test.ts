@@ -1,10 +1,10 @@
 import { Buffer } from 'node:buffer'
 import test from 'ava'
-import { GridRecord } from '../../../lib/backends/external/grid-record.js'
+import { DatabaseRecord } from '../../../lib/backends/external/database-record.js'
 import type { Found } from '../../../lib/backends/external/session-database.js'
 
 test('an answer that a later one has overtaken changes nothing', t => {
-  const record = new GridRecord('key', 'id', 0)
+  const record = new DatabaseRecord('key', 'id', 0)
   const answer = (version: string): Found => ({
     kind: 'found',
     version,

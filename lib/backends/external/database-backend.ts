@@ -13,9 +13,9 @@ import type { BackendContext, SessionBackend, SessionState } from '../../session
 import type { Topology } from '../../sessions/contract/topology.js'
 import { idIn, PUBLIC_ID } from '../../sessions/session/session.js'
 import { ComingWrites } from './coming-writes.js'
+import { DatabaseIndex } from './database-index.js'
+import { DatabaseStore, type DatabaseStoreDeps } from './database-store.js'
 import type { ReadFormer } from './former-session.js'
-import { GridIndex } from './grid-index.js'
-import { GridStore, type GridStoreDeps } from './grid-store.js'
 import { writerIn } from './write-name.js'
 
 /** The options that all databases have. */
@@ -27,17 +27,17 @@ export const CACHE_RULES: RulesOf<{ cachedSessions: number; tracking: boolean }>
 /** How many bytes of writes can wait for the database by default. */
 export const QUEUE_BYTES = 16_777_216
 
-interface GridSettings extends Pick<GridStoreDeps, 'open' | 'cachedSessions' | 'queueBytes'> {
+interface DatabaseSettings extends Pick<DatabaseStoreDeps, 'open' | 'cachedSessions' | 'queueBytes'> {
   readonly readFormer: ReadFormer | undefined
 }
 
 /**
- * Stores the sessions in a database outside of the members, which this folder calls the grid. Records without a session id, such as
+ * Stores the sessions in a database outside of the members. Records without a session id, such as
  * sign-ons, stay on every member.
  */
-export class GridBackend implements SessionBackend {
+export class DatabaseBackend implements SessionBackend {
   readonly store: CompositeStore
-  readonly index: GridIndex
+  readonly index: DatabaseIndex
   readonly topology: Topology = {
     kind: 'external',
     copiesMax: undefined,
@@ -60,16 +60,16 @@ export class GridBackend implements SessionBackend {
   readonly ready: Promise<void>
   readonly #clock: Clock
   readonly #replicated: ReplicaScope
-  readonly #sessions: GridStore
+  readonly #sessions: DatabaseStore
   readonly #absent = new AbsentIds()
 
   constructor(
     { clock, channel, replicated, sessions, codec, ackTimeoutMs, endedBefore, endedById }: BackendContext,
-    { readFormer, ...settings }: GridSettings,
+    { readFormer, ...settings }: DatabaseSettings,
   ) {
     this.#clock = clock
     this.#replicated = replicated.scope
-    this.#sessions = new GridStore({
+    this.#sessions = new DatabaseStore({
       ...settings,
       clock,
       writer: writerIn(channel.local.id),
@@ -77,7 +77,7 @@ export class GridBackend implements SessionBackend {
         readFormer &&
         ((id, { text, ttlMs }) =>
           readFormer(id, text, { ...sessions, codec, ttlMs, wallMs: clock.wall(), clusterMs: channel.clusterTime() })),
-      // Otherwise writes wait until the grid responds.
+      // Otherwise writes wait until the database responds.
       failsFast: sessions.onShortfall === 'throw',
       ackTimeoutMs,
       clusterMs: () => channel.clusterTime(),
@@ -86,7 +86,10 @@ export class GridBackend implements SessionBackend {
       endedBefore,
       endedById,
     })
-    this.index = new GridIndex(this.#sessions, typeof sessions.copies === 'number' ? Math.max(1, sessions.copies) : 1)
+    this.index = new DatabaseIndex(
+      this.#sessions,
+      typeof sessions.copies === 'number' ? Math.max(1, sessions.copies) : 1,
+    )
     replicated.onChange(change => {
       if (change.kind !== 'removed' || change.reason === 'moved') return
       const id = idIn(change.before)
@@ -135,7 +138,7 @@ export class GridBackend implements SessionBackend {
   /** No session has to move. */
   beginHandOver(): void {}
 
-  /** Waits until the grid has all writes, and the other members the other records. */
+  /** Waits until the database has all writes, and the other members the other records. */
   async handOver(timeoutMs: number, signal?: AbortSignal): Promise<HandOverReport> {
     const [report] = await Promise.all([
       this.#replicated.handOver(timeoutMs, signal),

@@ -1,4 +1,4 @@
-import { GridAwayError, GridRefusedError } from '../../external/session-database.js'
+import { DatabaseRefusedError, DatabaseUnavailableError } from '../../external/session-database.js'
 
 /** Replies after which another server, or the same one a moment later, can execute the command. */
 const PASSING = /^(CLUSTERDOWN|MOVED|ASK)\b/
@@ -16,14 +16,14 @@ const HINTS: readonly (readonly [RegExp, string])[] = [
 const REPLY = /^-?[A-Z]{3,} /
 
 /** Classifies an error of a client. The result has no `cause`, because that may contain the command and thus a session id. */
-export function gridErrorOf(error: unknown): Error {
+export function redisErrorOf(error: unknown): Error {
   const { message, code } = Object(error) as NodeJS.ErrnoException
   const text = (message || String(code ?? error))
     .replace(/, with args beginning with.*/s, '')
     .replace(/the '.*' key/s, 'a key')
     .replace(/\S*\{.*\}\S*/s, 'a key')
   const isRefusal = REPLY.test(text) && !PASSING.test(text) && !SLOT_MOVES.test(text) && !UNUSABLE.test(text)
-  return isRefusal ? new GridRefusedError(text, FINAL.test(text)) : new GridAwayError(text)
+  return isRefusal ? new DatabaseRefusedError(text, FINAL.test(text)) : new DatabaseUnavailableError(text)
 }
 
 /** Whether a new connection should replace the one that got this error. After a failover it reaches the new primary. */
@@ -44,5 +44,5 @@ export function withHint(problem: string): string {
 
 /** For `catch`: a refusal counts as a response. */
 export function ignoreRefusal(error: unknown): undefined {
-  if (!(error instanceof GridRefusedError) || needsReconnect(error)) throw error
+  if (!(error instanceof DatabaseRefusedError) || needsReconnect(error)) throw error
 }

@@ -3,52 +3,52 @@ import { decodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { AttributeWrites } from '../../replication/model/record-store.js'
 import { PUBLIC_ID } from '../../sessions/session/session.js'
-import type { GridReceipt } from './grid-receipt.js'
-import type { GridRecord, GridWrite } from './grid-record.js'
+import type { DatabaseReceipt } from './database-receipt.js'
+import type { DatabaseRecord, DatabaseWrite } from './database-record.js'
 import type { SessionCache } from './session-cache.js'
-import { CONTINUED_MARK, GridRefusedError, type SessionChange, type SessionDatabase } from './session-database.js'
+import { CONTINUED_MARK, DatabaseRefusedError, type SessionChange, type SessionDatabase } from './session-database.js'
 
 const RETRY_MS = 200
-/** How many sessions are written at the same time when the grid is back. */
+/** How many sessions are written at the same time when the database is back. */
 const RESUMED_MAX = 200
 /** The same limit in bytes, so that reads do not wait long behind them. */
 const RESUMED_BYTES = 262_144
 /** What a queued write needs besides its values, in bytes. */
 const OVERHEAD = 200
 
-/** A logout on its way to the grid. */
+/** A logout on its way to the database. */
 interface Invalidation {
-  /** The id that the grid has, and those that the session got later. */
+  /** The id that the database has, and those that the session got later. */
   readonly ids: Set<string>
   readonly why: string
-  readonly receipt: GridReceipt
-  /** How long the receipt waits when the grid has the end. */
+  readonly receipt: DatabaseReceipt
+  /** How long the receipt waits when the database has the end. */
   readonly afterMs: number
   /** Only if another session continues this one: call it if this one had ended for good before. */
   readonly endedBefore: (() => void) | undefined
   isSending: boolean
 }
 
-interface GridWriterDeps {
+interface DatabaseWriterDeps {
   readonly clock: Clock
   readonly database: SessionDatabase
   readonly cache: SessionCache
   readonly queueBytes: number
-  /** Whether a write fails if the grid does not respond. Otherwise it is repeated. */
+  /** Whether a write fails if the database does not respond. Otherwise it is repeated. */
   readonly failsFast: boolean
   readonly endedBefore?: ((key: RecordKey, attributes: AttributeWrites) => void) | undefined
 }
 
 /**
- * Sends writes to the grid. A session sends one write at a time, and what is written meanwhile goes together with the next one. So
- * the writes of this member arrive in their order. If the grid does not respond, they are repeated until it does; the grid
+ * Sends writes to the database. A session sends one write at a time, and what is written meanwhile goes together with the next one. So
+ * the writes of this member arrive in their order. If the database does not respond, they are repeated until it does; the database
  * notices a write that it already has.
  */
-export class GridWriter {
-  readonly #deps: GridWriterDeps
-  readonly #running = new Set<GridRecord>()
+export class DatabaseWriter {
+  readonly #deps: DatabaseWriterDeps
+  readonly #running = new Set<DatabaseRecord>()
   /** Sessions whose writes must be repeated. */
-  readonly #held = new Set<GridRecord>()
+  readonly #held = new Set<DatabaseRecord>()
   /** By each id that the session has or had. */
   readonly #invalidations = new Map<string, Invalidation>()
   #queuedBytes = 0
@@ -60,22 +60,22 @@ export class GridWriter {
   #wasRefused = false
   #isClosed = false
 
-  constructor(deps: GridWriterDeps) {
+  constructor(deps: DatabaseWriterDeps) {
     this.#deps = deps
   }
 
-  /** How many sessions have changes that the grid does not have. */
+  /** How many sessions have changes that the database does not have. */
   get pending(): number {
     return this.#running.size + this.#held.size + this.#invalidations.size + this.#copying
   }
 
-  /** Whether changes from an outage have not reached the grid yet. */
+  /** Whether changes from an outage have not reached the database yet. */
   get hasBacklog(): boolean {
     return this.#held.size > 0 || this.#isResuming
   }
 
-  /** The sessions that have changes which the grid has not confirmed. */
-  get unsent(): GridRecord[] {
+  /** The sessions that have changes which the database has not confirmed. */
+  get unsent(): DatabaseRecord[] {
     return [...this.#running, ...this.#held]
   }
 
@@ -85,7 +85,7 @@ export class GridWriter {
   }
 
   /** Whether the writes of a session wait for the end of an outage. */
-  isHeld(record: GridRecord): boolean {
+  isHeld(record: DatabaseRecord): boolean {
     return this.#held.has(record)
   }
 
@@ -93,13 +93,13 @@ export class GridWriter {
     return this.#queuedBytes + bytes + OVERHEAD <= this.#deps.queueBytes
   }
 
-  /** Whether the session was ended here, and the grid does not know it yet. */
+  /** Whether the session was ended here, and the database does not know it yet. */
   isInvalidating(id: string): boolean {
     return this.#invalidations.has(id)
   }
 
   /** Call when the session has a new write. It is sent at the end of this turn, together with others of the same turn. */
-  send(record: GridRecord, bytes: number): void {
+  send(record: DatabaseRecord, bytes: number): void {
     const { clock } = this.#deps
     this.#queuedBytes += bytes + OVERHEAD
     if (this.#running.has(record) || this.#held.has(record)) return
@@ -109,12 +109,12 @@ export class GridWriter {
     else clock.next(run)
   }
 
-  /** Ends a session in the grid. Its writes that have not been sent are dropped. */
-  end(record: GridRecord, why: string, receipt: GridReceipt, afterMs = 0): void {
+  /** Ends a session in the database. Its writes that have not been sent are dropped. */
+  end(record: DatabaseRecord, why: string, receipt: DatabaseReceipt, afterMs = 0): void {
     this.drop(record)
     const ids = new Set([record.storedId, record.id])
     const { key, attributes, version } = record
-    // Without a version, the grid may not have the session yet.
+    // Without a version, the database may not have the session yet.
     const isChecked = why.endsWith(CONTINUED_MARK) && version !== ''
     const endedBefore = isChecked ? () => this.#deps.endedBefore?.(key, attributes) : undefined
     const invalidation = { ids, why, receipt, afterMs, endedBefore, isSending: false }
@@ -165,7 +165,7 @@ export class GridWriter {
     this.#retry = this.#deps.clock.setTimer(RETRY_MS, () => this.resume())
   }
 
-  async #pump(record: GridRecord): Promise<void> {
+  async #pump(record: DatabaseRecord): Promise<void> {
     while (record.isBusy) {
       if (record.sending.length === 0) {
         record.sending = record.waiting
@@ -181,7 +181,7 @@ export class GridWriter {
   }
 
   /** Sends writes. Returns false if they must be repeated. */
-  async #write(record: GridRecord, batch: readonly GridWrite[]): Promise<boolean> {
+  async #write(record: DatabaseRecord, batch: readonly DatabaseWrite[]): Promise<boolean> {
     const { clock, database, cache } = this.#deps
     const wanted = Math.max(...batch.map(({ receipt }) => receipt.wanted))
     const timeoutMs = Math.max(...batch.map(({ receipt }) => (receipt.wanted > 1 ? receipt.timeoutMs : 0)))
@@ -207,7 +207,7 @@ export class GridWriter {
       else void this.#count(batch, copies)
     } catch (error) {
       if (record.sending !== batch) return true
-      this.#wasRefused ||= error instanceof GridRefusedError
+      this.#wasRefused ||= error instanceof DatabaseRefusedError
       if (isRepeated(error, [...batch, ...(record.version === '' ? record.waiting : [])], this.#deps.failsFast)) {
         for (const { receipt } of batch) receipt.unconfirmed()
         return false
@@ -218,7 +218,7 @@ export class GridWriter {
   }
 
   /** The next write of the session does not wait for this. */
-  async #count(batch: readonly GridWrite[], counted: Promise<number>): Promise<void> {
+  async #count(batch: readonly DatabaseWrite[], counted: Promise<number>): Promise<void> {
     for (const { receipt } of batch) if (receipt.wanted <= 1) receipt.stored(1)
     this.#copying++
     const copies = await counted
@@ -226,7 +226,7 @@ export class GridWriter {
     for (const { receipt } of batch) receipt.stored(copies)
   }
 
-  #refused(record: GridRecord, batch: readonly GridWrite[]): void {
+  #refused(record: DatabaseRecord, batch: readonly DatabaseWrite[]): void {
     const { cache } = this.#deps
     if (record.version === '') {
       this.drop(record, true)
@@ -276,7 +276,7 @@ export class GridWriter {
   }
 
   /** Call when a session has ended. Nobody needs its writes any more. `isLost`: their writers get an error. */
-  drop(record: GridRecord, isLost = false): void {
+  drop(record: DatabaseRecord, isLost = false): void {
     this.#held.delete(record)
     const batch = [...record.sending, ...record.waiting]
     record.sending = []
@@ -288,12 +288,12 @@ export class GridWriter {
     }
   }
 
-  #forget(batch: readonly GridWrite[]): void {
+  #forget(batch: readonly DatabaseWrite[]): void {
     for (const { bytes } of batch) this.#queuedBytes -= bytes + OVERHEAD
   }
 }
 
-function changeOf(record: GridRecord, batch: readonly GridWrite[]): SessionChange {
+function changeOf(record: DatabaseRecord, batch: readonly DatabaseWrite[]): SessionChange {
   const [first] = batch
   let writes: AttributeWrites =
     batch.length === 1 && first !== undefined ? first.writes : new Map(batch.flatMap(one => [...one.writes]))
@@ -314,15 +314,15 @@ function changeOf(record: GridRecord, batch: readonly GridWrite[]): SessionChang
 
 function isRepeated(
   error: unknown,
-  changes: readonly { readonly receipt: GridReceipt }[],
+  changes: readonly { readonly receipt: DatabaseReceipt }[],
   failsFast: boolean,
 ): boolean {
   const isPromised = changes.some(({ receipt }) => receipt.isPromised)
-  return error instanceof GridRefusedError ? isPromised && !error.isFinal : isPromised || !failsFast
+  return error instanceof DatabaseRefusedError ? isPromised && !error.isFinal : isPromised || !failsFast
 }
 
 /** How many of the first sessions are written together. */
-function portionOf(held: readonly GridRecord[]): number {
+function portionOf(held: readonly DatabaseRecord[]): number {
   let [count, bytes] = [0, 0]
   for (const { sending, waiting } of held) {
     for (const write of [...sending, ...waiting]) bytes += write.bytes

@@ -23,16 +23,16 @@ import { readNumber } from '../../sessions/session/session-numbers.js'
 import { SIGN_ON } from '../../sessions/users/user-records.js'
 import { Activity } from './activity.js'
 import type { ComingWrites } from './coming-writes.js'
+import { DatabaseReceipt } from './database-receipt.js'
+import type { DatabaseRecord, Sent } from './database-record.js'
+import { DatabaseWriter } from './database-writer.js'
 import type { FormerSession } from './former-session.js'
-import { GridReceipt } from './grid-receipt.js'
-import type { GridRecord, Sent } from './grid-record.js'
-import { GridWriter } from './grid-writer.js'
 import { keyOf, SessionCache } from './session-cache.js'
 import { CONTINUED_MARK, type DatabaseDeps, type Reply, type SessionDatabase, TIMEOUT_MS } from './session-database.js'
 import { loginStamp } from './stored-session.js'
 import { isWriteTo, originOf } from './write-name.js'
 
-/** How long a request waits for a write that its client has seen and that is still on its way to the grid, if it can do without. */
+/** How long a request waits for a write that its client has seen and that is still on its way to the database, if it can do without. */
 const CATCH_UP_MS = 250
 /** A timer of Node can run so much too early. */
 const EARLY_MS = 2
@@ -44,21 +44,21 @@ const WATCHED_TRUST_MS = 30_000
 const CLOSE_MS = 2_000
 /** A session that is missing has expired if no more than this was left. */
 const EXPIRY_MS = 500
-/** How long the grid remembers that a session has ended. */
+/** How long the database remembers that a session has ended. */
 const ENDED_MS = 30_000
 
-/** What a GridStore needs from outside. */
-export interface GridStoreDeps {
+/** What a DatabaseStore needs from outside. */
+export interface DatabaseStoreDeps {
   readonly clock: Clock
   open(deps: DatabaseDeps): SessionDatabase
   /** Only if sessions of another library are taken over. */
   readonly readFormer: ((id: string, former: FormerSession) => AttributeWrites | undefined) | undefined
-  /** Names this member in the grid. */
+  /** Names this member in the database. */
   readonly writer: string
-  /** Number of sessions in the cache, and bytes of writes that can wait for the grid. */
+  /** Number of sessions in the cache, and bytes of writes that can wait for the database. */
   readonly cachedSessions: number
   readonly queueBytes: number
-  /** Whether writes fail while the grid does not respond. Otherwise they wait. */
+  /** Whether writes fail while the database does not respond. Otherwise they wait. */
   readonly failsFast: boolean
   /** Only if the application has set it. */
   readonly ackTimeoutMs: number | undefined
@@ -71,21 +71,21 @@ export interface GridStoreDeps {
   readonly endedById?: ((id: string) => void) | undefined
 }
 
-/** A request to the grid that others can share. */
+/** A request to the database that others can share. */
 interface Read {
   readonly outcome: Promise<LoadOutcome>
   readonly startMs: number
 }
 
-/** The sessions in the grid. A session must be loaded before it is used, unless this member has a current copy. */
-export class GridStore implements RecordStore {
+/** The sessions in the database. A session must be loaded before it is used, unless this member has a current copy. */
+export class DatabaseStore implements RecordStore {
   readonly ready = true
   readonly database: SessionDatabase
   readonly activity: Activity
   readonly #timeoutMs: number
-  readonly #deps: GridStoreDeps
+  readonly #deps: DatabaseStoreDeps
   readonly #cache: SessionCache
-  readonly #writer: GridWriter
+  readonly #writer: DatabaseWriter
   readonly #failsFast: boolean
   readonly #warnings = new Warnings()
   readonly #reads = new Map<string, Read>()
@@ -95,12 +95,12 @@ export class GridStore implements RecordStore {
   readonly #missed = new Set<string>()
   /** Number of the last write. It is also the time, so that others know how old a write is. */
   #seq = 0
-  /** The time of the last write. It never steps back, because the grid compares it. */
+  /** The time of the last write. It never steps back, because the database compares it. */
   #wallMs = 0
   #isWatching = false
   #isClosed = false
 
-  constructor(deps: GridStoreDeps) {
+  constructor(deps: DatabaseStoreDeps) {
     const { clock, writer, clusterMs } = deps
     this.#deps = deps
     this.#cache = new SessionCache(clock, deps.cachedSessions, change => deps.changed(change))
@@ -118,7 +118,12 @@ export class GridStore implements RecordStore {
       back: () => this.#writer?.resume(),
     })
     this.#failsFast = deps.failsFast || this.database.lease !== undefined
-    this.#writer = new GridWriter({ ...deps, database: this.database, cache: this.#cache, failsFast: this.#failsFast })
+    this.#writer = new DatabaseWriter({
+      ...deps,
+      database: this.database,
+      cache: this.#cache,
+      failsFast: this.#failsFast,
+    })
     this.activity = new Activity({
       clock,
       database: this.database,
@@ -139,7 +144,7 @@ export class GridStore implements RecordStore {
     return this.#writer.hasBacklog
   }
 
-  /** The sessions of a principal in the grid and on their way to it. Changes that the grid has not confirmed are applied. */
+  /** The sessions of a principal in the database and on their way to it. Changes that the database has not confirmed are applied. */
   async sessionsOf(principal: string): Promise<Pick<SessionSummary, 'id' | 'signOn'>[]> {
     const unsent = new Map(
       this.#writer.unsent.map(({ id, storedId, attributes }) => {
@@ -172,7 +177,7 @@ export class GridStore implements RecordStore {
     return record.id !== id ? 'absent' : record.isCurrent(this.database.epoch) ? 'current' : 'stale'
   }
 
-  /** Whether the grid will get a session from this member, or has confirmed it so recently that it must still know it or its end. */
+  /** Whether the database will get a session from this member, or has confirmed it so recently that it must still know it or its end. */
   expects(id: string): boolean {
     const record = this.#cache.find(id)
     if (record === undefined || record.isBusy) return record !== undefined
@@ -188,7 +193,7 @@ export class GridStore implements RecordStore {
     return this.#cache.get(key)?.id
   }
 
-  /** Brings a session here; see `SessionBackend.load`. A current copy needs no request to the grid. */
+  /** Brings a session here; see `SessionBackend.load`. A current copy needs no request to the database. */
   load(id: string, seen: readonly SeenDot[]): Promise<LoadOutcome> | undefined {
     this.activity.use()
     if (!this.#isTrusted(id, seen)) return this.#load(id, seen)
@@ -228,7 +233,7 @@ export class GridStore implements RecordStore {
     return this.#cache.keys()
   }
 
-  /** The grid decides when a session expires, so this is never more than the session's interval. */
+  /** The database decides when a session expires, so this is never more than the session's interval. */
   idleMs(key: RecordKey): number | undefined {
     const record = this.#cache.get(key)
     if (record === undefined) return undefined
@@ -307,7 +312,7 @@ export class GridStore implements RecordStore {
     this.database.close()
   }
 
-  /** How long other members may still show a session whose end the grid has. */
+  /** How long other members may still show a session whose end the database has. */
   get #finalMs(): number {
     const { lease } = this.database
     return lease === undefined ? 0 : lease.ms + EARLY_MS
@@ -326,14 +331,19 @@ export class GridStore implements RecordStore {
   }
 
   /** The default of `ackTimeoutMs` is meant for members. Without one of the application, the timeouts of the database end the wait. */
-  #beginWrite(record: GridRecord, send: WriteOptions | undefined, failsFast = this.#failsFast): GridReceipt {
+  #beginWrite(record: DatabaseRecord, send: WriteOptions | undefined, failsFast = this.#failsFast): DatabaseReceipt {
     const { clock, ackTimeoutMs } = this.#deps
     const isLimited = ackTimeoutMs !== undefined || send?.hasOwnTimeout === true
     this.activity.use()
-    return new GridReceipt(clock, send, failsFast, () => !isLimited && !this.#isClosed && !this.#writer.isHeld(record))
+    return new DatabaseReceipt(
+      clock,
+      send,
+      failsFast,
+      () => !isLimited && !this.#isClosed && !this.#writer.isHeld(record),
+    )
   }
 
-  #write(record: GridRecord, writes: AttributeWrites, send: WriteOptions | undefined): IssuedDelta {
+  #write(record: DatabaseRecord, writes: AttributeWrites, send: WriteOptions | undefined): IssuedDelta {
     const bytes = checkSize(writes, record.attributes)
     const stamp = this.#nextStamp(record.id)
     const receipt = this.#beginWrite(record, send)
@@ -351,7 +361,7 @@ export class GridStore implements RecordStore {
     return { key: record.key, dot: stamp, stamp, bytes }
   }
 
-  #create(record: GridRecord, writes: AttributeWrites, send: WriteOptions | undefined): IssuedDelta {
+  #create(record: DatabaseRecord, writes: AttributeWrites, send: WriteOptions | undefined): IssuedDelta {
     const issued = this.#write(record, writes, send)
     if (record.isBusy) this.#cache.add(record, 'local')
     return issued
@@ -423,7 +433,7 @@ export class GridStore implements RecordStore {
         const missing = seen.filter(dot => isWriteTo(dot, id) && record?.covers(dot) !== true && coming.isPossible(dot))
         if (missing.length === 0) return outcome
         if (limit === undefined && record === undefined) coming.ask(id, missing.reduce(later), noteOver)
-        // The grid may be slow only for the writer, so a request fails no sooner than the write does.
+        // The database may be slow only for the writer, so a request fails no sooner than the write does.
         const canServe = this.#canServe(id, seen)
         limit ??= new TimeLimit(clock, canServe ? CATCH_UP_MS : this.#timeoutMs)
         if (limit.leftMs === 0) return canServe ? 'old' : 'busy'
@@ -434,7 +444,7 @@ export class GridStore implements RecordStore {
     }
   }
 
-  /** Asks the grid for what others have changed. `isAccess`: the session lives on. Concurrent calls share one request. */
+  /** Asks the database for what others have changed. `isAccess`: the session lives on. Concurrent calls share one request. */
   #read(id: string, isAccess = true): Promise<LoadOutcome> {
     const reads = isAccess ? this.#reads : this.#peeks
     const startMs = this.#deps.clock.monotonic()
@@ -464,7 +474,7 @@ export class GridStore implements RecordStore {
     const sent = known?.sent(epoch, atMs) ?? { epoch, atMs, marks: 0, version: '' }
     try {
       const reply = await database.read(known?.storedId ?? id, known?.known ?? '', isAccess)
-      // The copy has ended or was evicted meanwhile. Only the grid knows which, and its response has only the changes.
+      // The copy has ended or was evicted meanwhile. Only the database knows which, and its response has only the changes.
       if (known !== undefined && this.#cache.get(known.key) !== known) return await this.#ask(id, isAccess)
       if (known !== undefined) return this.#renewed(known, reply, sent, isAccess)
       if (reply.kind !== 'none' || readFormer === undefined || !takesOver) return this.#found(id, reply, sent, isAccess)
@@ -490,7 +500,7 @@ export class GridStore implements RecordStore {
     // Another member may have changed the session while the response was on its way.
     const isMissed = this.#missed.delete(id)
     record.confirm(reply, isMissed ? { ...sent, epoch: 0 } : sent, false, nowMs)
-    // Of a session that never expires, the grid knows only when it began.
+    // Of a session that never expires, the database knows only when it began.
     const ageMs = this.#deps.clock.wall() - (readNumber(record.attributes.get(CREATED)) ?? 0)
     if (!Number.isFinite(record.usedAtMs)) record.usedAtMs = nowMs - Math.max(0, ageMs)
     this.#cache.add(record, 'remote')
@@ -521,7 +531,7 @@ export class GridStore implements RecordStore {
   }
 
   /** A response about a session of which this member has a copy. */
-  #renewed(record: GridRecord, reply: Reply, sent: Sent, isAccess: boolean): LoadOutcome {
+  #renewed(record: DatabaseRecord, reply: Reply, sent: Sent, isAccess: boolean): LoadOutcome {
     const nowMs = this.#deps.clock.monotonic()
     this.#cache.use(record.key)
     if (reply.kind === 'none' && sent.version === '') return 'here'
@@ -543,7 +553,7 @@ export class GridStore implements RecordStore {
     return 'gone'
   }
 
-  #gone(record: GridRecord, why: string | undefined): LoadOutcome {
+  #gone(record: DatabaseRecord, why: string | undefined): LoadOutcome {
     this.#writer.drop(record, why === undefined)
     this.#cache.end(record, 'remote', why)
     return 'gone'

@@ -18,7 +18,7 @@ export function clientOf(name: (typeof PACKAGES)[number], port: number): AnyRedi
 }
 
 /** Members whose sessions lie in a Redis of their own. */
-export interface GridGroup {
+export interface RedisGroup {
   readonly redis: RedisProcess
   /** Between the members and Redis. */
   readonly gate: Gate
@@ -35,7 +35,7 @@ export interface MemberOptions extends Omit<ClusterOptions, 'sessions'> {
 }
 
 /** Starts a Redis. Everything ends with the test. */
-export async function gridGroup(t: ExecutionContext, more: readonly string[] = []): Promise<GridGroup> {
+export async function redisGroup(t: ExecutionContext, more: readonly string[] = []): Promise<RedisGroup> {
   const redis = await RedisProcess.start(undefined, more)
   if (redis === undefined) throw new Error('redis-server is not installed')
   t.teardown(() => redis.stop())

@@ -6,8 +6,8 @@ import type { WriteOptions } from '../../replication/model/record-store.js'
 /** The server itself ends the wait for replicas. Its response needs a moment. */
 const REPLICAS_MS = 1_000
 
-/** Reports the outcome of a write to its writer, once. The grid counts as the first copy, its replicas as further ones. */
-export class GridReceipt {
+/** Reports the outcome of a write to its writer, once. The database counts as the first copy, its replicas as further ones. */
+export class DatabaseReceipt {
   /** How many copies the writer waits for. */
   readonly wanted: number
   readonly timeoutMs: number
@@ -45,7 +45,7 @@ export class GridReceipt {
     if (this.wanted === 0) this.settle('met', 0)
   }
 
-  /** The grid has not responded. */
+  /** The database has not responded. */
   unconfirmed(): void {
     this.settle('unknown', 0, this.#failsFast)
   }

@@ -2,15 +2,15 @@ import type { Buffer } from 'node:buffer'
 import { pollUntil, sleep } from '../../../base/runtime/time-limit.js'
 import { Warnings } from '../../../base/warnings.js'
 import { RecentProblem } from '../../external/recent-problem.js'
-import { type CopiesWanted, GridAwayError, GridRefusedError } from '../../external/session-database.js'
-import type { CommandPart, Endpoint, GridClient } from '../clients/redis-client.js'
+import { type CopiesWanted, DatabaseRefusedError, DatabaseUnavailableError } from '../../external/session-database.js'
+import type { CommandPart, Endpoint, RedisClient } from '../clients/redis-client.js'
 import type { ScriptCall } from '../scripts.js'
 import { ClusterDiscovery } from './cluster-discovery.js'
 import { type Connection, PING, RESPONSE_MS } from './connection.js'
 import { ConnectionSet } from './connection-set.js'
 import { CopiedWrites } from './copied-writes.js'
 import type { Discovery, DiscoveryDeps, SlotState } from './discovery.js'
-import { isSlotMoving, withHint } from './grid-errors.js'
+import { isSlotMoving, withHint } from './redis-errors.js'
 import { SentinelDiscovery } from './sentinel-discovery.js'
 import { Tracking, type TrackingDeps } from './tracking.js'
 
@@ -23,7 +23,7 @@ const REDIRECTS_MAX = 5
 const MOVING_WAITS_MS = [5, 10, 20, 40, 80, 160, 320, 320]
 
 /** The response to a script: strings as bytes, numbers, and null for what is missing. */
-export type GridResponse = readonly (Buffer | number | null)[]
+export type RedisResponse = readonly (Buffer | number | null)[]
 
 /** The servers that together have all keys. */
 export interface Primaries extends Partial<SlotState> {
@@ -31,8 +31,8 @@ export interface Primaries extends Partial<SlotState> {
   readonly names: readonly string[]
 }
 
-interface GridLinkDeps extends Omit<TrackingDeps, 'probe'> {
-  readonly client: GridClient
+interface RedisLinkDeps extends Omit<TrackingDeps, 'probe'> {
+  readonly client: RedisClient
   /** A key of this application that never exists. */
   readonly probeKey: string
   /** Whether the server should report changes. A Redis Cluster never does. */
@@ -43,12 +43,12 @@ interface GridLinkDeps extends Omit<TrackingDeps, 'probe'> {
 
 /**
  * Sends each command to the primary of its key. The application's client only opens the sockets: both packages hide on which socket
- * they repeat a command, and wait for ever for a silent server. All methods reject with a GridAwayError or a GridRefusedError.
+ * they repeat a command, and wait for ever for a silent server. All methods reject with a DatabaseUnavailableError or a DatabaseRefusedError.
  */
-export class GridLink {
+export class RedisLink {
   /** Resolves when the link is fully usable, or after a limited time. */
   readonly ready: Promise<void>
-  readonly #deps: GridLinkDeps
+  readonly #deps: RedisLinkDeps
   readonly #discovery: Discovery
   readonly #tracking: Tracking | undefined
   readonly #connections: ConnectionSet
@@ -62,7 +62,7 @@ export class GridLink {
   #discovering: Promise<void> | undefined
   #isClosed = false
 
-  constructor(deps: GridLinkDeps) {
+  constructor(deps: RedisLinkDeps) {
     const { clock, timeoutMs, client } = deps
     this.#deps = deps
     this.#recent = new RecentProblem(clock)
@@ -125,7 +125,7 @@ export class GridLink {
   async primaries(): Promise<Primaries> {
     await this.#discovering
     const slots = await this.#discovery.refresh?.()
-    if (this.#discovery.problem !== undefined) throw new GridAwayError(this.#discovery.problem)
+    if (this.#discovery.problem !== undefined) throw new DatabaseUnavailableError(this.#discovery.problem)
     return { names: this.#discovery.primaries.map(({ name }) => name).sort(), ...slots }
   }
 
@@ -144,7 +144,7 @@ export class GridLink {
     return this.#route(this.#connections, find, to => to.send(command))
   }
 
-  run(call: ScriptCall): Promise<GridResponse> {
+  run(call: ScriptCall): Promise<RedisResponse> {
     return this.#route(
       this.#connections,
       () => this.#discovery.primaryOf(call.keys[0] ?? ''),
@@ -153,7 +153,7 @@ export class GridLink {
   }
 
   /** Runs a script that writes; see {@link CopiedWrites.run}. The server does not track the keys that it reads. */
-  runCopied(call: ScriptCall, want: CopiesWanted): Promise<[response: GridResponse, copies: Promise<number>]> {
+  runCopied(call: ScriptCall, want: CopiesWanted): Promise<[response: RedisResponse, copies: Promise<number>]> {
     return this.#route(
       this.#waiting,
       () => this.#discovery.primaryOf(call.keys[0] ?? ''),
@@ -202,8 +202,8 @@ export class GridLink {
     for (let [redirects, waits, repeats] = [0, 0, 0]; ; ) {
       while (this.#discovering !== undefined) await this.#discovering
       const endpoint = target?.endpoint ?? findPrimary()
-      if (this.#isClosed) throw new GridAwayError('the connection was closed')
-      if (endpoint === undefined) throw new GridAwayError('the primary is unknown')
+      if (this.#isClosed) throw new DatabaseUnavailableError('the connection was closed')
+      if (endpoint === undefined) throw new DatabaseUnavailableError('the primary is unknown')
       const connection = connections.to(endpoint)
       const { socket, waiting } = connection
       if (waiting !== undefined) {
@@ -256,7 +256,7 @@ export class GridLink {
   /** Requests only learn that the sessions are unavailable, so the reason is reported here. */
   #failed(error: Error): void {
     const { message } = error
-    if (!(error instanceof GridRefusedError) && !/^(CLUSTERDOWN|MOVED) /.test(message)) return
+    if (!(error instanceof DatabaseRefusedError) && !/^(CLUSTERDOWN|MOVED) /.test(message)) return
     this.#recent.note(message)
     this.#warnOnce(message.replace(/ .*/s, ''), `Redis has not done what the sessions need: ${withHint(message)}`)
   }
@@ -270,7 +270,7 @@ export class GridLink {
   }
 }
 
-function discoveryOf(client: GridClient, deps: DiscoveryDeps): Discovery {
+function discoveryOf(client: RedisClient, deps: DiscoveryDeps): Discovery {
   if (client.kind === 'cluster') return new ClusterDiscovery(client, deps)
   if (client.kind === 'sentinel') return new SentinelDiscovery(client, deps)
   return { primaries: [client.endpoint], problem: undefined, primaryOf: () => client.endpoint }
@@ -283,10 +283,10 @@ function send(to: Connection, command: readonly CommandPart[], isAsking: boolean
 }
 
 /** Redis forgets its scripts when it restarts. */
-function run(to: Connection, { script, keys, args }: ScriptCall, isAsking: boolean): Promise<GridResponse> {
+function run(to: Connection, { script, keys, args }: ScriptCall, isAsking: boolean): Promise<RedisResponse> {
   const command = ['EVALSHA', script.sha, String(keys.length), ...keys, ...args]
   return send(to, command, isAsking).catch((error: Error) => {
     if (!error.message.startsWith('NOSCRIPT')) throw error
     return send(to, ['EVAL', script.text, ...command.slice(2)], isAsking)
-  }) as Promise<GridResponse>
+  }) as Promise<RedisResponse>
 }

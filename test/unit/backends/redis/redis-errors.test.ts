@@ -1,6 +1,6 @@
 import test from 'ava'
-import { GridRefusedError } from '../../../../lib/backends/external/session-database.js'
-import { gridErrorOf, needsReconnect } from '../../../../lib/backends/redis/link/grid-errors.js'
+import { DatabaseRefusedError } from '../../../../lib/backends/external/session-database.js'
+import { needsReconnect, redisErrorOf } from '../../../../lib/backends/redis/link/redis-errors.js'
 
 const ERRORS = [
   ["NOPERM User shop has no permissions to access the 'tl:{CRET}SECRET' key", 'refused'],
@@ -18,8 +18,8 @@ const ERRORS = [
 
 for (const [message, kind] of ERRORS) {
   test(`${kind}, and no session id is left: ${message}`, t => {
-    const error = gridErrorOf(new Error(message))
-    t.is(error instanceof GridRefusedError ? 'refused' : needsReconnect(error) ? 'reconnect' : 'away', kind)
+    const error = redisErrorOf(new Error(message))
+    t.is(error instanceof DatabaseRefusedError ? 'refused' : needsReconnect(error) ? 'reconnect' : 'away', kind)
     t.notRegex(error.message, /CRET/)
     t.is(error.cause, undefined)
   })
