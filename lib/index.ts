@@ -27,7 +27,7 @@ export {
   type ThroughputSnapshot,
   throughput,
 } from './channel/interceptors/throughput.js'
-export type { AloneReport } from './channel/membership/discovery/solitude.js'
+export type { AloneReport } from './channel/membership/discovery/isolation-detector.js'
 export type { Member, MemberId } from './channel/membership/member.js'
 export type { DisappearedReason, SuspicionVerdict, SuspicionWhy } from './channel/membership/member-table-types.js'
 export type { RpcChannel, RpcHandler, RpcReply, RpcRequestOptions, RpcResult } from './channel/rpc-channel.js'

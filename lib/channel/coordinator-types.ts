@@ -1,7 +1,7 @@
 import type { Clock, Endpoint, Random } from '../base/runtime/runtime.js'
 import type { MembershipOptions } from './channel-options.js'
 import type { Discovery } from './membership/discovery/discovery.js'
-import type { AloneReport } from './membership/discovery/solitude.js'
+import type { AloneReport } from './membership/discovery/isolation-detector.js'
 import type { Member } from './membership/member.js'
 import type { MembershipService } from './membership/membership-service.js'
 import type { ReceiverHandlers, SenderHandlers } from './transport/types.js'

@@ -4,7 +4,7 @@ import { LIMITS } from './fields.js'
 import { PREFIX_BYTES } from './frame.js'
 import { type FrameRoom, frames } from './frame-space.js'
 import type { Frame } from './messages.js'
-import { TextTable } from './text-table.js'
+import { StringInterner } from './string-interner.js'
 import { lengthAt, lengthBytes, varintBytes, writeVarint } from './varint.js'
 import { memoryOf, offsetOf, viewOf } from './view.js'
 
@@ -16,7 +16,7 @@ type Ack = MessageFrame['ack']
 const MESSAGE_TAG = 66
 
 /** There are few topics, and they come again and again. */
-const TOPICS = new TextTable(256)
+const TOPICS = new StringInterner(256)
 /** The encoded topic field of the topics used last. */
 const topicFields = new Map<string, Uint8Array>()
 const TOPIC_FIELDS_MAX = 1_024

@@ -1,11 +1,11 @@
 import { ProtocolError } from '../../base/errors.js'
 import { ID_BYTES, IdTable } from './id-table.js'
-import { TextTable } from './text-table.js'
+import { StringInterner } from './string-interner.js'
 import { copyFrom } from './value-memory.js'
 import { memoryOf } from './view.js'
 
 /** The attribute names used last. */
-export const NAMES: TextTable = new TextTable(1_024)
+export const NAMES: StringInterner = new StringInterner(1_024)
 /** The member ids used last. */
 export const IDS: IdTable = new IdTable(256)
 

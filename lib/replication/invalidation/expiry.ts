@@ -1,4 +1,4 @@
-import { DueWheel } from '../../base/collections/due-wheel.js'
+import { TimerWheel } from '../../base/collections/timer-wheel.js'
 import { SessionUnavailableError } from '../../base/errors.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import type { LocalCopy } from '../copy/local-copy.js'
@@ -65,7 +65,7 @@ export class Expiry {
   readonly #touches: Touches
   readonly #isFenced: () => boolean
   readonly #expire: (key: RecordKey, expiredUpTo: AccessStamp) => void
-  readonly #wheel: DueWheel
+  readonly #wheel: TimerWheel
   /** Records without an idle limit for the next request, each with the time of its last access. */
   readonly #proposed = new Map<RecordKey, number>()
   #round: Round | undefined
@@ -88,7 +88,7 @@ export class Expiry {
     this.#isFenced = isFenced
     this.#expire = expire
     const { records } = copy
-    this.#wheel = new DueWheel(
+    this.#wheel = new TimerWheel(
       SLOT_MS,
       row => {
         const key = records.keyAt(row)

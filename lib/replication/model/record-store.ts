@@ -1,4 +1,4 @@
-import type { Due } from '../../base/collections/due-wheel.js'
+import type { Due } from '../../base/collections/timer-wheel.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import type { RecordKey } from './record-key.js'
 import type { Dot, Stamp } from './stamp.js'

@@ -13,7 +13,7 @@ import { LooseRecord, RecordPacker } from './record-packer.js'
 import { packedValue } from './record-reader.js'
 
 /**
- * Each packed record begins with its hash, its last access, the last announced access, its slot in the `DueWheel`, and its last
+ * Each packed record begins with its hash, its last access, the last announced access, its slot in the `TimerWheel`, and its last
  * use on this member.
  */
 const HEADER_BYTES = 36

@@ -32,7 +32,7 @@ export class ReplicaRecord {
   usedHereAtMs: number = -Infinity
   /** Time of the last access that the other members know of, by the clock of `usedAtMs`. */
   announcedAtMs: number
-  /** The time slot in which the record is checked for idleness. See DueWheel. */
+  /** The time slot in which the record is checked for idleness. See TimerWheel. */
   dueSlot = 0
   /** For RecordTable: whether the record was used since the last round, and its place in the table's list. */
   used = true

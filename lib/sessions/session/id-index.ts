@@ -1,5 +1,5 @@
 import type { RecordKey } from '../../replication/model/record-key.js'
-import { TextTable } from '../../replication/records/text-table.js'
+import { StringIndex } from '../../replication/records/string-index.js'
 
 /** Decides which of two records with the same session id is used. Must give the same result on every member. */
 type Precedence = (a: RecordKey, b: RecordKey) => boolean
@@ -11,14 +11,14 @@ const RECENT_MAX = 4_096
 export class IdIndex {
   readonly #precedes: Precedence
   /** The first record with an id is the one that is shown. */
-  readonly #table: TextTable
+  readonly #table: StringIndex
   /** The records of the ids that were looked up last. This saves half a microsecond for each request of an active session. */
   readonly #recent = new Map<string, RecordKey>()
 
-  /** `seed`: see `TextTable`. */
+  /** `seed`: see `StringIndex`. */
   constructor(precedes: Precedence, seed: number) {
     this.#precedes = precedes
-    this.#table = new TextTable(seed)
+    this.#table = new StringIndex(seed)
   }
 
   get size(): number {

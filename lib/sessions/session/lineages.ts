@@ -6,7 +6,7 @@ import { unlessStopped } from '../../channel/unless-stopped.js'
 import { decodeText, encodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import { type AttributeWrites, MAX_INACTIVE, type RecordChange } from '../../replication/model/record-store.js'
-import { TextTable } from '../../replication/records/text-table.js'
+import { StringIndex } from '../../replication/records/string-index.js'
 import type { SessionState } from '../contract/session-backend.js'
 import { Continuations } from './continuations.js'
 import { CookieChanges } from './cookie-changes.js'
@@ -33,7 +33,7 @@ const MARGIN_MS = 600_000
 
 interface LineagesDeps extends Pick<SessionEnvironment, 'store' | 'onChange'> {
   readonly clock: Clock
-  /** See `TextTable`. */
+  /** See `StringIndex`. */
   readonly seed: number
   readonly channel: Channel
   /** The option of the sessions. */
@@ -57,9 +57,9 @@ export class Lineages {
   readonly #deps: LineagesDeps
   readonly #topic: Topic
   /** The regenerated sessions on this member, by lineage. */
-  readonly #sessions: TextTable
+  readonly #sessions: StringIndex
   /** The records of ended lineages. */
-  readonly #ended: TextTable
+  readonly #ended: StringIndex
   /** The keys of these records, the oldest first. */
   readonly #endedKeys = new Set<RecordKey>()
   readonly #recent: RecentTexts
@@ -78,8 +78,8 @@ export class Lineages {
   constructor(deps: LineagesDeps) {
     const { clock, seed, channel } = deps
     this.#deps = deps
-    this.#sessions = new TextTable(seed)
-    this.#ended = new TextTable(seed)
+    this.#sessions = new StringIndex(seed)
+    this.#ended = new StringIndex(seed)
     this.#recent = new RecentTexts(() => clock.monotonic())
     this.continuations = new Continuations({
       clock,
@@ -306,7 +306,7 @@ export class Lineages {
     this.continuations.add(lineage, { id: idIn(before) ?? '', principal: principal && decodeText(principal) })
   }
 
-  #file(table: TextTable, { key, record }: RecordChange, name: string): string | undefined {
+  #file(table: StringIndex, { key, record }: RecordChange, name: string): string | undefined {
     const lineage = textOf(record === undefined ? this.#deps.store.attribute(key, name) : record.value(name))
     table.file(key, lineage)
     return lineage

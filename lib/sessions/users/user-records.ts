@@ -2,7 +2,7 @@ import { decodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange, RecordStore } from '../../replication/model/record-store.js'
 import { compareStamps, type Stamp } from '../../replication/model/stamp.js'
-import { TextTable } from '../../replication/records/text-table.js'
+import { StringIndex } from '../../replication/records/string-index.js'
 import type { SessionSummary } from '../contract/session-index.js'
 import { LOGIN, PRINCIPAL, PRINCIPAL_BYTES_MAX } from '../session/principal.js'
 import { CREATED, PUBLIC_ID } from '../session/session.js'
@@ -30,27 +30,27 @@ export interface UserLogin extends Login {
 
 /** Indexes of the records that concern users. They follow the changes of the store. */
 export class UserRecords {
-  readonly sessions: TextTable
+  readonly sessions: StringIndex
   /** Sessions by the record of their sign-on, which may not have arrived yet. */
-  readonly linked: TextTable
-  readonly signOns: TextTable
+  readonly linked: StringIndex
+  readonly signOns: StringIndex
   /** Sign-ons by the id in the client's cookie. */
-  readonly signOnIds: TextTable
+  readonly signOnIds: StringIndex
   /** Sessions and sign-ons with a limited number of logins, by principal. */
-  readonly limited: TextTable
-  readonly revocations: TextTable
+  readonly limited: StringIndex
+  readonly revocations: StringIndex
   readonly #store: RecordStore
-  readonly #all: readonly TextTable[]
+  readonly #all: readonly StringIndex[]
 
-  /** `seed`: see `TextTable`. */
+  /** `seed`: see `StringIndex`. */
   constructor(store: RecordStore, seed: number) {
     this.#store = store
-    this.sessions = new TextTable(seed)
-    this.linked = new TextTable(seed)
-    this.signOns = new TextTable(seed)
-    this.signOnIds = new TextTable(seed)
-    this.limited = new TextTable(seed)
-    this.revocations = new TextTable(seed)
+    this.sessions = new StringIndex(seed)
+    this.linked = new StringIndex(seed)
+    this.signOns = new StringIndex(seed)
+    this.signOnIds = new StringIndex(seed)
+    this.limited = new StringIndex(seed)
+    this.revocations = new StringIndex(seed)
     this.#all = [this.sessions, this.linked, this.signOns, this.signOnIds, this.limited, this.revocations]
   }
 

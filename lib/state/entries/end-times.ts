@@ -1,4 +1,4 @@
-import { RowCircles } from '../../base/collections/row-circles.js'
+import { CircularLists } from '../../base/collections/circular-lists.js'
 
 const SLOT_MS = 100
 
@@ -12,7 +12,7 @@ interface Slot {
 export class EndTimes {
   readonly #endOf: (row: number) => number
   readonly #slots = new Map<number, Slot>()
-  readonly #circles = new RowCircles()
+  readonly #circles = new CircularLists()
   /** Slots that are over, and still have entries. */
   readonly #past = new Set<Slot>()
   /** Each earlier slot is in `#past`, or empty. */

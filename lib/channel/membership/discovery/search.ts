@@ -8,10 +8,10 @@ import type { Member } from '../member.js'
 import { memberTableDefaults } from '../member-table-types.js'
 import type { Discovery } from './discovery.js'
 import { FailedDials } from './failed-dials.js'
-import { Solitude, type SolitudeDeps } from './solitude.js'
+import { type IsolationDeps, IsolationDetector } from './isolation-detector.js'
 import { UnansweredDials } from './unanswered-dials.js'
 
-interface SearchDeps extends SolitudeDeps {
+interface SearchDeps extends IsolationDeps {
   readonly clock: Clock
   readonly random: Random
   /** Unset: nobody is asked. */
@@ -45,7 +45,7 @@ const debug = debugging('tribeline:membership')
  */
 export class Search {
   readonly #deps: SearchDeps
-  readonly #solitude: Solitude
+  readonly #isolation: IsolationDetector
   readonly #book: DialBook
   readonly #unanswered: UnansweredDials
   readonly #failed: FailedDials
@@ -53,7 +53,7 @@ export class Search {
 
   constructor(deps: SearchDeps) {
     this.#deps = deps
-    this.#solitude = new Solitude(deps)
+    this.#isolation = new IsolationDetector(deps)
     this.#unanswered = new UnansweredDials(deps.random)
     this.#failed = new FailedDials({ clock: deps.clock, probe: deps.probe, redial: this.#redial })
     const { dialsMax: atOnceMax, membersMax: entriesMax, backOffMinMs, backOffMaxMs } = memberTableDefaults
@@ -65,13 +65,13 @@ export class Search {
     if (discovery === undefined) return
     discovery.find({
       found: (endpoints, asked) => {
-        if (asked !== undefined) this.#solitude.resolved(asked)
+        if (asked !== undefined) this.#isolation.resolved(asked)
         this.#failed.listed(asked, endpoints)
         this.found(endpoints)
       },
       failed: (asked, reason) => {
         debug('%s cannot be looked up: %s', asked, reason)
-        this.#solitude.noticed(asked, `cannot be looked up (${reason})`)
+        this.#isolation.noticed(asked, `cannot be looked up (${reason})`)
       },
     })
     after(this.#nextGapMs(), () => this.start())
@@ -79,7 +79,7 @@ export class Search {
 
   joined(): void {
     this.#gapMs = GAP_MIN_MS
-    this.#solitude.end()
+    this.#isolation.end()
   }
 
   /** A member has stopped responding, but its process may still run. */
@@ -108,19 +108,19 @@ export class Search {
     this.#failed.finished(endpoint, response)
     this.#unanswered.finished(endpoint, response, this.#deps.clock.monotonic())
     if (isSelf(response)) {
-      this.#solitude.noticed(addressText(endpoint), 'is announced by another member and leads back to this one')
-    } else this.#solitude.responded(endpoint, response)
+      this.#isolation.noticed(addressText(endpoint), 'is announced by another member and leads back to this one')
+    } else this.#isolation.responded(endpoint, response)
   }
 
   /** Somebody of another group, or with another version, is there. */
   stranger({ group, member }: Pick<Hello, 'group' | 'member'>): void {
     const where = `${member.name} at ${addressText(member)}`
     const what = group === this.#deps.group ? 'another version of the protocol' : `the group ${JSON.stringify(group)}`
-    this.#solitude.heard(`${what}, ${where}`)
+    this.#isolation.heard(`${what}, ${where}`)
   }
 
   heard(what: string): void {
-    this.#solitude.heard(what)
+    this.#isolation.heard(what)
   }
 
   #nextGapMs(): number {
@@ -169,7 +169,7 @@ export class Search {
   #learn(endpoint: Endpoint, response: DialResult): void {
     this.#failed.finished(endpoint, response)
     this.#unanswered.finished(endpoint, response, this.#deps.clock.monotonic())
-    this.#solitude.responded(endpoint, response)
+    this.#isolation.responded(endpoint, response)
     if (response.kind === 'welcome') this.#met(endpoint, response.welcome)
     else if (!isSelf(response)) debug('%s was asked for members: %s', addressText(endpoint), reasonOf(response))
   }
@@ -177,7 +177,7 @@ export class Search {
   #met(endpoint: Endpoint, { member, known }: Welcome): void {
     const local = this.#deps.local()
     if (endpointKey(member) === endpointKey(local)) {
-      this.#solitude.noticed(addressText(endpoint), `is ${member.name}, which announces the address of this member`)
+      this.#isolation.noticed(addressText(endpoint), `is ${member.name}, which announces the address of this member`)
     }
     // It responded at the address it announces, so earlier failures there are over.
     this.#deps.hint(member, endpointKey(member) === endpointKey(endpoint) ? 'greeted' : 'reported')

@@ -9,7 +9,7 @@ const LENGTH_MAX = 64
  * A call into the engine's string decoder would cost more than the rest of a small message. And a Map need not hash the
  * same string again.
  */
-export class TextTable {
+export class StringInterner {
   readonly #texts: string[]
   readonly #mask: number
   /** The last result. The next string is often the same, so it is compared first. */

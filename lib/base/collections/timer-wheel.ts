@@ -13,7 +13,7 @@ const STALE_MAX = 4_096
  * Each slot of time has a list of rows. A moved row is added to another list, and its object remembers the slot that
  * counts. Outdated entries are skipped, so a move costs almost nothing, and a row can be used for another object.
  */
-export class DueWheel {
+export class TimerWheel {
   readonly #slotMs: number
   readonly #of: (row: number) => Due | undefined
   readonly #count: () => number

@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { TextTable } from '../../../../lib/replication/records/text-table.js'
+import { StringIndex } from '../../../../lib/replication/records/string-index.js'
 
 const KEYS = ['x#1', 'x#2', 'y#1', 'y#2', 'y#3', 'y#4']
 /** The last two are `ü` and the characters that have the codes of its bytes. */
@@ -11,7 +11,7 @@ test('the table behaves like a Map after any additions, removals and calls of le
   const step = fc.record({ key: fc.constantFrom(...KEYS), text, leads: fc.boolean() })
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), fc.integer(), (steps, seed) => {
-      const table = new TextTable(seed)
+      const table = new StringIndex(seed)
       const model = new Map<string, string>()
       const firsts = new Map<string, string>()
       const keysOf = (text: string): string[] => [...model].filter(([, one]) => one === text).map(([key]) => key)
@@ -47,7 +47,7 @@ test('the table behaves like a Map after any additions, removals and calls of le
 })
 
 test('the records with a text come in the order in which they got it', t => {
-  const table = new TextTable(1)
+  const table = new StringIndex(1)
   const keys = Array.from({ length: 200 }, (_, n) => `x#${n + 1}`)
   for (const key of keys) table.file(key, 'ann')
   for (const key of keys.slice(0, 50)) table.file(key, undefined)
@@ -60,7 +60,7 @@ test('the records with a text come in the order in which they got it', t => {
 })
 
 test('each text comes exactly once while records change', t => {
-  const table = new TextTable(1)
+  const table = new StringIndex(1)
   for (let n = 1; n <= 3_000; n++) table.file(`x#${n}`, `text ${n % 1_000}`)
   const seen: string[] = []
   for (const text of table.texts()) {

@@ -18,8 +18,8 @@ export interface AloneReport {
   readonly heard: readonly string[]
 }
 
-/** What a solitude needs to know of its member. */
-export interface SolitudeDeps {
+/** What the detector needs to know of its member. */
+export interface IsolationDeps {
   readonly group: string
   local(): Member
   /** Runs something later, unless the member has ended by then. */
@@ -51,13 +51,13 @@ const ENDS: { readonly [end in StreamEnd | 'protocol']: string } = {
  * Notes what a member that is alone hears, and reports it once. A single server on purpose gets no report: it takes a
  * wrong response from an address that was asked, or another group or version on the network.
  */
-export class Solitude {
-  readonly #deps: SolitudeDeps
+export class IsolationDetector {
+  readonly #deps: IsolationDeps
   readonly #asked = new Map<string, string>()
   readonly #heard = new Set<string>()
   #state: 'waiting' | 'noticed' | 'over' = 'waiting'
 
-  constructor(deps: SolitudeDeps) {
+  constructor(deps: IsolationDeps) {
     this.#deps = deps
   }
 

@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { type Due, DueWheel } from '../../../../lib/base/collections/due-wheel.js'
+import { type Due, TimerWheel } from '../../../../lib/base/collections/timer-wheel.js'
 
 const SLOT_MS = 10
 
@@ -17,7 +17,7 @@ test('a wheel returns each row once, at the earliest time it was filed for', t =
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), fc.integer({ min: 1, max: 5 }), (steps, limit) => {
       const all = new Map<number, Filed>()
-      const wheel = new DueWheel(
+      const wheel = new TimerWheel(
         SLOT_MS,
         key => all.get(key),
         () => all.size,
@@ -59,7 +59,7 @@ test('a wheel returns each row once, at the earliest time it was filed for', t =
 })
 
 test('the number of outdated entries is limited', t => {
-  const wheel = new DueWheel(
+  const wheel = new TimerWheel(
     SLOT_MS,
     () => undefined,
     () => 0,

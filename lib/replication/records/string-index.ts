@@ -1,7 +1,7 @@
+import { CircularLists } from '../../base/collections/circular-lists.js'
 import { HashIndex } from '../../base/collections/hash-index.js'
 import { hashText } from '../../base/collections/hash64.js'
 import { intColumn } from '../../base/collections/number-column.js'
-import { RowCircles } from '../../base/collections/row-circles.js'
 import type { RecordKey } from '../model/record-key.js'
 import { KeyTable } from './key-table.js'
 import { TextArena } from './text-arena.js'
@@ -16,7 +16,7 @@ const TABLES = 128
  * It takes about 120 bytes outside the heap for each record, and none in it. Two Maps take 190 bytes of heap, but they
  * are faster, and keep the order of the strings.
  */
-export class TextTable {
+export class StringIndex {
   readonly #seed: number
   /** The value of each record is the slot of its string in `#texts`. */
   #records = new KeyTable()
@@ -24,7 +24,7 @@ export class TextTable {
   /** For each string, the row of the first record. */
   readonly #firsts = new HashIndex<string>(TABLES, (row, text) => this.#texts.holds(this.#records.value(row), text))
   /** The rows with the same string form a circle. */
-  #circles = new RowCircles()
+  #circles = new CircularLists()
   /** How many rows the circle has, in its first row. In the others: 0. */
   #countOf = intColumn()
   /** The last key of a call and its string. Each change of a record asks for it several times. */
@@ -118,7 +118,7 @@ export class TextTable {
     this.#texts = new TextArena()
     this.#firsts.clear()
     this.#lastKey = undefined
-    this.#circles = new RowCircles()
+    this.#circles = new CircularLists()
     this.#countOf = intColumn()
   }
 

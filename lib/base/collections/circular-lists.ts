@@ -1,7 +1,7 @@
 import { intColumn } from './number-column.js'
 
 /** Lists of row numbers outside the heap. Each is a circle, so any of its rows can stand for it. A row is in one at most. */
-export class RowCircles {
+export class CircularLists {
   readonly #nextOf = intColumn()
   readonly #previousOf = intColumn()
 

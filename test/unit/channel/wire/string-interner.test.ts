@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { TextTable } from '../../../../lib/channel/wire/text-table.js'
+import { StringInterner } from '../../../../lib/channel/wire/string-interner.js'
 
 const bytes = fc.oneof(
   fc.uint8Array({ maxLength: 100 }),
@@ -10,7 +10,7 @@ const bytes = fc.oneof(
 test('a text table returns the text of the given bytes, whichever text had its place before', t => {
   fc.assert(
     fc.property(fc.array(bytes, { maxLength: 30 }), fc.constantFrom(1, 2, 64), fc.nat(5), (all, size, before) => {
-      const table = new TextTable(size)
+      const table = new StringInterner(size)
       for (const each of [...all, ...all]) {
         const whole = new Uint8Array([...new Uint8Array(before).fill(200), ...each, 1, 2, 3])
         const end = before + each.length
