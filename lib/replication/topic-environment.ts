@@ -3,7 +3,7 @@ import type { MemberId } from '../channel/membership/member.js'
 import { NOTHING_WANTED } from '../channel/receipt-rules.js'
 import type { AckMode, SendReceipt, Topic } from '../channel/topic.js'
 import { ackNumber } from '../channel/transport/types.js'
-import type { FrameRoom } from '../channel/wire/frame-space.js'
+import type { FrameBuffer } from '../channel/wire/frame-space.js'
 import { APART_BYTES, messageRoom } from '../channel/wire/hot-frames.js'
 import type { MessageSendOptions, ReplicaEnvironment } from './copy/local-copy.js'
 import type { SharedLimits } from './copy/shared-limits.js'
@@ -63,7 +63,7 @@ export class TopicEnvironment implements ReplicaEnvironment {
   readonly pollDiscovery: (() => readonly string[]) | undefined
   // Fields and not methods, because some callers pass these functions on without this object.
   readonly wall: () => number = () => recentWallOf(this.#clock)
-  readonly room: (bytes: number, ack: AckMode) => FrameRoom = (bytes, ack) =>
+  readonly room: (bytes: number, ack: AckMode) => FrameBuffer = (bytes, ack) =>
     // A large delta gets memory of its own, so that it is not copied when it is sent.
     // So does a delta that waits, because the memory for frames is used again.
     bytes < APART_BYTES && this.#outbox === undefined

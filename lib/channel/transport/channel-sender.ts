@@ -155,13 +155,13 @@ export class ChannelSender {
       fragment,
     }
     const queues = members === this.#lastTo ? this.#lastQueues : this.#queuesOf(members)
-    frames.inHand++
+    frames.pinCount++
     try {
       for (let place = 0; place < members.length; place++) {
         this.#put(item, queues[place], members[place] as Member, message, isApplication, onOutcome)
       }
     } finally {
-      frames.inHand--
+      frames.pinCount--
     }
   }
 

@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer'
-import { type FrameChunk, frames, letGo } from '../wire/frame-space.js'
+import { type FrameChunk, frames, release } from '../wire/frame-space.js'
 import { memoryOf, offsetOf } from '../wire/view.js'
 
 /** Pieces shorter than this, on average, are copied together: each takes the system some time. */
@@ -53,12 +53,12 @@ export class FrameRuns {
       return runs
     }
     const copy = Buffer.concat(runs, bytes)
-    this.#letGo(this.#held)
+    this.#release(this.#held)
     return [copy]
   }
 
   release(): void {
-    this.#letGo(this.#taken)
+    this.#release(this.#taken)
   }
 
   /** Drops all. What was taken may still be on its way, so its memory is held for good. */
@@ -66,11 +66,11 @@ export class FrameRuns {
     this.#runs = []
     this.#bytes = 0
     this.#memory = undefined
-    this.#letGo(this.#held)
+    this.#release(this.#held)
   }
 
-  #letGo(chunks: FrameChunk[]): void {
-    letGo(chunks)
+  #release(chunks: FrameChunk[]): void {
+    release(chunks)
     chunks.length = 0
   }
 

@@ -3,7 +3,7 @@ import { ProtocolError } from '../../base/errors.js'
 import { recentOf, type StreamEnd, type Timer } from '../../base/runtime/runtime.js'
 import type { Member } from '../membership/member.js'
 import { encodeFrame } from '../wire/codec.js'
-import { type FrameChunk, frames, letGo } from '../wire/frame-space.js'
+import { type FrameChunk, frames, release } from '../wire/frame-space.js'
 import type { Frame, Hello } from '../wire/messages.js'
 import { memoryOf } from '../wire/view.js'
 import { type DialContext, OutgoingConnection, streamEndOf } from './outgoing-connection.js'
@@ -197,7 +197,7 @@ export class Lane {
     const waiting = this.#queue.slice(this.#head)
     this.#queue = []
     this.#head = 0
-    for (const one of waiting) release(one)
+    for (const one of waiting) releaseWaiting(one)
     this.#abandon()
     for (const { item } of waiting) item.onOutcome?.(this.#member, 'disappeared', true)
   }
@@ -275,7 +275,7 @@ export class Lane {
         this.#head = 0
       }
       this.#write(item)
-      release(waiting)
+      releaseWaiting(waiting)
       this.#handlers.dequeued(item)
     }
     if (this.queued > 0) return
@@ -373,9 +373,9 @@ export class Lane {
 }
 
 /** Allows the memory of a waiting item to be used again. */
-function release({ chunk, bodyChunks }: Waiting): void {
+function releaseWaiting({ chunk, bodyChunks }: Waiting): void {
   if (chunk !== undefined) chunk.holders--
-  if (bodyChunks.length > 0) letGo(bodyChunks)
+  if (bodyChunks.length > 0) release(bodyChunks)
 }
 
 function outcomeOf(

@@ -6,7 +6,7 @@ const CHUNK_BYTES = 262_144
 const KEPT_MAX = 16
 
 /** Memory for one frame: `bytes` from `at` on. Valid until the next call of `FrameSpace.room`. */
-export class FrameRoom {
+export class FrameBuffer {
   bytes: Buffer
   at = 0
   /** How many bytes before `at` belong to the frame as well. */
@@ -70,9 +70,9 @@ export class FrameSpace {
    * Number of running functions that call other code while they need a frame. Above 0, no chunk is used again, because
    * a listener may run the event loop, for example with `deasync`.
    */
-  inHand = 0
+  pinCount = 0
   /** The last result of `room`. It is always the same object, because a new one for each frame would be garbage. */
-  readonly latest: FrameRoom = new FrameRoom(0)
+  readonly latest: FrameBuffer = new FrameBuffer(0)
   #chunk = new FrameChunk(0)
   #used = 0
   /** Full chunks, the latest last. */
@@ -84,7 +84,7 @@ export class FrameSpace {
   }
 
   /** Memory for a frame, or a part of one, directly behind the previous one. */
-  room(length: number): FrameRoom {
+  room(length: number): FrameBuffer {
     if (this.#used + length > this.#chunk.bytes.length) {
       if (length > this.sharedBytesMax) return this.latest.place(Buffer.allocUnsafeSlow(length), 0)
       this.#next()
@@ -106,7 +106,7 @@ export class FrameSpace {
     return undefined
   }
 
-  /** The chunk with this memory. It is not used again until {@link letGo} is called with it. */
+  /** The chunk with this memory. It is not used again until {@link release} is called with it. */
   hold(memory: ArrayBufferLike): FrameChunk | undefined {
     const chunk = this.chunkOf(memory)
     if (chunk !== undefined) chunk.holders++
@@ -127,7 +127,7 @@ export class FrameSpace {
 
   /** A full chunk that can be used again. The latest one is best, because it may still be in the processor's cache. */
   #free(): FrameChunk | undefined {
-    if (this.inHand > 0) return undefined
+    if (this.pinCount > 0) return undefined
     const full = this.#full
     const place = full.findLastIndex(
       ({ holders, isSettled, bytes }) => isSettled && holders === 0 && bytes.length === this.chunkBytes,
@@ -137,7 +137,7 @@ export class FrameSpace {
 }
 
 /** Ends a `hold`, once for each time a chunk is listed. */
-export function letGo(chunks: readonly FrameChunk[]): void {
+export function release(chunks: readonly FrameChunk[]): void {
   for (const chunk of chunks) chunk.holders--
 }
 

@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer'
 import { ProtocolError } from '../../base/errors.js'
 import { LIMITS } from './fields.js'
 import { PREFIX_BYTES } from './frame.js'
-import { type FrameRoom, frames } from './frame-space.js'
+import { type FrameBuffer, frames } from './frame-space.js'
 import type { Frame } from './messages.js'
 import { StringInterner } from './string-interner.js'
 import { lengthAt, lengthBytes, varintBytes, writeVarint } from './varint.js'
@@ -36,7 +36,7 @@ export function encodeMessage(topic: string, ack: Ack, payload: Uint8Array): Uin
  * if it is called next, for the same topic and acknowledgement. If only the beginning of the payload is written there,
  * `beginBytes` is its length.
  */
-export function messageRoom(topic: string, ack: Ack, size: number, beginBytes: number = size): FrameRoom {
+export function messageRoom(topic: string, ack: Ack, size: number, beginBytes: number = size): FrameBuffer {
   const field = fieldOf(topic)
   const head = headBytes(field, ack, size)
   const room = frames.room(head + beginBytes)

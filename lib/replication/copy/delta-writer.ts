@@ -83,13 +83,13 @@ export class DeltaWriter {
         ? { kind, key, stamp, deps, writes, isLent }
         : { kind, key, stamp, deps, writes, isLent, limit: expiredUpTo }
     const encoded = encodeDelta(delta, env.room, options.ack)
-    frames.inHand++
+    frames.pinCount++
     try {
       // Send before merging: a delta that a local listener writes in response must be sent after this one.
       env.send('all', { kind: 'delta', delta, encoded }, options, options.settled)
     } finally {
       this.#merger.apply(delta, 'local', encoded, lastNow)
-      frames.inHand--
+      frames.pinCount--
     }
     return { key, dot: stamp, stamp, bytes: bytesOf(encoded) }
   }

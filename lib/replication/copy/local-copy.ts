@@ -2,7 +2,7 @@ import { type Hash64, xor } from '../../base/collections/hash64.js'
 import type { Timer } from '../../base/runtime/runtime.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import type { AckMode, SendReceipt, Topic } from '../../channel/topic.js'
-import type { FrameRoom } from '../../channel/wire/frame-space.js'
+import type { FrameBuffer } from '../../channel/wire/frame-space.js'
 import { type ReplicationMessage, Startup } from '../messages/messages.js'
 import type { Context } from '../model/delta.js'
 import { HybridClock, type HybridTime } from '../model/hybrid-clock.js'
@@ -64,7 +64,7 @@ export interface ReplicaEnvironment {
     settled?: (receipt: SendReceipt, isLost?: boolean) => void,
   ): void
   /** Gives memory to encode a delta of this many bytes into, for the way it will be sent. Default: new memory. */
-  readonly room?: (bytes: number, ack: AckMode) => FrameRoom
+  readonly room?: (bytes: number, ack: AckMode) => FrameBuffer
   /** Largest message that this member accepts in one frame. If unset, it is not announced. */
   readonly wholeBytes?: number | undefined
   /** Milliseconds since any fixed moment. They never step back. */

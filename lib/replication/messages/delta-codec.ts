@@ -3,7 +3,7 @@ import { SmallMap } from '../../base/collections/small-map.js'
 import { ProtocolError } from '../../base/errors.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import type { AckMode } from '../../channel/topic.js'
-import { FrameRoom } from '../../channel/wire/frame-space.js'
+import { FrameBuffer } from '../../channel/wire/frame-space.js'
 import { APART_BYTES } from '../../channel/wire/hot-frames.js'
 import type { FieldReader } from '../../channel/wire/protobuf-reader.js'
 import {
@@ -32,7 +32,7 @@ export const KINDS: readonly DeltaKind[] = ['create', 'write', 'renew', 'invalid
 const ATTRIBUTES_MAX = 65_536
 
 /** Returns memory for a message of `length` bytes that will be sent with this acknowledgement. */
-type RoomFor = (length: number, ack: AckMode) => FrameRoom
+type RoomFor = (length: number, ack: AckMode) => FrameBuffer
 
 /**
  * Encodes a delta as a message. If it ends with a large value, that is not copied but returned as a second piece.
@@ -58,8 +58,8 @@ export function encodeDelta(delta: Delta, roomFor: RoomFor = ownRoom, ack: AckMo
 }
 
 /** Memory for this message only. */
-export function ownRoom(length: number): FrameRoom {
-  return new FrameRoom(length)
+export function ownRoom(length: number): FrameBuffer {
+  return new FrameBuffer(length)
 }
 
 /** The value at the end of the message, if it is too large to be copied. */

@@ -1,5 +1,5 @@
 import { SmallMap } from '../../base/collections/small-map.js'
-import { type FrameChunk, letGo } from '../../channel/wire/frame-space.js'
+import { type FrameChunk, release } from '../../channel/wire/frame-space.js'
 import { encodeValue, lendValue, spaceOf } from '../../channel/wire/value-codec.js'
 import { memoryOf } from '../../channel/wire/view.js'
 import type { DeltaWrites } from '../../replication/model/delta.js'
@@ -65,7 +65,7 @@ export class Loan {
 
   /** Call it when the commit is over, also if it failed. From then on the memory can be used again. */
   end(): void {
-    if (this.#held !== undefined) letGo(this.#held)
+    if (this.#held !== undefined) release(this.#held)
   }
 }
 

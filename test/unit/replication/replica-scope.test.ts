@@ -140,8 +140,8 @@ test('closing a scope ends all waits for a write', t => {
 
 test('the bytes of a write stay valid while listeners are called', t => {
   const heard: number[] = []
-  const { scope } = open({ onChange: () => void heard.push(frames.inHand) })
-  const before = frames.inHand
+  const { scope } = open({ onChange: () => void heard.push(frames.pinCount) })
+  const before = frames.pinCount
   scope.replica.create(writes)
-  t.deepEqual([heard, frames.inHand], [[before + 1], before])
+  t.deepEqual([heard, frames.pinCount], [[before + 1], before])
 })

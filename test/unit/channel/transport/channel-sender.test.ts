@@ -10,10 +10,10 @@ test('while others are told of a message it is in hand, whatever they do', t => 
   const handlers = { ended() {}, control() {}, refill() {}, silent() {}, hello: () => t.fail() as never }
   const sender = new ChannelSender({} as Runtime, options, handlers)
   const nobody = { id: '11'.repeat(16), name: 'b', host: 'h', port: 1 }
-  const before = frames.inHand
+  const before = frames.pinCount
   const payload = Uint8Array.of(1)
   const send = (told: () => void): void => sender.send([nobody], { topic: 't', payload, ack: 'none' }, told)
-  send(() => t.is(frames.inHand, before + 1))
+  send(() => t.is(frames.pinCount, before + 1))
   t.throws(
     () =>
       send(() => {
@@ -21,7 +21,7 @@ test('while others are told of a message it is in hand, whatever they do', t => 
       }),
     { message: 'told' },
   )
-  t.is(frames.inHand, before)
+  t.is(frames.pinCount, before)
 })
 
 test('a list of members that is used again is served as they are by then', t => {

@@ -78,9 +78,9 @@ test('no chunk is used again while running code needs a frame', async t => {
   const a = filled(from)
   const b = filled(from)
   await done()
-  from.inHand++
+  from.pinCount++
   t.false([a, b].includes(filled(from)))
-  from.inHand--
+  from.pinCount--
   t.true(filled(from) === a)
 })
 
