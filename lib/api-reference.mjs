@@ -137,7 +137,7 @@ const app = await Application.bootstrapWithPlugins({
   excludeExternals: true,
   excludeInternal: true,
   preservedTypeAnnotationTags: ['@throws'],
-  // test/long/package.test.ts checks that.
+  // test/long/package/package.test.ts checks that.
   validation: { notExported: false },
   sort: ['alphabetical'],
   groupOrder: ['Functions', 'Variables', 'Classes', 'Constructors', 'Properties', 'Accessors', '*', 'References'],

@@ -1,0 +1,26 @@
+import test from 'ava'
+import { type QuorumSetUp, runQuorum } from '../../simulation/http/quorum-run.js'
+
+/** `QUORUM_SEEDS=20 npx ava dist/test/long/lifecycle/quorum.test.js --timeout 30m` tries more. */
+const SEEDS = Number(process.env['QUORUM_SEEDS'] ?? 1)
+const BACKUP = { manager: 'backup', partitions: 8 } as const
+
+const SET_UPS: Record<string, QuorumSetUp> = {
+  'delta, 2 of 3': { names: ['a', 'b', 'c'], sessions: { quorum: 2 } },
+  'delta, 3 of 5': { names: ['a', 'b', 'c', 'd', 'e'], sessions: { quorum: 3 } },
+  'backup, 2 of 3': { names: ['a', 'b', 'c'], sessions: { ...BACKUP, quorum: 2 } },
+  'backup, 3 of 5': { names: ['a', 'b', 'c', 'd', 'e'], sessions: { ...BACKUP, quorum: 3 } },
+  'session servers, 2 of 3': { names: ['a', 'b', 'c', 'web1', 'web2'], sessions: { ...BACKUP, quorum: 2 } },
+}
+
+for (const [title, setUp] of Object.entries(SET_UPS)) {
+  test(`with a quorum a logout is final under cuts and pauses: ${title}`, async t => {
+    for (let seed = 1; seed <= SEEDS; seed++) t.deepEqual(await runQuorum(seed, setUp), [], `seed ${seed}`)
+  })
+}
+
+test('without a quorum the same run finds logouts that are not final', async t => {
+  const broken = await runQuorum(1, { names: ['a', 'b', 'c'], sessions: {} })
+  for (const fault of ['cut off', 'deaf', 'pause and cut'])
+    t.true(broken.includes(`"${fault}": a logout is not final`), fault)
+})

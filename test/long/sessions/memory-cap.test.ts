@@ -1,0 +1,33 @@
+import { execFile } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import test from 'ava'
+
+const CAP_MIB = 512
+/** From Node 24 on, `ulimit -d` also counts the addresses that V8 reserves for code. They take no memory. */
+const CODE_RANGE_MIB = Number.parseInt(process.versions.node, 10) >= 24 ? 512 : 0
+const SERVER = fileURLToPath(new URL('../../helpers/crawled-server.js', import.meta.url))
+
+function crawl(): Promise<{ stdout: string }> {
+  const capped = `ulimit -c 0 && ulimit -d ${(CAP_MIB + CODE_RANGE_MIB) * 1_024} && exec "$@"`
+  return promisify(execFile)(
+    'sh',
+    ['-c', capped, 'sh', process.execPath, SERVER, String(CAP_MIB * 1_048_576), '30000'],
+    { timeout: 200_000 },
+  )
+}
+
+test.serial('under a memory cap, a server with the default options outlives a crawler', async t => {
+  const result = JSON.parse((await crawl()).stdout)
+  t.log(result)
+  t.like(result, { existing: 200 })
+  t.deepEqual(result.warnings, ['TRIBELINE_SESSION_LIMIT'])
+  t.true(result.refused >= 2_000 && result.sessions > 3_000 && result.peakMiB < CAP_MIB)
+})
+
+test.serial('small sessions use less than twice their limit, in and outside of the heap', async t => {
+  const program = fileURLToPath(new URL('../../helpers/small-sessions.js', import.meta.url))
+  const result = JSON.parse((await promisify(execFile)(process.execPath, ['--expose-gc', program])).stdout)
+  t.log(result)
+  t.true(result.sessions > 1_000 && result.times < 2)
+})
