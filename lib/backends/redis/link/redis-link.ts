@@ -43,7 +43,8 @@ interface RedisLinkDeps extends Omit<TrackingDeps, 'probe'> {
 
 /**
  * Sends each command to the primary of its key. The application's client only opens the sockets: both packages hide on which socket
- * they repeat a command, and wait for ever for a silent server. All methods reject with a DatabaseUnavailableError or a DatabaseRefusedError.
+ * they repeat a command, and wait for ever for a silent server.
+ * All methods reject with a DatabaseUnavailableError or a DatabaseRefusedError.
  */
 export class RedisLink {
   /** Resolves when the link is fully usable, or after a limited time. */
