@@ -94,7 +94,7 @@ export class AdminService {
   }
 
   /**
-   * Sets what this member does if an administrator asks for a planned stop, such as to drain with the HTTP server and then
+   * Sets what this member does if an administrator asks for a graceful shutdown, such as to drain with the HTTP server and then
    * to end the process. Default: `cluster.drain`, after which the process runs on without sessions.
    */
   onDrain(stop: (options: { readonly graceMs?: number }) => Promise<unknown>): void {
@@ -191,7 +191,7 @@ export class AdminService {
   }
 
   /**
-   * Begins the planned stop of the member with this name or id.
+   * Begins the graceful shutdown of the member with this name or id.
    *
    * @throws {DrainRefusedError} with `ifSafe`, if sessions would be lost, or the other members could not serve
    * @throws {InvalidOptionError} if there is no such member

@@ -12,7 +12,7 @@ interface Note extends Holding {
   readonly writes: number
 }
 
-/** Figures of the whole cluster over the last hour. The lists have one entry for each moment, the oldest first. */
+/** Metrics of the whole cluster over the last hour. The lists have one entry for each moment, the oldest first. */
 export interface ClusterHistory {
   /** Milliseconds since the epoch, on the group's clock. */
   readonly atMs: readonly number[]

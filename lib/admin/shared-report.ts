@@ -4,7 +4,7 @@ import type { MemberStatus } from './requests.js'
 export interface SharedReport {
   readonly kind: 'map' | 'counters' | 'leader' | 'file'
   readonly name: string
-  /** Its size, who leads, or its versions, for people. The status of each member has the figures. */
+  /** Its size, who leads, or its versions, for people. The status of each member has the metrics. */
   readonly summary: string
   /** Names of the members that have it. */
   readonly members: readonly string[]

@@ -213,7 +213,7 @@ export class Channel extends Emitter<ChannelEvents> {
     return this.#coordinator.absent
   }
 
-  /** Whether the process of a member that is gone has certainly ended. Otherwise it may only be cut off. */
+  /** Whether the process of a member that is gone has certainly ended. Otherwise it may only be isolated. */
   hasEnded(id: MemberId): boolean {
     return this.#coordinator.hasEnded(id)
   }

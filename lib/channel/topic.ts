@@ -117,7 +117,7 @@ export interface Topic {
   readonly slowdown?: number
   /** The number of the last heartbeat that came from a member. @internal */
   lastHeartbeat?(id: MemberId): number | undefined
-  /** Whether the process of a member that is gone has certainly ended. Otherwise it may only be cut off. */
+  /** Whether the process of a member that is gone has certainly ended. Otherwise it may only be isolated. */
   hasEnded?(id: MemberId): boolean
   /** Milliseconds since the epoch on the clock the group agrees on; never steps back by more than its slew. */
   clusterTime(): number

@@ -72,7 +72,7 @@ export interface ClusterStats {
   readonly foreign?: ForeignStatus
   /** Missing if the sessions are not on disk. `problem`: why this member cannot write there. */
   readonly disk?: { readonly problem: string | undefined }
-  /** Replication of the sessions. Each map has its own figures. */
+  /** Replication of the sessions. Each map has its own metrics. */
   readonly replication: ScopeStats
 }
 
@@ -258,7 +258,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     return this.#shared.leader(name, options)
   }
 
-  /** Returns a copy of the current figures. Counters count since the start of this process. */
+  /** Returns a copy of the current metrics. Counters count since the start of this process. */
   stats(): ClusterStats {
     return {
       name: this.name,
@@ -283,7 +283,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
    * 3. The member waits until the other members have all its sessions and map entries. If it has the last copy, it also
    *    waits for a member that is joining, and under PM2 or `node:cluster` for one to appear. Then it leaves.
    *
-   * Each step has a time limit. A cluster installs no signal handlers; an application does:
+   * Each step has a timeout. A cluster installs no signal handlers; an application does:
    *
    * Further calls return the result of the first one. Calling `leave` in the meantime ends the waiting.
    *

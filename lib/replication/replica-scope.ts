@@ -38,13 +38,13 @@ export interface ScopeListener {
   onError?(error: unknown, source: ScopeErrorSource): void
 }
 
-/** The figures of the replica, and the errors around it. */
+/** The metrics of the replica, and the errors around it. */
 export interface ScopeStats extends ReplicaStats {
   /** Messages dropped because their bytes do not follow the protocol. */
   readonly unreadable: number
   /** Messages dropped because a part of them was lost. */
   readonly incomplete: number
-  /** Errors of the library itself. They are bugs: one message or tick was given up, and the rest goes on. */
+  /** Errors of the library itself. They are bugs: one message or tick was given up, and the rest continues. */
   readonly internalErrors: number
   /** Errors that listeners threw. */
   readonly listenerErrors: number

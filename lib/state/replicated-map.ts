@@ -26,7 +26,7 @@ export interface ReplicatedMapEvents<V> {
   listenerError: [error: unknown]
 }
 
-/** The figures of the scope, and the number of unreadable values. */
+/** The metrics of the scope, and the number of unreadable values. */
 export interface ReplicatedMapStats extends ScopeStats {
   /** How often a read or a `set` event met a value that cannot be decoded. */
   readonly undecodable: number
@@ -228,7 +228,7 @@ export class ReplicatedMap<V> extends Emitter<ReplicatedMapEvents<V>> {
     return this.#entries.flush()
   }
 
-  /** The current figures. Counters are for this member only, and start when the map is opened. */
+  /** The current metrics. Counters are for this member only, and start when the map is opened. */
   stats(): ReplicatedMapStats {
     const stats = this.#scope.stats()
     return {

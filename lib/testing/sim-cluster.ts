@@ -54,7 +54,7 @@ export class SimMember<Node> {
 }
 
 /**
- * Several members in one process, on virtual time, from one seed: started, killed, paused, cut off from each other,
+ * Several members in one process, on virtual time, from one seed: started, killed, paused, partitioned,
  * and with clocks that disagree. Time moves only in `run` and `runUntil`.
  *
  * @example

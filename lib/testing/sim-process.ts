@@ -26,7 +26,7 @@ export function cancelAtDeath(process: SimProcess, run: () => void): void {
 }
 
 /**
- * One run of a process. If it is paused (SIGSTOP), its callbacks run when it goes on. If it is dead, they never run.
+ * One run of a process. If it is paused (SIGSTOP), its callbacks run when it continues. If it is dead, they never run.
  * While its machine is suspended, its monotonic clock and its timers stand still too.
  */
 export class SimProcess {
@@ -87,7 +87,7 @@ export class SimProcess {
     this.#enter(run, false)
   }
 
-  /** Stops it as SIGSTOP does, until `resume`; virtual time goes on. Nothing happens unless it is running. */
+  /** Stops it as SIGSTOP does, until `resume`; virtual time continues. Nothing happens unless it is running. */
   pause(): void {
     if (this.#state === 'running') this.#state = 'paused'
   }
@@ -112,7 +112,7 @@ export class SimProcess {
     this.pause()
   }
 
-  /** The machine goes on. Nothing happens unless it was suspended. */
+  /** The machine continues. Nothing happens unless it was suspended. */
   wake(): void {
     if (this.#suspendedAtMs === undefined) return
     this.#suspendedMs += this.#sim.now - this.#suspendedAtMs

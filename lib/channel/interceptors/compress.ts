@@ -27,7 +27,7 @@ const RULES: RulesOf<Required<CompressOptions>> = {
 
 /**
  * Compresses messages to the members that have this interceptor, too (Tribes: GzipInterceptor). Put it last, and make one for each
- * channel. The size of a compressed message says something about its content, also if it is encrypted.
+ * channel. The size of a compressed message says something about its content, even if it is encrypted.
  *
  * @throws {InvalidOptionError} which option, what is allowed, what came
  */

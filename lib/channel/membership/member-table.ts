@@ -101,7 +101,7 @@ export class MemberTable {
     return this.#remembered.get(id)?.standing ?? 'unknown'
   }
 
-  /** Whether the process of a member that is gone has certainly ended. Otherwise it may only be cut off. */
+  /** Whether the process of a member that is gone has certainly ended. Otherwise it may only be isolated. */
   hasEnded(id: MemberId): boolean {
     const former = this.#remembered.get(id)
     return former !== undefined && hasEnded(former)

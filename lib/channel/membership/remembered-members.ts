@@ -2,7 +2,7 @@ import type { Member, MemberId } from './member.js'
 import type { RememberedMember } from './member-table-types.js'
 import { surplusOf } from './past-members.js'
 
-/** Whether the process has certainly ended. Otherwise it may only be cut off. */
+/** Whether the process has certainly ended. Otherwise it may only be isolated. */
 export function hasEnded({ standing, isRefused }: RememberedMember): boolean {
   return standing !== 'absent' || isRefused
 }

@@ -43,7 +43,7 @@ export interface ReplicaOptions {
   readonly chunkBytes: number
   /** Accesses of records are announced to the other members at most this often. Default 1,000. */
   readonly touchFlushMs: number
-  /** If a timer fires later than this, the process is taken to have stood still. Default 1,000. */
+  /** If a timer fires later than this, the process counts as stalled. Default 1,000. */
   readonly stallFenceMs: number
   /** After a pause of the process, requests wait at most this long for the copy to catch up. Default 5,000. */
   readonly stallFenceTimeoutMs: number

@@ -87,7 +87,7 @@ export class ReplicaCounters {
   tombstonesOverflowed = 0
   /** The expired records among them, which were removed for good. */
   expiriesOverflowed = 0
-  /** How often this process stood still for longer than `stallFenceMs`. */
+  /** How often this process stalled for longer than `stallFenceMs`. */
   stalls = 0
   /** 1 if no member was present at the start to transfer the state, else 0. */
   startedAlone = 0

@@ -245,7 +245,7 @@ export interface SessionManager extends Iterable<Session> {
   clusterMs?(): number
   /** This host's wall clock in milliseconds since the epoch. Dates in cookies use it. */
   wallMs(): number
-  /** Returns a copy of the current figures. */
+  /** Returns a copy of the current metrics. */
   stats(): SessionStats
   /** Begins to emit events and to accept new sessions. `Cluster` calls it. @internal */
   start(): void

@@ -84,7 +84,7 @@ export class AjpServer {
     return this.#listener?.endpoint.port ?? 0
   }
 
-  /** Returns a copy of the current figures. */
+  /** Returns a copy of the current metrics. */
   stats(): AjpStats {
     return { connections: this.#connections.size, ...this.#figures, ...this.#context.counters }
   }

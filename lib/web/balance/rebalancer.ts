@@ -35,7 +35,7 @@ interface BalanceHost {
   on(event: 'stateChanged', listener: () => void): unknown
 }
 
-/** Counters and figures at one moment. Counters count since the start of this process. */
+/** Counters and metrics at one moment. Counters count since the start of this process. */
 export interface RebalanceStats {
   /** Whether clients move in this cluster. */
   readonly isOn: boolean
@@ -153,7 +153,7 @@ export class Rebalancer extends Emitter<RebalanceEvents> {
     this.#plan()
   }
 
-  /** Returns a copy of the current figures. */
+  /** Returns a copy of the current metrics. */
   stats(): RebalanceStats {
     const { clients, weight, isOn } = this.#status()
     return {

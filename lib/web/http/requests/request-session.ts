@@ -38,7 +38,7 @@ export interface RequestSessionMethods {
   regenerate(options: RegenerateOptions | readonly string[] | undefined, callback: SessionCallback): RequestSession
   /**
    * Writes the changes now. Resolves with undefined if there was nothing to write. Rejects if a value cannot be stored,
-   * and with `onShortfall: 'throw'` also if too few members acknowledged. You need not await it.
+   * and with `onShortfall: 'throw'` even if too few members acknowledged. You need not await it.
    */
   save(): Promise<SendReceipt | undefined>
   /** As above, with a callback in place of the promise. */

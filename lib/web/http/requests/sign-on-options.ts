@@ -29,7 +29,7 @@ export interface SignOnOptions {
    */
   readonly requireReauthentication?: boolean | 'everyRequest'
   /**
-   * Called before the request's handler. Unless it returns true, this request goes on without a login: the session
+   * Called before the request's handler. Unless it returns true, this request continues without a login: the session
    * keeps its attributes, but its `principal` is undefined. Only with `requireReauthentication`.
    */
   readonly reauthenticate?: Reauthenticate
