@@ -10,6 +10,8 @@ export interface HttpResponse {
   readonly body: string
   /** The client's cookies after this response. */
   readonly jar: Jar
+  /** The cookies that it has set. An empty value deletes one. */
+  readonly set?: Jar
 }
 
 /** Sends a GET request through Node's HTTP server, on a connection in memory. `done` may be called more than once. */
@@ -36,10 +38,11 @@ function parse(text: string, before: Jar, hasEnded: boolean): HttpResponse | und
   const [head = '', body] = text.split('\r\n\r\n')
   const length = /^content-length: (\d+)/im.exec(head)?.[1]
   if (body === undefined || (length === undefined ? !hasEnded : body.length < Number(length))) return undefined
-  const jar = new Map(before)
+  const [jar, set] = [new Map(before), new Map<string, string>()]
   for (const [, name = '', value = ''] of head.matchAll(/^set-cookie: ([^=]+)=([^;\r]*)/gim)) {
+    set.set(name, value)
     if (value === '') jar.delete(name)
     else jar.set(name, value)
   }
-  return { status: Number(head.split(' ')[1]), body, jar }
+  return { status: Number(head.split(' ')[1]), body, jar, set }
 }

@@ -1,0 +1,45 @@
+import test from 'ava'
+import sinon from 'sinon'
+import { CookieChanges } from '../../../lib/sessions/session/cookie-changes.js'
+import { IdChanges } from '../../../lib/sessions/session/id-changes.js'
+import { Lineages } from '../../../lib/sessions/session/lineages.js'
+import { SessionAccess } from '../../../lib/web/http/requests/session-access.js'
+import { EMBEDDED, EXTERNAL } from '../../conformance/set-ups.js'
+import { checkRule } from '../../simulation/ids/id-checker.js'
+
+const SEEDS = Number(process.env.ID_SEEDS ?? 40)
+const SET_UPS = [...EMBEDDED.filter(({ isDurable, kind }) => !isDurable && kind !== 'servers'), ...EXTERNAL]
+
+for (const setUp of SET_UPS) {
+  for (const mount of ['middleware', 'store'] as const) {
+    test(`session ids: ${setUp.name}, ${mount}: the five rules hold for interleaved browsers`, async t => {
+      const group = await setUp.start(t)
+      for (const rule of [1, 2, 3, 4, 5]) {
+        const { violations, excused } = await checkRule(group, mount, rule, SEEDS)
+        t.deepEqual(violations, [])
+        t.true(excused <= SEEDS / 4, `rule ${rule} has ${excused} exceptions`)
+      }
+    })
+  }
+}
+
+const WITHOUT: readonly (readonly [rule: number, guard: string, remove: () => { restore(): void }])[] = [
+  [
+    1,
+    'the copy for a request that is overtaken',
+    () => sinon.stub(SessionAccess.prototype, 'isOvertaken').returns(false),
+  ],
+  [2, 'lineages', () => sinon.stub(Lineages.prototype, 'of').returns(undefined)],
+  [3, 'the history of cookies', () => sinon.stub(CookieChanges.prototype, 'wouldLogOut').returns(false)],
+  [4, 'derived ids', () => sinon.stub(IdChanges.prototype, 'seed')],
+  [5, 'the memory of replaced ids', () => sinon.stub(SessionAccess.prototype, 'isFormerId').returns(false)],
+]
+
+for (const [rule, guard, remove] of WITHOUT) {
+  test.serial(`session ids: the checker finds that rule ${rule} breaks without ${guard}`, async t => {
+    const stub = remove()
+    t.teardown(() => stub.restore())
+    const { violations } = await checkRule(await SET_UPS[1]!.start(t), 'middleware', rule, 100)
+    t.not(violations.length, 0)
+  })
+}
