@@ -49,6 +49,8 @@ export class DatabaseRecord implements SessionCopy {
   known = ''
   /** Whether the session is one of another library. The database may have it already, from another member. */
   isTakenOver = false
+  /** Whether a read has found only that the session has another id. It may have ended under that one. */
+  isUnconfirmed = false
   /** Writes that wait for the ones before them, or for the database. */
   waiting: DatabaseWrite[] = []
   sending: DatabaseWrite[] = []
@@ -172,6 +174,7 @@ export class DatabaseRecord implements SessionCopy {
    */
   confirm(reply: Found, sent: Sent, isWritten: boolean, nowMs: number): string[] {
     const { version, ttlMs, fields, isComplete } = reply
+    this.isUnconfirmed = false
     if (this.version !== sent.version && Number(version) < Number(this.version)) return this.#overtaken(isWritten)
     this.#noteVersion(reply, sent)
     if (!isComplete && fields.size === 0 && (!isWritten || (this.waiting.length === 0 && this.id === this.storedId))) {

@@ -173,7 +173,7 @@ export class DatabaseStore implements RecordStore {
   /** The state of a session in the cache. Undefined if it is not there. */
   stateOf(id: string): SessionState | undefined {
     const record = this.#cache.find(id)
-    if (record === undefined) return undefined
+    if (record === undefined || record.isUnconfirmed) return undefined
     return record.id !== id ? 'absent' : record.isCurrent(this.database.epoch) ? 'current' : 'stale'
   }
 
@@ -549,6 +549,7 @@ export class DatabaseStore implements RecordStore {
       return this.#gone(record, reply.why)
     }
     record.outdate()
+    record.isUnconfirmed = true
     this.#cache.moved(record, reply.to)
     return 'gone'
   }
