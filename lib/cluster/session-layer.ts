@@ -7,8 +7,7 @@ import { sleep } from '../base/runtime/time-limit.js'
 import { Warnings } from '../base/warnings.js'
 import type { Channel } from '../channel/channel.js'
 import type { MemberId } from '../channel/membership/member.js'
-import { unlessStopped } from '../channel/unless-stopped.js'
-import { decodeText, encodeText } from '../channel/wire/text.js'
+import { decodeText } from '../channel/wire/text.js'
 import { resolveReplicaOptions } from '../replication/model/options.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import { Outbox } from '../replication/outbox.js'
@@ -19,7 +18,7 @@ import { ReplicatedRecords } from '../sessions/contract/replicated-records.js'
 import type { BackendContext, SessionBackend } from '../sessions/contract/session-backend.js'
 import { AckLatency } from '../sessions/session/ack-latency.js'
 import { DeltaManager } from '../sessions/session/delta-manager.js'
-import { Lineages } from '../sessions/session/lineages.js'
+import { IdHistory } from '../sessions/session/ids/id-history.js'
 import { PRINCIPAL } from '../sessions/session/principal.js'
 import { idIn } from '../sessions/session/session.js'
 import { OWN_CODEC } from '../sessions/session/session-codec.js'
@@ -32,7 +31,6 @@ import { Migrations } from '../web/http/stores/migrate/migrations.js'
 import type { ClusterLog } from './cluster-log.js'
 import type { ResolvedClusterOptions } from './cluster-options.js'
 
-const REPLACED_TOPIC = '~replaced'
 /** How long the last collected changes are on their way before this member leaves. */
 const LAST_CHANGES_MS = 100
 
@@ -49,7 +47,7 @@ export class SessionLayer {
   /** What the administration reports besides the state of the backend. */
   readonly reported: Pick<AdminParts, 'group' | 'quorum' | 'isLeaving' | 'ackLatency'>
   readonly #clock: Clock
-  readonly #lineages: Lineages
+  readonly #history: IdHistory
   /** Undefined if changes are sent at once. */
   readonly #outbox: Outbox | undefined
 
@@ -85,8 +83,8 @@ export class SessionLayer {
       ownership: key => this.backend.topology.ownership(key),
     })
     const keyOf = (id: string): RecordKey | undefined => ids.key(id)
-    const endedBefore: BackendContext['endedBefore'] = (key, attributes) => this.#lineages.endOf(key, attributes)
-    const endedById = (id: string): void => this.#lineages.endOfId(id)
+    const endedBefore: BackendContext['endedBefore'] = (key, attributes) => this.#history.endOf(key, attributes)
+    const endedById = (id: string): void => this.#history.endOfId(id)
     const context = {
       ...base,
       runtime,
@@ -116,10 +114,8 @@ export class SessionLayer {
     this.#outbox = outbox
     this.replicated = replicated
     this.backend = backend
-    const hasSharedKeys = topology.kind !== 'external' && topology.foreign === undefined
-    const peek: SessionBackend['peek'] = id => backend.peek(id)
     const { ack } = options.sessions
-    this.#lineages = new Lineages({ clock, seed, channel, ack, store, onChange, hasSharedKeys, keyOf, peek })
+    this.#history = new IdHistory({ clock, seed, channel, ack, store, onChange, backend, keyOf })
     if (topology.kind !== 'external') {
       const limits = limitsOf(options.limit, memoryLimits)
       this.limit = new SessionLimit({
@@ -129,7 +125,7 @@ export class SessionLayer {
         backend,
         onChange,
         limits,
-        forgetOne: () => backend.forgetExpired?.() === true || this.#lineages.forgetOldest(),
+        forgetOne: () => backend.forgetExpired?.() === true || this.#history.forgetOldest(),
         sessions: () => this.sessions,
       })
     }
@@ -155,10 +151,8 @@ export class SessionLayer {
         copiesMax: topology.copiesMax,
         foreignCookie: topology.foreign?.cookie,
         // Members that do not own a session do not see that its id was replaced.
-        ...(topology.kind !== 'replicated' && {
-          replaced: notices(channel, REPLACED_TOPIC, digest => this.sessions.noteFormer(digest)),
-        }),
-        lineages: this.#lineages,
+        ...(topology.kind !== 'replicated' && { replaced: digest => this.#history.notices.tell('replaced', digest) }),
+        history: this.#history,
       },
       options.sessions,
     )
@@ -190,7 +184,7 @@ export class SessionLayer {
     // A member that the others do not accept must not end their sessions.
     if (hasJoined) await this.sessions.stop()
     this.users.stop()
-    this.#lineages.stop()
+    this.#history.stop()
     this.limit?.close()
     if (this.#outbox !== undefined) {
       this.#outbox.flush()
@@ -198,17 +192,6 @@ export class SessionLayer {
     }
     await this.backend.close()
   }
-}
-
-/** Returns a function that passes a text to `heard` on all other members. */
-function notices(channel: Channel, name: string, heard: (text: string) => void): (text: string) => void {
-  const topic = channel.topic(name, {
-    receive: payload => {
-      heard(decodeText(payload))
-      return 'applied'
-    },
-  })
-  return text => unlessStopped(() => topic.send(encodeText(text)))
 }
 
 /** Returns whether the member has its quorum, and warns if it refuses something for that reason. */

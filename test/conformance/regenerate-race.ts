@@ -101,15 +101,22 @@ function sessionIn(ctx: { session: (Session & { externalKey: string }) | null })
   return new Proxy(session, { get: (_, name) => members[name] ?? Reflect.get(session, name) })
 }
 
-function deafTo(topic: string): ClusterOptions {
+/** The members lose these kinds of facts about session ids. */
+function deafTo(...kinds: string[]): ClusterOptions {
+  const without = (payload: Uint8Array): Buffer =>
+    Buffer.from(JSON.stringify(JSON.parse(String(payload)).filter(([kind]: [string]) => !kinds.includes(kind))))
   return {
     interceptors: [
-      { name: 'deaf', receive: (message, from, next) => (message.topic === topic ? 'applied' : next(message, from)) },
+      {
+        name: 'deaf',
+        receive: ({ topic, payload }, from, next) =>
+          next({ topic, payload: topic === '~ids' ? without(payload) : payload }, from),
+      },
     ],
   }
 }
 
-const WITHOUT_NOTICES = deafTo('~ended-lineages')
+const WITHOUT_NOTICES = deafTo('ended', 'gone')
 
 interface Shop {
   readonly group: Group
@@ -507,7 +514,7 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
               t.is(await shop.userOf(browser), 'eve', slow)
             }
           },
-          deafTo('~cookie-changes'),
+          deafTo('cookie'),
         )
       }
 

@@ -18,9 +18,10 @@ import { AttributeScope } from './attribute-scope.js'
 import type { CommitOptions } from './delta-manager-options.js'
 import { checkOverride, type DeltaManagerOptions, resolveDeltaManagerOptions } from './delta-manager-options.js'
 import { codeOf, debug, traceFailedCommit } from './diagnostics.js'
-import { IdChanges } from './id-changes.js'
 import type { IdIndex } from './id-index.js'
-import type { Lineages } from './lineages.js'
+import { HistoryTable } from './ids/history-table.js'
+import { IdChanges } from './ids/id-changes.js'
+import type { IdHistory } from './ids/id-history.js'
 import { LocalAttributes } from './local-attributes.js'
 import { LocalRule } from './local-rule.js'
 import { CREATED, ENDS_AT, type IdChange, Session, type SessionBacking, sessionBehind } from './session.js'
@@ -77,12 +78,12 @@ export interface DeltaManagerDeps extends SessionEnvironment {
   readonly room?: SessionRoom | undefined
   /** Whether this member may serve sessions. Default: there is no quorum, so it always may. */
   readonly hasQuorum?: (() => boolean) | undefined
-  /** Called with the digest of a session id that this member has replaced. Other members pass it to `noteFormer`. */
+  /** Called with the digest of a session id that this member has replaced. */
   readonly replaced?: (digest: string) => void
   /** Default: acknowledgements are not timed. */
   readonly latency?: AckLatency
   /** Default: a logout ends only its own session. */
-  readonly lineages?: Lineages
+  readonly history?: IdHistory
   /** The highest value of the option `copies`. Default: there is none. */
   readonly copiesMax?: number | undefined
   readonly foreignCookie?: ForeignCookie | undefined
@@ -97,6 +98,7 @@ export class DeltaManager implements SessionManager {
   readonly #codec: SessionCodec
   readonly #backing: SessionBacking
   readonly #count: SessionCounters = noCounts()
+  readonly #table: HistoryTable
   readonly #directory: SessionDirectory
   readonly #idChanges: IdChanges
   readonly #local: LocalAttributes = new LocalAttributes(() => this.#count.localDropped++)
@@ -121,13 +123,14 @@ export class DeltaManager implements SessionManager {
     this.#scope = resolved.application === '' ? AttributeScope.whole : new AttributeScope(resolved)
     this.#rule = LocalRule.of(resolved.exclude, resolved.maxAttributeBytes)
     const { store } = deps
+    this.#table = deps.history?.table ?? new HistoryTable(() => deps.clock.monotonic())
     this.#directory = new SessionDirectory({
       store,
       codec: this.#codec,
       scope: this.#scope,
       local: this.#local,
       count: this.#count,
-      nowMs: () => deps.clock.monotonic(),
+      table: this.#table,
       index: deps.ids ?? idIndexOf(store, deps.random.uint32()),
       replaced: deps.replaced,
       emitsRemote: resolved.notifyListenersOnReplication,
@@ -149,7 +152,7 @@ export class DeltaManager implements SessionManager {
       stored: deps.stored,
       room: deps.room,
       latency: deps.latency,
-      lineages: deps.lineages,
+      history: deps.history,
       needsCopies: deps.hasQuorum !== undefined,
       isEvicted: ({ id }) => !this.#backend.hasAllLocally && this.#backend.stateOf(id) !== 'absent',
       directory: this.#directory,
@@ -326,7 +329,7 @@ export class DeltaManager implements SessionManager {
     if (this.#hasExpired(session)) return notFound('it has expired')
     const key = session.key as RecordKey
     if (session.endsInMs === 0) return this.#end(key, 'expired')
-    if (this.#deps.lineages?.isEnding(key) === true) return notFound('a logout is ending it')
+    if (this.#deps.history?.isEnding(key) === true) return notFound('a logout is ending it')
     if (this.#idChanges.isInConflict(key)) {
       warn('TRIBELINE_ID_CONFLICT', ID_CONFLICT)
       return this.#end(key, undefined)
@@ -370,16 +373,16 @@ export class DeltaManager implements SessionManager {
   }
 
   isFormerId(id: string, withinMs?: number): boolean {
-    return this.#directory.former.has(id, withinMs)
+    return this.#table.isReplaced(id, withinMs)
   }
 
   /** Notes that another member has replaced a session id. Needed if this member does not own the session. */
   noteFormer(digest: string): void {
-    this.#directory.former.add(digest)
+    this.#table.noteReplaced(digest)
   }
 
-  get lineages(): Lineages | undefined {
-    return this.#deps.lineages
+  get history(): IdHistory | undefined {
+    return this.#deps.history
   }
 
   discard(view: Session): void {
@@ -395,7 +398,8 @@ export class DeltaManager implements SessionManager {
   }
 
   stats(): SessionStats {
-    return { sessions: this.#directory.index.size, local: this.#local.size, ...this.#count }
+    const withheldCookies = this.history?.withheldCookies ?? 0
+    return { sessions: this.#directory.index.size, local: this.#local.size, withheldCookies, ...this.#count }
   }
 
   on<K extends keyof SessionEvents>(event: K, listener: (...args: SessionEvents[K]) => void): this {

@@ -1,7 +1,9 @@
 import type { SessionStats } from './session-manager.js'
 
 /** The counters of a session manager. */
-export type SessionCounters = { -readonly [Name in Exclude<keyof SessionStats, 'sessions' | 'local'>]: number }
+export type SessionCounters = {
+  -readonly [Name in Exclude<keyof SessionStats, 'sessions' | 'local' | 'withheldCookies'>]: number
+}
 
 /** All counters at 0. */
 export function noCounts(): SessionCounters {

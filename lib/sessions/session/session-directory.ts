@@ -4,8 +4,8 @@ import type { RecordChange, RecordStore } from '../../replication/model/record-s
 import { compareStamps } from '../../replication/model/stamp.js'
 import type { AttributeScope } from './attribute-scope.js'
 import { debug } from './diagnostics.js'
-import { digestOf, FORMER_ID, FormerIds } from './former-ids.js'
 import { IdIndex } from './id-index.js'
+import { digestOf, FORMER_ID, type HistoryTable } from './ids/history-table.js'
 import type { LocalAttributes } from './local-attributes.js'
 import { SafeEmitter } from './safe-emitter.js'
 import { PUBLIC_ID } from './session.js'
@@ -24,7 +24,7 @@ interface DirectoryDeps {
   readonly scope: AttributeScope
   readonly local: LocalAttributes
   readonly count: SessionCounters
-  readonly nowMs: () => number
+  readonly table: HistoryTable
   readonly index: IdIndex
   /** Called with the digest of an id that this member has replaced by a new one. */
   readonly replaced: ((digest: string) => void) | undefined
@@ -36,14 +36,11 @@ interface DirectoryDeps {
 export class SessionDirectory {
   readonly index: IdIndex
   readonly emitter: SafeEmitter<SessionEvents>
-  /** Ids that were recently replaced by new ones, on any member. */
-  readonly former: FormerIds
   readonly #deps: DirectoryDeps
 
   constructor(deps: DirectoryDeps) {
     this.#deps = deps
     this.index = deps.index
-    this.former = new FormerIds(deps.nowMs)
     this.emitter = new SafeEmitter(() => deps.count.listenerErrors++)
   }
 
@@ -85,7 +82,7 @@ export class SessionDirectory {
     const read = (name: string): Uint8Array | undefined =>
       record === undefined ? this.#deps.store.attribute(key, name) : record.value(name)
     const note = (digest: string): void => {
-      this.former.add(digest)
+      this.#deps.table.noteReplaced(digest)
       if (cause === 'local') this.#deps.replaced?.(digest)
     }
     if (previousId !== undefined && previousId !== id) note(digestOf(previousId))

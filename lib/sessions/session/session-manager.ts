@@ -3,8 +3,8 @@ import type { SessionState } from '../contract/session-backend.js'
 import type { ForeignCookie } from '../contract/topology.js'
 import type { AttributeScope } from './attribute-scope.js'
 import type { CommitOptions, DeltaManagerOptions } from './delta-manager-options.js'
+import type { IdHistory } from './ids/id-history.js'
 import type { LargeAttributeEvent } from './large-attributes.js'
-import type { Lineages } from './lineages.js'
 import type { Session } from './session.js'
 import type { InvalidateOptions } from './session-invalidation.js'
 
@@ -108,6 +108,8 @@ export interface SessionStats {
   readonly largeAttributes: number
   /** Sessions that lost the values kept on this member only, because more than 100,000 sessions had such values. */
   readonly localDropped: number
+  /** Responses that left the session cookie alone, because they would have undone a later login. */
+  readonly withheldCookies?: number
 }
 
 /**
@@ -237,8 +239,8 @@ export interface SessionManager extends Iterable<Session> {
   mayBeSplit?(): Promise<boolean>
   /** Whether a client got a new id for this one in the last 10 seconds, or `withinMs`. For this library's HTTP layer. @internal */
   isFormerId?(id: string, withinMs?: number): boolean
-  /** Lets a logout end the sessions that `regenerate` makes. For this library's HTTP layer. @internal */
-  readonly lineages?: Lineages | undefined
+  /** The history of session ids. For this library's HTTP layer. @internal */
+  readonly history?: IdHistory | undefined
   /** Drops the changes of a new session's view, and emits `discarded`. For this library's HTTP layer. @internal */
   discard?(session: Session): void
   /** Milliseconds since the epoch on the group's common clock. For this library's HTTP layer. @internal */

@@ -12,8 +12,8 @@ import type { AckLatency } from './ack-latency.js'
 import { isAttribute } from './attribute-scope.js'
 import { COMMIT_NAMES, type CommitOptions, checkOverride, type DeltaManagerOptions } from './delta-manager-options.js'
 import { debug, traceCommit } from './diagnostics.js'
+import type { IdHistory } from './ids/id-history.js'
 import { LargeAttributes } from './large-attributes.js'
-import type { Lineages } from './lineages.js'
 import { Loan } from './loan.js'
 import type { LocalAttributes } from './local-attributes.js'
 import type { LocalRule } from './local-rule.js'
@@ -37,7 +37,7 @@ interface SessionWriterDeps {
   readonly copiesMax: number | undefined
   readonly stored: StoredReceipt | undefined
   readonly room: SessionRoom | undefined
-  readonly lineages: Lineages | undefined
+  readonly history: IdHistory | undefined
   /** See `ReceiptDeps`. */
   readonly needsCopies: boolean
   readonly latency: AckLatency | undefined
@@ -96,15 +96,15 @@ export class SessionWriter {
     if (key === undefined) return undefined
     const why = options.why ?? (session.principal === undefined ? undefined : 'logout')
     const told = invalidationWrites(why)
-    const { directory, lineages, store } = this.#deps
-    const last = lineages?.isContinued(session) ? new Map([...(told ?? []), [CONTINUED, Uint8Array.of(1)]]) : told
+    const { directory, history, store } = this.#deps
+    const last = history?.isContinued(session) ? new Map([...(told ?? []), [CONTINUED, Uint8Array.of(1)]]) : told
     const send = this.#sending(session, options)
     // Other records with the same id are hidden behind this one. They must end too, or one of them would appear now.
     const rivals = directory.index.shows(key)
       ? directory.index.claimants(session.id).filter(other => other !== key)
       : []
     for (const rival of rivals) store.invalidate(rival)
-    if (endsLineage(why ?? 'unknown')) lineages?.end(session)
+    if (endsLineage(why ?? 'unknown')) history?.end(session)
     return this.#sent(session, store.invalidate(key, send, last), send)
   }
 
@@ -117,7 +117,7 @@ export class SessionWriter {
     }
     const send = this.#sending(session, options)
     const receipt = this.#sent(session, this.#deps.store.write(key, writes, send), send)
-    this.#deps.lineages?.renames(session, id)
+    this.#deps.history?.renames(session, id)
     session.renamed(id)
     return receipt
   }

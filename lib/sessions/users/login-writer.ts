@@ -93,7 +93,7 @@ export class LoginWriter {
       restore(session, before, id)
       void this.#lost.rollBack(login)
     })
-    if (isAgain) sessions.lineages?.loggedInAgain(id, session.id)
+    if (isAgain) sessions.history?.loggedInAgain(id, session.id)
     if (isSame) store.write(link, new Map([[LOGIN, note]]))
     else if (link !== undefined) enforcement.unlinked(link, 'local', 'logout', formerPrincipal)
     enforcement.flush()

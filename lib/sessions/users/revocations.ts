@@ -64,9 +64,9 @@ export class Revocations {
   #revoke(principal: string, kept: Session | undefined, send: PendingReceipt<undefined>): Promise<SendReceipt> {
     const { enforcement, index, records, sessions, store } = this.#deps
     const except = kept && { id: kept.id, key: kept.key, signOn: signOnOf(kept) }
-    const spared = (kept && sessions.lineages?.spare(kept)) ?? []
+    const spared = (kept && sessions.history?.spare(kept)) ?? []
     // Called after the writes, because until then a regenerate can still take a session away from them.
-    const endContinuations = (): void => sessions.lineages?.continuations.endAfterPrincipal(principal, spared)
+    const endContinuations = (): void => sessions.history?.endAfterPrincipal(principal, spared)
     let decide: (isComplete: Promise<boolean> | boolean) => void = () => {}
     const completed = new Promise<boolean>(resolve => (decide = resolve))
     const settled = (receipt: SendReceipt, isLost?: boolean): void => {

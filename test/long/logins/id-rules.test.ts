@@ -1,8 +1,7 @@
 import test from 'ava'
 import sinon from 'sinon'
-import { CookieChanges } from '../../../lib/sessions/session/cookie-changes.js'
-import { IdChanges } from '../../../lib/sessions/session/id-changes.js'
-import { Lineages } from '../../../lib/sessions/session/lineages.js'
+import { IdChanges } from '../../../lib/sessions/session/ids/id-changes.js'
+import { IdHistory } from '../../../lib/sessions/session/ids/id-history.js'
 import { SessionAccess } from '../../../lib/web/http/requests/session-access.js'
 import { EMBEDDED, EXTERNAL } from '../../conformance/set-ups.js'
 import { checkRule } from '../../simulation/ids/id-checker.js'
@@ -29,8 +28,8 @@ const WITHOUT: readonly (readonly [rule: number, guard: string, remove: () => { 
     'the copy for a request that is overtaken',
     () => sinon.stub(SessionAccess.prototype, 'isOvertaken').returns(false),
   ],
-  [2, 'lineages', () => sinon.stub(Lineages.prototype, 'of').returns(undefined)],
-  [3, 'the history of cookies', () => sinon.stub(CookieChanges.prototype, 'wouldLogOut').returns(false)],
+  [2, 'lineages', () => sinon.stub(IdHistory.prototype, 'of').returns(undefined)],
+  [3, 'the history of cookies', () => sinon.stub(IdHistory.prototype, 'changeCookie')],
   [4, 'derived ids', () => sinon.stub(IdChanges.prototype, 'seed')],
   [5, 'the memory of replaced ids', () => sinon.stub(SessionAccess.prototype, 'isFormerId').returns(false)],
 ]

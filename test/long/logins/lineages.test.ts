@@ -1,6 +1,6 @@
 import test from 'ava'
 import type { Cluster } from '../../../lib/cluster/cluster.js'
-import { LINEAGE } from '../../../lib/sessions/session/lineages.js'
+import { LINEAGE } from '../../../lib/sessions/session/ids/id-history.js'
 import type { Session } from '../../../lib/sessions/session/session.js'
 import { EMBEDDED, type EmbeddedSetUp, EXTERNAL } from '../../conformance/set-ups.js'
 
@@ -15,7 +15,7 @@ function begin({ sessions }: Cluster): string {
 function regenerate({ sessions }: Cluster, id: string): string {
   const old = sessions.find(id) as Session
   const next = sessions.create({ attributes: old.entries(), deferred: true })
-  next.setReserved(LINEAGE, sessions.lineages?.handOn(old))
+  next.setReserved(LINEAGE, sessions.history?.handOn(old))
   void old.invalidate()
   void sessions.commit(next)
   return next.id
@@ -82,7 +82,7 @@ test('a session that is stored minutes after the logout still ends', async t => 
   const id = begin(a)
   await group.elapse(200)
   const next = a.sessions.create({ attributes: [['user', 'ann']], deferred: true })
-  next.setReserved(LINEAGE, a.sessions.lineages?.handOn(a.sessions.find(id) as Session))
+  next.setReserved(LINEAGE, a.sessions.history?.handOn(a.sessions.find(id) as Session))
   logOut(b, id)
   await group.elapse(120_000)
   void a.sessions.commit(next)
@@ -130,7 +130,7 @@ test('a logout with an old id follows a new id and then a regenerate, in a datab
   const last = regenerate(a, view.id)
   await group.elapse(200)
   group.kill(a)
-  b.sessions.lineages?.continuations.endAfterId(id)
+  b.sessions.history?.endAfterId(id)
   await group.elapse(200)
   await group.settled(c.sessions.load?.(last))
   t.is(c.sessions.find(last), undefined)
@@ -144,7 +144,7 @@ test('a regenerated session ends when the database is back, and no request gets 
   await group.elapse(200)
   group.kill(a)
   for (const member of [b, c]) group.isolate(member)
-  for (const id of ids) b.sessions.lineages?.continuations.endAfterId(id)
+  for (const id of ids) b.sessions.history?.endAfterId(id)
   await group.elapse(2_500)
   group.heal()
   t.is(await group.settled(c.sessions.load?.(used)?.then(() => c.sessions.find(used))), undefined)

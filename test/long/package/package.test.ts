@@ -241,7 +241,7 @@ const INTERNAL: readonly string[] = [
   'AttributeWrites',
   'RecordKey',
   'SessionDelta',
-  'Lineages',
+  'IdHistory',
   // Names for types of express-session and of a callback.
   'Store',
   'Callback',

@@ -3,6 +3,7 @@ import test, { type ExecutionContext } from 'ava'
 import type { Clock } from '../../../lib/base/runtime/runtime.js'
 import type { Interceptor } from '../../../lib/channel/interceptor.js'
 import type { ClusterOptions } from '../../../lib/cluster/cluster-options.js'
+import { hasNewUser, mayChangeCookie } from '../../../lib/sessions/session/ids/cookie-rule.js'
 import { Browser, gate, SID } from '../../conformance/adapter-suite.js'
 import { call } from '../../conformance/drop-in.js'
 import { type Midway, type Mount, mounts, regenerate } from '../../conformance/mounts.js'
@@ -152,17 +153,18 @@ for (const setUp of [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTER
       const browser = await shop.begin('/login')
       await shop.during(browser, '/wait/anew', () => shop.visit(browser, '/bob'))
       t.is(await shop.userOf(browser), 'bob')
+      if (!refusesEnded) t.is(shop.group.web[0].sessions.stats().withheldCookies, 1)
     })
 
     test(`${title}: all servers know of a login when its response leaves, so that a kill cannot hide it`, async t => {
       const shop = await openShop(t, setUp, mount)
       const { group, ports } = shop
       const browser = await shop.begin('/login')
-      const [heard, ids] = [group.web[0].sessions.lineages?.cookies, idsOf(browser)]
-      const sinceMs = heard?.now() ?? 0
+      const [heard, ids] = [group.web[0].sessions.history!.table, idsOf(browser)]
+      const sinceMs = heard.now()
       group.delay(group.web[1], group.web[0], 150)
       await group.settled(browser.at(ports[1] as number, '/bob'))
-      t.true(ids.some(id => heard?.hasNewUser(id, sinceMs, true)))
+      t.true(ids.some(id => hasNewUser(heard, id, sinceMs, true)))
     })
 
     test(`${title}: all servers also know of a new id of the same user when its response leaves`, async t => {
@@ -172,15 +174,15 @@ for (const setUp of [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTER
         name: 'late',
         start: ({ clock }) => void clocks.push(clock),
         send(message, next) {
-          if (lateMs === 0 || message.topic !== '~cookie-changes') return next(message)
+          if (lateMs === 0 || message.topic !== '~ids') return next(message)
           clocks[0]?.setTimer(lateMs, () => next(message))
         },
       }
       const shop = await openShop(t, setUp, mount, { interceptors: [late] })
       const { group, ports } = shop
       const browser = await shop.begin('/login')
-      const [heard, ids] = [group.web[0].sessions.lineages?.cookies, idsOf(browser)]
-      const sinceMs = heard?.now() ?? 0
+      const [heard, ids] = [group.web[0].sessions.history!.table, idsOf(browser)]
+      const sinceMs = heard.now()
       lateMs = 15
       let isAnswered = false
       const answer = browser.at(ports[1] as number, '/login').finally(() => (isAnswered = true))
@@ -190,7 +192,18 @@ for (const setUp of [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTER
         for (let count = 0; count < 10; count++) await turn()
       }
       await answer
-      t.true(ids.some(id => heard?.wouldLogOut(id, sinceMs, false)))
+      t.true(
+        ids.some(
+          id =>
+            !mayChangeCookie(heard, {
+              id,
+              loginsSinceMs: sinceMs,
+              deletionsSinceMs: Infinity,
+              hadUser: true,
+              isMeant: false,
+            }),
+        ),
+      )
     })
 
     if (setUp.kind === 'delta') {

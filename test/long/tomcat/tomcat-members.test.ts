@@ -15,7 +15,7 @@ import {
 import { settingsOf } from '../../../lib/backends/tomcat/settings.js'
 import { TribesChannel } from '../../../lib/backends/tomcat/tribes/tribes-channel.js'
 import { type Cluster, createCluster } from '../../../lib/index.js'
-import { digestOf, FORMER_ID } from '../../../lib/sessions/session/former-ids.js'
+import { digestOf, FORMER_ID } from '../../../lib/sessions/session/ids/history-table.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 
 /** The protocol of Tomcat among simulated members. `test/tomcat` has real Tomcats. */

@@ -3,7 +3,7 @@ import { NOTHING_WANTED } from '../../../channel/receipt-rules.js'
 import { SendError } from '../../../channel/send-error.js'
 import type { SendReceipt } from '../../../channel/topic.js'
 import { encodeText } from '../../../channel/wire/text.js'
-import { LINEAGE } from '../../../sessions/session/lineages.js'
+import { LINEAGE } from '../../../sessions/session/ids/id-history.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { markSuccessor } from '../../../sessions/session/session-room.js'
 import { ignorable } from '../../../sessions/session/temporary.js'
@@ -45,11 +45,11 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
       return this.facade
     }
     const { gate } = this
-    const { lineages } = gate.sessions
+    const { history } = gate.sessions
     const names = typeof options.keep === 'object' ? options.keep : undefined
-    const lineage = names && lineages?.handOn(old)
+    const lineage = names && history?.handOn(old)
     const isOpen = old.isValid || (!old.isInvalidated && gate.access.isUnknown(old.id))
-    const isThere = isOpen && names !== undefined && !lineages?.isOver(old) && !gate.users?.isRevoked?.(old)
+    const isThere = isOpen && names !== undefined && !history?.isOver(old) && !gate.users?.isRevoked?.(old)
     const kept = isThere ? names.filter(name => old.has(name)).map(name => [name, old.get(name)] as const) : []
     const ended = this.#isLoggedInMeanwhile(old) ? undefined : this.endIfOpen(old)
     this.cookies.renew(old)
@@ -169,10 +169,10 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
 
   /** The request has not found its session. Another request may have regenerated it, and would still give that one to the client. */
   #endAfterSentId(session: Session): void {
-    const { lineages } = this.gate.sessions
+    const { history } = this.gate.sessions
     const { id } = this.cookies.sent
     if (id === undefined || session.key !== undefined || session.isReadOnly || this.cookies.isRenewed) return
-    if (lineages?.isContinued(session) === false) lineages.continuations.endAfterId(id)
+    if (history?.isContinued(session) === false) history.endAfterId(id)
   }
 
   #invalidate(session: Session): Promise<SendReceipt> | undefined {
@@ -187,7 +187,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     if (session.isValid) return this.endSession(session)
     const { access, sessions } = this.gate
     if (session.isInvalidated) return undefined
-    if (!access.needsReload(session) && !access.isUnknown(session.id)) return void sessions.lineages?.end(session)
+    if (!access.needsReload(session) && !access.isUnknown(session.id)) return void sessions.history?.end(session)
     return this.writes.holdFor(
       this.writes.runWhenFresh(session, () => (session.isInvalidated ? undefined : this.#invalidate(session))),
     )
@@ -222,7 +222,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     const { gate } = this
     const session = gate.create(this.view, this.request, old.entries(), this.cookies.sent.id)
     markSuccessor(session)
-    const lineage = gate.sessions.lineages?.of(old)
+    const lineage = gate.sessions.history?.of(old)
     if (lineage !== undefined) session.setReserved(LINEAGE, encodeText(lineage))
     forwardFrom(old)
     this.#replace(old, session)

@@ -1,3 +1,5 @@
+import { hasNewUser, kindOf, mayChangeCookie, noteChange } from '../../../sessions/session/ids/cookie-rule.js'
+import { digestOf } from '../../../sessions/session/ids/history-table.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { TOKENS_MAX } from '../cookies/seen-cookie.js'
 import type { ClientConnection, SentCookies } from '../cookies/session-cookie.js'
@@ -31,6 +33,7 @@ export class ResponseCookies<R> {
   readonly #header: string | undefined
   readonly #writes: RequestWrites
   #sent: SentCookies | undefined
+  #isWithheld = false
   #givenUpId: string | undefined
   /** Tokens of the writes to sessions that `regenerate` or `reload` has replaced. */
   #earlierTokens: readonly string[] = NONE
@@ -43,7 +46,7 @@ export class ResponseCookies<R> {
     this.#gate = gate
     this.#header = header
     this.#writes = writes
-    this.client = { id: undefined, sinceMs: gate.sessions.lineages?.cookies.now() ?? 0 }
+    this.client = { id: undefined, sinceMs: gate.sessions.history?.table.now() ?? 0 }
   }
 
   /** What the client has sent. */
@@ -65,6 +68,8 @@ export class ResponseCookies<R> {
       this.private = this.#asPrivate(session)
       if (changesCookie) this.#announce(session)
     }
+    // A logout must be on its way when it is confirmed, even if the cookie stays.
+    if (session?.isInvalidated === true || this.isRenewed) this.#gate.sessions.history?.notices.send()
     const token = session?.writeToken
     const tokens = token === undefined ? this.#earlierTokens : [...this.#earlierTokens, token]
     const isDecisive = tokens.length > 0 && changesCookie
@@ -93,10 +98,10 @@ export class ResponseCookies<R> {
 
   /** Call it before the request ends a session. The newer ids of that session stop working too. */
   end(view: Session): void {
-    const { lineages } = this.#gate.sessions
+    const { history } = this.#gate.sessions
     const isOfClient = (this.client.id ?? view.id) === view.id
-    if (isOfClient && view.key !== undefined && view.isValid && lineages?.isOver(view) === false)
-      this.client.sinceMs = lineages.cookies.now()
+    if (isOfClient && view.key !== undefined && view.isValid && history?.isOver(view) === false)
+      this.client.sinceMs = history.table.now()
   }
 
   /** Whether the request must not store its session. A new one would overwrite a newer id of the client. */
@@ -104,7 +109,7 @@ export class ResponseCookies<R> {
     if (session.key !== undefined) return session.id === this.#givenUpId
     if (this.wouldLogOut(session)) return true
     if (!this.isRenewed) return this.#hasSentFormerId()
-    if (this.#gate.sessions.lineages?.hasEnded(session) === true) return !this.#gate.logins.hasNextUser(session)
+    if (this.#gate.sessions.history?.hasEnded(session) === true) return !this.#gate.logins.hasNextUser(session)
     return this.hasKeptNothing && session.isValid && session.names().length === 0 && this.#hasSentFormerId()
   }
 
@@ -121,27 +126,28 @@ export class ResponseCookies<R> {
   }
 
   /** Whether a session without a user would replace or delete the cookie of a login that came during this request. */
-  wouldLogOut(session: Session): boolean {
-    const changes = this.#gate.sessions.lineages?.cookies
-    if (changes === undefined || !this.#changesCookie(session)) return false
-    const hadUser = this.foundPrincipal !== undefined
-    const isLate = this.#isBeforeLogin(session) || changes.mayHaveLoggedIn(this.#clientId, this.client.sinceMs, hadUser)
-    return isLate && this.#gate.logins.userOf(session) === undefined
-  }
-
-  #isBeforeLogin(session: Session): boolean {
+  wouldLogOut(session: Session, deletionsSinceMs: number = this.client.sinceMs): boolean {
+    const { history } = this.#gate.sessions
+    if (history === undefined || !this.#changesCookie(session)) return false
     const isMeant = session.isInvalidated || (this.isRenewed && !this.hasKeptNothing)
-    return this.#gate.sessions.lineages?.cookies.wouldLogOut(this.#clientId, this.client.sinceMs, isMeant) === true
+    const hadUser = this.foundPrincipal !== undefined
+    const response = { id: this.#clientId, loginsSinceMs: this.client.sinceMs, deletionsSinceMs, hadUser, isMeant }
+    if (mayChangeCookie(history.table, response) || this.#gate.logins.userOf(session) !== undefined) return false
+    if (!this.#isWithheld) history.withheldCookies++
+    this.#isWithheld = true
+    return true
   }
 
   /** Whether another response has given the client the cookie of a new user. `view`: the loaded session, which has another id now. */
   hasMissedLogin(view: Session): boolean {
-    const { lineages } = this.#gate.sessions
+    const { history } = this.#gate.sessions
     const { id } = this.sent
-    if (lineages === undefined || id === undefined) return false
-    const user = lineages.principalOf(view)
-    if (user !== undefined && user !== this.foundPrincipal && user !== principalIn(view)) lineages.cookies.noteUser(id)
-    return lineages.cookies.hasNewUser(id, this.client.sinceMs, this.foundPrincipal !== undefined)
+    if (history === undefined || id === undefined) return false
+    const user = history.principalOf(view)
+    // The notice of that login may be late or lost.
+    if (user !== undefined && user !== this.foundPrincipal && user !== principalIn(view))
+      noteChange(history.table, digestOf(id), { kind: 'user', atMs: history.table.now() })
+    return hasNewUser(history.table, id, this.client.sinceMs, this.foundPrincipal !== undefined)
   }
 
   /** Names the client in the changes of its cookie, also if this request has replaced or deleted that. */
@@ -154,13 +160,12 @@ export class ResponseCookies<R> {
   }
 
   #announce(session: Session): void {
-    const changes = this.#gate.sessions.lineages?.cookies
-    if (changes === undefined) return
-    const next = session.isInvalidated ? undefined : { id: session.id, principal: this.#gate.logins.userOf(session) }
+    const { logins, send, sessions } = this.#gate
+    if (sessions.history === undefined) return
+    const [kind, next] = [kindOf(this.foundPrincipal, logins.userOf(session)), session.isInvalidated ? '' : session.id]
     this.client.id ??= this.sent.id
-    const old = { id: this.#clientId, principal: this.foundPrincipal }
-    this.#writes.awaitToo(changes.add(old, next, this.#gate.send.ack))
-    this.client.sinceMs = changes.now()
+    if (this.client.id) this.#writes.awaitToo(sessions.history.changeCookie(this.client.id, kind, next, send.ack))
+    this.client.sinceMs = sessions.history.table.now()
   }
 
   #isReplaced(session: Session): boolean {
@@ -181,7 +186,7 @@ export class ResponseCookies<R> {
 
   #asPrivate(session: Session): PrivateCookies {
     const pairs = this.#ofSession.map(pairOf)
-    const { access, logins } = this.#gate
+    const { access } = this.#gate
     const isRenewal = !this.#writes.hasWritten && !session.isInvalidated && session.id === this.sent.id
     return {
       has: cookie => pairs.includes(pairOf(cookie)),
@@ -189,8 +194,7 @@ export class ResponseCookies<R> {
       isOutdated: () => {
         if (isRenewal && (!session.isValid || session.isRenamed)) return true
         // In Next.js, the application can work on for long after the cookies were taken.
-        if (this.#changesCookie(session) && this.#isBeforeLogin(session) && logins.userOf(session) === undefined)
-          return true
+        if (this.wouldLogOut(session, Number.POSITIVE_INFINITY)) return true
         return !session.isInvalidated && access.isOutdated(session)
       },
     }

@@ -1,6 +1,6 @@
 import { mapLimited } from '../../../base/collections/map-limited.js'
 import { SessionUnavailableError } from '../../../base/errors.js'
-import { RECENT_MS } from '../../../sessions/session/former-ids.js'
+import { RECENT_MS } from '../../../sessions/session/ids/history-table.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
 import { waitForFresh } from './after-wait.js'
@@ -51,7 +51,7 @@ export class SessionAccess {
   /** Whether the id of a view has stopped working. A cached copy may not show that, but the other members announce it. */
   isOutdated(view: Session): boolean {
     if (this.isFormerId(view.id) || this.isGone(view)) return true
-    return !this.hasAllLocally && this.#sessions.lineages?.isOver(view) === true
+    return !this.hasAllLocally && this.#sessions.history?.isOver(view) === true
   }
 
   /**
@@ -61,7 +61,7 @@ export class SessionAccess {
   isOvertaken(view: Session, except?: string): boolean {
     if (view.key === undefined || !view.isValid || view.isReadOnly) return false
     if (!view.isRenamed) return this.#sessions.isFormerId?.(view.id, RECENT_MS) === true
-    return except === undefined || this.#sessions.lineages?.principalOf(view) !== except
+    return except === undefined || this.#sessions.history?.principalOf(view) !== except
   }
 
   discard(session: Session): undefined {

@@ -1,6 +1,7 @@
 import type { ServerResponse } from 'node:http'
-import type { CookieChanges } from '../../../sessions/session/cookie-changes.js'
-import { IN_FLIGHT_MS } from '../../../sessions/session/former-ids.js'
+import { kindOf, mayChangeCookie } from '../../../sessions/session/ids/cookie-rule.js'
+import { IN_FLIGHT_MS } from '../../../sessions/session/ids/history-table.js'
+import type { IdHistory } from '../../../sessions/session/ids/id-history.js'
 import { nameOf, type PrivateCookies, pairOf } from '../cookies/shared-caches.js'
 import { headersOf } from '../requests/node-headers.js'
 
@@ -15,8 +16,8 @@ export interface GuardedCookie {
 
 /** A request whose response may replace or delete the cookie, as it is when the headers leave. */
 export interface CookieChange {
-  readonly changes: CookieChanges
-  /** When the library loaded the session, by {@link CookieChanges.now}. */
+  readonly history: IdHistory
+  /** When the library loaded the session, by `HistoryTable.now`. */
   readonly atMs: number
   /** The id that the client has sent, in the form that it has in the cookie. */
   readonly sentId: string | undefined
@@ -28,7 +29,7 @@ export interface CookieChange {
   /** Whether the new session is of no use to the client, because it has ended or has lost all that it was to keep. */
   readonly isVoid: boolean
   /** Reports that the client does not get its new session. */
-  discard(): void
+  withhold(): void
 }
 
 /** koa-session signs a cookie with a second one. */
@@ -52,12 +53,17 @@ export function libraryCookies(res: ServerResponse, { ids, isOutdated }: Guarded
 
 /** The cookies that would undo a login which another response has given to the client. */
 export function lateCookies(res: ServerResponse, change: CookieChange): PrivateCookies {
-  const { changes, atMs, before, sentId, after, isMeant, isVoid } = change
-  const isLate = (pair: string): boolean =>
-    // The client may have sent this request before it got the new cookie.
-    changes.wouldLogOut(pair, atMs - IN_FLIGHT_MS, isMeant) || changes.mayHaveLoggedIn(pair, atMs, before !== undefined)
-  const late = after === undefined ? sentPairs(res).filter(isLate) : []
-  if (late.length > 0) change.discard()
+  const { history, atMs, before, sentId, after, isMeant, isVoid } = change
+  // The client may have sent this request before it got the new cookie.
+  const response = {
+    loginsSinceMs: atMs - IN_FLIGHT_MS,
+    deletionsSinceMs: atMs,
+    hadUser: before !== undefined,
+    isMeant,
+  }
+  const late =
+    after === undefined ? sentPairs(res).filter(id => !mayChangeCookie(history.table, { id, ...response })) : []
+  if (late.length > 0) change.withhold()
   const names = (isVoid && sentId !== undefined ? sentPairs(res).filter(testFor([sentId])) : late).map(nameOf)
   return {
     has: cookie => names.includes(nameOf(cookie).replace(SIGNATURE, '')),
@@ -66,10 +72,10 @@ export function lateCookies(res: ServerResponse, change: CookieChange): PrivateC
   }
 }
 
-/** Tells all members if the response has changed the cookie. A cookie's name and value stand for its id in `CookieChanges.add`. */
+/** Tells all members if the response has changed the cookie. A cookie's name and value stand for its id. */
 export function announce(
   res: ServerResponse,
-  { changes, sentId, before, after }: CookieChange,
+  { history, sentId, before, after }: CookieChange,
 ): Promise<unknown> | undefined {
   const old = sentId === undefined ? undefined : sentPairs(res).find(testFor([sentId]))
   if (old === undefined) return undefined
@@ -78,8 +84,9 @@ export function announce(
     .getSetCookie()
     .map(pairOf)
     .findLast(pair => nameOf(pair) === name)
-  if (next === undefined || next === old) return undefined
-  return changes.add({ id: old, principal: before }, next === `${name}=` ? undefined : { id: next, principal: after })
+  if (next === undefined || next === old) return void history.notices.send()
+  if (next === `${name}=`) return history.changeCookie(old, kindOf(before, undefined))
+  return history.changeCookie(old, kindOf(before, after), next)
 }
 
 /** Tests whether the value of a cookie is one of the ids, perhaps with a signature after a dot. */

@@ -4,7 +4,7 @@ import type { Session } from '../../../sessions/session/session.js'
 
 /** How a request has got its session; see `StoredSessions.arrive`. */
 interface Arrival {
-  /** By `CookieChanges.now`. */
+  /** By `HistoryTable.now`. */
   readonly atMs: number
   readonly sentId: string | undefined
   readonly principal: string | undefined

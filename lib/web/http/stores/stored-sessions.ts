@@ -12,9 +12,8 @@ import { checkNames, pick } from '../../../base/options.js'
 import { encodeText } from '../../../channel/wire/text.js'
 import { encodeValue } from '../../../channel/wire/value-codec.js'
 import { type AttributeScopeOptions, scopeOf } from '../../../sessions/session/attribute-scope.js'
-import type { CookieChanges } from '../../../sessions/session/cookie-changes.js'
 import { type CommitOptions, overridesOf } from '../../../sessions/session/delta-manager-options.js'
-import { digestOf, FORMER_ID } from '../../../sessions/session/former-ids.js'
+import { digestOf, FORMER_ID } from '../../../sessions/session/ids/history-table.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { CreateSessionOptions, SessionManager, ViewOptions } from '../../../sessions/session/session-manager.js'
 import { MAX_INTERVAL_SECONDS } from '../../../sessions/session/session-numbers.js'
@@ -232,10 +231,6 @@ export class StoredSessions<R = never> {
     return this.#started.access
   }
 
-  get #changes(): CookieChanges | undefined {
-    return this.start.now?.sessions.lineages?.cookies
-  }
-
   get #started(): Started {
     if (this.start.now === undefined) throw startFailed()
     return this.start.now
@@ -334,7 +329,7 @@ export class StoredSessions<R = never> {
     if (view === undefined && debug.enabled)
       debug('no session: %s', sentId ? 'it has ended or is unknown' : 'the session library has found no valid cookie')
     const [principal, user] = [view?.principal, view && this.logins.namedIn(view.pendingDelta)]
-    visit.arrival = { atMs: this.#changes?.now() ?? 0, sentId, principal, user }
+    visit.arrival = { atMs: this.start.now?.sessions.history?.table.now() ?? 0, sentId, principal, user }
   }
 
   /**
@@ -343,10 +338,10 @@ export class StoredSessions<R = never> {
    */
   guardChange(res: ServerResponse | undefined, visit: StoreVisit, current: () => Session | null | undefined): void {
     guardChange(res, hasFailed => {
-      const changes = this.#changes
-      if (changes === undefined) return undefined
+      const history = this.start.now?.sessions.history
+      if (history === undefined) return undefined
       const { access, logins } = this.#started
-      const { atMs = changes.now(), sentId, principal: before } = visit.arrival ?? {}
+      const { atMs = history.table.now(), sentId, principal: before } = visit.arrival ?? {}
       const view = current()
       const keptNothing = visit.hasKeptNothing === true
       // A logout or a login in another request can end a new session before its cookie has left.
@@ -356,16 +351,19 @@ export class StoredSessions<R = never> {
         view !== null &&
         (hasFailed ? view?.key === undefined || !view.isValid : visit.hasDeletedCookie === true && !isStored(view))
       // The application may have called `login` with another view of its new session.
-      const explicit = view?.isNew === true ? this.sessions.lineages?.principalOf(view) : undefined
+      const explicit = view?.isNew === true ? history.principalOf(view) : undefined
       return {
-        changes,
+        history,
         atMs,
         sentId,
         before,
         after: view ? (logins.userOf(view) ?? explicit) : undefined,
         isMeant: view === null || (visit.hasAskedToEnd === true && !keptNothing),
         isVoid: isLost || isRefused || (keptNothing && view?.isValid === true && view.names().length === 0),
-        discard: () => view && access.discard(view),
+        withhold() {
+          history.withheldCookies++
+          if (view) access.discard(view)
+        },
       }
     })
   }
@@ -431,13 +429,13 @@ export class StoredSessions<R = never> {
     if (view !== undefined) return this.endFound(sid, view)
     // The session has ended during the request. Another member may have regenerated it.
     const loaded = viewInUse(this.idOf(sid))
-    if (loaded !== undefined) this.sessions.lineages?.end(loaded)
+    if (loaded !== undefined) this.sessions.history?.end(loaded)
     return undefined
   }
 
   /** For a logout whose id had no session any more. Ends the one that continues it. */
   endAfter(sid: string): void {
-    this.sessions.lineages?.continuations.endAfterId(this.idOf(sid))
+    this.sessions.history?.endAfterId(this.idOf(sid))
   }
 
   /** The first step of {@link end}. */

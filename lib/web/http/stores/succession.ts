@@ -1,6 +1,6 @@
 import type { ServerResponse } from 'node:http'
-import { RECENT_MS } from '../../../sessions/session/former-ids.js'
-import { LINEAGE } from '../../../sessions/session/lineages.js'
+import { RECENT_MS } from '../../../sessions/session/ids/history-table.js'
+import { LINEAGE } from '../../../sessions/session/ids/id-history.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { isTemporary } from '../../../sessions/session/temporary.js'
 import { hearOwnEnds } from '../../../sessions/users/own-ends.js'
@@ -59,7 +59,7 @@ export class Succession {
     this.#found = found
     this.#inUse = found ?? viewInUse(this.#id)
     this.#wasRevoked = found !== undefined && stored.isRevoked(found)
-    if (found !== undefined) stored.sessions.lineages?.handOn(found)
+    if (found !== undefined) stored.sessions.history?.handOn(found)
     this.receipt = found && stored.endFound(sid, found)
   }
 
@@ -81,7 +81,7 @@ export class Succession {
     const isAdded = (name: string): boolean =>
       attributes.get(name) !== undefined && !(loaded ?? old).pendingDelta.has(name)
     if (visit.hasKeptNothing) return [...attributes.keys()].filter(name => !isAdded(name))
-    this.#kept = { lineage: sessions.lineages?.handOn(old), user, principal }
+    this.#kept = { lineage: sessions.history?.handOn(old), user, principal }
     return []
   }
 
@@ -95,18 +95,18 @@ export class Succession {
 
   /** Call it after each save of the request. The response waits until the copy has joined the lineage. */
   saved(sid: string, view: Session, res: ServerResponse | undefined, visit: StoreVisit): void {
-    const [kept, { lineages }] = [this.#kept, this.#stored.sessions]
-    if (kept?.lineage === undefined || lineages === undefined || this.#copy !== undefined) return
+    const [kept, { history }] = [this.#kept, this.#stored.sessions]
+    if (kept?.lineage === undefined || history === undefined || this.#copy !== undefined) return
     const { lineage } = kept
     this.#copy = view
-    lineages.expect(view.id, lineage)
+    history.expect(view.id, lineage)
     whenResponding(res, () => {
-      if (!lineages.stopExpecting(view.id) || visit.hasEndedOwn === true) return
+      if (!history.stopExpecting(view.id) || visit.hasEndedOwn === true) return
       // Its first write can still be waiting for `maxSessions`.
       if (view.key === undefined && view.isValid) return view.setReserved(LINEAGE, lineage)
       // The response does not fail with this write, because the old session is gone and the client needs the new cookie.
       this.#joinUntil(
-        lineages.cookies.now() + RECENT_MS,
+        history.table.now() + RECENT_MS,
         { sid, view, kept, lineage },
         guarded(this.#stored, [res], undefined),
       )
@@ -126,9 +126,9 @@ export class Succession {
     const settled = (error?: unknown): void => {
       done?.()
       if (!isTemporary(error)) return
-      const { lineages } = stored.sessions
-      if (this.#hasKeptUser(view, kept)) lineages?.follow(view.id, lineage)
-      lineages?.retry(untilMs, () => this.#joinUntil(untilMs, joining))
+      const { history } = stored.sessions
+      if (this.#hasKeptUser(view, kept)) history?.follow(view.id, lineage)
+      history?.retry(untilMs, () => this.#joinUntil(untilMs, joining))
     }
     settle(stored, { sid, view }, settled, () => this.#join(stored.findLoaded(sid), kept))
   }
@@ -142,7 +142,7 @@ export class Succession {
     }
     const { sessions } = this.#stored
     copy.setReserved(LINEAGE, kept.lineage)
-    return sessions.lineages?.hasEnded(copy) ? copy.invalidate() : sessions.commit(copy, { detect: 'set' })
+    return sessions.history?.hasEnded(copy) ? copy.invalidate() : sessions.commit(copy, { detect: 'set' })
   }
 
   #hasKeptUser(copy: Session, { user, principal }: Kept): boolean {
@@ -151,9 +151,9 @@ export class Succession {
   }
 
   #logOut(): void {
-    const { lineages } = this.#stored.sessions
-    if (this.#inUse === undefined) lineages?.continuations.endAfterId(this.#id)
-    else lineages?.takeBack(this.#inUse)
+    const { history } = this.#stored.sessions
+    if (this.#inUse === undefined) history?.endAfterId(this.#id)
+    else history?.takeBack(this.#inUse)
   }
 }
 
@@ -173,7 +173,7 @@ export function noteOwnEnds(stored: StoredSessions, visit: StoreVisit, loaded?: 
 
 /** A parallel `regenerate` also takes a session away. But after a long time, a logout may be forgotten. */
 function mayBeOver({ sessions }: StoredSessions, old: Session, isThere: boolean, { arrival }: StoreVisit): boolean {
-  const { lineages } = sessions
-  if (lineages === undefined) return false
-  return lineages.isOver(old) || (!isThere && lineages.cookies.now() - (arrival?.atMs ?? 0) > RECENT_MS)
+  const { history } = sessions
+  if (history === undefined) return false
+  return history.isOver(old) || (!isThere && history.table.now() - (arrival?.atMs ?? 0) > RECENT_MS)
 }

@@ -1,7 +1,7 @@
 import { decodeText, encodeText } from '../../../../channel/wire/text.js'
 import { encodeValue } from '../../../../channel/wire/value-codec.js'
 import { RESERVED_PREFIX } from '../../../../sessions/session/attribute-scope.js'
-import { digestOf } from '../../../../sessions/session/former-ids.js'
+import { digestOf } from '../../../../sessions/session/ids/history-table.js'
 import type { Session } from '../../../../sessions/session/session.js'
 import type { SessionManager } from '../../../../sessions/session/session-manager.js'
 import { lifetimeSeconds } from '../../../../sessions/session/session-numbers.js'

@@ -1,6 +1,6 @@
 import { InvalidOptionError, SessionUnavailableError } from '../../../../base/errors.js'
 import { SendError } from '../../../../channel/send-error.js'
-import { digestOf } from '../../../../sessions/session/former-ids.js'
+import { digestOf } from '../../../../sessions/session/ids/history-table.js'
 import type { Session } from '../../../../sessions/session/session.js'
 import { invalidationWrites } from '../../../../sessions/session/session-invalidation.js'
 import type { SessionManager, ViewOptions } from '../../../../sessions/session/session-manager.js'

@@ -169,7 +169,7 @@ test('11.2: a regenerated session has its own key, so a late write at another me
 test('11.2: a destroy that has heard only of the end of its session still asks to end the successor', async t => {
   const { sessions } = oneManager()
   const endLineage = sinon.spy()
-  sinon.stub(sessions, 'lineages').get(() => ({ end: endLineage }))
+  sinon.stub(sessions, 'history').get(() => ({ end: endLineage }))
   const port = await serve112(t, new FastifySessionStore({ sessions }), async (url, current) => {
     if (url !== '/logout') return
     await [...sessions][0]?.invalidate()

@@ -1,0 +1,97 @@
+import { hash } from 'node:crypto'
+
+/** Reserved attribute of a session that replaced another one: a digest of the id that the client had before. */
+export const FORMER_ID = '\u0000formerId'
+/** A request can use its session so long after it has loaded or made it. This is Node's default `requestTimeout`. */
+export const RECENT_MS = 300_000
+/** A client may have sent requests with an old id for so long, before it received the new one. */
+export const IN_FLIGHT_MS = 10_000
+const ENTRIES_MAX = 30_000
+
+/** Returns a hash of 72 bits. The id cannot be found out from it. */
+export function digestOf(id: string): string {
+  return hash('sha256', id, 'base64url').slice(0, 12)
+}
+
+/** What a response has done to a cookie. */
+export interface CookieChange {
+  /** The cookie names a new user, the same user, no user as before, or no user any more. */
+  readonly kind: 'user' | 'kept' | 'visitor' | 'logout'
+  readonly atMs: number
+  /** The digest of the new id. Empty if the cookie was deleted, and undefined if it is unknown. */
+  readonly next?: string
+}
+
+/** How the sessions of a lineage have got new ids. */
+export interface Successors {
+  /** Digests, like `principal`. */
+  readonly formerIds: readonly string[]
+  readonly principal: string
+  readonly newIds: readonly string[]
+  /** Unlike a copy, a renamed session does not store its lineage, so it must be ended by its id. */
+  readonly isRenamed: boolean
+}
+
+/** What is known of an id or a lineage. */
+interface Entry {
+  untilMs: number
+  hasEnded?: true
+  /** Only of a lineage. The other fields are of an id. */
+  successors?: Successors | undefined
+  /** The lineage that has its successors. */
+  lineage?: string
+  replacedMs?: number
+  changes?: readonly CookieChange[]
+  /** The ids that further logins of the same user have given to its session. */
+  logins?: readonly string[]
+  /** When its client has got it, and how many ids shortly before. */
+  series?: { readonly atMs: number; readonly length: number }
+}
+
+/** The recent history of session ids, by their digests, and of lineages. */
+export class HistoryTable {
+  readonly now: () => number
+  /** When a cookie has last changed. Most requests began later, and need no lookup. */
+  changedMs: number = Number.NEGATIVE_INFINITY
+  /** The oldest is first. */
+  readonly #entries = new Map<string, Entry>()
+
+  constructor(now: () => number) {
+    this.now = now
+  }
+
+  get isEmpty(): boolean {
+    return this.#entries.size === 0
+  }
+
+  get(name: string): Readonly<Entry> | undefined {
+    const entry = this.#entries.get(name)
+    return entry !== undefined && entry.untilMs > this.now() ? entry : undefined
+  }
+
+  /** Returns the entry for a change, and keeps it for {@link RECENT_MS} from now. */
+  edit(name: string): Entry {
+    const nowMs = this.now()
+    const entry = Object.assign(this.get(name) ?? {}, { untilMs: nowMs + RECENT_MS })
+    this.#entries.delete(name)
+    this.#entries.set(name, entry)
+    for (const [oldest, { untilMs }] of this.#entries) {
+      if (untilMs > nowMs && this.#entries.size <= ENTRIES_MAX) break
+      this.#entries.delete(oldest)
+    }
+    return entry
+  }
+
+  noteReplaced(digest: string): void {
+    this.edit(digest).replacedMs = this.now()
+  }
+
+  isReplaced(id: string, withinMs: number = IN_FLIGHT_MS): boolean {
+    return !this.isEmpty && this.now() - (this.get(digestOf(id))?.replacedMs ?? -Infinity) < withinMs
+  }
+
+  /** `principal`: a digest. It reads all entries. */
+  lineagesOf(principal: string): string[] {
+    return [...this.#entries].flatMap(([name, { successors }]) => (successors?.principal === principal ? name : []))
+  }
+}

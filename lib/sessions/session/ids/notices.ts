@@ -1,0 +1,126 @@
+import type { Clock, Timer } from '../../../base/runtime/runtime.js'
+import { TimeLimit } from '../../../base/runtime/time-limit.js'
+import type { Channel } from '../../../channel/channel.js'
+import type { MemberId } from '../../../channel/membership/member.js'
+import type { DeliveryOutcome, SendReceipt, Topic } from '../../../channel/topic.js'
+import { unlessStopped } from '../../../channel/unless-stopped.js'
+import { decodeText, encodeText } from '../../../channel/wire/text.js'
+import { REVOCATION_SECONDS } from '../session-invalidation.js'
+import type { CookieChange } from './history-table.js'
+
+/** What members tell each other. Ids and principals are digests, except for `newId`. A member skips kinds that it does not know. */
+export type Fact =
+  | readonly [kind: 'replaced' | 'gone', id: string]
+  | readonly [kind: 'cookie', id: string, change: CookieChange['kind'], next: string]
+  | readonly [kind: 'copied' | 'renamed', lineage: string, newId: string, principal: string, ...formerIds: string[]]
+  | readonly [kind: 'loggedInAgain', id: string, newId: string]
+  | readonly [kind: 'ended' | 'spared', lineage: string]
+  | readonly [kind: 'endAfterId' | 'endLoginsAfterId', id: string]
+  | readonly [kind: 'endAfterPrincipal', principal: string]
+
+/** How long facts wait for their response. A login on a local network takes less. */
+const HOLD_MS = 10
+/** Keeps a notice far below the size of a frame. */
+const FACTS_MAX = 64
+
+interface NoticesDeps {
+  readonly clock: Clock
+  readonly channel: Channel
+  apply(fact: Fact): void
+  /** Called with facts that some member may have missed. It has been unreachable since that time of the wall clock. */
+  missed(facts: readonly Fact[], sinceMs: number): void
+}
+
+/** Sends facts to all members. */
+export class Notices {
+  readonly #deps: NoticesDeps
+  readonly #topic: Topic
+  readonly #missingSinceMs = new Map<MemberId, number>()
+  readonly #facts: Fact[] = []
+  #timer: Timer | undefined
+
+  constructor(deps: NoticesDeps) {
+    this.#deps = deps
+    this.#topic = deps.channel.topic(
+      '~ids',
+      {
+        receive: payload => this.#receive(decodeText(payload)),
+        memberAdded: ({ id }) => void this.#missingSinceMs.delete(id),
+        memberDisappeared: ({ id }, reason) =>
+          reason === 'dead' ? this.#miss([id]) : void this.#missingSinceMs.delete(id),
+      },
+      false,
+    )
+  }
+
+  /** Applies a fact here, and adds it to the next notice, after those that follow from it. */
+  tell(...fact: Fact): void {
+    this.#deps.apply(fact)
+    this.#facts.push(fact)
+    this.#timer ??= this.#deps.clock.setTimer(HOLD_MS, () => this.send())
+  }
+
+  /** Sends the notice now. `done` is called when all members that are not silent have it. */
+  send(done?: () => void): void {
+    if (this.#timer === undefined) return
+    this.#timer.cancel()
+    this.#timer = undefined
+    while (this.#facts.length > FACTS_MAX) this.#send(this.#facts.splice(0, FACTS_MAX))
+    this.#send(this.#facts.splice(0), done)
+  }
+
+  #send(facts: readonly Fact[], done?: () => void): void {
+    const settled = (receipt: SendReceipt): void => {
+      this.#checkMissed(facts, receipt)
+      done?.()
+    }
+    unlessStopped(() => this.#topic.send(encodeText(JSON.stringify(facts)), { ack: 'received' }, settled))
+  }
+
+  /** As {@link send}. Returns no promise if there is nobody to wait for. */
+  sendWithin(timeoutMs: number): Promise<void> | undefined {
+    if (this.#topic.members.length === 0) return void this.send()
+    return new Promise(resolve => {
+      const limit = new TimeLimit(this.#deps.clock, timeoutMs, resolve)
+      this.send(() => resolve(limit.cancel()))
+    })
+  }
+
+  #receive(text: string): DeliveryOutcome {
+    const facts = parsed(text)
+    for (const fact of facts ?? []) this.#deps.apply(fact)
+    return facts === undefined ? 'rejected' : 'applied'
+  }
+
+  #checkMissed(facts: readonly Fact[], { faulty }: SendReceipt): void {
+    // A member of an earlier release rejects the notice.
+    const silent = faulty.filter(({ reason }) => reason !== 'rejected').map(({ member }) => member.id)
+    for (const { id } of this.#topic.members) if (!silent.includes(id)) this.#missingSinceMs.delete(id)
+    this.#miss(silent)
+    if (this.#missingSinceMs.size > 0) this.#deps.missed(facts, Math.max(...this.#missingSinceMs.values()))
+  }
+
+  #miss(ids: readonly MemberId[]): void {
+    const { channel, clock } = this.#deps
+    for (const id of ids) if (!this.#missingSinceMs.has(id)) this.#missingSinceMs.set(id, clock.wall())
+    for (const [id, sinceMs] of this.#missingSinceMs)
+      if (channel.hasEnded(id) || clock.wall() - sinceMs > REVOCATION_SECONDS * 1_000) this.#missingSinceMs.delete(id)
+  }
+}
+
+const LENGTHS = new Map([
+  ['cookie', 4],
+  ['copied', 4],
+  ['renamed', 4],
+  ['loggedInAgain', 3],
+])
+
+function parsed(text: string): Fact[] | undefined {
+  const isPart = (part: unknown): boolean => typeof part === 'string' && part.length <= 512
+  try {
+    const facts: Fact[] = JSON.parse(text)
+    return facts.every(fact => fact.length >= (LENGTHS.get(fact[0]) ?? 2) && fact.every(isPart)) ? facts : undefined
+  } catch {
+    return undefined
+  }
+}
