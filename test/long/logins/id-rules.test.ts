@@ -22,6 +22,13 @@ for (const setUp of SET_UPS) {
   }
 }
 
+const { next } = IdChanges.prototype
+
+/** Treats a user's id change like a visitor's: the id is random, and a simultaneous change is a conflict. */
+function nextOfNobody(this: IdChanges, ...[{ id, isRenamed }, key, isLogin]: Parameters<typeof next>) {
+  return next.call(this, { id, isRenamed, reserved() {} } as never, key, isLogin)
+}
+
 const WITHOUT: readonly (readonly [rule: number, guard: string, remove: () => { restore(): void }])[] = [
   [
     1,
@@ -30,7 +37,7 @@ const WITHOUT: readonly (readonly [rule: number, guard: string, remove: () => { 
   ],
   [2, 'lineages', () => sinon.stub(IdHistory.prototype, 'of').returns(undefined)],
   [3, 'the history of cookies', () => sinon.stub(IdHistory.prototype, 'changeCookie')],
-  [4, 'derived ids', () => sinon.stub(IdChanges.prototype, 'seed')],
+  [4, 'one id for one user', () => sinon.stub(IdChanges.prototype, 'next').callsFake(nextOfNobody)],
   [5, 'the memory of replaced ids', () => sinon.stub(SessionAccess.prototype, 'isFormerId').returns(false)],
 ]
 

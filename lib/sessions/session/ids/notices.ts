@@ -18,8 +18,8 @@ export type Fact =
   | readonly [kind: 'endAfterId' | 'endLoginsAfterId', id: string]
   | readonly [kind: 'endAfterPrincipal', principal: string]
 
-/** How long facts wait for their response. A login on a local network takes less. */
-const HOLD_MS = 10
+/** How long facts wait for their response. A login through a store takes three round trips. */
+const HOLD_MS = 20
 /** Keeps a notice far below the size of a frame. */
 const FACTS_MAX = 64
 
