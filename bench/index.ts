@@ -6,6 +6,7 @@ import { disk } from './disk/disk.js'
 import type { Bench, BenchOptions } from './harness/bench.js'
 import { homes } from './homes/homes.js'
 import { http } from './http/http.js'
+import { site } from './http/site.js'
 import { membership } from './membership/membership.js'
 import { memory } from './memory/memory.js'
 import { peers } from './peers/peers.js'
@@ -20,6 +21,7 @@ import { tomcat } from './tomcat/tomcat.js'
 import { transfer } from './transfer/transfer.js'
 
 const benches: readonly Bench[] = [
+  site,
   replication,
   peers,
   http,

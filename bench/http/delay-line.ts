@@ -1,6 +1,9 @@
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 
+/** The values of `--network`. */
+export const NETWORKS = ['loopback', '1ms'] as const
+
 /** Behind the delay line, servers listen on one address and are dialled at another. See `delay-line.c`. */
 export const DELAYED = { listen: '10.99.0.1', dial: '10.99.0.2' } as const
 

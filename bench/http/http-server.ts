@@ -27,6 +27,7 @@ import { attributesOf } from '../harness/sessions.js'
 import { serve } from '../harness/worker.js'
 import { DELAYED } from './delay-line.js'
 import { Floor } from './floor.js'
+import { siteRoutes } from './site-app.js'
 
 /**
  * The kind of session. `store`: the framework's session with our store.
@@ -53,6 +54,8 @@ export interface HttpServerConfig {
   readonly home?: 'redis' | 'postgres' | 'disk' | 'backup' | undefined
   /** Size of a session. Default: 1,000. */
   readonly bytes?: number
+  /** Whether Express serves the shop of `bench site`. */
+  readonly isSite?: boolean
 }
 
 /** Orders to a server. */
@@ -137,16 +140,19 @@ async function expressApp(config: HttpServerConfig): Promise<Express> {
       next()
     })
   }
+  const cookie = config.isSite ? { maxAge: 3_600_000 } : {}
+  const options = { secret: SECRET, resave: false, saveUninitialized: false, cookie }
   if (config.stack === 'middleware') {
     app.use(clusterSession(await middlewareOptions(config)))
   } else if (config.stack === 'drop-in') {
-    app.use(dropIn({ cluster: await join(config), secret: SECRET, resave: false, saveUninitialized: false }))
+    app.use(dropIn({ cluster: await join(config), ...options }))
   } else if (config.stack !== 'none') {
     const store = await storeOf(config)
     // So that a client sees its own writes on every server.
     if (cluster !== undefined && config.home === 'postgres') app.use(routeCookie({ cluster }))
-    app.use(session({ secret: SECRET, resave: false, saveUninitialized: false, ...(store ? { store } : {}) }))
+    app.use(session({ ...options, ...(store ? { store } : {}) }))
   }
+  if (config.isSite) return app.use(siteRoutes())
   for (const path of ['/begin', '/read', '/write']) {
     app.get(path, (req: Request, res) => {
       res.json(answer(path, config.stack === 'none' ? undefined : (req.session as unknown as Bag)))
@@ -213,7 +219,7 @@ async function storeOf(config: HttpServerConfig): Promise<Store | undefined> {
   }
   if (config.stack !== 'redis') return undefined
   const { RedisStore } = load('connect-redis') as { RedisStore: new (options: { client: unknown }) => Store }
-  const address = { host: config.isDelayed ? DELAYED.dial : '127.0.0.1', port: config.redisPort }
+  const address = redisAddress(config)
   // The certificate names no host.
   const tls = {
     tls: true,
@@ -223,6 +229,10 @@ async function storeOf(config: HttpServerConfig): Promise<Store | undefined> {
   const client = createClient({ socket: config.isRedisEncrypted ? { ...address, ...tls } : address })
   await client.connect()
   return new RedisStore({ client })
+}
+
+function redisAddress({ isDelayed, redisPort }: HttpServerConfig): { host: string; port: number } {
+  return { host: isDelayed ? DELAYED.dial : '127.0.0.1', port: redisPort }
 }
 
 function poolOf({ postgres }: HttpServerConfig): Pool {
@@ -242,10 +252,10 @@ async function join(config: HttpServerConfig): Promise<Cluster> {
 }
 
 function sessionsIn(config: HttpServerConfig): SessionsOptions {
-  const { home, redisPort } = config
+  const { home } = config
   if (home === 'postgres') return { home: postgresHome({ pool: poolOf(config) }) }
   if (home === 'backup') return { manager: 'backup' }
-  if (home === 'redis') return { home: redisHome({ client: createClient({ url: `redis://127.0.0.1:${redisPort}` }) }) }
+  if (home === 'redis') return { home: redisHome({ client: createClient({ socket: redisAddress(config) }) }) }
   if (home === undefined) return {}
   const folder = mkdtempSync(path.join(tmpdir(), 'tribeline-bench-'))
   process.once('exit', () => rmSync(folder, { recursive: true, force: true }))

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { freePort } from '../../examples/demo/free-port.js'
-import { percentile, type Row } from '../harness/bench.js'
+import { median, percentile, type Row } from '../harness/bench.js'
 import { loopbackGroup } from '../harness/loopback.js'
 import { certificate, RedisProcess } from '../harness/redis-process.js'
 import { cpuMsOf, serve, Worker } from '../harness/worker.js'
@@ -8,13 +8,16 @@ import { DELAYED } from './delay-line.js'
 import type { LoadOrders, LoadRun } from './http-load.js'
 import type { HttpServerConfig, HttpServerOrders } from './http-server.js'
 import { type Stack, serverOf } from './http-stacks.js'
+import { type Action, SiteBrowsers, type SiteRun } from './site-browsers.js'
 
 /** What a side is made of. */
 export interface SideConfig {
   readonly framework: HttpServerConfig['framework']
   readonly stack: Stack
   readonly nodes: number
-  readonly bytes: number
+  readonly bytes?: number
+  /** Whether the side takes the order `browse` instead of `measure`. */
+  readonly isSite?: boolean
   /** Whether this process runs behind the delay line. */
   readonly isDelayed: boolean
 }
@@ -24,6 +27,7 @@ export interface SideOrders {
   /** Returns what is not installed, if anything. */
   start(config: SideConfig): Promise<string | undefined>
   measure(run: LoadRun): Promise<Omit<Row, 'labels'>>
+  browse(run: SiteRun): Promise<Omit<Row, 'labels'>>
   stop(): Promise<void>
 }
 
@@ -35,12 +39,14 @@ const INSTALL = 'npm install --no-save fastify @fastify/cookie @fastify/session@
 const load = new Worker<LoadOrders>('http/http-load.js')
 const servers: Worker<HttpServerOrders>[] = []
 const redises: RedisProcess[] = []
+let browsers: SiteBrowsers
 
 serve<SideOrders>({
   async start({ stack, nodes, ...config }) {
     const kind = serverOf(stack, config.framework)
     if (kind === undefined) return `not with ${config.framework}`
-    const redisPort = kind.stack === 'redis' ? await startRedis(kind.isRedisEncrypted === true, config.isDelayed) : 0
+    const hasRedis = kind.stack === 'redis' || kind.home === 'redis'
+    const redisPort = hasRedis ? await startRedis(kind.isRedisEncrypted === true, config.isDelayed) : 0
     if (redisPort === undefined) return 'not installed: redis-server (Debian: apt-get install redis-server)'
     servers.push(...Array.from({ length: nodes }, () => new Worker<HttpServerOrders>('http/http-server.js')))
     const group = loopbackGroup(nodes, config.isDelayed ? 'static' : 'multicast')
@@ -54,7 +60,8 @@ serve<SideOrders>({
       const port = await server.ask('listen', undefined)
       for (const other of servers) if (other !== server) await other.ask('dial', port)
     }
-    await load.ask('prepare', { ports, connections: CONNECTIONS, sessions: SESSIONS })
+    if (config.isSite) browsers = new SiteBrowsers(ports)
+    else await load.ask('prepare', { ports, connections: CONNECTIONS, sessions: SESSIONS })
     if (['none', 'floor', 'memory', 'redis'].includes(kind.stack) || stack === 'alone') return undefined
     const members = await Promise.all(servers.map(server => server.ask('members', undefined)))
     if (members.some(count => count !== nodes - 1)) throw new Error(`Members see ${members} others of ${nodes - 1}`)
@@ -76,6 +83,18 @@ serve<SideOrders>({
       },
       ...(wrong > 0 ? { note: `${wrong} wrong answers` } : {}),
     }
+  },
+  async browse(run) {
+    const processes = [...servers, ...redises]
+    const before = await cpuMsOf(processes)
+    const samples = await browsers.run(run)
+    const cpu = (((await cpuMsOf(processes)) - before) * 1_000) / samples.length
+    const cookies = samples.reduce((sum, { cookieBytes }) => sum + cookieBytes, 0) / samples.length
+    const msOf = (action: Action): number | null =>
+      median(samples.filter(one => one.action === action).map(({ ms }) => ms))
+    const wrong = samples.filter(({ isRight }) => !isRight).length
+    const values = { cpu, read: msOf('read'), write: msOf('write'), login: msOf('login'), cookies }
+    return { values, ...(wrong > 0 && { note: `${wrong} wrong answers` }) }
   },
   async stop() {
     await Promise.all([load, ...servers].map(worker => worker.stop()))

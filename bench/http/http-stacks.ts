@@ -19,7 +19,10 @@ export const STACKS = [
 /** Our middleware, with one more duty in each step. After the last one, only the cookie that names the last write is missing. */
 export const STEPS = ['alone', 'copied', 'encrypted', 'confirmed'] as const
 
-export type Stack = (typeof STACKS)[number] | (typeof STEPS)[number]
+/** What `bench site` compares with `redis`. */
+export const SITE_STACKS = ['drop-in', 'backup', 'cached'] as const
+
+export type Stack = (typeof STACKS | typeof STEPS | typeof SITE_STACKS)[number]
 
 const LACKS: Partial<Record<Stack, Server['lacks']>> = {
   alone: ['peers', 'encryption', 'ack', 'seenCookie'],
@@ -36,6 +39,7 @@ export function serverOf(stack: Stack, framework: HttpServerConfig['framework'])
   if (stack === 'redis-tuned') return isExpress ? { stack: 'redis', isTuned: true } : undefined
   if (stack === 'redis-tls') return { stack: 'redis', isRedisEncrypted: true }
   if (stack === 'backup') return { stack: isExpress ? 'drop-in' : 'middleware', home: 'backup' }
+  if (stack === 'cached') return { stack: 'drop-in', home: 'redis' }
   const lacks = LACKS[stack]
   return lacks === undefined ? { stack: stack as Server['stack'] } : { stack: 'middleware', lacks }
 }

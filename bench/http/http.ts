@@ -1,12 +1,11 @@
 import { type Bench, type BenchOptions, type BenchResult, medianRows, pairedRatio, type Row } from '../harness/bench.js'
 import { Worker } from '../harness/worker.js'
-import { delayLine } from './delay-line.js'
+import { delayLine, NETWORKS } from './delay-line.js'
 import type { LoadRun } from './http-load.js'
 import type { SideConfig, SideOrders } from './http-side.js'
 import { STACKS, STEPS, type Stack, serverOf } from './http-stacks.js'
 
 const FRAMEWORKS = ['express', 'fastify'] as const
-const NETWORKS = ['loopback', '1ms'] as const
 const PATHS = ['/read', '/write']
 const SMALL = 1_000
 const LARGE = 16_000
@@ -19,7 +18,9 @@ const WARM_REQUESTS = 60_000
 const LIGHT_RATE = 500
 
 /** What all stacks of one comparison share. */
-type Case = Pick<SideConfig, 'framework' | 'nodes' | 'bytes'> & { readonly network: (typeof NETWORKS)[number] }
+type Case = Required<Pick<SideConfig, 'framework' | 'nodes' | 'bytes'>> & {
+  readonly network: (typeof NETWORKS)[number]
+}
 
 const RATIOS = [
   { key: 'perSecondRatio', of: 'perSecond', title: 'requests, of redis', unit: 'x', better: 'more' },

@@ -1,0 +1,103 @@
+import { randomInt } from 'node:crypto'
+import { Agent, get, type IncomingMessage } from 'node:http'
+import { text } from 'node:stream/consumers'
+import { setTimeout as delay } from 'node:timers/promises'
+import { CART_SIZE } from './site-app.js'
+
+export type Action = 'read' | 'write' | 'login' | 'logout'
+
+/** One request. `cookieBytes` counts both directions. */
+export interface Sample {
+  readonly action: Action
+  readonly ms: number
+  readonly cookieBytes: number
+  readonly isRight: boolean
+}
+
+/** `rate`: requests per second. Without it, one page follows the other. */
+export interface SiteRun {
+  readonly requests: number
+  readonly rate?: number
+}
+
+const USERS = 200
+/** Each page goes on with these requests in parallel. */
+const FETCHES: readonly Action[] = ['read', 'read', 'read']
+/** How 50 pages begin. Of all requests, 9 % write, and 1 % log out or in. */
+const PAGES = Array.from({ length: 50 }, (_, page): Action[] =>
+  page === 1 ? ['logout', 'login'] : [page % 3 === 0 || page === 2 ? 'write' : 'read'],
+)
+
+class Browser {
+  readonly #user: string
+  readonly #cookies = new Map<string, { readonly pair: string; readonly expiresMs: number }>()
+  #clicks = 0
+
+  constructor(user: string) {
+    this.#user = user
+  }
+
+  get isNew(): boolean {
+    return this.#cookies.size === 0
+  }
+
+  async send(action: Action, port: number, agent: Agent): Promise<Sample> {
+    for (const [name, { expiresMs }] of this.#cookies) if (expiresMs <= Date.now()) this.#cookies.delete(name)
+    const cookie = Array.from(this.#cookies.values(), ({ pair }) => pair).join('; ')
+    const request = { host: '127.0.0.1', port, agent, path: `/${action}/${this.#user}`, headers: { cookie } }
+    const startMs = performance.now()
+    const response = await new Promise<IncomingMessage>((resolve, reject) => get(request, resolve).on('error', reject))
+    const body = await text(response)
+    const ms = performance.now() - startMs
+    const lines = response.headers['set-cookie'] ?? []
+    for (const line of lines) this.#keep(line)
+    if (action !== 'read') this.#clicks = action === 'write' ? this.#clicks + 1 : 0
+    const expected = action === 'logout' ? ',,' : [this.#user, CART_SIZE, this.#clicks].join()
+    return { action, ms, cookieBytes: cookie.length + lines.join('').length, isRight: body === expected }
+  }
+
+  #keep(line: string): void {
+    const [pair = '', name = ''] = /^([^=]*)[^;]*/.exec(line) ?? []
+    const [, seconds = 'Infinity'] = /; Max-Age=(\d+)/.exec(line) ?? []
+    this.#cookies.set(name, { pair, expiresMs: Date.now() + Number(seconds) * 1_000 })
+  }
+}
+
+/** Browsers with cookie jars behind a round-robin load balancer. */
+export class SiteBrowsers {
+  readonly #ports: readonly number[]
+  readonly #agent = new Agent({ keepAlive: true })
+  readonly #resting = Array.from({ length: USERS }, (_, n) => new Browser(`shopper${n}`))
+  #pages = 0
+  #requests = 0
+
+  constructor(ports: readonly number[]) {
+    this.#ports = ports
+  }
+
+  async run({ requests, rate }: SiteRun): Promise<Sample[]> {
+    const pages: Promise<Sample[]>[] = []
+    const size = 1 + FETCHES.length
+    let dueMs = performance.now()
+    while (pages.length * size < requests) {
+      pages.push(this.#page())
+      // Random gaps, so that the stacks do not stay in step with each other.
+      if (rate !== undefined) dueMs += (2_000 * size * Math.random()) / rate
+      await (rate === undefined ? pages.at(-1) : delay(Math.max(0, dueMs - performance.now())))
+    }
+    return (await Promise.all(pages)).flat()
+  }
+
+  async #page(): Promise<Sample[]> {
+    if (this.#resting.length === 0) return []
+    const [browser] = this.#resting.splice(randomInt(this.#resting.length), 1) as [Browser]
+    const send = (action: Action): Promise<Sample> =>
+      browser.send(action, this.#ports[this.#requests++ % this.#ports.length] as number, this.#agent)
+    const first = browser.isNew ? ['login' as const] : (PAGES[this.#pages++ % PAGES.length] as Action[])
+    const samples: Sample[] = []
+    for (const action of first) samples.push(await send(action))
+    samples.push(...(await Promise.all(FETCHES.map(send))))
+    this.#resting.push(browser)
+    return samples
+  }
+}

@@ -1,0 +1,78 @@
+import { type Bench, type BenchOptions, type Measure, medianRows, pairedRatio, type Row } from '../harness/bench.js'
+import { Worker } from '../harness/worker.js'
+import { delayLine, NETWORKS } from './delay-line.js'
+import type { SideOrders } from './http-side.js'
+import { SITE_STACKS } from './http-stacks.js'
+
+const RATE = 200
+const PASS_SECONDS = 10
+const WARM_ROUNDS = 10
+
+const MEASURES: readonly Measure[] = [
+  { key: 'cpu', title: 'CPU', unit: 'x', better: 'less' },
+  { key: 'read', title: 'read', unit: 'x', better: 'less' },
+  { key: 'write', title: 'write', unit: 'x', better: 'less' },
+  { key: 'login', title: 'login', unit: 'x', better: 'less' },
+  { key: 'cookies', title: 'cookie bytes', unit: 'x', better: 'less' },
+]
+
+/** What sessions cost servers that are far below their limit. */
+export const site: Bench = {
+  name: 'site',
+  title: 'An ordinary site, as a multiple of connect-redis',
+  describe:
+    'Three Express servers behind round robin get 200 requests per second (--rate) from browsers with cookie jars. Sessions ' +
+    'hold objects, 9 % of the requests write, and 1 % log out or in. drop-in: tribeline/express-session; backup: that with ' +
+    "manager: 'backup'; cached: that with redisHome. All stacks run at once. CPU is that of the servers and Redis, latencies " +
+    'are medians, and brackets hold the quartiles of the passes. Every response is checked.',
+  measures: [{ key: 'cpuUs', title: 'CPU per request', unit: 'µs CPU', better: 'less' }, ...MEASURES],
+  async run(options) {
+    const passes: Row[] = []
+    for (const network of options.pick('network', NETWORKS) ?? NETWORKS)
+      passes.push(...(await measure(network, options)))
+    return { rows: medianRows(passes).map(row => asRatios(row, passes)) }
+  },
+}
+
+async function measure(network: string, { quick, passes, pick, pickNumbers, progress }: BenchOptions): Promise<Row[]> {
+  const isDelayed = network === '1ms'
+  const line = isDelayed ? delayLine(1) : { launcher: [] }
+  if ('missing' in line) return [{ labels: { network }, values: {}, note: line.missing }]
+  const rate = pickNumbers('rate')?.[0] ?? RATE
+  const stacks = new Set(['redis' as const, ...(pick('stack', SITE_STACKS) ?? SITE_STACKS)])
+  const sides = [...stacks].map(stack => ({
+    stack,
+    side: new Worker<SideOrders>('http/http-side.js', [], line.launcher),
+  }))
+  const browse: (...run: Parameters<SideOrders['browse']>) => Promise<Row[]> = run =>
+    Promise.all(
+      sides.map(async ({ stack, side }) => ({ labels: { network, stack }, ...(await side.ask('browse', run)) })),
+    )
+  try {
+    for (const { stack, side } of sides) {
+      progress(`site ${network}: starting ${stack}`)
+      const missing = await side.ask('start', { framework: 'express', stack, nodes: 3, isDelayed, isSite: true })
+      if (missing !== undefined) return [{ labels: { network, stack }, values: {}, note: missing }]
+    }
+    for (let round = 0; !quick && round < WARM_ROUNDS; round++) await browse({ requests: 3_000 })
+    const rows: Row[] = []
+    for (let pass = 1; pass <= passes; pass++) {
+      progress(`site ${network}: pass ${pass}`)
+      rows.push(...(await browse({ rate, requests: rate * (quick ? 2 : PASS_SECONDS) })))
+    }
+    return rows
+  } finally {
+    await Promise.allSettled(sides.map(({ side }) => side.ask('stop', undefined).finally(() => side.stop())))
+  }
+}
+
+function asRatios(row: Row, passes: readonly Row[]): Row {
+  const values: Record<string, number | null> = { cpuUs: row.values.cpu ?? null }
+  const spreads = { ...row.spreads }
+  for (const { key } of MEASURES) {
+    const { measured, spread } = pairedRatio(passes, row.labels, { stack: 'redis' }, key)
+    values[key] = measured
+    if (spread !== undefined && row.labels.stack !== 'redis') spreads[key] = spread
+  }
+  return { ...row, values, spreads }
+}
