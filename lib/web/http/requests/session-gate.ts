@@ -12,6 +12,7 @@ import { cookiesIn } from '../cookies/cookie-header.js'
 import { cookieMaxAge, hasOwnMaxAge } from '../cookies/cookie-lifetime.js'
 import { checkPrefix, type SessionCookieOptions } from '../cookies/cookie-options.js'
 import type { IdSigner } from '../cookies/id-signer.js'
+import { IgnoredRoutes } from '../cookies/ignored-routes.js'
 import { RouteBinding } from '../cookies/route-binding.js'
 import { DECISIVE_MS, SeenCookie } from '../cookies/seen-cookie.js'
 import {
@@ -63,6 +64,7 @@ export class SessionGate<R> {
   readonly route: RouteBinding
   /** Undefined if clients can stay at this member. */
   readonly #betterRoute: BetterRoute | undefined
+  readonly #ignoredRoutes: IgnoredRoutes | undefined
   readonly #start: CreateSessionOptions
   /** How a request sees its session, if it is not read-only. */
   readonly #usualView: ViewOptions | undefined
@@ -101,6 +103,9 @@ export class SessionGate<R> {
       routeOf === undefined && rebalancer === undefined
         ? undefined
         : new BetterRoute(cluster.name, { routeOf, rebalancer })
+    // Without a `seenCookie` or with a rebalancer, the application relies on sticky sessions.
+    const mayBeIgnored = this.route.cookie !== undefined && seenCookie !== false && rebalancer === undefined
+    this.#ignoredRoutes = mayBeIgnored ? new IgnoredRoutes(cluster) : undefined
     cluster.serve?.()
     if (this.route.cookie !== undefined) this.cookie.companion(this.route.cookie, cluster.name, true)
     this.stats = options.stats ?? new SessionHttpStats()
@@ -290,6 +295,7 @@ export class SessionGate<R> {
   /** The member that the client's route should name. */
   protected memberFor(id: string | undefined, { id: formerId, route }: SentCookies): string {
     const { member } = this.route
+    if (id !== undefined && route !== undefined && this.#ignoredRoutes?.keeps(id, route)) return route
     return id === undefined || this.#betterRoute === undefined ? member : this.#betterRoute.of(id, route, formerId)
   }
 
