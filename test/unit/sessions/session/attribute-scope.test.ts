@@ -142,6 +142,6 @@ test('counters begin at zero', t => {
   t.true(Object.values(noCounts()).every(count => count === 0))
   t.deepEqual(
     Object.keys(oneManager().sessions.stats()).sort(),
-    ['sessions', 'local', ...Object.keys(noCounts())].sort(),
+    ['sessions', 'local', 'withheldCookies', ...Object.keys(noCounts())].sort(),
   )
 })
