@@ -104,6 +104,10 @@ class OpenTopic implements Topic {
     return this.#deps.heartbeats().slowdown
   }
 
+  silentMs(id: MemberId): number {
+    return this.#deps.silent().get(id) ?? 0
+  }
+
   lastHeartbeat(id: MemberId): number | undefined {
     return this.#deps.heartbeats().lastHeartbeat(id)
   }

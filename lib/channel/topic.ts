@@ -115,6 +115,8 @@ export interface Topic {
   readonly isOnRing?: boolean
   /** 1 to 6: how many times as long responses may take, because this process gets too little CPU. @internal */
   readonly slowdown?: number
+  /** For how long a member has owed a response; 0 for less than a second. @internal */
+  silentMs?(id: MemberId): number
   /** The number of the last heartbeat that came from a member. @internal */
   lastHeartbeat?(id: MemberId): number | undefined
   /** Whether the process of a member that is gone has certainly ended. Otherwise it may only be isolated. */

@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import test from 'ava'
 import { type Cluster, createCluster } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
@@ -180,4 +181,29 @@ test('a member knows its own logouts of fully replicated sessions while it canno
   sim.partition(['a'], ['b'])
   t.deepEqual(await answers(sim, 'a', users), ['absent'])
   t.deepEqual(await answers(sim, 'a', strangers()), ['unavailable'])
+})
+
+test('loads and writes of a member that owns nothing do not wait for an owner that is known to be silent', async t => {
+  const sim = await startGroup('backup', ['a', 'b', 'web1', 'web2'])
+  const users = await logIn(sim, 'web1')
+  const { sessions } = sim.node('web2')
+  const silent = once(sim.node('web2'), 'memberSilent')
+  sim.pause('a')
+  await answers(sim, 'web2', await logIn(sim, 'web2', 'early'))
+  await settled(sim, silent)
+  const startMs = sim.sim.now
+  const visits = users.map(async ({ id, tokens }) => {
+    await sessions.load?.(id, tokens)
+    t.like(await sessions.commit(sessions.find(id)!.set('cart', 'tea')), { outcome: 'unknown', applied: 1 })
+    return sim.sim.now - startMs
+  })
+  const slowestMs = Math.max(...(await settled(sim, Promise.all(visits))))
+  t.true(slowestMs < 50, `${slowestMs} ms`)
+
+  sim.resume('a')
+  await sim.run(5_000)
+  sim.crash('b')
+  await sim.run(5_000)
+  t.deepEqual(await answers(sim, 'a', users), ['shown'])
+  t.true(users.every(({ id }) => sim.node('a').sessions.find(id)?.get('cart') === 'tea'))
 })

@@ -91,7 +91,7 @@ export class Loader {
     this.#keyOf = keyOf
   }
 
-  /** Asks the owners, the primary first, until one knows. */
+  /** Asks the owners, the primary first and silent ones last, until one knows. */
   load(partition: number, id: string, seen: readonly Dot[], isPeek: boolean): Promise<Loaded> {
     const atMs = this.#partitions.topic.clusterTime()
     const request: LoadRequest = { kind: 'load', partition, id, seen, atMs, ...(isPeek && { isPeek }) }
@@ -187,7 +187,7 @@ class Load {
     if (!partitions.hasOwners) return this.#finish({ kind: 'busy' })
     if (this.#limit.leftMs === 0) return this.#giveUp()
     const { partition } = request
-    const owners = partitions.owners(partition)
+    const owners = partitions.owners(partition).sort((a, b) => partitions.silentMs(a.id) - partitions.silentMs(b.id))
     // Owners that do not have the record.
     const without = new Set<MemberId>()
     // Those of them whose copies of the partition are complete.

@@ -41,7 +41,7 @@ interface NearCacheDeps {
   readonly hybridClock: HybridClock
   readonly partitions: Pick<
     Partitions,
-    'topic' | 'options' | 'isClosed' | 'owners' | 'hasOwners' | 'opened' | 'openingTimes'
+    'topic' | 'options' | 'isClosed' | 'owners' | 'silentMs' | 'hasOwners' | 'opened' | 'openingTimes'
   >
   readonly replication: ReplicaOptionsInput
   /** How many records are kept, besides those that are watched. */
@@ -251,14 +251,18 @@ export class NearCache {
       const inSync = partitions.owners(partition).filter(({ id }) => partitions.opened(id, partition)?.isComplete)
       return applied.size > 0 && inSync.every(({ id }) => applied.has(id))
     }
+    /** As for an owner's own write, nobody waits for a member that has been silent for longer than the timeout. */
+    const areOthersSilent = (): boolean =>
+      applied.size > 0 &&
+      partitions.owners(partition).every(({ id }) => applied.has(id) || partitions.silentMs(id) >= timeoutMs)
+    const stopWaiting = (): void => {
+      finish()
+      if (applied.size > 0) clock.setTimer(SPREAD_MS, () => send(true))
+    }
     const send = (isLast = false): void => {
       if (applied.size >= wanted || partitions.isClosed || !partitions.hasOwners) return finish()
       const leftMs = isLast ? TIMEOUT_MS : limit.leftMs - (applied.size === 0 ? 0 : longerMs)
-      if (leftMs <= 0) {
-        finish()
-        if (applied.size > 0) clock.setTimer(SPREAD_MS, () => send(true))
-        return
-      }
+      if (leftMs <= 0) return stopWaiting()
       const waitMs = Math.min(againMs, leftMs)
       againMs *= 2
       const to = partitions.owners(partition).filter(({ id }) => !applied.has(id))
@@ -272,7 +276,9 @@ export class NearCache {
           for (const fault of receipt.faulty) faults.set(id, fault)
           if (applied.size >= wanted) finish()
           else if (--open === 0 && isOnAllOwners()) finish('short')
-          else if (open === 0 && !isLast) clock.setTimer(SOON_MS, send)
+          else if (open > 0 || isLast) return
+          else if (areOthersSilent()) stopWaiting()
+          else clock.setTimer(SOON_MS, send)
         })
       }
     }

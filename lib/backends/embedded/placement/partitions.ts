@@ -276,6 +276,10 @@ export class Partitions implements TopicListener {
     return owners.sort((a, b) => rank(a) - rank(b))
   }
 
+  silentMs(id: MemberId): number {
+    return this.topic.silentMs?.(id) ?? 0
+  }
+
   opened(id: MemberId, partition: number): OpenPartition | undefined {
     return this.#announcements.get(id)?.open.get(partition)
   }

@@ -22,6 +22,7 @@ function loneGuests(recordsMax: number): NearCache {
       isClosed: false,
       owners: () => [],
       hasOwners: true,
+      silentMs: () => 0,
       opened: () => undefined,
       openingTimes: new OpeningTimes(),
     },
