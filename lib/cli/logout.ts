@@ -14,7 +14,7 @@ const OTHER_NAME =
 const UNCONFIRMED = 'Some servers have not confirmed it. They will learn of it when they can be reached'
 const NEEDS_OLD_STORE = 'During a migration, servers respond only when the old store has. Check that it is available'
 const IN_STEP_1 =
-  'A migration is in step 1, so the old store may have further sessions of this user. Repeat this in step 2'
+  'A migration is in step 1, so the old store may have further sessions of this user. Repeat this after the next full pass, or in step 2'
 
 /** Ends all sessions of a user. */
 export const logout: Command = {
@@ -25,7 +25,7 @@ export const logout: Command = {
   flags: CONNECTION_FLAGS,
   exitCodes: {
     [ExitCode.done]: 'the user has no session now',
-    [ExitCode.failed]: 'no server could do it',
+    [ExitCode.failed]: 'no server could do it, or none was found in step 1 of a migration',
     [ExitCode.nobody]: 'no server was found',
   },
   example: 'ann --group shop --secret-file /etc/tribeline/secret',
@@ -57,6 +57,6 @@ async function logOut(call: Call<Values<typeof CONNECTION_FLAGS>>): Promise<Exit
         call.terminal.warn(line)
     }
     if (!confirmed) call.terminal.warn(isInStep1 ? IN_STEP_1 : UNCONFIRMED)
-    return ExitCode.done
+    return isInStep1 && sessions === 0 ? ExitCode.failed : ExitCode.done
   })
 }

@@ -49,6 +49,16 @@ test('require returns the function', t => {
   t.is(session.sessionOf, sessionOf)
 })
 
+test('req.session.regenerate refuses keep, and leaves the session as it is', async t => {
+  const port = await serveDropIn(t, { cluster: oneManager() }, (req, ...rest) => {
+    t.throws(() => req.session.regenerate({ keep: ['clicks'] } as never), { message: /sessionOf\(req\).regenerate/ })
+    return shop(req, ...rest)
+  })
+  const browser = new Browser(port)
+  await browser.get('/click')
+  t.is(await textOf(browser.get('/click')), '2')
+})
+
 test('wrong options are refused by name', t => {
   const wrong = {
     store: new theirs.MemoryStore(),

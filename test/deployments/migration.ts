@@ -72,17 +72,16 @@ async function restart(number: number, step: number): Promise<void> {
   serving.add(number)
 }
 
+function command(...words: string[]): Promise<{ stdout: string }> {
+  return promisify(execFile)(process.execPath, [pathOf('../../lib/cli/main.js'), ...words, '--group', 'shop'], { env })
+}
+
 /** Waits as the manual tells an operator to. */
 async function fullPassSince(sinceMs: number): Promise<void> {
   for (;;) {
     await delay(3_000)
-    const status = promisify(execFile)(
-      process.execPath,
-      [pathOf('../../lib/cli/main.js'), 'status', '--group', 'shop'],
-      { env },
-    )
     // A busy machine counts as a problem.
-    const { stdout } = await status.catch(error => (error.code === 1 ? error : Promise.reject(error)))
+    const { stdout } = await command('status').catch(error => (error.code === 1 ? error : Promise.reject(error)))
     if ([...stdout.matchAll(/full pass started at (\S+)/g)].some(([, time]) => Date.parse(time) > sinceMs)) return
   }
 }
@@ -92,7 +91,10 @@ assert.ok(redis, 'redis-server is not installed')
 await Promise.all([0, 1, 2].map(number => restart(number, 0)))
 const traffic = Promise.all(['ann', 'bob', 'cy'].map(browse))
 for (const step of STEPS.slice(1)) {
-  if (step === 2) await fullPassSince(Date.now())
+  if (step === 2) {
+    const unknownUser = assert.rejects(command('logout', 'zoe'), { code: 1, stderr: /in step 1/ })
+    await Promise.all([fullPassSince(Date.now()), unknownUser])
+  }
   for (const number of servers.keys()) await restart(number, step)
   console.log(`step ${step} after ${requests} requests`)
 }

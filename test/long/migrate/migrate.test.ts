@@ -347,6 +347,7 @@ test('migrate: wrong options name the remedy', async t => {
     t.throws(() => new TribelineStore(ofStore), { message })
   }
   t.throws(() => dropIn({ ...options, ttl: undefined }), { message: /ttl must be set with migrate/ })
+  t.throws(() => dropIn({ ...options, secret: undefined }), { message: /secret must be set with migrate/ })
   t.throws(() => dropIn({ ...options, signOn: true }), { message: /signOn/ })
   // A store learns only from the sessions that their cookies have no maxAge.
   t.deepEqual([await visit(await logIn(0), 1), await visit(new Shopper(), 1, '/put/tea')], ['failed', 'failed'])

@@ -70,11 +70,13 @@ export function checkExpressOptions(options: ExpressSessionOptions): void {
   const { store, trustProxy, ...others }: ExpressSessionOptions & { trustProxy?: undefined } = options
   checkNames(others, NAMES)
   if (options.prefix && options.signOn) throw new InvalidOptionError('prefix', 'left out with signOn', options.prefix)
-  const { cookie, migrate, signOn, ttl } = options
+  const { cookie, migrate, secret, signOn, ttl } = options
   if (migrate === undefined) return
   checkMigrate(migrate)
   if (signOn) throw new InvalidOptionError('signOn', 'left out until migrate is removed', true)
   if (ttl === undefined && typeof cookie !== 'function' && !cookie?.maxAge) throw missingLifetime()
+  if (secret === undefined)
+    throw new InvalidOptionError('secret', 'set with migrate, to the one that signed the existing cookies', secret)
 }
 
 /** The secrets as a list. express-session also takes bytes. */

@@ -1,5 +1,6 @@
 import type { IncomingMessage } from 'node:http'
 import { inspect } from 'node:util'
+import { InvalidOptionError } from '../../../base/errors.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { warnOfFunction } from '../../../sessions/session/session-delta.js'
 import type { SessionCallback } from '../requests/request-session.js'
@@ -33,6 +34,9 @@ class ExpressSession {
   }
 
   regenerate(callback?: SessionCallback): this {
+    const { keep } = (callback ?? {}) as { keep?: unknown }
+    if (keep)
+      throw new InvalidOptionError('keep', 'passed to sessionOf(req).regenerate, not to that of req.session', keep)
     return perform(this, 'regenerate', callback)
   }
 
