@@ -35,8 +35,7 @@ class ExpressSession {
 
   regenerate(callback?: SessionCallback): this {
     const { keep } = (callback ?? {}) as { keep?: unknown }
-    if (keep)
-      throw new InvalidOptionError('keep', 'passed to sessionOf(req).regenerate, not to that of req.session', keep)
+    if (keep) throw new InvalidOptionError('keep', 'passed to sessionOf(req).regenerate', 'req.session.regenerate')
     return perform(this, 'regenerate', callback)
   }
 
