@@ -7,6 +7,7 @@ import test, { type ExecutionContext } from 'ava'
 import fastify from 'fastify'
 import sinon from 'sinon'
 import { HistoryTable } from '../../../../../lib/sessions/session/ids/history-table.js'
+import { IdHistory } from '../../../../../lib/sessions/session/ids/id-history.js'
 import { FastifySessionStore } from '../../../../../lib/web/http/fastify.js'
 import { Browser } from '../../../../conformance/adapter-suite.js'
 import { fastifySession, fastifySession112 } from '../../../../conformance/session-libraries.js'
@@ -170,7 +171,8 @@ test('11.2: a regenerated session has its own key, so a late write at another me
 test('11.2: a destroy that has heard only of the end of its session still asks to end the successor', async t => {
   const { sessions } = oneManager()
   const endLineage = sinon.spy()
-  const history = { end: endLineage, table: new HistoryTable(() => 0), notices: { send() {} }, changeCookie() {} }
+  const history = sinon.createStubInstance(IdHistory)
+  Object.assign(history, { end: endLineage, table: new HistoryTable(() => 0), notices: { send() {} } })
   sinon.stub(sessions, 'history').get(() => history)
   const port = await serve112(t, new FastifySessionStore({ sessions }), async (url, current) => {
     if (url !== '/logout') return
