@@ -22,7 +22,7 @@ export class DatabaseReceipt {
   /** `failsFast`: a write that is not confirmed in time counts as lost. While `waitsOn` returns true, the time limit begins again. */
   constructor(
     clock: Clock,
-    { ack = 'none', copies = 1, timeoutMs = 1_000, settled }: WriteOptions = {},
+    { ack = 'none', copies = 1, timeoutMs = 1_000, settled }: WriteOptions | undefined = {},
     failsFast: boolean,
     waitsOn: () => boolean,
   ) {
