@@ -106,6 +106,8 @@ export interface AdminGrid {
 
 /** What the service of a cluster runs on. @internal */
 export interface AdminParts {
+  /** Whether the member runs in simulated time. */
+  readonly isSimulated?: boolean
   /** Default: that of the host. */
   readonly clock?: Clock
   /** Where this member has its sessions. Default: the fully replicated records. */

@@ -28,6 +28,7 @@ interface Load {
 export class LoadWatch {
   readonly #clock: Clock
   readonly #writes: () => number
+  readonly #isSimulated: boolean
   #samples: Sample[] = []
   #delay: IntervalHistogram | undefined
   #timer: Timer | undefined
@@ -37,8 +38,9 @@ export class LoadWatch {
   #figures: Omit<LoadStatus, 'delayMs'> = { eventLoop: 0, cpu: 0, rssBytes: 0, heapBytes: 0, heapLimitBytes: 0 }
   #waiting: (() => void)[] = []
 
-  /** `writes`: the number of writes so far. */
-  constructor(clock: Clock, writes: () => number) {
+  /** `writes`: the number of writes so far. `isSimulated`: the real event loop delays no request, so it is not measured. */
+  constructor(clock: Clock, writes: () => number, isSimulated = false) {
+    this.#isSimulated = isSimulated
     this.#clock = clock
     this.#writes = writes
   }
@@ -63,8 +65,8 @@ export class LoadWatch {
   }
 
   #start(): void {
-    this.#delay = monitorEventLoopDelay({ resolution: RESOLUTION_MS })
-    this.#delay.enable()
+    this.#delay = this.#isSimulated ? undefined : monitorEventLoopDelay({ resolution: RESOLUTION_MS })
+    this.#delay?.enable()
     this.#loop = performance.eventLoopUtilization()
     this.#cpu = process.cpuUsage()
     this.#samples = [{ atMs: this.#askedAtMs, writes: this.#writes(), delayMs: 0 }]

@@ -58,7 +58,7 @@ export class MemberResponder implements Responder {
     this.isInGrid = grid !== undefined
     this.#log = new EventLog(host)
     deps.onForcedLogout?.(principal => this.#log.noteLogout(principal))
-    this.#load = new LoadWatch(clock, () => host.sessions.stats().committed)
+    this.#load = new LoadWatch(clock, () => host.sessions.stats().committed, deps.isSimulated)
     this.#search = new SessionSearch(host, store, clock, grid, deps.isForeign)
     this.#history = new History(
       clock,

@@ -137,6 +137,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     AdminService.of(this, {
       ...adminDepsOf(this.#layer),
       clock: runtime.clock,
+      isSimulated: runtime.measureWaits === undefined,
       forgetAfterMs: options.channel.membership.forgetMemberAfterMs,
       waitsFor: () => this.#start.waitsFor,
       shared: () => this.#shared.status(),

@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises'
 import test from 'ava'
 import { History } from '../../../lib/admin/history.js'
 import { LoadWatch } from '../../../lib/admin/load-watch.js'
@@ -27,6 +28,23 @@ test('the load is measured while somebody asks, and not any more two and a half 
   const waiting = watch.read()
   watch.stop()
   t.is((await waiting).writesPerSecond, 0)
+})
+
+test('a blocked event loop counts as a delay, but not for a simulated member', async t => {
+  const clock = new VirtualClock()
+  const watches = [false, true].map(isSimulated => new LoadWatch(clock, () => 0, isSimulated))
+  const reads = Promise.all(watches.map(watch => watch.read()))
+  // Node samples every 20 ms, so one sample comes before the block and one after it.
+  await delay(30)
+  await delay(30)
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100)
+  await delay(30)
+  clock.advance(1_000)
+  t.deepEqual(
+    (await reads).map(({ load }) => load.delayMs > 50),
+    [true, false],
+  )
+  for (const watch of watches) watch.stop()
 })
 
 test('the last hour is kept, with no writes while the process stood still', t => {
