@@ -18,8 +18,6 @@ import { TopicReceiver } from './topic-receiver.js'
 export interface ScopeEnvironment extends SharedEnvironment {
   /** Opens the topic that the members of the scope share. */
   openTopic(listener: TopicListener): Topic
-  /** Calls a function every `tickMs` until the result is cancelled. Default: with a timer of its own. */
-  readonly everyTick?: (tick: () => void) => Timer
   /** True if some members may never open this scope. It then does not wait for discovery. Default false. */
   readonly isOptional?: boolean
   /** Whether another member drains. A hand-over does not count its copy. Default: none does. */
@@ -32,7 +30,7 @@ export interface ScopeListener {
   onChange?(change: RecordChange): void
   /** Called once, when the local copy is complete. */
   onReady?(): void
-  /** Called every `tickMs`. */
+  /** Called after each tick of the replica. */
   onTick?(): void
   /** Called for errors that no caller can catch. Default: the first ten become process warnings. */
   onError?(error: unknown, source: ScopeErrorSource): void
@@ -166,12 +164,15 @@ export class ReplicaScope implements Freshness {
   }
 
   /** From now on the replica hears of other members, and of the time. */
-  #begin({ everyTick }: ScopeEnvironment): void {
+  #begin({ ticks }: ScopeEnvironment): void {
     if (this.#closed) return
     this.#receiver.replica = this.replica
     for (const member of this.#topic.members) this.replica.memberAdded(member)
-    if (everyTick === undefined) this.#schedule()
-    else this.#timer = everyTick(() => this.#tick())
+    if (ticks === undefined) return this.#schedule()
+    this.#timer = ticks.add(this.#environment, () => {
+      this.#tick()
+      return this.replica.needsTicks
+    })
   }
 
   #freshen(): void {

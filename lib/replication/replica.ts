@@ -5,8 +5,9 @@ import type { DeliveryOutcome } from '../channel/topic.js'
 import { DeltaWriter } from './copy/delta-writer.js'
 import { LocalCopy, type ReplicaEnvironment } from './copy/local-copy.js'
 import { Merger } from './copy/merger.js'
-import { Peers } from './copy/peers.js'
+import { type Peer, Peers } from './copy/peers.js'
 import { RepeatedRemovals } from './copy/repeated-removals.js'
+import { IDLE_TICKS } from './copy/shared-ticks.js'
 import { Expiry } from './invalidation/expiry.js'
 import { OriginRetirement } from './invalidation/origin-retirement.js'
 import { TombstoneCollector } from './invalidation/tombstone-collector.js'
@@ -280,6 +281,7 @@ export class Replica implements RecordStore {
   }
 
   catchUp(dot: Dot, timeoutMs: number, done: (here: boolean) => void): void {
+    this.#copy.wake()
     const hold = this.#copy.env.hold?.()
     this.#catchUp.wait(dot, timeoutMs, isHere => {
       hold?.cancel()
@@ -315,7 +317,21 @@ export class Replica implements RecordStore {
   /** A writer that is unknown here belonged to an earlier group, unless it began behind a member that is cut off. */
   mayArrive(origin: MemberId): boolean {
     if ((this.#peers.get(origin) ?? this.#peers.writer(origin)) !== undefined || this.isAwaitingPeers) return true
+    return this.missesMembers
+  }
+
+  /** Whether a known member is out of reach, and may still be running. */
+  get missesMembers(): boolean {
     return [...this.#peers.all()].some(({ present, gone }) => !present && !gone)
+  }
+
+  isEverywhere(key: RecordKey, dots: readonly Dot[]): boolean {
+    const context = this.#copy.visible(key)?.context
+    if (context === undefined) return false
+    const own = context.flatMap(([origin, seq]) => (origin === this.#copy.origin ? { origin, seq } : []))
+    const all = [...dots, ...own]
+    const hasAll = ({ gone, seen }: Peer): boolean => gone || all.every(({ origin, seq }) => seen?.has(origin, seq))
+    return [...this.#peers.all()].every(hasAll)
   }
 
   /** Whether another member is known to have opened this scope. Programs reach it through `cluster.replication`. */
@@ -335,6 +351,7 @@ export class Replica implements RecordStore {
 
   /** Handles a message of another member, whose receipt depends on the result. `encoded` is the message as bytes. */
   receive(message: ReplicationMessage, from: MemberId, encoded?: readonly Uint8Array[]): DeliveryOutcome {
+    this.#copy.wake()
     const recentMs = this.#copy.env.recent?.()
     // If the clock was not read since the last message, both were already waiting then. No stall can lie between them.
     if (recentMs !== this.#copy.polledAtMs) this.#noticeStall(recentMs)
@@ -363,6 +380,7 @@ export class Replica implements RecordStore {
     // The next process with its disk may still object to an expiry.
     const isWiped = this.#peers.get(member.id)?.isInMemory === true && this.#copy.env.heartbeats?.hasEnded?.(member.id)
     this.#peers.disappeared(member.id, reason !== 'dead' || isWiped === true, this.#copy.now())
+    this.#copy.wake()
     this.#participants?.memberDisappeared(member.id)
     this.#digestExchange.memberDisappeared(member.id)
     this.#transferDonor.finished(member.id)
@@ -436,9 +454,12 @@ export class Replica implements RecordStore {
     this.#copy.records.compact()
   }
 
-  /** Call this instead of `tick` if the copy does not hold everything. Writes are then given the right time. */
-  readClock(): void {
-    this.#noticeStall()
+  /** Whether a partition's copy has work that cannot wait for {@link IDLE_TICKS} ticks. */
+  get needsTicks(): boolean {
+    const { lastNow, options, fetches } = this.#copy
+    if (!this.#isComplete || this.#fence.up || this.isAwaitingPeers || this.#transferClient.running) return true
+    if (this.#catchUp.size + this.#touches.pending + fetches.size > 0 || this.#repeatedRemovals.isWaiting) return true
+    return this.#expiry.hasWorkBy(lastNow + IDLE_TICKS * options.tickMs)
   }
 
   digest(): Digest {
@@ -538,6 +559,7 @@ export class Replica implements RecordStore {
   }
 
   #changed(change: RecordChange): void {
+    this.#copy.wake()
     if (change.cause === 'remote') this.#fence.changed()
     if (change.kind === 'removed') this.#expiry.removed(change.key)
     else if (change.kind === 'created' || change.names.includes(MAX_INACTIVE)) {
@@ -568,7 +590,7 @@ export class Replica implements RecordStore {
   /** Notices if the process stood still, because ticks are then much too late. This time does not count as idle. */
   #noticeStall(now: number = this.#copy.env.monotonic()): void {
     const lateMs = this.#fence.stall(now)
-    const sinceMs = now - this.#copy.polledAtMs
+    const sinceMs = now - this.#copy.stalledMs - this.#copy.lastNow
     this.#copy.polledAtMs = now
     if (lateMs === 0) return
     // The monotonic clock may have stopped while the machine was suspended. Subtract only the time that it counted.

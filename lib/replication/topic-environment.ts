@@ -7,6 +7,7 @@ import type { FrameBuffer } from '../channel/wire/frame-space.js'
 import { APART_BYTES, messageRoom } from '../channel/wire/hot-frames.js'
 import type { MessageSendOptions, ReplicaEnvironment } from './copy/local-copy.js'
 import type { SharedLimits } from './copy/shared-limits.js'
+import type { SharedTicks } from './copy/shared-ticks.js'
 import { ownRoom } from './messages/delta-codec.js'
 import { bytesOf, fragments, joined, PART_BYTES, WHOLE_BYTES_MAX } from './messages/fragments.js'
 import { encodePieces } from './messages/message-codec.js'
@@ -27,6 +28,8 @@ export interface SharedEnvironment {
   readonly hybridClock?: HybridClock | undefined
   /** Limits for several scopes together. Default: they hold for each scope. */
   readonly limits?: SharedLimits | undefined
+  /** Default: each scope has a timer of its own. */
+  readonly ticks?: SharedTicks | undefined
   /** See `ReplicaEnvironment.packsNew`. */
   readonly packsNew?: boolean | undefined
   /** Collects writes that nobody waits for. Default: they are sent at once. */
@@ -59,6 +62,7 @@ export class TopicEnvironment implements ReplicaEnvironment {
   readonly random: Random
   readonly hybridClock: HybridClock | undefined
   readonly limits: SharedLimits | undefined
+  readonly ticks: SharedTicks | undefined
   readonly packsNew: boolean | undefined
   readonly pollDiscovery: (() => readonly string[]) | undefined
   // Fields and not methods, because some callers pass these functions on without this object.
@@ -85,6 +89,7 @@ export class TopicEnvironment implements ReplicaEnvironment {
       random,
       hybridClock,
       limits,
+      ticks,
       packsNew,
       outbox,
       origin,
@@ -106,6 +111,7 @@ export class TopicEnvironment implements ReplicaEnvironment {
     this.random = random
     this.hybridClock = hybridClock
     this.limits = limits
+    this.ticks = ticks
     this.packsNew = packsNew
     this.pollDiscovery = isOptional ? undefined : topic.pollDiscovery?.bind(topic)
     this.#topic = topic

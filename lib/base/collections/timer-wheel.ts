@@ -20,6 +20,8 @@ export class TimerWheel {
   #slots = new Map<number, number[]>()
   #entries = 0
   #next = 1
+  /** No slot before this one has entries. */
+  #first = Infinity
   /** Place in the list of the next slot. */
   #position = 0
 
@@ -40,6 +42,7 @@ export class TimerWheel {
     const slot = Math.max(Math.ceil(atMs / this.#slotMs), this.#next)
     if (due.dueSlot !== 0 && due.dueSlot <= slot) return
     due.dueSlot = slot
+    this.#first = Math.min(this.#first, slot)
     const rows = this.#slots.get(slot)
     if (rows === undefined) this.#slots.set(slot, [row])
     else rows.push(row)
@@ -48,20 +51,15 @@ export class TimerWheel {
 
   /** Whether `take` may return something. */
   hasDue(nowMs: number): boolean {
-    return this.#entries > 0 && this.#next <= nowMs / this.#slotMs
+    return this.#first <= nowMs / this.#slotMs
   }
 
   /** Removes and returns up to `limit` rows whose time has come. */
   take(nowMs: number, limit: number): number[] {
     const result: number[] = []
     const current = Math.floor(nowMs / this.#slotMs)
-    if (this.#slots.size === 0) this.#next = Math.max(this.#next, current)
-    else if (current - this.#next > this.#slots.size) {
-      let first = current
-      for (const slot of this.#slots.keys()) first = Math.min(first, slot)
-      this.#next = Math.max(this.#next, first)
-    }
-    while (this.#next <= current) {
+    while (this.#first <= current) {
+      this.#next = this.#first
       const rows = this.#slots.get(this.#next) ?? []
       while (this.#position < rows.length) {
         if (result.length === limit) return result
@@ -74,8 +72,18 @@ export class TimerWheel {
       this.#entries -= rows.length
       this.#position = 0
       this.#slots.delete(this.#next++)
+      this.#first = this.#firstUsed()
     }
+    this.#next = Math.max(this.#next, current + 1)
     return result
+  }
+
+  /** Tries the next slots one by one, until it is cheaper to look at all lists. */
+  #firstUsed(): number {
+    for (let slot = this.#next; slot < this.#next + this.#slots.size; slot++) if (this.#slots.has(slot)) return slot
+    let first = Infinity
+    for (const slot of this.#slots.keys()) first = Math.min(first, slot)
+    return first
   }
 
   #clean(): void {

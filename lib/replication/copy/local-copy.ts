@@ -21,6 +21,7 @@ import { RecordTable } from '../records/record-table.js'
 import { DeferredDeltas } from './deferred-deltas.js'
 import type { BufferedDeltas } from './recent-deltas.js'
 import { type LimitedCopy, SharedLimits } from './shared-limits.js'
+import type { SharedTicks } from './shared-ticks.js'
 
 /** How a message is to be sent; see `TopicSendOptions`. */
 export interface MessageSendOptions {
@@ -87,6 +88,8 @@ export interface ReplicaEnvironment {
   readonly hybridClock?: HybridClock | undefined
   /** If several replicas of a process share limits. Default: this replica has them for itself. */
   readonly limits?: SharedLimits | undefined
+  /** If several replicas share a timer that skips the idle ones. Default: this replica gets every tick. */
+  readonly ticks?: SharedTicks | undefined
   /** Whether a new record is packed at once, because most are never written again. Default: only if there is no room for it. */
   readonly packsNew?: boolean | undefined
 }
@@ -245,7 +248,12 @@ export class LocalCopy implements LimitedCopy {
 
   /** Like `now`, but as precise as a tick, and without reading the clock. */
   get lastNow(): number {
-    return this.polledAtMs - this.stalledMs
+    return Math.max(this.polledAtMs, this.env.ticks?.atMs ?? -Infinity) - this.stalledMs
+  }
+
+  /** Call if there may be work for the next tick. */
+  wake(): void {
+    this.env.ticks?.wake(this.env)
   }
 
   /** Whether a stamp is too far ahead of the group's clock; see `HybridClock`. */

@@ -45,6 +45,10 @@ export class RepeatedRemovals {
   }
 
   /** Whether the removal of this record waits to be repeated. */
+  get isWaiting(): boolean {
+    return this.#waiting.size > 0
+  }
+
   has(key: RecordKey): boolean {
     return this.#waiting.has(key)
   }

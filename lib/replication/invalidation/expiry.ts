@@ -119,6 +119,12 @@ export class Expiry {
     if (this.#round !== undefined || this.#proposed.size >= this.#roundMax / 2 || this.#proposed.has(key)) return
     const record = this.#copy.recordView(key)
     if (record?.dueSlot === 0 && isMeant()) this.#proposed.set(key, record.usedAtMs)
+    this.#copy.wake()
+  }
+
+  /** Whether a tick may have something to do until then. */
+  hasWorkBy(atMs: number): boolean {
+    return this.#round !== undefined || this.#proposed.size > 0 || this.#wheel.hasDue(atMs)
   }
 
   /** Call when a record has expired or was removed. */

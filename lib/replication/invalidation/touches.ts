@@ -48,7 +48,9 @@ export class Touches {
     record.usedHereAtMs = this.#copy.othersTime(usedAtMs)
     // Without an idle limit, the limits of a disk still go by the last access.
     const limit = maxInactiveMs(record) ?? Infinity
-    if (usedAtMs - record.announcedAtMs >= this.granularityMs(limit)) this.#dirty.add(key)
+    if (usedAtMs - record.announcedAtMs < this.granularityMs(limit)) return
+    this.#dirty.add(key)
+    this.#copy.wake()
   }
 
   tick(): void {

@@ -97,7 +97,8 @@ export class StallFence {
 
   /** How long the process stood still, or 0. Call it first for each input, which is often read before timers run. */
   stall(now: number = this.#copy.env.monotonic()): number {
-    const lateMs = this.#lastTick.agoMs(now) - this.#copy.options.tickMs
+    const agoMs = Math.min(this.#lastTick.agoMs(now), this.#copy.env.ticks?.last.agoMs(now) ?? Infinity)
+    const lateMs = agoMs - this.#copy.options.tickMs
     if (lateMs <= this.#copy.options.stallFenceMs) return 0
     this.#lastTick.now(now)
     this.quorum.stalled(this.#round + 1, now)
@@ -205,6 +206,7 @@ export class StallFence {
   }
 
   #raise(now: number): void {
+    this.#copy.wake()
     this.#upSinceMs = now
     this.#firstRound = this.#round + 1
     this.#asks = 0

@@ -41,7 +41,7 @@ interface NearCacheDeps {
   readonly hybridClock: HybridClock
   readonly partitions: Pick<
     Partitions,
-    'topic' | 'options' | 'isClosed' | 'owners' | 'silentMs' | 'hasOwners' | 'opened' | 'openingTimes'
+    'topic' | 'ticks' | 'options' | 'isClosed' | 'owners' | 'silentMs' | 'hasOwners' | 'opened' | 'openingTimes'
   >
   readonly replication: ReplicaOptionsInput
   /** How many records are kept, besides those that are watched. */
@@ -130,11 +130,6 @@ export class NearCache {
     return true
   }
 
-  /** Call several times a second. */
-  tick(): void {
-    for (const replica of this.#replicas.values()) replica.readClock()
-  }
-
   /** Call when a record is not watched any more. */
   release(key: RecordKey): void {
     if (!this.#used.has(key)) this.#replicas.get(partitionOfKey(key))?.forget(key)
@@ -183,6 +178,7 @@ export class NearCache {
         random,
         hybridClock,
         limits: this.#limits,
+        ticks: partitions.ticks,
       },
       {
         ...replication,

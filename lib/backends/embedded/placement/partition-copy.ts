@@ -1,4 +1,3 @@
-import type { Timer } from '../../../base/runtime/runtime.js'
 import type { DisappearedReason } from '../../../channel/membership/member-table-types.js'
 import type { Topic, TopicListener } from '../../../channel/topic.js'
 import type { ReplicaOptionsInput } from '../../../replication/model/options.js'
@@ -19,8 +18,6 @@ interface CopyDeps extends SharedEnvironment {
   readonly persistence: RecordPersistence | undefined
   /** Whether the disk has the copy of an earlier process. */
   readonly isRestored: boolean
-  /** Calls a function in every tick until the result is cancelled. */
-  everyTick(tick: () => void): Timer
   changed(change: RecordChange): void
   /** The copy has everything that the partition's other owners have. */
   completed(): void
@@ -41,22 +38,21 @@ export class PartitionCopy {
   readonly #persistence: RecordPersistence | undefined
 
   constructor(deps: CopyDeps, partition: number, openedAtMs: number) {
-    const { replication, everyTick } = deps
     this.openedAtMs = openedAtMs
     this.isRestored = deps.isRestored
     this.#persistence = deps.persistence
     this.topic = new PartitionTopic(deps.topic, partition, openedAtMs)
     const openTopic = (listener: TopicListener): Topic => this.topic.opened(listener)
-    this.#scope = new ReplicaScope({ ...deps, openTopic, everyTick }, replication, {
+    this.#scope = new ReplicaScope({ ...deps, openTopic }, deps.replication, {
       onChange: change => deps.changed(change),
-      onReady: () => this.tick(),
+      onReady: () => this.#checkComplete(),
+      onTick: () => this.#checkComplete(),
     })
     this.#targets = new SyncTargets(deps.clock, this.replica)
     this.#completed = () => deps.completed()
   }
 
-  /** Call several times a second. */
-  tick(): void {
+  #checkComplete(): void {
     if (this.#targets.state !== 'in sync' || this.#isComplete || !this.replica.ready) return
     this.#isComplete = true
     this.#completed()

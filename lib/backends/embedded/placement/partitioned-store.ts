@@ -130,10 +130,7 @@ export class PartitionedStore implements RecordStore {
         this.#keepWatched(partition, copy)
       },
       surplus: partition => this.#promises.ask(partition),
-      ticked: () => {
-        this.#nearCache.tick()
-        this.#accesses.tick()
-      },
+      ticked: () => this.#accesses.tick(),
     })
     this.#promises = new Promises(this.partitions, this.#rpc, deps.outbox)
     this.#nearCache = new NearCache({

@@ -5,6 +5,7 @@ import type { DisappearedReason } from '../../../channel/membership/member-table
 import type { DeliveryOutcome, SendReceipt, Topic, TopicListener } from '../../../channel/topic.js'
 import type { TransferListener } from '../../../replication/copy/local-copy.js'
 import { SharedLimits } from '../../../replication/copy/shared-limits.js'
+import { SharedTicks } from '../../../replication/copy/shared-ticks.js'
 import { isPart } from '../../../replication/messages/fragments.js'
 import { isDelta } from '../../../replication/messages/message-codec.js'
 import type { HybridClock } from '../../../replication/model/hybrid-clock.js'
@@ -90,7 +91,7 @@ export class Partitions implements TopicListener {
   readonly #deps: PartitionsDeps
   /** All copies share the limits and the timer. */
   readonly #limits: SharedLimits
-  readonly #ticks = new Set<() => void>()
+  readonly ticks: SharedTicks
   readonly #tickMs: number
   readonly #restMaxMs: number
   readonly #all: readonly number[]
@@ -120,6 +121,7 @@ export class Partitions implements TopicListener {
     this.#weight = deps.place.weight
     this.#isUsing = deps.place.holdsAll !== true
     this.#limits = new SharedLimits(options)
+    this.ticks = new SharedTicks(deps.clock, options)
     this.#tickMs = options.tickMs
     this.#restMaxMs = options.stallFenceMs / 2
     this.topic = deps.openTopic(this)
@@ -428,7 +430,7 @@ export class Partitions implements TopicListener {
     this.#timer = this.#deps.clock.setTimer(restMs + untilTick(this.nowMs + restMs, this.#tickMs), () => {
       if (this.isClosed) return
       const startMs = this.nowMs
-      for (const tick of this.#ticks) tick()
+      this.ticks.run(startMs)
       this.#tick()
       // On a busy machine the ticks of all copies would leave no time to read messages. The pause must not look like a stall.
       const tookMs = this.nowMs - startMs
@@ -436,14 +438,8 @@ export class Partitions implements TopicListener {
     })
   }
 
-  readonly #everyTick = (tick: () => void): Timer => {
-    this.#ticks.add(tick)
-    return { cancel: () => void this.#ticks.delete(tick) }
-  }
-
   #tick(): void {
     const now = this.nowMs
-    for (const copy of this.copies.values()) copy.tick()
     if (now >= this.#compareAtMs) this.#poll()
     const steadyMs = now - this.#viewSinceMs
     const { isComplete, present } = this.introductions
@@ -516,13 +512,14 @@ export class Partitions implements TopicListener {
         outbox,
         persistence: persisted.persistence(partition),
         limits: this.#limits,
+        ticks: this.ticks,
         onTransfer: this.#deps.observer?.transferred,
         runningWriter: (origin: MemberId) =>
           this.#announcements.running(origin, this.nowMs) ??
           this.topic.clients?.find(({ id }) => isOpeningOf(id, origin))?.id,
         topic: this.topic,
       }
-      const deps = { ...shared, isRestored, replication, changed, completed, everyTick: this.#everyTick }
+      const deps = { ...shared, isRestored, replication, changed, completed }
       const copy = new PartitionCopy(deps, partition, openedAtMs)
       this.copies.set(partition, copy)
       // The member has already waited for others, so the partitions of a new group need not wait again.

@@ -1,6 +1,7 @@
 import test from 'ava'
 import { NearCache } from '../../../../../lib/backends/embedded/placement/near-cache.js'
 import { OpeningTimes, openingId, partitionOfKey } from '../../../../../lib/backends/embedded/placement/opening-id.js'
+import { SharedTicks } from '../../../../../lib/replication/copy/shared-ticks.js'
 import { HybridClock } from '../../../../../lib/replication/model/hybrid-clock.js'
 import { loneReplica } from '../../../../helpers/lone-replica.js'
 import { VirtualClock } from '../../../../helpers/virtual-clock.js'
@@ -19,6 +20,7 @@ function loneGuests(recordsMax: number): NearCache {
     partitions: {
       topic: { name: 't', local, members: [], clusterTime: () => clock.wall(), send: () => {}, close: () => {} },
       options: { partitions: 16, backupCopies: 1, backupChoice: 'spread' },
+      ticks: new SharedTicks(clock, { tickMs: 100, stallFenceMs: 1_000 }),
       isClosed: false,
       owners: () => [],
       hasOwners: true,
