@@ -59,8 +59,8 @@ function front(servers: readonly ServerProcess[]): Balancer {
 // An exit ends the servers.
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
 const installed = find(modJk) ?? assert.fail(`Not installed: ${modJk.install}`)
-// The time limits are long, so that a busy machine does not count as a network failure.
-const channel = `${multicastXml(await freePort()).replace('/>', ` dropTime="${DROP_MS}"/>`)}
+// The time limits are long, so that a busy machine does not count as a network failure, and a start overlooks no Tomcat.
+const channel = `${multicastXml(await freePort()).replace('/>', ` frequency="1500" dropTime="${DROP_MS}"/>`)}
   ${senderXml('timeout="15000" maxWait="15000"')}
   <Interceptor className="${TRIBES}.group.interceptors.TcpFailureDetector"/>`
 const java1 = await TomcatProcess.prepare({ major: 9, name: 'java1', channel })

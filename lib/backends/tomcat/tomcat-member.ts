@@ -141,7 +141,9 @@ export class TomcatMember {
     this.#fetch = new StateFetch({ ...deps, timeoutMs: settings.stateTransferTimeoutMs })
     this.ready = this.#join(host, this.#fetch, async () => {
       await replicated.scope.ready
-      const areHeard = (): boolean => channel.hosts.every(one => peers.all.some(({ node }) => node?.name === one.name))
+      const areHeard = (): boolean =>
+        !replicated.scope.replica.missesMembers &&
+        channel.hosts.every(one => peers.all.some(({ node }) => node?.name === one.name))
       await pollUntil(clock, areHeard, settings.membership.dropTime)
     })
   }
@@ -219,12 +221,9 @@ export class TomcatMember {
   async #join(host: string, fetch: StateFetch, awaitGroup: () => Promise<void>): Promise<void> {
     try {
       await this.#channel.start(host)
-      const donor = await fetch.run()
-      if (donor === undefined) {
-        const asked = new Set(this.#channel.peers.all)
-        await awaitGroup()
-        if (this.#channel.peers.all.some(peer => !asked.has(peer))) await fetch.run()
-      }
+      await awaitGroup()
+      await this.#channel.peers.pingAll()
+      await fetch.run()
     } catch (error) {
       if (!(error instanceof UnreadableError)) throw error
       throw new TomcatJoinError([error.message, this.#problems.hint ?? []].flat().join('. '))

@@ -169,6 +169,36 @@ test('a silent member delays no write, and gets the changes when it is back', as
   t.deepEqual(heard, ['created A.a', 'delta A.a'])
 })
 
+for (const [stalled, fromMs] of [
+  ['a', 0],
+  ['b', 0],
+  ['a', 600],
+  ['b', 600],
+] as const) {
+  test(`a member that starts while ${stalled} stalls from ${fromMs} ms on loses no write`, async t => {
+    const sim = new SimCluster({
+      seed: 1,
+      launch: ({ name, runtime }) =>
+        createCluster({ name, runtime, sessions: { home: tomcatHome({ context: '/shop' }) } }),
+    })
+    await sim.started('a')
+    await sim.started('b')
+    const write = (name: string): void => void sim.node(name).sessions.create({ id: name, attributes: [['n', 1]] })
+    sim.sim.schedule(fromMs, 'pause', stalled, () => {
+      sim.pause(stalled)
+      write(stalled === 'a' ? 'b' : 'a')
+    })
+    sim.sim.schedule(2_500, 'resume', stalled, () => {
+      sim.resume(stalled)
+      write(stalled)
+    })
+    await sim.started('c')
+    write('c')
+    await sim.run(5_000)
+    for (const name of 'abc') t.deepEqual([...sim.node(name).sessions.ids()].sort(), [...'abc'], name)
+  })
+}
+
 test('clocks order the changes that waited during a pause, and no others', async t => {
   const { sim, sessions, send, set } = await scripted()
   await send('created', 'A.x')

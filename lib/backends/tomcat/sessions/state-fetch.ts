@@ -57,7 +57,7 @@ export class StateFetch {
   async run(): Promise<Peer | undefined> {
     const { clock, peers, context, table } = this.#deps
     this.#knownSinceMs = Math.max(...peers.all.map(peer => peer.introducedAtMs ?? -Infinity))
-    if (this.#knownSinceMs > -Infinity) await sleep(clock, SETTLE_MS)
+    if (this.#knownSinceMs > -Infinity || peers.all.length > 1) await sleep(clock, SETTLE_MS)
     const asked = new Set<string>()
     const failures: string[] = []
     const isOpen = ({ address, node }: Peer): boolean => !asked.has(address) && (node?.context ?? context) === context

@@ -1,6 +1,6 @@
 import { LRUCache } from 'lru-cache'
 import { upTo } from '../../../base/collections/up-to.js'
-import { stepOf } from '../../../base/runtime/time-limit.js'
+import { pollUntil, stepOf } from '../../../base/runtime/time-limit.js'
 import { addressText } from '../../../channel/membership/address-text.js'
 import type { LaneDeps } from './lane.js'
 import type { TribesMember } from './member-package.js'
@@ -93,6 +93,13 @@ export class Peers {
   ping(peer: Peer): void {
     const lane = peer.lane('control')
     if (lane.queuedBytes === 0) lane.send(PING)
+  }
+
+  /** Waits until each member has responded or counts as silent. A stalled one neither knows us, nor has the latest changes. */
+  async pingAll(): Promise<void> {
+    for (const peer of this.all) this.ping(peer)
+    const haveResponded = (): boolean => this.all.every(peer => peer.lane('control').queuedBytes === 0)
+    await pollUntil(this.#deps.runtime.clock, haveResponded, this.#deps.dropTime)
   }
 
   remove(peer: Peer, how?: 'left'): void {
