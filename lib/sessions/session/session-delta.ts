@@ -6,6 +6,7 @@ import type { DeltaWrites } from '../../replication/model/delta.js'
 import { AttributeScope } from './attribute-scope.js'
 import type { Loan } from './loan.js'
 import type { LocalRule } from './local-rule.js'
+import { decodeCached, isObject, isUnchanged } from './plain-values.js'
 import type { SessionCodec } from './session-codec.js'
 import { type AttributeBytes, ViewBase, type Written } from './view-base.js'
 
@@ -130,7 +131,7 @@ export class SessionDelta {
     this.#base.whole().forEach((bytes, stored) => {
       const name = this.#scope.name(stored)
       if (name === undefined) return
-      const value = this.#codec.decode(bytes)
+      const value = decodeCached(this.#codec, bytes)
       if (isObject(value)) this.#markRead(stored)
       names.push(name)
       values.push(value)
@@ -195,7 +196,7 @@ export class SessionDelta {
     if (this.#removed?.has(stored) === true) return undefined
     const bytes = this.base(stored)
     if (bytes === undefined) return this.#local?.get(stored)
-    const value = this.#codec.decode(bytes)
+    const value = decodeCached(this.#codec, bytes)
     if (isObject(value)) this.#markRead(stored)
     this.#values ??= new SmallMap()
     this.#values.set(stored, { value, assigned: false })
@@ -252,6 +253,7 @@ export class SessionDelta {
       if (!mayHaveChanged(cell, detection)) continue
       const before = this.base(name)
       const stays = this.#rule !== undefined && this.#isExcluded(name, cell, before)
+      if (!stays && !always && before !== undefined && isUnchanged(value, before)) continue
       const lent = loan?.encode(name, value)
       const bytes = stays ? undefined : (lent ?? this.encoded(name, value))
       if (bytes !== undefined && !always && before !== undefined && !this.#differs(name, value, bytes, before)) {
@@ -349,10 +351,6 @@ function mayHaveChanged({ value, assigned }: Cell, detection: ChangeDetection): 
   if (detection === 'set') return false
   // A primitive value that was only read cannot have changed.
   return detection !== 'modified' || isObject(value)
-}
-
-function isObject(value: unknown): value is object {
-  return typeof value === 'object' && value !== null
 }
 
 const COMPARED_MAX = 16
