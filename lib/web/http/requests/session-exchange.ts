@@ -200,10 +200,11 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
     return send
   }
 
-  /** Call it before the last commit. If the session has got a user, the cookies depend on the outcome of that login. */
+  /** Call it before the last commit. If the session has got a user, the cookies can depend on what other members say to that. */
   protected beginLogin(): void {
     const session = this.loaded
-    if (session === undefined || this.#isClosed) return
+    // A member with all sessions decides alone. So the write and the notice of the new cookie share one round trip.
+    if (session === undefined || this.#isClosed || this.gate.access.hasAllLocally) return
     if (!this.gate.logins.isLoginDue(session) || !this.writes.isFresh) return
     const receipt = this.commit('end')
     if (this.#refusal !== undefined) this.close()
