@@ -104,6 +104,10 @@ export class CompositeStore implements ReplicatedStore {
     return this.#replicated.mayArrive?.(origin) ?? this.present(origin)
   }
 
+  isEverywhere(key: RecordKey, dots: readonly Dot[]): boolean {
+    return this.#replicated.isEverywhere?.(key, dots) === true
+  }
+
   catchUp(dot: Dot, timeoutMs: number, done: (here: boolean) => void): void {
     if (this.#isPartitionedWrite(dot.origin)) done(true)
     else this.#replicated.catchUp(dot, timeoutMs, done)

@@ -268,6 +268,10 @@ export class DeltaManager implements SessionManager {
     return store.mayArrive?.(dot.origin) ?? store.present(dot.origin)
   }
 
+  isEverywhere({ key }: Session, tokens: readonly string[]): boolean {
+    return key !== undefined && this.#deps.store.isEverywhere?.(key, writesOf(tokens)) === true
+  }
+
   start(): void {
     if (this.#unsubscribe !== undefined) return
     this.#isStopped = false

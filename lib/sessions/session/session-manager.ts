@@ -228,6 +228,8 @@ export interface SessionManager extends Iterable<Session> {
    * @internal
    */
   readonly isCurrent?: ((id: string, tokens: readonly string[]) => boolean) | undefined
+  /** Whether all members are known to have these writes, and this member's last write to the session. @internal */
+  isEverywhere?(session: Session, tokens: readonly string[]): boolean
   /** As `load`, but the session does not live longer because of it. */
   peek?(id: string): Promise<unknown> | undefined
   /**

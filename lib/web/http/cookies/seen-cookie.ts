@@ -1,18 +1,20 @@
 import { Buffer } from 'node:buffer'
-import { timingSafeEqual } from 'node:crypto'
+import { createHmac, timingSafeEqual } from 'node:crypto'
+import { LRUCache } from 'lru-cache'
+import { upTo } from '../../../base/collections/up-to.js'
 import { cookieIn, mayBegin, valueAt } from './cookie-header.js'
-import { Mac } from './mac.js'
+import { copied } from './session-cookie.js'
 
 /** How many writes one cookie names at most. */
 export const TOKENS_MAX = 4
-/** How many of these cookies a client has at most. */
+/** How many members have a cookie of their own. */
 export const SEATS = 4
 /** How many of these cookies are read in one request. */
 const FOUND_MAX = 16
-/** A signature has 16 bytes. In base64url these are 21 letters and two bits of a further one. */
+const VERIFIED_MAX = 10_000
+const MAC_BYTES = 16
+/** The same in base64url. */
 const MAC_LENGTH = 22
-const BASE64URL = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
-const FIRST_TWO_BITS = 0b110000
 const VALUE = /^(?:[\w-]{22}\.[0-9a-z]{1,11}~){1,4}[\w-]{22}$/
 const DECISIVE_VALUE = /^[\w-]{22}\.[0-9a-z]{1,11}~[0-9a-z]{1,9}~[\w-]{22}$/
 
@@ -39,7 +41,7 @@ const NO_VALUES: readonly SeatValue[] = []
  * the signature, clients could invent writes, for which requests would wait.
  *
  * There are four cookies, called seats: `name`, `name.1`, `name.2`, `name.3`. Each member writes only its own one, so
- * parallel responses of several members do not overwrite each other's.
+ * parallel responses of several members do not overwrite each other's. `name.4` to `name.7` are their spares; see `ReadYourWrites.retire`.
  *
  * `name.id` names the client's last decisive write, which began, renamed or ended its session: `<token>~<end>~<HMAC>`. It is a
  * cookie of its own, because later writes must not replace it, and earlier releases ignore it.
@@ -51,17 +53,19 @@ export class SeenCookie {
   readonly #name: string
   readonly #prefixes: readonly string[]
   readonly #purpose: string
-  readonly #macs: readonly Mac[]
+  readonly #secrets: readonly string[]
+  /** If sessions must be loaded, a client's values are checked in each of its requests. */
+  readonly #verified = new LRUCache<string, true>(upTo(VERIFIED_MAX))
 
   /** The first secret signs, all verify. The signature is good for this `session` cookie only. */
   constructor(name: string, secrets: readonly string[], session: string) {
-    this.names = Array.from({ length: SEATS }, (_, seat) => (seat === 0 ? name : `${name}.${seat}`))
+    this.names = Array.from({ length: 2 * SEATS }, (_, seat) => (seat === 0 ? name : `${name}.${seat}`))
     this.decisiveName = `${name}.id`
     this.#decisivePrefix = `${this.decisiveName}=`
     this.#name = name
     this.#prefixes = this.names.map(one => `${one}=`)
     this.#purpose = `${name}~${session}~`
-    this.#macs = secrets.map(secret => new Mac(secret))
+    this.#secrets = [...secrets]
   }
 
   /** All of these cookies in a `Cookie` header; of the first sixteen if there are more. */
@@ -80,8 +84,10 @@ export class SeenCookie {
   }
 
   #seatAt(header: string, at: number): number {
-    for (let seat = 0; seat < SEATS; seat++) if (header.startsWith(this.#prefixes[seat] as string, at)) return seat
-    return -1
+    const end = at + this.#name.length
+    const seat = header[end] === '.' ? Number(header[end + 1]) : 0
+    const prefix = this.#prefixes[seat]
+    return prefix !== undefined && header.startsWith(prefix, at) ? seat : -1
   }
 
   /** The tokens in a value, oldest first. Undefined if its form is wrong. Does not check the signature. */
@@ -113,23 +119,26 @@ export class SeenCookie {
 
   /** Whether the value is signed with one of the secrets. */
   isOurs(value: string): boolean {
+    if (this.#verified.get(value)) return true
     const end = value.lastIndexOf('~')
     const mac = Buffer.from(value.slice(end + 1))
     const tokens = value.slice(0, end)
-    return (
-      mac.length === MAC_LENGTH && this.#macs.some(one => timingSafeEqual(mac, Buffer.from(this.#sign(tokens, one))))
-    )
+    const isOurs =
+      mac.length === MAC_LENGTH && this.#secrets.some(one => timingSafeEqual(mac, Buffer.from(this.#sign(tokens, one))))
+    if (isOurs) this.#verified.set(copied(value), true)
+    return isOurs
   }
 
   /** The signed value for these tokens, oldest first. If there are more than {@link TOKENS_MAX}, the newest count. */
   value(tokens: readonly string[]): string {
     const text = tokens.slice(-TOKENS_MAX).join('~')
-    return `${text}~${this.#sign(text, this.#macs[0] as Mac)}`
+    return `${text}~${this.#sign(text, this.#secrets[0] as string)}`
   }
 
-  #sign(tokens: string, mac: Mac): string {
-    const whole = mac.of(this.#purpose + tokens)
-    const last = BASE64URL.indexOf(whole.charAt(MAC_LENGTH - 1)) & FIRST_TWO_BITS
-    return whole.slice(0, MAC_LENGTH - 1) + BASE64URL.charAt(last)
+  #sign(tokens: string, secret: string): string {
+    return createHmac('sha256', secret)
+      .update(this.#purpose + tokens)
+      .digest()
+      .toString('base64url', 0, MAC_BYTES)
   }
 }

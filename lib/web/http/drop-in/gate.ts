@@ -171,7 +171,7 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
     return NONE
   }
 
-  protected override seenCookie({ name, value }: SeenChange, client: Client): string {
+  override seenCookie({ name, value }: SeenChange, client: Client): string {
     const end = this.#seenEnd ?? seenEnd(this.#newCookie(this.#cookieOptions(client), client))
     return `${name}=${value}${value === '' ? `${end.replace(/; Max-Age=\d+$/, '')}; Max-Age=0` : end}`
   }

@@ -1,6 +1,8 @@
+import type { Session } from '../../../sessions/session/session.js'
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
 import { CATCH_UP_MS, DECISIVE } from '../../../sessions/session/write-token.js'
 import { SEATS, type SeenCookie, type SeenCookies } from '../cookies/seen-cookie.js'
+import { SeenRetirements } from './seen-retirement.js'
 import type { SessionHost } from './session-host.js'
 import type { SessionHttpStats } from './session-http-stats.js'
 
@@ -48,6 +50,7 @@ export class ReadYourWrites {
   readonly #sessions: SessionManager
   readonly #catchUpMs: number
   readonly #stats: SessionHttpStats
+  readonly #retirements: SeenRetirements
 
   constructor({ cluster, cookie, catchUpMs = CATCH_UP_MS, stats }: ReadYourWritesDeps) {
     this.cookie = cookie
@@ -55,6 +58,7 @@ export class ReadYourWrites {
     this.#sessions = cluster.sessions
     this.#catchUpMs = catchUpMs
     this.#stats = stats
+    this.#retirements = SeenRetirements.of(cluster.sessions)
   }
 
   /** The writes that the cookies name, if this application signed them. `isTrusted`: without that check. */
@@ -119,26 +123,54 @@ export class ReadYourWrites {
 
   /**
    * The changes of the client's cookies after a request. `written`: tokens of its own writes. Refused cookies are
-   * deleted.
+   * deleted. `id`: the session id that the client has sent.
    *
    * A missing write stays in its cookie as long as its writer is in the group, because it will arrive. Otherwise it may
    * be lost; this request sees that in `stale`, and the next one does not wait again.
    */
-  after({ lacking, refused }: Unseen, written: readonly string[]): readonly SeenChange[] {
+  after({ lacking, refused }: Unseen, written: readonly string[], id?: string): readonly SeenChange[] {
     if (lacking.length === 0 && refused.length === 0 && written.length === 0) return NO_CHANGES
-    const own = written.length > 0 ? this.#seat() : undefined
-    if (own !== undefined && lacking.length === 0 && refused.length === 0) {
-      return [{ name: this.cookie.names[own] as string, value: this.cookie.value(written) }]
-    }
-    return this.#changes({ lacking, refused }, own, written)
+    const own = written.length > 0 ? this.#seatsFor(id) : []
+    if (lacking.length > 0 || refused.length > 0) return this.#changes({ lacking, refused }, own, written)
+    const value = this.cookie.value(written)
+    return own.map(seat => ({ name: this.cookie.names[seat] as string, value }))
   }
 
-  #changes({ lacking, refused }: Unseen, own: number | undefined, written: readonly string[]): readonly SeenChange[] {
+  /**
+   * For a response without writes: deletes this member's cookie once all members have its writes. A sticky client keeps its only one.
+   *
+   * The deletion must not hit a newer value. So a member deletes only its own cookies, and one at a time. While that response may be
+   * in flight, the member names new writes in both its seat and its spare.
+   */
+  retire(session: Session, header: string, hasMoved: boolean): SeenChange | undefined {
+    const found = this.cookie.find(header)
+    const { members = [] } = this.#cluster
+    // In a larger group, members share seats.
+    if (found.length < (hasMoved ? 1 : 2) || members.length >= SEATS) return undefined
+    const seat = this.#seat()
+    // The spare goes first, because earlier releases do not read it.
+    const own = found.find(one => one.seat === seat + SEATS) ?? found.find(one => one.seat === seat)
+    const tokens = own && this.cookie.tokens(own.value)
+    if (own === undefined || tokens === undefined) return undefined
+    const nowMs = this.#nowMs()
+    if (this.#retirements.isInFlight(session.id, nowMs) || this.#sessions.isEverywhere?.(session, tokens) !== true)
+      return undefined
+    return this.#retirements.add(session.id, nowMs)
+      ? { name: this.cookie.names[own.seat] as string, value: '' }
+      : undefined
+  }
+
+  #seatsFor(id: string | undefined): readonly number[] {
+    const seat = this.#seat()
+    return id !== undefined && this.#retirements.isInFlight(id, this.#nowMs()) ? [seat, seat + SEATS] : [seat]
+  }
+
+  #changes({ lacking, refused }: Unseen, own: readonly number[], written: readonly string[]): readonly SeenChange[] {
     const changes: SeenChange[] = []
     this.cookie.names.forEach((name, seat) => {
       const named = lacking.filter(write => write.seat === seat).map(({ token }) => token)
       const left = named.filter(token => this.#sessions.whereabouts(token) !== 'missing')
-      if (seat === own) {
+      if (own.includes(seat)) {
         const missed = left.filter(token => !this.#isHere(token))
         changes.push({ name, value: this.cookie.value([...missed, ...written]) })
       } else if (left.length < named.length || refused.includes(seat)) {

@@ -5,8 +5,9 @@ import { TOKENS_MAX } from '../cookies/seen-cookie.js'
 import type { ClientConnection, SentCookies } from '../cookies/session-cookie.js'
 import { type PrivateCookies, pairOf } from '../cookies/shared-caches.js'
 import { principalIn } from './derived-logins.js'
-import type { Unseen } from './read-your-writes.js'
+import { ALL_SEEN, type Unseen } from './read-your-writes.js'
 import type { RequestWrites } from './request-writes.js'
+import { IN_FLIGHT_MS } from './seen-retirement.js'
 import { NONE, type SessionGate } from './session-gate.js'
 
 /** What a request knows of its client's cookie. */
@@ -35,6 +36,7 @@ export class ResponseCookies<R> {
   #sent: SentCookies | undefined
   #isWithheld = false
   #givenUpId: string | undefined
+  #retiredAtMs: number | undefined
   /** Tokens of the writes to sessions that `regenerate` or `reload` has replaced. */
   #earlierTokens: readonly string[] = NONE
   /** The cookies for the session and its sign-on. */
@@ -58,12 +60,15 @@ export class ResponseCookies<R> {
   /** Returns all `Set-Cookie` values: those for the session, and those that name the writes of the request. */
   take(
     session: Session | undefined,
-    ofSession: readonly string[],
+    given: readonly string[],
     unseen: Unseen,
     client: ClientConnection,
   ): readonly string[] {
-    this.#ofSession = ofSession
     const changesCookie = session !== undefined && this.#changesCookie(session)
+    const retired =
+      session === undefined || changesCookie || unseen !== ALL_SEEN ? undefined : this.#retire(session, client)
+    const ofSession = retired === undefined ? given : [...given, retired]
+    this.#ofSession = ofSession
     if (session !== undefined && ofSession.length > 0) {
       this.private = this.#asPrivate(session)
       if (changesCookie) this.#announce(session)
@@ -73,7 +78,7 @@ export class ResponseCookies<R> {
     const token = session?.writeToken
     const tokens = token === undefined ? this.#earlierTokens : [...this.#earlierTokens, token]
     const isDecisive = tokens.length > 0 && changesCookie
-    const seen = this.#gate.seenCookies(unseen, tokens, isDecisive, client)
+    const seen = this.#gate.seenCookies(unseen, tokens, isDecisive, client, session && this.sent.id)
     this.#all = seen.length === 0 ? ofSession : [...ofSession, ...seen]
     return this.#all
   }
@@ -159,6 +164,16 @@ export class ResponseCookies<R> {
     return session.isInvalidated || session.id !== this.sent.id
   }
 
+  /** The `Set-Cookie` value that deletes a last-write cookie which the client does not need any more. */
+  #retire(session: Session, client: ClientConnection): string | undefined {
+    const { access, readYourWrites, route, sessions } = this.#gate
+    if (this.#writes.hasWritten || !access.hasAllLocally) return undefined
+    const change = readYourWrites?.retire(session, this.#header ?? '', route.from(this.sent) !== undefined)
+    if (change === undefined) return undefined
+    this.#retiredAtMs = sessions.wallMs()
+    return this.#gate.seenCookie(change, client)
+  }
+
   #announce(session: Session): void {
     const { logins, send, sessions } = this.#gate
     if (sessions.history === undefined) return
@@ -186,7 +201,7 @@ export class ResponseCookies<R> {
 
   #asPrivate(session: Session): PrivateCookies {
     const pairs = this.#ofSession.map(pairOf)
-    const { access } = this.#gate
+    const { access, sessions } = this.#gate
     const isRenewal = !this.#writes.hasWritten && !session.isInvalidated && session.id === this.sent.id
     return {
       has: cookie => pairs.includes(pairOf(cookie)),
@@ -194,6 +209,7 @@ export class ResponseCookies<R> {
       isOutdated: () => {
         if (isRenewal && (!session.isValid || session.isRenamed)) return true
         // In Next.js, the application can work on for long after the cookies were taken.
+        if (isRenewal && sessions.wallMs() - (this.#retiredAtMs ?? Infinity) > IN_FLIGHT_MS / 5) return true
         if (this.wouldLogOut(session, Number.POSITIVE_INFINITY)) return true
         return !session.isInvalidated && access.isOutdated(session)
       },

@@ -315,8 +315,9 @@ export class SessionGate<R> {
     written: readonly string[],
     isDecisive: boolean,
     client: ClientConnection,
+    sentId?: string,
   ): readonly string[] {
-    const changes = this.readYourWrites?.after(unseen, written)
+    const changes = this.readYourWrites?.after(unseen, written, sentId)
     if (changes === undefined || changes.length === 0) return NONE
     const cookies: string[] = []
     for (const one of changes) cookies.push(this.seenCookie(one, client))
@@ -327,7 +328,7 @@ export class SessionGate<R> {
     return cookies
   }
 
-  protected seenCookie({ name, value }: SeenChange, { isSecure }: ClientConnection): string {
+  seenCookie({ name, value }: SeenChange, { isSecure }: ClientConnection): string {
     if (value === '') return setCookie(name, '', isSecure, this.cookie.options, 0)
     const index = isSecure ? 1 : 0
     // The value needs no encoding, and the attributes are always the same.

@@ -53,7 +53,7 @@ test('it is found among others', t => {
     t.deepEqual(cookie.find(header), [{ seat: 0, value: 'x' }], header)
     t.deepEqual(cookie.find(header.replaceAll('seen=', 'seen.3=')), [{ seat: 3, value: 'x' }], header)
   }
-  for (const header of ['', 'seen', 'unseen=x', 'a=seen=x', 'seen =x', 'seen.4=x']) {
+  for (const header of ['', 'seen', 'unseen=x', 'a=seen=x', 'seen =x', 'seen.8=x']) {
     t.deepEqual(cookie.find(header), [], header)
   }
 })
