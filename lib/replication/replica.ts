@@ -327,10 +327,12 @@ export class Replica implements RecordStore {
 
   isEverywhere(key: RecordKey, dots: readonly Dot[]): boolean {
     const context = this.#copy.visible(key)?.context
-    if (context === undefined) return false
+    // A member with a disk can come back with an older state.
+    if (context === undefined || this.#copy.env.isInMemory !== true) return false
     const own = context.flatMap(([origin, seq]) => (origin === this.#copy.origin ? { origin, seq } : []))
     const all = [...dots, ...own]
-    const hasAll = ({ gone, seen }: Peer): boolean => gone || all.every(({ origin, seq }) => seen?.has(origin, seq))
+    const hasAll = ({ gone, isInMemory, seen }: Peer): boolean =>
+      gone || (isInMemory && all.every(({ origin, seq }) => seen?.has(origin, seq)))
     return [...this.#peers.all()].every(hasAll)
   }
 
@@ -452,6 +454,11 @@ export class Replica implements RecordStore {
     if (!this.#fence.up) this.#originRetirement.tick()
     this.#copy.records.pack()
     this.#copy.records.compact()
+  }
+
+  /** Updates the time without a tick. Programs reach it through `cluster.replication`. */
+  readClock(): void {
+    this.#noticeStall()
   }
 
   /** Whether a partition's copy has work that cannot wait for {@link IDLE_TICKS} ticks. */

@@ -41,7 +41,7 @@ let next = 0
  * Reads a delta message that is written exactly as this version writes a `write`, with at most one entry in `deps`.
  * Returns undefined for any other bytes, valid or not: `readDeltaMessage` reads them. The values are views of `bytes`.
  *
- * This takes half the time of reading field by field, which is a third of the work of a member that only receives.
+ * This takes half the time of reading field by field, which saves about 4 % of the CPU for small deltas in `npm run bench -- peers`.
  */
 export function readPlainDelta(bytes: Uint8Array): Delta | undefined {
   const end = bytes.length

@@ -10,7 +10,7 @@ import type { UnkeptBytes, Written } from './view-base.js'
 
 /**
  * Lets a commit write large strings and Buffers without allocating memory for them. With new memory for each value, V8
- * collects garbage all the time, and writes of 16 KiB reach only 55 to 70 % of their speed.
+ * collects garbage all the time, and an HTTP request that writes 16 KB needs a tenth more CPU.
  *
  * 1. `encode` writes the value into shared memory (`wire/frame-space.ts`), from which it is sent. The memory is used
  *    again after the commit: it is only lent.
