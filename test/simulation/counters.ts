@@ -28,7 +28,7 @@ export async function leave(sim: SimCluster<Cluster>): Promise<void> {
 }
 
 /** Runs the group until a promise is settled. Returns its value, or throws its error. */
-export async function settled<P>(sim: SimCluster<Cluster>, promise: P, withinMs = 10_000): Promise<Awaited<P>> {
+export async function settled<P, Node>(sim: SimCluster<Node>, promise: P, withinMs = 10_000): Promise<Awaited<P>> {
   let isSettled = promise === undefined
   const end = (): void => {
     isSettled = true

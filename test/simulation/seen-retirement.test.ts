@@ -1,4 +1,5 @@
 import test from 'ava'
+import { settled } from './counters.js'
 import type { Jar } from './http/memory-http.js'
 import { Shops } from './http/shops.js'
 
@@ -73,4 +74,17 @@ test('a seat and its spare are not deleted at the same time', async t => {
     ;({ jar } = await shops.request('a', '/read', jar))
     t.is(seats(jar).length, left)
   }
+})
+
+test('the cookies are also deleted after a rolling restart', async t => {
+  let { shops, jar } = await written('abc')
+  for (const name of 'abc') {
+    await settled(shops.group, shops.group.node(name).cluster.drain({ graceMs: 0 }))
+    shops.group.crash(name)
+    await shops.group.started(name)
+  }
+  for (const name of 'bc') ({ jar } = await shops.request(name, `/write/${name}2/small`, jar))
+  await shops.group.run(2_000)
+  for (const name of 'abc') ({ jar } = await shops.request(name, '/read', jar))
+  t.deepEqual(seats(jar), [])
 })
