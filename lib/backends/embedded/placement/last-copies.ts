@@ -1,6 +1,10 @@
 import type { MemberId } from '../../../channel/membership/member.js'
 import type { Announcement } from './announcements.js'
 
+/** PM2 stops two processes within about this time. */
+const TOGETHER_MS = 300
+const LAST_COPIES_MS = 2_000
+
 /**
  * The partitions that `self` must copy at once, because only members that are leaving have them. These may be killed before the
  * view is steady and the planned owners have started, so a member that already runs takes them first.
@@ -23,6 +27,25 @@ export function lastCopiesFor(
   return [...leaving].filter(
     partition => !takers.some(({ open }) => open.has(partition)) && takerOf(partition) === self,
   )
+}
+
+/**
+ * Last copies must move before a supervisor kills their members. On a busy host they need all the CPU for that, so other transfers
+ * wait: briefly after a member begins to leave, in case a second one does, and then while last copies are moving.
+ */
+export class TransferPriority {
+  #leaving = 0
+  #sinceMs = -Infinity
+
+  /** Call in every tick. */
+  mustOthersWait(present: readonly Announcement[], nowMs: number): boolean {
+    const leaving = present.filter(({ isLeaving, open }) => isLeaving && open.size > 0)
+    if (leaving.length > this.#leaving) this.#sinceMs = nowMs
+    this.#leaving = leaving.length
+    const isKept = (partition: number): boolean =>
+      present.some(({ isLeaving, open }) => !isLeaving && open.get(partition)?.isComplete)
+    return nowMs - this.#sinceMs < (leaving.flatMap(completeOf).every(isKept) ? TOGETHER_MS : LAST_COPIES_MS)
+  }
 }
 
 function completeOf({ open }: Announcement): number[] {

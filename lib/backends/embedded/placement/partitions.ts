@@ -18,7 +18,7 @@ import { type Announcement, Announcements, type OpenPartition, PASSED_ON_MS } fr
 import { Doubts, type StartKnowledge } from './doubts.js'
 import { HashNotes } from './hash-notes.js'
 import { Introductions } from './introductions.js'
-import { lastCopiesFor } from './last-copies.js'
+import { lastCopiesFor, TransferPriority } from './last-copies.js'
 import { decodeNote, encodeNote, type Note } from './notes.js'
 import { isOpeningOf, OpeningTimes } from './opening-id.js'
 import { OwnerPlan } from './owner-plan.js'
@@ -108,6 +108,7 @@ export class Partitions implements TopicListener {
   #weight: number
   #isUsing: boolean
   readonly #plan: OwnerPlan
+  readonly #priority = new TransferPriority()
   readonly #hashNotes: HashNotes
   #hasNews = true
   /** Since when a copy is complete that is not announced as such. */
@@ -443,10 +444,11 @@ export class Partitions implements TopicListener {
     if (now >= this.#compareAtMs) this.#poll()
     const steadyMs = now - this.#viewSinceMs
     const { isComplete, present } = this.introductions
+    const mustWait = this.#priority.mustOthersWait(present, now)
     if (this.#deps.mayOpen() && (isComplete || this.#hasOpened)) {
       const urgent = lastCopiesFor(this.local.id, present, partition => this.wanted(partition))
       if (urgent.length > 0) this.#open(urgent)
-      else if (steadyMs >= OPEN_AFTER_MS && isComplete) this.#open(this.held)
+      else if (steadyMs >= OPEN_AFTER_MS && isComplete && !mustWait) this.#open(this.held)
     }
     if (steadyMs >= (this.#isLeaving ? OPEN_AFTER_MS : SETTLE_MS) && !this.#hasDiskOfSuccessor()) {
       for (const partition of this.copies.keys()) {
