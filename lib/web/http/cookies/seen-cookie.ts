@@ -1,8 +1,9 @@
 import { Buffer } from 'node:buffer'
-import { createHmac, timingSafeEqual } from 'node:crypto'
+import { timingSafeEqual } from 'node:crypto'
 import { LRUCache } from 'lru-cache'
 import { upTo } from '../../../base/collections/up-to.js'
 import { cookieIn, mayBegin, valueAt } from './cookie-header.js'
+import { Mac } from './mac.js'
 import { copied } from './session-cookie.js'
 
 /** How many writes one cookie names at most. */
@@ -12,9 +13,11 @@ export const SEATS = 4
 /** How many of these cookies are read in one request. */
 const FOUND_MAX = 16
 const VERIFIED_MAX = 10_000
-const MAC_BYTES = 16
-/** The same in base64url. */
+/** A signature has 16 bytes. In base64url these are 21 letters and two bits of a further one. */
 const MAC_LENGTH = 22
+const BASE64URL = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
+const FIRST_TWO_BITS = 0b110000
+const ZERO = '0'.charCodeAt(0)
 const VALUE = /^(?:[\w-]{22}\.[0-9a-z]{1,11}~){1,4}[\w-]{22}$/
 const DECISIVE_VALUE = /^[\w-]{22}\.[0-9a-z]{1,11}~[0-9a-z]{1,9}~[\w-]{22}$/
 
@@ -51,9 +54,8 @@ export class SeenCookie {
   readonly decisiveName: string
   readonly #decisivePrefix: string
   readonly #name: string
-  readonly #prefixes: readonly string[]
   readonly #purpose: string
-  readonly #secrets: readonly string[]
+  readonly #macs: readonly Mac[]
   /** If sessions must be loaded, a client's values are checked in each of its requests. */
   readonly #verified = new LRUCache<string, true>(upTo(VERIFIED_MAX))
 
@@ -63,9 +65,8 @@ export class SeenCookie {
     this.decisiveName = `${name}.id`
     this.#decisivePrefix = `${this.decisiveName}=`
     this.#name = name
-    this.#prefixes = this.names.map(one => `${one}=`)
     this.#purpose = `${name}~${session}~`
-    this.#secrets = [...secrets]
+    this.#macs = secrets.map(secret => new Mac(secret))
   }
 
   /** All of these cookies in a `Cookie` header; of the first sixteen if there are more. */
@@ -75,7 +76,7 @@ export class SeenCookie {
       if (!mayBegin(header, at)) continue
       const seat = this.#seatAt(header, at)
       if (seat === -1) continue
-      const one = { seat, value: valueAt(header, at + (this.#prefixes[seat] as string).length) }
+      const one = { seat, value: valueAt(header, at + (this.names[seat] as string).length + 1) }
       // Most clients have one cookie, and `push` to an empty array takes room for seventeen.
       if (found === undefined) found = [one]
       else if (found.push(one) === FOUND_MAX) break
@@ -83,11 +84,13 @@ export class SeenCookie {
     return found ?? NO_VALUES
   }
 
+  /** `at`: where the name of the first seat stands in the header. */
   #seatAt(header: string, at: number): number {
     const end = at + this.#name.length
-    const seat = header[end] === '.' ? Number(header[end + 1]) : 0
-    const prefix = this.#prefixes[seat]
-    return prefix !== undefined && header.startsWith(prefix, at) ? seat : -1
+    if (header[end] === '=') return 0
+    const seat = header[end] === '.' ? header.charCodeAt(end + 1) - ZERO : 0
+    const isSeat = seat > 0 && seat < this.names.length && header[end + 2] === '='
+    return isSeat ? seat : -1
   }
 
   /** The tokens in a value, oldest first. Undefined if its form is wrong. Does not check the signature. */
@@ -124,7 +127,7 @@ export class SeenCookie {
     const mac = Buffer.from(value.slice(end + 1))
     const tokens = value.slice(0, end)
     const isOurs =
-      mac.length === MAC_LENGTH && this.#secrets.some(one => timingSafeEqual(mac, Buffer.from(this.#sign(tokens, one))))
+      mac.length === MAC_LENGTH && this.#macs.some(one => timingSafeEqual(mac, Buffer.from(this.#sign(tokens, one))))
     if (isOurs) this.#verified.set(copied(value), true)
     return isOurs
   }
@@ -132,13 +135,12 @@ export class SeenCookie {
   /** The signed value for these tokens, oldest first. If there are more than {@link TOKENS_MAX}, the newest count. */
   value(tokens: readonly string[]): string {
     const text = tokens.slice(-TOKENS_MAX).join('~')
-    return `${text}~${this.#sign(text, this.#secrets[0] as string)}`
+    return `${text}~${this.#sign(text, this.#macs[0] as Mac)}`
   }
 
-  #sign(tokens: string, secret: string): string {
-    return createHmac('sha256', secret)
-      .update(this.#purpose + tokens)
-      .digest()
-      .toString('base64url', 0, MAC_BYTES)
+  #sign(tokens: string, mac: Mac): string {
+    const whole = mac.of(this.#purpose + tokens)
+    const last = BASE64URL.indexOf(whole.charAt(MAC_LENGTH - 1)) & FIRST_TWO_BITS
+    return whole.slice(0, MAC_LENGTH - 1) + BASE64URL.charAt(last)
   }
 }

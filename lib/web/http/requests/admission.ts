@@ -1,4 +1,5 @@
 import type { Session } from '../../../sessions/session/session.js'
+import type { SeenCookies } from '../cookies/seen-cookie.js'
 import type { ClientConnection } from '../cookies/session-cookie.js'
 import { ALL_SEEN, type Unseen } from './read-your-writes.js'
 import type { OwnResponse } from './refusal.js'
@@ -24,6 +25,8 @@ export interface Admitted {
   readonly kind: 'proceed'
   /** The client's writes that this member lacks. */
   readonly unseen: Unseen
+  /** What the client's cookies name, if this member has all sessions and all of these writes. */
+  readonly seen?: SeenCookies
   /** Whether the session may be older than the client has seen it. */
   readonly isStale: boolean
   /** The session as it was loaded. A cache can evict it before the application asks for it. */

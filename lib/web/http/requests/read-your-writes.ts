@@ -58,7 +58,7 @@ export class ReadYourWrites {
     this.#sessions = cluster.sessions
     this.#catchUpMs = catchUpMs
     this.#stats = stats
-    this.#retirements = SeenRetirements.of(cluster.sessions)
+    this.#retirements = SeenRetirements.of(cluster.sessions, () => this.#nowMs())
   }
 
   /** The writes that the cookies name, if this application signed them. `isTrusted`: without that check. */
@@ -142,27 +142,21 @@ export class ReadYourWrites {
    * The deletion must not hit a newer value. So a member deletes only its own cookies, and one at a time. While that response may be
    * in flight, the member names new writes in both its seat and its spare.
    */
-  retire(session: Session, header: string, hasMoved: boolean): SeenChange | undefined {
-    const found = this.cookie.find(header)
-    const { members = [] } = this.#cluster
+  retire(session: Session, { seats }: SeenCookies, hasMoved: boolean): SeenChange | undefined {
     // In a larger group, members share seats.
-    if (found.length < (hasMoved ? 1 : 2) || members.length >= SEATS) return undefined
+    if (seats.length < (hasMoved ? 1 : 2) || (this.#cluster.members?.length ?? 0) >= SEATS) return undefined
     const seat = this.#seat()
     // The spare goes first, because earlier releases do not read it.
-    const own = found.find(one => one.seat === seat + SEATS) ?? found.find(one => one.seat === seat)
-    const tokens = own && this.cookie.tokens(own.value)
-    if (own === undefined || tokens === undefined) return undefined
-    const nowMs = this.#nowMs()
-    if (this.#retirements.isInFlight(session.id, nowMs) || this.#sessions.isEverywhere?.(session, tokens) !== true)
+    const own = seats.find(one => one.seat === seat + SEATS) ?? seats.find(one => one.seat === seat)
+    if (own?.tokens === undefined) return undefined
+    if (this.#retirements.isInFlight(session.id) || this.#sessions.isEverywhere?.(session, own.tokens) !== true)
       return undefined
-    return this.#retirements.add(session.id, nowMs)
-      ? { name: this.cookie.names[own.seat] as string, value: '' }
-      : undefined
+    return this.#retirements.add(session.id) ? { name: this.cookie.names[own.seat] as string, value: '' } : undefined
   }
 
   #seatsFor(id: string | undefined): readonly number[] {
     const seat = this.#seat()
-    return id !== undefined && this.#retirements.isInFlight(id, this.#nowMs()) ? [seat, seat + SEATS] : [seat]
+    return id !== undefined && this.#retirements.isInFlight(id) ? [seat, seat + SEATS] : [seat]
   }
 
   #changes({ lacking, refused }: Unseen, own: readonly number[], written: readonly string[]): readonly SeenChange[] {

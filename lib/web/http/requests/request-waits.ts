@@ -49,13 +49,14 @@ export class RequestWaits {
   }
 
   #admit(header: string | undefined): Admission | Promise<Admission> {
-    const { readYourWrites, sessions, stats } = this.#deps
+    const { access, readYourWrites, sessions, stats } = this.#deps
     stats.requests++
     const seen = readYourWrites?.cookie.read(header) ?? NONE_SEEN
     const unseen = readYourWrites?.unseen(seen)
     const isComplete = unseen === undefined && readYourWrites?.awaited(seen) === undefined
-    if (isComplete && sessions.whenFresh() === undefined) return this.#load(header, seen, PROCEED)
-    return this.#catchUp(header, seen, unseen)
+    if (!isComplete || sessions.whenFresh() !== undefined) return this.#catchUp(header, seen, unseen)
+    if (access.hasAllLocally) return { kind: 'proceed', unseen: ALL_SEEN, isStale: false, seen }
+    return this.#load(header, seen, PROCEED)
   }
 
   async #catchUp(

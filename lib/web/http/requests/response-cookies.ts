@@ -1,11 +1,11 @@
 import { hasNewUser, kindOf, mayChangeCookie, noteChange } from '../../../sessions/session/ids/cookie-rule.js'
 import { digestOf } from '../../../sessions/session/ids/history-table.js'
 import type { Session } from '../../../sessions/session/session.js'
-import { TOKENS_MAX } from '../cookies/seen-cookie.js'
+import { type SeenCookies, TOKENS_MAX } from '../cookies/seen-cookie.js'
 import type { ClientConnection, SentCookies } from '../cookies/session-cookie.js'
 import { type PrivateCookies, pairOf } from '../cookies/shared-caches.js'
+import type { Admitted } from './admission.js'
 import { principalIn } from './derived-logins.js'
-import { ALL_SEEN, type Unseen } from './read-your-writes.js'
 import type { RequestWrites } from './request-writes.js'
 import { IN_FLIGHT_MS } from './seen-retirement.js'
 import { NONE, type SessionGate } from './session-gate.js'
@@ -61,12 +61,12 @@ export class ResponseCookies<R> {
   take(
     session: Session | undefined,
     given: readonly string[],
-    unseen: Unseen,
+    { seen, unseen }: Admitted,
     client: ClientConnection,
   ): readonly string[] {
     const changesCookie = session !== undefined && this.#changesCookie(session)
     const retired =
-      session === undefined || changesCookie || unseen !== ALL_SEEN ? undefined : this.#retire(session, client)
+      session === undefined || changesCookie || seen === undefined ? undefined : this.#retire(session, seen, client)
     const ofSession = retired === undefined ? given : [...given, retired]
     this.#ofSession = ofSession
     if (session !== undefined && ofSession.length > 0) {
@@ -78,8 +78,8 @@ export class ResponseCookies<R> {
     const token = session?.writeToken
     const tokens = token === undefined ? this.#earlierTokens : [...this.#earlierTokens, token]
     const isDecisive = tokens.length > 0 && changesCookie
-    const seen = this.#gate.seenCookies(unseen, tokens, isDecisive, client, session && this.sent.id)
-    this.#all = seen.length === 0 ? ofSession : [...ofSession, ...seen]
+    const ofWrites = this.#gate.seenCookies(unseen, tokens, isDecisive, client, session && this.sent.id)
+    this.#all = ofWrites.length === 0 ? ofSession : [...ofSession, ...ofWrites]
     return this.#all
   }
 
@@ -165,10 +165,10 @@ export class ResponseCookies<R> {
   }
 
   /** The `Set-Cookie` value that deletes a last-write cookie which the client does not need any more. */
-  #retire(session: Session, client: ClientConnection): string | undefined {
-    const { access, readYourWrites, route, sessions } = this.#gate
-    if (this.#writes.hasWritten || !access.hasAllLocally) return undefined
-    const change = readYourWrites?.retire(session, this.#header ?? '', route.from(this.sent) !== undefined)
+  #retire(session: Session, seen: SeenCookies, client: ClientConnection): string | undefined {
+    const { readYourWrites, route, sessions } = this.#gate
+    if (this.#writes.hasWritten) return undefined
+    const change = readYourWrites?.retire(session, seen, route.from(this.sent) !== undefined)
     if (change === undefined) return undefined
     this.#retiredAtMs = sessions.wallMs()
     return this.#gate.seenCookie(change, client)

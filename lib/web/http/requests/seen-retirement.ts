@@ -13,25 +13,31 @@ const all = processWide('seenRetirements', () => new WeakMap<object, SeenRetirem
 export class SeenRetirements {
   /** By session id, oldest first. */
   readonly #atMs = new Map<string, number>()
+  readonly #now: () => number
 
-  static of(sessions: SessionManager): SeenRetirements {
-    const own = all.get(sessions) ?? new SeenRetirements()
+  private constructor(now: () => number) {
+    this.#now = now
+  }
+
+  static of(sessions: SessionManager, now: () => number): SeenRetirements {
+    const own = all.get(sessions) ?? new SeenRetirements(now)
     all.set(sessions, own)
     return own
   }
 
-  isInFlight(id: string, nowMs: number): boolean {
-    return nowMs - (this.#atMs.get(id) ?? -Infinity) < IN_FLIGHT_MS
+  isInFlight(id: string): boolean {
+    const atMs = this.#atMs.get(id)
+    return atMs !== undefined && this.#now() - atMs < IN_FLIGHT_MS
   }
 
   /** Returns false if there is no room, so that the cookie must stay. */
-  add(id: string, nowMs: number): boolean {
+  add(id: string): boolean {
     for (const oldest of this.#atMs.keys()) {
-      if (this.isInFlight(oldest, nowMs)) break
+      if (this.isInFlight(oldest)) break
       this.#atMs.delete(oldest)
     }
     if (this.#atMs.size >= CLIENTS_MAX) return false
-    this.#atMs.set(copied(id), nowMs)
+    this.#atMs.set(copied(id), this.#now())
     return true
   }
 }

@@ -270,7 +270,7 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
     if (session?.key !== undefined && !this.writes.hasWritten) gate.stats.reads++
     const isLate = session === undefined || cookies.isSuperseded(session) || cookies.wouldLogOut(session)
     const own = isLate ? NONE : this.#cookiesFor(session)
-    return cookies.take(session, own, this.#admitted.unseen, this)
+    return cookies.take(session, own, this.#admitted, this)
   }
 
   #cookiesFor(session: Session): readonly string[] {
