@@ -13,6 +13,7 @@ import { AdminService } from '../../lib/admin/index.js'
 import { diskStorage } from '../../lib/backends/embedded/disk/index.js'
 import { postgresHome } from '../../lib/backends/postgres/index.js'
 import { redisHome } from '../../lib/backends/redis/index.js'
+import { keepNextTickFast } from '../../lib/base/runtime/next-tick.js'
 import { nextTurn } from '../../lib/base/runtime/node-clock.js'
 import { type Cluster, createCluster, type SessionsOptions } from '../../lib/index.js'
 import { clusterSession } from '../../lib/web/http/adapters/node.js'
@@ -44,7 +45,7 @@ export interface HttpServerConfig {
   readonly redisPort: number
   readonly postgres?: PoolConfig
   readonly isRedisEncrypted?: boolean
-  /** Whether Express gets the trick that our middleware applies to it. */
+  /** Whether Express gets the V8 workarounds that our middleware applies to it. */
   readonly isTuned?: boolean
   /** The duties that our middleware leaves out. */
   readonly lacks?: readonly ('peers' | 'encryption' | 'ack' | 'seenCookie')[]
@@ -135,6 +136,7 @@ async function expressApp(config: HttpServerConfig): Promise<Express> {
   const app = express()
   app.disable('x-powered-by')
   if (config.isTuned) {
+    keepNextTickFast()
     app.use((req, res, next) => {
       toDictionaryMode(req, res)
       next()

@@ -83,6 +83,28 @@ test('Buffer: latin1Write, utf8Write and utf8Slice work on a plain Uint8Array', 
   t.is(utf8Slice.call(bytes, 1, 7), 'tea€')
 })
 
+async function printedBy(code: string, flag: string): Promise<unknown> {
+  const { stdout } = await promisify(execFile)(process.execPath, [flag, '--input-type=module', '-e', code])
+  return JSON.parse(stdout)
+}
+
+test('process.nextTick: the async resource is the entry of the queue, and createNodeRuntime keeps exactly one alive', async t => {
+  const code = `
+    import { createHook } from 'node:async_hooks'
+    import { setImmediate } from 'node:timers/promises'
+    import { createNodeRuntime } from '${new URL('../../lib/base/runtime/node-runtime.js', import.meta.url)}'
+    const entries = []
+    const init = (id, type, trigger, entry) => type === 'TickObject' && entries.push(new WeakRef(entry))
+    const hook = createHook({ init }).enable()
+    createNodeRuntime()
+    createNodeRuntime()
+    hook.disable()
+    await setImmediate()
+    gc()
+    console.log(JSON.stringify(entries.filter(entry => typeof entry.deref()?.callback === 'function').length))`
+  t.is(await printedBy(code, '--expose-gc'), 1)
+})
+
 test('V8: requests with a replaced prototype share a hidden class in dictionary mode, which we use before Node 24', async t => {
   const code = `
     import { IncomingMessage, ServerResponse } from 'node:http'
@@ -95,12 +117,6 @@ test('V8: requests with a replaced prototype share a hidden class in dictionary 
       return pair.map(object => Object.assign(object, { added: true }))
     })
     console.log(JSON.stringify(one.map((object, at) => !%HasFastProperties(object) && %HaveSameMap(object, two[at]))))`
-  const { stdout } = await promisify(execFile)(process.execPath, [
-    '--allow-natives-syntax',
-    '--input-type=module',
-    '-e',
-    code,
-  ])
   const isUsed = Number.parseInt(process.versions.node, 10) < 24
-  t.deepEqual(JSON.parse(stdout), [isUsed, isUsed])
+  t.deepEqual(await printedBy(code, '--allow-natives-syntax'), [isUsed, isUsed])
 })

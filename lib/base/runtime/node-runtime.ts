@@ -8,6 +8,7 @@ import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { getHeapStatistics } from 'node:v8'
 import { ListenError } from '../errors.js'
 import { isNoSuchName } from './dns-errors.js'
+import { keepNextTickFast } from './next-tick.js'
 import { NodeClock } from './node-clock.js'
 import { EncryptedStreams } from './node-encryption.js'
 import { NodeStream, readInto, remoteOf, serve } from './node-stream.js'
@@ -40,6 +41,7 @@ const NS_PER_MS = 1e6
  * datagrams and connections do not.
  */
 export function createNodeRuntime(): Runtime {
+  keepNextTickFast()
   return {
     clock: new NodeClock(),
     random: new NodeRandom(),
