@@ -124,7 +124,8 @@ export async function drain(deps: DrainDeps, options: ResolvedDrainOptions): Pro
   deps.endConnections()
   let connectionsCut = 0
   const requestsMs = await timed(clock, async () => {
-    const counts = await Promise.all(ends.map(end => end.close(options.requestTimeoutMs, cut)))
+    // Each gets a signal of its own, because Node 20 warns of more than ten listeners.
+    const counts = await Promise.all(ends.map(end => end.close(options.requestTimeoutMs, AbortSignal.any([cut]))))
     connectionsCut = counts.reduce((sum, count) => sum + count, 0)
   })
   let reports: readonly HandOverReport[] = []

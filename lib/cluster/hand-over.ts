@@ -50,7 +50,8 @@ export async function handOverAll(
     const isExpected = (): boolean => !signal.aborted && (successors().length > 0 || clock.monotonic() < appearByMs)
     const [sessions, ...maps] = await Promise.all([
       layer.backend.handOver(limit.leftMs, signal),
-      ...shared.replicated.map(part => part.handOver(limit.leftMs, signal)),
+      // Node 20 warns of more than ten listeners on one signal.
+      ...shared.replicated.map(part => part.handOver(limit.leftMs, AbortSignal.any([signal]))),
     ])
     const isOnDisk = layer.storage !== undefined && layer.storage.problem === undefined
     const lost = isOnDisk || deps.endsSessions ? 0 : sessions.undelivered

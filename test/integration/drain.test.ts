@@ -232,6 +232,19 @@ test('a drain does not wait for a server that does not listen', async t => {
   t.is(report.connectionsCut, 0)
 })
 
+test.serial('a drain with many servers and maps causes no MaxListenersExceededWarning', async t => {
+  const join = loopbackGroup(t)
+  const members = [await join('a'), await join('b')] as const
+  const names: string[] = []
+  const note = ({ name }: Error): void => void names.push(name)
+  process.on('warning', note)
+  t.teardown(() => process.off('warning', note))
+  const servers = Array.from({ length: 12 }, () => createServer())
+  await Promise.all(members.flatMap(member => servers.map((_, n) => member.map(`map${n}`).ready)))
+  await members[0].drain({ server: servers, graceMs: 0 })
+  t.false(names.includes('MaxListenersExceededWarning'))
+})
+
 async function upgrade(t: ExecutionContext, port: number, cookie: string): Promise<{ socket: Socket; answer: string }> {
   const socket = connect(port, '127.0.0.1')
   t.teardown(() => socket.destroy())
