@@ -78,7 +78,8 @@ export class LoginRefusedError extends TribelineError {
   /** The number of sessions that the principal may have. */
   readonly maxSessions: number
   constructor(maxSessions: number) {
-    super('LOGIN_REFUSED', `The principal already has the maximum number of sessions (${maxSessions})`, {
+    const remedy = 'A session counts even if its browser has lost the cookie. To end the others, call users.endAll'
+    super('LOGIN_REFUSED', `The principal already has the maximum number of sessions (${maxSessions}). ${remedy}`, {
       retriable: true,
     })
     this.maxSessions = maxSessions
