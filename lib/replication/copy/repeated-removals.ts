@@ -44,11 +44,11 @@ export class RepeatedRemovals {
     this.#invalidate = invalidate
   }
 
-  /** Whether the removal of this record waits to be repeated. */
   get isWaiting(): boolean {
     return this.#waiting.size > 0
   }
 
+  /** Whether the removal of this record waits to be repeated. */
   has(key: RecordKey): boolean {
     return this.#waiting.has(key)
   }

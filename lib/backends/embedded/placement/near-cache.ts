@@ -2,11 +2,7 @@ import { Buffer } from 'node:buffer'
 import { LRUCache } from 'lru-cache'
 import { upTo } from '../../../base/collections/up-to.js'
 import type { Clock, Random } from '../../../base/runtime/runtime.js'
-import { TimeLimit } from '../../../base/runtime/time-limit.js'
 import type { MemberId } from '../../../channel/membership/member.js'
-import { NOTHING_WANTED } from '../../../channel/receipt-rules.js'
-import type { FaultyMember, SendReceipt } from '../../../channel/topic.js'
-import type { MessageSendOptions } from '../../../replication/copy/local-copy.js'
 import { SharedLimits } from '../../../replication/copy/shared-limits.js'
 import { fragments, PART_BYTES } from '../../../replication/messages/fragments.js'
 import { encodeMessage } from '../../../replication/messages/message-codec.js'
@@ -17,22 +13,11 @@ import type { RecordKey } from '../../../replication/model/record-key.js'
 import type { RecordChange } from '../../../replication/model/record-store.js'
 import { Replica } from '../../../replication/replica.js'
 import { openingId, partitionOfKey } from './opening-id.js'
+import { OwnerWrite } from './owner-write.js'
 import { FROM_CLIENT, headOf } from './partition-topic.js'
 import type { Partitions } from './partitions.js'
 import type { Invalidation } from './recent-invalidations.js'
 
-/**
- * A write that too few owners have acknowledged is sent again after this, and then after twice as long each time, because
- * owners that respond late have too much to do. It is the same delta, so it counts once.
- */
-const AGAIN_MS = 300
-/** The same if all owners have responded, but not enough of them could take it. */
-const SOON_MS = 50
-const TIMEOUT_MS = 1_500
-/** A write that no owner has acknowledged is lost only after this, however short the wait for acknowledgements is. */
-const LOST_MS = 2_500
-/** If only some owners have a write, the others get it once more after this, so that it survives if the first ones die. */
-const SPREAD_MS = 3_000
 const DAY_MS = 86_400_000
 
 interface NearCacheDeps {
@@ -62,8 +47,8 @@ export class NearCache {
   failedWrites = 0
   /** Those of them that no owner acknowledged. */
   lostWrites = 0
-  /** For each write that waits for acknowledgements, the function that ends the wait. */
-  readonly #pending = new Set<() => void>()
+  /** The writes that wait for acknowledgements. */
+  readonly #pending = new Set<OwnerWrite>()
   /** Number of writes that were sent in parts. */
   #divided = 0
   readonly #replicas = new Map<number, Replica>()
@@ -93,7 +78,7 @@ export class NearCache {
 
   /** Settles the pending writes, because no acknowledgement arrives any more. */
   close(): void {
-    for (const finish of this.#pending) finish()
+    for (const write of this.#pending) write.finish()
   }
 
   replica(partition: number): Replica {
@@ -168,10 +153,16 @@ export class NearCache {
         send: (_to, message, options, settled) => {
           if (message.kind !== 'delta') return
           const head = headOf(FROM_CLIENT, { partition, fromMs: openedAtMs, toMs: 0 })
-          const giveUp = (): void => {
+          const frames = this.#frames(head, encodeMessage(message))
+          const write = new OwnerWrite(this.#deps, partition, frames, options, ({ applied, wanted }) => {
+            this.#pending.delete(write)
+            if (applied < wanted) this.failedWrites++
+            if (applied > 0) return
+            this.lostWrites++
             if (this.#replicas.get(partition) === replica) this.drop(partition)
-          }
-          this.#write(partition, this.#frames(head, encodeMessage(message)), options, settled, giveUp)
+          })
+          this.#pending.add(write)
+          write.start(settled)
         },
         monotonic: () => clock.monotonic(),
         clusterTime: () => topic.clusterTime(),
@@ -204,81 +195,5 @@ export class NearCache {
     const fits = head.length + bytes.length <= (this.#deps.partitions.topic.payloadBytesMax ?? PART_BYTES)
     const parts = fits ? undefined : fragments(bytes, this.#divided++)
     return (parts ?? [bytes]).map(part => Buffer.concat([head, part]))
-  }
-
-  /** Sends a write until `copies` + 1 owners have it. Even with `ack: 'none'`, one owner must acknowledge it. */
-  #write(
-    partition: number,
-    frames: readonly Uint8Array[],
-    { ack = 'none', copies = 'all', timeoutMs = TIMEOUT_MS }: MessageSendOptions = {},
-    settled: ((receipt: SendReceipt, isLost?: boolean) => void) | undefined,
-    giveUp: () => void,
-  ): void {
-    const { clock, partitions } = this.#deps
-    const longerMs = Math.max(0, LOST_MS - timeoutMs)
-    const limit = new TimeLimit(clock, timeoutMs + longerMs)
-    // Messages with one key share a connection, so the parts arrive in order.
-    const key = frames.length > 1 ? String(partition) : undefined
-    let againMs = AGAIN_MS
-    const applied = new Set<MemberId>()
-    const faults = new Map<MemberId, FaultyMember>()
-    const wanted = ack === 'none' ? 1 : 1 + (copies === 'all' ? partitions.options.backupCopies : copies)
-    // Without an owner to send it to, even a write that wants no acknowledgement must not look like a success.
-    const isAwaited = ack !== 'none' || partitions.isClosed || partitions.owners(partition).length === 0
-    if (!isAwaited) settled?.(NOTHING_WANTED)
-    let isOver = false
-    const finish = (failure: 'short' | 'unknown' = 'unknown'): void => {
-      if (isOver) return
-      isOver = true
-      limit.cancel()
-      const { size } = applied
-      this.#pending.delete(finish)
-      if (size === 0) {
-        this.lostWrites++
-        giveUp()
-      }
-      if (size < wanted) this.failedWrites++
-      const outcome = size >= wanted ? 'met' : failure
-      const faulty = [...faults.values()].filter(({ member }) => !applied.has(member.id))
-      if (isAwaited) settled?.({ outcome, wanted, received: size, applied: size, faulty }, size === 0)
-    }
-    /** Whether all copies in sync have the write. A member that is still copying the partition gets it from there. */
-    const isOnAllOwners = (): boolean => {
-      const inSync = partitions.owners(partition).filter(({ id }) => partitions.opened(id, partition)?.isComplete)
-      return applied.size > 0 && inSync.every(({ id }) => applied.has(id))
-    }
-    /** As for an owner's own write, nobody waits for a member that has been silent for longer than the timeout. */
-    const areOthersSilent = (): boolean =>
-      applied.size > 0 &&
-      partitions.owners(partition).every(({ id }) => applied.has(id) || partitions.silentMs(id) >= timeoutMs)
-    const stopWaiting = (): void => {
-      finish()
-      if (applied.size > 0) clock.setTimer(SPREAD_MS, () => send(true))
-    }
-    const send = (isLast = false): void => {
-      if (applied.size >= wanted || partitions.isClosed || !partitions.hasOwners) return finish()
-      const leftMs = isLast ? TIMEOUT_MS : limit.leftMs - (applied.size === 0 ? 0 : longerMs)
-      if (leftMs <= 0) return stopWaiting()
-      const waitMs = Math.min(againMs, leftMs)
-      againMs *= 2
-      const to = partitions.owners(partition).filter(({ id }) => !applied.has(id))
-      let open = to.length
-      if (isOnAllOwners()) return finish('short')
-      if (open === 0 && !isLast) clock.setTimer(Math.min(AGAIN_MS, leftMs), send)
-      for (const { id } of to) {
-        for (const part of frames.slice(0, -1)) partitions.topic.send(part, { to: [id], key, ack: 'none' })
-        partitions.topic.send(frames.at(-1)!, { to: [id], key, ack: 'applied', timeoutMs: waitMs }, receipt => {
-          if (receipt.applied > 0) applied.add(id)
-          for (const fault of receipt.faulty) faults.set(id, fault)
-          if (applied.size >= wanted) finish()
-          else if (--open === 0 && isOnAllOwners()) finish('short')
-          else if (open > 0 || isLast) return
-          else if (areOthersSilent()) stopWaiting()
-          else clock.setTimer(SOON_MS, send)
-        })
-      }
-    }
-    this.#pending.add(finish)
-    send()
   }
 }

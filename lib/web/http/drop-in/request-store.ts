@@ -2,7 +2,7 @@ import { EventEmitter } from 'node:events'
 import type { Session } from '../../../sessions/session/session.js'
 import { type Callback, respond } from '../stores/callbacks.js'
 import { restoredCookie } from '../stores/express-cookie.js'
-import { setInOldStore, settleBoth, touchInOldStore } from '../stores/migrate/store-calls.js'
+import { clearBoth, setInOldStore, settleBoth, touchInOldStore } from '../stores/migrate/store-calls.js'
 import { storedCookieOf } from '../stores/stored-cookie.js'
 import type { Saving, StoredData, StoredSessions } from '../stores/stored-sessions.js'
 import { remember, viewOf } from '../stores/stored-view.js'
@@ -82,13 +82,7 @@ export class RequestStore extends EventEmitter {
   }
 
   clear(callback?: Callback<[]>): void {
-    settleBoth(
-      this.#stored,
-      undefined,
-      callback,
-      migration => migration.clear(),
-      () => this.#stored.clear(),
-    )
+    clearBoth(this.#stored, callback)
   }
 
   #dataOf(view: Session): StoredData {

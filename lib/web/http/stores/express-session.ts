@@ -13,7 +13,7 @@ import { keepAliveDuring } from '../requests/running-accesses.js'
 import { type Callback, respond, respondToGet } from './callbacks.js'
 import { saveEarly } from './early-save.js'
 import type { MigrateOptions } from './migrate/options.js'
-import { isChanged, setInOldStore, settleBoth, touchInOldStore } from './migrate/store-calls.js'
+import { clearBoth, isChanged, setInOldStore, settleBoth, touchInOldStore } from './migrate/store-calls.js'
 import { guarded, guardResponse } from './response-guard.js'
 import { visitOf } from './store-visit.js'
 import {
@@ -171,13 +171,7 @@ export class TribelineStore extends Store {
 
   /** Ends every session of this store (those with its `prefix`) on every member. */
   override clear(callback?: Callback<[]>): void {
-    settleBoth(
-      this.#stored,
-      undefined,
-      callback,
-      migration => migration.clear(),
-      () => this.#stored.clear(),
-    )
+    clearBoth(this.#stored, callback)
   }
 
   /** As in express-session. The new object also remembers the state that its changes are compared with. */

@@ -36,6 +36,17 @@ export function settleBoth(
   )
 }
 
+/** A store's `clear`. */
+export function clearBoth(stored: Stored, callback: Callback<[]> | undefined): void {
+  settleBoth(
+    stored,
+    undefined,
+    callback,
+    migration => migration.clear(),
+    () => stored.clear(),
+  )
+}
+
 /** The old store's part of `set`. Afterwards, `viewOf(data)` is the view to save. */
 export async function setInOldStore(
   stored: Stored,
