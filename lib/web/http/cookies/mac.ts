@@ -7,7 +7,7 @@ const DIGEST_BYTES = 32
 
 /**
  * HMAC with SHA-256 (RFC 2104) for many short strings and one key. Node's `createHmac` makes an object outside of the heap for each
- * string. With that, a saturated server needs about 3 % more CPU for a write, and a tenth more if the digest is a Buffer.
+ * string. With that, a saturated server needs about 3 % more CPU for a write.
  */
 export class Mac {
   /** Input of the first digest: a block with the key, then the message. */
