@@ -158,5 +158,6 @@ function configOf(suite) {
 export default {
   ...configOf(process.env.SUITE ?? 'quick'),
   environmentVariables: { TRIBELINE_MODE: 'member' },
+  require: ['./dist/test/helpers/seed-properties.js'],
   timeout: '4m',
 }

@@ -83,6 +83,5 @@ test('Socket.IO: binary data in a payload does not change how the rest is encode
     fc.property(values, value => {
       t.deepEqual(fromPayload(toPayload([value, bytes])), [...fromPayload(toPayload([value])), Buffer.of(1, 2)])
     }),
-    { seed: 1 },
   )
 })

@@ -10,6 +10,7 @@ import { entriesOf } from '../../lib/state/entries/map-entries.js'
 import { ThrottlerStorageTribeline } from '../../lib/state/nestjs-throttler.js'
 import { RateLimiterTribeline } from '../../lib/state/rate-limiter-flexible.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
+import { SEED } from '../helpers/seed.js'
 import { redisGroup } from './redis-group.js'
 
 /** In seconds. Times are compared in whole hours, so the speed of the host does not matter. */
@@ -62,11 +63,11 @@ test.serial('rate-limiter-flexible gives the same results as with Redis, also to
     fc.nat(3),
   )
   const settings = [{}, { blockDuration: HOUR }, { blockDuration: 200_000 * HOUR, blockOnConsumed: 5 }, { duration: 0 }]
-  for (const [seed, setting] of settings.entries()) {
-    const options = { points: 3, duration: 2 * HOUR, keyPrefix: `limit ${seed}`, ...setting }
+  for (const [index, setting] of settings.entries()) {
+    const options = { points: 3, duration: 2 * HOUR, keyPrefix: `limit ${index}`, ...setting }
     const theirs = new RateLimiterRedis({ ...options, storeClient: admin })
     const ours = clusters.map(cluster => new RateLimiterTribeline({ ...options, cluster }))
-    for (const [at, name, key, n] of fc.sample(step, { numRuns: 150, seed }))
+    for (const [at, name, key, n] of fc.sample(step, { numRuns: 150, seed: SEED + index }))
       t.is(await outcome(calls[name]!(ours[at]!, key, n)), await outcome(calls[name]!(theirs, key, n)), name)
     for (const limiters of [ours, [theirs, theirs, theirs]]) {
       const burst = await Promise.allSettled(Array.from({ length: 30 }, (_, at) => limiters[at % 3]!.consume('burst')))

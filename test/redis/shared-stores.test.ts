@@ -49,7 +49,7 @@ test.serial('Keyv gives the same results as with Redis', async t => {
     fc.constantFrom('a', 'b:c', 'ü'),
     fc.constantFrom<unknown>(0, '', null, { list: [1] }, Buffer.of(1)),
   )
-  for (const [[ours, theirs], name, key, value] of fc.sample(step, { numRuns: 1_000, seed: 1 })) {
+  for (const [[ours, theirs], name, key, value] of fc.sample(step, { numRuns: 1_000 })) {
     t.deepEqual(await calls[name]!(ours, key, value), await calls[name]!(theirs, key, value), name)
   }
   for (const keyv of pairs[0]!) await keyv.set('short', 1, 100)

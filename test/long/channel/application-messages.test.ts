@@ -156,7 +156,6 @@ test('unfinished messages have a bound in memory and in time, whatever the piece
   const word = fc.constantFrom(0, 1, 2, 5, 1_000, 2_000, 2 ** 32 - 1)
   for (const [number, size, offset, tail] of fc.sample(fc.tuple(fc.nat(50), word, word, fc.uint8Array({ max: 3 })), {
     numRuns: 5_000,
-    seed: 1,
   })) {
     const piece = Buffer.concat([Buffer.from(Uint32Array.of(number, size, offset).buffer).swap32(), tail])
     fragments.receive(piece, a.channel.local, ({ payload }) => {

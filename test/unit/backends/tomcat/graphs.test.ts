@@ -129,7 +129,7 @@ test('classes that write their fields late are read in any order', t => {
     })
   // The first field of E could also be a `null`.
   const nodes = [late('A', 5, 1), late('E', 3, 0x70000000), late('B', 1, 7), javaString('plain')]
-  for (const order of fc.sample(fc.array(fc.constantFrom(...nodes), { maxLength: 9 }), { numRuns: 60, seed: 1 })) {
+  for (const order of fc.sample(fc.array(fc.constantFrom(...nodes), { maxLength: 9 }), { numRuns: 60 })) {
     const sessions = [...decodeState(stateOf(...order))].flatMap(one => one?.[0].attributes.get('a') ?? [])
     t.deepEqual(sessions, order.map(store))
   }

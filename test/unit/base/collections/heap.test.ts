@@ -4,7 +4,7 @@ import { Heap } from '../../../../lib/base/collections/heap.js'
 
 test('the first item of a heap is its smallest, whichever items are removed', t => {
   const steps = fc.array(fc.tuple(fc.boolean(), fc.nat(20)), { size: 'medium' })
-  for (const run of fc.sample(steps, { numRuns: 100, seed: 1 })) {
+  for (const run of fc.sample(steps, { numRuns: 100 })) {
     const values: number[] = []
     const heap = new Heap((a, b) => values[a]! - values[b]!)
     const rows: number[] = []

@@ -39,7 +39,7 @@ test('decodeCached returns what the codec returns', t => {
     const expected = OWN_CODEC.encode(codec.decode(bytes))
     return [1, 2].every(() => Buffer.compare(OWN_CODEC.encode(decodeCached(codec, bytes)), expected) === 0)
   })
-  t.notThrows(() => fc.assert(check, { seed: 1, numRuns: 500 }))
+  t.notThrows(() => fc.assert(check, { numRuns: 500 }))
 })
 
 test('decodeCached keeps shared references, and its cache is bounded', t => {

@@ -7,7 +7,7 @@ test('ended entries are counted exactly, and found within 100 ms', t => {
     size: 'medium',
   })
   const wrong: string[] = []
-  for (const run of fc.sample(steps, { numRuns: 200, seed: 1 })) {
+  for (const run of fc.sample(steps, { numRuns: 200 })) {
     const times: number[] = []
     const ends = new EndTimes(row => times[row]!)
     let rows: number[] = []
