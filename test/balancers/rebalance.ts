@@ -2,6 +2,8 @@ import { setMaxListeners } from 'node:events'
 import { setTimeout as delay } from 'node:timers/promises'
 import { freePort } from '../../examples/demo/free-port.js'
 import type { RebalanceStats } from '../../lib/index.js'
+import { SimRandom } from '../../lib/testing/sim-random.js'
+import { SEED } from '../helpers/seed.js'
 import type { Balancer, Change } from './balancer.js'
 import { CounterClient, disconnect } from './counter-client.js'
 import { CounterNodes } from './counter-nodes.js'
@@ -175,9 +177,10 @@ class Crowd {
 
   async #run(at: number): Promise<void> {
     const client = new CounterClient()
+    const random = new SimRandom(`${SEED} ${at}`)
     const { signal } = this.#leaving
     for (let written = 0; !signal.aborted; ) {
-      const writes = written === 0 || Math.random() < 0.5
+      const writes = written === 0 || random.chance(0.5)
       const start = performance.now()
       try {
         const { node, n, stale } = await client.ask(this.#port, writes ? 'POST' : 'GET')
@@ -191,7 +194,7 @@ class Crowd {
         this.errors.push(String(error))
       }
       this.requests++
-      await delay(Math.random() * this.#pauseMs, undefined, { signal }).catch(() => {})
+      await delay(random.fraction() * this.#pauseMs, undefined, { signal }).catch(() => {})
     }
   }
 }

@@ -1,8 +1,9 @@
 /** A member with a disk in a process of its own. It changes sessions all the time, and tells what must be on the disks. */
-import { randomInt } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
 import { diskStorage } from '../../lib/backends/embedded/disk/index.js'
 import { createCluster } from '../../lib/index.js'
+import { SimRandom } from '../../lib/testing/sim-random.js'
+import { SEED } from './seed.js'
 
 /** What a member tells. `n` counts the writes of a session. */
 export type DiskNews =
@@ -22,7 +23,8 @@ const BYTES = 3_000
 const LOGOUTS_OF_100 = 3
 const NEW_OF_100 = 5
 
-const [name = 'a', group = 'test', port, path = ''] = process.argv.slice(2)
+const [name = 'a', group = 'test', port, path = '', round = '1'] = process.argv.slice(2)
+const random = new SimRandom(`${SEED} ${name} ${round}`)
 const cluster = await createCluster({
   name,
   group,
@@ -45,11 +47,11 @@ tell({ kind: 'ready' })
 async function change(ids: string[]): Promise<void> {
   for (;;) {
     await delay(1)
-    const id = ids[randomInt(Math.max(1, ids.length))]
-    const isNew = id === undefined || randomInt(100) < NEW_OF_100
+    const id = ids[random.between(0, Math.max(0, ids.length - 1))]
+    const isNew = id === undefined || random.chance(NEW_OF_100 / 100)
     const session = isNew ? sessions.create({ attributes: [['x', 'y'.repeat(BYTES)]] }) : sessions.find(id)
     if (session === undefined) continue
-    if (!isNew && randomInt(100) < LOGOUTS_OF_100) {
+    if (!isNew && random.chance(LOGOUTS_OF_100 / 100)) {
       tell({ kind: 'ending', id })
       const receipt = await sessions.invalidate(session, { ack: 'stored' })
       if (receipt?.outcome === 'met') tell({ kind: 'over', id })

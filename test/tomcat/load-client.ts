@@ -1,9 +1,10 @@
-import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { Agent, type IncomingMessage, request } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { ServerProcess } from '../../examples/tomcat/server-process.js'
+import { SimRandom } from '../../lib/testing/sim-random.js'
+import { SEED } from '../helpers/seed.js'
 
 const PAUSE_MS_MAX = 1_000
 /** Of so many requests one logs in, one logs out, and one leaves the session for the check at the end. */
@@ -29,17 +30,19 @@ export class Clients {
   readonly confirmed: Map<string, number> = new Map()
   readonly lost: string[] = []
   readonly undone: string[] = []
+  #started = 0
 
   /** Runs one client. */
   async run(targets: readonly Target[], signal: AbortSignal): Promise<void> {
+    const random = new SimRandom(`${SEED} ${this.#started++}`)
     while (!signal.aborted) {
       const known: Known = { fullId: '', values: new Map(), hasEnded: false }
       this.sessions.push(known)
       while (!signal.aborted && !known.hasEnded && known.failedPath === undefined) {
-        await delay(randomInt(PAUSE_MS_MAX))
-        const step = known.fullId === '' ? STEPS : randomInt(STEPS)
+        await delay(random.between(0, PAUSE_MS_MAX))
+        const step = known.fullId === '' ? STEPS : random.between(0, STEPS - 1)
         if (step === 0) break
-        await this.#change(targets[randomInt(targets.length)] as Target, known, step)
+        await this.#change(random.pick(targets), known, step)
       }
     }
   }

@@ -7,7 +7,9 @@ import path from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
+import { SimRandom } from '../../../lib/testing/sim-random.js'
 import type { DiskNews, DiskOrder } from '../../helpers/disk-member.js'
+import { SEED } from '../../helpers/seed.js'
 
 const PROGRAM = fileURLToPath(new URL('../../helpers/disk-member.js', import.meta.url))
 const NAMES = ['a', 'b', 'c']
@@ -49,13 +51,14 @@ test(`all members are killed at the same moment, ${ROUNDS} times: no stored writ
   const folder = await mkdtemp(path.join(tmpdir(), 'tribeline-'))
   t.teardown(() => rm(folder, { recursive: true, force: true }))
   const books = new Books()
+  const random = new SimRandom(SEED)
   const group = `test-${randomBytes(6).toString('hex')}`
   const port = String(randomInt(20_000, 30_000))
   let running: ChildProcess[] = []
   t.teardown(() => running.forEach(member => void member.kill('SIGKILL')))
   for (let round = 1; round <= ROUNDS; round++) {
-    const order = NAMES.toSorted(() => randomInt(3) - 1)
-    running = order.map(name => fork(PROGRAM, [name, group, port, path.join(folder, name)]))
+    const order = random.shuffle(NAMES)
+    running = order.map(name => fork(PROGRAM, [name, group, port, path.join(folder, name), String(round)]))
     for (const member of running) member.on('message', (news: DiskNews) => books.note(news))
     await Promise.all(running.map(member => once(member, 'message')))
     const ids = [...books.stored.keys()]
@@ -68,7 +71,7 @@ test(`all members are killed at the same moment, ${ROUNDS} times: no stored writ
     const own = (index: number): string[] => [...books.stored.keys()].filter((_, at) => at % NAMES.length === index)
     for (const [index, member] of running.entries())
       member.send({ kind: 'change', ids: own(index) } satisfies DiskOrder)
-    await delay(randomInt(200, 1_200))
+    await delay(random.between(200, 1_200))
     const ended = running.map(member => once(member, 'exit'))
     for (const member of running) member.kill('SIGKILL')
     await Promise.all(ended)
