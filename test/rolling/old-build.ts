@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process'
-import { rmSync } from 'node:fs'
+import { existsSync, rmSync } from 'node:fs'
 import { mkdir, mkdtemp, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -33,10 +33,17 @@ export async function buildOld(commit: string): Promise<string> {
   await run('git', ['-C', ROOT, 'archive', `--output=${archive}`, commit])
   await run('tar', ['-xf', archive, '-C', source])
   await symlink(join(ROOT, 'node_modules'), join(source, 'node_modules'))
+  /** Runs a script of the commit's build. Older commits have fewer of them. */
+  const runIfPresent = async (script: string): Promise<void> => {
+    if (existsSync(join(source, script))) await run(process.execPath, [script], { cwd: source })
+  }
+  await runIfPresent('lib/channel/wire/generate.mjs')
   // Its own build has checked the types.
   const compilerOptions = { outDir: 'dist', noCheck: true, declaration: false, isolatedDeclarations: false }
   const project = { extends: './tsconfig.json', include: ['lib', 'examples/demo'], compilerOptions }
   await writeFile(join(source, 'tsconfig.old.json'), JSON.stringify(project))
   await run(process.execPath, [join(ROOT, 'node_modules/ts7/bin/tsc'), '-p', join(source, 'tsconfig.old.json')])
+  await runIfPresent('lib/admin/page/embed.mjs')
+  await runIfPresent('lib/bundle.mjs')
   return join(source, 'dist')
 }

@@ -13,14 +13,20 @@ import { beginVisits, endVisits, held, type Visit } from './sessions.js'
 
 /** The last commit of the wire version that `test/golden/0.1` keeps. */
 const OLD_COMMIT = '5721073'
+/** The commits of the releases that this build must upgrade from and roll back to. */
+const RELEASES = {
+  '0.2.0': 'f87fec747795ae0542224ce4eca2bc0ef1784dc5',
+  '0.3.0': 'a649805f47567e3d8e5ebb756fa017c57f9b1017',
+}
 const NODES = ['node1', 'node2', 'node3']
 const VISITS = 30
 const BACK_WITHIN_MS = 10_000
 
-const usage = `npm run rolling -- [--versions] [--encrypt|--secrets|--managers] [--balancer haproxy|demo] [--sessions N]
-  Restarts three servers one by one, by drain and a new process, under load. One line of JSON; status 1 if a client
+const usage = `npm run rolling -- [--releases|--versions] [--encrypt|--secrets|--managers] [--balancer haproxy|demo] [--sessions N]
+  Restarts three servers one by one, by drain and a new process, under load. One line of JSON per run; status 1 if a client
   saw an error, or a session or an acknowledged write is missing anywhere.
-  --versions  from the build of an earlier release to this one and back, one server at a time
+  --releases  from each release (${Object.keys(RELEASES).join(', ')}) to this build and back, with delta and with backup
+  --versions  from a build with the wire version of 0.1 to this one and back, one server at a time
   --encrypt   from clear text to a secret and back; with --versions, the earlier release is the one without
   --secrets   from one secret to the next, which also signs the cookies
   --managers  from all sessions on every server to two servers for each, and back; with --versions, the first release is old
@@ -38,6 +44,8 @@ interface Stage {
   /** What their configuration has other than usual. */
   readonly config?: Partial<NodeConfig>
 }
+
+const CURRENT: Stage = { name: 'this' }
 
 const CLEAR: Stage = { name: 'clear text' }
 const BOTH: Stage = { name: 'both', config: { encryption: { secret: 'the first of two secrets', plain: 'accept' } } }
@@ -64,6 +72,7 @@ interface Roll {
 async function main(): Promise<boolean> {
   const { values } = parseArgs({
     options: {
+      releases: { type: 'boolean', default: false },
       versions: { type: 'boolean', default: false },
       encrypt: { type: 'boolean', default: false },
       secrets: { type: 'boolean', default: false },
@@ -88,18 +97,38 @@ async function main(): Promise<boolean> {
     return roll([withSecrets(ONE), withSecrets(ONE, TWO), withSecrets(TWO, ONE), withSecrets(TWO)], sessions, balancer)
   }
   if (values.managers && !values.versions) return roll([DELTA, BACKUP, DELTA], sessions, balancer)
-  const current: Stage = { name: 'this' }
-  if (!values.versions) return roll([current, current], sessions, balancer, EXAMPLE_CHECKS)
+  if (!values.versions && !values.releases) return roll([CURRENT, CURRENT], sessions, balancer, EXAMPLE_CHECKS)
   try {
-    const old: Stage = { name: 'old', program: `${await buildOld(OLD_COMMIT)}/examples/demo/server.js` }
+    if (values.releases) return await rollReleases(sessions, balancer)
+    const old: Stage = { name: 'old', program: await serverOf(OLD_COMMIT) }
     if (values.managers) return await roll([old, BACKUP, DELTA], sessions, balancer)
-    const stages = values.encrypt ? [old, BOTH, ENCRYPTED, BOTH, old] : [old, current, old]
+    const stages = values.encrypt ? [old, BOTH, ENCRYPTED, BOTH, old] : [old, CURRENT, old]
     return await roll(stages, sessions, balancer)
   } catch (error) {
     if (!(error instanceof NoHistoryError)) throw error
     console.log(`SKIP ${error.message}`)
     return true
   }
+}
+
+async function serverOf(commit: string): Promise<string> {
+  return `${await buildOld(commit)}/examples/demo/server.js`
+}
+
+/**
+ * Upgrades from each release and rolls back to each, once with each manager.
+ * One group passes through all of them (A, this, B, this, A), because starting processes takes most of the CPU time.
+ */
+async function rollReleases(sessions: number, balancer: 'haproxy' | 'demo' | undefined): Promise<boolean> {
+  const releases: Stage[] = []
+  for (const [name, commit] of Object.entries(RELEASES)) releases.push({ name, program: await serverOf(commit) })
+  const builds = [...releases.flatMap(release => [release, CURRENT]), ...releases.slice(0, 1)]
+  let hasPassed = true
+  for (const manager of [DELTA, BACKUP]) {
+    const stages = builds.map(build => ({ ...manager, ...build, name: `${build.name}, ${manager.name}` }))
+    if (!(await roll(stages, sessions, balancer))) hasPassed = false
+  }
+  return hasPassed
 }
 
 /** Starts all nodes in the first stage and rolls them to each of the next ones. */

@@ -12,10 +12,9 @@ export async function beginVisits(port: number, count: number): Promise<readonly
   const visits: Visit[] = []
   while (visits.length < count) {
     const response = await post(port, '/write', '')
-    const cookie = response.headers
-      .getSetCookie()
-      .map(line => line.split(';')[0])
-      .join('; ')
+    const pairs = response.headers.getSetCookie().map(line => line.split(';')[0] as string)
+    // A response may set a cookie twice. As in a browser, the last value counts.
+    const cookie = [...new Map(pairs.map(pair => [pair.split('=')[0], pair])).values()].join('; ')
     const signed = decodeURIComponent(/(?:^|; )sid=([^;]*)/.exec(cookie)?.[1] ?? '')
     visits.push({ cookie, id: /^s:(.*)\.[^.]*$/.exec(signed)?.[1] ?? '' })
   }
