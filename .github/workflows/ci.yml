@@ -13,24 +13,26 @@ permissions:
 
 # `.ci/run` puts each of its steps into one of four groups, and each group has a job here.
 # The tests need Debian's packages, and privileges to create network namespaces.
+# The runner and the container are fixed releases, and Debian's packages follow the container's. `.ci/run` pins the other packages.
+# With `--no-skip`, a step that cannot get what it needs fails.
 jobs:
   static:
     name: Lint and types
     if: github.event_name != 'schedule'
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 30
     container:
-      image: node:20-bookworm
+      image: node:20.20.2-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/setup
-      - run: .ci/run static
+      - run: .ci/run --no-skip static
 
   versions:
     name: List the Node versions
     if: github.event_name != 'schedule'
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 5
     outputs:
       steps: ${{ steps.list.outputs.steps }}
@@ -50,10 +52,10 @@ jobs:
       fail-fast: false
       matrix:
         step: ${{ fromJSON(needs.versions.outputs.steps) }}
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 45
     container:
-      image: node:20-bookworm
+      image: node:20.20.2-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v4
@@ -61,15 +63,15 @@ jobs:
           # The tests of mixed versions build earlier commits.
           fetch-depth: 0
       - uses: ./.github/actions/setup
-      - run: .ci/run ${{ matrix.step }}
+      - run: .ci/run --no-skip ${{ matrix.step }}
 
   integration:
     name: Integration
     if: github.event_name != 'schedule'
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:
-      image: node:20-bookworm
+      image: node:20.20.2-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v4
@@ -77,15 +79,15 @@ jobs:
           # The tests of mixed versions build earlier commits.
           fetch-depth: 0
       - uses: ./.github/actions/setup
-      - run: .ci/run integration
+      - run: .ci/run --no-skip integration
 
   simulation:
     name: Simulation
     if: github.event_name != 'schedule'
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
-      image: node:20-bookworm
+      image: node:20.20.2-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v4
@@ -93,13 +95,14 @@ jobs:
           # The tests of mixed versions build earlier commits.
           fetch-depth: 0
       - uses: ./.github/actions/setup
-      - run: .ci/run simulation
+      - run: .ci/run --no-skip simulation
 
   # The private details that CONTRIBUTING.md lists, against the latest releases of Node and the libraries.
+  # Only this job is not pinned.
   latest:
     name: Latest releases
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 45
     container:
       image: node:current
@@ -114,7 +117,7 @@ jobs:
       - name: Next.js
         run: |
           npm pkg set dependencies.next=latest --prefix examples/next
-          .ci/run frameworks
+          NPM_BEFORE=$(date -u +%FT%TZ) .ci/run --no-skip frameworks
       # Without another build, so that a changed type cannot keep the tests from running.
       - name: Node and the other libraries
         if: ${{ !cancelled() }}

@@ -6,9 +6,10 @@ runs:
   steps:
     - run: git config --global --add safe.directory "$PWD"
       shell: bash
-    # For the other versions of Node, and Valkey.
+    # For the other versions of Node, Valkey and MongoDB.
     - uses: mamba-org/setup-micromamba@v2
       with:
+        micromamba-version: 2.9.0-0
         init-shell: none
     - run: npm ci --no-audit --no-fund
       shell: bash
