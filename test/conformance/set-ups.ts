@@ -40,6 +40,8 @@ export interface Group {
   join(name: string): Promise<Cluster>
   /** The servers that store sessions do not run for this time, from now on. */
   stall(ms: number): void
+  /** Delays what a member gets from its database. On simulated time, also what it gets from other members. */
+  lag(member: Cluster, ms: number): void
 }
 
 /** A set-up in which the members store the sessions. */
@@ -62,6 +64,8 @@ export interface SimulatedGroup extends Group {
   skew(member: Cluster, ms: number): void
   /** Delays what one member sends to another. */
   delay(from: Cluster, to: Cluster, ms: number): void
+  /** One member does not run for this time, from now on. */
+  pause(member: Cluster, ms: number): void
 }
 
 /** Time in which each member hears the heartbeats of all others. */
@@ -131,7 +135,12 @@ export const EXTERNAL: readonly Omit<EmbeddedSetUp, 'servers' | 'sessionsOf'>[] 
       const sessionsOf = (name: string): SessionsOptions => ({ home: database.home(name) })
       const group = await simulated({ servers: [], isDurable: false, sessionsOf }, options)
       now = group.nowMs
+      const { lag } = group
       return Object.assign(group, {
+        lag(member: Cluster, ms: number) {
+          lag(member, ms)
+          database.lagsMs.set(member.name, ms)
+        },
         isolate: ({ name }: Cluster) => void database.cutOff.add(name),
         heal: () => database.cutOff.clear(),
         loseNotices: () => void (losesNotices = true),
@@ -174,6 +183,13 @@ async function simulated(
   do await sim.run(CALM_MS)
   while (!members.every(isWhole) && sim.sim.now < 10_000)
   let sleepsUntilMs = 0
+  const delay = (from: string, to: string, ms: number): void => {
+    sim.network.link(sim.host(from).address, sim.host(to).address).clogMs = ms
+  }
+  const pause = (name: string, ms: number): void => {
+    sim.pause(name)
+    sim.sim.schedule(ms, 'resume', name, () => sim.resume(name))
+  }
   return {
     get web() {
       return [sim.node('a'), sim.node('b'), sim.node('c')] as const
@@ -200,8 +216,11 @@ async function simulated(
       const { monotonic, recent = monotonic } = clock
       Object.assign(clock, { monotonic: () => monotonic() + ms, recent: () => recent() + ms })
     },
-    delay: (from, to, ms) =>
-      void (sim.network.link(sim.host(from.name).address, sim.host(to.name).address).clogMs = ms),
+    delay: (from, to, ms) => delay(from.name, to.name, ms),
+    lag({ name }, ms) {
+      for (const other of names) if (other !== name) delay(other, name, ms)
+    },
+    pause: ({ name }, ms) => pause(name, ms),
     isolate: ({ name }) =>
       sim.partition(
         [name],
@@ -219,10 +238,7 @@ async function simulated(
       return sim.node(name)
     },
     stall(ms) {
-      for (const name of names) {
-        sim.pause(name)
-        sim.sim.schedule(ms, 'resume', name, () => sim.resume(name))
-      }
+      for (const name of names) pause(name, ms)
     },
   }
 }

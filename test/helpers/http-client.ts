@@ -4,6 +4,11 @@ import type { AddressInfo } from 'node:net'
 /** With a time-out, it closes an idle connection before the server does. A running request has no time limit. */
 const agent = new Agent({ keepAlive: true, timeout: 60_000 })
 
+/** The header by which a request shows that it comes from a browser. */
+export const BROWSER: Readonly<Record<string, string>> = { 'sec-fetch-site': 'same-origin' }
+
+const servers = new Map<number, WeakRef<Server>>()
+
 /** A complete response. */
 export interface Answer {
   readonly status: number
@@ -37,5 +42,12 @@ export function httpGet(port: number, path: string, headers: Record<string, stri
 /** Switches off the time limits of a listening server, so that it closes no connection if the test gets no CPU for a while. */
 export function portWithoutTimeouts(server: Server): number {
   Object.assign(server, { keepAliveTimeout: 0, headersTimeout: 0, requestTimeout: 0 })
-  return (server.address() as AddressInfo).port
+  const { port } = server.address() as AddressInfo
+  servers.set(port, new WeakRef(server))
+  return port
+}
+
+/** The server behind a result of {@link portWithoutTimeouts}, for requests that need no socket. */
+export function serverAt(port: number): Server {
+  return servers.get(port)?.deref() as Server
 }

@@ -55,6 +55,8 @@ backendSuite(test, {
         cluster.channel.destroy()
       },
       join,
+      // The gate delays both directions.
+      lag: (cluster, ms) => void (gates.get(cluster)!.delayMs = ms / 2),
       stall: ms => void sql(`BEGIN; LOCK TABLE_; SELECT pg_sleep(${ms / 1_000}); COMMIT`),
     }
   },

@@ -50,6 +50,8 @@ const inRedis: SetUp = {
         cluster.channel.destroy()
       },
       join,
+      // The gate delays both directions.
+      lag: (cluster, ms) => void (gates.get(cluster)!.delayMs = ms / 2),
       stall: ms => void admin.call('CLIENT', 'PAUSE', ms),
     }
   },

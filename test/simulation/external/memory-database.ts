@@ -46,6 +46,8 @@ interface World {
 export class MemoryDatabase {
   /** The members that cannot reach it. */
   readonly cutOff: Set<string> = new Set()
+  /** By member, how much later it gets replies and notices. */
+  readonly lagsMs: Map<string, number> = new Map()
   stalledUntilMs = 0
   readonly #world: World
   readonly #connections = new Set<{ notice(id: string, version: number | undefined): void; reset(): void }>()
@@ -83,12 +85,13 @@ export class MemoryDatabase {
     const { clock } = deps
     const { nowMs, delayMs, losesNotice, hasLease } = this.#world
     const isOpen = (): boolean => !this.cutOff.has(member)
+    const lagMs = (): number => this.lagsMs.get(member) ?? 0
     let [epoch, polledMs, wasOpen] = [1, nowMs(), true]
     const log: Parameters<DatabaseDeps['changed']>[] = []
     const connection = {
       notice(id: string, version: number | undefined) {
         if (hasLease) log.push([id, version])
-        else if (isOpen() && !losesNotice()) clock.setTimer(delayMs(), () => deps.changed(id, version))
+        else if (isOpen() && !losesNotice()) clock.setTimer(delayMs() + lagMs(), () => deps.changed(id, version))
       },
       reset() {
         epoch++
@@ -104,14 +107,14 @@ export class MemoryDatabase {
       return wasOpen
     }
     const ask = async <T>(run: () => T): Promise<T> => {
-      const travel = async (): Promise<void> => {
-        await sleep(clock, Math.max(delayMs(), this.stalledUntilMs - nowMs()))
+      const travel = async (moreMs = 0): Promise<void> => {
+        await sleep(clock, Math.max(delayMs() + moreMs, this.stalledUntilMs - nowMs()))
         if (!check()) throw new DatabaseUnavailableError('it is away')
       }
       await travel()
       const before = epoch
       const result = run()
-      await travel()
+      await travel(lagMs())
       if (epoch !== before) throw new DatabaseUnavailableError('the connection is lost')
       return result
     }

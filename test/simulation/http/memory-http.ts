@@ -1,5 +1,6 @@
 import type { Server } from 'node:http'
 import { Duplex } from 'node:stream'
+import { BROWSER } from '../../helpers/http-client.js'
 
 /** Cookies by name. */
 export type Jar = ReadonlyMap<string, string>
@@ -14,35 +15,59 @@ export interface HttpResponse {
   readonly set?: Jar
 }
 
+/** A response as it was sent. */
+export interface RawResponse {
+  readonly status: number
+  readonly body: string
+  /** The `Set-Cookie` values, in their order. Undefined with status 0. */
+  readonly cookies?: readonly string[]
+}
+
+/** Sends a GET request as a browser does. `done` may be called more than once. */
+export function get(server: Server, path: string, before: Jar, done: (response: HttpResponse) => void): void {
+  const cookie = [...before].map(pair => pair.join('=')).join('; ')
+  send(server, path, { ...BROWSER, ...(cookie !== '' && { cookie }) }, ({ status, body, cookies }) => {
+    if (cookies === undefined) return done({ status, body, jar: before })
+    const [jar, set] = [new Map(before), new Map<string, string>()]
+    for (const one of cookies) {
+      const [, name = '', value = ''] = /^([^=]+)=([^;]*)/.exec(one) ?? []
+      set.set(name, value)
+      if (value === '') jar.delete(name)
+      else jar.set(name, value)
+    }
+    done({ status, body, jar, set })
+  })
+}
+
 /** Sends a GET request through Node's HTTP server, on a connection in memory. `done` may be called more than once. */
-export function get(server: Server, path: string, jar: Jar, done: (response: HttpResponse) => void): void {
+export function send(
+  server: Server,
+  path: string,
+  headers: Readonly<Record<string, string>>,
+  done: (response: RawResponse) => void,
+): void {
   let received = ''
   const socket = new Duplex({
     read() {},
     write(chunk, _encoding, written) {
       received += chunk
-      const response = parse(received, jar, false)
+      const response = parse(received, false)
       if (response !== undefined) done(response)
       written()
     },
   })
   socket.on('finish', () => socket.destroy())
-  socket.on('close', () => done(parse(received, jar, socket.writableFinished) ?? { status: 0, body: '', jar }))
+  socket.on('close', () => done(parse(received, socket.writableFinished) ?? { status: 0, body: '' }))
   server.emit('connection', socket)
-  const cookies = [...jar].map(pair => pair.join('=')).join('; ')
-  socket.push(`GET ${path} HTTP/1.0\r\nHost: shop\r\n${cookies === '' ? '' : `Cookie: ${cookies}\r\n`}\r\n`)
+  const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`)
+  socket.push(`GET ${path} HTTP/1.0\r\nHost: shop\r\n${lines.join('')}\r\n`)
 }
 
 /** Undefined if the response is not complete. */
-function parse(text: string, before: Jar, hasEnded: boolean): HttpResponse | undefined {
+function parse(text: string, hasEnded: boolean): RawResponse | undefined {
   const [head = '', body] = text.split('\r\n\r\n')
   const length = /^content-length: (\d+)/im.exec(head)?.[1]
   if (body === undefined || (length === undefined ? !hasEnded : body.length < Number(length))) return undefined
-  const [jar, set] = [new Map(before), new Map<string, string>()]
-  for (const [, name = '', value = ''] of head.matchAll(/^set-cookie: ([^=]+)=([^;\r]*)/gim)) {
-    set.set(name, value)
-    if (value === '') jar.delete(name)
-    else jar.set(name, value)
-  }
-  return { status: Number(head.split(' ')[1]), body, jar, set }
+  const cookies = Array.from(head.matchAll(/^set-cookie: ([^\r]*)/gim), ([, cookie = '']) => cookie)
+  return { status: Number(head.split(' ')[1]), body, cookies }
 }
