@@ -1,10 +1,9 @@
 import { Buffer } from 'node:buffer'
-import { timingSafeEqual } from 'node:crypto'
+import { createHmac, timingSafeEqual } from 'node:crypto'
 import { LRUCache } from 'lru-cache'
 import { upTo } from '../../../base/collections/up-to.js'
 import { digestOf } from '../../../sessions/session/ids/history-table.js'
 import { cookieIn, mayBegin, valueAt } from './cookie-header.js'
-import { Mac } from './mac.js'
 import { copied } from './session-cookie.js'
 
 /** How many writes one cookie names at most. */
@@ -16,10 +15,9 @@ export const ASIDE: number = 2 * SEATS
 /** How many of these cookies are read in one request. */
 const FOUND_MAX = 16
 const VERIFIED_MAX = 10_000
-/** A signature has 16 bytes. In base64url these are 21 letters and two bits of a further one. */
+/** The length of a signature, in bytes and in base64url. */
+const MAC_BYTES = 16
 const MAC_LENGTH = 22
-const BASE64URL = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
-const FIRST_TWO_BITS = 0b110000
 const ZERO = '0'.charCodeAt(0)
 const VALUE = /^(?:[\w-]{22}\.[0-9a-z]{1,11}~){1,4}[\w-]{22}$/
 const DECISIVE_VALUE = /^[\w-]{22}\.[0-9a-z]{1,11}~[0-9a-z]{1,9}~[\w-]{22}$/
@@ -63,7 +61,7 @@ export class SeenCookie {
   readonly #tag: string
   readonly #name: string
   readonly #purpose: string
-  readonly #macs: readonly Mac[]
+  readonly #secrets: readonly string[]
   /** If sessions must be loaded, a client's values are checked in each of its requests. */
   readonly #verified = new LRUCache<string, true>(upTo(VERIFIED_MAX))
 
@@ -78,7 +76,7 @@ export class SeenCookie {
     this.#decisivePrefixes = [`${name}.id=`, `${aside}.id=`]
     this.#name = name
     this.#purpose = `${name}~${session}~`
-    this.#macs = secrets.map(secret => new Mac(secret))
+    this.#secrets = secrets
   }
 
   has(name: string): boolean {
@@ -151,19 +149,18 @@ export class SeenCookie {
     const mac = Buffer.from(value.slice(end + 1))
     const tokens = value.slice(0, end)
     return (
-      mac.length === MAC_LENGTH && this.#macs.some(one => timingSafeEqual(mac, Buffer.from(this.#sign(tokens, one))))
+      mac.length === MAC_LENGTH && this.#secrets.some(one => timingSafeEqual(mac, Buffer.from(this.#sign(tokens, one))))
     )
   }
 
   /** The signed value for these tokens, oldest first. If there are more than {@link TOKENS_MAX}, the newest count. */
   value(tokens: readonly string[]): string {
     const text = tokens.slice(-TOKENS_MAX).join('~')
-    return `${text}~${this.#sign(text, this.#macs[0] as Mac)}`
+    return `${text}~${this.#sign(text, this.#secrets[0] as string)}`
   }
 
-  #sign(tokens: string, mac: Mac): string {
-    const whole = mac.of(this.#purpose + tokens)
-    const last = BASE64URL.indexOf(whole.charAt(MAC_LENGTH - 1)) & FIRST_TWO_BITS
-    return whole.slice(0, MAC_LENGTH - 1) + BASE64URL.charAt(last)
+  #sign(tokens: string, secret: string): string {
+    const hmac = createHmac('sha256', secret).update(this.#purpose + tokens)
+    return hmac.digest().toString('base64url', 0, MAC_BYTES)
   }
 }
