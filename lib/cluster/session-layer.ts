@@ -115,7 +115,8 @@ export class SessionLayer {
     this.replicated = replicated
     this.backend = backend
     const { ack } = options.sessions
-    this.#history = new IdHistory({ clock, seed, channel, ack, store, onChange, backend, keyOf })
+    const isStandalone = options.mode === 'standalone'
+    this.#history = new IdHistory({ clock, seed, channel, ack, isStandalone, store, onChange, backend, keyOf })
     if (topology.kind !== 'external') {
       const limits = limitsOf(options.limit, memoryLimits)
       this.limit = new SessionLimit({

@@ -121,3 +121,23 @@ test('wrong credentials and missing rights fail the start, also if the refusal i
     ),
   )
 })
+
+test('writes that wait behind one to a locked row fail with it, and do not wait for a second timeout', async t => {
+  const { table, member } = postgresGroup(t, server())
+  const a = await member('a', { mode, pool: { query_timeout: 2_000 } })
+  const id = await begin(a, { n: 1 })
+  await hold(t, {}, `BEGIN; SELECT * FROM ${table} FOR UPDATE`, 3_500)
+  const outcomes = await Promise.all([change(a, id, 2), delay(500).then(() => change(a, id, 3))])
+  t.deepEqual(outcomes, ['SESSION_UNAVAILABLE', 'SESSION_UNAVAILABLE'])
+  t.is(await look(a, id), 1)
+})
+
+test('a load in the last moment of a session extends it, although the copy is current', async t => {
+  const { sql, member } = postgresGroup(t, server())
+  const a = await member('a', { mode })
+  const id = await begin(a, { n: 1 })
+  await sql("UPDATE TABLE_ SET expires_at = now() + interval '1.9 s'")
+  await a.sessions.peek?.(id)
+  t.is(await look(a, id), 1)
+  await until(async () => (await sql("SELECT 1 FROM TABLE_ WHERE expires_at > now() + interval '1 minute'")).length > 0)
+})

@@ -1,6 +1,7 @@
 import test from 'ava'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
+import { UNNAMED } from '../../lib/sessions/session/write-token.js'
 import { hostedSuite, servesAll } from '../conformance/hosted-suite.js'
 import { fasterRuntime } from '../helpers/faster-runtime.js'
 import { until } from '../helpers/loopback-cluster.js'
@@ -36,6 +37,15 @@ test('a current copy is shown as stale before a slow read has ended', async t =>
   await admin.call('CLIENT', 'PAUSE', 4_000)
   await until(() => a.stats().database?.isTracked === false)
   t.is(await a.sessions.load?.(id), 'stale')
+})
+
+test('reads that bypass the cache wait only briefly for a Redis that stalls, even behind a running read', async t => {
+  const { admin, member } = await redisGroup(t)
+  const a = await member('a', { mode, sessions: { ackTimeoutMs: 60_000 } })
+  const id = await begin(a, { n: 1 })
+  await admin.call('CLIENT', 'PAUSE', 8_000)
+  const reads = [1, 2, 3].map(() => a.sessions.load?.(id, [UNNAMED]))
+  t.deepEqual(await Promise.all(reads), ['stale', 'stale', 'stale'])
 })
 
 for (const client of PACKAGES) {

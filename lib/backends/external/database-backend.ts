@@ -110,6 +110,19 @@ export class DatabaseBackend implements SessionBackend {
     return this.#sessions.peek(id).then(outcome => this.#absent.loaded(id, outcome))
   }
 
+  noteWrite(dot: Dot): void {
+    this.#sessions.unnamed.add(dot)
+  }
+
+  outlastCaches(): Promise<void> | undefined {
+    return this.#sessions.outlastCaches()
+  }
+
+  /** The database has extended the session, unless its load was no access. */
+  hasExpired(key: RecordKey, isPeek = false): boolean {
+    return isPeek && this.#sessions.expiresSoon(key)
+  }
+
   mayBeSplit(): Promise<boolean> {
     return Promise.resolve(false)
   }

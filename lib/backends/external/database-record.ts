@@ -5,7 +5,7 @@ import type { Dot, Stamp } from '../../replication/model/stamp.js'
 import { PRINCIPAL } from '../../sessions/session/principal.js'
 import { PUBLIC_ID } from '../../sessions/session/session.js'
 import { sameBytes } from '../../sessions/session/session-delta.js'
-import { readNumber } from '../../sessions/session/session-numbers.js'
+import { lastMomentMs, readNumber } from '../../sessions/session/session-numbers.js'
 import type { DatabaseReceipt } from './database-receipt.js'
 import type { Found, SessionCopy } from './session-database.js'
 import { isWriteTo, writerOf } from './write-name.js'
@@ -118,6 +118,11 @@ export class DatabaseRecord implements SessionCopy {
   /** Whether nobody else has changed the session, as far as the server of this epoch has reported. */
   isCurrent(epoch: number): boolean {
     return epoch !== 0 && this.#epoch === epoch && this.#noticed <= Number(this.version)
+  }
+
+  /** Whether the database may end the session before a request that begins now has reported its access. */
+  expiresSoon(nowMs: number): boolean {
+    return this.expiresAtMs - nowMs <= lastMomentMs(this.intervalMs ?? 0)
   }
 
   /**

@@ -30,6 +30,7 @@ import type { FormerSession } from './former-session.js'
 import { keyOf, SessionCache } from './session-cache.js'
 import { CONTINUED_MARK, type DatabaseDeps, type Reply, type SessionDatabase, TIMEOUT_MS } from './session-database.js'
 import { loginStamp } from './stored-session.js'
+import { UnnamedWrites } from './unnamed-writes.js'
 import { isWriteTo, originOf } from './write-name.js'
 
 /** How long a request waits for a write that its client has seen and that is still on its way to the database, if it can do without. */
@@ -82,6 +83,7 @@ export class DatabaseStore implements RecordStore {
   readonly ready = true
   readonly database: SessionDatabase
   readonly activity: Activity
+  readonly unnamed: UnnamedWrites = new UnnamedWrites()
   readonly #timeoutMs: number
   readonly #deps: DatabaseStoreDeps
   readonly #cache: SessionCache
@@ -196,16 +198,22 @@ export class DatabaseStore implements RecordStore {
   /** Brings a session here; see `SessionBackend.load`. A current copy needs no request to the database. */
   load(id: string, seen: readonly SeenDot[], isAccess = true, isUncached = false): Promise<LoadOutcome> | undefined {
     this.activity.use()
-    if (isUncached) {
-      // A read that is running may have begun before the client's last write.
-      const running = (isAccess ? this.#reads : this.#peeks).get(id)?.outcome
-      return running?.then(() => this.#load(id, seen, isAccess)) ?? this.#load(id, seen, isAccess)
-    }
+    if (isUncached || this.unnamed.areMissing(id, this.#cache.find(id))) return this.#load(id, seen, isAccess, true)
     if (!this.#isTrusted(id, seen)) return this.#load(id, seen, isAccess)
     return this.database.lease?.renew()?.then(
       () => (this.#isTrusted(id, seen) ? 'here' : this.#load(id, seen, isAccess)),
       () => this.#load(id, seen, isAccess),
     )
+  }
+
+  /** See `DatabaseRecord.expiresSoon`. */
+  expiresSoon(key: RecordKey): boolean {
+    return this.#cache.get(key)?.expiresSoon(this.#deps.clock.monotonic()) === true
+  }
+
+  /** See `SessionBackend.outlastCaches`. */
+  outlastCaches(): Promise<void> | undefined {
+    return this.#finalMs > 0 ? sleep(this.#deps.clock, this.#finalMs) : undefined
   }
 
   /** Brings a session here without counting an access. */
@@ -282,7 +290,7 @@ export class DatabaseStore implements RecordStore {
   /** Ends sessions by their ids, whether they are here or not. Resolves to the number of servers that have confirmed each end. */
   async endAll(ids: Iterable<string>, why: string, send?: WriteOptions): Promise<number[]> {
     const copies = await mapLimited(ids, id => this.#end(id, why, send))
-    if (this.#finalMs > 0) await sleep(this.#deps.clock, this.#finalMs)
+    await this.outlastCaches()
     return copies
   }
 
@@ -388,15 +396,20 @@ export class DatabaseStore implements RecordStore {
     const { epoch, trustMs } = this.database
     const record = this.#cache.find(id)
     if (record === undefined || !record.isCurrent(epoch) || record.id !== id) return false
-    if (this.#deps.clock.monotonic() >= Math.min(record.expiresAtMs, record.checkedAtMs + trustMs)) return false
+    const nowMs = this.#deps.clock.monotonic()
+    if (nowMs >= record.checkedAtMs + trustMs || record.expiresSoon(nowMs)) return false
     for (const dot of seen) if (!record.covers(dot)) return false
     this.#cache.use(record.key)
     return true
   }
 
-  /** A request that can do with its copy does not wait until a slow read has failed. */
-  #load(id: string, seen: readonly SeenDot[], isAccess: boolean): Promise<LoadOutcome> {
-    const loaded = this.#readSeen(id, seen, isAccess)
+  /**
+   * A request that can do with its copy does not wait until a slow read has failed. `needsNewRead`: a read that is running may have
+   * begun before the client's last write.
+   */
+  #load(id: string, seen: readonly SeenDot[], isAccess: boolean, needsNewRead = false): Promise<LoadOutcome> {
+    const running = needsNewRead ? (isAccess ? this.#reads : this.#peeks).get(id)?.outcome : undefined
+    const loaded = running?.then(() => this.#readSeen(id, seen, isAccess)) ?? this.#readSeen(id, seen, isAccess)
     const staleAfterMs = this.#survivesOutage(id) ? this.database.staleAfterMs : undefined
     if (staleAfterMs === undefined) return loaded
     return new Promise((resolve, reject) => {

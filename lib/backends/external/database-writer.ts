@@ -6,7 +6,13 @@ import { PUBLIC_ID } from '../../sessions/session/session.js'
 import type { DatabaseReceipt } from './database-receipt.js'
 import type { DatabaseRecord, DatabaseWrite } from './database-record.js'
 import type { SessionCache } from './session-cache.js'
-import { CONTINUED_MARK, DatabaseRefusedError, type SessionChange, type SessionDatabase } from './session-database.js'
+import {
+  CONTINUED_MARK,
+  DatabaseRefusedError,
+  DatabaseUnavailableError,
+  type SessionChange,
+  type SessionDatabase,
+} from './session-database.js'
 
 const RETRY_MS = 200
 /** How many sessions are written at the same time when the database is back. */
@@ -212,7 +218,7 @@ export class DatabaseWriter {
         for (const { receipt } of batch) receipt.unconfirmed()
         return false
       }
-      this.#refused(record, batch)
+      this.#refused(record, batch, error instanceof DatabaseUnavailableError)
     }
     return true
   }
@@ -226,7 +232,8 @@ export class DatabaseWriter {
     for (const { receipt } of batch) receipt.stored(copies)
   }
 
-  #refused(record: DatabaseRecord, batch: readonly DatabaseWrite[]): void {
+  /** `isUnavailable`: the writes behind the batch fail with it, because each would wait for another timeout. */
+  #refused(record: DatabaseRecord, batch: readonly DatabaseWrite[], isUnavailable: boolean): void {
     const { cache } = this.#deps
     if (record.version === '') {
       this.drop(record, true)
@@ -234,9 +241,11 @@ export class DatabaseWriter {
       return record.isTakenOver ? cache.evict(record) : cache.end(record, 'remote', undefined)
     }
     const before = [record.id, record.storedId]
-    this.#forget(batch)
+    const failed = [...batch, ...record.waiting.filter(({ receipt }) => isUnavailable && !receipt.isPromised)]
+    record.waiting = record.waiting.filter(({ receipt }) => !isUnavailable || receipt.isPromised)
+    this.#forget(failed)
     cache.changed(record, record.rollBack(), 'remote', before)
-    for (const { receipt } of batch) receipt.lost()
+    for (const { receipt } of failed) receipt.lost()
   }
 
   async #end(invalidation: Invalidation): Promise<void> {

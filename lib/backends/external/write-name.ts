@@ -31,6 +31,12 @@ export function isWriteTo({ origin }: Dot, id: string): boolean {
   return origin.startsWith(digestOf(id), WRITER_DIGITS)
 }
 
-function digestOf(id: string): string {
+/** The {@link digestOf} the id to which a write was made. */
+export function sessionOf({ origin }: Dot): string {
+  return origin.slice(WRITER_DIGITS, WRITER_DIGITS + ID_DIGITS)
+}
+
+/** Names a session in its writes. */
+export function digestOf(id: string): string {
   return (hexWord(hashText(id, 1)) + hexWord(hashText(id, 2))).slice(0, ID_DIGITS)
 }

@@ -14,6 +14,8 @@ export const SWEEP_ROWS = 1_000
 const UNEXPIRED = '(s.expires_at > now()) IS TRUE'
 /** Whether the row `s` is a session. Rows that have expired stay until the next sweep. */
 const LIVE = `s.ended IS NULL AND ${UNEXPIRED}`
+/** For a renewal, which follows the read that has found the row. The row may expire in between. */
+const WAS_LIVE = "s.ended IS NULL AND (s.expires_at > now() - interval '1 s') IS TRUE"
 const msUntil = (time: string): string =>
   `CASE WHEN isfinite(${time}) THEN extract(epoch FROM ${time} - now()) * 1000 ELSE -1 END`
 const TTL = msUntil('s.expires_at')
@@ -106,7 +108,7 @@ export function statementsOf({ sessions, former }: Tables): Statements {
       renamed (id, version, ttl, writers, attributes, new_id) AS (${update('id = w.more,', isNewIdFree)}, s.id),
       noted AS (INSERT INTO ${sessions} (id, ended, moved_to, expires_at) SELECT id, 'moved', new_id, ${REMEMBERED} FROM renamed)
       SELECT id, version, ttl, writers, attributes FROM renamed`,
-    renew: `UPDATE ${sessions} s SET expires_at = l.due FROM ${locked(lifetime(storedField), LIVE)} AND l.due > s.expires_at`,
+    renew: `UPDATE ${sessions} s SET expires_at = l.due FROM ${locked(lifetime(storedField), WAS_LIVE)} AND l.due > s.expires_at`,
     // `ON CONFLICT (id)` fails until a restore has added the primary key, which a second row for an id would prevent.
     end: `WITH ${former === undefined ? '' : `${deleteFormer},`}
       ended AS (${endAs('w.more')}

@@ -48,7 +48,10 @@ export class Touches {
     record.usedHereAtMs = this.#copy.othersTime(usedAtMs)
     // Without an idle limit, the limits of a disk still go by the last access.
     const limit = maxInactiveMs(record) ?? Infinity
-    if (usedAtMs - record.announcedAtMs < this.granularityMs(limit)) return
+    const unannouncedMs = usedAtMs - record.announcedAtMs
+    if (unannouncedMs < this.granularityMs(limit)) return
+    // Other members would take the record for expired before the next batch reaches them.
+    if (unannouncedMs > limit - this.#copy.options.touchFlushMs) return this.announce([key])
     this.#dirty.add(key)
     this.#copy.wake()
   }

@@ -58,8 +58,12 @@ export interface SessionBackend {
   peek(id: string): Promise<SessionState> | undefined
   /** What this member knows without a request to others. Never remember it: a cache can evict the session at any time. */
   stateOf(id: string): SessionState
-  /** Whether a record has been unused for too long. Undefined: its idle limit decides. */
-  hasExpired?(key: RecordKey): boolean | undefined
+  /** Only with a database: a member has made this write, so a copy that lacks it must be read again. */
+  noteWrite?(dot: Dot): void
+  /** Only with a database: resolves when no cache can lack the writes that the database has confirmed so far. Never rejects. */
+  outlastCaches?(): Promise<void> | undefined
+  /** Whether a record has been unused for too long. Undefined: its idle limit decides. `isPeek`: its load was no access. */
+  hasExpired?(key: RecordKey, isPeek?: boolean): boolean | undefined
   /** Changes a random id so that it leads to the right owners. `key`: the record that gets it, if it is stored. */
   placedId(id: string, key: RecordKey | undefined): string
   /** From now on this member learns when the record ends, wherever it is stored. */

@@ -40,7 +40,7 @@ import type {
   ViewOptions,
   WriteWhereabouts,
 } from './session-manager.js'
-import { isOverdue, writeNumber } from './session-numbers.js'
+import { isNearlyOverdue, isOverdue, writeNumber } from './session-numbers.js'
 import type { SessionRoom } from './session-room.js'
 import { SessionSignals } from './session-signals.js'
 import { SessionWriter } from './session-writer.js'
@@ -461,9 +461,11 @@ export class DeltaManager implements SessionManager {
   }
 
   #hasExpired(session: Session): boolean {
-    return (
-      this.#backend.hasExpired?.(session.key as RecordKey) ?? isOverdue(session.idleMs, session.maxInactiveInterval)
-    )
+    const { key, id, idleMs, maxInactiveInterval } = session
+    // After a poll, neither the load nor the start of a request extends the session, so it could expire while the request runs.
+    const isPeek = this.isPassive(id)
+    const known = this.#backend.hasExpired?.(key as RecordKey, isPeek)
+    return known ?? (isPeek ? isNearlyOverdue : isOverdue)(idleMs, maxInactiveInterval)
   }
 
   #checkStarted(): void {

@@ -31,6 +31,19 @@ export function isOverdue(idleMs: number, intervalSeconds: number): boolean {
   return intervalMs > 0 && idleMs >= intervalMs + Math.min(60_000, intervalMs / 20)
 }
 
+/**
+ * The length of a session's last moment before it expires. A request can need this long to report its access, so one that comes
+ * then must extend the session at once, or must not find it.
+ */
+export function lastMomentMs(intervalMs: number): number {
+  return Math.min(2_000, intervalMs / 4)
+}
+
+/** As {@link isOverdue}, and also in the last moment before that. */
+export function isNearlyOverdue(idleMs: number, intervalSeconds: number): boolean {
+  return isOverdue(idleMs + lastMomentMs(intervalSeconds * 1000), intervalSeconds)
+}
+
 /** The lifetime of a session whose cookie has this `maxAge`: whole seconds, from 1 to a hundred years. */
 export function lifetimeSeconds(maxAgeMs: number): number {
   if (typeof maxAgeMs !== 'number' || Number.isNaN(maxAgeMs)) {

@@ -19,9 +19,9 @@ const FORM = /^[0-9a-z]{1,11}\.[\w-]{12}$/
 /** How long a response waits for a member that hangs. Only briefly if a user's parallel requests carry the old id meanwhile. */
 const [LOGIN_WAIT_MS, OTHER_WAIT_MS] = [200, 20]
 
-/** The history as a session manager offers it. An application's own manager may lack `awaitOwners`. */
-export type HistoryForHttp = Omit<IdHistory, 'awaitOwners' | 'notices'> &
-  Partial<Pick<IdHistory, 'awaitOwners'>> & { readonly notices: Omit<Notices, 'roundTrip'> }
+/** The history as a session manager offers it. An application's own manager may lack the optional members. */
+export type HistoryForHttp = Omit<IdHistory, 'awaitOwners' | 'isStandalone' | 'notices'> &
+  Partial<Pick<IdHistory, 'awaitOwners' | 'isStandalone'>> & { readonly notices: Omit<Notices, 'roundTrip'> }
 
 /** Turns operations on sessions into facts for all members. The README of this folder explains them. */
 export class IdHistory {
@@ -57,13 +57,33 @@ export class IdHistory {
     return this.notices.sendWithin(kind === 'user' ? LOGIN_WAIT_MS : OTHER_WAIT_MS)
   }
 
-  /** Call it after a write, if the client will not name it. Waits briefly for all owners of the session, or else for all members. */
-  awaitOwners(id: string | undefined): Promise<void> | undefined {
-    const { ack, backend, channel } = this.#deps
-    if (ack === 'none' || backend.topology.kind === 'external') return undefined
-    const owners = id === undefined || backend.topology.kind === 'replicated' ? undefined : backend.topology.owners(id)
+  /** Whether the mode is `standalone`, so that no notice reaches another member. */
+  get isStandalone(): boolean {
+    return this.#deps.isStandalone === true
+  }
+
+  /**
+   * Call it after writes that the client's next request may not name. Waits briefly until all owners of the session have them, or else
+   * all members. With a database, it tells the members that their copies are old. `outlastsCaches`: if there are no members to tell,
+   * wait until the copies of unknown ones have expired.
+   */
+  awaitOwners(
+    id: string | undefined,
+    writes: { tokens?: readonly string[]; ack?: CommitOptions['ack']; outlastsCaches?: boolean } = {},
+  ): Promise<void> | undefined {
+    const { backend, channel } = this.#deps
+    const { topology } = backend
+    const { tokens = [], ack = this.#deps.ack, outlastsCaches } = writes
+    if (ack === 'none') return undefined
+    if (topology.kind === 'external') {
+      if (channel.members.length === 0) return outlastsCaches === true ? backend.outlastCaches?.() : undefined
+      for (const token of tokens) this.notices.tell('written', token)
+      return this.notices.sendWithin(LOGIN_WAIT_MS)
+    }
+    const owners = id === undefined || topology.kind === 'replicated' ? undefined : topology.owners(id)
     // Of two owners, the write has waited for both.
-    return (owners?.length ?? channel.hosts.length + 1) > 2 ? this.notices.roundTrip(owners, LOGIN_WAIT_MS) : undefined
+    const count = Math.min(owners?.length ?? channel.hosts.length + 1, (topology.copiesMax ?? Infinity) + 1)
+    return count > 2 ? this.notices.roundTrip(owners, LOGIN_WAIT_MS) : undefined
   }
 
   readonly isEnding: Lineages['isEnding'] = key => this.#lineages.isEnding(key)

@@ -10,6 +10,7 @@ import type { CommitOptions } from '../delta-manager-options.js'
 import type { SessionEnvironment } from '../session-environment.js'
 import { invalidationWrites, REVOCATION_SECONDS } from '../session-invalidation.js'
 import { writeNumber } from '../session-numbers.js'
+import { readWriteToken } from '../write-token.js'
 import { noteChange } from './cookie-rule.js'
 import { digestOf, HistoryTable, RECENT_MS, type Successors } from './history-table.js'
 import { type Fact, Notices } from './notices.js'
@@ -35,9 +36,10 @@ export interface HistoryDeps extends Pick<SessionEnvironment, 'store' | 'onChang
   /** See `StringIndex`. */
   readonly seed: number
   readonly channel: Channel
-  readonly backend: Pick<SessionBackend, 'peek' | 'topology'>
+  readonly backend: Pick<SessionBackend, 'peek' | 'topology' | 'noteWrite' | 'outlastCaches'>
   /** The option of the sessions. */
   readonly ack: CommitOptions['ack']
+  readonly isStandalone?: boolean
   keyOf(id: string): RecordKey | undefined
 }
 
@@ -108,6 +110,7 @@ export class Lineages {
     else if (fact[0] === 'endAfterId') this.#endAfter(name)
     else if (fact[0] === 'endLoginsAfterId') for (const id of table.get(name)?.logins ?? []) this.#endRenamed(id)
     else if (fact[0] === 'endAfterPrincipal') for (const lineage of table.lineagesOf(name)) this.#endSuccessors(lineage)
+    else if (fact[0] === 'written') this.#noteWrite(name)
     else if (fact[0] === 'cookie') {
       const length = noteChange(table, name, { kind: fact[2], atMs: table.now(), next: fact[3] })
       if (length === SERIES_MAX) warn('TRIBELINE_ID_CHANGES', TOO_OFTEN)
@@ -116,6 +119,11 @@ export class Lineages {
       this.extend(name, { formerIds, principal, newIds: [newId], isRenamed: how === 'renamed' })
       if (this.hasEnded(name)) this.endHere(name)
     }
+  }
+
+  #noteWrite(token: string): void {
+    const dot = readWriteToken(token)
+    if (dot !== undefined) this.#deps.backend.noteWrite?.(dot)
   }
 
   extend(lineage: string, { formerIds, principal, newIds, isRenamed }: Successors): void {

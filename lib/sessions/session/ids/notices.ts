@@ -17,6 +17,7 @@ export type Fact =
   | readonly [kind: 'ended' | 'spared', lineage: string]
   | readonly [kind: 'endAfterId' | 'endLoginsAfterId', id: string]
   | readonly [kind: 'endAfterPrincipal', principal: string]
+  | readonly [kind: 'written', token: string]
 
 /** How long facts wait for their response. A login through a store takes three round trips. */
 const HOLD_MS = 20
