@@ -84,7 +84,12 @@ class Connection {
     let request = client.requests.get(path)
     if (request === undefined) {
       const cookie = [...client.cookies].map(([name, value]) => `${name}=${value}`).join('; ')
-      const lines = [`GET ${path} HTTP/1.1`, `Host: 127.0.0.1:${this.#port}`, ...(cookie ? [`Cookie: ${cookie}`] : [])]
+      const lines = [
+        `GET ${path} HTTP/1.1`,
+        `Host: 127.0.0.1:${this.#port}`,
+        'Sec-Fetch-Site: same-origin',
+        ...(cookie ? [`Cookie: ${cookie}`] : []),
+      ]
       client.requests.set(path, (request = Buffer.from(lines.join('\r\n') + HEAD_END)))
     }
     if (this.#socket.destroyed) throw new Error('The server has closed the connection')

@@ -44,7 +44,8 @@ class Browser {
   async send(action: Action, port: number, agent: Agent): Promise<Sample> {
     for (const [name, { expiresMs }] of this.#cookies) if (expiresMs <= Date.now()) this.#cookies.delete(name)
     const cookie = Array.from(this.#cookies.values(), ({ pair }) => pair).join('; ')
-    const request = { host: '127.0.0.1', port, agent, path: `/${action}/${this.#user}`, headers: { cookie } }
+    const headers = { cookie, 'sec-fetch-site': 'same-origin' }
+    const request = { host: '127.0.0.1', port, agent, path: `/${action}/${this.#user}`, headers }
     const startMs = performance.now()
     const response = await new Promise<IncomingMessage>((resolve, reject) => get(request, resolve).on('error', reject))
     const body = await text(response)

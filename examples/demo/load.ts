@@ -246,7 +246,9 @@ export class Load {
   #ask(client: Client, reads: boolean): Promise<{ state: CartState; attempts: number }> {
     return new Promise((resolve, reject) => {
       const cookie = cookieHeader(client)
-      const headers = reads ? { cookie } : { cookie, [STEP_HEADER]: String(client.step), 'content-length': '0' }
+      // The clients stand for browsers, whose writes need not wait for all members.
+      const usual = { cookie, 'sec-fetch-site': 'same-origin' }
+      const headers = reads ? usual : { ...usual, [STEP_HEADER]: String(client.step), 'content-length': '0' }
       const options = {
         host: '127.0.0.1',
         port: this.#port,

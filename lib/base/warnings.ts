@@ -20,6 +20,7 @@ export const WARNINGS = {
   TRIBELINE_ADDRESS_LOST: { everyMs: 60_000 },
   TRIBELINE_AGENT_PORT: { subjects: 1 },
   TRIBELINE_ALONE: {},
+  TRIBELINE_CALLBACK_FAILED: { subjects: 10, everyMs: 60_000, isPerProcess: true },
   /** The cause is that the files or their flaw have changed. */
   TRIBELINE_CERTIFICATE: {},
   TRIBELINE_CLEANUP_FAILED: {},

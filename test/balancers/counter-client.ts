@@ -29,7 +29,7 @@ export class CounterClient {
     return new Promise((resolve, reject) => {
       const cookie = [...this.#cookies].map(([name, value]) => `${name}=${value}`).join('; ')
       const headers = {
-        accept: 'text/html',
+        accept: 'text/html,application/xhtml+xml',
         ...(cookie === '' ? {} : { cookie }),
         ...(method === 'POST' ? { 'content-length': '0' } : {}),
       }

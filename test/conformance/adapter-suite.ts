@@ -4,7 +4,7 @@ import { sign } from 'cookie-signature'
 import type { RequestSession } from '../../lib/web/http/index.js'
 import type { SessionHost } from '../../lib/web/http/requests/session-host.js'
 import type { SessionMove, SessionOptions } from '../../lib/web/http/requests/session-options.js'
-import { type Answer, httpGet } from '../helpers/http-client.js'
+import { type Answer, BROWSER, httpGet } from '../helpers/http-client.js'
 import { inMemory, type SessionPlace } from './session-places.js'
 
 /** One request, in the same form for every framework. */
@@ -49,8 +49,10 @@ export interface Adapter {
 export const secret = 'keep it to yourself'
 export const SID = 'tribeline.sid'
 
-/** A client with its cookies. */
+/** A browser with its cookies. */
 export class Browser {
+  /** The headers that it sends with each request. */
+  headers: Readonly<Record<string, string>> = BROWSER
   readonly cookies: Map<string, string>
   readonly #port: number
 
@@ -75,7 +77,7 @@ export class Browser {
   /** Sends a request of the same client to another member. */
   async at(port: number, path: string, headers: Record<string, string> = {}): Promise<Answer> {
     const cookie = [...this.cookies].map(([name, value]) => `${name}=${value}`).join('; ')
-    const answer = await httpGet(port, path, { ...(cookie === '' ? {} : { cookie }), ...headers })
+    const answer = await httpGet(port, path, { ...this.headers, ...(cookie === '' ? {} : { cookie }), ...headers })
     this.keep(answer.set)
     return answer
   }

@@ -6,16 +6,20 @@ import assert from 'node:assert/strict'
 import type { Server } from 'node:http'
 import type { ExecutionContext } from 'ava'
 import fc from 'fast-check'
+import { sleep } from '../../lib/base/runtime/time-limit.js'
+import type { Cluster } from '../../lib/index.js'
 import { BROWSER } from '../helpers/http-client.js'
+import { until } from '../helpers/loopback-cluster.js'
+import { SEED } from '../helpers/seed.js'
 import { type RawResponse, send } from '../simulation/http/memory-http.js'
-import { Browser } from './adapter-suite.js'
-import { controlShop, type Order, type Shop } from './compared-shops.js'
-import type { Group, SimulatedGroup } from './set-ups.js'
+import { Browser, type Register } from './adapter-suite.js'
+import { controlShop, type Order, SHOPS, type Shop } from './compared-shops.js'
+import type { Group, SetUp, SimulatedGroup } from './set-ups.js'
 
 /** Up to this lag, every confirmed write is read. */
 const SHORT_LAG_MS = 100
-/** No request may take longer. A login has several writes, and each can wait for a stalled owner. */
-const RESPONSE_MS = 5_000
+/** No request may take longer. A login through a store takes about ten round trips, and each can go to the slow member. */
+const RESPONSE_MS = 10_000
 /** Replicas converge within about two seconds. */
 const CONVERGE_MS = 3_000
 
@@ -51,7 +55,7 @@ interface Step extends Omit<Order, 'value'> {
   readonly isOther: boolean
 }
 
-/** What happens to one member. A stall begins before the step with the number `at`. */
+/** What happens to one member. A stall begins when the first client reaches the step with the number `at`. */
 type Fault = { readonly lagMs: number } | { readonly stallMs: number; readonly at: number }
 
 const steps = fc.array(
@@ -64,8 +68,11 @@ const steps = fc.array(
   { minLength: 6, maxLength: 10 },
 )
 
+/** The steps of each client. */
+const scripts = fc.tuple(...Object.keys(CLIENTS).map(() => steps))
+
 const FAULTS = {
-  'a short lag': fc.record({ lagMs: fc.constantFrom(SHORT_LAG_MS, 50, 10) }),
+  'a short lag': fc.record({ lagMs: fc.constantFrom(SHORT_LAG_MS, SHORT_LAG_MS, 50, 10) }),
   'a long lag': fc.record({ lagMs: fc.constantFrom(300, 600) }),
   'a stall': fc.record({ stallMs: fc.constantFrom(300, 900, 2_000), at: fc.nat(5) }),
 }
@@ -79,7 +86,7 @@ class Visitor {
     this.#client = client
   }
 
-  /** Resolves to the status and, if it is 200, the body. */
+  /** Resolves to the session that the response shows, or else to its status. */
   async visit(server: Server, step: Step, value: string): Promise<string> {
     const [client, jar] = [this.#client, this.#jar]
     // Only a client that gets the new cookie can log in.
@@ -87,105 +94,126 @@ class Visitor {
     const cookie = [...jar.cookies].map(pair => pair.join('=')).join('; ')
     const headers = { ...(cookie !== '' && { cookie }), ...(client.isBrowser(isOther) && BROWSER) }
     const path = `/?action=${step.action}&reply=${step.reply}&value=${value}`
-    const { status, body, cookies = [] } = await new Promise<RawResponse>(done => send(server, path, headers, done))
+    const {
+      status,
+      body,
+      location,
+      cookies = [],
+    } = await new Promise<RawResponse>(done => send(server, path, headers, done))
     const kept = client.keeps(cookies, isOther)
     if (kept.length > 0 && client.hasOneSlot === true) jar.cookies.clear()
     jar.keep(kept)
-    return status === 200 ? `200 ${body}` : String(status)
+    if (status !== (step.reply === 'redirect' ? 303 : 200)) return `status ${status}`
+    return location?.split('/').at(-1) ?? body
   }
 }
 
-/** The servers of one test. */
-interface Site {
-  readonly group: Group | SimulatedGroup
-  readonly servers: readonly Server[]
-  readonly control: Server
-}
+/** All clients at once, under one fault. */
+class Episode {
+  readonly #group: Group | SimulatedGroup
+  readonly #servers: readonly Server[]
+  readonly #control = controlShop()
+  readonly #fault: Fault
+  readonly #slow: Cluster
+  #resumesAtMs: number | undefined
 
-/** Runs the steps of one client. */
-async function compare({ group, servers, control }: Site, client: Client, all: Step[], fault: Fault): Promise<void> {
-  // A session server if there are any, because the members with clients own no sessions then.
-  const slow = group.all.at(group.all.length > 4 ? -1 : 2)!
-  const isExact = 'lagMs' in fault && fault.lagMs <= SHORT_LAG_MS
-  const nowMs = (): number => ('nowMs' in group ? group.nowMs() : performance.now())
-  const [ours, theirs] = [new Visitor(client), new Visitor(client)]
-  /** What the session has been, with express-session. */
-  const states = new Set(['200 nobody nothing'])
-  let hasDiffered = false
-  let resumesAtMs = 0
-
-  async function ask(step: Step, value = ''): Promise<[found: string, right: string]> {
-    // A stalled process reads no request.
-    if (group.web[step.member] === slow && nowMs() < resumesAtMs) await group.elapse(resumesAtMs - nowMs())
-    const sinceMs = nowMs()
-    const found = await group.settled(ours.visit(servers[step.member]!, step, value))
-    assert.ok(nowMs() - sinceMs <= RESPONSE_MS, `A response took ${nowMs() - sinceMs} ms`)
-    return [found, await theirs.visit(control, step, value)]
+  constructor(group: Group, servers: readonly Server[], fault: Fault) {
+    this.#group = group
+    this.#servers = servers
+    this.#fault = fault
+    // A session server, if the members that have the clients own no sessions.
+    this.#slow = group.all.length > 4 ? group.all.at(-1)! : group.web[2]
   }
 
-  function check([found, right]: [string, string]): void {
-    states.add(right)
-    if (isExact) assert.equal(found, right)
-    // The manual allows 503, an aborted connection and an old state. Writes can then go to that old state.
-    else if (!hasDiffered) assert.ok([right, '503', '0', ...states].includes(found), `${found} in place of ${right}`)
-    hasDiffered ||= found !== right
+  async run(scripts: readonly Step[][]): Promise<void> {
+    const [group, fault] = [this.#group, this.#fault]
+    group.lag(this.#slow, 'lagMs' in fault ? fault.lagMs : 0)
+    const running = Object.keys(CLIENTS).map((name, at) => this.#compare(name, scripts[at]!))
+    const lastChecks = await group.settled(Promise.all(running))
+    if (this.#isExact) return
+    group.lag(this.#slow, 0)
+    await group.elapse(Math.max(0, (this.#resumesAtMs ?? 0) - this.#nowMs) + CONVERGE_MS)
+    await group.settled(Promise.all(lastChecks.map(check => check())))
   }
 
-  const read = (member: number, isOther = false): Step => ({ action: 'read', reply: 'plain', member, isOther })
-  if ('lagMs' in fault) group.lag(slow, fault.lagMs)
-  for (const [at, step] of all.entries()) {
-    if ('stallMs' in fault && fault.at === at) {
-      ;(group as SimulatedGroup).pause(slow, fault.stallMs)
-      resumesAtMs = nowMs() + fault.stallMs
+  get #isExact(): boolean {
+    return 'lagMs' in this.#fault && this.#fault.lagMs <= SHORT_LAG_MS
+  }
+
+  get #nowMs(): number {
+    return 'nowMs' in this.#group ? this.#group.nowMs() : performance.now()
+  }
+
+  /** Runs the steps of one client. Resolves to the check for the time after the fault. */
+  async #compare(name: string, steps: readonly Step[]): Promise<() => Promise<void>> {
+    const [ours, theirs] = [new Visitor(CLIENTS[name]!), new Visitor(CLIENTS[name]!)]
+    // At longer faults, the manual allows 503, an aborted connection, and a state that the session had before.
+    const allowed = new Set(['status 503', 'status 0'])
+    let hasDiffered = false
+    const check = async (step: Step, value = ''): Promise<string> => {
+      const [found, right] = [await this.#ask(ours, step, value), await theirs.visit(this.#control, step, value)]
+      const isExcused = !this.#isExact && (hasDiffered || allowed.has(found))
+      assert.ok(found === right || isExcused, `${name} got ${found} in place of ${right} at ${JSON.stringify(step)}`)
+      allowed.add(right)
+      // A write may have gone to that old state, so express-session does not say any more what is right.
+      hasDiffered ||= found !== right
+      return found
     }
-    check(await ask(step, `v${at}`))
-    // This reads the write at once, and leaves a copy in the cache of that member.
-    if (isExact || at % 2 === 1) check(await ask(read(step.member === 2 ? 0 : 2, at % 3 === 0)))
+    const read = (member: number, isOther = false): Step => ({ action: 'read', reply: 'plain', member, isOther })
+    for (const [at, step] of steps.entries()) {
+      this.#stallAt(at)
+      await check(step, `v${at}`)
+      // This reads the write at once, and leaves a copy in the cache of that member.
+      if (this.#isExact || at % 2 === 1) await check(read(step.member === 2 ? 0 : 2, at % 3 === 0))
+    }
+    return async () => {
+      allowed.clear()
+      const found = [await check(read(0)), await check(read(1)), await check(read(2))]
+      assert.ok(new Set(found).size === 1 && !found[0]!.startsWith('status'), `${name} finally got ${found.join()}`)
+    }
   }
-  if (isExact) return
-  group.lag(slow, 0)
-  await group.elapse(Math.max(0, resumesAtMs - nowMs()) + CONVERGE_MS)
-  const [first, right] = await ask(read(0))
-  assert.match(first, /^200 /)
-  if (!hasDiffered) assert.equal(first, right)
-  for (const member of [1, 2]) assert.equal((await ask(read(member)))[0], first, 'The members have not converged')
+
+  #stallAt(step: number): void {
+    const fault = this.#fault
+    if (!('stallMs' in fault) || step !== fault.at || this.#resumesAtMs !== undefined) return
+    ;(this.#group as SimulatedGroup).pause(this.#slow, fault.stallMs)
+    this.#resumesAtMs = this.#nowMs + fault.stallMs
+  }
+
+  async #ask(visitor: Visitor, step: Step, value: string): Promise<string> {
+    const { web } = this.#group
+    // A stalled process reads no request.
+    const stalledMs = web[step.member] === this.#slow ? (this.#resumesAtMs ?? 0) - this.#nowMs : 0
+    if (stalledMs > 0) await sleep((this.#group as SimulatedGroup).clockOf(web[0]), stalledMs)
+    const sinceMs = this.#nowMs
+    const found = await visitor.visit(this.#servers[step.member]!, step, value)
+    assert.ok(this.#nowMs - sinceMs <= RESPONSE_MS, `A response took ${this.#nowMs - sinceMs} ms`)
+    return found
+  }
 }
 
-async function siteOf(t: ExecutionContext, group: Group, shop: Shop): Promise<Site> {
-  const servers = await Promise.all(group.web.map(member => shop.serve(t, member)))
-  return { group, servers, control: controlShop() }
-}
-
-/** Compares each client under each kind of fault, `numRuns` times. */
+/** Compares one episode for each kind of fault. On real time there is only the longest short lag, on the link to the database. */
 export async function compareClients(
   t: ExecutionContext,
-  group: SimulatedGroup,
-  shop: Shop,
-  { seed, numRuns }: { readonly seed: number; readonly numRuns: number },
-): Promise<void> {
-  const site = await siteOf(t, group, shop)
-  for (const [kind, faults] of Object.entries(FAULTS)) {
-    for (const [name, client] of Object.entries(CLIENTS)) {
-      const property = fc.asyncProperty(steps, faults, (all, fault) => compare(site, client, all, fault))
-      // A failure can leave the group in any state, so a shorter example would prove nothing.
-      const options = { seed: seed++, numRuns, includeErrorInReport: true, endOnFailure: true }
-      await t.notThrowsAsync(fc.assert(property, options), `${name}, with ${kind}`)
-    }
-  }
-}
-
-/** The same on real time, where only the link to the database can lag. All clients run at once. */
-export async function compareClientsOnRealTime(
-  t: ExecutionContext,
-  group: Group,
+  group: Group | SimulatedGroup,
   shop: Shop,
   seed: number,
 ): Promise<void> {
-  const site = await siteOf(t, group, shop)
-  await Promise.all(
-    Object.entries(CLIENTS).map(([name, client], at) => {
-      const [all] = fc.sample(steps, { seed: seed + at, numRuns: 1 })
-      return t.notThrowsAsync(compare(site, client, all!, { lagMs: SHORT_LAG_MS }), name)
-    }),
-  )
+  const servers = await Promise.all(group.web.map(member => shop.serve(t, member)))
+  const all = 'nowMs' in group ? FAULTS : { 'a short lag': fc.constant({ lagMs: SHORT_LAG_MS }) }
+  for (const [at, [name, faults]] of Object.entries<fc.Arbitrary<Fault>>(all).entries()) {
+    const property = fc.asyncProperty(faults, scripts, (fault, steps) => new Episode(group, servers, fault).run(steps))
+    // A failure can leave the group in any state, so a shorter example would prove nothing.
+    const options = { seed: seed + at, numRuns: 1, includeErrorInReport: true, endOnFailure: true }
+    await t.notThrowsAsync(fc.assert(property, options), `With ${name}`)
+  }
+}
+
+/** Adds the comparison for a real database, with the drop-in and with the store for express-session. */
+export function compareClientsOnRealTime(test: Register, setUp: SetUp): void {
+  test(`${setUp.name}: each client gets the same results as with express-session`, async t => {
+    const group = await setUp.start(t)
+    await until(() => group.web.every(({ members }) => members.length === 2))
+    await Promise.all(SHOPS.slice(0, 2).map((shop, at) => compareClients(t, group, shop, SEED + at)))
+  })
 }

@@ -8,20 +8,39 @@ import { libraries } from './session-libraries.js'
 
 /** Keeps the first cookie of each response in place of the one before, as many mobile apps do. */
 class FirstCookie extends Browser {
+  override headers = {}
+
   override keep(set: readonly string[]): void {
     if (set.length > 0) this.cookies.clear()
     super.keep(set.slice(0, 1))
   }
 }
 
-/** Sends back the whole first `Set-Cookie` value, with its attributes. */
-class WholeValue extends Browser {
-  #value = ''
+/** Keeps the last one, as with `getHeaderField` of Java's HttpURLConnection. */
+class LastCookie extends FirstCookie {
+  override keep(set: readonly string[]): void {
+    super.keep(set.slice(-1))
+  }
+}
+
+/** Sends back the whole `Set-Cookie` values of the last response that had any, with their attributes. */
+class WholeValues extends Browser {
+  #values = ''
 
   override async at(port: number, path: string): Promise<Answer> {
-    const answer = await httpGet(port, path, { cookie: this.#value })
-    this.#value = answer.set[0] ?? this.#value
+    const answer = await httpGet(port, path, { cookie: this.#values })
+    this.#values = this.chosen(answer.set).join('; ') || this.#values
     return answer
+  }
+
+  protected chosen(set: readonly string[]): readonly string[] {
+    return set
+  }
+}
+
+class WholeValue extends WholeValues {
+  protected override chosen(set: readonly string[]): readonly string[] {
+    return set.slice(0, 1)
   }
 }
 
@@ -29,14 +48,16 @@ class WholeValue extends Browser {
 class SessionCookieOnly extends Browser {
   override at(port: number, path: string): Promise<Answer> {
     for (const name of this.cookies.keys()) if (name.startsWith('tribeline_')) this.cookies.delete(name)
-    return super.at(port, path, { 'sec-fetch-site': 'same-origin' })
+    return super.at(port, path)
   }
 }
 
 const CLIENTS = {
   'a full jar': Browser,
   'the first cookie only': FirstCookie,
+  'the last cookie only': LastCookie,
   'the whole first value': WholeValue,
+  'all whole values of one response': WholeValues,
   'the session cookie only': SessionCookieOnly,
 }
 
@@ -88,7 +109,7 @@ for (const { name, serve } of [
       { accept: 'text/html,application/xhtml+xml' },
     ]
     for (const [turn, headers] of signs.entries()) {
-      const { set } = await new Browser(port, app.cookies).get(`/?cart=${turn}`, headers)
+      const { set } = await Object.assign(new Browser(port, app.cookies), { headers }).get(`/?cart=${turn}`)
       const [first = ''] = app.cookies.keys()
       // Some libraries send their cookie with each change.
       const isExpected = turn > 0 || set[0]?.startsWith(first) === true

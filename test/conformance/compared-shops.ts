@@ -13,7 +13,7 @@ import dropIn from '../../lib/web/http/express-session.js'
 import * as onFastify from '../../lib/web/http/fastify.js'
 import * as onKoa from '../../lib/web/http/koa.js'
 import { serverAt } from '../helpers/http-client.js'
-import { Redirect } from './adapter-suite.js'
+import { type Adapter, Redirect } from './adapter-suite.js'
 import { adapters } from './adapters.js'
 import { call } from './drop-in.js'
 import { nextId } from './front-ends.js'
@@ -27,7 +27,7 @@ export interface Order {
   readonly reply: 'plain' | 'redirect' | 'stream' | 'late'
 }
 
-/** The shop with one integration. A response shows the session as it was before the request, unless it is a redirect. */
+/** The shop with one integration. A response shows the session as it was before the request, in its body or its `Location`. */
 export interface Shop {
   readonly name: string
   serve(t: ExecutionContext, cluster: Cluster): Server | Promise<Server>
@@ -51,7 +51,7 @@ const quiet = { secret, onError: () => {} }
 async function handle(url: string, session: ShopSession): Promise<string | AsyncIterable<string>> {
   const { action, value, reply } = Object.fromEntries(new URL(url, 'http://shop').searchParams) as unknown as Order
   const { user, cart } = session.bag()
-  const shown = `${user ?? 'nobody'} ${cart ?? 'nothing'}`
+  const shown = `${user ?? 'nobody'}-${cart ?? 'nothing'}`
   const act = async (): Promise<void> => {
     if (action === 'logout') await session.destroy()
     if (action === 'write') session.bag().cart = value
@@ -62,7 +62,7 @@ async function handle(url: string, session: ShopSession): Promise<string | Async
   // A new session or a new id needs a cookie, so it must come before the headers.
   const isLate = reply === 'late' && action !== 'login' && cart !== undefined && session.changesLate !== false
   if (!isLate) await act()
-  if (reply === 'redirect') throw new Redirect()
+  if (reply === 'redirect') throw Object.assign(new Redirect(), { location: `http://shop.test/${shown}` })
   async function* pieces(): AsyncIterable<string> {
     yield shown
     // Servers read ahead, so the first piece needs a turn to leave with the headers.
@@ -142,12 +142,32 @@ function koaShop(t: ExecutionContext, cluster: Cluster): Server {
   return createServer(app.callback())
 }
 
+function shopOn({ name, serve }: Adapter): Shop {
+  return {
+    name: `our middleware on ${name}`,
+    async serve(t, cluster) {
+      const port = await serve(t, { cluster, ...quiet }, visit =>
+        handle(visit.url, {
+          bag: () => visit.session,
+          regenerate: () => visit.session.regenerate(),
+          destroy: () => visit.session.destroy(),
+        }),
+      )
+      return serverAt(port)
+    },
+  }
+}
+
+function isBasic({ name }: Adapter): boolean {
+  return name === 'Express' || name === 'fetch'
+}
+
 /** express-session with its own store, in one process. It gives the right results. */
 export function controlShop(): Server {
   return expressShop(expressSession({ secret, resave: false, saveUninitialized: false }))
 }
 
-/** The drop-in, the stores with `routeCookie`, and our middleware in each framework. */
+/** The drop-in, the stores with `routeCookie`, and our middleware on Node's responses and on those of the Fetch API. */
 export const SHOPS: readonly Shop[] = [
   {
     name: 'tribeline/express-session',
@@ -164,19 +184,8 @@ export const SHOPS: readonly Shop[] = [
   { name: '@fastify/session with routeCookie', serve: (t, cluster) => fastifyShop(fastifySession, t, cluster) },
   { name: '@fastify/session 11.2 with routeCookie', serve: (t, cluster) => fastifyShop(fastifySession112, t, cluster) },
   { name: 'koa-session with routeCookie', serve: koaShop },
-  ...adapters.map(
-    ({ name, serve }): Shop => ({
-      name: `our middleware on ${name}`,
-      async serve(t, cluster) {
-        const port = await serve(t, { cluster, ...quiet }, visit =>
-          handle(visit.url, {
-            bag: () => visit.session,
-            regenerate: () => visit.session.regenerate(),
-            destroy: () => visit.end(),
-          }),
-        )
-        return serverAt(port)
-      },
-    }),
-  ),
+  ...adapters.filter(isBasic).map(shopOn),
 ]
+
+/** Our middleware in the other frameworks. */
+export const ADAPTER_SHOPS: readonly Shop[] = adapters.filter(one => !isBasic(one)).map(shopOn)

@@ -9,6 +9,7 @@ import type { Request, RequestHandler } from 'express'
 import theirs from 'express-session'
 import fc from 'fast-check'
 import ours from '../../lib/web/http/express-session.js'
+import { SEED } from '../helpers/seed.js'
 import { twoManagers } from '../helpers/session-managers.js'
 import { Browser, secret } from './adapter-suite.js'
 import { call, type Handler, serveWith } from './drop-in.js'
@@ -143,5 +144,5 @@ export async function compareWithExpressSession(t: ExecutionContext, seed: numbe
       }
     },
   )
-  await t.notThrowsAsync(fc.assert(property, { seed, numRuns, includeErrorInReport: true }))
+  await t.notThrowsAsync(fc.assert(property, { seed: seed + 10 * (SEED - 1), numRuns, includeErrorInReport: true }))
 }

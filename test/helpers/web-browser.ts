@@ -1,5 +1,5 @@
 import { parseSetCookie } from 'cookie'
-import { httpGet } from './http-client.js'
+import { BROWSER, httpGet } from './http-client.js'
 
 /** A cookie as a browser keeps it. */
 interface KeptCookie {
@@ -52,6 +52,7 @@ export class WebBrowser {
     const { pathname, search } = new URL(url)
     const cookie = this.header(url)
     const { status, text, set } = await httpGet(port, pathname + search, {
+      ...BROWSER,
       ...(cookie === '' ? {} : { cookie }),
       ...headers,
     })

@@ -1,6 +1,9 @@
 import test from 'ava'
+import dropIn, { sessionOf } from '../../lib/web/http/express-session.js'
+import { clusterSession } from '../../lib/web/http/index.js'
 import { Browser, secret, type VisitHandler } from '../conformance/adapter-suite.js'
 import { adapters } from '../conformance/adapters.js'
+import { serveWith } from '../conformance/drop-in.js'
 import { patientRuntime } from '../helpers/patient-runtime.js'
 import { type PlacedServers, placedServers } from '../helpers/placed-servers.js'
 
@@ -67,3 +70,21 @@ test.serial('a user who is not approved stays hidden although the cache has lost
   isApproved = false
   t.is((await browser.get('/')).text, 'nobody')
 })
+
+for (const middleware of [clusterSession, dropIn]) {
+  test.serial(
+    `${middleware.name}: a stream gives the client the id of its login although the cache has lost the session`,
+    async t => {
+      const options = { cluster: servers.web, secret, saveUninitialized: false }
+      const port = await serveWith(t, middleware(options), async (req, _, res) => {
+        if (req.path === '/') return sessionOf(req)?.principal
+        await sessionOf(req)?.login('ann')
+        await fillCache()
+        return res.write(' ')
+      })
+      const browser = new Browser(port)
+      await browser.get('/login')
+      t.is((await browser.get('/')).text, '"ann"')
+    },
+  )
+}

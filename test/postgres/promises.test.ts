@@ -7,8 +7,10 @@ import { TribelineStore } from '../../lib/web/http/stores/express-session.js'
 import { adapterSuite } from '../conformance/adapter-suite.js'
 import { adapters } from '../conformance/adapters.js'
 import { backendSuite } from '../conformance/backend-suite.js'
+import { compareClientsOnRealTime } from '../conformance/client-comparison.js'
 import { reused } from '../conformance/session-places.js'
 import { sessionStoreSuite } from '../conformance/session-store-suite.js'
+import type { SetUp } from '../conformance/set-ups.js'
 import { Gate } from '../helpers/gate.js'
 import { until } from '../helpers/loopback-cluster.js'
 import { takeTurns } from '../helpers/take-turns.js'
@@ -18,7 +20,7 @@ const server = sharedServer()
 let bouncer: Promise<number> | undefined
 takeTurns(3)
 
-backendSuite(test, {
+const setUp: SetUp = {
   name: 'PostgreSQL',
   kind: 'postgres',
   isDurable: true,
@@ -60,7 +62,10 @@ backendSuite(test, {
       stall: ms => void sql(`BEGIN; LOCK TABLE_; SELECT pg_sleep(${ms / 1_000}); COMMIT`),
     }
   },
-})
+}
+
+backendSuite(test, setUp)
+compareClientsOnRealTime(test, setUp)
 
 sessionStoreSuite(test, 'PostgreSQL, store', async t => {
   const { sql, member } = postgresGroup(t, server())

@@ -6,6 +6,7 @@ import type { Cluster } from '../../lib/cluster/cluster.js'
 import { TribelineStore } from '../../lib/web/http/stores/express-session.js'
 import { Browser } from '../conformance/adapter-suite.js'
 import { backendSuite } from '../conformance/backend-suite.js'
+import { compareClientsOnRealTime } from '../conformance/client-comparison.js'
 import { cartAt, frontEnds } from '../conformance/front-ends.js'
 import { sessionStoreSuite } from '../conformance/session-store-suite.js'
 import type { SetUp } from '../conformance/set-ups.js'
@@ -58,6 +59,7 @@ const inRedis: SetUp = {
 }
 
 backendSuite(test.serial, inRedis)
+compareClientsOnRealTime(test.serial, inRedis)
 
 sessionStoreSuite(test.serial, 'Redis, store', async t => {
   const { admin, member } = await redisGroup(t)

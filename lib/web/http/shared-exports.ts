@@ -13,5 +13,5 @@ export type {
   RegenerateOptions,
   RequestSession,
   RequestSessionMethods,
-  SessionCallback,
 } from './requests/use/request-session.js'
+export type { SessionCallback } from './requests/use/session-callbacks.js'

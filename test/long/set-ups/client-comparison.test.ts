@@ -1,19 +1,21 @@
 import test from 'ava'
 import { compareClients } from '../../conformance/client-comparison.js'
-import { SHOPS } from '../../conformance/compared-shops.js'
+import { ADAPTER_SHOPS, SHOPS } from '../../conformance/compared-shops.js'
 import { EMBEDDED, EXTERNAL } from '../../conformance/set-ups.js'
+import { SEED } from '../../helpers/seed.js'
 
-const SEED = 1
-let count = 0
+const setUps = [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTERNAL]
 
-for (const setUp of [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTERNAL]) {
+for (const [row, setUp] of setUps.entries()) {
   const hasOwners = setUp.kind === 'backup' || setUp.kind === 'servers'
-  for (const [at, shop] of SHOPS.entries()) {
+  // The other adapters share their code with those in SHOPS, so each gets one set-up.
+  const shops = [...SHOPS, ...ADAPTER_SHOPS.filter((_, at) => (at + SEED) % setUps.length === row)]
+  for (const [at, shop] of shops.entries()) {
     // Only with three owners does a confirmed write leave one of them behind.
-    const sessions = hasOwners ? { backupCopies: at % 3 === 2 ? 1 : 2 } : {}
-    const seed = SEED + 100 * count++
+    const sessions = hasOwners ? { backupCopies: (at + row) % 3 === 0 ? 1 : 2 } : {}
+    const seed = SEED + 1_000 * row + 10 * at
     test.serial(`${setUp.name}, ${shop.name}: each client gets the same results as with express-session`, async t =>
-      compareClients(t, await setUp.start(t, { sessions }), shop, { seed, numRuns: 1 }),
+      compareClients(t, await setUp.start(t, { sessions }), shop, seed),
     )
   }
 }

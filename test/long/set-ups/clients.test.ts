@@ -6,13 +6,15 @@ import express, { type RequestHandler } from 'express'
 import expressSession from 'express-session'
 import fastify, { type FastifyPluginCallback, type FastifyRequest } from 'fastify'
 import sinon from 'sinon'
+import { sleep } from '../../../lib/base/runtime/time-limit.js'
 import type { Cluster } from '../../../lib/index.js'
 import { routeCookie, TribelineStore } from '../../../lib/web/http/express.js'
 import dropIn from '../../../lib/web/http/express-session.js'
 import * as onFastify from '../../../lib/web/http/fastify.js'
 import { clusterSession } from '../../../lib/web/http/index.js'
 import { EMBEDDED, EXTERNAL, type Group } from '../../conformance/set-ups.js'
-import { get, type HttpResponse, type Jar } from '../../simulation/http/memory-http.js'
+import { LEASE_MS } from '../../simulation/external/memory-database.js'
+import { get, type HttpResponse, type Jar, send } from '../../simulation/http/memory-http.js'
 
 // Its types would add `session` to the requests of all other tests.
 const fastifySession: FastifyPluginCallback<Record<string, unknown>> = createRequire(import.meta.url)(
@@ -22,18 +24,18 @@ const secret = 'thirty-two characters at the very least'
 const LIFETIME_MS = 60_000
 const cookie = { maxAge: LIFETIME_MS }
 
-type Middleware = (cluster: Cluster, options?: { name?: string; secret?: string }) => unknown
+type Middleware = (cluster: Cluster, options?: { name?: string; secret?: string; maxLifetime?: number }) => unknown
 
 const MIDDLEWARE: Record<string, Middleware> = {
   clusterSession: (cluster, options) => clusterSession({ cluster, secret, cookie, passive: /^\/poll/, ...options }),
   'tribeline/express-session': (cluster, options) =>
     dropIn({ cluster, secret, cookie, saveUninitialized: false, ...options }),
-  'express-session with routeCookie': (cluster, options) => [
+  'express-session with routeCookie': (cluster, { maxLifetime = 0, ...options } = {}) => [
     routeCookie({ cluster, secret, ...options }),
     expressSession({
       secret,
       cookie,
-      store: new TribelineStore({ cluster }),
+      store: new TribelineStore({ cluster, maxLifetime }),
       resave: false,
       saveUninitialized: false,
       ...options,
@@ -41,9 +43,14 @@ const MIDDLEWARE: Record<string, Middleware> = {
   ],
 }
 
-/** `/login/NAME`, `/logout`, two kinds of poll, and `/`, which shows the user. */
-function site(name: string, cluster: Cluster, options?: Parameters<Middleware>[1]): Server {
-  const app = express().use(MIDDLEWARE[name]!(cluster, options) as RequestHandler)
+/** `/login/NAME`, `/logout`, two kinds of poll, and `/`, which shows the user. `before` runs when the session is loaded. */
+function site(
+  name: string,
+  cluster: Cluster,
+  options?: Parameters<Middleware>[1],
+  before: RequestHandler[] = [],
+): Server {
+  const app = express().use(MIDDLEWARE[name]!(cluster, options) as RequestHandler, before)
   const hasOption = name === 'clusterSession'
   app.get('/login/:user', (req, res) => res.send(Object.assign(req.session, req.params).user))
   app.get('/logout', (req, res) => req.session.destroy(() => res.send('bye')))
@@ -198,4 +205,143 @@ for (const name of Object.keys(MIDDLEWARE)) {
       },
     )
   }
+}
+
+for (const name of Object.keys(MIDDLEWARE)) {
+  for (const setUp of [...inMemory, ...EXTERNAL]) {
+    test.serial(`${setUp.name}, ${name}: a request that finds its session in the last moment extends it`, async t => {
+      const group = await setUp.start(t)
+      const now = sinon.stub(Date, 'now').callsFake(() => group.web[0].sessions.wallMs())
+      t.teardown(() => now.restore())
+      const clock = group.clockOf(group.web[0])
+      const work: RequestHandler = (req, _, next) => {
+        const user = Reflect.get(req.session, 'user')
+        if (req.query.work === undefined || user === undefined) return next()
+        if (req.query.work === 'write') Reflect.set(req.session, 'user', 'bob')
+        clock.setTimer(200, () => next())
+      }
+      const [a, b, c] = group.web.map(member => site(name, member, {}, [work])) as [Server, Server, Server]
+      const ask = (server: Server, path: string, jar: Jar) =>
+        new Promise<HttpResponse>(done => get(server, path, jar, done))
+      async function useAfter(idleMs: number, kind: 'read' | 'write', polls: boolean): Promise<string> {
+        const { jar } = await ask(a, '/login/ann', new Map())
+        // The member takes the next request for a poll too, so its load does not extend the session.
+        if (polls) await ask(b, '/poll/unset', jar)
+        await sleep(clock, idleMs)
+        const last = await ask(b, `/?work=${kind}`, jar)
+        if (last.body === 'nobody') return 'expired'
+        return (await ask(c, '/', last.jar)).body === last.body
+          ? 'extended'
+          : `lost after ${idleMs} ms (${kind}, ${polls})`
+      }
+      // Members hide a session after 1.05 times its idle timeout, and databases end it after 1.1 times.
+      const idleTimes = [1.05, 1.1].flatMap(share =>
+        [-2_100, -1_200, -150, -50, 200].map(ms => share * LIFETIME_MS + ms),
+      )
+      const uses = idleTimes.flatMap(ms =>
+        [true, false].flatMap(polls => [useAfter(ms, 'read', polls), useAfter(ms, 'write', polls)]),
+      )
+      // Requests need the real event loop, which does not turn while time elapses.
+      await group.settled(sleep(clock, 1_000))
+      await group.elapse(LIFETIME_MS - 1_000)
+      t.deepEqual([...new Set(await group.settled(Promise.all(uses)))].sort(), ['expired', 'extended'])
+    })
+  }
+}
+
+for (const name of Object.keys(MIDDLEWARE)) {
+  for (const setUp of [inMemory[0]!, ...EXTERNAL]) {
+    test.serial(
+      `${setUp.name}, ${name}: a request in the last moment passes neither maxLifetime nor a logout`,
+      async t => {
+        const group = await setUp.start(t)
+        const now = sinon.stub(Date, 'now').callsFake(() => group.web[0].sessions.wallMs())
+        t.teardown(() => now.restore())
+        const clock = group.clockOf(group.web[0])
+        const work: RequestHandler = (req, _, next) => {
+          if (req.query.ms !== undefined && Reflect.has(req.session, 'user'))
+            clock.setTimer(Number(req.query.ms), () => next())
+          else next()
+        }
+        const [a, b] = group.web.map(member => site(name, member, {}, [work])) as [Server, Server]
+        const limited = site(name, group.web[0], { maxLifetime: LIFETIME_MS / 1_000 + 2 })
+        const [ending, leaving] = [
+          (await visit(group, limited, '/login/ann')).jar,
+          (await visit(group, a, '/login/bob')).jar,
+        ]
+        await group.elapse(LIFETIME_MS + 1_500)
+        const running = new Promise<HttpResponse>(done => get(a, '/?ms=500', leaving, done))
+        t.is((await visit(group, limited, '/', ending)).body, 'ann')
+        await visit(group, b, '/logout', leaving)
+        t.is((await group.settled(running)).body, 'bob')
+        await group.elapse(500)
+        for (const jar of [ending, leaving]) t.is((await visit(group, b, '/', jar)).body, 'nobody')
+      },
+    )
+  }
+}
+
+const PASSIVE = { passive: /^\/poll/ }
+const RESAVING = { secret, cookie, resave: true, rolling: true, saveUninitialized: false }
+const WITH_RESAVE: Record<string, (cluster: Cluster) => unknown> = {
+  TribelineStore: cluster => expressSession({ ...RESAVING, store: new TribelineStore({ cluster, ...PASSIVE }) }),
+  'TribelineStore with readOnly': cluster =>
+    expressSession({ ...RESAVING, store: new TribelineStore({ cluster, readOnly: /^\/poll$/, ...PASSIVE }) }),
+  'tribeline/express-session': cluster => dropIn({ ...RESAVING, cluster, ...PASSIVE }),
+}
+
+for (const [name, middleware] of Object.entries(WITH_RESAVE)) {
+  for (const setUp of [inMemory[0]!, EXTERNAL[1]!]) {
+    test.serial(
+      `${setUp.name}, ${name}: with resave, a passive request extends its session only by a change`,
+      async t => {
+        const group = await setUp.start(t)
+        const now = sinon.stub(Date, 'now').callsFake(() => group.web[0].sessions.wallMs())
+        t.teardown(() => now.restore())
+        const app = express().use(middleware(group.web[0]) as RequestHandler)
+        app.get(['/login', '/poll/change'], (req, res) =>
+          res.send(Object.assign(req.session, { user: 'ann', at: Date.now() }).user),
+        )
+        app.get('/poll/save', (req, res) => req.session.save(() => res.send('saved')))
+        app.use((req, res) => res.send(Reflect.get(req.session, 'user') ?? 'nobody'))
+        const server = createServer(app)
+        const jars = new Map<string, Jar>()
+        for (const path of ['/poll', '/poll/save', '/poll/change'])
+          jars.set(path, (await visit(group, server, '/login')).jar)
+        for (let turn = 0; turn < 8; turn++) {
+          await group.elapse(LIFETIME_MS / 4)
+          for (const [path, jar] of jars) await visit(group, server, path, jar)
+        }
+        const users: string[] = []
+        for (const jar of jars.values()) users.push((await visit(group, server, '/', jar)).body)
+        t.deepEqual(users, ['nobody', 'nobody', 'ann'])
+      },
+    )
+  }
+}
+
+for (const name of Object.keys(MIDDLEWARE)) {
+  test.serial(
+    `PostgreSQL without a group, ${name}: a browser reads the write of a forwarder and of a stream`,
+    async t => {
+      const group = await EXTERNAL[1]!.start(t, { mode: 'standalone' })
+      const stream: RequestHandler = (req, res, next) => {
+        if (req.path !== '/stream') return next()
+        res.write(' ', () => res.end(Object.assign(req.session, { user: 'cid' }).user))
+      }
+      const [a, b] = group.web.map(member => site(name, member, {}, [stream])) as [Server, Server]
+      const { jar } = await visit(group, a, '/login/ann')
+      t.is((await visit(group, b, '/', jar)).body, 'ann')
+      const cookie = [...jar].map(pair => pair.join('=')).join('; ')
+      await group.settled(new Promise(done => send(a, '/login/bob', { cookie }, done)))
+      t.is((await visit(group, b, '/', jar)).body, 'bob')
+      await visit(group, a, '/stream', jar)
+      t.is((await visit(group, b, '/', jar)).body, 'cid')
+      // Other writes do not wait for the caches.
+      const sinceMs = group.nowMs()
+      await visit(group, a, '/login/dan', jar)
+      await group.settled(new Promise(done => send(a, '/login/eve', {}, done)))
+      t.true(group.nowMs() - sinceMs < LEASE_MS)
+    },
+  )
 }

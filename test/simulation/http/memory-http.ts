@@ -21,6 +21,7 @@ export interface RawResponse {
   readonly body: string
   /** The `Set-Cookie` values, in their order. Undefined with status 0. */
   readonly cookies?: readonly string[]
+  readonly location?: string | undefined
 }
 
 /** Sends a GET request as a browser does. `done` may be called more than once. */
@@ -69,5 +70,11 @@ function parse(text: string, hasEnded: boolean): RawResponse | undefined {
   const length = /^content-length: (\d+)/im.exec(head)?.[1]
   if (body === undefined || (length === undefined ? !hasEnded : body.length < Number(length))) return undefined
   const cookies = Array.from(head.matchAll(/^set-cookie: ([^\r]*)/gim), ([, cookie = '']) => cookie)
-  return { status: Number(head.split(' ')[1]), body, cookies }
+  const isChunked = /^transfer-encoding: chunked/im.test(head)
+  return {
+    status: Number(head.split(' ')[1]),
+    body: isChunked ? body.replace(/(?:^|\r\n)[\da-f]+(?:\r\n|$)/g, '') : body,
+    cookies,
+    location: /^location: ([^\r]*)/im.exec(head)?.[1],
+  }
 }

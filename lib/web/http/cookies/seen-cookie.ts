@@ -79,10 +79,6 @@ export class SeenCookie {
     this.#secrets = secrets
   }
 
-  has(name: string): boolean {
-    return this.names.includes(name) || this.decisiveNames.includes(name)
-  }
-
   /** All of these cookies in a `Cookie` header; of the first sixteen if there are more. */
   find(header: string): readonly SeatValue[] {
     let found: SeatValue[] | undefined

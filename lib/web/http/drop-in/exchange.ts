@@ -4,10 +4,9 @@ import type { SendReceipt } from '../../../channel/topic.js'
 import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { LoginOptions } from '../../../sessions/users/users.js'
-import type { SentCookies } from '../cookies/session-cookie.js'
 import { NodeExchange } from '../requests/exchanges/node-exchange.js'
 import { addCookies } from '../requests/respond/node-headers.js'
-import { NONE } from '../requests/session-gate.js'
+import type { CookieWish } from '../requests/session-gate.js'
 import type { OwnCookie } from '../requests/use/own-cookie.js'
 import type { RegenerateOptions, RequestSession } from '../requests/use/request-session.js'
 import { Cookie, isExpired } from '../stores/express-cookie.js'
@@ -101,7 +100,7 @@ export class ExpressExchange extends NodeExchange implements SessionOwner, Store
   }
 
   #save(handle: SessionHandle): Promise<SendReceipt | undefined> {
-    handle.session.touch()
+    if (!this.isPassive) handle.session.touch()
     this.#keepCookie(handle)
     return this.store(handle.session)
   }
@@ -154,6 +153,7 @@ export class ExpressExchange extends NodeExchange implements SessionOwner, Store
     this.#idleMs = session.idleMs
     // Otherwise the access counts at the commit, because the handler may turn out to be a poll.
     if (this.isOver) session.touch()
+    else if (!super.isPassive) this.gate.sessions.touchIfLastMoment(session)
   }
 
   /** As in express-session, a request without `req.session` or without its usual `touch` does not extend the session. */
@@ -202,15 +202,11 @@ export class ExpressExchange extends NodeExchange implements SessionOwner, Store
     } else if (gate.keepCookie(session, handle.cookie)) this.#change = 'cookie'
   }
 
-  protected override sessionCookies(session: Session, sent: SentCookies): readonly string[] {
-    if (!this.request.session) return NONE
-    if (session.isInvalidated && this.#expired !== undefined) return [this.#expired]
-    return this.gate.sessionCookies(
-      session,
-      sent,
-      this,
-      this.#change ?? (session.writtenBytes > 0 ? 'data' : undefined),
-    )
+  protected override wishFor(session: Session): CookieWish {
+    if (!this.request.session) return 'none'
+    if (session.isInvalidated && this.#expired !== undefined) return { deletion: this.#expired }
+    const change = this.#change ?? (session.writtenBytes > 0 ? 'data' : undefined)
+    return this.gate.wishFor(session, this.cookies.sent, this, change)
   }
 }
 

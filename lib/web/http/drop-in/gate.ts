@@ -11,7 +11,8 @@ import type { SentCookies } from '../cookies/session-cookie.js'
 import { type Admission, type GateRequest, SKIP } from '../requests/admit/admission.js'
 import type { SeenChange } from '../requests/admit/read-your-writes.js'
 import { debug } from '../requests/request-outcomes.js'
-import { NONE, SessionGate } from '../requests/session-gate.js'
+import type { ResponsePlan } from '../requests/respond/response-plan.js'
+import { type CookieWish, NO_OWN, NONE, type OwnCookies, SessionGate } from '../requests/session-gate.js'
 import type { ClusterSessionOptions } from '../requests/session-options.js'
 import { attributeText, Cookie, isExpired, restoredCookie } from '../stores/express-cookie.js'
 import { COOKIE, onSharedClock, sameButExpiry, setIdleTimeout, storedCookieOf } from '../stores/stored-cookie.js'
@@ -135,35 +136,26 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
   }
 
   /** `change`: what the request has written. */
-  override sessionCookies(
-    session: Session,
-    sent: SentCookies,
-    client: Client,
-    change?: 'cookie' | 'data',
-  ): readonly string[] {
-    if (session.isInvalidated || session.key === undefined) return NONE
-    const { route } = this
-    const member = this.memberFor(session.id, sent)
+  override wishFor(session: Session, _sent: SentCookies, _client: Client, change?: 'cookie' | 'data'): CookieWish {
+    if (session.isInvalidated) return 'none'
     const renews = this.options.rolling || change === 'cookie' || (change === 'data' && this.#hasExpiry(session))
-    const sendsId = renews || session.id !== sent.id || route.sendsId(sent, member)
-    const sendsRoute = route.cookie !== undefined && (renews || sent.route !== member)
-    // If another request has given the session a new id, only that request's client may learn it.
-    if ((!sendsId && !sendsRoute) || !session.isValid || session.isRenamed) return NONE
+    return renews ? 'renew' : 'keep'
+  }
+
+  protected override issue(session: Session, plan: ResponsePlan, member: string, client: Client): OwnCookies {
     const cookie = this.cookieOf(session, client)
     if (cookie.secure && !client.isSecure) {
       debug('cookie not sent: cookie.secure is set, but the request is not HTTPS. Behind a proxy, set trust proxy')
-      return NONE
+      return NO_OWN
     }
     const { endsInMs = Infinity } = session
     if (Number(cookie.originalMaxAge) > endsInMs) cookie.maxAge = endsInMs
     const end = attributeText(cookie)
-    const cookies: string[] = []
-    if (sendsId) {
-      const value = writeCookieValue(this.#signer.sign(session.id), route.routing, member)
-      cookies.push(`${this.cookie.name}=${encodeURIComponent(value)}${end}`)
+    const value = (): string => writeCookieValue(this.#signer.sign(session.id), this.route.routing, member)
+    return {
+      session: plan.sendsSession ? `${this.cookie.name}=${encodeURIComponent(value())}${end}` : undefined,
+      route: plan.sendsRoute ? `${this.route.cookie}=${member}${end}` : undefined,
     }
-    if (sendsRoute) cookies.push(`${route.cookie}=${member}${end}`)
-    return cookies
   }
 
   /** A route cookie has the attributes of its session's cookie, so a client without a session gets none. */

@@ -1,12 +1,12 @@
 import { EventEmitter } from 'node:events'
 import type { Session } from '../../../sessions/session/session.js'
-import { type Callback, respond } from '../stores/callbacks.js'
+import { callBack, withCallback } from '../requests/use/session-callbacks.js'
+import type { Callback } from '../stores/callbacks.js'
 import { restoredCookie } from '../stores/express-cookie.js'
-import { clearBoth, setInOldStore, settleBoth, touchInOldStore } from '../stores/migrate/store-calls.js'
+import { StoreMethods } from '../stores/store-methods.js'
 import { storedCookieOf } from '../stores/stored-cookie.js'
-import type { Saving, StoredData, StoredSessions } from '../stores/stored-sessions.js'
-import { remember, viewOf } from '../stores/stored-view.js'
-import { callBack, type SessionHandle } from './session-object.js'
+import type { StoredData, StoredSessions } from '../stores/stored-sessions.js'
+import type { SessionHandle } from './session-object.js'
 
 /** The request that a store belongs to. Its own session is written through it, so that the response waits and names the write. */
 export interface StoreOwner {
@@ -18,86 +18,57 @@ export interface StoreOwner {
 
 /** `req.sessionStore`: the documented methods of a store, for the sessions of the whole cluster. */
 export class RequestStore extends EventEmitter {
-  readonly #stored: StoredSessions
+  readonly #methods: StoreMethods<StoredData>
   readonly #owner: StoreOwner
 
   constructor(stored: StoredSessions, owner: StoreOwner) {
     super()
-    this.#stored = stored
+    this.#methods = new StoreMethods(stored, view => dataOf(stored, view))
     this.#owner = owner
   }
 
   get(sid: string, callback?: Callback<[data?: StoredData | null]>): void {
-    respond(this.#stored, { sid }, later(callback), () => this.#stored.read(sid, view => this.#dataOf(view)))
+    later(callback, done => this.#methods.get(sid, done))
   }
 
   set(sid: string, data: StoredData, callback?: Callback<[]>): void {
     const own = this.#owner.running(sid)
-    if (own !== undefined && own.object === data) return callBack(callback, () => this.#owner.save(own.session))
-    const stored = this.#stored
-    const saving = (): Saving => ({ base: stored.baseOf(viewOf(data), sid), isReadOnly: false, isSuccessor: false })
-    settleBoth(
-      stored,
-      { sid, view: saving().base },
-      later(callback),
-      migration => setInOldStore(stored, migration, sid, data, saving()),
-      () => stored.save(sid, data, stored.cookieFrom(data.cookie, true), saving()).receipt,
-    )
+    if (own !== undefined && own.object === data) callBack(callback, () => this.#owner.save(own.session))
+    else later(callback, done => this.#methods.set(sid, data, done))
   }
 
   destroy(sid: string, callback?: Callback<[]>): void {
-    if (this.#owner.running(sid) !== undefined) return callBack(callback, () => this.#owner.endCurrent())
-    settleBoth(
-      this.#stored,
-      { sid },
-      later(callback),
-      migration => migration.delete(this.#stored.idOf(sid)),
-      () => this.#stored.end(sid),
-    )
+    if (this.#owner.running(sid) !== undefined) callBack(callback, () => this.#owner.endCurrent())
+    else later(callback, done => this.#methods.destroy(sid, done))
   }
 
   touch(sid: string, data: StoredData | undefined, callback?: Callback<[]>): void {
-    respond(this.#stored, { sid }, later(callback), () => {
-      const view = this.#stored.findLoaded(sid)
-      if (view === undefined || data?.cookie === undefined) view?.touch()
-      else this.#stored.touch(view, this.#stored.cookieFrom(data.cookie, true))
-      return touchInOldStore(this.#stored, sid)
-    })
+    later(callback, done => this.#methods.touch(sid, data, done))
   }
 
   all(callback?: Callback<[sessions?: Record<string, StoredData>]>): void {
-    respond(this.#stored, undefined, callback, async () => {
-      const all: Record<string, StoredData> = Object.create(null)
-      await this.#stored.visitAll((sid, view) => void (all[sid] = this.#dataOf(view)))
-      return all
-    })
+    later(callback, done => this.#methods.all(done))
   }
 
   ids(callback?: Callback<[ids?: string[]]>): void {
-    respond(this.#stored, undefined, later(callback), () => this.#stored.ids())
+    later(callback, done => this.#methods.ids(done))
   }
 
   length(callback?: Callback<[length?: number]>): void {
-    this.ids((error, ids) => callback?.(error, ids?.length))
+    later(callback, done => this.#methods.length(done))
   }
 
   clear(callback?: Callback<[]>): void {
-    clearBoth(this.#stored, callback)
-  }
-
-  #dataOf(view: Session): StoredData {
-    const data = this.#stored.attributesOf(view)
-    data.cookie = restoredCookie(
-      this.#stored.sessions,
-      storedCookieOf(view)?.data ?? { expires: null },
-      view.idleMs,
-    ).data
-    remember(data, view)
-    return data
+    later(callback, done => this.#methods.clear(done))
   }
 }
 
+function dataOf(stored: StoredSessions, view: Session): StoredData {
+  const cookie = restoredCookie(stored.sessions, storedCookieOf(view)?.data ?? { expires: null }, view.idleMs)
+  return Object.assign(stored.attributesOf(view), { cookie: cookie.data })
+}
+
 /** Applications expect that a store never calls back synchronously. */
-function later<T extends unknown[]>(callback: Callback<T> | undefined): Callback<T> | undefined {
-  return callback && ((...args) => process.nextTick(callback, ...args))
+function later<T extends unknown[]>(callback: Callback<T> | undefined, start: (done?: Callback<T>) => void): void {
+  withCallback(callback, done => start(done && ((...args) => process.nextTick(done, ...args))))
 }

@@ -3,7 +3,7 @@ import { inspect } from 'node:util'
 import { InvalidOptionError } from '../../../base/errors.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { warnOfFunction } from '../../../sessions/session/session-delta.js'
-import type { SessionCallback } from '../requests/use/request-session.js'
+import { callBack, type SessionCallback } from '../requests/use/session-callbacks.js'
 import type { Cookie } from '../stores/express-cookie.js'
 
 /** The operations of `req.session` that need the request. */
@@ -63,19 +63,6 @@ function perform<T extends ExpressSession>(
   const handle = object[HANDLE]
   callBack(callback, () => handle.owner.perform(method, handle))
   return object
-}
-
-/** Runs `work` and calls back outside promises, so that an error in the callback is no unhandled rejection. */
-export function callBack(callback: SessionCallback | undefined, work: () => unknown): void {
-  const done = (...error: unknown[]): void => {
-    if (typeof callback === 'function') process.nextTick(callback, ...error)
-  }
-  try {
-    Promise.resolve(work()).then(() => done(), done)
-  } catch (error) {
-    if (typeof callback !== 'function') throw error
-    done(error)
-  }
 }
 
 function isData(target: object, name: string | symbol): name is string {

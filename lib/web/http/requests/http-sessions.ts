@@ -5,6 +5,7 @@ import { HistoryTable, RECENT_MS } from '../../../sessions/session/ids/history-t
 import type { HistoryForHttp } from '../../../sessions/session/ids/id-history.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
+import { isNearlyOverdue } from '../../../sessions/session/session-numbers.js'
 
 type Full = Required<SessionManager>
 
@@ -53,6 +54,11 @@ export class HttpSessions {
 
   readonly isPassive: Full['isPassive'] = id => this.manager.isPassive?.(id) === true
   readonly setPassive: Full['setPassive'] = (id, isPassive) => this.manager.setPassive?.(id, isPassive)
+
+  /** Call it if a request has found a session, and touches it only later, because the handler may turn out to be a poll. */
+  touchIfLastMoment(view: Session): void {
+    if (isNearlyOverdue(view.idleMs, view.maxInactiveInterval)) view.touch()
+  }
 
   /** See {@link SessionManager.isCurrent}. The tokens are read only if they matter. */
   isCurrent(id: string, getTokens: () => readonly string[]): boolean {

@@ -2,7 +2,6 @@ import { SendError } from '../../../channel/send-error.js'
 import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { ViewOptions } from '../../../sessions/session/session-manager.js'
-import type { SentCookies } from '../cookies/session-cookie.js'
 import type { PrivateCookies } from '../cookies/shared-caches.js'
 import { type Admission, type Admitted, type GateRequest, PROCEED } from './admit/admission.js'
 import { pausedTooOften, untilFresh } from './after-wait.js'
@@ -11,7 +10,7 @@ import { hasChanges, RequestWrites } from './commit/request-writes.js'
 import { countStale, countUnavailable, debug } from './request-outcomes.js'
 import { type OwnResponse, refusalOf, replaces, UNAVAILABLE } from './respond/refusal.js'
 import { ResponseCookies } from './respond/response-cookies.js'
-import { NONE, type SessionGate } from './session-gate.js'
+import { type CookieWish, NONE, type SessionGate } from './session-gate.js'
 import { endUse, type RunningUse, startUse, touchInTime } from './use/running-accesses.js'
 import { SignOnVisit } from './use/sign-on.js'
 
@@ -37,6 +36,8 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
   protected readonly writes: RequestWrites
   protected readonly cookies: ResponseCookies<R>
   protected hasTakenCookies = false
+  /** Whether no cookie can name a further write. */
+  protected areCookiesFinal = false
   readonly #header: string | undefined
   #admitted: Admitted = PROCEED
   /** How the request sees its session. Undefined until it is needed. */
@@ -281,18 +282,24 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
     const session = this.loaded
     if (session?.key !== undefined && !this.writes.hasWritten) gate.stats.reads++
     const isLate = session === undefined || cookies.isSuperseded(session) || cookies.wouldLogOut(session)
-    const own = isLate ? NONE : this.#cookiesFor(session)
-    return cookies.take(session, own, this.#admitted, this)
+    const wish = isLate ? 'none' : this.wishFor(session)
+    const signOn = (isLate ? undefined : this.signOn?.cookies(session, this)) ?? NONE
+    this.areCookiesFinal = true
+    return cookies.take(session, { wish, signOn, areDropped: this.dropsCookies }, this.#admitted, this)
   }
 
-  #cookiesFor(session: Session): readonly string[] {
-    const own = this.sessionCookies(session, this.cookies.sent)
-    const signOn = this.signOn?.cookies(session, this)
-    return signOn === undefined ? own : [...own, ...signOn]
+  protected wishFor(session: Session): CookieWish {
+    return this.gate.wishFor(session, this.cookies.sent, this)
   }
 
-  protected sessionCookies(session: Session, sent: SentCookies): readonly string[] {
-    return this.gate.sessionCookies(session, sent, this)
+  /** Whether the cookies of this response never reach the client. */
+  protected get dropsCookies(): boolean {
+    return false
+  }
+
+  /** For a write that comes too late for the cookies, while the response is running: makes the wait that follows its receipt. */
+  get afterLateWrite(): (() => Promise<void> | undefined) | undefined {
+    return this.areCookiesFinal && !this.isOver ? () => this.cookies.awaitCaches(this.loaded) : undefined
   }
 
   /** The cookies of the response that no shared cache may keep. Undefined: it has none. */

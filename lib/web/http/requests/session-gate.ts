@@ -8,7 +8,7 @@ import type { Session } from '../../../sessions/session/session.js'
 import type { CreateSessionOptions, ViewOptions } from '../../../sessions/session/session-manager.js'
 import { lifetimeSeconds } from '../../../sessions/session/session-numbers.js'
 import { BetterRoute } from '../cookies/better-route.js'
-import { cookiesIn } from '../cookies/cookie-header.js'
+import { cookieIn, cookiesIn } from '../cookies/cookie-header.js'
 import { cookieMaxAge, hasOwnMaxAge } from '../cookies/cookie-lifetime.js'
 import { checkPrefix, type SessionCookieOptions } from '../cookies/cookie-options.js'
 import type { IdSigner } from '../cookies/id-signer.js'
@@ -23,7 +23,6 @@ import {
   secretsOf,
   setCookie,
 } from '../cookies/session-cookie.js'
-import { nameOf } from '../cookies/shared-caches.js'
 import { keepFromUnsigned, opensUnsigned, TomcatCookie } from '../cookies/tomcat-cookie.js'
 import { type Admission, type Admitted, type GateRequest, isPageRequest, redirectTo, SKIP } from './admit/admission.js'
 import { type AfterStart, gateAfterStart, type WithLazyCluster } from './admit/after-start.js'
@@ -34,6 +33,15 @@ import { HttpSessions } from './http-sessions.js'
 import { debug } from './request-outcomes.js'
 import { isNamed, matches, pathOf } from './request-test.js'
 import { warnNotStored } from './respond/refusal.js'
+import {
+  type ClientKind,
+  cookieList,
+  namesItsWrites,
+  planResponse,
+  type ResponseFacts,
+  type ResponsePlan,
+  type Wait,
+} from './respond/response-plan.js'
 import type { HostUsers } from './session-host.js'
 import { SessionHttpStats } from './session-http-stats.js'
 import { checkSessionOptions, type SessionOptions } from './session-options.js'
@@ -41,6 +49,20 @@ import { refuseTomcat, withTomcatCookie } from './tomcat-routing.js'
 import { SignOnGate } from './use/sign-on.js'
 
 const LIFETIME = /; (Max-Age|Expires)=[^;]*/g
+/** A client that sends whole `Set-Cookie` values back has no jar, although it may seem to have our helper cookies. */
+const ATTRIBUTE = /; ?path=/i
+
+/** What an integration asks for: to leave the session cookie alone, to send it if the client lacks it, to renew it, or to delete it. */
+export type CookieWish = 'none' | 'keep' | 'renew' | { readonly deletion: string }
+
+/** The `Set-Cookie` values for a session and its route. */
+export interface OwnCookies {
+  readonly session: string | undefined
+  readonly route: string | undefined
+}
+
+/** Neither of them. */
+export const NO_OWN: OwnCookies = { session: undefined, route: undefined }
 
 /** The names of the session cookies and sign-on cookies of all gates. */
 export const SECRET_NAMES: Set<string> = new Set()
@@ -56,6 +78,8 @@ export class SessionGate<R> {
   readonly logins: DerivedLogins
   readonly signOn: SignOnGate | undefined
   readonly trustsProxy: boolean
+  /** See `ResponseFacts`. */
+  readonly isStandalone: boolean
   /** Options for the writes of a request. */
   readonly send: CommitOptions
   readonly #options: SessionOptions<R>
@@ -66,6 +90,8 @@ export class SessionGate<R> {
   readonly #betterRoute: BetterRoute | undefined
   readonly #ignoredRoutes: IgnoredRoutes | undefined
   readonly #start: CreateSessionOptions
+  /** How our helper cookies begin. */
+  readonly #helperPrefixes: readonly string[]
   /** How a request sees its session, if it is not read-only. */
   readonly #usualView: ViewOptions | undefined
   readonly #readOnlyView: ViewOptions
@@ -129,7 +155,9 @@ export class SessionGate<R> {
       ['signOn.name', this.signOn?.cookie.name, this.signOn?.cookie.options],
     ])
     for (const one of [name, this.signOn?.cookie.name]) if (one !== undefined) SECRET_NAMES.add(one)
+    this.#helperPrefixes = [...listOf(this.route.cookie && `${this.route.cookie}=`), ...listOf(seenCookie || undefined)]
     this.trustsProxy = trustProxy === true
+    this.isStandalone = this.sessions.history.isStandalone === true
     const { maxLifetime, ...send } = overridesOf(options)
     checkCopies(send.copies, cluster.sessions.copiesMax)
     this.send = saveUninitialized === true ? { ...send, storeEmpty: true } : send
@@ -146,7 +174,7 @@ export class SessionGate<R> {
     const { sessions, readYourWrites, stats, route } = this
     const open = (id: string): Session | undefined => this.#open(id, this.#usualView)
     const isRejected = (): boolean => cluster.startupProblem?.reason === 'rejected'
-    const deps = { sessions, readYourWrites, stats, loader, open, isRejected, lacksHelpers: this.#lacksHelpers }
+    const deps = { sessions, readYourWrites, stats, loader, open, isRejected, mayMissWrites: this.#mayMissWrites }
     this.#waits = new RequestWaits({ ...deps, cookie: this.cookie, routeCookie: route.cookie })
   }
 
@@ -160,7 +188,7 @@ export class SessionGate<R> {
     const away =
       this.#betterRoute?.redirects === true && isPageRequest(request) ? this.#awayCookies(header, request) : undefined
     if (away !== undefined) return redirectTo(request.url, away)
-    return this.#waits.admit(header)
+    return this.#waits.admit(request)
   }
 
   unavailable(): Admission {
@@ -276,31 +304,68 @@ export class SessionGate<R> {
     return this.#options.routing === 'tomcat' ? session : keepFromUnsigned(session)
   }
 
-  /** The `Set-Cookie` values for the session and the route, if the client does not have them yet. */
-  sessionCookies(session: Session, sent: SentCookies, client: ClientConnection): readonly string[] {
+  /** What our own middleware asks for. */
+  wishFor(session: Session, sent: SentCookies, client: GateRequest<R>): CookieWish {
     const { cookie } = this
-    if (session.isInvalidated) return sent.id === undefined ? NONE : [cookie.clear(client.isSecure)]
-    if (session.key === undefined) return NONE
-    const { cookie: routeCookie } = this.route
-    const member = this.memberFor(session.id, sent)
-    const maxAgeMs = cookieMaxAge(session, cookie.options)
+    if (session.isInvalidated) return sent.id === undefined ? 'none' : { deletion: cookie.clear(client.isSecure) }
     // If the cookie has a maximum age, every write of the session starts it anew.
-    const isOwn = maxAgeMs !== null || hasOwnMaxAge(session)
-    const renews = this.#options.rolling === true || (isOwn && session.writtenBytes > 0)
-    const sendsId = renews || session.id !== sent.id || this.route.sendsId(sent, member)
-    const sendsRoute = routeCookie !== undefined && (renews || sent.route !== member)
-    if (!sendsId && !sendsRoute) return NONE
-    // The client needs its new id, also if the cache has evicted the session and cannot load it now.
-    const isEvicted = session.id !== sent.id && !session.isValid && this.sessions.isUnknown(session.id)
-    // Another request has given the session a new id. Only that request's client may learn it.
-    if (!isEvicted && (!session.isValid || session.isRenamed)) return NONE
-    const { isSecure } = client
-    const cookies: string[] = []
+    const isStartedAnew =
+      session.writtenBytes > 0 && (cookieMaxAge(session, cookie.options) !== null || hasOwnMaxAge(session))
+    return this.#options.rolling === true || isStartedAnew ? 'renew' : 'keep'
+  }
+
+  /** Gathers the facts for {@link planResponse}, and makes the cookies for the session and the route that its plan asks for. */
+  plan(
+    session: Session | undefined,
+    wish: CookieWish,
+    sent: SentCookies,
+    client: GateRequest<R>,
+    writes: ResponseFacts['writes'],
+  ): { readonly plan: ResponsePlan; readonly own: OwnCookies } {
+    const stored = (wish === 'keep' || wish === 'renew') && session?.key !== undefined ? session : undefined
+    const member = stored === undefined ? this.route.member : this.memberFor(stored.id, sent)
+    const plan = planResponse({
+      client: this.kindOf(client),
+      session: typeof wish === 'object' ? 'ended' : this.#stateOf(stored),
+      hasNewId: stored?.id !== sent.id,
+      renews: wish === 'renew',
+      isCookieOld: this.route.sendsId(sent, member),
+      isRouteOld: this.route.cookie === undefined ? undefined : sent.route !== member,
+      writes,
+      isStandalone: this.isStandalone,
+    })
+    if (typeof wish === 'object') return { plan, own: { session: wish.deletion, route: undefined } }
+    const isDue = stored !== undefined && (plan.sendsSession || plan.sendsRoute)
+    return { plan, own: isDue ? this.issue(stored, plan, member, client) : NO_OWN }
+  }
+
+  #stateOf(session: Session | undefined): ResponseFacts['session'] {
+    if (session === undefined) return 'none'
+    if (session.isValid) return session.isRenamed ? 'outdated' : 'valid'
+    return this.sessions.isUnknown(session.id) ? 'evicted' : 'outdated'
+  }
+
+  /** Writes the cookies that a plan asks for. `member`: the route. */
+  protected issue(session: Session, plan: ResponsePlan, member: string, { isSecure }: GateRequest<R>): OwnCookies {
+    const { cookie } = this
+    const maxAgeMs = cookieMaxAge(session, cookie.options)
     // Tomcat finds a session only by its id and route together.
     const route = this.sessions.manager.foreignCookie?.fullId(session.id)?.slice(session.id.length + 1) ?? member
-    if (sendsId) cookies.push(cookie.issue(session.id, isSecure, route, undefined, maxAgeMs))
-    if (sendsRoute) cookies.push(cookie.companion(routeCookie, member, isSecure, maxAgeMs))
-    return cookies
+    return {
+      session: plan.sendsSession ? cookie.issue(session.id, isSecure, route, undefined, maxAgeMs) : undefined,
+      route: plan.sendsRoute ? cookie.companion(this.route.cookie as string, member, isSecure, maxAgeMs) : undefined,
+    }
+  }
+
+  /** What a request shows of its client. */
+  kindOf(client: GateRequest<unknown>): ClientKind {
+    // Browsers accept this type in a navigation. Java's HTTP client accepts `text/html` too.
+    const isBrowser =
+      client.header('sec-fetch-site') !== undefined ||
+      client.header('accept')?.includes('application/xhtml+xml') === true
+    const header = client.header('cookie') ?? ''
+    const hasName = this.#helperPrefixes.some(prefix => cookieIn(header, prefix) !== undefined)
+    return { isBrowser, hasHelper: hasName && (isBrowser || !ATTRIBUTE.test(header)) }
   }
 
   /** The member that the client's route should name. */
@@ -311,12 +376,19 @@ export class SessionGate<R> {
   }
 
   /** If the client should get a page from another member: the `Set-Cookie` values that lead it there. */
-  #awayCookies(header: string | undefined, client: ClientConnection): readonly string[] | undefined {
+  #awayCookies(header: string | undefined, client: GateRequest<R>): readonly string[] | undefined {
     const sent = this.read(header)
     if (sent.id === undefined || this.#betterRoute?.sendsAway(sent.id, sent.route) !== true) return undefined
     const session = this.sessions.find(sent.id, this.#readOnlyView)
-    const cookies =
-      session === undefined ? this.routeCookies(sent, client.isSecure) : this.sessionCookies(session, sent, client)
+    const { plan, own } = this.plan(
+      session,
+      session ? this.wishFor(session, sent, client) : 'none',
+      sent,
+      client,
+      'none',
+    )
+    const helpers = session === undefined ? this.routeCookies(sent, client.isSecure) : listOf(own.route)
+    const cookies = cookieList(plan, { session: own.session, others: NONE, helpers })
     return cookies.length === 0 ? undefined : cookies
   }
 
@@ -341,26 +413,15 @@ export class SessionGate<R> {
     return cookies
   }
 
-  /** See `CookieOutcome.isHelper`. */
-  readonly isHelper = (cookie: string): boolean => {
-    const name = nameOf(cookie)
-    return name === this.route.cookie || this.readYourWrites?.cookie.has(name) === true
+  /** Does the wait of a plan. `tokens` name the writes. Undefined if there is nothing to wait for. Never rejects. */
+  awaitOwners(wait: Wait, tokens: readonly string[], id?: string): Promise<void> | undefined {
+    // Without a `seenCookie`, the application relies on sticky sessions.
+    if (wait === 'nothing' || this.readYourWrites === undefined) return undefined
+    return this.sessions.history.awaitOwners?.(id, { tokens, ack: this.send.ack, outlastsCaches: wait === 'caches' })
   }
 
-  /**
-   * Call it after a write. A client that has sent none of our helper cookies may never do so. So its response briefly waits until
-   * the other owners have the write. Undefined if there is nothing to wait for.
-   */
-  awaitOwners(header: string | undefined = '', id?: string): Promise<void> | undefined {
-    const { sessions, send } = this
-    if (send.ack === 'none' || (sessions.manager.copiesMax ?? 2) < 2 || !this.#lacksHelpers(header)) return undefined
-    return sessions.history.awaitOwners?.(id)
-  }
-
-  readonly #lacksHelpers = (header: string): boolean => {
-    const [seen, route] = [this.readYourWrites?.cookie.names[0], this.route.cookie]
-    return seen !== undefined && !header.includes(seen) && (route === undefined || !header.includes(route))
-  }
+  readonly #mayMissWrites = (client: GateRequest<unknown>): boolean =>
+    this.readYourWrites !== undefined && !namesItsWrites(this.kindOf(client))
 
   seenCookie({ name, value }: SeenChange, { isSecure }: ClientConnection): string {
     if (value === '') return setCookie(name, '', isSecure, this.cookie.options, 0)
@@ -395,6 +456,11 @@ export function gateOf<R>(options: WithLazyCluster<SessionOptions<R>>, loader?: 
 
 /** No cookies. */
 export const NONE: readonly string[] = []
+
+/** A list with the cookie, if there is one. */
+export function listOf(cookie: string | undefined): readonly string[] {
+  return cookie === undefined ? NONE : [cookie]
+}
 
 type NamedCookie = readonly [option: string, name: string | undefined, attributes: SessionCookieOptions | undefined]
 

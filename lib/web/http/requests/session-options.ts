@@ -63,9 +63,9 @@ export interface SessionOptions<R> extends Omit<CommitOptions, 'storeEmpty'>, At
    *
    * If the request has such a cookie of another application, a suffix is added to the name.
    *
-   * Writes after the response's headers, and writes that do not go through `req.session`, are not waited for. If two
-   * responses with the same cookie reach the client in the wrong order, the write of the first one is not waited for
-   * either.
+   * Only browsers rely on it. After the write of another client, or one that follows the response's headers, the response
+   * waits up to 200 ms for the other members. `false` turns that off too. If two responses with the same cookie reach a
+   * browser in the wrong order, the write of the first one is not waited for.
    */
   readonly seenCookie?: string | false
   /**

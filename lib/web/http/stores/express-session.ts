@@ -12,19 +12,15 @@ import { nodeResponseOf } from '../requests/exchanges/node-hooks.js'
 import { urlOf } from '../requests/exchanges/node-request.js'
 import { isNamed, REQUEST_TEST, type RequestTest } from '../requests/request-test.js'
 import { keepAliveDuring } from '../requests/use/running-accesses.js'
-import { type Callback, respond, respondToGet } from './callbacks.js'
+import { withCallback } from '../requests/use/session-callbacks.js'
+import type { Callback } from './callbacks.js'
 import { saveEarly } from './early-save.js'
 import type { MigrateOptions } from './migrate/options.js'
-import { clearBoth, isChanged, setInOldStore, settleBoth, touchInOldStore } from './migrate/store-calls.js'
+import { isChanged } from './migrate/store-calls.js'
 import { guarded, guardResponse } from './response-guard.js'
+import { type Caller, StoreMethods } from './store-methods.js'
 import { visitOf } from './store-visit.js'
-import {
-  type LazyStoreOptions,
-  type Saving,
-  type StoredData,
-  StoredSessions,
-  type StoreOptions,
-} from './stored-sessions.js'
+import { type LazyStoreOptions, StoredSessions, type StoreOptions } from './stored-sessions.js'
 import { remember, viewOf } from './stored-view.js'
 
 const Store: typeof session.Store = session.Store
@@ -70,6 +66,7 @@ export interface TribelineStoreOptions extends StoreOptions<IncomingMessage> {
  */
 export class TribelineStore extends Store {
   readonly #stored: StoredSessions<IncomingMessage>
+  readonly #methods: StoreMethods<SessionData>
   readonly #passive: RequestTest<IncomingMessage>
   #generate: ((req: Request) => void) | undefined
 
@@ -82,6 +79,7 @@ export class TribelineStore extends Store {
     // `options` may be a cluster itself.
     const hasOwn = ['migrate', 'passive'].some(name => name in Object(options))
     this.#stored = new StoredSessions(hasOwn ? others : options, undefined, migrate, passive !== false)
+    this.#methods = new StoreMethods(this.#stored, view => this.#stored.dataOf(view) as unknown as SessionData)
     // express-session assigns this method. It is the only call by which a store learns of a request without a session.
     Object.defineProperty(this, 'generate', {
       configurable: true,
@@ -98,34 +96,15 @@ export class TribelineStore extends Store {
 
   /** Loads the data of a session, if it exists. */
   override get(sid: string, callback?: Callback<[data?: SessionData | null]>): void {
-    const find = () => this.#stored.read(sid, view => this.#load(view))
     // MemoryStore also waits for the next turn. Handling requests together costs a tenth less CPU for each.
-    nextTurn(() => respondToGet(this.#stored, sid, callback, find))
+    withCallback(callback, done => nextTurn(() => this.#methods.get(sid, done)))
   }
 
   /** Writes the attributes that changed since the session was loaded. */
   override set(sid: string, data: SessionData, callback?: Callback<[]>): void {
-    const base = this.#stored.baseOf(viewOf(data), sid)
-    const req = requestOf(data)
-    // A session object without a view is new, so no other member can have it.
-    const needed = base === undefined && req !== undefined ? undefined : { sid, view: base }
-    const [stored, fields] = [this.#stored, data as never as StoredData]
-    const saving = (): Saving => ({
-      base: stored.baseOf(viewOf(data), sid),
-      isReadOnly: this.#isReadOnly(data),
-      isPassive: this.#isPassive(req),
-      isSuccessor: base === undefined && req !== undefined && visitOf(req).isRegenerated === true,
-    })
-    settleBoth(
-      stored,
-      needed,
-      guarded(stored, [nodeResponseOf(req)], callback),
-      migration => setInOldStore(stored, migration, sid, fields, saving()),
-      () => {
-        const { view, receipt } = stored.save(sid, fields, stored.cookieFrom(data?.cookie, true), saving())
-        if (view !== undefined) remember(data, view)
-        return receipt
-      },
+    const responses = [nodeResponseOf(requestOf(data))]
+    withCallback(callback, done =>
+      this.#methods.set(sid, data, guarded(this.#stored, responses, done), this.#callerOf(sid, data)),
     )
   }
 
@@ -134,13 +113,7 @@ export class TribelineStore extends Store {
     // express-session does not say which request calls. But it has taken the session from that request.
     const responses = this.#stored.responsesOf(sid).filter(({ req }) => !(req as { session?: object }).session)
     for (const res of responses) this.#guardChange(res)
-    settleBoth(
-      this.#stored,
-      { sid },
-      guarded(this.#stored, responses, callback),
-      migration => migration.delete(this.#stored.idOf(sid)),
-      () => this.#stored.end(sid),
-    )
+    withCallback(callback, done => this.#methods.destroy(sid, guarded(this.#stored, responses, done)))
   }
 
   /** Names the write that ended a session, for `SessionManager.whenCaughtUp`. The last 1,000 are remembered. @internal */
@@ -150,38 +123,30 @@ export class TribelineStore extends Store {
 
   /** Keeps the session alive. Writes no data, and does not bring back a session that has ended. */
   override touch(sid: string, data: SessionData, callback?: Callback<[]>): void {
-    const base = this.#stored.baseOf(viewOf(data), sid)
-    const done = this.#stored.migrates ? guarded(this.#stored, [nodeResponseOf(requestOf(data))], callback) : callback
-    respond(this.#stored, { sid, view: base }, done, () => {
-      const view = base?.isValid === true && !base.isRenamed ? base : this.#stored.find(sid)
-      if (view === undefined || (base !== undefined && base.key !== view.key) || this.#isPassive(requestOf(data)))
-        return undefined
-      this.#stored.touch(view, this.#stored.cookieFrom(data?.cookie, true), this.#isReadOnly(data))
-      return touchInOldStore(this.#stored, sid)
-    })
+    const responses = this.#stored.migrates ? [nodeResponseOf(requestOf(data))] : []
+    withCallback(callback, done =>
+      this.#methods.touch(sid, data, guarded(this.#stored, responses, done), this.#callerOf(sid, data)),
+    )
   }
 
   /** All sessions by id. Slow: it loads and decodes every session. */
   override all(callback?: Callback<[sessions?: { [sid: string]: SessionData } | null]>): void {
-    respond(this.#stored, undefined, callback, () => {
-      const all: { [sid: string]: SessionData } = Object.create(null)
-      return this.#stored.visitAll((sid, view) => void (all[sid] = this.#load(view))).then(() => all)
-    })
+    withCallback(callback, done => this.#methods.all(done))
   }
 
   /** The number of sessions that have not expired. It reads every session. */
   override length(callback?: Callback<[length?: number]>): void {
-    this.ids((error, ids) => callback?.(error, ids?.length))
+    withCallback(callback, done => this.#methods.length(done))
   }
 
   /** The ids of all sessions that have not expired. */
   ids(callback?: Callback<[ids?: string[]]>): void {
-    respond(this.#stored, undefined, callback, () => this.#stored.ids())
+    withCallback(callback, done => this.#methods.ids(done))
   }
 
   /** Ends every session of this store (those with its `prefix`) on every member. */
   override clear(callback?: Callback<[]>): void {
-    clearBoth(this.#stored, callback)
+    withCallback(callback, done => this.#methods.clear(done))
   }
 
   /** As in express-session. The new object also remembers the state that its changes are compared with. */
@@ -194,6 +159,7 @@ export class TribelineStore extends Store {
     const res = this.#guard(req, view)
     visitOf(req).expires = created.cookie.expires
     visitOf(req).isPassive = isNamed(this.#passive, urlOf(req), req)
+    if (visitOf(req).isPassive !== true) this.#stored.sessions.touchIfLastMoment(view)
     if (res === undefined) return created
     keepAliveDuring(view, res, () => this.#isPassive(req))
     res.on('finish', () => this.#stored.sessions.setPassive(view.id, view.isValid && this.#isPassive(req)))
@@ -202,11 +168,15 @@ export class TribelineStore extends Store {
 
   /** As in express-session, but the request keeps its session if that cannot be ended, or `readOnly` selects the request. */
   override regenerate(req: Request, callback: (error?: unknown) => unknown): void {
-    if (this.#stored.isReadOnly(urlOf(req), req)) return void callback(new SessionReadOnlyError(req.sessionID))
+    withCallback(callback, done => this.#regenerate(req, done))
+  }
+
+  #regenerate(req: Request, done: Callback<[]> | undefined): void {
+    if (this.#stored.isReadOnly(urlOf(req), req)) return done?.(new SessionReadOnlyError(req.sessionID))
     visitOf(req).hasAskedToEnd = true
     const generate = (error: unknown): void => {
       if (!error || error instanceof SendError) this.#generate?.(req)
-      callback(error)
+      done?.(error)
     }
     // The session of a new visitor is stored nowhere. Loading it would fail while one of its owners hangs.
     if (req.session && viewOf(req.session) === undefined) return generate(null)
@@ -230,24 +200,24 @@ export class TribelineStore extends Store {
     if (req !== undefined) this.#stored.guardChange(res, visitOf(req), () => (req.session ? sessionOf(req) : null))
   }
 
-  #load(view: Session): SessionData {
-    const data = this.#stored.dataOf(view)
-    remember(data, view)
-    return data as unknown as SessionData
+  /** The request of a session object. Undefined if it has none. */
+  #callerOf(sid: string, data: SessionData): Caller | undefined {
+    const req = requestOf(data)
+    if (req === undefined) return undefined
+    const isNew = this.#stored.baseOf(viewOf(data), sid) === undefined
+    const terms: Caller['terms'] = () => ({
+      isReadOnly: this.#stored.isReadOnly(urlOf(req), req),
+      isPassive: this.#isPassive(req),
+      isSuccessor: isNew && visitOf(req).isRegenerated === true,
+    })
+    return { isNew, terms }
   }
 
   /** Whether `passive` selects a request, or it has unset its session, or has disabled the `touch` that renews the cookie. */
-  #isPassive(req: (IncomingMessage & { session?: Pick<SessionData, 'cookie'> | null }) | undefined): boolean {
-    if (req === undefined) return false
+  #isPassive(req: IncomingMessage & { session?: Pick<SessionData, 'cookie'> | null }): boolean {
     if (!req.session || visitOf(req).isPassive === true) return true
     const expires = Object.hasOwn(req.session, 'touch') && req.session.cookie?.expires
     return expires instanceof Date && expires === visitOf(req).expires
-  }
-
-  /** Whether `readOnly` selects the request of this session object. */
-  #isReadOnly(data: SessionData): boolean {
-    const req = requestOf(data)
-    return req !== undefined && this.#stored.isReadOnly(urlOf(req), req)
   }
 }
 

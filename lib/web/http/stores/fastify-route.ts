@@ -40,7 +40,7 @@ export async function routeCookie(app: FastifyInstance, options: WithLazyCluster
     const { raw } = request
     const client = new NodeRequest(gate, raw, request.originalUrl, () => request.protocol === 'https')
     carryOut(gate.admit(client), reply.raw, next, admitted => {
-      route(gate, client, reply.raw, admitted, () => outcomeOf(request))
+      route(gate, client, reply.raw, admitted, () => outcomeOf(request, reply.raw.headersSent))
       withClientWrites(admitted.tokens, raw, next)
     })
   })
@@ -56,12 +56,13 @@ export async function routeCookie(app: FastifyInstance, options: WithLazyCluster
 
 forWholeApplication(routeCookie, 'tribeline-route')
 
-function outcomeOf(request: FastifyRequest): LibraryVisit {
+/** `isLate`: a write after the headers has just settled. The library unsets a session that it has destroyed only after that. */
+function outcomeOf(request: FastifyRequest, isLate: boolean): LibraryVisit {
   const { id } = visitOf(request.raw)
   const { session, sessionStore } = request as SessionProperties
   const isSame = session?.sessionId === id
   const view = viewOf(session ?? undefined)
-  const tokens = [isSame || id === undefined ? undefined : sessionStore?.endOf?.(id), view?.writeToken]
+  const tokens = [(isSame && !isLate) || id === undefined ? undefined : sessionStore?.endOf?.(id), view?.writeToken]
   return {
     foundId: isSame && session && carriedBy(session) !== undefined ? id : undefined,
     written: tokens.filter(token => token !== undefined),

@@ -11,6 +11,7 @@ import { nodeResponseOf } from '../requests/exchanges/node-hooks.js'
 import { holdReply } from '../requests/respond/held-reply.js'
 import { isResponseOver } from '../requests/respond/held-response.js'
 import { keepAliveDuring } from '../requests/use/running-accesses.js'
+import { withCallback } from '../requests/use/session-callbacks.js'
 import { type Callback, respondToGet, settle } from './callbacks.js'
 import {
   anyKeyInCookie,
@@ -198,6 +199,10 @@ export class FastifySessionStore {
 
   // biome-ignore lint/suspicious/noExplicitAny: to fit the library's type of a session, which applications extend.
   get(sid: string, callback?: Callback<[data?: any]>): void {
+    withCallback(callback, done => this.#get(sid, done))
+  }
+
+  #get(sid: string, callback: Callback<[data?: unknown]> | undefined): void {
     respondToGet(this.#stored, sid, callback, () => {
       const view = this.#stored.findLoaded(sid)
       if (view === undefined) {
@@ -221,7 +226,7 @@ export class FastifySessionStore {
     const key = moveToOwnKey(data) ?? sid
     // A session that is regenerated before its first save leaves its first id unused.
     newIds.delete(sid)
-    this.#save(key, data, callback)
+    withCallback(callback, done => this.#save(key, data, done))
   }
 
   /**
@@ -233,12 +238,8 @@ export class FastifySessionStore {
     const request = requestOf(data)
     // After ENOENT, @fastify/session removes the cookie from its reply's client, which may have a newer one by now.
     const isLast = key === undefined && request !== undefined && !isHandling(visitOf(request.raw))
-    this.#save(
-      key ?? sid,
-      data,
-      callback,
-      isLast && this.#stored.baseOf(viewIn(data), sid) ? undefined : { sid, generation },
-    )
+    const expected = isLast && this.#stored.baseOf(viewIn(data), sid) ? undefined : { sid, generation }
+    withCallback(callback, done => this.#save(key ?? sid, data, done, expected))
   }
 
   /** `expected`: the session that must exist. If it has another id, it ends. */
@@ -298,6 +299,10 @@ export class FastifySessionStore {
   }
 
   destroy(sid: string, callback?: Callback<[]>): void {
+    withCallback(callback, done => this.#destroy(sid, done))
+  }
+
+  #destroy(sid: string, callback: Callback<[]> | undefined): void {
     const reply = this.#replies.getStore()
     const isReadOnly = this.#isReadOnly(reply?.request)
     const cookies = isReadOnly ? undefined : newIds.get(sid)

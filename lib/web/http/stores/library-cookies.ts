@@ -90,7 +90,7 @@ export function announce(
 }
 
 /** Tests whether the value of a cookie is one of the ids, perhaps with a signature after a dot. */
-function testFor(ids: readonly string[]): (cookie: string) => boolean {
+export function testFor(ids: readonly string[]): (cookie: string) => boolean {
   const forms = [...new Set([...ids, ...ids.map(encodeURIComponent)])]
   return cookie => {
     const pair = pairOf(cookie)

@@ -13,7 +13,15 @@ import {
 import { guardHeaders } from '../requests/respond/node-headers.js'
 import { type OwnResponse, refusalOf, replaces } from '../requests/respond/refusal.js'
 import { ResponseOutlet } from '../requests/respond/response-outlet.js'
-import { announce, type CookieChange, type GuardedCookie, lateCookies, libraryCookies } from './library-cookies.js'
+import {
+  announce,
+  type CookieChange,
+  type GuardedCookie,
+  lateCookies,
+  libraryCookies,
+  testFor,
+} from './library-cookies.js'
+import { visitOf } from './store-visit.js'
 
 type Callback = (error?: unknown) => void
 /** `hasFailed`: whether the last write of the request was dropped. */
@@ -28,7 +36,9 @@ export class SessionGoneError extends Error {
 }
 
 /** Not a WeakMap, whose entries outlive the cheap garbage collections and would keep each response alive: 2 to 10 % more CPU. */
-const GUARD = Symbol('guard')
+const GUARD: unique symbol = Symbol('guard')
+
+type Guarded = ServerResponse & { [GUARD]?: ResponseGuard }
 
 /**
  * Call it before a store writes. The responses do not end before the returned callback is called, and they report no success
@@ -44,14 +54,16 @@ export function guarded(
   for (const res of responses) if (res !== undefined && !isResponseOver(res)) held.push(guardOf(res).hold())
   if (held.length === 0) return callback
   return error => {
-    for (const guard of held) {
+    // After an exception, a callback is called again.
+    const settled = held.splice(0)
+    for (const guard of settled) {
       if (error) guard.isCounted ||= stored.countFailure('write_failed', error)
       guard.settle(error)
     }
     try {
       callback?.(error)
     } finally {
-      for (const guard of held) guard.release()
+      for (const guard of settled) guard.release()
     }
   }
 }
@@ -89,6 +101,11 @@ export function guardCookie(
   guard.cookies = first === undefined || first.ids[0] === sid ? [cookie] : [first, cookie]
 }
 
+/** Whether a `Set-Cookie` value has the id of a session that a store has seen for this response. */
+export function hasSessionId(res: Guarded, cookie: string): boolean {
+  return res[GUARD]?.cookies.some(({ ids }) => testFor(ids)(cookie)) === true
+}
+
 /** See `StoredSessions.guardChange`. */
 export function guardChange(res: ServerResponse | undefined, getChange: GetChange): void {
   if (res !== undefined && !res.headersSent) guardOf(res).getChange = getChange
@@ -99,7 +116,7 @@ export function holdOutput(res: ServerResponse, until: Promise<unknown> | undefi
   if (until !== undefined) guardOf(res).holdOutput(until)
 }
 
-function guardOf(res: ServerResponse & { [GUARD]?: ResponseGuard }): ResponseGuard {
+function guardOf(res: Guarded): ResponseGuard {
   res[GUARD] ??= new ResponseGuard(res)
   return res[GUARD]
 }
@@ -117,6 +134,8 @@ class ResponseGuard {
   readonly #outlet: ResponseOutlet
   #pending = 0
   #uncork: (() => void) | undefined
+  /** Undoes `keepCorked`. */
+  #letOut: (() => void) | undefined
   #letGo: (() => void) | undefined
   #refusal: OwnResponse | undefined
   /** Whether a write is lost for good. After other errors the application can change the session and save it again. */
@@ -148,12 +167,15 @@ class ResponseGuard {
     if (!this.#isLost) this.#refusal = isDropped ? refusalOf(error) : undefined
     this.#isLost ||= error instanceof SessionUnavailableError
     if (!this.#outlet.isEndHeld) this.#breakIfDropped()
+    const { req } = this.#res
+    if (!isDropped && req !== undefined) this.holdOutput(visitOf(req).afterLateWrite?.())
   }
 
   release(): void {
     if (this.#pending > 0) return
-    const [letGo, uncork] = [this.#letGo, this.#uncork]
-    this.#letGo = this.#uncork = undefined
+    const [letOut, letGo, uncork] = [this.#letOut, this.#letGo, this.#uncork]
+    this.#letOut = this.#letGo = this.#uncork = undefined
+    letOut?.()
     letGo?.()
     uncork?.()
   }
@@ -198,18 +220,17 @@ class ResponseGuard {
     for (const cookie of this.cookies) guardHeaders(res, args, libraryCookies(res, cookie))
     const result = this.#outlet.writeHead(args)
     // express-session sets its cookie only during that call.
-    const announced = change && announce(res, change)
-    if (announced !== undefined) this.holdOutput(announced)
+    this.holdOutput(change && announce(res, change))
     return result
   }
 
-  holdOutput(until: Promise<unknown>): void {
+  holdOutput(until: Promise<unknown> | undefined): void {
+    if (until === undefined) return
     this.hold()
     // If the real `end` is running already, it is too late to put that off.
-    const letOut = this.#isEnding ? keepCorked(this.#res) : undefined
+    if (this.#isEnding) this.#letOut ??= keepCorked(this.#res)
     callAfter(until, () => {
       this.#pending--
-      letOut?.()
       this.release()
     })
   }

@@ -29,9 +29,8 @@ interface ExpressSessionRequest extends IncomingMessage {
  * - The response names the request's own write in a signed cookie, and this member in the route cookie.
  * - If the headers go out before `res.end`, the store saves the session at that moment. Its errors go to `onError`.
  *
- * The cookie does not name changes that a stream makes after its headers, writes of the first responses after a pause
- * of the process, and the end of a session that was set to null. If that matters, wait for the callback of `save` or
- * `destroy` before you send the response.
+ * If the cookie cannot name a write, the response waits briefly until the other members have it. That is so for clients
+ * other than browsers, and for changes that a stream makes after its headers.
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
  */

@@ -1,11 +1,12 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { nameOf } from '../cookies/shared-caches.js'
 import type { Admitted } from '../requests/admit/admission.js'
 import type { NodeRequest } from '../requests/exchanges/node-request.js'
-import { cookieList } from '../requests/respond/cookie-list.js'
-import { addCookies, beforeHeaders, guardHeaders, hasCookies } from '../requests/respond/node-headers.js'
-import type { SessionGate } from '../requests/session-gate.js'
+import { addCookies, beforeHeaders, cookiesOf, guardHeaders } from '../requests/respond/node-headers.js'
+import { cookieList, planResponse } from '../requests/respond/response-plan.js'
+import { NONE, type SessionGate } from '../requests/session-gate.js'
 import type { ClusterSessionOptions } from '../requests/session-options.js'
-import { holdOutput } from './response-guard.js'
+import { hasSessionId, holdOutput } from './response-guard.js'
 import { visitOf } from './store-visit.js'
 
 /** Options of `routeCookie`. They mean the same as those of `clusterSession`. */
@@ -59,12 +60,37 @@ export function route(
     if (foundId !== undefined) gate.reportMove({ ...sent, id: foundId }, req)
     else if (sent.id === undefined || gate.sessions.find(sent.id) === undefined) gate.notFound(req.headers.cookie)
     const routes = gate.routeCookies(sent, client.isSecure, sent.id ?? foundId)
-    const cookies = [...routes, ...gate.seenCookies(admitted, written, isDecisive, client)]
-    const isPreceded = cookies.length > 0 && hasCookies(res, args)
-    addCookies(res, args, cookieList(client, { cookies, isHelper: gate.isHelper, isPreceded }))
-    if (written.length > 0) holdOutput(res, gate.awaitOwners(req.headers.cookie))
+    const helpers = [...routes, ...gate.seenCookies(admitted, written, isDecisive, client)]
+    const session = helpers.length === 0 ? undefined : libraryCookie(gate, res, args)
+    // The library has decided on its own cookie.
+    const plan = planResponse({
+      client: gate.kindOf(client),
+      session: 'valid',
+      hasNewId: session !== undefined,
+      renews: false,
+      isCookieOld: false,
+      isRouteOld: routes.length > 0,
+      writes: written.length > 0 ? 'named' : 'none',
+      isStandalone: gate.isStandalone,
+    })
+    addCookies(res, args, cookieList(plan, { session, others: NONE, helpers }).slice(session === undefined ? 0 : 1))
+    holdOutput(res, gate.awaitOwners(plan.wait, written))
+    // The wait for the caches must be repeated for a write that is not acknowledged yet.
+    let covered = plan.wait === 'caches' ? NONE : written
+    const afterLateWrite = (): Promise<void> | undefined => {
+      const late = getVisit().written.filter(token => !covered.includes(token))
+      covered = [...covered, ...late]
+      return late.length > 0 ? gate.awaitOwners('caches', late) : undefined
+    }
+    visitOf(req).afterLateWrite = afterLateWrite
     // A shared cache would send all visitors to this member.
     if (routes.length > 0)
       guardHeaders(res, args, { has: one => routes.includes(one), isRenewal: true, isOutdated: () => false })
   })
+}
+
+/** The session library's cookie in a response. The application may have renamed it without telling `routeCookie`. */
+function libraryCookie(gate: SessionGate<IncomingMessage>, res: ServerResponse, args: unknown[]): string | undefined {
+  const cookies = cookiesOf(res, args)
+  return cookies.findLast(one => nameOf(one) === gate.cookie.name) ?? cookies.findLast(one => hasSessionId(res, one))
 }

@@ -39,6 +39,8 @@ export interface StoreVisit {
   tokens?: readonly string[]
   /** Whether this member lacks one of these writes. */
   isStale?: boolean
+  /** Set when the headers are made. The rest of the response waits for its result after each write. Never rejects. */
+  afterLateWrite?: () => Promise<void> | undefined
   /** Gets the errors that no callback of the application gets. */
   report?: (error: unknown) => void
 }

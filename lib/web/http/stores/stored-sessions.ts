@@ -21,6 +21,7 @@ import { isTemporary } from '../../../sessions/session/temporary.js'
 import { keepFromUnsigned } from '../cookies/tomcat-cookie.js'
 import { AfterStart, startFailed } from '../requests/admit/after-start.js'
 import { DerivedLogins, PRINCIPAL_OF, type PrincipalOf } from '../requests/commit/derived-logins.js'
+import { hasChanges } from '../requests/commit/request-writes.js'
 import { HttpSessions } from '../requests/http-sessions.js'
 import { countStale, countUnavailable, debug, type UnavailableCause } from '../requests/request-outcomes.js'
 import { isNamed, REQUEST_TEST, type RequestTest } from '../requests/request-test.js'
@@ -395,7 +396,7 @@ export class StoredSessions<R = never> {
    */
   save(sid: string, data: StoredData, cookie: StoredCookie, saving: Saving): Saved {
     const { base, isReadOnly, hasNextUser } = saving
-    if (isReadOnly) return { view: this.#unchanged(sid, data, cookie, base), receipt: undefined }
+    if (isReadOnly) return { view: this.#unchanged(sid, data, cookie, saving), receipt: undefined }
     if (hasNextUser) this.#checkLogin(base)
     const view = this.changedView(sid, data, cookie, saving)
     if (view === undefined) {
@@ -416,7 +417,7 @@ export class StoredSessions<R = never> {
     const view = old ?? this.#begin(this.idOf(sid))
     if (old === undefined && isSuccessor) markSuccessor(view)
     if (formerSid !== undefined) view.setReserved(FORMER_ID, encodeText(digestOf(this.idOf(formerSid))))
-    this.#merge(view, data, cookie)
+    this.#merge(view, data, cookie, saving.isPassive === true)
     return view
   }
 
@@ -481,12 +482,12 @@ export class StoredSessions<R = never> {
   }
 
   /** Checks that nothing has changed, and returns the session. */
-  #unchanged(sid: string, data: StoredData, cookie: StoredCookie, base: Session | undefined): Session | undefined {
+  #unchanged(sid: string, data: StoredData, cookie: StoredCookie, { base, isPassive }: Saving): Session | undefined {
     const view = base ?? this.find(sid)
     view?.pendingDelta.putAll(data, 'cookie', this.#isOwnName)
     const isChanged = view === undefined ? hasAttributes(data) : view.pendingDelta.writes('modified').size > 0
     if (isChanged || this.#isToEnd(view, cookie)) throw new SessionReadOnlyError(sid)
-    view?.touch()
+    if (isPassive !== true) view?.touch()
     return view
   }
 
@@ -517,9 +518,11 @@ export class StoredSessions<R = never> {
       throw new SessionUnavailableError('A server cannot be reached, so its newest sessions may not have ended')
   }
 
-  #merge(view: Session, data: StoredData, cookie: StoredCookie): void {
+  #merge(view: Session, data: StoredData, cookie: StoredCookie, isPassive: boolean): void {
     if (view.isInvalidated) throw new SessionInvalidError(view.id)
     view.pendingDelta.putAll(data, 'cookie', this.#isOwnName)
+    // With `resave`, a poll saves a new expiry and nothing else. Writing that would extend the session.
+    if (isPassive && !hasChanges(view) && sameButExpiry(this.#knownCookie(view)?.data ?? {}, cookie.data)) return
     this.#setCookie(view, cookie, view.key === undefined)
   }
 

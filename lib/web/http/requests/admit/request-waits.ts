@@ -11,11 +11,13 @@ import type { HttpSessions } from '../http-sessions.js'
 import { countStale, countUnavailable, type UnavailableCause } from '../request-outcomes.js'
 import { UNAVAILABLE } from '../respond/refusal.js'
 import type { SessionHttpStats } from '../session-http-stats.js'
-import { type Admission, type Admitted, PROCEED } from './admission.js'
+import { type Admission, type Admitted, type GateRequest, PROCEED } from './admission.js'
 import { ALL_SEEN, type ReadYourWrites, type Unseen } from './read-your-writes.js'
 
 /** How often a request loads its session, if other loads evict it from the cache in the same turn. */
 const LOADS_MAX = 3
+
+type Client = GateRequest<unknown>
 
 interface WaitsDeps {
   readonly sessions: HttpSessions
@@ -25,8 +27,8 @@ interface WaitsDeps {
   readonly stats: SessionHttpStats
   /** Whether this member is not ready, because running members reject it. */
   isRejected(): boolean
-  /** Whether the client of a request with this `Cookie` header may have made writes that no cookie names. */
-  lacksHelpers(header: string): boolean
+  /** Whether the client may have made writes that no cookie names. */
+  mayMissWrites(client: Client): boolean
   /** Who loads the session; see `SessionGate`. */
   readonly loader: 'gate' | 'store'
   /** The session with this id, if the application's cookie may open it. */
@@ -41,30 +43,26 @@ export class RequestWaits {
     this.#deps = deps
   }
 
-  /** Returns no promise if there is nothing to wait for. Never rejects. `header`: the request's `Cookie` header. */
-  admit(header: string | undefined): Admission | Promise<Admission> {
+  /** Returns no promise if there is nothing to wait for. Never rejects. */
+  admit(client: Client): Admission | Promise<Admission> {
     const endTrace = traceLoad(this.#deps.loader === 'gate' ? 'middleware' : 'routeCookie')
-    const admission = this.#admit(header)
+    const admission = this.#admit(client)
     if (endTrace !== undefined) endWith(admission, endTrace)
     return admission
   }
 
-  #admit(header: string | undefined): Admission | Promise<Admission> {
+  #admit(client: Client): Admission | Promise<Admission> {
     const { readYourWrites, sessions, stats } = this.#deps
     stats.requests++
-    const seen = readYourWrites?.cookie.read(header) ?? NONE_SEEN
+    const seen = readYourWrites?.cookie.read(client.header('cookie')) ?? NONE_SEEN
     const unseen = readYourWrites?.unseen(seen)
     const isComplete = unseen === undefined && readYourWrites?.awaited(seen) === undefined
-    if (!isComplete || sessions.whenFresh() !== undefined) return this.#catchUp(header, seen, unseen)
+    if (!isComplete || sessions.whenFresh() !== undefined) return this.#catchUp(client, seen, unseen)
     if (sessions.hasAllLocally) return { kind: 'proceed', unseen: ALL_SEEN, isStale: false, seen }
-    return this.#load(header, seen, PROCEED)
+    return this.#load(client, seen, PROCEED)
   }
 
-  async #catchUp(
-    header: string | undefined,
-    seen: SeenCookies,
-    { lacking, refused }: Unseen = ALL_SEEN,
-  ): Promise<Admission> {
+  async #catchUp(client: Client, seen: SeenCookies, { lacking, refused }: Unseen = ALL_SEEN): Promise<Admission> {
     const { readYourWrites, sessions, stats } = this.#deps
     if (sessions.isStopped) return this.unavailable('stopped')
     const beganMs = steadyMs()
@@ -76,7 +74,7 @@ export class RequestWaits {
     if (!isFresh) return this.unavailable('stalled')
     if (readYourWrites?.awaited(seen) !== undefined) return this.unavailable('missing_write')
     if (isStale) stats.stale++
-    const admission = await this.#load(header, seen, {
+    const admission = await this.#load(client, seen, {
       kind: 'proceed',
       unseen: { lacking: isStale ? lacking : ALL_SEEN.lacking, refused },
       isStale,
@@ -85,23 +83,25 @@ export class RequestWaits {
     return admission
   }
 
-  #load(header: string | undefined, seen: SeenCookies, admitted: Admitted): Admission | Promise<Admission> {
+  #load(client: Client, seen: SeenCookies, admitted: Admitted): Admission | Promise<Admission> {
     const { sessions, cookie, loader, routeCookie } = this.#deps
     if (sessions.hasAllLocally) return admitted
     if (sessions.isOut) return this.unavailable()
+    const header = client.header('cookie')
     if (header === undefined) return admitted
-    if (loader === 'store') return { tokens: this.#tokens(header, seen), ...admitted }
+    if (loader === 'store') return { tokens: this.#tokens(client, seen), ...admitted }
     const ids = cookie.ids(header, routeCookie)
     // If the secret of this member is wrong, so are the keys with which it checks cookies.
     if (ids.length === 0 && this.#deps.isRejected() && cookiesIn(header, `${cookie.name}=`).length > 0)
       return this.unavailable()
     const loaded = ids.length === 1 ? this.#ownSession(ids[0] as string, seen) : undefined
     if (loaded !== undefined) return { loaded, ...admitted }
-    return this.#loadIds(ids, this.#tokens(header, seen), admitted, LOADS_MAX)
+    return this.#loadIds(ids, this.#tokens(client, seen), admitted, LOADS_MAX)
   }
 
-  #tokens(header: string, seen: SeenCookies): readonly string[] {
-    return this.#deps.lacksHelpers(header) ? [UNNAMED] : (this.#deps.readYourWrites?.tokens(seen) ?? [])
+  #tokens(client: Client, seen: SeenCookies): readonly string[] {
+    const tokens = this.#deps.readYourWrites?.tokens(seen) ?? []
+    return this.#deps.mayMissWrites(client) ? [...tokens, UNNAMED] : tokens
   }
 
   /** A session that is here with all writes that the cookies name. Nobody waits for these, so their signatures do not matter. */

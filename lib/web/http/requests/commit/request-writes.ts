@@ -15,6 +15,13 @@ interface WritesDeps {
   readonly stats: SessionHttpStats
 }
 
+interface WritingRequest {
+  /** Its present session. */
+  readonly loaded: Session | undefined
+  /** If set, a receipt also waits for the result of this function. */
+  readonly afterLateWrite?: (() => Promise<void> | undefined) | undefined
+}
+
 const NOTHING_PENDING: readonly Promise<void>[] = []
 
 /**
@@ -23,7 +30,7 @@ const NOTHING_PENDING: readonly Promise<void>[] = []
  */
 export class RequestWrites {
   readonly #deps: WritesDeps
-  readonly #request: { readonly loaded: Session | undefined }
+  readonly #request: WritingRequest
   #hasWritten = false
   /** The session that was written last, and how many of its bytes are counted. */
   #counted: Session | undefined
@@ -36,8 +43,7 @@ export class RequestWrites {
   /** Whether the request gave up waiting for this member to catch up. Its response does not wait for that again. */
   #hasGivenUp = false
 
-  /** `request.loaded`: its present session. */
-  constructor(deps: WritesDeps, request: { readonly loaded: Session | undefined }) {
+  constructor(deps: WritesDeps, request: WritingRequest) {
     this.#deps = deps
     this.#request = request
   }
@@ -68,10 +74,12 @@ export class RequestWrites {
   }
 
   /** Counts a write, and has the response wait until it is acknowledged. Returns the receipt. */
-  add(receipt: Receipt): Receipt {
-    if (receipt === undefined) return undefined
+  add(written: Receipt): Receipt {
+    if (written === undefined) return undefined
     this.#count()
-    if (isAtOnce(receipt)) return receipt
+    if (isAtOnce(written)) return written
+    const { afterLateWrite } = this.#request
+    const receipt = afterLateWrite === undefined ? written : followedBy(written, afterLateWrite)
     this.awaitToo(
       receipt.catch(error => {
         if (isTemporary(error)) this.#lostBy ??= error
@@ -83,6 +91,11 @@ export class RequestWrites {
   /** Has the response wait for a promise that never rejects, as it does for a receipt. */
   awaitToo(settled: Promise<unknown> | undefined): void {
     if (settled !== undefined) this.#receipts = this.#receipts?.then(() => settled) ?? settled
+  }
+
+  /** As {@link awaitToo}, for a wait that begins when the writes so far are acknowledged. */
+  awaitNext(wait: () => Promise<void> | undefined): void {
+    this.#receipts = this.#receipts?.then(wait) ?? wait()
   }
 
   /** Writes for the application. A temporary failure is not thrown into its handler. It is a lost write like any other. */
@@ -150,6 +163,12 @@ export class RequestWrites {
     this.#counted = session
     this.#countedBytes = bytes
   }
+}
+
+async function followedBy<T>(result: Promise<T>, wait: () => unknown): Promise<T> {
+  const value = await result
+  await wait()
+  return value
 }
 
 /** Whether a commit would write something. */

@@ -57,6 +57,10 @@ export class NodeExchange extends ExchangeWithMethods<IncomingMessage> {
     return isResponseOver(this.response)
   }
 
+  protected override get dropsCookies(): boolean {
+    return isInner(this.response)
+  }
+
   /** Takes the place of `res.writeHead`. */
   writeHead(args: unknown[]): ServerResponse {
     const res = this.response

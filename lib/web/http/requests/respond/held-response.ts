@@ -6,30 +6,42 @@ import { pulse } from '../../../../base/runtime/node-clock.js'
 import { warn } from '../../../../base/warnings.js'
 import { describesResult, type OwnResponse } from './refusal.js'
 
-const IS_HELD: unique symbol = Symbol('isHeld')
+/** All copies of the library use the same symbol, because their middleware can hold the same response. */
+const HELD: unique symbol = Symbol.for('tribeline.held-response')
 
 /** A stream may never finish, so a call that closes its connection waits no longer than this. */
 const CLOSE_WAIT_MS = 1_000
 
-type Holdable = ServerResponse & { [IS_HELD]?: boolean }
+type Holdable = ServerResponse & { [HELD]?: HeldResponse | undefined }
 
 /** These getters stay after the release, because V8 needs long to delete a property. */
 const [HEADERS_SENT, WRITABLE_ENDED] = ['headersSent', 'writableEnded'].map(name => ({
   configurable: true,
   get(this: Holdable): unknown {
-    return this[IS_HELD] || Reflect.get(Object.getPrototypeOf(this), name, this)
+    return this[HELD] !== undefined || Reflect.get(Object.getPrototypeOf(this), name, this)
   },
 })) as [PropertyDescriptor, PropertyDescriptor]
+
+/**
+ * Holds a response until the returned function is called, which takes the function that sends it. If a response has several holds,
+ * they can be released in any order, and it is sent after the last one.
+ */
+export function holdResponse(res: Holdable): (send?: () => void) => void {
+  res[HELD] ??= new HeldResponse(res)
+  return res[HELD].hold()
+}
 
 /**
  * A response that the application has ended, and that waits for a write. It behaves like one that has left: its status, headers
  * and body are fixed. Otherwise a second `send`, or an error handler, would change it.
  */
-export class HeldResponse {
+class HeldResponse {
   readonly #res: ServerResponse
   readonly #restore: () => void
   /** Calls that came after the end. They are made after the real end, so that they fail as Node lets them fail. */
   readonly #late: (() => unknown)[] = []
+  readonly #sends: (() => void)[] = []
+  #holds = 0
 
   constructor(res: Holdable) {
     this.#res = res
@@ -38,7 +50,7 @@ export class HeldResponse {
     const statusMessage = streamOf(res) === undefined ? res.statusMessage : undefined
     const restoreSocket = this.#holdSocket()
     const restore = (): void => {
-      res[IS_HELD] = false
+      res[HELD] = undefined
       res.statusCode = statusCode
       if (streamOf(res) === undefined) res.statusMessage = statusMessage as string
       res.setHeader = setHeader
@@ -58,16 +70,23 @@ export class HeldResponse {
     res.flushHeaders = ignore
     res.write = lateWrite
     res.end = lateEnd
-    res[IS_HELD] = true
     Object.defineProperty(res, 'headersSent', HEADERS_SENT)
     Object.defineProperty(res, 'writableEnded', WRITABLE_ENDED)
   }
 
-  /** Calls `send`. Node throws for an invalid status or body. The handler has returned by now, so that would end the process. */
-  release(send?: () => void): void {
+  hold(): (send?: () => void) => void {
+    this.#holds++
+    return send => {
+      if (send !== undefined) this.#sends.push(send)
+      if (--this.#holds === 0) this.#release()
+    }
+  }
+
+  /** Node throws for an invalid status or body. The handler has returned by now, so that would end the process. */
+  #release(): void {
     this.#restore()
     try {
-      send?.()
+      for (const send of this.#sends) send()
       // Node emits no error for a late call once the response has closed. Here they all come before that, and must not end the process.
       if (this.#late.length > 0) this.#res.on('error', ignore)
       for (const call of this.#late) call()
@@ -137,7 +156,7 @@ export function corkOutput(res: ServerResponse): () => void {
   }
 }
 
-/** Node's `end` uncorks the socket. This puts that off until the returned function is called. */
+/** Node's `end` uncorks the socket. This puts that off until the returned function is called. Use it once at a time. */
 export function keepCorked(res: ServerResponse): () => void {
   const socket = socketOf(res)
   if (socket === undefined) return ignore

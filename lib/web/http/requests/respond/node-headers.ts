@@ -20,10 +20,10 @@ export function addCookies(res: ServerResponse, args: unknown[], cookies: readon
   res.setHeader('Set-Cookie', [...listOf(res.getHeader('Set-Cookie')), ...cookies])
 }
 
-/** Whether a response has a cookie, or gets one by the arguments of `writeHead`. */
-export function hasCookies(res: ServerResponse, args: unknown[]): boolean {
+/** The `Set-Cookie` values of a response, with those that it gets by the arguments of `writeHead`. */
+export function cookiesOf(res: ServerResponse, args: unknown[]): string[] {
   moveHeaders(res, args)
-  return listOf(res.getHeader('Set-Cookie')).length > 0
+  return listOf(res.getHeader('Set-Cookie'))
 }
 
 /** {@link keepPrivate}, in `writeHead`. It also follows the headers that the hooks of earlier middleware set from now on. */

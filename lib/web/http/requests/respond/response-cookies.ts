@@ -8,8 +8,8 @@ import type { Admitted, GateRequest } from '../admit/admission.js'
 import { IN_FLIGHT_MS } from '../admit/seen-retirement.js'
 import { principalIn } from '../commit/derived-logins.js'
 import type { RequestWrites } from '../commit/request-writes.js'
-import { NONE, type SessionGate } from '../session-gate.js'
-import { cookieList, hasJar } from './cookie-list.js'
+import { type CookieWish, listOf, NONE, type SessionGate } from '../session-gate.js'
+import { cookieList } from './response-plan.js'
 
 /** What a request knows of its client's cookie. */
 export interface KnownClient {
@@ -17,6 +17,15 @@ export interface KnownClient {
   id: string | undefined
   /** Earlier changes of the cookie do not matter to this request. */
   sinceMs: number
+}
+
+/** What an exchange asks for when the headers are made. */
+interface Wanted {
+  readonly wish: CookieWish
+  /** The cookies for the sign-on. */
+  readonly signOn: readonly string[]
+  /** Whether the cookies of this response never reach the client. */
+  readonly areDropped: boolean
 }
 
 /** Our cookies in one response. A late response must not overwrite the newer id that another one has given to the client. */
@@ -58,39 +67,47 @@ export class ResponseCookies<R> {
     return this.#sent
   }
 
-  /** Returns all `Set-Cookie` values: those for the session, and those that name the writes of the request. */
-  take(
-    session: Session | undefined,
-    given: readonly string[],
-    admitted: Admitted,
-    client: GateRequest<R>,
-  ): readonly string[] {
+  /** Returns all `Set-Cookie` values, and has the response wait if it cannot rely on them for read-your-writes. */
+  take(session: Session | undefined, wanted: Wanted, admitted: Admitted, client: GateRequest<R>): readonly string[] {
+    const gate = this.#gate
     const { seen } = admitted
+    const tokens = this.#tokensOf(session)
+    const writes = tokens.length === 0 ? 'none' : wanted.areDropped ? 'unnamed' : 'named'
+    const { plan, own } = gate.plan(session, wanted.wish, this.sent, client, writes)
     const changesCookie = session !== undefined && this.#changesCookie(session)
     const retired =
       session === undefined || changesCookie || seen === undefined ? undefined : this.#retire(session, seen, client)
-    const ofSession = retired === undefined ? given : [...given, retired]
+    const helpers = retired === undefined ? listOf(own.route) : [...listOf(own.route), retired]
+    const due = { session: own.session, others: wanted.signOn, helpers }
+    const ofSession = cookieList(plan, due)
     if (changesCookie && ofSession.length > 0) this.#announce(session)
     // A logout must be on its way when it is confirmed, even if the cookie stays.
-    if (session?.isInvalidated === true || this.isRenewed) this.#gate.sessions.history.notices.send()
-    const token = session?.writeToken
-    const tokens = token === undefined ? this.#earlierTokens : [...this.#earlierTokens, token]
+    if (session?.isInvalidated === true || this.isRenewed) gate.sessions.history.notices.send()
     const isDecisive = tokens.length > 0 && changesCookie
-    const gate = this.#gate
     const ofWrites = gate.seenCookies(admitted, tokens, isDecisive, client, session && this.sent.id)
-    const cookies = ofWrites.length === 0 ? ofSession : [...ofSession, ...ofWrites]
-    this.#all = cookieList(client, { cookies, isHelper: gate.isHelper })
-    // If a response loses its session cookie later, a client without a jar must not get the others either.
-    this.#ofSession = ofSession.length === 0 || hasJar(client) ? ofSession : this.#all
+    this.#all = ofWrites.length === 0 ? ofSession : cookieList(plan, { ...due, helpers: [...helpers, ...ofWrites] })
+    // If a response loses its session cookie later, it also loses the helpers that need it.
+    this.#ofSession = ofSession.length === 0 || plan.takesHelpers ? ofSession : this.#all
     if (session !== undefined && this.#ofSession.length > 0) this.private = this.#asPrivate(session)
-    if (tokens.length > 0 && this.#writes.isAwaitingReceipts)
-      this.#writes.awaitToo(gate.awaitOwners(this.#header, session?.id))
+    if (plan.wait === 'caches') this.#writes.awaitNext(this.awaitCaches.bind(this, session))
+    else this.#writes.awaitToo(gate.awaitOwners(plan.wait, tokens, session?.id))
     return this.#all
   }
 
+  /** Call it after the acknowledgement of a write that no cookie names. */
+  awaitCaches(session: Session | undefined): Promise<void> | undefined {
+    return this.#gate.awaitOwners('caches', this.#tokensOf(session), session?.id)
+  }
+
+  /** The tokens that name the writes of the request, the oldest first. */
+  #tokensOf(session: Session | undefined): readonly string[] {
+    const token = session?.writeToken
+    return token === undefined ? this.#earlierTokens : [...this.#earlierTokens, token]
+  }
+
   /** Call it if the request goes on with another view, so that the cookies still name the last write of this one. */
-  keepTokenOf({ writeToken }: Session): void {
-    if (writeToken !== undefined) this.#earlierTokens = [...this.#earlierTokens, writeToken].slice(-TOKENS_MAX)
+  keepTokenOf(session: Session): void {
+    this.#earlierTokens = this.#tokensOf(session).slice(-TOKENS_MAX)
   }
 
   /** Call it if the request wanted a new id, and another one was first. Its changes would reach whoever has that id. */

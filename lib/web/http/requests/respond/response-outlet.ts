@@ -1,5 +1,5 @@
 import type { ServerResponse } from 'node:http'
-import { HeldResponse } from './held-response.js'
+import { holdResponse } from './held-response.js'
 
 /** Takes the place of two methods of a response. Their arguments may be changed. */
 export interface ResponseHooks {
@@ -35,11 +35,11 @@ export class ResponseOutlet implements ResponseHooks {
 
   /** Holds the response until the returned function is called, which then calls `end`. Without that, the real end has run. */
   hold(end?: () => void): () => void {
-    const held = new HeldResponse(this.#res)
+    const release = holdResponse(this.#res)
     this.isEndHeld = end !== undefined
     return () => {
       this.isEndHeld = false
-      held.release(end)
+      release(end)
     }
   }
 }

@@ -4,6 +4,7 @@ import type { SessionDelta } from '../../../../sessions/session/session-delta.js
 import { ignorable } from '../../../../sessions/session/temporary.js'
 import type { LoginOptions } from '../../../../sessions/users/users.js'
 import type { OwnCookie } from './own-cookie.js'
+import { callBack, type SessionCallback } from './session-callbacks.js'
 
 /** What `regenerate` keeps. */
 export interface RegenerateOptions {
@@ -13,9 +14,6 @@ export interface RegenerateOptions {
    */
   readonly keep?: boolean | readonly string[]
 }
-
-/** A callback as express-session calls it: once, with the error if there was one. */
-export type SessionCallback = (error?: unknown) => void
 
 /** Also accepts the options, because a session type that was written for the first release accepts only these. */
 type RegenerateCallback = SessionCallback & RegenerateOptions
@@ -193,16 +191,8 @@ function isCallback(value: unknown): value is SessionCallback {
   return typeof value === 'function'
 }
 
-/** Runs `work` and calls back once, outside promises: an error in the callback is no unhandled rejection. */
 function calledBack(facade: RequestSession, callback: SessionCallback, work: () => unknown): RequestSession {
-  const done = (error?: unknown): void => process.nextTick(callback, error)
-  try {
-    const result = work()
-    if (result instanceof Promise) result.then(() => done(), done)
-    else done()
-  } catch (error) {
-    done(error)
-  }
+  callBack(callback, work)
   return facade
 }
 

@@ -57,7 +57,7 @@ export async function setInOldStore(
 ): Promise<Session | undefined> {
   // Streams and `resave` save without a change. That must not overwrite what a server of step 0 has written meanwhile.
   if (saving.isReadOnly || (saving.base !== undefined && !isChanged(stored, data)))
-    return void (await touchInOldStore(stored, sid))
+    return saving.isPassive === true ? undefined : void (await touchInOldStore(stored, sid))
   const view = stored.changedView(sid, data, stored.cookieFrom(data.cookie, true), saving)
   if (view === undefined) return void (await migration.delete(stored.idOf(sid)))
   remember(data, view)

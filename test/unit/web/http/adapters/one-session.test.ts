@@ -14,7 +14,10 @@ import { Browser, SID, secret } from '../../../../conformance/adapter-suite.js'
 import { until } from '../../../../helpers/loopback-cluster.js'
 import { userMembers } from '../../../../helpers/user-members.js'
 
-const idsIn = (response: Response): string[] => response.headers.getSetCookie().filter(one => one.startsWith(SID))
+/** These requests are not those of a browser, so a response repeats its session cookie. */
+const idsIn = (response: Response): string[] => [
+  ...new Set(response.headers.getSetCookie().filter(one => one.startsWith(SID))),
+]
 
 test('calls for one request share its session: side by side, overlapping, and one after the other', async t => {
   const [cluster] = userMembers()

@@ -5,6 +5,7 @@ import sinon from 'sinon'
 import request from 'supertest'
 import { isStale, routeCookie, TribelineStore } from '../../../../../lib/web/http/express.js'
 import { SessionHttpStats, type SessionMove } from '../../../../../lib/web/http/index.js'
+import { BROWSER } from '../../../../helpers/http-client.js'
 import { type ManagerFixture, twoManagers } from '../../../../helpers/session-managers.js'
 
 declare module 'express-session' {
@@ -153,8 +154,16 @@ test('a session destroyed before the answer is gone elsewhere too', async t => {
 
 test('the application’s own cookies stay', async t => {
   const [a] = twoManagers()
-  const cookies = cookiesOf(await request(shop(a)).get('/head'))
+  const cookies = cookiesOf(await request(shop(a)).get('/head').set(BROWSER))
   t.deepEqual([...cookies.keys()].sort(), ['mine', 'tribeline_route'])
+})
+
+test('an app gets the session cookie first and last, even if routeCookie does not know its name', async t => {
+  const [a] = twoManagers()
+  for (const app of [shop(a), shop(a, { name: 'other.sid' })]) {
+    const names = (await request(app).get('/saved')).get('Set-Cookie')?.map(one => one.split('=')[0])
+    t.deepEqual(names, ['connect.sid', 'tribeline_route', 'tribeline_seen', 'tribeline_seen.id', 'connect.sid'])
+  }
 })
 
 /** Answers in one piece, with the calls of `store.set` counted; `between` comes before express-session. */
