@@ -15,6 +15,7 @@ const CHOICES = [
   'service',
   'sessions',
   'home',
+  'client',
 ]
 const OPTIONS = new Set([...OUTPUTS, ...CHOICES])
 

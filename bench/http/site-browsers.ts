@@ -18,6 +18,8 @@ export interface Sample {
 export interface SiteRun {
   readonly requests: number
   readonly rate?: number
+  /** `api`: the clients keep cookies, but send no header of a browser. Default `browser`. */
+  readonly client?: 'browser' | 'api'
 }
 
 const USERS = 200
@@ -41,10 +43,10 @@ class Browser {
     return this.#cookies.size === 0
   }
 
-  async send(action: Action, port: number, agent: Agent): Promise<Sample> {
+  async send(action: Action, port: number, agent: Agent, isBrowser: boolean): Promise<Sample> {
     for (const [name, { expiresMs }] of this.#cookies) if (expiresMs <= Date.now()) this.#cookies.delete(name)
     const cookie = Array.from(this.#cookies.values(), ({ pair }) => pair).join('; ')
-    const headers = { cookie, 'sec-fetch-site': 'same-origin' }
+    const headers = { cookie, ...(isBrowser && { 'sec-fetch-site': 'same-origin' }) }
     const request = { host: '127.0.0.1', port, agent, path: `/${action}/${this.#user}`, headers }
     const startMs = performance.now()
     const response = await new Promise<IncomingMessage>((resolve, reject) => get(request, resolve).on('error', reject))
@@ -76,12 +78,12 @@ export class SiteBrowsers {
     this.#ports = ports
   }
 
-  async run({ requests, rate }: SiteRun): Promise<Sample[]> {
+  async run({ requests, rate, client }: SiteRun): Promise<Sample[]> {
     const pages: Promise<Sample[]>[] = []
     const size = 1 + FETCHES.length
     let dueMs = performance.now()
     while (pages.length * size < requests) {
-      pages.push(this.#page())
+      pages.push(this.#page(client !== 'api'))
       // Random gaps, so that the stacks do not stay in step with each other.
       if (rate !== undefined) dueMs += (2_000 * size * Math.random()) / rate
       await (rate === undefined ? pages.at(-1) : delay(Math.max(0, dueMs - performance.now())))
@@ -89,11 +91,11 @@ export class SiteBrowsers {
     return (await Promise.all(pages)).flat()
   }
 
-  async #page(): Promise<Sample[]> {
+  async #page(isBrowser: boolean): Promise<Sample[]> {
     if (this.#resting.length === 0) return []
     const [browser] = this.#resting.splice(randomInt(this.#resting.length), 1) as [Browser]
     const send = (action: Action): Promise<Sample> =>
-      browser.send(action, this.#ports[this.#requests++ % this.#ports.length] as number, this.#agent)
+      browser.send(action, this.#ports[this.#requests++ % this.#ports.length] as number, this.#agent, isBrowser)
     const first = browser.isNew ? ['login' as const] : (PAGES[this.#pages++ % PAGES.length] as Action[])
     const samples: Sample[] = []
     for (const action of first) samples.push(await send(action))

@@ -24,7 +24,8 @@ export const site: Bench = {
     'Three Express servers (--nodes) behind round robin get 200 requests per second (--rate) from browsers with cookie jars. Sessions ' +
     'hold objects, 9 % of the requests write, and 1 % log out or in. drop-in: tribeline/express-session; backup: that with ' +
     "manager: 'backup'; cached: that with redisHome. All stacks run at once. CPU is that of the servers and Redis, latencies " +
-    'are medians, and brackets hold the quartiles of the passes. Every response is checked.',
+    'are medians, and brackets hold the quartiles of the passes. Every response is checked. With --client api, the clients ' +
+    'send no header of a browser.',
   measures: [{ key: 'cpuUs', title: 'CPU per request', unit: 'µs CPU', better: 'less' }, ...MEASURES],
   async run(options) {
     const passes: Row[] = []
@@ -40,6 +41,7 @@ async function measure(network: string, { quick, passes, pick, pickNumbers, prog
   if ('missing' in line) return [{ labels: { network }, values: {}, note: line.missing }]
   const rate = pickNumbers('rate')?.[0] ?? RATE
   const nodes = pickNumbers('nodes')?.[0] ?? 3
+  const client = pick('client', ['browser', 'api'] as const)?.[0] ?? 'browser'
   const stacks = new Set(['redis' as const, ...(pick('stack', SITE_STACKS) ?? SITE_STACKS)])
   const sides = [...stacks].map(stack => ({
     stack,
@@ -47,7 +49,10 @@ async function measure(network: string, { quick, passes, pick, pickNumbers, prog
   }))
   const browse: (...run: Parameters<SideOrders['browse']>) => Promise<Row[]> = run =>
     Promise.all(
-      sides.map(async ({ stack, side }) => ({ labels: { network, stack }, ...(await side.ask('browse', run)) })),
+      sides.map(async ({ stack, side }) => ({
+        labels: { network, stack },
+        ...(await side.ask('browse', { client, ...run })),
+      })),
     )
   try {
     for (const { stack, side } of sides) {

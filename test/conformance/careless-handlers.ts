@@ -14,6 +14,7 @@ import { TribelineStore } from '../../lib/web/http/express.js'
 import dropIn from '../../lib/web/http/express-session.js'
 import { clusterSession } from '../../lib/web/http/index.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
+import { SEED } from '../helpers/seed.js'
 import { Browser, secret } from './adapter-suite.js'
 import type { Bag } from './session-libraries.js'
 
@@ -130,5 +131,5 @@ export async function compareCarelessHandlers(t: ExecutionContext, seed: number,
     const right = await visit(expected)
     for (const [name, one] of Object.entries(ours)) assert.deepEqual({ [name]: await visit(one) }, { [name]: right })
   })
-  await t.notThrowsAsync(fc.assert(property, { seed, numRuns, includeErrorInReport: true }))
+  await t.notThrowsAsync(fc.assert(property, { seed: SEED + seed, numRuns, includeErrorInReport: true }))
 }

@@ -144,5 +144,5 @@ export async function compareWithExpressSession(t: ExecutionContext, seed: numbe
       }
     },
   )
-  await t.notThrowsAsync(fc.assert(property, { seed: seed + 10 * (SEED - 1), numRuns, includeErrorInReport: true }))
+  await t.notThrowsAsync(fc.assert(property, { seed: SEED + seed, numRuns, includeErrorInReport: true }))
 }

@@ -8,6 +8,7 @@ import { PART_BYTES, WHOLE_BYTES_MAX } from '../../../lib/replication/messages/f
 import { Browser, secret } from '../../conformance/adapter-suite.js'
 import { type Handler, serveDropIn, serveWith } from '../../conformance/drop-in.js'
 import { loopbackGroup } from '../../helpers/loopback-cluster.js'
+import { SEED } from '../../helpers/seed.js'
 
 /** The sizes in bytes at which values are compared, encoded, cached, allocated or sent in another way. */
 const SMALL = [16, 24, 32, 128, 256, 512, POOLED_BYTES_MAX, 4_096, APART_BYTES, 16_384]
@@ -77,7 +78,7 @@ for (const members of [1, 2]) {
       const steps = fc.array(stepAround(size, members), { minLength: 16, maxLength: 16 })
       // The cache of decoded values ends at this size.
       const numRuns = size === POOLED_BYTES_MAX ? 10 : 1
-      await t.notThrowsAsync(fc.assert(fc.asyncProperty(steps, isSame), { seed: size, numRuns, unbiased: true }))
+      await t.notThrowsAsync(fc.assert(fc.asyncProperty(steps, isSame), { seed: SEED + size, numRuns, unbiased: true }))
     }
   })
 }
