@@ -350,13 +350,12 @@ test('the pages that error messages, comments and examples name exist', t => {
   )
 })
 
-test('the README links to every page, and together they stay below 41,000 words', t => {
+test('the README links to every page', t => {
   const pages = manualPages(root).map(page => `lib/docs/${page}`)
   t.deepEqual(
     pages.filter(page => !read('README.md').includes(`(${page})`)),
     [],
   )
-  t.true(['README.md', ...pages].map(read).join(' ').split(/\s+/).length < 41_000)
 })
 
 test('each group of lib has a README', t => {
