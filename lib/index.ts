@@ -62,6 +62,7 @@ export { Cluster, type ClusterEvents, type ClusterStats } from './cluster/cluste
 export type { ClusterOptions, ClusterOptionsInput } from './cluster/cluster-options.js'
 export { createChannel, createCluster } from './cluster/create.js'
 export type { DrainOptions, DrainReport } from './cluster/drain.js'
+export type { PersistOptions } from './cluster/persist-options.js'
 export type { BackupTimeOptions, SessionsOptions } from './cluster/sessions-options.js'
 export { type SharedCluster, sharedCluster } from './cluster/shared-cluster.js'
 export type { ReplicaOptions, ReplicaOptionsInput } from './replication/model/options.js'

@@ -1,3 +1,4 @@
+import type { DiskStorageOptions } from '../backends/embedded/disk/disk-rules.js'
 import { InvalidOptionError } from '../base/errors.js'
 import type { Log, Logger } from '../base/log.js'
 import {
@@ -27,6 +28,7 @@ import { type ReplicaOptionsInput, resolveReplicaOptions } from '../replication/
 import { JSON_CODEC, type SessionCodec } from '../sessions/session/session-codec.js'
 import { type LoginPolicy, resolveLoginPolicy, type UsersOptions } from '../sessions/users/login-policy.js'
 import { type RebalanceOptions, resolveRebalance } from '../web/balance/options.js'
+import { type PersistOptions, resolvePersist } from './persist-options.js'
 import { type ResolvedSessionsOptions, resolveSessionsOptions, type SessionsOptions } from './sessions-options.js'
 
 /** The group of members that name none. */
@@ -106,8 +108,9 @@ export interface ClusterOptions extends SecurityOptions {
   /**
    * A folder in which the sessions survive a crash or restart of all members. The processes of a host share it, and each host has its
    * own. Needs the package classic-level. Clients ignore it. Undefined or empty, the default: the sessions are only in memory.
+   * An object also sets intervals and limits. With `NODE_ENV=production`, an option that is present but names no folder causes a warning.
    */
-  readonly persist?: string | undefined
+  readonly persist?: string | PersistOptions | undefined
   /** How members find each other, and how they notice that one has died. Default: multicast, as in Tomcat. */
   readonly membership?: Partial<MembershipOptions>
   /** Where this member listens for the others. Default: the address that discovery leads to, or the first, and a free port from 4000 on. */
@@ -185,7 +188,8 @@ export interface ResolvedClusterOptions extends ResolvedSessionsOptions {
   /** Unset: `member`. */
   readonly mode?: 'client' | 'standalone'
   readonly log?: Log | undefined
-  readonly persist?: string | undefined
+  /** Undefined: `persist` names no folder, or this is a client. */
+  readonly persist?: DiskStorageOptions | undefined
 }
 
 const NAMES: readonly string[] = [
@@ -271,25 +275,11 @@ export function resolveClusterOptions(
     },
     replication: resolveReplicaOptions(remembering),
     ...spread,
-    ...(mode !== 'client' && persist !== undefined && persist !== '' && { persist: checkedPersist(persist, options) }),
+    persist: mode === 'client' ? undefined : resolvePersist(persist, sessions, mode === 'standalone'),
     users: resolveLoginPolicy(users, 'users.'),
     rebalance: rebalance === undefined ? undefined : resolveRebalance(rebalance),
     codec,
   }
-}
-
-/** One process writes for its host, so it must have all sessions. */
-function checkedPersist(persist: string, { sessions, mode }: ClusterOptions): string {
-  const refuse = (expected: string): never => {
-    throw new InvalidOptionError('persist', expected, persist)
-  }
-  const remedy = 'give each member its own folder with sessions.storage instead'
-  if (typeof persist !== 'string') refuse('the name of a folder')
-  if (sessions?.home !== undefined) refuse('left out with sessions.home, which stores the sessions')
-  if (sessions?.storage !== undefined) refuse('left out with sessions.storage: remove one of the two')
-  if (sessions?.manager === 'backup') refuse(`left out with sessions.manager 'backup': ${remedy}`)
-  if (sessions?.ack === 'stored' && mode !== 'standalone') refuse(`left out with sessions.ack 'stored': ${remedy}`)
-  return persist
 }
 
 /** A variable that is not set would leave each server alone, and each would look healthy. `members: []` says that this is meant. */

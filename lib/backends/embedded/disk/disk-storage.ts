@@ -1,7 +1,8 @@
 import { ClassicLevel } from 'classic-level'
 import type { SessionStorage } from '../../../replication/record-persistence.js'
 import { Disk } from './disk.js'
-import { type DiskStorageOptions, diskDepsOf } from './disk-options.js'
+import { diskDepsOf } from './disk-options.js'
+import type { DiskStorageOptions } from './disk-rules.js'
 import { useLevel } from './level-package.js'
 
 /**

@@ -7,6 +7,7 @@ import { sleep } from '../../../base/runtime/time-limit.js'
 import type { SessionStorage } from '../../../replication/record-persistence.js'
 import { Disk, POLL_MS, PREDECESSOR_MS } from './disk.js'
 import { diskDepsOf } from './disk-options.js'
+import type { DiskStorageOptions } from './disk-rules.js'
 import { IDENTITY, makeFolder } from './level-folder.js'
 import { loadLevel } from './level-package.js'
 import type { PersistedFile, PersistedFileError } from './persisted-file.js'
@@ -17,12 +18,12 @@ import type { PersistedFile, PersistedFileError } from './persisted-file.js'
  * @throws {TribelineError} without classic-level, for another group's folder, or if a standalone server cannot get the lock
  */
 export async function persistStorage(
-  given: string,
+  { path: given, ...limits }: DiskStorageOptions,
   { group, isStandalone }: { readonly group: string; readonly isStandalone?: boolean },
   { clock, random }: Runtime,
 ): Promise<SessionStorage> {
   const folder = path.resolve(given)
-  const deps = diskDepsOf({ path: folder })
+  const deps = diskDepsOf({ ...limits, path: folder })
   let id: string | undefined
   const identify = async (): Promise<void> => {
     id = await idOf(folder, group, id ?? Buffer.from(random.bytes(16)).toString('hex'))
