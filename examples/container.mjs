@@ -19,7 +19,7 @@ const cluster = await createCluster({
   secret: readSecrets(process.env.CLUSTER_SECRET),
   membership: { service: 'static', dns },
   receiver: { address },
-  // Keeps the sessions if all containers crash. Without the variable, they are only in memory.
+  // Keeps the sessions if all containers crash. Without the variable, they are only in memory, which causes a warning in production.
   persist: process.env.SESSION_DIR,
   // Containers of one machine fail together. With `manager: 'backup'` in place of `persist`, the backups are at other locations.
   sessions: { location },

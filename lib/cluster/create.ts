@@ -15,6 +15,7 @@ import {
   resolveClusterOptions,
 } from './cluster-options.js'
 import { modeOf, optionsFor, runtimeFor, warnOfMode } from './modes.js'
+import { warnOfFolder } from './persist-warnings.js'
 
 type Role = Pick<Member, 'isGuest' | 'isClient' | 'isSessionServer'>
 
@@ -55,6 +56,7 @@ export function createCommandChannel(options: ClusterOptionsInput): Channel {
 
 async function join(options: ClusterOptionsInput, role: Role): Promise<Cluster> {
   const { runtime, channel, resolved: given } = channelOf(options, role)
+  if ('persist' in options) warnOfFolder(given)
   const resolved = given.persist === undefined ? given : await withFolder(given.persist, given, runtime)
   channel.setJoining(true)
   await channel.start()
