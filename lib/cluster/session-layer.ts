@@ -30,6 +30,7 @@ import { Users } from '../sessions/users/users.js'
 import { Migrations } from '../web/http/stores/migrate/migrations.js'
 import type { ClusterLog } from './cluster-log.js'
 import type { ResolvedClusterOptions } from './cluster-options.js'
+import { missingDiskMessage } from './missing-disks.js'
 
 /** How long the last collected changes are on their way before this member leaves. */
 const LAST_CHANGES_MS = 100
@@ -148,6 +149,7 @@ export class SessionLayer {
         room: this.limit,
         latency,
         hasQuorum: quorum === undefined ? undefined : warnedQuorum(clock, channel.local.name, quorum, replica),
+        missingDisk: () => missingDiskMessage(replica),
         codec,
         copiesMax: topology.copiesMax,
         foreignCookie: topology.foreign?.cookie,

@@ -75,6 +75,11 @@ export class AwaitedDisks {
     return this.#isInDoubt
   }
 
+  /** Names of the {@link owners} whose disks are not back. */
+  get missing(): string[] {
+    return this.#missing(this.owners.filter(({ awayMs, gone }) => awayMs === 0 && !gone))
+  }
+
   /** Takes the members of a header. The last one has written it. */
   restore(members: readonly KnownMember[], clients: readonly MemberId[]): void {
     this.formerName = members.at(-1)?.name

@@ -82,6 +82,8 @@ export interface DeltaManagerDeps extends SessionEnvironment {
   readonly room?: SessionRoom | undefined
   /** Whether this member may serve sessions. Default: there is no quorum, so it always may. */
   readonly hasQuorum?: (() => boolean) | undefined
+  /** The error message for an unknown id, while a disk that may have it is missing. Default: none is. */
+  readonly missingDisk?: () => string | undefined
   /** Called with the digest of a session id that this member has replaced. */
   readonly replaced?: (digest: string) => void
   /** Default: acknowledgements are not timed. */
@@ -446,12 +448,17 @@ export class DeltaManager implements SessionManager {
 
   /** Turns the state `unavailable` into a rejection. */
   #checked(id: string, loaded: Promise<SessionState> | undefined): Promise<'current' | 'stale'> | undefined {
-    if (loaded === undefined) return this.stateOf(id) === 'unavailable' ? unavailable() : undefined
+    if (loaded === undefined) return this.stateOf(id) === 'unavailable' ? unavailable(this.#whyUnknown(id)) : undefined
     return loaded.then(state => {
       if (state === 'unavailable' || !this.hasQuorum || (state === 'stale' && this.#mayHaveBeenUsed(id)))
-        throw new SessionUnavailableError()
+        throw new SessionUnavailableError(this.#whyUnknown(id))
       return state === 'stale' ? 'stale' : 'current'
     })
+  }
+
+  /** Undefined unless a missing disk explains the failure. A stop, a lost quorum or a known id has another cause. */
+  #whyUnknown(id: string): string | undefined {
+    return this.#serves && this.keyOf(id) === undefined ? this.#deps.missingDisk?.() : undefined
   }
 
   /** Whether the session seems to have expired, but only as far as this member's old state tells. */

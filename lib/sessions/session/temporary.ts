@@ -12,8 +12,8 @@ export function isTemporary(error: unknown): boolean {
 }
 
 /** Rejects with a SessionUnavailableError. The process goes on if the caller ignores the promise. */
-export function unavailable(): Promise<never> {
-  return ignorable(Promise.reject(new SessionUnavailableError()))
+export function unavailable(message?: string): Promise<never> {
+  return ignorable(Promise.reject(new SessionUnavailableError(message)))
 }
 
 /** Returns the same promise. If it rejects and nobody awaits it, the process goes on. */
