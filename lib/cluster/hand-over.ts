@@ -1,7 +1,7 @@
 import type { Runtime, Supervisor } from '../base/runtime/runtime.js'
 import { pollUntil, TimeLimit } from '../base/runtime/time-limit.js'
 import type { Channel } from '../channel/channel.js'
-import type { MemberId } from '../channel/membership/member.js'
+import type { Member, MemberId } from '../channel/membership/member.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
 import type { SharedState } from '../state/shared-state.js'
 import type { ClusterLog } from './cluster-log.js'
@@ -73,6 +73,14 @@ function warnOfLoss({ channel, layer, log }: HandOverDeps, undelivered: number):
   const sessions = Math.min(undelivered, layer.sessions.size)
   if (sessions === 0 || layer.backend.topology.kind === 'external') return
   const loss = `shuts down with ${sessions === 1 ? 'a session' : `${sessions} sessions`} that no remaining member has confirmed`
-  const remedy = 'To keep sessions, stop it only when another member is ready, or store them on disk (option persist)'
+  const remedy = `To keep sessions, stop it only when another member is ready${diskRemedy(layer, channel.local)}`
   log.warn('TRIBELINE_DATA_LOST', `${loss}. ${remedy}`, { sessions })
+}
+
+/** How a disk could have kept the sessions of this member, as the end of a sentence. Clients and Tomcat's peers cannot have one. */
+function diskRemedy({ storage, backend: { topology } }: SessionLayer, { isClient, isSessionServer }: Member): string {
+  if (storage !== undefined) return `, or fix its disk: ${storage.problem}`
+  if (isClient === true || topology.foreign !== undefined) return ''
+  const option = isSessionServer === true ? '--disk' : topology.kind === 'partitioned' ? 'sessions.storage' : 'persist'
+  return `, or store them on disk (option ${option})`
 }

@@ -102,7 +102,7 @@ export function warnOfMode({ mode, home, storage, channel }: ResolvedClusterOpti
   if (home !== undefined || storage !== undefined) return
   if (mode === 'standalone' && process.env['NODE_ENV'] === 'production') {
     const risk = 'In mode standalone, the sessions exist only in this process, and a restart logs everybody out'
-    warn('TRIBELINE_STANDALONE', `${risk}. Set persist or sessions.home, or unset ${VARIABLE} on servers`)
+    warn('TRIBELINE_STANDALONE', `${risk}. Give persist a folder, set sessions.home, or unset ${VARIABLE} on servers`)
   }
   if (mode === 'client' && servers === 0) {
     const effect = `This client has found no server of the group ${channel.group}, so it sees no sessions, and its changes are lost`
