@@ -316,6 +316,7 @@ async function next(proxy = 'proxy.ts', bundler = 'turbopack', edits?: number): 
   edit('session.ts', 'cluster: getCluster', 'cluster: getCluster, rolling: true')
   edit('session.ts', "group: 'shop'", "group: 'shop', sessions: { exclude: 'local' }")
   edit(proxy, '() => NextResponse.next()', PROXY_THAT_WRITES)
+  process.env['SESSION_DIR'] = `${process.cwd()}-sessions`
   const group = await watch()
   await build(group)
   // The standalone server must have all that it needs.
@@ -352,7 +353,16 @@ async function next(proxy = 'proxy.ts', bundler = 'turbopack', edits?: number): 
   await Promise.all([stopsCleanly(two, group), saysDraining(two)])
   assert.equal(await slow, 'finished')
   assert.equal(await textAt(three, '/visits'), '101')
+
+  // The last server is killed, so only the folder has this login.
+  await visitor.logout(three)
+  await visitor.login(three)
+  assert.equal(await three.get('/stored'), '200 met')
   await three.stop('SIGKILL')
+  const four = await start(scripts.start)
+  assert.equal(await visitor.nameAt(four), 'ann', 'after a kill of all servers')
+  await four.stop('SIGKILL')
+  for (const { output } of [two, three, four]) assert.doesNotMatch(output, /TRIBELINE_DISK/)
 
   // The proxy is optional.
   rmSync(proxy)

@@ -4,6 +4,11 @@ import { TribelineError } from '../../../base/errors.js'
 /** Hidden from bundlers: the root entry point leads here, and applications without `persist` do not have the package. */
 const PACKAGE = ['classic', 'level'].join('-')
 
+/** The package has native code, so it must be shipped beside a bundle. Next.js does that only for the imports that it sees. */
+const IN_BUNDLES =
+  '. A bundle cannot contain it, so install it in the folder in which the bundle is deployed. With Next.js, instead add ' +
+  "import 'classic-level' to the file that creates the cluster, and serverExternalPackages: ['classic-level'] to next.config.js"
+
 let loaded: typeof ClassicLevel | undefined
 
 /** Uses the class that the caller has imported. @throws {TribelineError} with the code `MISSING_PACKAGE` if it is too old */
@@ -16,12 +21,12 @@ export function useLevel(Level: typeof ClassicLevel): typeof ClassicLevel {
 export async function loadLevel(): Promise<typeof ClassicLevel> {
   if (loaded !== undefined) return loaded
   const found = await import(/* webpackIgnore: true */ /* @vite-ignore */ PACKAGE).catch(cause => {
-    throw missing('it cannot be loaded', cause)
+    throw missing('it cannot be loaded', IN_BUNDLES, cause)
   })
   return useLevel(found.ClassicLevel)
 }
 
-function missing(why: string, cause?: unknown): TribelineError {
-  const message = `Sessions on disk need classic-level 3 or later, but ${why}: npm install classic-level@3`
+function missing(why: string, more = '', cause?: unknown): TribelineError {
+  const message = `Sessions on disk need classic-level 3 or later, but ${why}: npm install classic-level@3${more}`
   return new TribelineError('MISSING_PACKAGE', message, { cause })
 }
