@@ -1,4 +1,3 @@
-import type { DiskStorageOptions } from '../backends/embedded/disk/disk-rules.js'
 import { InvalidOptionError } from '../base/errors.js'
 import type { Log, Logger } from '../base/log.js'
 import {
@@ -188,8 +187,9 @@ export interface ResolvedClusterOptions extends ResolvedSessionsOptions {
   /** Unset: `member`. */
   readonly mode?: 'client' | 'standalone'
   readonly log?: Log | undefined
-  /** Undefined: `persist` names no folder, or this is a client. */
-  readonly persist?: DiskStorageOptions | undefined
+  /** The folder of `persist`. Unset: it names none, or this is a client. */
+  readonly persist?: string | undefined
+  readonly persistLimits?: Omit<PersistOptions, 'path'>
 }
 
 const NAMES: readonly string[] = [
@@ -275,7 +275,7 @@ export function resolveClusterOptions(
     },
     replication: resolveReplicaOptions(remembering),
     ...spread,
-    persist: mode === 'client' ? undefined : resolvePersist(persist, sessions, mode === 'standalone'),
+    ...(mode !== 'client' && resolvePersist(persist, sessions, mode === 'standalone')),
     users: resolveLoginPolicy(users, 'users.'),
     rebalance: rebalance === undefined ? undefined : resolveRebalance(rebalance),
     codec,

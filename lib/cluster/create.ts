@@ -1,5 +1,4 @@
 import { Buffer } from 'node:buffer'
-import type { DiskStorageOptions } from '../backends/embedded/disk/disk-rules.js'
 import { Log } from '../base/log.js'
 import type { Runtime } from '../base/runtime/runtime.js'
 import { held } from '../base/runtime/time-limit.js'
@@ -77,13 +76,13 @@ async function join(options: ClusterOptionsInput, role: Role): Promise<Cluster> 
 
 /** Adds the storage for `persist`, whose code other applications need not load. */
 async function withFolder(
-  persist: DiskStorageOptions,
+  path: string,
   options: ResolvedClusterOptions,
   runtime: Runtime,
 ): Promise<ResolvedClusterOptions> {
   try {
     const { persistStorage } = await import('../backends/embedded/disk/persist-storage.js')
-    return { ...options, storage: await persistStorage(persist, options.channel, runtime) }
+    return { ...options, storage: await persistStorage({ ...options.persistLimits, path }, options.channel, runtime) }
   } catch (error) {
     options.log?.end()
     throw error

@@ -20,12 +20,12 @@ const RULES: RulesOf<Resolved> = {
 const PASSIVATION = ['passivateAfterMs', 'memoryMaxBytes', 'passivationRatio'] as const
 const OWN_FOLDERS = 'give each member its own folder with sessions.storage instead'
 
-/** Checks `persist`, and returns the options of its storage. Undefined: it names no folder. Throws an InvalidOptionError. */
+/** Checks `persist`, and returns its folder and its other options. Undefined: it names no folder. Throws an InvalidOptionError. */
 export function resolvePersist(
   persist: string | PersistOptions | undefined,
   sessions: SessionsOptions | undefined,
   isStandalone: boolean,
-): DiskStorageOptions | undefined {
+): { persist: string; persistLimits: Omit<PersistOptions, 'path'> } | undefined {
   const refuse = (expected: string): never => {
     throw new InvalidOptionError('persist', expected, persist)
   }
@@ -37,12 +37,12 @@ export function resolvePersist(
     const expected = `left out, because only the process with the folder's lock could passivate sessions: ${OWN_FOLDERS}`
     throw new InvalidOptionError(`persist.${name}`, expected, Reflect.get(given, name))
   }
-  const resolved = resolve<Resolved>(RULES, given, 'persist.')
-  if (resolved.path === '') return undefined
+  const { path, ...persistLimits } = resolve<Resolved>(RULES, given, 'persist.')
+  if (path === '') return undefined
   if (sessions?.home !== undefined) refuse('left out with sessions.home, which stores the sessions')
   if (sessions?.storage !== undefined) refuse('left out with sessions.storage: remove one of the two')
   // One process writes for its host, so it must have all sessions.
   if (sessions?.manager === 'backup') refuse(`left out with sessions.manager 'backup': ${OWN_FOLDERS}`)
   if (sessions?.ack === 'stored' && !isStandalone) refuse(`left out with sessions.ack 'stored': ${OWN_FOLDERS}`)
-  return resolved
+  return { persist: path, persistLimits }
 }

@@ -10,8 +10,8 @@ const UNEXPANDED = /(^|[\\/"'])~|\$[\w{(]/
 export function warnOfFolder({ persist, mode, home, storage, placement }: ResolvedClusterOptions): void {
   if (!isProduction() || mode === 'client') return
   if (persist !== undefined) {
-    if (!UNEXPANDED.test(persist.path)) return
-    const effect = `so the sessions are in ${resolve(persist.path)}, which a deployment may not keep`
+    if (!UNEXPANDED.test(persist)) return
+    const effect = `so the sessions are in ${resolve(persist)}, which a deployment may not keep`
     warn(
       'TRIBELINE_DISK',
       `The option persist has a ~ or $ that no shell has expanded, ${effect}. Write the full path.`,
