@@ -357,7 +357,7 @@ async function next(proxy = 'proxy.ts', bundler = 'turbopack', edits?: number): 
   // The last server is killed, so only the folder has this login.
   await visitor.logout(three)
   await visitor.login(three)
-  assert.equal(await three.get('/stored'), '200 met')
+  assert.equal(await three.get('/stored'), '200 short', 'the write has waited for the disk, and has no second copy')
   await three.stop('SIGKILL')
   const four = await start(scripts.start)
   assert.equal(await visitor.nameAt(four), 'ann', 'after a kill of all servers')
