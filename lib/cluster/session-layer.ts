@@ -71,7 +71,7 @@ export class SessionLayer {
       onTransfer: log.transferred,
       signOnOf: key => this.users.signOnKey(key),
     })
-    const { store, stored, onChange } = replicated
+    const { store, stored, checkLogout, onChange } = replicated
     const records = new UserRecords(store, random.uint32())
     const seed = random.uint32()
     const ids = idIndexOf(store, seed)
@@ -109,7 +109,7 @@ export class SessionLayer {
         cachedMax: placement.cachedSessions,
       })
     const { index, topology, freshness } = backend
-    const environment = { clock, random, store, stored, onChange, clusterMs: () => channel.clusterTime() }
+    const environment = { clock, random, store, stored, checkLogout, onChange, clusterMs: () => channel.clusterTime() }
     this.#clock = clock
     this.storage = storage
     this.#outbox = outbox

@@ -44,6 +44,7 @@ export class MessageHandler {
       return merger.mergeRecord(message.record, false) ? 'applied' : 'rejected'
     }
     if (kind === 'digest') {
+      copy.clock.trust(message.floorMs ?? 0)
       const peer = peers.get(from)
       if (peer?.present !== true) return 'deferred'
       this.inherit(message)

@@ -135,8 +135,8 @@ export class Replica implements RecordStore {
     )
     this.#tombstoneCollector = new TombstoneCollector(copy, peers)
     this.#catchUp = new CatchUp(copy, peers)
-    this.#fence = new StallFence(copy, peers, hasTimedOut => this.#caughtUp(hasTimedOut))
     const folder = new SharedFolder(copy, peers, this.#digestExchange)
+    this.#fence = new StallFence(copy, peers, folder, hasTimedOut => this.#caughtUp(hasTimedOut))
     this.#joining = new Joining(copy, peers, this.#transferClient, folder, () => this.#becomeReady())
     this.readiness = new Readiness({
       copy,
@@ -405,6 +405,7 @@ export class Replica implements RecordStore {
 
   memberAdded(member: Member): void {
     const peer = this.#peers.added(member, this.#copy.now())
+    peer.isOnThisHost = this.#copy.env.isOnThisHost?.(member) === true
     this.#participants?.ask(peer)
     this.#copy.env.send([member.id], this.#digestExchange.digestMessage())
     this.#fence.memberAdded(member.id)
@@ -420,6 +421,10 @@ export class Replica implements RecordStore {
       (peer.isInMemory || this.kept.folder.isSucceeded(peer)) &&
       this.#copy.env.heartbeats?.hasEnded?.(member.id)
     this.#peers.disappeared(member.id, reason !== 'dead' || isWiped === true, this.#copy.now())
+    if (peer !== undefined) {
+      peer.hasLeft = reason === 'left'
+      if (this.kept.folder.mayHave(peer)) this.kept.folder.mergeJournals()
+    }
     this.#copy.wake()
     this.#participants?.memberDisappeared(member.id)
     this.#digestExchange.memberDisappeared(member.id)
@@ -594,13 +599,14 @@ export class Replica implements RecordStore {
     if (delta.kind === 'expire') this.#copy.env.flush?.(delta.key)
     const applied = this.#merger.apply(delta, 'remote', encoded, this.#copy.lastNow)
     if (applied === 'refused') return 'rejected'
+    const isSafe = this.kept.folder.journalReceived(delta, from, encoded)
     if (applied === 'fetch') {
       this.#copy.counters.deferred++
       if (!this.#copy.ready) this.#copy.deferredDeltas.add(delta.key, delta.stamp)
       // While this member joins, the state transfer brings the records that it does not hold yet.
       if (this.#copy.ready || this.#copy.records.has(delta.key)) this.#digestExchange.fetch(delta.key, from)
     }
-    const merged = applied === 'done' && (this.#copy.ready || this.has(delta.key))
+    const merged = isSafe && applied === 'done' && (this.#copy.ready || this.has(delta.key))
     return merged || !this.#copy.options.rules.ackAfterMerge ? 'applied' : 'deferred'
   }
 

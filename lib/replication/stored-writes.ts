@@ -8,7 +8,7 @@ import type { PersistedCopy } from './repair/persisted-copy.js'
 
 /** A member that could not confirm a write is asked again after this. */
 const AGAIN_MS = 20
-const HOLDER_MS = 1_000
+const CONFIRM_MS = 1_000
 
 /** Completes the receipt of a write that must be persisted by several members. `copies` and `timeoutMs` are those of the write. */
 export type StoredReceipt = (applied: SendReceipt, copies: number | 'all', timeoutMs: number) => Promise<SendReceipt>
@@ -37,12 +37,26 @@ export class StoredWrites {
     })
   }
 
+  /** See `LocalCopy.unjournaledLogouts`. */
+  get unjournaledLogouts(): number {
+    return this.#deps.copy.unjournaledLogouts
+  }
+
   /** Whether the holder of a shared folder has all writes of this member. It persists them at its own stop at the latest. */
-  readonly isStoredByHolder = async (): Promise<boolean> => {
-    const { written, awaited } = this.#deps.copy
-    const options = { to: awaited.present.own, mode: 'first', timeoutMs: HOLDER_MS } as const
-    const result = await this.#rpc.request([written.origin, written.seq, true], options).catch(() => undefined)
-    return result?.complete === true
+  readonly isStoredByHolder = (): Promise<boolean> => this.#isConfirmedBy(this.#deps.copy.awaited.present.own, true)
+
+  /** Whether the database of this member or of any other has all writes of this member. */
+  async isStoredAnywhere(): Promise<boolean> {
+    if (await this.#deps.persistence.stored()) return true
+    const { own, others } = this.#deps.copy.awaited.present
+    return await this.#isConfirmedBy([...own, ...others], false)
+  }
+
+  async #isConfirmedBy(to: readonly MemberId[], mayBeLater: boolean): Promise<boolean> {
+    const { origin, seq } = this.#deps.copy.written
+    const options = { to, mode: 'first', timeoutMs: CONFIRM_MS } as const
+    const result = await this.#rpc.request([origin, seq, mayBeLater], options).catch(() => undefined)
+    return result?.replies.some(({ error }) => error === undefined) === true
   }
 
   readonly receipt: StoredReceipt = async (applied, copies, timeoutMs) => {

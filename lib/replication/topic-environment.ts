@@ -1,5 +1,5 @@
 import { type Clock, type Random, recentOf, recentWallOf, type Timer } from '../base/runtime/runtime.js'
-import type { MemberId } from '../channel/membership/member.js'
+import type { Member, MemberId } from '../channel/membership/member.js'
 import { NOTHING_WANTED } from '../channel/receipt-rules.js'
 import type { AckMode, SendReceipt, Topic } from '../channel/topic.js'
 import { ackNumber } from '../channel/transport/types.js'
@@ -125,6 +125,10 @@ export class TopicEnvironment implements ReplicaEnvironment {
 
   hold(): Timer | undefined {
     return this.#clock.hold?.()
+  }
+
+  isOnThisHost({ host }: Member): boolean {
+    return host === this.#topic.local.host
   }
 
   monotonic(): number {

@@ -11,7 +11,7 @@ import { checkLimits } from '../records/limits.js'
 import type { LocalCopy } from './local-copy.js'
 import type { Merger } from './merger.js'
 
-/** Makes this member's own deltas: stamps and encodes each one, sends it, and merges it into the local copy. */
+/** Makes this member's own deltas: stamps and encodes each one, journals and sends it, and merges it into the local copy. */
 export class DeltaWriter {
   readonly #copy: LocalCopy
   readonly #merger: Merger
@@ -81,6 +81,8 @@ export class DeltaWriter {
         ? { kind, key, stamp, deps, writes }
         : { kind, key, stamp, deps, writes, limit: expiredUpTo }
     const encoded = encodeDelta(delta, env.room, options.ack)
+    const isLogout = kind === 'invalidate'
+    if (this.#copy.journal?.(encoded, isLogout) === false && isLogout) this.#copy.unjournaledLogouts++
     frames.pinCount++
     try {
       // Send before merging: a delta that a local listener writes in response must be sent after this one.

@@ -1,6 +1,6 @@
 import { type Hash64, xor } from '../../base/collections/hash64.js'
 import type { Timer } from '../../base/runtime/runtime.js'
-import type { MemberId } from '../../channel/membership/member.js'
+import type { Member, MemberId } from '../../channel/membership/member.js'
 import type { AckMode, SendReceipt, Topic } from '../../channel/topic.js'
 import type { FrameBuffer } from '../../channel/wire/frame-space.js'
 import { type FolderState, type ReplicationMessage, Startup } from '../messages/messages.js'
@@ -57,6 +57,8 @@ export interface ReplicaEnvironment {
   readonly id: MemberId
   /** The member's configured name. It decides in which order members take turns. Default: the id. */
   readonly name?: string
+  /** Whether a member runs on the same host. Default: none does. */
+  isOnThisHost?(member: Member): boolean
   /** Sends a message. `settled`, if given, is called once; see `WriteOptions`. */
   send(
     to: readonly MemberId[] | 'all',
@@ -175,6 +177,10 @@ export class LocalCopy implements LimitedCopy {
   inserted: (key: RecordKey) => void = () => {}
   /** Called with the key of each record after it has changed, was accessed, or was removed. */
   altered: (key: RecordKey) => void = () => {}
+  /** Only with a shared folder: appends a delta to this process's journal. Returns false if that has failed. */
+  journal: ((encoded: readonly Uint8Array[], isLogout: boolean) => boolean) | undefined
+  /** How many invalidations of this member are missing in its journal. */
+  unjournaledLogouts = 0
   /** Called with a record just before a write is merged into it. */
   merging?: ((record: RecordView) => void) | undefined
   /** The group's time when it was last read. */

@@ -17,6 +17,10 @@ export class Peer {
   gone = false
   /** Whether it has said that it has no disk. */
   isInMemory = false
+  /** Whether it runs on the same host as this member. */
+  isOnThisHost = false
+  /** Whether it has shut down gracefully, and so has handed its records over. */
+  hasLeft = false
   /** Its shared folder, as it last said. Null: it has none. Undefined: it has sent no digest. */
   folder: FolderState | null | undefined
   /** Whether its first state transfer was over when it last said so. It then stays ready. */

@@ -2,6 +2,7 @@ import { ProtocolError } from '../../base/errors.js'
 import { atMost, type Decoded, readId } from '../../channel/wire/protobuf.js'
 import { FieldReader, type ValueLease } from '../../channel/wire/protobuf-reader.js'
 import { idBytes } from '../../channel/wire/protobuf-writer.js'
+import { isTime } from '../model/stamp.js'
 import { packSnapshot } from '../records/record-packer.js'
 import { readRecord } from '../records/record-reader.js'
 import { encodeDelta, readDeltaMessage } from './delta-codec.js'
@@ -114,6 +115,8 @@ const CODECS: { readonly [Kind in MessageKind]: MessageCodec<MessageOf<Kind>> } 
     fields => {
       const { ready, origin, round, fenced, awaitsSeconds, membersHash, isInMemory, distrusts, startup } = fields
       const { digest, members } = readKnown(fields)
+      const { floorMs } = fields
+      if (!isTime(floorMs, 0)) throw new ProtocolError('A time is out of range')
       return {
         kind: 'digest',
         ...{ digest, members, ready },
@@ -123,6 +126,7 @@ const CODECS: { readonly [Kind in MessageKind]: MessageCodec<MessageOf<Kind>> } 
         ...(startup !== 0 && { startup }),
         ...(isInMemory && { isInMemory }),
         ...(fields.folder && { folder: readFolder(fields.folder) }),
+        ...(floorMs !== 0 && { floorMs }),
         ...(distrusts && { distrusts }),
         ...(membersHash !== 0 && { membersHash }),
       }

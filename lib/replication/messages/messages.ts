@@ -100,6 +100,8 @@ export type ReplicationMessage =
       /** See {@link Startup}. Unset: the sender is ready. */
       readonly startup?: number
       readonly folder?: FolderState
+      /** Only while it is ahead of the group's clock; see `HybridClock.trust`. */
+      readonly floorMs?: number
     }
   /** If `hint` is true, deltas that are no longer kept need no response. */
   | { readonly kind: 'pull'; readonly missing: readonly MissingDots[]; readonly hint?: boolean }

@@ -18,6 +18,22 @@ const COUNTER_LIMIT = 65_536
 export class HybridClock {
   #wallMs = 0
   #counter = 0
+  #floorMs = 0
+
+  /** The latest time that {@link trust} was given. */
+  get floorMs(): number {
+    return this.#floorMs
+  }
+
+  /**
+   * Accepts a time that the group's clock has shown before, as a disk proves. If the clock was set back since, stamps go on from
+   * that time, so that new writes still win over stored ones.
+   */
+  trust(wallMs: number): void {
+    if (wallMs <= this.#floorMs) return
+    this.#floorMs = wallMs
+    this.observe({ wallMs, counter: 0 })
+  }
 
   /** Makes the stamp of a write. `nowMs` is the group's time. */
   stamp(nowMs: number, origin: MemberId, seq: number): Stamp {
@@ -54,6 +70,6 @@ export class HybridClock {
    * clock's last stamp, because one wrong stamp would then let the next one through.
    */
   isAhead(stamp: HybridTime | AccessStamp, nowMs: number): boolean {
-    return stamp.wallMs > nowMs + MAX_AHEAD_MS
+    return stamp.wallMs > Math.max(nowMs, this.#floorMs) + MAX_AHEAD_MS
   }
 }

@@ -43,11 +43,18 @@ export class AwaitedDisks {
     return ids
   }
 
-  /** Whether this process has met another server. */
-  get hasMetOthers(): boolean {
-    return [...this.#peers.all()].some(
+  /**
+   * Whether this process has met another server, which may go on without it. A process on this host without storage is none once it
+   * has left gracefully, so it only counts `for now` while it runs.
+   */
+  get metOthers(): 'no' | 'for now' | 'yes' {
+    const others = [...this.#peers.all()].filter(
       peer => peer.name !== this.#copy.env.name && !this.#folder.mayHave(peer) && peer.presentSinceMs > -Infinity,
     )
+    const isPredecessor = (peer: Peer): boolean =>
+      peer.isOnThisHost && peer.isInMemory && (peer.present || peer.hasLeft)
+    if (!others.every(isPredecessor)) return 'yes'
+    return others.some(({ present }) => present) ? 'for now' : 'no'
   }
 
   /** The known members that store no sessions. */

@@ -65,6 +65,7 @@ export class DigestExchange {
     listsMembers: boolean = this.#copy.env.heartbeats?.isOnRing !== true,
   ): Extract<ReplicationMessage, { kind: 'digest' }> {
     const awaitsSeconds = this.#awaitedPeers.seconds
+    const { floorMs } = this.#copy.clock
     return {
       kind: 'digest',
       digest: this.digest(),
@@ -76,6 +77,7 @@ export class DigestExchange {
       ...(this.#copy.startup !== Startup.ready && { startup: this.#copy.startup }),
       ...(this.#copy.env.isInMemory === true && { isInMemory: true }),
       ...(this.#copy.folder && { folder: this.#copy.folder }),
+      ...(floorMs > 0 && floorMs > this.#copy.env.clusterTime() && { floorMs }),
     }
   }
 

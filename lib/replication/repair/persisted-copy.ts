@@ -8,7 +8,6 @@ import type { LocalCopy } from '../copy/local-copy.js'
 import type { Merger } from '../copy/merger.js'
 import type { Peers } from '../copy/peers.js'
 import type { Expiry } from '../invalidation/expiry.js'
-import { isAhead } from '../invalidation/origin-retirement.js'
 import {
   decodeFields,
   encodeFields,
@@ -18,6 +17,7 @@ import {
   tombstoneFields,
 } from '../messages/entry-codec.js'
 import type { Known } from '../messages/messages.js'
+import type { RecordSnapshot } from '../model/delta.js'
 import type { RecordKey } from '../model/record-key.js'
 import type { RecordView } from '../model/record-store.js'
 import { SeenSet } from '../model/seen-set.js'
@@ -26,6 +26,7 @@ import { PackedRecord } from '../records/packed-record.js'
 import { readRecord } from '../records/record-reader.js'
 import { AwaitedDisks } from './awaited-disks.js'
 import type { DigestExchange } from './digest-exchange.js'
+import { JournaledDeltas } from './journaled-deltas.js'
 import type { SharedFolder } from './shared-folder.js'
 import type { StallFence } from './stall-fence.js'
 import type { ValueRepair } from './value-repair.js'
@@ -65,6 +66,8 @@ interface PersistedCopyDeps {
 export class PersistedCopy {
   readonly awaited: AwaitedDisks
   readonly folder: SharedFolder
+  /** @internal */
+  readonly journaled: JournaledDeltas
   readonly #deps: PersistedCopyDeps
   readonly #members: { inherit(known: Known): void }
   readonly #returned: (waits: () => boolean) => void
@@ -83,6 +86,7 @@ export class PersistedCopy {
   ) {
     this.awaited = new AwaitedDisks(deps.copy, deps.peers, deps.folder)
     this.folder = deps.folder
+    this.journaled = new JournaledDeltas(deps.copy, deps.merger)
     this.#deps = deps
     this.#members = members
     this.#returned = returned
@@ -109,6 +113,11 @@ export class PersistedCopy {
   get written(): Dot {
     const { origin, issued } = this.#deps.copy
     return { origin, seq: issued }
+  }
+
+  /** See `LocalCopy.unjournaledLogouts`. */
+  get unjournaledLogouts(): number {
+    return this.#deps.copy.unjournaledLogouts
   }
 
   /** Whether all writes of a member up to this one are here. */
@@ -246,11 +255,18 @@ export class PersistedCopy {
     return bytes
   }
 
+  /** Whether the record is here exactly as in this entry, so that neither needs to change. */
+  hasAsIn(key: RecordKey, entry: Buffer): boolean {
+    const { copy } = this.#deps
+    if (!isRecordEntry(entry) || this.rests(key)) return false
+    const record = copy.records.outgoing(key, copy.lastNow)
+    return record !== undefined && entry.subarray(RECORD_HEADER_BYTES).equals(record.bytes)
+  }
+
   /** Begins to restore a copy. Returns the result of {@link awaitedIn}. @throws {ProtocolError} */
   restore(header: Uint8Array): string[] {
     const { copy } = this.#deps
-    const known = readKnown(decodeFields(header))
-    if (isAhead(copy, known.digest)) throw new ProtocolError('The clock was set back since then')
+    const known = this.#read(header)
     copy.donorSeen = SeenSet.from(known.digest)
     this.#header = known
     this.#members.inherit(known)
@@ -294,8 +310,7 @@ export class PersistedCopy {
    */
   merge(header: Uint8Array): (found: ReadonlySet<RecordKey>) => void {
     const { copy, merger } = this.#deps
-    const known = readKnown(decodeFields(header))
-    if (isAhead(copy, known.digest)) throw new ProtocolError('The clock was set back since then')
+    const known = this.#read(header)
     this.#members.inherit(known)
     return found => {
       const seen = SeenSet.from(known.digest)
@@ -307,12 +322,15 @@ export class PersistedCopy {
     }
   }
 
+  /** Ends what `restore` has begun, after all entries. The copy has then seen what the header claims. */
+  claim(): void {
+    if (this.#header !== undefined) this.#claim(this.#header)
+    this.#end()
+  }
+
   /** Starts from what was restored or merged, after all entries. The copy is complete after {@link AwaitedDisks.wait}. */
   restored(awaited: readonly string[], waitMs: number, alone: (missing: string[]) => void): void {
-    if (this.#header !== undefined) {
-      this.#claim(this.#header)
-      this.#end()
-    }
+    this.claim()
     this.#returned(this.awaited.wait(awaited, waitMs, alone))
   }
 
@@ -322,13 +340,20 @@ export class PersistedCopy {
     this.#deps.copy.empty()
   }
 
+  #read(header: Uint8Array): Known {
+    const known = readKnown(decodeFields(header))
+    this.#deps.copy.clock.trust(known.digest.closedBeforeMs ?? 0)
+    return known
+  }
+
   #ageMs(entry: Buffer): number {
     return Math.max(0, Math.floor(this.clusterTime() - entry.readDoubleLE(8)))
   }
 
   #take(record: PackedRecord): void {
     const { copy, merger } = this.#deps
-    if (!merger.mergePacked(record)) throw new ProtocolError('The clock was set back since then')
+    copy.clock.trust(record.summary?.wallMs ?? latestMs(record.snapshot()))
+    merger.mergePacked(record)
     copy.records.pack()
   }
 
@@ -343,6 +368,10 @@ export class PersistedCopy {
     this.#header = undefined
     this.#deps.copy.donorSeen = undefined
   }
+}
+
+function latestMs({ access, attributes }: RecordSnapshot): number {
+  return attributes.reduce((ms, [, { stamp }]) => Math.max(ms, stamp.wallMs), access.wallMs)
 }
 
 /**

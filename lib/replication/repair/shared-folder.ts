@@ -1,10 +1,15 @@
+import type { MemberId } from '../../channel/membership/member.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Peer, Peers } from '../copy/peers.js'
-import type { KnownMember } from '../messages/messages.js'
+import { encodeDelta } from '../messages/delta-codec.js'
+import type { FolderState, KnownMember } from '../messages/messages.js'
+import type { Delta } from '../model/delta.js'
 import type { DigestExchange } from './digest-exchange.js'
 
 /** How long a start waits for a reachable holder that is still reading the folder. */
 const READ_MS_MAX = 60_000
+/** How long another member may claim the lock too, before it is asked again. Its last digest may be from before a takeover. */
+const RIVAL_MS = 3_000
 
 /** What this process's storage knows of the folder. */
 export interface FolderAccess {
@@ -15,16 +20,29 @@ export interface FolderAccess {
   readonly isPending: boolean
 }
 
+/** What the storage does for a shared folder. */
+interface FolderStorage {
+  access(): FolderAccess
+  /** See `LocalCopy.journal`. */
+  append: LocalCopy['journal']
+  /** If this process is the holder, merges what the processes of the folder have appended. Never throws. */
+  mergeJournals(): void
+  /** Called while this member has the lock of a folder with the same id. */
+  cloned(name: string): void
+}
+
 /**
- * The members that share this member's folder (option `persist`). The one with the lock, the holder, reads and writes for all of
- * them. Each member says in its digests which folder it has, and whether it is the holder.
+ * The members that share this member's folder (option `persist`). The one with the lock, the holder, reads and writes the
+ * database for all of them. Each member says in its digests which folder it has, and whether it is the holder.
  */
 export class SharedFolder {
   readonly #copy: LocalCopy
   readonly #peers: Peers
   readonly #digestExchange: DigestExchange
-  #access: (() => FolderAccess) | undefined
+  #storage: FolderStorage | undefined
   #untilMs = 0
+  /** What another member last said when both began to claim the lock. */
+  #rival: { readonly sinceMs: number; said: FolderState | null | undefined } | undefined
 
   constructor(copy: LocalCopy, peers: Peers, digestExchange: DigestExchange) {
     this.#copy = copy
@@ -33,8 +51,9 @@ export class SharedFolder {
   }
 
   /** Call before the first digest. Without this call, the member shares no folder. `awaitMs`: how long a holder awaits other disks. */
-  begin(access: () => FolderAccess, awaitMs: number): void {
-    this.#access = access
+  begin(storage: FolderStorage, awaitMs: number): void {
+    this.#storage = storage
+    this.#copy.journal = storage.append
     this.#untilMs = this.#copy.now() + READ_MS_MAX + awaitMs
     this.#update(false)
   }
@@ -49,7 +68,7 @@ export class SharedFolder {
   }
 
   get isHolder(): boolean {
-    return this.#access?.().isHolder === true
+    return this.#storage?.access().isHolder === true
   }
 
   /** The other member that has the lock, if it is present. */
@@ -64,8 +83,31 @@ export class SharedFolder {
 
   /** Whether the start must wait. A member of the folder that has started has its records, and has awaited the other disks. */
   get delaysStart(): boolean {
-    if (this.#copy.ready || this.#access?.().isPending !== true || this.#copy.now() >= this.#untilMs) return false
+    if (this.#copy.ready || this.#storage?.access().isPending !== true || this.#copy.now() >= this.#untilMs)
+      return false
     return !this.#peers.ready().some(peer => this.has(peer) && peer.folder?.hasStarted)
+  }
+
+  /** Whether the holder has ended, and no process has read the folder since. It may have writes that no running member has. */
+  get awaitsTakeover(): boolean {
+    return this.#storage?.access().isPending === true && this.holder === undefined
+  }
+
+  mergeJournals(): void {
+    this.#storage?.mergeJournals()
+  }
+
+  /**
+   * Journals a delta from outside the folder, before it is acknowledged. Returns false if it must not be: a client has no folder, so
+   * only the acknowledgement tells it that its logout is stored.
+   */
+  journalReceived(delta: Delta, from: MemberId, encoded: readonly Uint8Array[] | undefined): boolean {
+    const { journal } = this.#copy
+    if (journal === undefined) return true
+    const peer = this.#peers.get(from)
+    if (peer !== undefined && this.has(peer)) return true
+    const isLogout = delta.kind === 'invalidate'
+    return journal(encoded ?? encodeDelta(delta), isLogout) || !isLogout || peer !== undefined
   }
 
   /** Whether another member that is present, or this one, has the folder of this peer. One without a digest needs no successor. */
@@ -86,25 +128,37 @@ export class SharedFolder {
 
   /** How many members `inHeader` leaves out. */
   get unknown(): number {
-    return this.#access === undefined ? 0 : this.#peers.present().filter(peer => this.#isUnknown(peer)).length
+    return this.#storage === undefined ? 0 : this.#peers.present().filter(peer => this.#isUnknown(peer)).length
   }
 
   tick(hasStarted: boolean): void {
-    if (this.#access === undefined) return
+    if (this.#storage === undefined) return
     if (this.#update(hasStarted)) this.#copy.env.send('all', this.#digestExchange.digestMessage())
     // Heartbeats do not show that the digest with such news was lost.
     const lacksNews = this.delaysStart || (this.#copy.folder?.isHolder === false && this.holder === undefined)
     for (const peer of this.#peers.present())
       if (this.#isUnknown(peer) || (lacksNews && this.has(peer))) this.#digestExchange.ask(peer)
+    this.#noticeClone()
+  }
+
+  /** One folder has one lock. If two members keep one each, the folder was copied with its id. */
+  #noticeClone(): void {
+    const other = this.#copy.folder?.isHolder === true ? this.holder : undefined
+    const now = this.#copy.now()
+    this.#rival = other && (this.#rival ?? { sinceMs: now, said: other.folder })
+    if (other === undefined || this.#rival === undefined) return
+    if (now - this.#rival.sinceMs < RIVAL_MS) this.#rival.said = other.folder
+    else if (other.folder === this.#rival.said) this.#digestExchange.ask(other)
+    else this.#storage?.cloned(other.name)
   }
 
   #isUnknown(peer: Peer): boolean {
-    return this.#access !== undefined && peer.folder === undefined
+    return this.#storage !== undefined && peer.folder === undefined
   }
 
   /** Returns whether something has changed. */
   #update(hasStarted: boolean): boolean {
-    const { id, isHolder } = this.#access!()
+    const { id, isHolder } = this.#storage!.access()
     const before = this.#copy.folder
     if (id === undefined) return false
     this.#copy.folder = { id, isHolder, hasStarted }

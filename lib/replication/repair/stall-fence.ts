@@ -6,7 +6,9 @@ import type { ReplicationMessage } from '../messages/messages.js'
 import type { Digest } from '../model/seen-set.js'
 import { digestRequest } from './digest-request.js'
 import { Quorum } from './quorum.js'
+import type { SharedFolder } from './shared-folder.js'
 
+type FenceFolder = Pick<SharedFolder, 'awaitsTakeover' | 'mergeJournals'>
 type DigestMessage = Extract<ReplicationMessage, { kind: 'digest' }>
 
 /**
@@ -60,6 +62,7 @@ export class StallFence {
   readonly quorum: Quorum
   readonly #copy: LocalCopy
   readonly #peers: Peers
+  readonly #folder: FenceFolder
   readonly #opened: (hasTimedOut: boolean) => void
   readonly #responses = new Map<MemberId, FenceResponse>()
   readonly #lastTick: LastTick
@@ -79,9 +82,10 @@ export class StallFence {
   #waits: () => boolean = () => false
 
   /** @param opened - called each time the fence opens */
-  constructor(copy: LocalCopy, peers: Peers, opened: (hasTimedOut: boolean) => void) {
+  constructor(copy: LocalCopy, peers: Peers, folder: FenceFolder, opened: (hasTimedOut: boolean) => void) {
     this.#copy = copy
     this.#peers = peers
+    this.#folder = folder
     this.#opened = opened
     this.#lastTick = new LastTick(copy.env)
     this.quorum = new Quorum(copy, peers, () => ++this.#round)
@@ -192,7 +196,7 @@ export class StallFence {
         all = false
       } else if (response.isInSync && !this.#isJoining) return this.#open()
     }
-    if (all) this.#open()
+    if (all && (this.#isJoining || !this.#folder.awaitsTakeover)) this.#open()
   }
 
   #isOverdue(now: number, waitedMs: number): boolean {
@@ -237,6 +241,8 @@ export class StallFence {
   }
 
   #open(hasTimedOut = false): void {
+    // Processes that have ended meanwhile cannot be asked for their last writes.
+    this.#folder.mergeJournals()
     if (!this.#isJoining) this.fencedMs += this.#copy.env.monotonic() - (this.#upSinceMs ?? 0)
     this.#isJoining = false
     this.#waits = () => false

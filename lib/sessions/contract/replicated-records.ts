@@ -12,6 +12,7 @@ import type { Outbox } from '../../replication/outbox.js'
 import type { MemberStorage } from '../../replication/record-persistence.js'
 import { ReplicaScope } from '../../replication/replica-scope.js'
 import { type StoredReceipt, StoredWrites } from '../../replication/stored-writes.js'
+import { clientLogoutCheck, type LogoutCheck, memberLogoutCheck } from '../session/stored-logouts.js'
 import { CompositeStore } from './composite-store.js'
 
 const SESSIONS_TOPIC = '~sessions'
@@ -47,6 +48,8 @@ export class ReplicatedRecords {
   /** Waits until a write is on disk. Undefined without a disk. */
   readonly stored: StoredReceipt | undefined
   readonly isStoredByHolder: StoredWrites['isStoredByHolder'] | undefined
+  /** Undefined if this member neither has a disk nor is a client. @internal */
+  readonly checkLogout: LogoutCheck | undefined
   readonly #listeners = new Set<(change: RecordChange) => void>()
 
   constructor(deps: ReplicatedRecordsDeps) {
@@ -70,6 +73,7 @@ export class ReplicatedRecords {
     const storedWrites = persistence && new StoredWrites({ ...writes, persistence })
     this.stored = storedWrites?.receipt
     this.isStoredByHolder = storedWrites?.isStoredByHolder
+    this.checkLogout = channel.local.isClient ? clientLogoutCheck : storedWrites && memberLogoutCheck(storedWrites)
     this.store = new CompositeStore(replica, signOnOf)
   }
 

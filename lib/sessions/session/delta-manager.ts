@@ -44,6 +44,7 @@ import { isNearlyOverdue, isOverdue, writeNumber } from './session-numbers.js'
 import type { SessionRoom } from './session-room.js'
 import { SessionSignals } from './session-signals.js'
 import { SessionWriter } from './session-writer.js'
+import type { LogoutCheck } from './stored-logouts.js'
 import { temporary, unavailable } from './temporary.js'
 import { CATCH_UP_MS, readSeenWrite, readWriteToken, UNNAMED } from './write-token.js'
 
@@ -78,6 +79,8 @@ export interface DeltaManagerDeps extends SessionEnvironment {
   readonly backend?: ManagerBackend
   /** Undefined: the members persist nothing. */
   readonly stored?: StoredReceipt | undefined
+  /** Default: no logout needs a disk. @internal */
+  readonly checkLogout?: LogoutCheck | undefined
   /** Limits the number of sessions. Default: there is no limit. */
   readonly room?: SessionRoom | undefined
   /** Whether this member may serve sessions. Default: there is no quorum, so it always may. */
@@ -158,6 +161,7 @@ export class DeltaManager implements SessionManager {
       options: resolved,
       copiesMax: deps.copiesMax,
       stored: deps.stored,
+      checkLogout: deps.checkLogout,
       room: deps.room,
       latency: deps.latency,
       history: deps.history,

@@ -26,6 +26,7 @@ import type { SessionCounters } from './session-counters.js'
 import type { SessionDirectory } from './session-directory.js'
 import { CONTINUED, endsLineage, type InvalidateOptions, invalidationWrites } from './session-invalidation.js'
 import { isSuccessor, type SessionRoom } from './session-room.js'
+import { isReplaced, type LogoutCheck } from './stored-logouts.js'
 import { unavailable } from './temporary.js'
 
 interface SessionWriterDeps {
@@ -35,6 +36,7 @@ interface SessionWriterDeps {
   readonly options: Required<DeltaManagerOptions>
   readonly copiesMax: number | undefined
   readonly stored: StoredReceipt | undefined
+  readonly checkLogout: LogoutCheck | undefined
   readonly room: SessionRoom | undefined
   readonly history: IdHistory | undefined
   /** See `ReceiptDeps`. */
@@ -90,16 +92,19 @@ export class SessionWriter {
     if (key === undefined) return undefined
     const why = options.why ?? (session.principal === undefined ? undefined : 'logout')
     const told = invalidationWrites(why)
-    const { directory, history, store } = this.#deps
-    const last = history?.isContinued(session) ? new Map([...(told ?? []), [CONTINUED, Uint8Array.of(1)]]) : told
+    const { checkLogout, directory, history, store } = this.#deps
+    const isContinued = history?.isContinued(session) === true
+    const last = isContinued ? new Map([...(told ?? []), [CONTINUED, Uint8Array.of(1)]]) : told
     const send = this.#sending(session, options)
     // Other records with the same id are hidden behind this one. They must end too, or one of them would appear now.
     const rivals = directory.index.shows(key)
       ? directory.index.claimants(session.id).filter(other => other !== key)
       : []
     for (const rival of rivals) store.invalidate(rival)
-    if (endsLineage(why ?? 'unknown')) history?.end(session)
-    return this.#sent(session, store.invalidate(key, send, last), send)
+    const isLogout = endsLineage(why ?? 'unknown')
+    if (isLogout) history?.end(session)
+    const end = (): Promise<SendReceipt> | undefined => this.#sent(session, store.invalidate(key, send, last), send)
+    return checkLogout !== undefined && isLogout && !isContinued && !isReplaced(session) ? checkLogout(end) : end()
   }
 
   changeId(session: Session, { id, writes }: IdChange, options: CommitOptions): Promise<SendReceipt> | undefined {

@@ -23,6 +23,7 @@ import { clusterTimeOf, type SessionEnvironment } from '../session/session-envir
 import { type InvalidateOptions, type SessionWhy, whyOf } from '../session/session-invalidation.js'
 import type { SessionCause, SessionManager } from '../session/session-manager.js'
 import { readNumber } from '../session/session-numbers.js'
+import type { LogoutCheck } from '../session/stored-logouts.js'
 import { ignorable, temporary } from '../session/temporary.js'
 import { writeToken } from '../session/write-token.js'
 import type { Enforcement } from './enforcement.js'
@@ -76,6 +77,8 @@ export interface UsersDeps extends SessionEnvironment {
   readonly receipts: ReceiptOptions
   /** Undefined: the members persist nothing. */
   readonly stored?: StoredReceipt | undefined
+  /** Default: no logout needs a disk. @internal */
+  readonly checkLogout?: LogoutCheck | undefined
   /** Default: the store has all sessions. */
   readonly backend?: UsersBackend
   readonly oldStores?: OldStores
@@ -261,7 +264,8 @@ export class Users {
     }
     const send = this.#receipts.of(undefined, { ...this.#strategy.revocation, ...options })
     tellCaller(session => session.principal === principal && session.id !== kept?.id)
-    return this.#revocations.revoke(principal, kept, send)
+    const revoke = (): Promise<SendReceipt> => this.#revocations.revoke(principal, kept, send)
+    return this.#deps.checkLogout?.(revoke) ?? revoke()
   }
 
   /** Returns the principal of a sign-on, by the id in its cookie. Undefined if it has ended or is unknown here. */

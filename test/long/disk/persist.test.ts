@@ -1,3 +1,4 @@
+import { rmSync } from 'node:fs'
 import test from 'ava'
 import { writeToken } from '../../../lib/sessions/session/write-token.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
@@ -164,7 +165,7 @@ test('persist: a single host uses a folder of any age', async t => {
 })
 
 for (const names of [['a1'], A]) {
-  test(`persist, ${names.length} processes: a login that was lost in a crash of all is not awaited, which would mean 503`, async t => {
+  test(`persist, ${names.length} processes: a login that was lost in a power loss is not awaited, which would mean 503`, async t => {
     const hosts = new PersistHosts(1)
     await hosts.sim.started(...names)
     await hosts.sim.run(1_000)
@@ -172,6 +173,7 @@ for (const names of [['a1'], A]) {
     const { id } = sessions.create({ attributes: [['user', 'ann']] })
     const token = writeToken(replication.replica.kept.written)
     for (const name of names) hosts.sim.crash(name)
+    rmSync(hosts.journals('a').path, { recursive: true })
     t.deepEqual((await restart(hosts, names, [id])).states, ['absent'])
     for (const name of names) t.false(hosts.sim.node(name).sessions.isAwaited(token))
   })

@@ -1,4 +1,9 @@
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
 import { Disk } from '../../../lib/backends/embedded/disk/disk.js'
+import { JournalFolder } from '../../../lib/backends/embedded/disk/journal/journal-folder.js'
+import { Reserve } from '../../../lib/backends/embedded/disk/journal/reserve.js'
 import { PersistedFileError } from '../../../lib/backends/embedded/disk/persisted-file.js'
 import { sleep } from '../../../lib/base/runtime/time-limit.js'
 import { type Cluster, createCluster } from '../../../lib/index.js'
@@ -8,7 +13,13 @@ import type { SimRuntime } from '../../../lib/testing/sim-runtime.js'
 import { DISK_OPTIONS } from './disk-run.js'
 import { SimFile } from './sim-file.js'
 
-/** Simulated processes with `persist` and random member names. `a1` and `a2` share the folder `a`. */
+const ROOT = mkdtempSync(path.join(tmpdir(), 'tribeline-journals-'))
+process.on('exit', () => rmSync(ROOT, { recursive: true, force: true }))
+
+/**
+ * Simulated processes with `persist` and random member names. `a1` and `a2` share the folder `a`, and `x1` is a client. The databases
+ * are simulated. The journals are real files, which is deterministic because all their calls are synchronous.
+ */
 export class PersistHosts {
   readonly sim: SimCluster<Cluster>
   readonly warnings: string[] = []
@@ -18,14 +29,28 @@ export class PersistHosts {
   attempts = 0
   /** How long it takes to read a header. */
   readMs = 0
-  readonly #contents = new Map<string, Map<string, Buffer>>()
+  /** The id of a folder that was copied from another one. */
+  readonly copiedIds: Map<string, string> = new Map()
+  /** The keys that were written to the databases. */
+  readonly written: string[] = []
+  /** The limit for the journals of a folder. */
+  journalBytesMax: number | undefined
+  /** The database of each folder. */
+  readonly contents: Map<string, Map<string, Buffer>> = new Map()
+  readonly #root = mkdtempSync(path.join(ROOT, 'hosts-'))
 
   constructor(seed: number) {
     this.sim = new SimCluster({
       seed,
       launch: ({ name, runtime }) =>
-        createCluster({ runtime, sessions: { storage: { open: () => this.#disk(name, runtime) } } }),
+        name.startsWith('x')
+          ? createCluster({ runtime, mode: 'client' })
+          : createCluster({ runtime, sessions: { storage: { open: () => this.#disk(name, runtime) } } }),
     })
+  }
+
+  journals(folder: string): JournalFolder {
+    return new JournalFolder(path.join(this.#root, folder))
   }
 
   /** Lets time pass until the work is done. */
@@ -73,8 +98,8 @@ export class PersistHosts {
 
   #disk(name: string, { clock, process }: SimRuntime): Disk {
     const folder = name.slice(0, 1)
-    const content = this.#contents.get(folder) ?? new Map<string, Buffer>()
-    this.#contents.set(folder, content)
+    const content = this.contents.get(folder) ?? new Map<string, Buffer>()
+    this.contents.set(folder, content)
     const unlock = (): void => void (this.holders.get(folder) === name && this.holders.delete(folder))
     process.atDeath(unlock)
     const open = async (): Promise<SimFile> => {
@@ -84,19 +109,26 @@ export class PersistHosts {
       this.holders.set(folder, name)
       const get = (key: string): Promise<Buffer | undefined> =>
         sleep(clock, key === 'file' ? 1 : this.readMs).then(() => content.get(key))
-      return Object.assign(new SimFile(content, clock, new SimRandom(name), false), {
-        get,
-        close: async () => unlock(),
-      })
+      const file = new SimFile(content, clock, new SimRandom(name), false)
+      const writeFile = file.write.bind(file)
+      const write: SimFile['write'] = changes => {
+        for (const [key] of changes) this.written.push(key)
+        return writeFile(changes)
+      }
+      return Object.assign(file, { get, write, close: async () => unlock() })
     }
+    const journals = this.journals(folder)
     const deps = {
       clock,
       options: { ...DISK_OPTIONS, passivateAfterMs: 0 },
-      folderId: () => folder,
+      folderId: () => this.copiedIds.get(folder) ?? folder,
+      journalFiles: { folder: journals, reserve: new Reserve(journals, 0), bytesMax: this.journalBytesMax },
       open,
       setAside: async () => 'away',
       warn: (text: string) => void this.warnings.push(`${name}: ${text}`),
     }
-    return new Disk(deps)
+    const disk = new Disk(deps)
+    process.atDeath(() => disk.journals?.close())
+    return disk
   }
 }

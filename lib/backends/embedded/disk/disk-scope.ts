@@ -5,7 +5,9 @@ import type { RecordPersistence } from '../../../replication/record-persistence.
 import { isRecordEntry, type PersistedCopy } from '../../../replication/repair/persisted-copy.js'
 import type { FolderAccess } from '../../../replication/repair/shared-folder.js'
 import type { Housekeeping } from './housekeeping.js'
-import { type FileChange, type PersistedFile, PersistedFileError } from './persisted-file.js'
+import type { Journals } from './journal/journals.js'
+import { IDENTITY } from './level-folder.js'
+import { type FileChange, messageOf, type PersistedFile, PersistedFileError } from './persisted-file.js'
 import { decodeHeader, encodeHeader, HEADERS, type ScopeHeader } from './scope-header.js'
 
 /** Bytes, and records, that are written in one go. Requests wait while they are collected. */
@@ -25,6 +27,8 @@ export interface ScopeDisk {
   readonly problem: string | undefined
   /** Only if the processes of a host share the folder (`persist`). Returns undefined until the id could be read. */
   readonly folderId: (() => string | undefined) | undefined
+  /** Only with a shared folder, which has one scope. */
+  readonly journals: Journals | undefined
   /** Names of the scopes that the file had when it was opened. */
   readonly persisted: ReadonlySet<string>
   /** See {@link ScopeHeader}. */
@@ -74,13 +78,15 @@ export class DiskScope implements RecordPersistence {
   async open(copy: PersistedCopy): Promise<void> {
     copy.readWith(key => this.#read(copy, key))
     await this.#disk.opened()
-    const { file, folderId, options } = this.#disk
-    if (folderId !== undefined) copy.folder.begin(() => this.#access(folderId()), options.awaitMembersMs)
+    const { file, folderId, journals } = this.#disk
+    if (folderId !== undefined) this.#share(copy, folderId)
+    copy.watch(key => this.#note(key))
     if (file !== undefined) {
       try {
         await this.#restore(copy, file)
         this.#isRead = file === this.#disk.file
       } catch (error) {
+        this.#isInSync = false
         copy.giveUp()
         await this.#disk.failed(asFileError(error), file)
       }
@@ -88,7 +94,8 @@ export class DiskScope implements RecordPersistence {
     copy.awaited.lacksOwnDisk = !this.#isRead
     copy.awaited.hasLostOwnDisk = this.#disk.wasDamaged
     this.copy = copy
-    copy.watch(key => this.#note(key))
+    // Journals are worthless without such a header, so nothing may be confirmed before it is written.
+    if (journals !== undefined && this.#isRead && this.#header?.hasJournals !== true) await this.stored()
   }
 
   stored(): Promise<boolean> {
@@ -111,7 +118,7 @@ export class DiskScope implements RecordPersistence {
 
   /** Whether the file has this record as it is in memory. */
   has(key: string): boolean {
-    if (!this.#isInSync) return false
+    if (!this.#isInSync || !this.#isRead) return false
     return !this.#altered.has(key) && this.#unwritten?.has(key) === false
   }
 
@@ -134,8 +141,7 @@ export class DiskScope implements RecordPersistence {
     const altered = this.#altered
     this.#altered = new Set()
     this.#isWritten = false
-    this.#disk.hadPeers ||= copy.awaited.hasMetOthers
-    const header = { atMs: copy.clusterTime(), copy: copy.header(), hadPeers: this.#disk.hadPeers }
+    const header = this.#headerOf(copy)
     let records = copy.size
     this.#membersHash = copy.membersHash
     const isForAll = !this.#isInSync
@@ -171,21 +177,56 @@ export class DiskScope implements RecordPersistence {
     this.#isWritten = true
   }
 
+  #headerOf(copy: PersistedCopy): Omit<ScopeHeader, 'records'> {
+    const disk = this.#disk
+    const { metOthers } = copy.awaited
+    disk.hadPeers ||= metOthers === 'yes'
+    const hadPeers = disk.hadPeers || metOthers === 'for now'
+    return { atMs: copy.clusterTime(), copy: copy.header(), hadPeers, hasJournals: disk.journals !== undefined }
+  }
+
+  #share(copy: PersistedCopy, folderId: () => string | undefined): void {
+    const { journals, options, warn } = this.#disk
+    const storage = {
+      access: () => this.#access(folderId()),
+      append: journals?.append.bind(journals),
+      mergeJournals: () => void (this.#disk.file && journals?.merge()),
+      cloned: (name: string) =>
+        warn(
+          `${name} has a copy of this folder, so neither host waits for the other's sessions after a stop. ` +
+            `Stop the processes of one host, delete the file ${IDENTITY} in its folder, and start them again`,
+        ),
+    }
+    copy.folder.begin(storage, options.awaitMembersMs)
+  }
+
   /** Fills the copy before it has heard of other members. */
   async #restore(copy: PersistedCopy, file: PersistedFile): Promise<void> {
     const { housekeeping } = this.#disk
     const header = await this.#readHeader(copy, file)
-    if (header === undefined) return
+    if (header === undefined) return this.#adoptJournals(copy, header)
     const names = copy.restore(header.copy)
-    await this.#readEntries(copy, file, header, keys => {
+    await this.#readEntries(file, header, some => {
+      for (const [key, entry] of some) this.#restoreEntry(copy, header, key, entry)
       housekeeping.restored(
         copy,
-        keys.filter(key => !this.#altered.has(key)),
+        some.map(([key]) => key).filter(key => !this.#altered.has(key)),
       )
     })
     if (this.#isDropped) return
     this.#isInSync = true
+    copy.claim()
+    this.#adoptJournals(copy, header)
     this.#start(copy, names)
+  }
+
+  #adoptJournals(copy: PersistedCopy, header: ScopeHeader | undefined): void {
+    try {
+      this.#disk.journals?.adopt(copy.journaled, header)
+    } catch (error) {
+      // The database is intact, so it must not be put aside.
+      throw new PersistedFileError('unusable', `Old journals cannot be removed (${messageOf(error)})`, error)
+    }
   }
 
   #access(id: string | undefined): FolderAccess {
@@ -204,18 +245,31 @@ export class DiskScope implements RecordPersistence {
   async #merge(copy: PersistedCopy, file: PersistedFile): Promise<void> {
     this.#isInSync = false
     const header = await this.#readHeader(copy, file)
-    if (header !== undefined) {
-      const finish = copy.merge(header.copy)
-      const found = new Set<string>()
-      await this.#readEntries(copy, file, header, keys => {
-        for (const key of keys) found.add(key)
-      })
-      if (!this.#isDropped) finish(found)
-      // The holder has ended before this member got its sessions.
-      if (copy.folder.delaysStart) this.#start(copy, copy.awaitedIn(header.copy))
-    }
+    if (header !== undefined) await this.#mergeEntries(copy, file, header)
+    this.#adoptJournals(copy, header)
+    // The holder has ended before this member got its sessions.
+    if (header !== undefined && copy.folder.delaysStart) this.#start(copy, copy.awaitedIn(header.copy))
     this.#isRead = true
     copy.awaited.lacksOwnDisk = false
+  }
+
+  /** After a change of holder, nearly all records are equal on both sides. Only the others are merged, and noted to be written. */
+  async #mergeEntries(copy: PersistedCopy, file: PersistedFile, header: ScopeHeader): Promise<void> {
+    const finish = copy.merge(header.copy)
+    const found = new Set<string>()
+    // The entries of an earlier release may be torn, so they are all written again.
+    this.#isInSync = header.records !== undefined
+    await this.#readEntries(file, header, some => {
+      for (const [key, entry] of some) {
+        found.add(key)
+        if (copy.hasAsIn(key, entry)) continue
+        this.#restoreEntry(copy, header, key, entry)
+        this.#note(key)
+      }
+    })
+    if (this.#isDropped) return
+    finish(found)
+    for (const key of copy.keys()) if (!found.has(key)) this.#note(key)
   }
 
   /** Undefined if the file has nothing of this scope that can be used. */
@@ -232,28 +286,27 @@ export class DiskScope implements RecordPersistence {
     return this.#header
   }
 
-  /** Puts all entries into the copy. Rejects if a record is missing, because the header would make a logout of that. */
+  /** Reads all entries, some at a time. Rejects if a record is missing, because the header would make a logout of that. */
   async #readEntries(
-    copy: PersistedCopy,
     file: PersistedFile,
     header: ScopeHeader,
-    read: (keys: string[]) => void,
+    read: (some: readonly (readonly [key: string, entry: Buffer])[]) => void,
   ): Promise<void> {
     let missing = header.records ?? 0
     for await (const some of file.entries(this.#records)) {
       if (this.#isDropped) return
-      for (const [key, entry] of some) {
-        if (isRecordEntry(entry)) missing--
-        if (header.records === undefined && copy.restoreTorn(entry)) {
-          this.#altered.add(this.#keyOf(key))
-          this.#disk.warn(
-            'An earlier release has damaged values of 8 KiB and more. Sessions lack them, unless another member has them',
-          )
-        } else copy.restoreEntry(entry)
-      }
-      read(some.map(([key]) => this.#keyOf(key)))
+      for (const [, entry] of some) if (isRecordEntry(entry)) missing--
+      read(some.map(([key, entry]) => [this.#keyOf(key), entry]))
     }
     if (missing > 0) throw new PersistedFileError('damaged', 'Records are missing')
+  }
+
+  #restoreEntry(copy: PersistedCopy, header: ScopeHeader, key: string, entry: Buffer): void {
+    if (header.records !== undefined || !copy.restoreTorn(entry)) return copy.restoreEntry(entry)
+    this.#altered.add(key)
+    this.#disk.warn(
+      'An earlier release has damaged values of 8 KiB and more. Sessions lack them, unless another member has them',
+    )
   }
 
   /** A write that removes records also lowers their count in the header, so that the count is true after a crash. */
@@ -275,7 +328,7 @@ export class DiskScope implements RecordPersistence {
       const entry = file.read(this.#records + key)
       if (entry !== undefined) return entry
     } catch (error) {
-      warn(`A session cannot be read (${error instanceof Error ? error.message : error})`)
+      warn(`A session cannot be read (${messageOf(error)})`)
       // The next read may work.
       if (asFileError(error).problem !== 'damaged') throw new SessionUnavailableError()
     }
@@ -337,6 +390,6 @@ function entryOf(copy: PersistedCopy, key: string): Uint8Array | undefined | 'lo
 /** An error that does not come from the disk means that its bytes make no sense. */
 function asFileError(error: unknown): PersistedFileError {
   if (error instanceof PersistedFileError) return error
-  const why = error instanceof Error ? error.message : String(error)
-  return new PersistedFileError(error instanceof SessionUnavailableError ? 'unusable' : 'damaged', why, error)
+  const problem = error instanceof SessionUnavailableError ? 'unusable' : 'damaged'
+  return new PersistedFileError(problem, messageOf(error), error)
 }

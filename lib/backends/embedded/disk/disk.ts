@@ -6,7 +6,8 @@ import { isRecordEntry } from '../../../replication/repair/persisted-copy.js'
 import type { SharedFolder } from '../../../replication/repair/shared-folder.js'
 import { DiskScope, type ScopeDisk } from './disk-scope.js'
 import { Housekeeping, type HousekeepingLimits } from './housekeeping.js'
-import { type FileProblem, type PersistedFile, PersistedFileError } from './persisted-file.js'
+import { type JournalFiles, Journals } from './journal/journals.js'
+import { type FileProblem, messageOf, type PersistedFile, PersistedFileError } from './persisted-file.js'
 import { HEADERS, type ScopeHeader } from './scope-header.js'
 import { SizeLimit } from './size-limit.js'
 
@@ -22,6 +23,8 @@ const START_WAIT_MS = 300
 export const PREDECESSOR_MS = 5_000
 /** How often it checks that nobody has deleted the file. */
 const VERIFY_MS = 1_000
+/** How often the holder of a shared folder merges its journals, so that they stay short. */
+const JOURNALS_MS = 1_000
 /** How often a locked file is tried again. */
 export const POLL_MS = 100
 const HOUSEKEEPING_MS = 50
@@ -52,6 +55,8 @@ export interface DiskDeps {
   readonly waitingMax?: number
   /** See {@link ScopeDisk}. */
   readonly folderId?: () => string | undefined
+  /** Only with `folderId`. */
+  readonly journalFiles?: JournalFiles
   /** Rejects with a PersistedFileError. */
   open(): Promise<PersistedFile>
   /** Puts a damaged file out of the way. Returns its new name. */
@@ -70,6 +75,7 @@ export class Disk implements MemberStorage, ScopeDisk {
   readonly waitingMax: number
   readonly housekeeping: Housekeeping
   readonly folderId: ScopeDisk['folderId']
+  readonly journals: Journals | undefined
   hadPeers = false
   wasDamaged = false
   readonly #deps: DiskDeps
@@ -80,6 +86,7 @@ export class Disk implements MemberStorage, ScopeDisk {
   #file: PersistedFile | undefined
   #openings = 0
   #verifyAtMs = 0
+  #mergeAtMs = 0
   #triedAtMs = 0
   /** Why the file cannot be written, since when, and when it is tried again. It may still be readable. */
   #trouble: { readonly problem: FileProblem; readonly sinceMs: number; readonly retryAtMs: number } | undefined
@@ -100,6 +107,9 @@ export class Disk implements MemberStorage, ScopeDisk {
     this.folderId = deps.folderId
     this.waitingMax = deps.waitingMax ?? WAITING_MAX
     this.housekeeping = new Housekeeping(deps.options, () => this.#scopes.values())
+    const { journalFiles, clock, options } = deps
+    this.journals =
+      journalFiles && new Journals({ ...journalFiles, clock, keepMs: options.startupClearAfterMs, warn: this.warn })
   }
 
   get file(): PersistedFile | undefined {
@@ -178,6 +188,7 @@ export class Disk implements MemberStorage, ScopeDisk {
     // Another process of the host may have asked for a write meanwhile.
     await this.#writing
     this.#scopes.clear()
+    this.journals?.close()
     await this.#leaveFile()
   }
 
@@ -185,7 +196,7 @@ export class Disk implements MemberStorage, ScopeDisk {
   async failed(error: unknown, file: PersistedFile | undefined): Promise<void> {
     if (file !== this.#file) return
     const problem = error instanceof PersistedFileError ? error.problem : 'unusable'
-    const why = error instanceof Error ? error.message : String(error)
+    const why = messageOf(error)
     const now = this.clock.monotonic()
     const isNew = this.#trouble?.problem !== problem
     const sinceMs = isNew ? now : this.#trouble!.sinceMs
@@ -279,6 +290,7 @@ export class Disk implements MemberStorage, ScopeDisk {
       this.warn('Its last writes are incomplete or damaged. This member uses what was written before them')
     if (openings !== this.#openings || isRolledBack) {
       for (const scope of this.#scopes.values()) scope.begin()
+      this.journals?.release()
       this.#dropped.clear()
     }
     const names: string[] = []
@@ -313,7 +325,8 @@ export class Disk implements MemberStorage, ScopeDisk {
         this.#dropped.delete(name)
       }
       const now = this.clock.monotonic()
-      const olderThanMs = Math.min(WRITE_EVERY_MS, startupClearAfterMs / WRITES_PER_AGE)
+      const merged = this.#mergeJournals(now)
+      const olderThanMs = merged.length > 0 ? 0 : Math.min(WRITE_EVERY_MS, startupClearAfterMs / WRITES_PER_AGE)
       const due = [...this.#scopes.values()].filter(scope => scope.isDue(now, olderThanMs))
       const headers: [DiskScope, ScopeHeader][] = []
       for (const scope of due) {
@@ -322,12 +335,22 @@ export class Disk implements MemberStorage, ScopeDisk {
       }
       if (headers.length > 0) await file.write(headers.map(([scope, header]) => scope.headerChange(header)))
       for (const [scope, header] of headers) scope.written(header, now)
+      if (headers.length > 0) this.journals?.remove(merged)
       this.#problem = undefined
       return true
     } catch (error) {
       await this.failed(error, file)
       return false
     }
+  }
+
+  /** Returns the journals that the next header makes unnecessary. */
+  #mergeJournals(nowMs: number): readonly string[] {
+    if (this.#isClosed || nowMs >= this.#mergeAtMs) {
+      this.#mergeAtMs = nowMs + JOURNALS_MS
+      this.journals?.merge()
+    }
+    return this.journals?.merged ?? []
   }
 
   async #retry(): Promise<void> {

@@ -9,9 +9,12 @@ import { readLog } from './level-format.js'
 
 /** The file in which `persist` notes the id and the group of a folder. */
 export const IDENTITY = 'tribeline-folder'
+/** The subfolder in which the processes of a `persist` folder have their journals. */
+export const JOURNALS = 'tribeline-journals'
 const INNER = 'tribeline-sessions'
 const DAMAGED = 'tribeline-damaged'
-const PRIVATE = 0o700
+export const PRIVATE = 0o700
+export const PRIVATE_FILE = 0o600
 const MANIFEST_NAME = /^MANIFEST-\d{6,}$/
 const OWN_NAME = /^(LOCK|LOG|LOG\.old|\d{6,}\.(ldb|dbtmp))$/
 /** LevelDB begins a new log after 4 MiB. A much larger file is not read to find out whose it is. */
@@ -29,7 +32,7 @@ export async function databaseFolder(root: string): Promise<string> {
   const names = await readdir(root)
   const own = await ownFiles(root, names)
   // The processes of a host start together, so with `persist` they must neither move a database nor race for a new one's place.
-  const ignored = own.length > 0 ? ['lost+found', IDENTITY] : ['lost+found']
+  const ignored = own.length > 0 ? ['lost+found', IDENTITY, JOURNALS] : ['lost+found']
   const isShared = names.some(name => !ignored.includes(name) && !own.includes(name))
   // The mode of a mount point may not be ours to change.
   if (!isShared && own.length > 0) await chmod(root, PRIVATE).catch(() => {})

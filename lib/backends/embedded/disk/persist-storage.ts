@@ -8,6 +8,8 @@ import type { SessionStorage } from '../../../replication/record-persistence.js'
 import { Disk, POLL_MS, PREDECESSOR_MS } from './disk.js'
 import { diskDepsOf } from './disk-options.js'
 import type { DiskStorageOptions } from './disk-rules.js'
+import { isFull, JournalFolder } from './journal/journal-folder.js'
+import { Reserve } from './journal/reserve.js'
 import { IDENTITY, makeFolder } from './level-folder.js'
 import { loadLevel } from './level-package.js'
 import type { PersistedFile, PersistedFileError } from './persisted-file.js'
@@ -28,15 +30,22 @@ export async function persistStorage(
   const identify = async (): Promise<void> => {
     id = await idOf(folder, group, id ?? Buffer.from(random.bytes(16)).toString('hex'))
   }
-  // Each time, because the folder may have been deleted.
-  const open = (): Promise<PersistedFile> => identify().then(deps.open)
+  const journals = new JournalFolder(folder)
+  const journalFiles = { folder: journals, reserve: new Reserve(journals) }
+  const open = async (): Promise<PersistedFile> => {
+    // Each time, because the folder may have been deleted.
+    await identify()
+    return await deps.open().catch(error => {
+      if (isFull(error) && journalFiles.reserve.releaseAll()) return deps.open()
+      throw error
+    })
+  }
   await loadLevel()
   // A full disk must not stop the start. The disk meets that error again, and reports it.
   await identify().catch(error => (error instanceof InvalidOptionError ? Promise.reject(error) : undefined))
   const opened = isStandalone ? [await whenUnlocked(folder, open, clock)] : []
-  return {
-    open: () => new Disk({ ...deps, clock, folderId: () => id, open: async () => opened.pop() ?? (await open()) }),
-  }
+  const shared = { folderId: () => id, journalFiles, open: async () => opened.pop() ?? (await open()) }
+  return { open: () => new Disk({ ...deps, ...shared, clock }) }
 }
 
 /**

@@ -43,3 +43,8 @@ export class PersistedFileError extends Error {
     this.problem = problem
   }
 }
+
+/** The text of anything that was thrown. */
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error)
+}

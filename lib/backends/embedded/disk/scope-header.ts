@@ -16,14 +16,17 @@ export interface ScopeHeader {
   readonly records: number | undefined
   /** Whether a process with this file has ever met another server. */
   readonly hadPeers: boolean
+  /** Whether its writer has kept the journals of the folder, so that they build on this file. */
+  readonly hasJournals: boolean
 }
 
 /** A header as bytes. */
-export function encodeHeader({ atMs, copy, records, hadPeers }: ScopeHeader): Buffer {
+export function encodeHeader({ atMs, copy, records, hadPeers, hasJournals }: ScopeHeader): Buffer {
   const time = Buffer.alloc(TIME_BYTES)
   time.writeDoubleLE(atMs)
   // These fields follow those of the copy. Earlier releases skip them, and write headers without them.
-  return Buffer.concat([time, copy, encodeFields(records === undefined ? {} : { hadPeers, recordCount: records })])
+  const fields = records === undefined ? {} : { hasJournals, hadPeers, recordCount: records }
+  return Buffer.concat([time, copy, encodeFields(fields)])
 }
 
 /** @throws {ProtocolError} */
@@ -31,5 +34,11 @@ export function decodeHeader(bytes: Buffer): ScopeHeader {
   const copy = bytes.subarray(TIME_BYTES)
   const fields = decodeFields(copy)
   const hadPeers = fields.hadPeers ?? new Set(readKnown(fields).members.map(({ name }) => name)).size > 1
-  return { atMs: bytes.readDoubleLE(), copy, records: fields.recordCount ?? undefined, hadPeers }
+  return {
+    atMs: bytes.readDoubleLE(),
+    copy,
+    records: fields.recordCount ?? undefined,
+    hadPeers,
+    hasJournals: fields.hasJournals,
+  }
 }

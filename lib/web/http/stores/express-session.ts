@@ -69,6 +69,7 @@ export class TribelineStore extends Store {
   readonly #methods: StoreMethods<SessionData>
   readonly #passive: RequestTest<IncomingMessage>
   #generate: ((req: Request) => void) | undefined
+  #isRegenerating = false
 
   /** @throws {InvalidOptionError} without a cluster, or when an option is out of range. */
   constructor(options: LazyStoreOptions<IncomingMessage> & Pick<TribelineStoreOptions, 'migrate' | 'passive'>) {
@@ -113,7 +114,9 @@ export class TribelineStore extends Store {
     // express-session does not say which request calls. But it has taken the session from that request.
     const responses = this.#stored.responsesOf(sid).filter(({ req }) => !(req as { session?: object }).session)
     for (const res of responses) this.#guardChange(res)
-    withCallback(callback, done => this.#methods.destroy(sid, guarded(this.#stored, responses, done)))
+    withCallback(callback, done =>
+      this.#methods.destroy(sid, guarded(this.#stored, responses, done), this.#isRegenerating),
+    )
   }
 
   /** Names the write that ended a session, for `SessionManager.whenCaughtUp`. The last 1,000 are remembered. @internal */
@@ -175,13 +178,20 @@ export class TribelineStore extends Store {
     if (this.#stored.isReadOnly(urlOf(req), req)) return done?.(new SessionReadOnlyError(req.sessionID))
     visitOf(req).hasAskedToEnd = true
     const generate = (error: unknown): void => {
+      this.#isRegenerating = false
       if (!error || error instanceof SendError) this.#generate?.(req)
       done?.(error)
     }
     // The session of a new visitor is stored nowhere. Loading it would fail while one of its owners hangs.
     if (req.session && viewOf(req.session) === undefined) return generate(null)
     visitOf(req).isRegenerated = viewOf(req.session) !== undefined
-    this.destroy(req.sessionID, guarded(this.#stored, [nodeResponseOf(req)], generate))
+    // A field and no argument, because a subclass may override `destroy`.
+    this.#isRegenerating = true
+    try {
+      this.destroy(req.sessionID, guarded(this.#stored, [nodeResponseOf(req)], generate))
+    } finally {
+      this.#isRegenerating = false
+    }
   }
 
   /** Keeps the response of a request from reporting a change that is not stored, and its cookie from shared caches. Returns it. */

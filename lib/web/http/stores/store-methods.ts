@@ -46,14 +46,15 @@ export class StoreMethods<Data extends object> {
     )
   }
 
-  destroy(sid: string, callback: Callback<[]> | undefined): void {
+  /** `isReplaced`: see `markReplaced`. */
+  destroy(sid: string, callback: Callback<[]> | undefined, isReplaced = false): void {
     const stored = this.#stored
     settleBoth(
       stored,
       { sid },
       callback,
       migration => migration.delete(stored.idOf(sid)),
-      () => stored.end(sid),
+      () => stored.end(sid, false, isReplaced),
     )
   }
 

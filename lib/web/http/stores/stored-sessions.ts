@@ -17,6 +17,7 @@ import { digestOf, FORMER_ID } from '../../../sessions/session/ids/history-table
 import type { Session } from '../../../sessions/session/session.js'
 import type { CreateSessionOptions, SessionManager, ViewOptions } from '../../../sessions/session/session-manager.js'
 import { markSuccessor } from '../../../sessions/session/session-room.js'
+import { markReplaced } from '../../../sessions/session/stored-logouts.js'
 import { isTemporary } from '../../../sessions/session/temporary.js'
 import { keepFromUnsigned } from '../cookies/tomcat-cookie.js'
 import { AfterStart, startFailed } from '../requests/admit/after-start.js'
@@ -433,8 +434,9 @@ export class StoredSessions<R = never> {
   }
 
   /** Ends the session. Undefined if there is none. Throws a SessionReadOnlyError if `isReadOnly`. */
-  end(sid: string, isReadOnly = false): Promise<unknown> | undefined {
+  end(sid: string, isReadOnly = false, isReplaced = false): Promise<unknown> | undefined {
     const view = this.findToEnd(sid, isReadOnly)
+    if (view !== undefined && isReplaced) markReplaced(view)
     if (view !== undefined) return this.endFound(sid, view)
     // The session has ended during the request. Another member may have regenerated it.
     const loaded = viewInUse(this.idOf(sid))

@@ -20,7 +20,8 @@ class Bench {
   constructor(present: readonly string[] = ['b', 'c']) {
     const options = { tickMs: TICK_MS, stallFenceMs: LIMIT_MS, stallFenceTimeoutMs: TIMEOUT_MS }
     this.lone = new LoneCopy(present, options, { wall: () => this.lone.nowMs + this.wallAheadMs })
-    this.fence = new StallFence(this.lone.copy, this.lone.peers, () => this.opened++)
+    const folder = { awaitsTakeover: false, mergeJournals() {} }
+    this.fence = new StallFence(this.lone.copy, this.lone.peers, folder, () => this.opened++)
   }
 
   get seen(): SeenSet {

@@ -6,6 +6,7 @@ import { encodeText } from '../../../../channel/wire/text.js'
 import { LINEAGE } from '../../../../sessions/session/ids/id-history.js'
 import type { Session } from '../../../../sessions/session/session.js'
 import { markSuccessor } from '../../../../sessions/session/session-room.js'
+import { markReplaced } from '../../../../sessions/session/stored-logouts.js'
 import { ignorable } from '../../../../sessions/session/temporary.js'
 import type { LoginOptions } from '../../../../sessions/users/users.js'
 import { pausedTooOften, untilFresh } from '../after-wait.js'
@@ -51,6 +52,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     const isOpen = old.isValid || (!old.isInvalidated && gate.sessions.isUnknown(old.id))
     const isThere = isOpen && names !== undefined && !history.isOver(old) && !gate.users?.isRevoked?.(old)
     const kept = isThere ? names.filter(name => old.has(name)).map(name => [name, old.get(name)] as const) : []
+    markReplaced(old)
     const ended = this.#isLoggedInMeanwhile(old) ? undefined : this.endIfOpen(old)
     this.cookies.renew(old)
     this.cookies.hasKeptNothing = names !== undefined && !(isThere && (lineage ?? old.key) !== undefined)

@@ -1,0 +1,82 @@
+import { Buffer } from 'node:buffer'
+import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs'
+import path from 'node:path'
+import { JOURNALS, PRIVATE } from '../level-folder.js'
+import { decodeEntries, type JournalContent, MARKER_BYTES } from './journal-format.js'
+
+const OPEN = '.open'
+const SEALED = '.sealed'
+const JOURNAL_NAME = /^[\da-f]{16}\.(open|sealed)$/
+
+/**
+ * The subfolder with the journals of a `persist` folder. A file is named after its marker. The holder of the lock seals a file by
+ * renaming it, which tells its writer to begin a new one. So nobody needs to know whether the writer is still running.
+ *
+ * All methods are synchronous, because no request may be served in between, and throw the errors of the file system.
+ */
+export class JournalFolder {
+  readonly path: string
+
+  constructor(root: string) {
+    this.path = path.join(root, JOURNALS)
+  }
+
+  make(): void {
+    mkdirSync(this.path, { recursive: true, mode: PRIVATE })
+  }
+
+  /** The path of a file that is not sealed yet. */
+  fileOf(marker: Buffer): string {
+    return path.join(this.path, marker.toString('hex') + OPEN)
+  }
+
+  /** The size of all journals together. */
+  bytes(): number {
+    const sizeOf = (name: string): number => statSync(path.join(this.path, name), { throwIfNoEntry: false })?.size ?? 0
+    return this.#names().reduce((sum, name) => sum + sizeOf(name), 0)
+  }
+
+  /** Seals all journals, and returns the names of all sealed ones. Everything that was confirmed before is in these. */
+  seal(): string[] {
+    return this.#names().map(name => {
+      if (name.endsWith(SEALED)) return name
+      const sealed = name.replace(OPEN, SEALED)
+      try {
+        renameSync(path.join(this.path, name), path.join(this.path, sealed))
+        return sealed
+      } catch (error) {
+        // A full disk may have no room for the new name. The file can still be read.
+        if (isFull(error)) return name
+        throw error
+      }
+    })
+  }
+
+  read(name: string): JournalContent {
+    const marker = Buffer.from(name.slice(0, 2 * MARKER_BYTES), 'hex')
+    return decodeEntries(marker, readFileSync(path.join(this.path, name)))
+  }
+
+  /** Whether the file is sealed. Its writer repeats any later append in a new file. */
+  isSealed(name: string): boolean {
+    return name.endsWith(SEALED)
+  }
+
+  remove(name: string): void {
+    rmSync(path.join(this.path, name), { force: true })
+  }
+
+  #names(): string[] {
+    try {
+      return readdirSync(this.path).filter(name => JOURNAL_NAME.test(name))
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
+      throw error
+    }
+  }
+}
+
+/** Whether an error of Node.js or LevelDB says that the disk or the quota is full. */
+export function isFull(error: unknown): boolean {
+  return error instanceof Error && /no space left|quota exceeded/i.test(error.message)
+}

@@ -1,0 +1,74 @@
+import { randomBytes } from 'node:crypto'
+import { appendFileSync, statfsSync, statSync, truncateSync } from 'node:fs'
+import path from 'node:path'
+import { PRIVATE_FILE } from '../level-folder.js'
+import type { JournalFolder } from './journal-folder.js'
+
+const RESERVE_BYTES = 8_388_608
+/** A small volume gives at most this share of its size. */
+const VOLUME_SHARE = 1 / 8
+/** Logouts may use this share. LevelDB needs the rest to open, because it first writes its log of up to 4 MiB as a table. */
+const LOGOUT_SHARE = 1 / 4
+/** Enough for a block of a journal, and one of the folder's listing. */
+const STEP_BYTES = 8_192
+
+/** A file that only takes up room, so that a full disk still has room for logouts and for a start. No method throws. */
+export class Reserve {
+  readonly #folder: JournalFolder
+  readonly #file: string
+  readonly #bytesMax: number
+
+  constructor(folder: JournalFolder, bytes: number = RESERVE_BYTES) {
+    this.#folder = folder
+    this.#file = path.join(folder.path, 'reserve')
+    this.#bytesMax = bytes
+  }
+
+  /** Takes as much room as is missing or free. Returns whether it is complete. */
+  fill(): boolean {
+    return attempt(() => {
+      this.#folder.make()
+      const missing = this.#wanted - this.#size
+      // Random bytes, because a file system may compress zeros.
+      if (missing > 0) appendFileSync(this.#file, randomBytes(missing), { mode: PRIVATE_FILE })
+      return true
+    })
+  }
+
+  /** Frees room for some logouts. Returns false if their share is used up. */
+  releaseStep(): boolean {
+    return attempt(() => {
+      const left = this.#size - STEP_BYTES
+      if (left < this.#wanted * (1 - LOGOUT_SHARE)) return false
+      truncateSync(this.#file, left)
+      return true
+    })
+  }
+
+  /** Returns false if there was nothing to free. */
+  releaseAll(): boolean {
+    return attempt(() => {
+      if (this.#size === 0) return false
+      truncateSync(this.#file, 0)
+      return true
+    })
+  }
+
+  get #size(): number {
+    return statSync(this.#file, { throwIfNoEntry: false })?.size ?? 0
+  }
+
+  get #wanted(): number {
+    const { blocks, bsize } = statfsSync(this.#folder.path)
+    // Some file systems do not report their size.
+    return Math.min(this.#bytesMax, Math.floor(blocks * bsize * VOLUME_SHARE) || this.#bytesMax)
+  }
+}
+
+function attempt(work: () => boolean): boolean {
+  try {
+    return work()
+  } catch {
+    return false
+  }
+}

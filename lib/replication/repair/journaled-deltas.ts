@@ -1,0 +1,74 @@
+import { ProtocolError, SessionUnavailableError } from '../../base/errors.js'
+import type { LocalCopy } from '../copy/local-copy.js'
+import type { Merger } from '../copy/merger.js'
+import { decodeMessage } from '../messages/message-codec.js'
+import type { Delta } from '../model/delta.js'
+import { compareStamps } from '../model/stamp.js'
+
+/** What is left of some journals after a merge. */
+interface MergeResult {
+  /** Entries that build on changes which this copy lacks. Another host may still bring these. */
+  readonly waiting: readonly Uint8Array[]
+  /** How many entries are no deltas. */
+  readonly unreadable: number
+}
+
+/** Merges the entries of journals into a copy. Each is a delta as it was sent, so it has its original dot and stamp. */
+export class JournaledDeltas {
+  readonly #copy: LocalCopy
+  readonly #merger: Merger
+
+  constructor(copy: LocalCopy, merger: Merger) {
+    this.#copy = copy
+    this.#merger = merger
+  }
+
+  /** The entries that end a record. */
+  logoutsIn(entries: Iterable<Uint8Array>): Uint8Array[] {
+    return [...entries].filter(entry => deltaOf(entry)?.kind === 'invalidate')
+  }
+
+  /** An entry that is older than `keepMs` and cannot be merged is given up. */
+  merge(entries: Iterable<Uint8Array>, keepMs: number): MergeResult {
+    const copy = this.#copy
+    const unseen: [Delta, Uint8Array][] = []
+    let unreadable = 0
+    for (const entry of entries) {
+      const delta = deltaOf(entry)
+      if (delta === undefined) unreadable++
+      else if (!copy.seen.has(delta.stamp.origin, delta.stamp.seq)) unseen.push([delta, entry])
+    }
+    // A delta has a later stamp than those it builds on, whichever journal has them.
+    unseen.sort(([a], [b]) => compareStamps(a.stamp, b.stamp))
+    const waiting: Uint8Array[] = []
+    for (const [delta, entry] of unseen) {
+      const ageMs = Math.max(0, copy.env.clusterTime() - delta.stamp.wallMs)
+      if (!this.#apply(delta, entry, ageMs) && ageMs < keepMs) waiting.push(entry)
+    }
+    return { waiting, unreadable }
+  }
+
+  #apply(delta: Delta, entry: Uint8Array, ageMs: number): boolean {
+    const copy = this.#copy
+    copy.clock.trust(delta.stamp.wallMs)
+    try {
+      return this.#merger.apply(delta, 'remote', [entry], copy.now() - ageMs) === 'done'
+    } catch (error) {
+      // The record is passivated, and cannot be read at present.
+      if (error instanceof SessionUnavailableError) return false
+      throw error
+    } finally {
+      copy.records.pack()
+    }
+  }
+}
+
+function deltaOf(entry: Uint8Array): Delta | undefined {
+  try {
+    const message = decodeMessage(entry)
+    return message.kind === 'delta' ? message.delta : undefined
+  } catch (error) {
+    if (error instanceof ProtocolError) return undefined
+    throw error
+  }
+}
