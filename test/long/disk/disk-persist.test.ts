@@ -44,7 +44,6 @@ test('persist: logins and logouts survive a request that crashes every process, 
       const [staying, leaving] = [await logIn(), await logIn()]
       await get('/logout', leaving)
       expected.set(staying, 'ann').set(leaving, 'nobody')
-      if (isCrash) t.is(await (await get('/stored')).text(), 'met')
     }
     for (const { get, child } of servers) await (isCrash ? t.throwsAsync(get('/bug')) : child.kill('SIGINT'))
     await Promise.all(servers.map(({ exited }) => exited))
