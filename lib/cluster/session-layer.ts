@@ -24,6 +24,7 @@ import { idIn } from '../sessions/session/session.js'
 import { OWN_CODEC } from '../sessions/session/session-codec.js'
 import { idIndexOf } from '../sessions/session/session-directory.js'
 import { whyOf } from '../sessions/session/session-invalidation.js'
+import { clientLogoutCheck, memberLogoutCheck } from '../sessions/session/stored-logouts.js'
 import { LocalIndex } from '../sessions/users/local-index.js'
 import { UserRecords } from '../sessions/users/user-records.js'
 import { Users } from '../sessions/users/users.js'
@@ -71,7 +72,8 @@ export class SessionLayer {
       onTransfer: log.transferred,
       signOnOf: key => this.users.signOnKey(key),
     })
-    const { store, stored, checkLogout, onChange } = replicated
+    const { store, stored, storedWrites, onChange } = replicated
+    const checkLogout = channel.local.isClient ? clientLogoutCheck : storedWrites && memberLogoutCheck(storedWrites)
     const records = new UserRecords(store, random.uint32())
     const seed = random.uint32()
     const ids = idIndexOf(store, seed)

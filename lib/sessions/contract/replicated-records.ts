@@ -12,7 +12,6 @@ import type { Outbox } from '../../replication/outbox.js'
 import type { MemberStorage } from '../../replication/record-persistence.js'
 import { ReplicaScope } from '../../replication/replica-scope.js'
 import { type StoredReceipt, StoredWrites } from '../../replication/stored-writes.js'
-import { clientLogoutCheck, type LogoutCheck, memberLogoutCheck } from '../session/stored-logouts.js'
 import { CompositeStore } from './composite-store.js'
 
 const SESSIONS_TOPIC = '~sessions'
@@ -48,8 +47,8 @@ export class ReplicatedRecords {
   /** Waits until a write is on disk. Undefined without a disk. */
   readonly stored: StoredReceipt | undefined
   readonly isStoredByHolder: StoredWrites['isStoredByHolder'] | undefined
-  /** Undefined if this member neither has a disk nor is a client. @internal */
-  readonly checkLogout: LogoutCheck | undefined
+  /** Undefined without a disk. @internal */
+  readonly storedWrites: StoredWrites | undefined
   readonly #listeners = new Set<(change: RecordChange) => void>()
 
   constructor(deps: ReplicatedRecordsDeps) {
@@ -73,7 +72,7 @@ export class ReplicatedRecords {
     const storedWrites = persistence && new StoredWrites({ ...writes, persistence })
     this.stored = storedWrites?.receipt
     this.isStoredByHolder = storedWrites?.isStoredByHolder
-    this.checkLogout = channel.local.isClient ? clientLogoutCheck : storedWrites && memberLogoutCheck(storedWrites)
+    this.storedWrites = storedWrites
     this.store = new CompositeStore(replica, signOnOf)
   }
 

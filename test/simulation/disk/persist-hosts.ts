@@ -96,7 +96,7 @@ export class PersistHosts {
     return ids.map(id => this.sim.node(name).sessions.stateOf(id)).join(' ')
   }
 
-  #disk(name: string, { clock, process }: SimRuntime): Disk {
+  #disk(name: string, { clock, random, process }: SimRuntime): Disk {
     const folder = name.slice(0, 1)
     const content = this.contents.get(folder) ?? new Map<string, Buffer>()
     this.contents.set(folder, content)
@@ -122,7 +122,12 @@ export class PersistHosts {
       clock,
       options: { ...DISK_OPTIONS, passivateAfterMs: 0 },
       folderId: () => this.copiedIds.get(folder) ?? folder,
-      journalFiles: { folder: journals, reserve: new Reserve(journals, 0), bytesMax: this.journalBytesMax },
+      journalFiles: {
+        folder: journals,
+        reserve: new Reserve(journals, random, 0),
+        random,
+        bytesMax: this.journalBytesMax,
+      },
       open,
       setAside: async () => 'away',
       warn: (text: string) => void this.warnings.push(`${name}: ${text}`),

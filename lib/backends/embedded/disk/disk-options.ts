@@ -13,7 +13,7 @@ export function diskDepsOf(options: DiskStorageOptions): Omit<DiskDeps, 'clock'>
   if (!accepts(path)) throw new InvalidOptionError('path', expected, path)
   return {
     options: limits,
-    open: () => LevelFile.open(path),
+    open: () => LevelFile.open(path, limits.passivateAfterMs + limits.memoryMaxBytes === 0),
     setAside: () => setAside(path),
     warn: text => warn('TRIBELINE_DISK', `${path}: ${text}.`),
   }

@@ -13,6 +13,8 @@ const CHECKSUM_BYTES = 4
 /** How many entries one step of reading brings, and how many bytes LevelDB reads ahead for it. */
 const READ_ENTRIES = 500
 const READ_BYTES = 1_048_576
+/** LevelDB maps each open table into memory, where it counts for the process. This is its minimum: 64 tables of about 2 MiB. */
+const FEW_OPEN_FILES = { maxOpenFiles: 74 }
 /** LevelDB deletes a file of this name when it opens, so a crash leaves nothing behind. */
 const PROBE_NAME = '000000.dbtmp'
 const SPARE_BYTES = 65_536
@@ -43,8 +45,8 @@ export class LevelFile implements PersistedFile {
     this.isRolledBack = isRolledBack
   }
 
-  /** Makes the folder if it is missing. @throws {PersistedFileError} */
-  static async open(where: string): Promise<LevelFile> {
+  /** Makes the folder if it is missing. `isOnlyScanned`: single keys are hardly ever read. @throws {PersistedFileError} */
+  static async open(where: string, isOnlyScanned = false): Promise<LevelFile> {
     const root = await attempt(() => makeFolder(where).then(() => realpath(where)))
     if (opened.has(root)) throw new PersistedFileError('in use', 'It is open already')
     opened.add(root)
@@ -53,7 +55,11 @@ export class LevelFile implements PersistedFile {
       const isRolledBack = await checkDatabase(folder)
       const Level = await loadLevel()
       await markNewLog(folder)
-      const level = new Level<string, Buffer>(folder, { keyEncoding: 'utf8', valueEncoding: 'buffer' })
+      const level = new Level<string, Buffer>(folder, {
+        keyEncoding: 'utf8',
+        valueEncoding: 'buffer',
+        ...(isOnlyScanned && FEW_OPEN_FILES),
+      })
       await level.open()
       return new LevelFile(level, root, isRolledBack)
     } catch (error) {

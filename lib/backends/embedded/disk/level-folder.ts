@@ -13,7 +13,9 @@ export const IDENTITY = 'tribeline-folder'
 export const JOURNALS = 'tribeline-journals'
 const INNER = 'tribeline-sessions'
 const DAMAGED = 'tribeline-damaged'
+/** The mode of a folder with sessions. */
 export const PRIVATE = 0o700
+/** The mode of a journal. */
 export const PRIVATE_FILE = 0o600
 const MANIFEST_NAME = /^MANIFEST-\d{6,}$/
 const OWN_NAME = /^(LOCK|LOG|LOG\.old|\d{6,}\.(ldb|dbtmp))$/

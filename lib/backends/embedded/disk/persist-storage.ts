@@ -31,7 +31,7 @@ export async function persistStorage(
     id = await idOf(folder, group, id ?? Buffer.from(random.bytes(16)).toString('hex'))
   }
   const journals = new JournalFolder(folder)
-  const journalFiles = { folder: journals, reserve: new Reserve(journals) }
+  const journalFiles = { folder: journals, reserve: new Reserve(journals, random), random }
   const open = async (): Promise<PersistedFile> => {
     // Each time, because the folder may have been deleted.
     await identify()

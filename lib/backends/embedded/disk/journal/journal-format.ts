@@ -5,6 +5,7 @@
 import { Buffer } from 'node:buffer'
 import { crc32 } from 'node:zlib'
 
+/** The length of a marker. */
 export const MARKER_BYTES = 8
 const HEAD_BYTES = MARKER_BYTES + 8
 

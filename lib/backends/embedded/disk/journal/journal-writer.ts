@@ -1,7 +1,6 @@
-import type { Buffer } from 'node:buffer'
-import { randomBytes } from 'node:crypto'
+import { Buffer } from 'node:buffer'
 import { closeSync, existsSync, ftruncateSync, openSync, writeSync } from 'node:fs'
-import type { Clock } from '../../../../base/runtime/runtime.js'
+import type { Clock, Random } from '../../../../base/runtime/runtime.js'
 import { PRIVATE_FILE } from '../level-folder.js'
 import { messageOf } from '../persisted-file.js'
 import { isFull, type JournalFolder } from './journal-folder.js'
@@ -19,8 +18,9 @@ const PAUSE_MS = 1_000
 /** How often one entry is tried. The holder may seal the file, and another program may take the room that was freed. */
 const ATTEMPTS = 8
 
-export interface JournalWriterDeps {
+interface JournalWriterDeps {
   readonly clock: Clock
+  readonly random: Random
   readonly folder: JournalFolder
   readonly reserve: Reserve
   /** Default 64 MiB. Tests set a low one, so that they reach it. */
@@ -103,8 +103,8 @@ export class JournalWriter {
   }
 
   #create(): OpenJournal {
-    const { folder } = this.#deps
-    const marker = randomBytes(MARKER_BYTES)
+    const { folder, random } = this.#deps
+    const marker = Buffer.from(random.bytes(MARKER_BYTES))
     const path = folder.fileOf(marker)
     folder.make()
     return { marker, path, fd: openSync(path, 'wx', PRIVATE_FILE), bytes: 0 }

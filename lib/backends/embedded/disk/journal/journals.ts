@@ -1,4 +1,4 @@
-import type { Clock } from '../../../../base/runtime/runtime.js'
+import type { Clock, Random } from '../../../../base/runtime/runtime.js'
 import type { JournaledDeltas } from '../../../../replication/repair/journaled-deltas.js'
 import { messageOf } from '../persisted-file.js'
 import type { ScopeHeader } from '../scope-header.js'
@@ -10,6 +10,8 @@ import type { Reserve } from './reserve.js'
 export interface JournalFiles {
   readonly folder: JournalFolder
   readonly reserve: Reserve
+  /** For the markers of the files. */
+  readonly random: Random
   /** See `JournalWriterDeps`. */
   readonly bytesMax?: number | undefined
 }

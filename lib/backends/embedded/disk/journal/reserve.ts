@@ -1,6 +1,6 @@
-import { randomBytes } from 'node:crypto'
 import { appendFileSync, statfsSync, statSync, truncateSync } from 'node:fs'
 import path from 'node:path'
+import type { Random } from '../../../../base/runtime/runtime.js'
 import { PRIVATE_FILE } from '../level-folder.js'
 import type { JournalFolder } from './journal-folder.js'
 
@@ -15,11 +15,13 @@ const STEP_BYTES = 8_192
 /** A file that only takes up room, so that a full disk still has room for logouts and for a start. No method throws. */
 export class Reserve {
   readonly #folder: JournalFolder
+  readonly #random: Random
   readonly #file: string
   readonly #bytesMax: number
 
-  constructor(folder: JournalFolder, bytes: number = RESERVE_BYTES) {
+  constructor(folder: JournalFolder, random: Random, bytes: number = RESERVE_BYTES) {
     this.#folder = folder
+    this.#random = random
     this.#file = path.join(folder.path, 'reserve')
     this.#bytesMax = bytes
   }
@@ -30,7 +32,7 @@ export class Reserve {
       this.#folder.make()
       const missing = this.#wanted - this.#size
       // Random bytes, because a file system may compress zeros.
-      if (missing > 0) appendFileSync(this.#file, randomBytes(missing), { mode: PRIVATE_FILE })
+      if (missing > 0) appendFileSync(this.#file, this.#random.bytes(missing), { mode: PRIVATE_FILE })
       return true
     })
   }
