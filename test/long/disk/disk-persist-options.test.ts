@@ -1,11 +1,15 @@
 import { execFile } from 'node:child_process'
+import { createHmac } from 'node:crypto'
 import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { IncomingMessage } from 'node:http'
+import { Socket } from 'node:net'
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import test from 'ava'
 import { build } from 'esbuild'
 import { type ClusterOptions, createCluster } from '../../../lib/index.js'
+import session from '../../../lib/web/http/express-session.js'
 import { runScript } from '../../helpers/run-script.js'
 import { temporaryFolder } from '../../helpers/temporary-folder.js'
 import { PersistHosts } from '../../simulation/disk/persist-hosts.js'
@@ -134,6 +138,16 @@ async function failureAt(hosts: PersistHosts, name: string, id: string): Promise
   return await hosts.done(loaded?.then(String, ({ code, message }) => `${code}: ${message}`))
 }
 
+/** The error that the middleware passes to a WebSocket server, which has no response for a 503. */
+async function handshakeFailureAt(hosts: PersistHosts, name: string, id: string): Promise<string> {
+  const secret = 'a secret that is long enough for the middleware'
+  const signature = createHmac('sha256', secret).update(id).digest('base64').replace(/=+$/, '')
+  const headers = { upgrade: 'websocket', cookie: `connect.sid=${encodeURIComponent(`s:${id}.${signature}`)}` }
+  const req = Object.assign(new IncomingMessage(new Socket()), { method: 'GET', url: '/', headers })
+  const middleware = session({ cluster: hosts.sim.node(name), secret, saveUninitialized: false })
+  return String(await hosts.done(new Promise(next => middleware(req as never, {} as never, next))))
+}
+
 test("an unknown id fails with an error that names another host's missing disk, until that is back", async t => {
   const hosts = new PersistHosts(1)
   await hosts.sim.started('a1', 'b1')
@@ -144,6 +158,7 @@ test("an unknown id fails with an error that names another host's missing disk, 
   await hosts.sim.started('a1')
   t.regex(String(await failureAt(hosts, 'a1', 'unknown')), RegExp(`^SESSION_UNAVAILABLE: .*missing disk of ${name}\\.`))
   t.is(await failureAt(hosts, 'a1', id), undefined)
+  t.regex(await handshakeFailureAt(hosts, 'a1', 'u'.repeat(32)), /missing disk of/)
 
   await hosts.sim.started('c1')
   t.regex(String(await failureAt(hosts, 'c1', 'unknown')), /a disk that another member awaits/)

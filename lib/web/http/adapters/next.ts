@@ -8,6 +8,7 @@ import {
   SessionUnavailableError,
 } from '../../../base/errors.js'
 import { sessionBehind } from '../../../sessions/session/session.js'
+import { unavailableError } from '../requests/admit/admission.js'
 import { type FetchExchange, responseOf } from '../requests/exchanges/fetch-exchange.js'
 import { UNAVAILABLE } from '../requests/respond/refusal.js'
 import type { SessionGate } from '../requests/session-gate.js'
@@ -171,7 +172,8 @@ function isRedirect(error: unknown): boolean {
 }
 
 async function admit(exchange: FetchExchange): Promise<void> {
-  if ((await exchange.enter()).kind !== 'proceed') throw new SessionUnavailableError()
+  const admission = await exchange.enter()
+  if (admission.kind !== 'proceed') throw unavailableError(admission)
 }
 
 /** Stands for the request of a page or an action. It is a POST, because those are never redirected to another member. */

@@ -2,6 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { SessionUnavailableError } from '../../../base/errors.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { SessionHandler } from '../adapters/node.js'
+import { unavailableError } from '../requests/admit/admission.js'
 import { type AfterStart, gateAfterStart, type WithLazyCluster } from '../requests/admit/after-start.js'
 import { callAfter } from '../requests/after-wait.js'
 import { toDictionaryMode } from '../requests/exchanges/dictionary-mode.js'
@@ -58,9 +59,9 @@ function admitSocket(start: AfterStart<ExpressGate>, req: IncomingMessage, res: 
   }
   const Exchange = start.now.options.migrate ? MigratingSocketExchange : SocketExchange
   const exchange = new Exchange(start.now, req, res)
-  callAfter(Promise.resolve(exchange.admit()), ({ kind }) => {
-    if (kind === 'proceed') begin(exchange, res, next)
-    else next(kind === 'skip' ? undefined : new SessionUnavailableError())
+  callAfter(Promise.resolve(exchange.admit()), admission => {
+    if (admission.kind === 'proceed') begin(exchange, res, next)
+    else next(admission.kind === 'skip' ? undefined : unavailableError(admission))
   })
 }
 

@@ -1,3 +1,4 @@
+import { SessionUnavailableError } from '../../../../base/errors.js'
 import type { Session } from '../../../../sessions/session/session.js'
 import type { SeenCookies } from '../../cookies/seen-cookie.js'
 import type { ClientConnection } from '../../cookies/session-cookie.js'
@@ -17,7 +18,7 @@ export interface GateRequest<R> extends ClientConnection {
 /** What happens to a request. `skip`: it goes on without a session. `redirect`, `unavailable`: the application does not see it. */
 export type Admission =
   | { readonly kind: 'skip' }
-  | ({ readonly kind: 'redirect' | 'unavailable' } & OwnResponse)
+  | ({ readonly kind: 'redirect' | 'unavailable'; readonly why?: string } & OwnResponse)
   | Admitted
 
 /** The request goes on with its session. */
@@ -39,6 +40,11 @@ export interface Admitted {
 export const SKIP: Admission = { kind: 'skip' }
 /** The usual case: everything is here. */
 export const PROCEED: Admitted = { kind: 'proceed', unseen: ALL_SEEN, isStale: false }
+
+/** For a caller that gets an error in place of the response with status 503. */
+export function unavailableError(admission: Admission): SessionUnavailableError {
+  return new SessionUnavailableError('why' in admission ? admission.why : undefined)
+}
 
 /** Whether a request asks for a page, so that it may be redirected to another member. */
 export function isPageRequest(request: GateRequest<unknown>): boolean {

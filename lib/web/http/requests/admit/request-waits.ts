@@ -11,7 +11,7 @@ import type { HttpSessions } from '../http-sessions.js'
 import { countStale, countUnavailable, type UnavailableCause } from '../request-outcomes.js'
 import { UNAVAILABLE } from '../respond/refusal.js'
 import type { SessionHttpStats } from '../session-http-stats.js'
-import { type Admission, type Admitted, type GateRequest, PROCEED } from './admission.js'
+import { type Admission, type Admitted, type GateRequest, PROCEED, unavailableError } from './admission.js'
 import { ALL_SEEN, type ReadYourWrites, type Unseen } from './read-your-writes.js'
 
 /** How often a request loads its session, if other loads evict it from the cache in the same turn. */
@@ -130,9 +130,15 @@ export class RequestWaits {
     if (loads.length === 0) return open(admitted.isStale)
     this.#deps.stats.waits++
     const beganMs = steadyMs()
-    return Promise.all(loads.map(load => load.catch(() => 'unavailable'))).then(states => {
+    let why: string | undefined
+    const failed = (error: unknown): string => {
+      if (error instanceof SessionUnavailableError) why = error.message
+      return 'unavailable'
+    }
+    return Promise.all(loads.map(load => load.catch(failed))).then(states => {
       this.#deps.stats.waitMs += Math.max(0, steadyMs() - beganMs)
-      return states.includes('unavailable') ? this.unavailable() : open(admitted.isStale || states.includes('stale'))
+      if (states.includes('unavailable')) return { ...this.unavailable(), ...(why !== undefined && { why }) }
+      return open(admitted.isStale || states.includes('stale'))
     })
   }
 
@@ -145,5 +151,5 @@ export class RequestWaits {
 
 function endWith(admission: Admission | Promise<Admission>, endTrace: EndTrace): void {
   if (admission instanceof Promise) void admission.then(decided => endWith(decided, endTrace))
-  else endTrace(admission.kind === 'unavailable' ? new SessionUnavailableError() : undefined)
+  else endTrace(admission.kind === 'unavailable' ? unavailableError(admission) : undefined)
 }
