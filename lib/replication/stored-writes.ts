@@ -37,16 +37,16 @@ export class StoredWrites {
     })
   }
 
-  /** See `LocalCopy.unjournaledLogouts`. */
-  get unjournaledLogouts(): number {
-    return this.#deps.copy.unjournaledLogouts
+  /** Runs a logout. `isStored` is undefined if the journal has it. Otherwise it asks whether any database has it. */
+  logOut<T>(work: () => T): { readonly result: T; readonly isStored: (() => Promise<boolean>) | undefined } {
+    const { result, isJournaled } = this.#deps.copy.journaled.asLogout(work)
+    return { result, isStored: isJournaled ? undefined : () => this.#isStoredAnywhere() }
   }
 
   /** Whether the holder of a shared folder has all writes of this member. It persists them at its own stop at the latest. */
   readonly isStoredByHolder = (): Promise<boolean> => this.#isConfirmedBy(this.#deps.copy.awaited.present.own, true)
 
-  /** Whether the database of this member or of any other has all writes of this member. */
-  async isStoredAnywhere(): Promise<boolean> {
+  async #isStoredAnywhere(): Promise<boolean> {
     if (await this.#deps.persistence.stored()) return true
     const { own, others } = this.#deps.copy.awaited.present
     return await this.#isConfirmedBy([...own, ...others], false)

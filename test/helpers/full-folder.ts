@@ -76,6 +76,10 @@ for (const id of ids) {
   outcomes.add(await ended.then(() => 'confirmed').catch(error => error.code))
   if (outcomes.size > 1 || how === 'limit') break
 }
+const revoked = await cluster.users.endAll('eve').then(
+  () => 'confirmed',
+  ({ code }) => code,
+)
 const ended = ids.filter(id => cluster.sessions.find(id) === undefined).slice(0, outcomes.size > 1 ? -1 : undefined)
 await cluster.leave()
 
@@ -88,5 +92,5 @@ for (const { path, stays, leaves } of users)
   restarted.push([(await get(`${path}/user`, stays)).text, (await get(`${path}/user`, leaves)).text])
 const undone = ended.filter(id => cluster.sessions.find(id) !== undefined).length
 await cluster.leave()
-console.log(JSON.stringify({ full, outcomes: [...outcomes], restarted, undone }))
+console.log(JSON.stringify({ full, outcomes: [...outcomes], revoked, restarted, undone }))
 process.exit()

@@ -81,8 +81,9 @@ export class DeltaWriter {
         ? { kind, key, stamp, deps, writes }
         : { kind, key, stamp, deps, writes, limit: expiredUpTo }
     const encoded = encodeDelta(delta, env.room, options.ack)
-    const isLogout = kind === 'invalidate'
-    if (this.#copy.journal?.(encoded, isLogout) === false && isLogout) this.#copy.unjournaledLogouts++
+    const { journal, logout } = this.#copy
+    if (journal?.(encoded, kind === 'invalidate' || logout !== undefined) === false && logout)
+      logout.isJournaled = false
     frames.pinCount++
     try {
       // Send before merging: a delta that a local listener writes in response must be sent after this one.

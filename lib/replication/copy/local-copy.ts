@@ -179,8 +179,8 @@ export class LocalCopy implements LimitedCopy {
   altered: (key: RecordKey) => void = () => {}
   /** Only with a shared folder: appends a delta to this process's journal. Returns false if that has failed. */
   journal: ((encoded: readonly Uint8Array[], isLogout: boolean) => boolean) | undefined
-  /** How many invalidations of this member are missing in its journal. */
-  unjournaledLogouts = 0
+  /** Set while this member carries out a logout. All its deltas then count as that, a revocation too. */
+  logout: { isJournaled: boolean } | undefined
   /** Called with a record just before a write is merged into it. */
   merging?: ((record: RecordView) => void) | undefined
   /** The group's time when it was last read. */

@@ -13,7 +13,7 @@ interface MergeResult {
   readonly unreadable: number
 }
 
-/** Merges the entries of journals into a copy. Each is a delta as it was sent, so it has its original dot and stamp. */
+/** Connects a copy with the journals of its folder. Each entry is a delta as it was sent, so it has its original dot and stamp. */
 export class JournaledDeltas {
   readonly #copy: LocalCopy
   readonly #merger: Merger
@@ -21,6 +21,19 @@ export class JournaledDeltas {
   constructor(copy: LocalCopy, merger: Merger) {
     this.#copy = copy
     this.#merger = merger
+  }
+
+  /** Runs a logout, whose deltas may use the room that is reserved for logouts. Without a journal, it counts as journaled. */
+  asLogout<T>(logOut: () => T): { readonly result: T; readonly isJournaled: boolean } {
+    const copy = this.#copy
+    const outer = copy.logout
+    const logout = outer ?? { isJournaled: true }
+    copy.logout = logout
+    try {
+      return { result: logOut(), isJournaled: logout.isJournaled }
+    } finally {
+      copy.logout = outer
+    }
   }
 
   /** The entries that end a record. */

@@ -115,11 +115,6 @@ export class PersistedCopy {
     return { origin, seq: issued }
   }
 
-  /** See `LocalCopy.unjournaledLogouts`. */
-  get unjournaledLogouts(): number {
-    return this.#deps.copy.unjournaledLogouts
-  }
-
   /** Whether all writes of a member up to this one are here. */
   hasAllUpTo({ origin, seq }: Dot): boolean {
     return this.#deps.copy.seen.base(origin) >= seq

@@ -31,10 +31,8 @@ export function isReplaced(session: Session): boolean {
 /** The check of a member with storage. If its journal cannot take the logout, any database of the group may. */
 export function memberLogoutCheck(writes: StoredWrites): LogoutCheck {
   return logOut => {
-    const before = writes.unjournaledLogouts
-    const receipt = logOut()
-    if (receipt === undefined || writes.unjournaledLogouts === before) return receipt
-    return unless(receipt, async () => !(await writes.isStoredAnywhere()))
+    const { result, isStored } = writes.logOut(logOut)
+    return result === undefined || isStored === undefined ? result : unless(result, async () => !(await isStored()))
   }
 }
 

@@ -1,10 +1,11 @@
 import { execFile, spawnSync } from 'node:child_process'
-import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
+import { readdirSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
-import test, { type ExecutionContext } from 'ava'
+import test from 'ava'
+import { temporaryFolder } from '../../helpers/temporary-folder.js'
 import { buildOld } from '../../rolling/old-build.js'
 
 const run = promisify(execFile)
@@ -13,12 +14,6 @@ const TODAY = new URL('../../../lib/index.js', import.meta.url).href
 /** The last release without journals. */
 const BEFORE_JOURNALS = 'a649805f'
 const OWN_MOUNTS = ['--map-root-user', '--mount']
-
-function folder(t: ExecutionContext): string {
-  const made = mkdtempSync(path.join(tmpdir(), 'tribeline-'))
-  t.teardown(() => rmSync(made, { recursive: true, force: true }))
-  return made
-}
 
 /** Runs a program, and returns what it has printed. It may kill itself with `crash()`. */
 async function printed(library: string, code: string): Promise<string> {
@@ -44,7 +39,7 @@ function serverOn(persist: string): string {
 
 test('persist: a crash, a rollback, a logout and a new upgrade bring no session back', async t => {
   const old = pathToFileURL(path.join(await buildOld(BEFORE_JOURNALS), 'lib/index.js')).href
-  const server = serverOn(folder(t))
+  const server = serverOn(temporaryFolder())
   const step = (library: string, code: string) => printed(library, server + code)
   await step(old, `await logIn('ann'); await logIn('bob'); await cluster.leave()`)
   t.is(await step(TODAY, `await logIn('eve'); await cluster.leave()`), 'ann,bob')
@@ -57,7 +52,7 @@ test('persist: a crash, a rollback, a logout and a new upgrade bring no session 
 })
 
 test('persist: a login and a logout survive a kill in the same turn, in files that only the user can read', async t => {
-  const persist = folder(t)
+  const persist = temporaryFolder()
   const server = `process.umask(0); ${serverOn(persist)}`
   await printed(TODAY, `${server} logIn('ann'); logIn('bob'); crash()`)
   const journals = path.join(persist, 'tribeline-journals')
@@ -69,17 +64,18 @@ test('persist: a login and a logout survive a kill in the same turn, in files th
 })
 
 test('persist: a logout that cannot be stored gets 503 and takes effect in memory, and logins go on', async t => {
-  const { stdout } = await run(process.execPath, [FULL_FOLDER, 'limit', folder(t)])
-  const { full, outcomes } = JSON.parse(stdout)
+  const { stdout } = await run(process.execPath, [FULL_FOLDER, 'limit', temporaryFolder()])
+  const { full, outcomes, revoked } = JSON.parse(stdout)
   const expected = ['ann', 503, 'ann', 'nobody']
   t.deepEqual({ full, outcomes }, { full: [expected, expected], outcomes: ['SESSION_UNAVAILABLE'] })
+  t.is(revoked, 'SESSION_UNAVAILABLE', 'although this member knows no session of that user')
 })
 
 // A volume can only be mounted where the system allows namespaces.
 if (spawnSync('unshare', [...OWN_MOUNTS, 'mount', '-t', 'tmpfs', 'tmpfs', tmpdir()]).status === 0) {
   test('persist: on a full volume, the reserve stores logouts and lets the next start read the folder', async t => {
     const script = 'mount -t tmpfs -o size=32m tmpfs "$3" && exec "$0" "$1" "$2" "$3"'
-    const command = ['sh', '-c', script, process.execPath, FULL_FOLDER, 'volume', folder(t)]
+    const command = ['sh', '-c', script, process.execPath, FULL_FOLDER, 'volume', temporaryFolder()]
     const { stdout } = await run('unshare', [...OWN_MOUNTS, ...command])
     const [full, restarted] = [
       ['ann', 'bye', 'ann', 'nobody'],
@@ -88,6 +84,7 @@ if (spawnSync('unshare', [...OWN_MOUNTS, 'mount', '-t', 'tmpfs', 'tmpfs', tmpdir
     t.deepEqual(JSON.parse(stdout), {
       full: [full, full],
       outcomes: ['confirmed'],
+      revoked: 'confirmed',
       restarted: [restarted, restarted],
       undone: 0,
     })
@@ -107,7 +104,7 @@ for (const [end, isKept] of [
         membership: { service: 'static', members },
         sessions: { maxInactiveInterval: 0 },
       })
-      const persist = ${JSON.stringify(folder(t))}`
+      const persist = ${JSON.stringify(temporaryFolder())}`
     const id = await printed(
       TODAY,
       `${common}

@@ -60,7 +60,8 @@ export class JournalWriter {
       } catch (error) {
         this.#pause(isFull(error))
         if (isLogout && isFull(error) && this.#deps.reserve.releaseStep()) continue
-        this.#deps.failed(messageOf(error))
+        // Without the name of the file, which would make each attempt a new warning.
+        this.#deps.failed(messageOf(error).replace(/, \w+ '.*/, ''))
         return false
       }
     }
