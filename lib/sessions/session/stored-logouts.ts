@@ -14,7 +14,7 @@ export type LogoutCheck = <Receipt extends Promise<SendReceipt> | undefined>(
 ) => Receipt | Promise<SendReceipt>
 
 const NOT_STORED =
-  'The session has ended, but no disk has stored that, so a restart could undo it. The disk may be full'
+  'The session has ended, but no disk has stored that, so a restart could undo it. The disk may be full or read-only'
 
 const replaced = processWide('replacedSessions', () => new WeakSet<Session>())
 
