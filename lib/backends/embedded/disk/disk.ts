@@ -37,7 +37,8 @@ const WRITES_PER_AGE = 20
 const WARNED_MAX = 100
 const WAITING_MAX = 1_000_000
 const HELD_BY_STRANGER =
-  'A process that is no reachable member uses it. Stop that process (on Linux, lslocks shows its pid), or run "tribeline doctor" to see why it is not found'
+  'A process that is no reachable member uses it. Stop that process (on Linux, lslocks shows its pid), ' +
+  'or run "tribeline doctor" to see why it is not found'
 
 /** The options of the storage, without the path. */
 export interface DiskOptions extends HousekeepingLimits {
