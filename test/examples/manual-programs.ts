@@ -58,6 +58,7 @@ const TRIALS: Readonly<Record<string, Trial>> = {
     program: () => `${SHOP}await cluster.users.login(cluster.sessions.create(), 'ann')`,
     check: code => assert.match(shell(code), /ann/),
   },
+  'disk.md sh 1': { program: () => SHOP, isAlone: true, check: tryBackup },
   'express.md js 2': {
     program: code =>
       `${APP}const require = (await import('node:module')).createRequire(import.meta.url)\n${code}${COUNTER}`,
@@ -134,6 +135,25 @@ function shell(script: string): string {
 
 function curl(rest: string): string {
   return shell(`curl -s --retry 60 --retry-connrefused --retry-delay 1 -c jar -b jar ${rest}`).trim()
+}
+
+/** The first line makes the backup. The others restore it, which undoes a logout. */
+function tryBackup(code: string): void {
+  const [backUp, ...restore] = code.replaceAll('/var/lib/shop', 'data').split('\n')
+  const sessionsAfter = (work: string): string => {
+    const program = `import { createCluster } from 'tribeline'
+      const cluster = await createCluster({ mode: 'standalone', persist: 'data/sessions' })
+      ${work}
+      console.log(cluster.sessions.size)
+      await cluster.leave()`
+    writeFileSync('script.mjs', program)
+    return shell('node script.mjs').trim()
+  }
+  assert.equal(sessionsAfter("cluster.sessions.create({ id: 'of-ann', attributes: [['user', 'ann']] })"), '1')
+  shell(backUp!)
+  assert.equal(sessionsAfter("await cluster.sessions.find('of-ann').invalidate()"), '0')
+  shell(restore.join('\n'))
+  assert.equal(sessionsAfter(''), '1')
 }
 
 function tryReadme(): void {
