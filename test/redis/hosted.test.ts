@@ -1,6 +1,7 @@
 import test from 'ava'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
+import type { Cluster } from '../../lib/index.js'
 import { UNNAMED } from '../../lib/sessions/session/write-token.js'
 import { hostedSuite, servesAll } from '../conformance/hosted-suite.js'
 import { fasterRuntime } from '../helpers/faster-runtime.js'
@@ -30,10 +31,18 @@ test('commandTimeout of ioredis allows a longer pause', async t => {
   )
 })
 
+/** A copy is current only if it was written or read while Redis tracks it. On a busy machine, tracking can begin after a first write. */
+async function beginTracked(member: Cluster): Promise<string> {
+  const id = await begin(member, { n: 1 })
+  await until(() => member.stats().database?.isTracked === true)
+  await look(member, id)
+  return id
+}
+
 test('a current copy is shown as stale before a slow read has ended', async t => {
   const { admin, member } = await redisGroup(t)
   const a = await member('a', { mode })
-  const id = await begin(a, { n: 1 })
+  const id = await beginTracked(a)
   await admin.call('CLIENT', 'PAUSE', 4_000)
   await until(() => a.stats().database?.isTracked === false)
   t.is(await a.sessions.load?.(id), 'stale')
@@ -42,7 +51,7 @@ test('a current copy is shown as stale before a slow read has ended', async t =>
 test('reads that bypass the cache wait only briefly for a Redis that stalls, even behind a running read', async t => {
   const { admin, member } = await redisGroup(t)
   const a = await member('a', { mode, sessions: { ackTimeoutMs: 60_000 } })
-  const id = await begin(a, { n: 1 })
+  const id = await beginTracked(a)
   await admin.call('CLIENT', 'PAUSE', 8_000)
   const reads = [1, 2, 3].map(() => a.sessions.load?.(id, [UNNAMED]))
   t.deepEqual(await Promise.all(reads), ['stale', 'stale', 'stale'])
