@@ -43,18 +43,14 @@ export class AwaitedDisks {
     return ids
   }
 
-  /**
-   * Whether this process has met another server, which may go on without it. A process on this host without storage is none once it
-   * has left gracefully, so it only counts `for now` while it runs.
-   */
-  get metOthers(): 'no' | 'for now' | 'yes' {
-    const others = [...this.#peers.all()].filter(
-      peer => peer.name !== this.#copy.env.name && !this.#folder.mayHave(peer) && peer.presentSinceMs > -Infinity,
-    )
-    const isPredecessor = (peer: Peer): boolean =>
-      peer.isOnThisHost && peer.isInMemory && (peer.present || peer.hasLeft)
-    if (!others.every(isPredecessor)) return 'yes'
-    return others.some(({ present }) => present) ? 'for now' : 'no'
+  /** Whether this process has met another server, which may go on without it. */
+  get hasMetOthers(): boolean {
+    return !this.#others().every(isPredecessor)
+  }
+
+  /** Whether a predecessor still runs. It counts as another server until it has left gracefully. */
+  get hasRunningPredecessor(): boolean {
+    return this.#others().some(peer => peer.present && isPredecessor(peer))
   }
 
   /** The known members that store no sessions. */
@@ -122,6 +118,13 @@ export class AwaitedDisks {
     }
   }
 
+  /** The members that this process has met, except those with its disk. */
+  #others(): Peer[] {
+    return [...this.#peers.all()].filter(
+      peer => peer.name !== this.#copy.env.name && !this.#folder.mayHave(peer) && peer.presentSinceMs > -Infinity,
+    )
+  }
+
   #hasCopyOf(peer: Peer | undefined): boolean {
     return peer?.digest !== undefined && this.isClient?.(peer.id) !== true && this.#copy.seen.covers(peer.digest)
   }
@@ -146,4 +149,9 @@ export class AwaitedDisks {
     }
     return members.filter(member => !isBack(member)).map(({ name }) => name)
   }
+}
+
+/** A process on this host without storage, as before a rolling restart that adds `persist`. One that has vanished may still run. */
+function isPredecessor({ isOnThisHost, isInMemory, present, hasLeft }: Peer): boolean {
+  return isOnThisHost && isInMemory && (present || hasLeft)
 }

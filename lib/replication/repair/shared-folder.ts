@@ -22,7 +22,6 @@ export interface FolderAccess {
 
 /** What the storage does for a shared folder. */
 interface FolderStorage {
-  access(): FolderAccess
   /** See `LocalCopy.journal`. */
   append: LocalCopy['journal']
   /** If this process is the holder, merges what the processes of the folder have appended. Never throws. */
@@ -39,6 +38,7 @@ export class SharedFolder {
   readonly #copy: LocalCopy
   readonly #peers: Peers
   readonly #digestExchange: DigestExchange
+  #access: (() => FolderAccess) | undefined
   #storage: FolderStorage | undefined
   #untilMs = 0
   /** What another member last said when both began to claim the lock. */
@@ -51,9 +51,10 @@ export class SharedFolder {
   }
 
   /** Call before the first digest. Without this call, the member shares no folder. `awaitMs`: how long a holder awaits other disks. */
-  begin(storage: FolderStorage, awaitMs: number): void {
+  begin(access: () => FolderAccess, awaitMs: number, storage?: FolderStorage): void {
+    this.#access = access
     this.#storage = storage
-    this.#copy.journal = storage.append
+    this.#copy.journal = storage?.append
     this.#untilMs = this.#copy.now() + READ_MS_MAX + awaitMs
     this.#update(false)
   }
@@ -68,7 +69,7 @@ export class SharedFolder {
   }
 
   get isHolder(): boolean {
-    return this.#storage?.access().isHolder === true
+    return this.#access?.().isHolder === true
   }
 
   /** The other member that has the lock, if it is present. */
@@ -83,14 +84,13 @@ export class SharedFolder {
 
   /** Whether the start must wait. A member of the folder that has started has its records, and has awaited the other disks. */
   get delaysStart(): boolean {
-    if (this.#copy.ready || this.#storage?.access().isPending !== true || this.#copy.now() >= this.#untilMs)
-      return false
+    if (this.#copy.ready || this.#access?.().isPending !== true || this.#copy.now() >= this.#untilMs) return false
     return !this.#peers.ready().some(peer => this.has(peer) && peer.folder?.hasStarted)
   }
 
   /** Whether the holder has ended, and no process has read the folder since. It may have writes that no running member has. */
   get awaitsTakeover(): boolean {
-    return this.#storage?.access().isPending === true && this.holder === undefined
+    return this.#access?.().isPending === true && this.holder === undefined
   }
 
   mergeJournals(): void {
@@ -128,11 +128,11 @@ export class SharedFolder {
 
   /** How many members `inHeader` leaves out. */
   get unknown(): number {
-    return this.#storage === undefined ? 0 : this.#peers.present().filter(peer => this.#isUnknown(peer)).length
+    return this.#access === undefined ? 0 : this.#peers.present().filter(peer => this.#isUnknown(peer)).length
   }
 
   tick(hasStarted: boolean): void {
-    if (this.#storage === undefined) return
+    if (this.#access === undefined) return
     if (this.#update(hasStarted)) this.#copy.env.send('all', this.#digestExchange.digestMessage())
     // Heartbeats do not show that the digest with such news was lost.
     const lacksNews = this.delaysStart || (this.#copy.folder?.isHolder === false && this.holder === undefined)
@@ -153,12 +153,12 @@ export class SharedFolder {
   }
 
   #isUnknown(peer: Peer): boolean {
-    return this.#storage !== undefined && peer.folder === undefined
+    return this.#access !== undefined && peer.folder === undefined
   }
 
   /** Returns whether something has changed. */
   #update(hasStarted: boolean): boolean {
-    const { id, isHolder } = this.#storage!.access()
+    const { id, isHolder } = this.#access!()
     const before = this.#copy.folder
     if (id === undefined) return false
     this.#copy.folder = { id, isHolder, hasStarted }

@@ -179,16 +179,14 @@ export class DiskScope implements RecordPersistence {
 
   #headerOf(copy: PersistedCopy): Omit<ScopeHeader, 'records'> {
     const disk = this.#disk
-    const { metOthers } = copy.awaited
-    disk.hadPeers ||= metOthers === 'yes'
-    const hadPeers = disk.hadPeers || metOthers === 'for now'
+    disk.hadPeers ||= copy.awaited.hasMetOthers
+    const hadPeers = disk.hadPeers || copy.awaited.hasRunningPredecessor
     return { atMs: copy.clusterTime(), copy: copy.header(), hadPeers, hasJournals: disk.journals !== undefined }
   }
 
   #share(copy: PersistedCopy, folderId: () => string | undefined): void {
     const { journals, options, warn } = this.#disk
     const storage = {
-      access: () => this.#access(folderId()),
       append: journals?.append.bind(journals),
       mergeJournals: () => void (this.#disk.file && journals?.merge()),
       cloned: (name: string) =>
@@ -197,7 +195,7 @@ export class DiskScope implements RecordPersistence {
             `Stop the processes of one host, delete the file ${IDENTITY} in its folder, and start them again`,
         ),
     }
-    copy.folder.begin(storage, options.awaitMembersMs)
+    copy.folder.begin(() => this.#access(folderId()), options.awaitMembersMs, storage)
   }
 
   /** Fills the copy before it has heard of other members. */
