@@ -80,7 +80,7 @@ export class AwaitedDisks {
 
   /** Names of the {@link owners} whose disks are not back. */
   get missing(): string[] {
-    return this.#missing(this.owners.filter(({ awayMs, gone }) => awayMs === 0 && !gone))
+    return this.#missing(this.#lastOwners())
   }
 
   /** Takes the members of a header. The last one has written it. */
@@ -131,9 +131,13 @@ export class AwaitedDisks {
 
   /** A confirmed write is on two members, so one may be missing. Not the only other one, which may have run alone. */
   #areTooFew(): boolean {
-    // A member that had disappeared before the copy was written has an older disk.
-    const owners = this.owners.filter(({ awayMs, gone }) => awayMs === 0 && !gone)
+    const owners = this.#lastOwners()
     return owners.length > 0 && this.#missing(owners).length >= Math.min(2, owners.length)
+  }
+
+  /** The owners that ran when the copy was written. A member that had disappeared before has an older disk. */
+  #lastOwners(): KnownMember[] {
+    return this.owners.filter(({ awayMs, gone }) => awayMs === 0 && !gone)
   }
 
   #missing(members: readonly KnownMember[]): string[] {
