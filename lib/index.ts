@@ -130,6 +130,7 @@ export {
   type PresenceEntry,
   type PresenceEvents,
   PresenceFullError,
+  type PresenceOptions,
   type TrackedEntry,
   type TrackOptions,
 } from './state/presence.js'

@@ -2,7 +2,7 @@
 
 export type { LatencyStatus } from '../sessions/session/ack-latency.js'
 export type { DeployStatus } from '../state/deploy/deploy-status.js'
-export type { EntriesStatus } from '../state/entries/map-entries.js'
+export type { EntriesStatus } from '../state/entries/entries.js'
 export type { LeaderStatus, MapStatus, PresenceStatus, SharedStatus } from '../state/shared-status.js'
 export type { RequestOutcomes } from '../web/http/requests/request-outcomes.js'
 export type { MigrationStatus } from '../web/http/stores/migrate/migrations.js'

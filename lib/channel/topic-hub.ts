@@ -28,7 +28,7 @@ import type {
   TopicListener,
   TopicSendOptions,
 } from './topic.js'
-import { isApplicationTraffic } from './transport/traffic.js'
+import { isApplicationTraffic, TABLE_TOPIC } from './transport/traffic.js'
 import type { MemberOutcome } from './transport/types.js'
 import type { Advertisement } from './wire/messages.js'
 
@@ -226,12 +226,20 @@ export class TopicHub {
         'a name not in use on this channel: open a topic or RPC once, and keep it',
         name,
       )
-    if (this.#topics.size >= TOPICS_MAX) throw new InvalidStateError(`at most ${TOPICS_MAX} topics`, 'full')
+    if (this.#isFullFor(name)) throw new InvalidStateError(`at most ${TOPICS_MAX} topics`, 'full')
     const topic = new OpenTopic(name, listener, this, this.#deps, withClients)
     this.#topics.set(name, topic)
     this.#hasNews ||= listener.advertise !== undefined
     this.#forgetLast()
     return topic
+  }
+
+  /** A table also has a topic for earlier releases, and only that one counts. */
+  #isFullFor(name: string): boolean {
+    const counts = (topic: string): boolean => !topic.startsWith(TABLE_TOPIC)
+    return (
+      this.#topics.size >= TOPICS_MAX && counts(name) && [...this.#topics.keys()].filter(counts).length >= TOPICS_MAX
+    )
   }
 
   close(topic: OpenTopic): void {

@@ -19,7 +19,7 @@ import type { SessionStats } from '../sessions/session/session-manager.js'
 import type { Users } from '../sessions/users/users.js'
 import type { Counters, CountersOptions } from '../state/counters.js'
 import type { Leader, LeaderOptions } from '../state/leader.js'
-import type { Presence } from '../state/presence.js'
+import type { Presence, PresenceOptions } from '../state/presence.js'
 import type { MapOptions, ReplicatedMap } from '../state/replicated-map.js'
 import { SharedState } from '../state/shared-state.js'
 import { Rebalancer } from '../web/balance/rebalancer.js'
@@ -138,8 +138,10 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     const { isLeaving } = this.#departures
     const hasLeft = (): boolean => this.#left !== undefined
     const maxBytes = cacheBytesOf(runtime.memoryLimits)
-    this.#shared = new SharedState({ runtime, channel, replication: options.replication, maxBytes, isLeaving, hasLeft })
     this.#layer = new SessionLayer(runtime, channel, options, isLeaving, log)
+    const { replication } = options
+    const storage = this.#layer.storage?.tables
+    this.#shared = new SharedState({ runtime, channel, replication, maxBytes, storage, isLeaving, hasLeft })
     const { backend } = this.#layer
     this.#backend = backend
     this.routeOf = backend.topology.kind === 'partitioned' ? id => backend.topology.routeOf(id) : undefined
@@ -277,8 +279,8 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   }
 
   /** Returns the presence with this name: entries that last as long as their member. Names, repeated calls and errors: see {@link map}. */
-  presence<T>(name: string): Presence<T> {
-    return this.#shared.presence(name) as Presence<T>
+  presence<T>(name: string, options?: PresenceOptions): Presence<T> {
+    return this.#shared.presence(name, options) as Presence<T>
   }
 
   /** Makes this member a candidate to lead under this name. Names, repeated calls and errors are as with {@link map}. */

@@ -28,6 +28,7 @@ import { clientLogoutCheck, memberLogoutCheck } from '../sessions/session/stored
 import { LocalIndex } from '../sessions/users/local-index.js'
 import { UserRecords } from '../sessions/users/user-records.js'
 import { Users } from '../sessions/users/users.js'
+import type { WithTables } from '../state/sync/table-storage.js'
 import { Migrations } from '../web/http/stores/migrate/migrations.js'
 import type { ClusterLog } from './cluster-log.js'
 import type { ResolvedClusterOptions } from './cluster-options.js'
@@ -43,7 +44,7 @@ export class SessionLayer {
   readonly sessions: DeltaManager
   readonly users: Users
   /** Undefined if the sessions are not on disk. */
-  readonly storage: MemberStorage | undefined
+  readonly storage: (MemberStorage & WithTables) | undefined
   /** Undefined if the members own no sessions. */
   readonly limit: SessionLimit | undefined
   /** What the administration reports besides the state of the backend. */

@@ -3,9 +3,9 @@ import { InvalidOptionError, TribelineError } from '../base/errors.js'
 import { ListenerGuard } from '../base/listener-guard.js'
 import { checkNames } from '../base/options.js'
 import type { Member } from '../channel/membership/member.js'
+import { decodeText, encodeText } from '../channel/wire/text.js'
 import { decodeValue, encodeValue } from '../channel/wire/value-codec.js'
 import { checkAttribute } from '../replication/records/limits.js'
-import { wellFormed } from './entries/map-entries.js'
 import { MemberEntries, type MemberEntriesDeps, type ShownEntry } from './entries/member-entries.js'
 
 /** About what an entry takes besides its key and value. */
@@ -24,6 +24,15 @@ export interface TrackedEntry<T> {
   update(value: T): void
   /** Removes the entry on all members. */
   end(): void
+}
+
+/** Options of `Cluster.presence`. */
+export interface PresenceOptions {
+  /**
+   * The memory limit for this member's entries under this name, in bytes. Each counts as 1 KB plus twice its content.
+   * Default 0: all names without this option share a limit that follows from the process's memory.
+   */
+  readonly maxBytes?: number | undefined
 }
 
 /** Options of `Presence.track`. */
@@ -50,11 +59,13 @@ export class PresenceFullError extends TribelineError {
   readonly status: number = 503
   constructor(maxBytes: number) {
     const limit = `The presence entries of this member have reached their ${(maxBytes / 2 ** 20).toFixed(1)} MiB`
-    super('PRESENCE_FULL', `${limit}. End unused entries, track smaller values, or add memory`, { retriable: true })
+    super('PRESENCE_FULL', `${limit}. End unused entries, track smaller values, or raise the option maxBytes`, {
+      retriable: true,
+    })
   }
 }
 
-/** The memory for a member's own entries, under all names together. */
+/** The memory for a member's own entries. Several names can share it. */
 export interface PresenceQuota {
   readonly maxBytes: number
   usedBytes: number
@@ -119,7 +130,7 @@ export class Presence<T> extends Emitter<PresenceEvents<T>> {
       if (hasEnded || this.#entries.isClosed) return
       const bytes = encodeValue(next)
       checkAttribute('value', bytes)
-      // The record and the index each have a copy.
+      // The row and the index each have a copy.
       resize(ENTRY_BYTES + 2 * (key.length + bytes.length))
       ends?.add(end)
       this.#entries.write(name, bytes)
@@ -131,6 +142,11 @@ export class Presence<T> extends Emitter<PresenceEvents<T>> {
   /** The entries of a key, without those that cannot be decoded. Their order differs between members. */
   list(key: string): PresenceEntry<T>[] {
     return this.#entries.of(checkedKey(key)).flatMap(entry => this.#decoded(entry, 'list') ?? [])
+  }
+
+  /** The number of entries of a key, in constant time. It includes those that cannot be decoded. */
+  count(key: string): number {
+    return this.#entries.count(checkedKey(key))
   }
 
   /** The keys that have entries. */
@@ -194,5 +210,6 @@ export class Presence<T> extends Emitter<PresenceEvents<T>> {
 
 function checkedKey(key: unknown): string {
   if (typeof key !== 'string') throw new InvalidOptionError('key', 'a string', key)
-  return wellFormed(key)
+  // The key as it comes back from its bytes. Otherwise a key with half a surrogate pair would never be found.
+  return /\p{Surrogate}/u.test(key) ? decodeText(encodeText(key)) : key
 }

@@ -2,7 +2,8 @@
 
 import type { Lazy } from '../base/collections/lazy.js'
 import { accepted, checkNames } from '../base/options.js'
-import { type Count, type Counters, type CountersOptions, type CountOptions, WINDOW } from './counters.js'
+import type { Count, Counters, CountersOptions, CountOptions } from './counters.js'
+import { WINDOW } from './counting/windows.js'
 import { STORE_OPTIONS, StoreCounters, shortened } from './store-counters.js'
 
 /** Options of {@link RateLimitStore}. */

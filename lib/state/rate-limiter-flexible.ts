@@ -5,7 +5,7 @@ import { type IRateLimiterStoreOptions, RateLimiterRes, type RateLimiterStoreAbs
 import untypedStore from 'rate-limiter-flexible/lib/RateLimiterStoreAbstract.js'
 import { InvalidOptionError } from '../base/errors.js'
 import { checkNames } from '../base/options.js'
-import type { WindowState } from './entries/key-windows.js'
+import type { WindowState } from './counting/windows.js'
 import { type LimiterStoreOptions, STORE_OPTIONS, StoreCounters } from './store-counters.js'
 
 const Store: typeof RateLimiterStoreAbstract = untypedStore
@@ -41,6 +41,7 @@ export interface RateLimiterTribelineOptions
  */
 export class RateLimiterTribeline extends Store {
   readonly #counters: StoreCounters
+  readonly #isExact: boolean
 
   /** @throws {InvalidOptionError} if an option is unknown, belongs to a database or has a wrong value */
   constructor(options: RateLimiterTribelineOptions) {
@@ -50,6 +51,26 @@ export class RateLimiterTribeline extends Store {
     if (!(this.blockDuration >= 0))
       throw new InvalidOptionError('blockDuration', 'a number of seconds that is not negative', this.blockDuration)
     this.#counters = new StoreCounters(options, 'rlflx')
+    this.#isExact = options.exact !== false
+  }
+
+  /**
+   * The base class blocks a key only at the one hit that crosses the limit. Approximate counts can step over that hit, so any hit
+   * above the limit counts as the crossing one until the key is blocked.
+   * @internal
+   */
+  _afterConsume(
+    resolve: unknown,
+    reject: unknown,
+    key: string,
+    added: number,
+    state: WindowState,
+    options: unknown,
+  ): void {
+    const [count, , , blockLeftMs] = state
+    const hasMissedBlock = !this.#isExact && this.blockDuration > 0 && blockLeftMs === 0
+    const crossing = hasMissedBlock ? Math.max(added, count - this.points) : added
+    untypedStore.prototype._afterConsume.call(this, resolve, reject, key, crossing, state, options)
   }
 
   /** @internal */

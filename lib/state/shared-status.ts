@@ -1,6 +1,6 @@
 import type { PubSubStats } from '../channel/pubsub/pubsub.js'
 import type { DeployStatus } from './deploy/deploy-status.js'
-import type { EntriesStatus } from './entries/map-entries.js'
+import type { EntriesStatus } from './entries/entries.js'
 
 /** What the application shares on one member, besides sessions. */
 export interface SharedStatus {
@@ -25,7 +25,7 @@ export interface PresenceStatus {
   readonly name: string
   /** The entries that the member lists. */
   readonly entries: number
-  /** An estimate of the memory of its records, including those of absent members. */
+  /** An estimate of the memory of its rows, including those of absent members. */
   readonly bytes: number
   /** Calls that the member has refused at its memory limit. */
   readonly refusals: number

@@ -4,7 +4,7 @@ import { EagerStart } from '../base/eager-start.js'
 import { InvalidOptionError } from '../base/errors.js'
 import { accepted, flag, resolve } from '../base/options.js'
 import type { Counters, CountersOptions } from './counters.js'
-import type { WindowState, WindowStep } from './entries/key-windows.js'
+import type { WindowState, WindowStep } from './counting/windows.js'
 import { COUNTERS_RULES, NAME_RULE, WINDOW_KIND } from './option-rules.js'
 
 /** A longer key is replaced by its hash, because clients often choose it. */
@@ -25,7 +25,7 @@ export interface LimiterStoreOptions extends CountersOptions {
 }
 
 /** The names of {@link LimiterStoreOptions}. */
-export const STORE_OPTIONS: readonly string[] = ['cluster', 'prefix', 'exact', 'window', 'flushMs', 'maxSize']
+export const STORE_OPTIONS: readonly string[] = ['cluster', 'prefix', 'exact', 'window', ...Object.keys(COUNTERS_RULES)]
 
 /** The counters of a store for rate limits. Its options are checked at once, although the cluster may start later. */
 export class StoreCounters {
@@ -34,16 +34,16 @@ export class StoreCounters {
   readonly #isAligned: boolean
 
   constructor(options: LimiterStoreOptions, defaultPrefix: string) {
-    const { cluster, prefix = defaultPrefix, exact = true, window = 'first-hit', flushMs, maxSize } = options
+    const { cluster, prefix = defaultPrefix, exact = true, window = 'first-hit', flushMs, maxSize, persist } = options
     accepted(NAME_RULE, prefix, 'prefix')
-    resolve(COUNTERS_RULES, { flushMs, maxSize })
+    resolve(COUNTERS_RULES, { flushMs, maxSize, persist })
     accepted(flag(true), exact, 'exact')
     accepted(WINDOW_KIND, window, 'window')
     this.#isExact = exact
     this.#isAligned = window === 'aligned'
     const open = (host: Host): Counters => {
       if (typeof host?.counters !== 'function') throw new InvalidOptionError('cluster', 'a cluster', host)
-      return host.counters(prefix, { flushMs, maxSize })
+      return host.counters(prefix, { flushMs, maxSize, persist })
     }
     this.#start = new EagerStart(cluster, open, 'Calls of the store for rate limits fail')
   }

@@ -1,8 +1,8 @@
 import { createSessionServer } from '../../lib/cluster/create.js'
-import { type Cluster, createCluster } from '../../lib/index.js'
+import { type Cluster, type ClusterOptionsInput, createCluster } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 
-interface Options {
+interface Options extends Pick<ClusterOptionsInput, 'receiver' | 'replication'> {
   readonly seed?: number
   /** The limit of each heap. */
   readonly heapMiB?: number
@@ -10,15 +10,15 @@ interface Options {
   readonly open?: (cluster: Cluster) => unknown
 }
 
-/** Simulated members for maps, counters and leaders. One whose name begins with `store` is a session server. */
+/** Simulated members for maps, counters and leaders. Names that begin with `store` are session servers, and with `client` clients. */
 export class StateGroup extends SimCluster<Cluster> {
-  constructor({ seed = 1, heapMiB = Infinity, open }: Options = {}) {
+  constructor({ seed = 1, heapMiB = Infinity, open, ...options }: Options = {}) {
     super({
       seed,
       async launch({ name, runtime }) {
         Object.assign(runtime, { memoryLimits: { heapBytes: heapMiB * 2 ** 20, processBytes: Infinity } })
         if (name.startsWith('store')) return await createSessionServer({ name, runtime })
-        const cluster = await createCluster({ name, runtime })
+        const cluster = await createCluster({ ...options, name, runtime, mode: name.startsWith('client') ? 'client' : 'member' })
         open?.(cluster)
         return cluster
       },

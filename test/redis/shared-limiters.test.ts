@@ -6,7 +6,7 @@ import { ThrottlerGuard, ThrottlerModule, type ThrottlerStorage } from '@nestjs/
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
 import { RateLimiterRedis, RateLimiterRes, type RateLimiterStoreAbstract } from 'rate-limiter-flexible'
-import { entriesOf } from '../../lib/state/entries/map-entries.js'
+import { entriesOf } from '../../lib/state/entries/entries.js'
 import { ThrottlerStorageTribeline } from '../../lib/state/nestjs-throttler.js'
 import { RateLimiterTribeline } from '../../lib/state/rate-limiter-flexible.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'

@@ -1,7 +1,7 @@
 import test from 'ava'
 import { AdminService, metricsText } from '../../lib/admin/index.js'
 import { type Cluster, createCluster, type TrackedEntry } from '../../lib/index.js'
-import { entriesOf } from '../../lib/state/entries/map-entries.js'
+import { entriesOf } from '../../lib/state/entries/entries.js'
 import { SimCluster } from '../../lib/testing/index.js'
 import { StateGroup } from '../helpers/state-group.js'
 
@@ -35,7 +35,6 @@ for (const seconds of [15, 90]) {
     t.is((await group.within(5_000, a.drain({ graceMs: 0 }))).undelivered, 0)
     await group.run(500)
     t.deepEqual(events, ['leave c', 'join c', 'leave c', 'leave a'])
-    t.false(entriesOf(b.presence('online')).scope.replica.needsAll(), 'it would keep the heartbeat ring')
     await group.run(32_000)
     t.is(entriesOf(b.presence('online')).size, 1, 'the records of past members are freed')
   })
@@ -71,6 +70,43 @@ test('at its limit a member refuses entries, evicts none, and reports that', asy
   t.deepEqual([...online.keys(), ...copy.keys()], [])
   await group.within(5_000, a.leave())
   t.notThrows(() => online.track('lobby', 'too late').end())
+})
+
+test('a member that has kept its contact shows no leave when the other side of a partition has deleted the entries', async t => {
+  const group = new StateGroup({ open: enter })
+  const [, , c] = await group.inOrder('a', 'b', 'c', 'd')
+  await group.run(1_000)
+  group.partition(['a', 'b'], ['c', 'd'])
+  await group.run(90_000)
+  const left: string[] = []
+  c.presence('online').on('leave', (_key, { member }) => left.push(member.name))
+  group.heal()
+  await group.run(20_000)
+  t.deepEqual([lobby(c), left], ['a,b,c,d', []])
+})
+
+test('count is up to date at each event', async t => {
+  const group = new StateGroup()
+  const [a, b] = (await group.inOrder('a', 'b')).map(member => member.presence('online'))
+  const counts: number[] = []
+  b!.on('join', key => counts.push(b!.count(key))).on('leave', key => counts.push(b!.count(key)))
+  for (const key of ['lobby', 'lobby', 'lobby', 'other']) a!.track(key, 0)
+  await group.run(1_000)
+  t.deepEqual([b!.count('lobby'), b!.list('lobby').length, b!.count('empty')], [3, 3, 0])
+  group.crash('a')
+  await group.run(5_000)
+  t.deepEqual(counts, [1, 2, 3, 1, 2, 1, 0, 0])
+})
+
+test('maxBytes gives a name a limit of its own', async t => {
+  const group = new StateGroup({ heapMiB: 80 })
+  const [a] = await group.inOrder('a')
+  const [small, large] = [a.presence('small', { maxBytes: 2_500 }), a.presence('large', { maxBytes: 10_000_000 })]
+  for (const value of [1, 2]) small.track('key', value)
+  t.throws(() => small.track('key', 3), { code: 'PRESENCE_FULL', message: /maxBytes/ })
+  for (let n = 0; n < 2_000; n++) large.track('key', n)
+  t.notThrows(() => enter(a))
+  t.throws(() => a.presence('small', { maxBytes: 1 }), { message: /maxBytes must be 2500/ })
 })
 
 test('clients and standalone clusters track and list', async t => {

@@ -6,6 +6,7 @@ import { PubSubLedger } from './pubsub-ledger.js'
 import { membershipOf } from './ring-seeds.js'
 
 const STEPS = 800
+const CLIENT = 'worker'
 const WINDOW = { windowMs: 366 * 86_400_000 }
 
 /** For the campaign. */
@@ -20,24 +21,37 @@ export async function runSharedSeed(seed: number): Promise<{ seed: number; fault
 }
 
 /**
- * One seed of counters, leaders, presence and a map with cuts, pauses and restarts. Throws if a promise is broken. `quorumLess`: makes the
- * quorum too small, to show that the check notices.
+ * One seed of counters, leaders, presence and a map, on servers and a client, with cuts, pauses and restarts. Throws if a guarantee is
+ * broken. `quorumLess`: makes the quorum too small, to show that the check notices.
  */
 export async function sharedStateRun(seed: number, quorumLess = 0): Promise<void> {
-  const names = ['a', 'b', 'c', 'd', 'e'].slice(0, seed % 4 === 0 ? 5 : 3)
-  const quorum = (names.length + 1) / 2 - quorumLess
+  const servers = ['a', 'b', 'c', 'd', 'e'].slice(0, seed % 4 === 0 ? 5 : 3)
+  const names = [...servers, CLIENT]
+  const quorum = (servers.length + 1) / 2 - quorumLess
+  const returned: string[] = []
+  /** Each value is written once, so a copy that shows it a second time has brought it back. */
+  const openCache = (cluster: Cluster): void => {
+    const shown = new Set<number>()
+    cluster.map<number>('cache').on('set', (key, value) => {
+      if (shown.has(value)) returned.push(`${key} is ${value} again on ${cluster.name} at ${sim.sim.now}`)
+      shown.add(value)
+    })
+  }
   const messages = new PubSubLedger()
   const presence = new PresenceModel()
   let twoLeaders: string | undefined
   const sim: SimCluster<Cluster> = new SimCluster({
     seed,
     async launch({ name, runtime }) {
-      const cluster = await createCluster({ name, runtime, membership: membershipOf(seed) })
+      const mode = name === CLIENT ? 'client' : 'member'
+      const cluster = await createCluster({ name, runtime, mode, membership: membershipOf(seed) })
+      cluster.counters('hits', { flushMs: (seed % 2) * 20 })
+      presence.open(cluster)
+      openCache(cluster)
+      if (name === CLIENT) return cluster
       cluster.leader('one', { quorum }).on('elected', noteLeaders)
       cluster.leader('any')
       messages.subscribe(cluster.channel)
-      cluster.counters('hits', { flushMs: (seed % 2) * 20 })
-      presence.open(cluster)
       return cluster
     },
   })
@@ -45,8 +59,9 @@ export async function sharedStateRun(seed: number, quorumLess = 0): Promise<void
   const below = (limit: number): number => random.uint32() % limit
   const pick = <T>(items: readonly T[]): T => items[below(items.length)] as T
   const running = (): Cluster[] => sim.members.flatMap(({ node, state }) => (node && state === 'running' ? [node] : []))
+  const runningServers = (): Cluster[] => running().filter(({ channel }) => channel.local.isClient !== true)
   const leaders = (name: string): string[] =>
-    running()
+    runningServers()
       .filter(node => node.leader(name).isLeader)
       .map(node => node.name)
   function noteLeaders(): void {
@@ -71,7 +86,14 @@ export async function sharedStateRun(seed: number, quorumLess = 0): Promise<void
       sim.crash(name)
       sim.start(name)
     },
-    name => sim.member(name).node?.map('cache').close(),
+    name => {
+      sim.node(name).map('cache').close()
+      openCache(sim.node(name))
+    },
+    // Only the client keeps its copy.
+    () => {
+      for (const name of servers) if (sim.member(name).state === 'running' && seed % 2 === 1) sim.crash(name)
+    },
   ]
 
   await sim.started(...names)
@@ -95,18 +117,20 @@ export async function sharedStateRun(seed: number, quorumLess = 0): Promise<void
     const { node, state } = sim.member(name)
     if (state !== 'running') {
       if (below(25) === 0) recover(name)
-    } else if (below(40) === 0)
+    } else if (node !== undefined && below(40) === 0)
       pick(faults)(
         name,
         names.filter(other => other !== name),
       )
     else if (node !== undefined && step % 3 === 0) {
       hit(node, node.channel.local.id, false)
-      messages.publish(node.channel)
+      if (name !== CLIENT) messages.publish(node.channel)
       hit(node, 'shared', below(2) === 0)
       const ttlMs = pick([undefined, 300, 5_000, 1_000_000])
-      if (below(8) === 0) node.map('cache').delete(`key${below(4)}`)
-      else node.map('cache').set(`key${below(4)}`, ttlMs ?? step + 1_000_000, { ttlMs })
+      const key = `key${below(pick([4, 40]))}`
+      // Negative values have ended when the run is checked.
+      if (below(4) === 0) node.map('cache').delete(key)
+      else node.map('cache').set(key, (ttlMs ?? Infinity) > 5_000 ? step : -step - 1, { ttlMs })
       checkCounts(node)
       presence.step(node, below)
     }
@@ -120,19 +144,16 @@ export async function sharedStateRun(seed: number, quorumLess = 0): Promise<void
     () => running().filter(({ members }) => members.length === names.length - 1).length === names.length,
     { within: 120_000 },
   )
-  for (const node of running()) node.map('cache')
   await sim.run(15_000)
   assert.equal(twoLeaders, undefined)
-  assert.deepEqual(messages.faults(running().map(({ channel }) => channel)), [])
-  const [oldest, ...others] = running().sort((a, b) => (a.channel.local.id < b.channel.local.id ? -1 : 1)) as [
-    Cluster,
-    ...Cluster[],
-  ]
+  assert.deepEqual(returned, [])
+  assert.deepEqual(messages.faults(runningServers().map(({ channel }) => channel)), [])
+  const oldest = runningServers().reduce((a, b) => (a.channel.local.id < b.channel.local.id ? a : b))
   assert.deepEqual([leaders('one'), leaders('any')], [[oldest.name], [oldest.name]])
   checkCounts(oldest)
   presence.checkSettled(running())
-  for (const [, value] of oldest.map<number>('cache')) assert.ok(value >= 1_000_000, 'an entry has outlived its time')
-  for (const node of others) {
+  for (const [, value] of oldest.map<number>('cache')) assert.ok(value >= 0, 'an entry has outlived its time')
+  for (const node of running()) {
     const { id } = node.channel.local
     assert.equal(oldest.counters('hits').get(id, WINDOW).count, hits.get(id) ?? 0)
     assert.deepEqual(countsOf(node), countsOf(oldest))

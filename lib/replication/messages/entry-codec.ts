@@ -96,8 +96,16 @@ function readDots({ origin, base, ranges }: Decoded<DotsFields>, rangesMax: numb
 }
 
 /** Reads what a member says about its shared folder. */
-export function readFolder({ id, isHolder, hasStarted }: FolderState): FolderState {
-  return { id: atMost(id, NAME_BYTES_MAX), isHolder, hasStarted }
+export function readFolder(
+  fields: Omit<FolderState, 'hasCheckedTables'> & { readonly hasCheckedTables?: boolean | null | undefined },
+): FolderState {
+  const { id, isHolder, hasStarted, hasCheckedTables } = fields
+  return {
+    id: atMost(id, NAME_BYTES_MAX),
+    isHolder,
+    hasStarted,
+    ...(typeof hasCheckedTables === 'boolean' && { hasCheckedTables }),
+  }
 }
 
 /** What a member knows in addition to its records, to be encoded. */

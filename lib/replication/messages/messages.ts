@@ -36,6 +36,8 @@ export interface FolderState {
   readonly isHolder: boolean
   /** Whether its copy is complete. */
   readonly hasStarted: boolean
+  /** Whether it is the holder, and has discarded stored maps and counters that are out of date. Earlier releases do not say. */
+  readonly hasCheckedTables?: boolean
 }
 
 /** An origin whose process has ended, and how long ago. */

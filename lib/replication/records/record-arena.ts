@@ -56,7 +56,14 @@ export class RecordArena {
     return slot
   }
 
-  /** The bytes of a block. They are never overwritten, but keep the whole slab in memory. */
+  /** Gives a slot a new block. Its bytes are not kept. */
+  reallocate(slot: number, length: number): void {
+    this.delete(slot)
+    // The slot that was freed last is taken first.
+    this.allocate(length)
+  }
+
+  /** The bytes of a block. The arena never overwrites them, but they keep the whole slab in memory. */
   get(slot: number): Buffer {
     const start = this.start(slot)
     return this.memory(slot).subarray(start, start + this.length(slot))

@@ -16,6 +16,8 @@ export interface FolderAccess {
   /** Undefined while it cannot be read. */
   readonly id: string | undefined
   readonly isHolder: boolean
+  /** See `FolderState`. */
+  readonly hasCheckedTables?: boolean
   /** Whether this process has neither read the folder, nor given up on it. */
   readonly isPending: boolean
 }
@@ -70,6 +72,11 @@ export class SharedFolder {
 
   get isHolder(): boolean {
     return this.#access?.().isHolder === true
+  }
+
+  /** See `FolderState`. @internal */
+  get hasCheckedTables(): boolean {
+    return this.#access?.().hasCheckedTables === true
   }
 
   /** The other member that has the lock, if it is present. */
@@ -158,10 +165,11 @@ export class SharedFolder {
 
   /** Returns whether something has changed. */
   #update(hasStarted: boolean): boolean {
-    const { id, isHolder } = this.#access!()
+    const { id, isHolder, hasCheckedTables = false } = this.#access!()
     const before = this.#copy.folder
     if (id === undefined) return false
-    this.#copy.folder = { id, isHolder, hasStarted }
-    return before?.id !== id || before.isHolder !== isHolder || before.hasStarted !== hasStarted
+    this.#copy.folder = { id, isHolder, hasStarted, hasCheckedTables }
+    if (before?.id !== id || before.isHolder !== isHolder) return true
+    return before.hasStarted !== hasStarted || before.hasCheckedTables !== hasCheckedTables
   }
 }

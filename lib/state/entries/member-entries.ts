@@ -1,17 +1,21 @@
 import { Buffer } from 'node:buffer'
 import type { Channel } from '../../channel/channel.js'
 import type { Member, MemberId } from '../../channel/membership/member.js'
-import { unlessStopped } from '../../channel/unless-stopped.js'
 import { encodeText } from '../../channel/wire/text.js'
 import type { ReplicaOptionsInput } from '../../replication/model/options.js'
 import { checkAttribute } from '../../replication/records/limits.js'
-import { MapEntries, type MapEnvironment, mostlyPacked } from './map-entries.js'
-import { MemoryBudget } from './memory-budget.js'
-import { SLICE } from './slices.js'
+import { PRESENCE_RECORDS } from '../legacy/record-forms.js'
+import { MemoryBudget } from '../sync/memory-budget.js'
+import { SLICE } from '../sync/slices.js'
+import { FINAL } from '../table/row-format.js'
+import type { Cause } from '../table/table.js'
+import { Entries, type MapEnvironment } from './entries.js'
 
 const SWEEP_MS = 1_000
 /** The oldest member deletes the entries of an absent one after so many sweeps. The others wait twice as long. */
 const ABSENT_SWEEPS = 30
+/** An entry that its member has not ended is still shown for this long after its removal, because that member writes it again. */
+const REWRITE_MS = 3_000
 
 /** What {@link MemberEntries} needs from its cluster. */
 export interface MemberEntriesDeps {
@@ -36,7 +40,7 @@ export class MemberEntries {
   /** The entries that are shown. */
   size = 0
   isClosed = false
-  readonly #stored: MapEntries
+  readonly #stored: Entries
   readonly #channel: MemberEntriesDeps['channel']
   readonly #changed: ChangeListener
   readonly #present: Map<MemberId, Member>
@@ -50,6 +54,8 @@ export class MemberEntries {
   readonly #jobs = new Map<string, { readonly names: Iterator<string>; step(name: string): void }>()
   /** Own entries that another member has deleted. */
   readonly #lost = new Set<string>()
+  /** Removed entries that are still shown, and for how many more sweeps. */
+  readonly #awaited = new Map<string, number>()
   #numbered = 0
 
   /** `owner`: see `entriesOf`. */
@@ -57,17 +63,20 @@ export class MemberEntries {
     this.#channel = channel
     this.#changed = changed
     this.#present = new Map(channel.members.map(member => [member.id, member]))
-    this.#stored = new MapEntries({ ...env, budget: new MemoryBudget(Infinity) }, mostlyPacked(replication), 0, {
+    this.#stored = new Entries({ ...env, budget: new MemoryBudget(Infinity) }, replication, {
       owner,
-      changed: (name, cause) => this.#storedChanged(name, cause),
-      expectsSuccessor: name => this.#present.has(memberIn(name)),
-      ready() {},
+      form: PRESENCE_RECORDS,
+      listener: { isListening: () => true, changed: (row, cause) => this.#storedChanged(row, cause) },
     })
-    this.#stored.scope.after(SWEEP_MS, () => this.#sweep())
+    this.#stored.shared.after(SWEEP_MS, () => this.#sweep())
   }
 
   get ready(): Promise<void> {
-    return this.#stored.scope.ready
+    return this.#stored.ready
+  }
+
+  count(key: string): number {
+    return this.#shown.get(key)?.size ?? 0
   }
 
   of(key: string): ShownEntry[] {
@@ -112,24 +121,30 @@ export class MemberEntries {
   #store(name: string): void {
     const bytes = this.#own.get(name)
     this.#lost.delete(name)
-    unlessStopped(() => (bytes === undefined ? this.#stored.delete(name) : this.#stored.set(name, bytes, Infinity)))
+    if (bytes !== undefined) this.#stored.set(name, bytes, Infinity)
+    // A name is never used again, so its end is final.
+    else this.#stored.delete(name, true)
   }
 
-  #storedChanged(name: string, cause: 'local' | 'remote'): void {
+  #storedChanged(row: number, cause: Cause): void {
+    const { rows } = this.#stored.table
+    const name = rows.key(row)
     const id = memberIn(name)
     if (id === this.#channel.local.id) {
       if (cause === 'remote') this.#schedule(id, this.#lost.add(name), one => this.#store(one))
       return
     }
     const other = this.#others.get(id) ?? { names: new Set(), absentSweeps: 0 }
-    if (this.#stored.has(name)) other.names.add(name)
+    if (rows.hasValue(row)) other.names.add(name)
     else other.names.delete(name)
     if (other.names.size > 0) this.#others.set(id, other)
     else this.#others.delete(id)
-    this.#showStored(name)
+    if (rows.hasValue(row) || rows.time(row) === FINAL || !this.#present.has(id)) this.#showStored(name)
+    else this.#awaited.set(name, REWRITE_MS / SWEEP_MS)
   }
 
   #showStored(name: string): void {
+    this.#awaited.delete(name)
     const member = this.#present.get(memberIn(name))
     const bytes = member && this.#stored.get(name)
     this.#show(name, member, bytes && new Uint8Array(bytes))
@@ -151,20 +166,26 @@ export class MemberEntries {
 
   /** Sweeps are counted, so that a pause of this process is not taken for the absence of another. */
   #sweep(): void {
-    this.#stored.scope.after(SWEEP_MS, () => this.#sweep())
+    this.#stored.shared.after(SWEEP_MS, () => this.#sweep())
+    const overdue = new Set<string>()
+    for (const [name, sweeps] of this.#awaited) {
+      if (sweeps > 0) this.#awaited.set(name, sweeps - 1)
+      else overdue.add(name)
+    }
+    if (overdue.size > 0) this.#schedule('overdue', overdue, name => this.#showStored(name))
     const { local, hosts } = this.#channel
-    if (local.isClient === true) return unlessStopped(() => this.#stored.scope.replica.handOver.resend())
+    if (local.isClient === true) return
     for (const [id, other] of this.#others) {
       if (this.#present.has(id)) continue
       const isOldest = !hosts.some(host => host.id < local.id && this.#stored.isCopiedBy(host.id))
       if (++other.absentSweeps >= ABSENT_SWEEPS * (isOldest ? 1 : 2))
-        this.#schedule(id, other.names, name => unlessStopped(() => this.#stored.discard(name)))
+        this.#schedule(id, other.names, name => this.#stored.delete(name))
     }
   }
 
   /** Replaces the work that is left for the entries of a member. */
   #schedule(id: MemberId, names: ReadonlySet<string>, step: (name: string) => void): void {
-    if (this.#jobs.size === 0) this.#stored.scope.after(0, () => this.#work())
+    if (this.#jobs.size === 0) this.#stored.shared.after(0, () => this.#work())
     this.#jobs.set(id, { names: names.values(), step })
   }
 
@@ -173,7 +194,7 @@ export class MemberEntries {
     for (const [id, { names, step }] of this.#jobs) {
       for (let next = names.next(); next.done !== true; next = names.next()) {
         step(next.value)
-        if (--left === 0) return this.#stored.scope.after(1, () => this.#work())
+        if (--left === 0) return this.#stored.shared.after(1, () => this.#work())
       }
       this.#jobs.delete(id)
     }

@@ -15,6 +15,9 @@ const TODAY = new URL('../../../lib/index.js', import.meta.url).href
 const BEFORE_JOURNALS = 'a649805f'
 const OWN_MOUNTS = ['--map-root-user', '--mount']
 
+let built: Promise<string> | undefined
+const oldBuild = (): Promise<string> => (built ??= buildOld(BEFORE_JOURNALS))
+
 /** Runs a program, and returns what it has printed. It may kill itself with `crash()`. */
 async function printed(library: string, code: string): Promise<string> {
   const program = `
@@ -38,7 +41,7 @@ function serverOn(persist: string): string {
 }
 
 test('persist: a crash, a rollback, a logout and a new upgrade bring no session back', async t => {
-  const old = pathToFileURL(path.join(await buildOld(BEFORE_JOURNALS), 'lib/index.js')).href
+  const old = pathToFileURL(path.join(await oldBuild(), 'lib/index.js')).href
   const server = serverOn(temporaryFolder())
   const step = (library: string, code: string) => printed(library, server + code)
   await step(old, `await logIn('ann'); await logIn('bob'); await cluster.leave()`)
@@ -49,6 +52,39 @@ test('persist: a crash, a rollback, a logout and a new upgrade bring no session 
   t.is(await step(old, `await find('ann').invalidate(); await logIn('kim'); await cluster.leave()`), 'ann,bob,eve')
   t.is(await step(TODAY, 'crash()'), 'eve,kim')
   t.is(await step(TODAY, 'crash()'), 'eve,kim')
+})
+
+test('persist: codes and blocks survive a kill in the same turn, and are discarded after a rollback', async t => {
+  const old = pathToFileURL(path.join(await oldBuild(), 'lib/index.js')).href
+  const persist = temporaryFolder()
+  const server = `process.umask(0); process.on('warning', ({ message }) => console.log(message))
+    const cluster = await createCluster({ mode: 'standalone', persist: ${JSON.stringify(persist)} })`
+  const opened = `${server}
+    const [codes, hits] = [cluster.map('codes', { persist: true }), cluster.counters('hits')]
+    const block = { windowMs: 60_000, window: 'first-hit' }
+    await Promise.all([codes.ready, hits.ready])
+    console.log([...codes.keys()].sort().join(), hits.get('eve', block).count);`
+  await printed(TODAY, `${opened} hits.set('eve', 9, block); codes.set('a', 1); await codes.setAcked('b', 2); crash()`)
+  const folder = path.join(persist, 'tribeline-tables', 'map=codes')
+  const modes = ['..', '', ...readdirSync(folder)].map(name => statSync(path.join(folder, name)).mode & 0o777)
+  t.deepEqual(modes, [0o700, 0o700, 0o600])
+  t.is(await printed(TODAY, `${opened} await codes.deleteAcked('a'); crash()`), 'a,b 9')
+  t.is(await printed(TODAY, `${opened} await cluster.leave()`), 'b 9')
+  await printed(old, `${server}; await cluster.leave()`)
+  t.regex(await printed(TODAY, `${opened} await cluster.leave()`), /keys of counters:hits, map:codes are discarded.*\n 0$/)
+})
+
+test('persist: a write or delete that the disk refuses is not reported as met, and is stored when there is room', async t => {
+  const server = `const { execFileSync } = await import('node:child_process')
+    const limit = bytes => execFileSync('prlimit', ['--pid', String(process.pid), '--fsize=' + bytes + ':'])
+    const cluster = await createCluster({ mode: 'standalone', persist: ${JSON.stringify(temporaryFolder())} })
+    const codes = cluster.map('codes', { persist: true })
+    await codes.ready;`
+  const changes = `await codes.setAcked('old', 1); limit(0)
+    console.log((await codes.setAcked('new', 2)).outcome, (await codes.deleteAcked('old')).outcome)
+    limit('unlimited'); await cluster.leave()`
+  t.is(await printed(TODAY, server + changes), 'short short')
+  t.is(await printed(TODAY, `${server} console.log([...codes.keys()].join()); crash()`), 'new')
 })
 
 test('persist: a login and a logout survive a kill in the same turn, in files that only the user can read', async t => {

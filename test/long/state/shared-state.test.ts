@@ -43,7 +43,7 @@ test('a map waits for no member that has not opened it or has closed it, and can
   b.map('m').close()
   a.map('m').set('k', 3, { ttlMs: 1 })
   a.map('m').clear()
-  await sim.run(5_000)
+  await sim.run(11_000)
   t.like(a.map('m').stats(), { records: 0, tombstones: 0, expiredKept: 0 })
 })
 
@@ -61,7 +61,7 @@ test('an entry ends on time everywhere, and the latest set decides the time', as
     [1_980, 'kept,longer,shorter'],
     [40, 'kept,longer'],
     [1_000, 'kept'],
-    [5_000, 'kept'],
+    [11_000, 'kept'],
   ] as const) {
     await sim.run(ms)
     for (const map of [a, b, c]) t.deepEqual([[...map.keys()].sort().join(), map.size], [keys, keys.split(',').length])
@@ -91,7 +91,7 @@ test('an end on one side of a partition does not remove a later set of the other
   for (const map of [a, b]) t.deepEqual([map.get('timed'), map.get('plain')], [3, 3])
 })
 
-test('the entries of a killed member leave no record behind', async t => {
+test('the entries of a killed member leave no row behind', async t => {
   const { sim, each } = await group()
   const [a, b] = await each(member => member.map('m'))
   for (let n = 0; n < 3_000; n++) a.set(`key${n % 2_000}`, n, { ttlMs: 1_000 })

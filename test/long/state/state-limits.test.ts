@@ -1,10 +1,10 @@
 import test from 'ava'
 import type { Cluster } from '../../../lib/index.js'
-import { entriesOf } from '../../../lib/state/entries/map-entries.js'
-import { SLICE } from '../../../lib/state/entries/slices.js'
+import { entriesOf } from '../../../lib/state/entries/entries.js'
 import { KeyvTribeline } from '../../../lib/state/keyv.js'
 import { ThrottlerStorageTribeline } from '../../../lib/state/nestjs-throttler.js'
 import { RateLimiterTribeline } from '../../../lib/state/rate-limiter-flexible.js'
+import { SLICE } from '../../../lib/state/sync/slices.js'
 import { StateGroup } from '../../helpers/state-group.js'
 
 const YEAR = { windowMs: 366 * 86_400_000 }
@@ -27,7 +27,7 @@ test('a flood of keys evicts the oldest counts of its own counters, and warns on
   await group.run(500)
   b.counters('login').add('ann', 3, YEAR)
   let mostBytes = 0
-  for (let n = 0; n < 4_000; n++) {
+  for (let n = 0; n < 40_000; n++) {
     a.counters('flooded').add(`key${n}`, 1, YEAR)
     mostBytes = Math.max(mostBytes, bytesOf(a))
     if (n % 500 === 0) await group.run(25)
@@ -35,7 +35,7 @@ test('a flood of keys evicts the oldest counts of its own counters, and warns on
   await group.run(1_000)
   t.true(Math.max(mostBytes, bytesOf(b)) < 1.01 * BUDGET_BYTES, `${mostBytes} bytes`)
   for (const member of [a, b]) {
-    const counts = ['key0', 'key3500', 'key3999'].map(key => member.counters('flooded').get(key, YEAR).count)
+    const counts = ['key0', 'key35000', 'key39999'].map(key => member.counters('flooded').get(key, YEAR).count)
     t.deepEqual([...counts, member.counters('login').get('ann', YEAR).count], [0, 1, 1, 3])
   }
   t.true([1, 2].includes(await warningsOf(/2 MiB of memory, so counters:flooded evicts/)), 'once on each that evicts')
@@ -44,7 +44,7 @@ test('a flood of keys evicts the oldest counts of its own counters, and warns on
 test('counts that fit are not evicted if a member joins, or if they are counted again', async t => {
   const group = new StateGroup({ ...SMALL, open: cluster => cluster.counters('fitting') })
   const [a] = await group.inOrder('a')
-  const keys = Array.from({ length: 2_000 }, (_, n) => `key${n}`)
+  const keys = Array.from({ length: 15_000 }, (_, n) => `key${n}`)
   const countAll = async (): Promise<void> => {
     for (const key of keys) a.counters('fitting').add(key, 1, YEAR)
     await group.run(2_000)
@@ -123,7 +123,7 @@ for (const how of ['expire', 'are cleared']) {
     // Neither write may be lost to the removals that are still to come.
     map!.set('key1999', 'here')
     copy!.set('key1998', 'there')
-    await group.run(5_000)
+    await group.run(12_000)
     t.true(Math.max(...byInstant.values()) <= SLICE + 1)
     for (const one of [map!, copy!]) {
       t.deepEqual(Object.fromEntries(one), { key1998: 'there', key1999: 'here' })
@@ -158,12 +158,12 @@ test('the memory limit covers blocks and windows without an end', async t => {
   const limiter = new RateLimiterTribeline({ cluster, points: 1, duration: 0 })
   const throttler = new ThrottlerStorageTribeline({ cluster })
   await group.run(2_000)
-  for (let n = 0; n < 3_000; n++) {
+  for (let n = 0; n < 10_000; n++) {
     await Promise.all([limiter.consume(n), throttler.increment(`${n}`, 60_000, 0, 60_000, 'default')])
     if (n % 100 === 99) await group.run(100)
   }
   const [one, two] = ['rlflx', 'throttler'].map(name => entriesOf(cluster.counters(name)).status())
   t.true(one!.evictions > 0 && two!.evictions > 0)
   t.true(one!.bytes + two!.bytes <= BUDGET_BYTES)
-  t.is((await limiter.get(2_999))?.consumedPoints, 1)
+  t.is((await limiter.get(9_999))?.consumedPoints, 1)
 })

@@ -4,6 +4,7 @@ import path from 'node:path'
 import { Disk } from '../../../lib/backends/embedded/disk/disk.js'
 import { JournalFolder } from '../../../lib/backends/embedded/disk/journal/journal-folder.js'
 import { Reserve } from '../../../lib/backends/embedded/disk/journal/reserve.js'
+import { TABLES } from '../../../lib/backends/embedded/disk/level-folder.js'
 import { PersistedFileError } from '../../../lib/backends/embedded/disk/persisted-file.js'
 import { sleep } from '../../../lib/base/runtime/time-limit.js'
 import { type Cluster, createCluster } from '../../../lib/index.js'
@@ -39,18 +40,27 @@ export class PersistHosts {
   readonly contents: Map<string, Map<string, Buffer>> = new Map()
   readonly #root = mkdtempSync(path.join(ROOT, 'hosts-'))
 
-  constructor(seed: number) {
+  /** `open`: what the application does at its start. */
+  constructor(seed: number, open?: (cluster: Cluster, name: string) => unknown) {
     this.sim = new SimCluster({
       seed,
-      launch: ({ name, runtime }) =>
-        name.startsWith('x')
-          ? createCluster({ runtime, mode: 'client' })
-          : createCluster({ runtime, sessions: { storage: { open: () => this.#disk(name, runtime) } } }),
+      launch: async ({ name, runtime }) => {
+        const cluster = name.startsWith('x')
+          ? await createCluster({ runtime, mode: 'client' })
+          : await createCluster({ runtime, sessions: { storage: { open: () => this.#disk(name, runtime) } } })
+        await open?.(cluster, name)
+        return cluster
+      },
     })
   }
 
   journals(folder: string): JournalFolder {
     return new JournalFolder(path.join(this.#root, folder))
+  }
+
+  /** The folder with all maps and counters, or with the files of one. */
+  tables(folder: string, name = ''): string {
+    return path.join(this.#root, folder, TABLES, name)
   }
 
   /** Lets time pass until the work is done. */
@@ -128,6 +138,7 @@ export class PersistHosts {
         random,
         bytesMax: this.journalBytesMax,
       },
+      tablePlace: { root: path.join(this.#root, folder), sync: async () => {} },
       open,
       setAside: async () => 'away',
       warn: (text: string) => void this.warnings.push(`${name}: ${text}`),

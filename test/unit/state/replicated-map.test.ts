@@ -4,8 +4,9 @@ import type { Timer } from '../../../lib/base/runtime/runtime.js'
 import type { Member } from '../../../lib/channel/membership/member.js'
 import type { SendReceipt, Topic, TopicListener } from '../../../lib/channel/topic.js'
 import { encodeValue } from '../../../lib/channel/wire/value-codec.js'
-import { ReplicaScope, type ScopeEnvironment } from '../../../lib/replication/replica-scope.js'
+import { Entries, type MapEnvironment } from '../../../lib/state/entries/entries.js'
 import { KeyvTribeline } from '../../../lib/state/keyv.js'
+import { MAP_RECORDS } from '../../../lib/state/legacy/record-forms.js'
 import { ReplicatedMap } from '../../../lib/state/replicated-map.js'
 
 /** Topics of one group in one process. Messages arrive at once, and the test moves the time. */
@@ -15,7 +16,7 @@ class Group {
   #timers: { at: number; run: () => void }[] = []
   #cut = false
 
-  join(name: string): ScopeEnvironment {
+  join(name: string): MapEnvironment {
     const id = (this.members.length + 1).toString(16).repeat(32)
     const member: Member = { id, name, host: '127.0.0.1', port: 1 }
     const clock = {
@@ -34,7 +35,7 @@ class Group {
     }
     return {
       clock,
-      random: { bytes: length => new Uint8Array(length), uint32: () => 0 },
+      random: { bytes: length => new Uint8Array(length).fill(Number.parseInt(id[0]!, 16)), uint32: () => 0 },
       openTopic: l => this.#open(member, l),
     }
   }
@@ -74,7 +75,7 @@ class Group {
     this.members.push(entry)
     for (const other of this.members) if (other !== entry) other.listener.memberAdded?.(local)
     return {
-      name: 'map',
+      name: '~table:map:test',
       local,
       members: others,
       clusterTime: () => 1_000_000 + this.now,
@@ -151,7 +152,7 @@ test('setAcked tells how many members have the value', async t => {
   t.is(receipt.applied, 1)
 })
 
-test('if two members create the same key while cut off, the later value wins, and a delete removes both records', t => {
+test('if two members create the same key while cut off, the later value wins, and a delete removes it', t => {
   const { group, a, b } = pair()
   group.cut = true
   a.set('k', 'first')
@@ -162,7 +163,6 @@ test('if two members create the same key while cut off, the later value wins, an
   t.is(a.get('k'), 'second')
   t.is(b.get('k'), 'second')
   t.is(a.size, 1)
-  t.is(a.stats().records, 2)
   a.set('k', 'third')
   group.advance(1_000)
   t.is(b.get('k'), 'third')
@@ -219,7 +219,7 @@ test('an error in a listener does not reach the caller of set, and is emitted as
 
 test('an unreadable value from another member is reported and counted, reads skip it, and a write repairs it', t => {
   const group = new Group()
-  const source = new ReplicaScope(group.join('a'))
+  const source = new Entries(group.join('a'), {}, { owner: {}, form: MAP_RECORDS })
   group.advance(1_300)
   const map = new ReplicatedMap<unknown>(group.join('b'))
   group.advance(600)
@@ -227,18 +227,8 @@ test('an unreadable value from another member is reported and counted, reads ski
   const values: unknown[] = []
   map.on('listenerError', error => errors.push(error))
   map.on('set', (_, value) => values.push(value))
-  source.replica.create(
-    new Map([
-      ['\u0000key', new Uint8Array(Buffer.from('bad'))],
-      ['value', Uint8Array.of(0xc1, 0xc1)],
-    ]),
-  )
-  source.replica.create(
-    new Map([
-      ['\u0000key', new Uint8Array(Buffer.from('good'))],
-      ['value', encodeValue(7)],
-    ]),
-  )
+  source.set('bad', Uint8Array.of(0xc1, 0xc1), Infinity)
+  source.set('good', encodeValue(7), Infinity)
   t.deepEqual(values, [7])
   t.is(errors.length, 1)
   t.true(errors[0] instanceof ProtocolError)

@@ -9,6 +9,7 @@ import type { Journals } from './journal/journals.js'
 import { IDENTITY } from './level-folder.js'
 import { type FileChange, messageOf, type PersistedFile, PersistedFileError } from './persisted-file.js'
 import { decodeHeader, encodeHeader, HEADERS, type ScopeHeader } from './scope-header.js'
+import type { Tables } from './tables/tables.js'
 
 /** Bytes, and records, that are written in one go. Requests wait while they are collected. */
 const WRITE_BYTES = 262_144
@@ -29,6 +30,7 @@ export interface ScopeDisk {
   readonly folderId: (() => string | undefined) | undefined
   /** Only with a shared folder, which has one scope. */
   readonly journals: Journals | undefined
+  readonly tables: Tables | undefined
   /** Names of the scopes that the file had when it was opened. */
   readonly persisted: ReadonlySet<string>
   /** See {@link ScopeHeader}. */
@@ -220,16 +222,23 @@ export class DiskScope implements RecordPersistence {
 
   #adoptJournals(copy: PersistedCopy, header: ScopeHeader | undefined): void {
     try {
+      this.#disk.tables?.adopt(header?.hasJournals === true)
       this.#disk.journals?.adopt(copy.journaled, header)
     } catch (error) {
       // The database is intact, so it must not be put aside.
-      throw new PersistedFileError('unusable', `Old journals cannot be removed (${messageOf(error)})`, error)
+      throw new PersistedFileError('unusable', `Old journals or tables cannot be removed (${messageOf(error)})`, error)
     }
   }
 
   #access(id: string | undefined): FolderAccess {
     const { file, problem } = this.#disk
-    return { id, isHolder: file !== undefined, isPending: !this.#isRead && problem === undefined }
+    const isHolder = file !== undefined
+    return {
+      id,
+      isHolder,
+      hasCheckedTables: isHolder && this.#isRead,
+      isPending: !this.#isRead && problem === undefined,
+    }
   }
 
   #start(copy: PersistedCopy, awaited: readonly string[]): void {

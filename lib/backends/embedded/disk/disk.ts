@@ -10,6 +10,8 @@ import { type JournalFiles, Journals } from './journal/journals.js'
 import { type FileProblem, messageOf, type PersistedFile, PersistedFileError } from './persisted-file.js'
 import { HEADERS, type ScopeHeader } from './scope-header.js'
 import { SizeLimit } from './size-limit.js'
+import type { TableAccess } from './tables/table-on-disk.js'
+import { type TablePlace, Tables } from './tables/tables.js'
 
 /** Version of the format. A file with a higher one is left alone. */
 const FORMAT = 1
@@ -58,6 +60,8 @@ export interface DiskDeps {
   readonly folderId?: () => string | undefined
   /** Only with `folderId`. */
   readonly journalFiles?: JournalFiles
+  /** Only with `journalFiles`. */
+  readonly tablePlace?: TablePlace
   /** Rejects with a PersistedFileError. */
   open(): Promise<PersistedFile>
   /** Puts a damaged file out of the way. Returns its new name. */
@@ -77,6 +81,7 @@ export class Disk implements MemberStorage, ScopeDisk {
   readonly housekeeping: Housekeeping
   readonly folderId: ScopeDisk['folderId']
   readonly journals: Journals | undefined
+  readonly tables: Tables | undefined
   hadPeers = false
   wasDamaged = false
   readonly #deps: DiskDeps
@@ -108,9 +113,12 @@ export class Disk implements MemberStorage, ScopeDisk {
     this.folderId = deps.folderId
     this.waitingMax = deps.waitingMax ?? WAITING_MAX
     this.housekeeping = new Housekeeping(deps.options, () => this.#scopes.values())
-    const { journalFiles, clock, options } = deps
-    this.journals =
-      journalFiles && new Journals({ ...journalFiles, clock, keepMs: options.startupClearAfterMs, warn: this.warn })
+    const { journalFiles, tablePlace, folderId, clock, options } = deps
+    if (journalFiles === undefined || folderId === undefined) return
+    const shared = { ...journalFiles, clock, warn: this.warn }
+    const access = (): TableAccess => this.#tableAccess
+    this.journals = new Journals({ ...shared, keepMs: options.startupClearAfterMs })
+    this.tables = tablePlace && new Tables({ ...shared, ...tablePlace, ...options, folderId, access })
   }
 
   get file(): PersistedFile | undefined {
@@ -190,6 +198,7 @@ export class Disk implements MemberStorage, ScopeDisk {
     await this.#writing
     this.#scopes.clear()
     this.journals?.close()
+    this.tables?.close()
     await this.#leaveFile()
   }
 
@@ -371,6 +380,14 @@ export class Disk implements MemberStorage, ScopeDisk {
   get #folder(): SharedFolder | undefined {
     const [scope] = this.#scopes.values()
     return this.folderId && scope?.copy?.folder
+  }
+
+  get #tableAccess(): TableAccess {
+    const folder = this.#folder
+    if (folder?.hasCheckedTables === true) return 'usable'
+    const holder = folder?.holder?.folder
+    if (!holder) return this.#problem === undefined ? 'pending' : 'unusable'
+    return holder.hasCheckedTables === undefined ? 'earlier release' : holder.hasCheckedTables ? 'usable' : 'pending'
   }
 
   /** Whether another process of this server runs. It is expected to have the file. */

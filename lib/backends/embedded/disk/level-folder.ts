@@ -11,6 +11,8 @@ import { readLog } from './level-format.js'
 export const IDENTITY = 'tribeline-folder'
 /** The subfolder in which the processes of a `persist` folder have their journals. */
 export const JOURNALS = 'tribeline-journals'
+/** The subfolder with the maps and counters of a `persist` folder. */
+export const TABLES = 'tribeline-tables'
 const INNER = 'tribeline-sessions'
 const DAMAGED = 'tribeline-damaged'
 /** The mode of a folder with sessions. */
@@ -34,7 +36,7 @@ export async function databaseFolder(root: string): Promise<string> {
   const names = await readdir(root)
   const own = await ownFiles(root, names)
   // The processes of a host start together, so with `persist` they must neither move a database nor race for a new one's place.
-  const ignored = own.length > 0 ? ['lost+found', IDENTITY, JOURNALS] : ['lost+found']
+  const ignored = own.length > 0 ? ['lost+found', IDENTITY, JOURNALS, TABLES] : ['lost+found']
   const isShared = names.some(name => !ignored.includes(name) && !own.includes(name))
   // The mode of a mount point may not be ours to change.
   if (!isShared && own.length > 0) await chmod(root, PRIVATE).catch(() => {})

@@ -44,7 +44,12 @@ export async function persistStorage(
   // A full disk must not stop the start. The disk meets that error again, and reports it.
   await identify().catch(error => (error instanceof InvalidOptionError ? Promise.reject(error) : undefined))
   const opened = isStandalone ? [await whenUnlocked(folder, open, clock)] : []
-  const shared = { folderId: () => id, journalFiles, open: async () => opened.pop() ?? (await open()) }
+  const shared = {
+    folderId: () => id,
+    journalFiles,
+    tablePlace: { root: folder },
+    open: async () => opened.pop() ?? (await open()),
+  }
   return { open: () => new Disk({ ...deps, ...shared, clock }) }
 }
 

@@ -17,8 +17,8 @@ const JOURNAL_NAME = /^[\da-f]{16}\.(open|sealed)$/
 export class JournalFolder {
   readonly path: string
 
-  constructor(root: string) {
-    this.path = path.join(root, JOURNALS)
+  constructor(root: string, name: string = JOURNALS) {
+    this.path = path.join(root, name)
   }
 
   make(): void {

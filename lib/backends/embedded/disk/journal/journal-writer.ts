@@ -51,6 +51,11 @@ export class JournalWriter {
     this.#bytesMax = deps.bytesMax ?? JOURNAL_BYTES_MAX
   }
 
+  /** Of the file that it appends to, if one is open. */
+  get fd(): number | undefined {
+    return this.#file?.fd
+  }
+
   /** Returns whether the holder of the lock will find the entry. */
   append(pieces: readonly Uint8Array[], isLogout: boolean): boolean {
     if (this.#isClosed || (!isLogout && this.#isPaused())) return false

@@ -1,4 +1,4 @@
-/** Work on many keys leaves the event loop to others after so many. They take about 5 ms (`npm run bench -- shared`). */
+/** Work on many keys leaves the event loop to others after so many, if each calls the application or waits for a receipt. */
 export const SLICE = 50
 
 /** Calls `run` for all items, a slice in each turn of the event loop. `soon` calls back in a later turn. */

@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { EndTimes } from '../../../../lib/state/entries/end-times.js'
+import { EndTimes } from '../../../../lib/state/table/end-times.js'
 
 test('ended entries are counted exactly, and found within 100 ms', t => {
   const steps = fc.array(fc.tuple(fc.constantFrom('add', 'add', 'delete', 'wait', 'take'), fc.nat(400)), {

@@ -1,0 +1,147 @@
+import { Buffer } from 'node:buffer'
+import { closeSync, fstatSync, openSync, readdirSync, readSync, renameSync, statSync, writeFileSync } from 'node:fs'
+import path from 'node:path'
+import type { Random } from '../../../../base/runtime/runtime.js'
+import { JournalFolder } from '../journal/journal-folder.js'
+import { decodeEntries, encodeEntry, type JournalContent, MARKER_BYTES } from '../journal/journal-format.js'
+import { PRIVATE_FILE } from '../level-folder.js'
+
+const SNAPSHOT = '.snapshot'
+const UNFINISHED = '.unfinished'
+const FILE_NAME = /^[\da-f]{16}\.(snapshot|unfinished|open|sealed)$/
+/** So many bytes are read in one turn of the event loop, unless an entry is larger. */
+const READ_BYTES = 131_072
+/** How often the files are listed again, because another process has replaced some meanwhile. */
+const LISTINGS_MAX = 8
+
+/** A file that is open for reading. Another process may remove it meanwhile without harm. */
+export interface OpenFile {
+  readonly name: string
+  readonly isSnapshot: boolean
+  readonly fd: number
+}
+
+/** Syncs a file to the disk. It never rejects, and resolves with the error if there is one. */
+export type Sync = (fd: number) => Promise<unknown>
+
+/**
+ * The files of one table: snapshots of all its rows, and the journals with the writes since. Both have the format of a journal. They
+ * can be merged in any order and any number of times, so processes need no lock. All methods throw the errors of the file system.
+ */
+export class TableFiles {
+  readonly journals: JournalFolder
+
+  constructor(root: string, folderName: string) {
+    this.journals = new JournalFolder(root, folderName)
+  }
+
+  /** The size of all snapshots. 0 if there is none. */
+  snapshotBytes(): number {
+    const sizeOf = (name: string): number => statSync(this.#pathOf(name), { throwIfNoEntry: false })?.size ?? 0
+    return this.#names().reduce((sum, name) => sum + (name.endsWith(SNAPSHOT) ? sizeOf(name) : 0), 0)
+  }
+
+  /** Opens all files of one moment, the snapshots first. Close them with {@link closeAll}. */
+  openAll(): OpenFile[] {
+    for (let listing = 1; ; listing++) {
+      const files: OpenFile[] = []
+      try {
+        for (const name of this.#names().filter(one => !one.endsWith(UNFINISHED)))
+          files.push({ name, isSnapshot: name.endsWith(SNAPSHOT), fd: openSync(this.#pathOf(name), 'r') })
+        return files.sort((a, b) => Number(b.isSnapshot) - Number(a.isSnapshot))
+      } catch (error) {
+        closeAll(files)
+        if (!isMissing(error) || listing === LISTINGS_MAX) throw error
+      }
+    }
+  }
+
+  /**
+   * Writes a snapshot, and then removes the files that it replaces. It yields after each entry, and yields a promise that must settle
+   * before it goes on.
+   */
+  *replace(
+    replaced: readonly OpenFile[],
+    entries: Iterable<Uint8Array>,
+    { random, sync }: { readonly random: Random; readonly sync: Sync },
+  ): Generator<Promise<unknown> | undefined, void, unknown> {
+    const marker = Buffer.from(random.bytes(MARKER_BYTES))
+    const name = marker.toString('hex')
+    const abandoned = this.#names().filter(one => one.endsWith(UNFINISHED))
+    this.journals.make()
+    const fd = openSync(this.#pathOf(name + UNFINISHED), 'wx', PRIVATE_FILE)
+    try {
+      for (const entry of entries) {
+        writeFileSync(fd, encodeEntry(marker, [entry]))
+        yield
+      }
+      const error = yield sync(fd)
+      if (error) throw error
+      renameSync(this.#pathOf(name + UNFINISHED), this.#pathOf(name + SNAPSHOT))
+    } finally {
+      closeSync(fd)
+      this.journals.remove(name + UNFINISHED)
+    }
+    yield* this.#syncFolder(sync)
+    // The writer of a journal that is not sealed may still append to it.
+    const done = replaced.filter(file => file.isSnapshot || this.journals.isSealed(file.name))
+    for (const old of [...done.map(file => file.name), ...abandoned]) this.journals.remove(old)
+  }
+
+  /** Otherwise a power loss could keep the removals, and lose the new name. Windows cannot open a folder. */
+  *#syncFolder(sync: Sync): Generator<Promise<unknown>, void, unknown> {
+    if (process.platform === 'win32') return
+    const fd = openSync(this.journals.path, 'r')
+    try {
+      yield sync(fd)
+    } finally {
+      closeSync(fd)
+    }
+  }
+
+  #pathOf(name: string): string {
+    return path.join(this.journals.path, name)
+  }
+
+  #names(): string[] {
+    return namesIn(this.journals.path).filter(name => FILE_NAME.test(name))
+  }
+}
+
+/** Reads the entries of a file, some at a time. */
+export function* entriesIn({ name, fd }: OpenFile): Iterable<JournalContent> {
+  const marker = Buffer.from(name.slice(0, 2 * MARKER_BYTES), 'hex')
+  const { size } = fstatSync(fd)
+  for (let at = 0, length = READ_BYTES; at < size; ) {
+    const memory = Buffer.allocUnsafeSlow(Math.min(length, size - at))
+    const bytes = memory.subarray(0, readSync(fd, memory, 0, memory.length, at))
+    const content = decodeEntries(marker, bytes)
+    const last = content.entries.at(-1)
+    if (at + memory.length === size) return yield content
+    if (last !== undefined) {
+      yield content
+      at += last.byteOffset + last.length
+    }
+    length = last === undefined ? 2 * length : READ_BYTES
+  }
+}
+
+/** Closes the files of `openAll`. */
+export function closeAll(files: readonly OpenFile[]): void {
+  for (const { fd } of files) closeSync(fd)
+}
+
+/** The names in a folder. None if it is missing. */
+export function namesIn(folder: string): string[] {
+  try {
+    return readdirSync(folder)
+  } catch (error) {
+    if (isMissing(error)) return []
+    throw error
+  }
+}
+
+/** Whether an error says that a file is missing. */
+export function isMissing(error: unknown): boolean {
+  return (error as NodeJS.ErrnoException).code === 'ENOENT'
+}

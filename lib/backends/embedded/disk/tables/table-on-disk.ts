@@ -1,0 +1,278 @@
+import type { Buffer } from 'node:buffer'
+import type { Clock, Random } from '../../../../base/runtime/runtime.js'
+import type { StorageHost, StoredTable } from '../../../../state/sync/table-storage.js'
+import { encodeTableMessage } from '../../../../state/table/messages.js'
+import { Donation } from '../../../../state/table/transfer.js'
+import { JournalWriter } from '../journal/journal-writer.js'
+import type { Reserve } from '../journal/reserve.js'
+import { messageOf } from '../persisted-file.js'
+import { mergeFile } from './merge-file.js'
+import { closeAll, isMissing, type OpenFile, type Sync, type TableFiles } from './table-files.js'
+
+/** How often the journal is synced, and the size of the files is checked. */
+const CHECK_MS = 1_000
+/** How often files that cannot be used are tried again. */
+const RETRY_MS = 5_000
+/** How long a start waits for a holder that is still reading the folder. */
+const PENDING_MS = 20_000
+/** The journals are replaced by a snapshot when they are larger than the last one, within these limits. */
+const JOURNAL_BYTES = { least: 1_048_576, most: 25_165_824 }
+/** Each process leaves a journal. With more files than this, a start writes a snapshot at once, because it may not last long. */
+const FILES_MAX = 64
+/** After a snapshot, the pause is so many times as long as it took. */
+const PAUSE_FACTOR = 5
+
+/**
+ * Whether this process may read the tables. The holder of the lock checks first whether they are still valid, which is `pending`. A holder
+ * of an `earlier release` changes maps without their files.
+ */
+export type TableAccess = 'usable' | 'pending' | 'earlier release' | 'unusable'
+
+type Job = Generator<Promise<unknown> | undefined, void, unknown>
+
+/** What a {@link TableOnDisk} runs on. */
+export interface TableOnDiskDeps {
+  readonly name: string
+  readonly clock: Clock
+  readonly random: Random
+  readonly files: TableFiles
+  readonly reserve: Reserve
+  readonly sync: Sync
+  /** Until this monotonic time, a start waits for the folders of other hosts. */
+  readonly awaitUntilMs: number
+  folderId(): string | undefined
+  access(): TableAccess
+  /** Called at each check. */
+  used(): void
+  warn(text: string): void
+}
+
+/** Persists one table. Each process reads all files and appends to its own journal. The oldest one of the host writes the snapshots. */
+export class TableOnDisk implements StoredTable {
+  readonly #deps: TableOnDiskDeps
+  readonly #host: StorageHost
+  readonly #writer: JournalWriter
+  #job: Job | undefined
+  /** Undefined unless the files should be read: until when the table waits for that. */
+  #readByMs: number | undefined
+  #isReading = true
+  /** Whether the table has what the files had. Only then may it replace them. */
+  #isRead = false
+  /** Whether the table has changes that no file has. */
+  #isBehind = false
+  #hasFailed = false
+  #hasMetEarlierRelease: boolean
+  #isUnsynced = false
+  #isClosed = false
+  /** The other folders that the snapshots name. */
+  #folders: readonly string[] = []
+  #checkAtMs = 0
+  #workAtMs = 0
+
+  constructor(deps: TableOnDiskDeps, host: StorageHost) {
+    const { clock, files, name, warn } = deps
+    const failed = (why: string): void =>
+      warn(`The journal of ${name} cannot be written (${why}). Until that changes, a crash can lose its changes`)
+    this.#deps = deps
+    this.#host = host
+    this.#writer = new JournalWriter({ ...deps, folder: files.journals, failed })
+    this.#readByMs = clock.monotonic() + PENDING_MS
+    this.#hasMetEarlierRelease = deps.access() === 'earlier release'
+    clock.soon(() => this.tick())
+  }
+
+  get folder(): string | undefined {
+    return this.#isRead ? this.#deps.folderId() : undefined
+  }
+
+  get isReading(): boolean {
+    return this.#isReading
+  }
+
+  get awaitsFolders(): boolean {
+    const present = this.#otherFolders()
+    return this.#deps.clock.monotonic() < this.#deps.awaitUntilMs && this.#folders.some(id => !present.includes(id))
+  }
+
+  append(rows: Buffer, isUrgent: boolean): boolean {
+    // The next holder would discard what is written now.
+    const isInVain = !this.#isRead && this.#hasMetEarlierRelease
+    const isWritten = !isInVain && this.#writer.append([encodeTableMessage({ kind: 'writes', rows })], isUrgent)
+    this.#isUnsynced ||= isWritten
+    this.#isBehind ||= !isWritten
+    return isWritten || isInVain
+  }
+
+  changed(): void {
+    this.#isBehind = true
+  }
+
+  readAgain(): void {
+    if (!this.#isRead) return
+    this.#readByMs = Infinity
+    this.#isReading = true
+    this.#workAtMs = 0
+    this.#deps.clock.soon(() => this.tick())
+  }
+
+  tick(): void {
+    const nowMs = this.#deps.clock.monotonic()
+    if (this.#isClosed) return
+    const isCheckDue = nowMs >= this.#checkAtMs
+    if (isCheckDue) this.#check(nowMs)
+    if (this.#job !== undefined || nowMs < this.#workAtMs) return
+    if (this.#readByMs !== undefined) this.#tryToRead(nowMs)
+    else if (isCheckDue && this.#isOldest()) this.#start(this.#compactIfDue())
+  }
+
+  flush(): boolean | undefined {
+    if (!this.#isRead || this.#hasFailed) return undefined
+    if (this.#isBehind && this.#job === undefined) this.#start(this.#compact())
+    return !this.#isBehind && this.#job === undefined
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#writer.close()
+    this.#attempt(() => this.#job?.return())
+  }
+
+  #check(nowMs: number): void {
+    this.#checkAtMs = nowMs + CHECK_MS
+    if (this.#isRead) this.#deps.used()
+    const { fd } = this.#writer
+    if (this.#isUnsynced && fd !== undefined) void this.#deps.sync(fd)
+    this.#isUnsynced = false
+  }
+
+  #tryToRead(nowMs: number): void {
+    const access = this.#isRead ? 'usable' : this.#deps.access()
+    this.#hasMetEarlierRelease ||= access === 'earlier release'
+    if (access === 'usable') this.#start(this.#read())
+    // The table works without the files, and merges them when it can.
+    else if (access !== 'pending' || nowMs >= (this.#readByMs ?? 0)) this.#stopWaiting()
+  }
+
+  #stopWaiting(): void {
+    if (!this.#isReading) return
+    this.#isReading = false
+    this.#host.read()
+  }
+
+  *#read(): Job {
+    this.#readByMs = undefined
+    try {
+      const { length } = yield* this.#mergeAll()
+      this.#isRead = true
+      if (length > FILES_MAX) yield* this.#compact()
+    } finally {
+      if (!this.#isRead) this.#readByMs = 0
+      // Another process may have died meanwhile.
+      if (this.#readByMs !== Infinity && !this.#isClosed) this.#stopWaiting()
+    }
+  }
+
+  /** Returns the files that it has merged. They are closed by then. */
+  *#mergeAll(): Generator<undefined, OpenFile[]> {
+    const { files, name, warn } = this.#deps
+    const opened = files.openAll()
+    const folders = new Set<string>()
+    try {
+      for (const file of opened) {
+        const merged = yield* mergeFile(this.#host.table, file)
+        for (const id of merged.folders) folders.add(id)
+        if (merged.isDamaged) warn(`A file of ${name} is damaged. Some keys are lost, unless another member has them`)
+        this.#isBehind ||= merged.isDamaged
+      }
+    } finally {
+      closeAll(opened)
+    }
+    this.#folders = [...folders].filter(id => id !== this.#deps.folderId())
+    return opened
+  }
+
+  *#compactIfDue(): Job {
+    const { files } = this.#deps
+    if (!this.#host.isReady() || this.#host.table.seen.isEmpty) return
+    const snapshotBytes = files.snapshotBytes()
+    const bytesMax = Math.min(JOURNAL_BYTES.most, Math.max(JOURNAL_BYTES.least, snapshotBytes))
+    const hasNewFolder = this.#otherFolders().some(id => !this.#folders.includes(id))
+    // Without a snapshot, the table is new or its files were deleted.
+    if (this.#isBehind || hasNewFolder || snapshotBytes === 0 || files.journals.bytes() > bytesMax)
+      yield* this.#compact()
+  }
+
+  *#compact(): Job {
+    const { clock, files } = this.#deps
+    const sinceMs = clock.monotonic()
+    let isDone = false
+    try {
+      files.journals.seal()
+      const replaced = yield* this.#mergeAll()
+      this.#isBehind = false
+      if (this.#host.isReady()) this.#folders = this.#otherFolders()
+      yield* files.replace(replaced, this.#snapshot(), this.#deps)
+      isDone = true
+      this.#hasFailed = false
+    } finally {
+      this.#isBehind ||= !isDone
+      const nowMs = clock.monotonic()
+      // Full journals cannot wait long.
+      this.#workAtMs = this.#readByMs === undefined ? nowMs + Math.min(RETRY_MS, PAUSE_FACTOR * (nowMs - sinceMs)) : 0
+    }
+  }
+
+  *#snapshot(): Iterable<Uint8Array> {
+    const donation = new Donation(this.#host.table)
+    yield encodeTableMessage({ kind: 'snapshot', seen: donation.seen, folders: this.#folders })
+    for (let isLast = false; !isLast; ) {
+      const chunk = donation.next()
+      isLast = chunk.last !== undefined
+      yield encodeTableMessage({ kind: 'chunk', id: 0, chunk })
+    }
+  }
+
+  #otherFolders(): string[] {
+    const ids = Array.from(this.#host.peers.hosts.values(), ({ state }) => state.folder ?? '')
+    return [...new Set(ids)].filter(id => id !== '' && id !== this.#deps.folderId())
+  }
+
+  #isOldest(): boolean {
+    const { peers, localId } = this.#host
+    const precedes = (id: string, folder: string | undefined): boolean =>
+      folder === this.folder && id < localId && !peers.isSilent(id)
+    return ![...peers.hosts].some(([id, { state }]) => state.isReady && precedes(id, state.folder))
+  }
+
+  /** Runs a job, one step in each turn of the event loop. */
+  #start(job: Job): void {
+    const { clock } = this.#deps
+    const hold = clock.hold?.()
+    const step = (result?: unknown): void => {
+      const next = this.#isClosed ? undefined : this.#attempt(() => job.next(result))
+      if (next === undefined || next.done === true) {
+        this.#job = undefined
+        hold?.cancel()
+      } else if (next.value === undefined) clock.soon(step)
+      else void next.value.then(settled => clock.soon(() => step(settled)))
+    }
+    this.#job = job
+    step()
+  }
+
+  #attempt<T>(work: () => T): T | undefined {
+    const { clock, name, warn } = this.#deps
+    try {
+      return work()
+    } catch (error) {
+      // Another process has finished its snapshot first, and has removed the unfinished one.
+      if (isMissing(error)) return undefined
+      this.#hasFailed = true
+      this.#workAtMs = clock.monotonic() + RETRY_MS
+      // Without the name of the file, which would make each attempt a new warning.
+      const why = messageOf(error).replace(/, \w+ '.*/, '')
+      warn(`The files of ${name} cannot be read or written (${why}). Until that changes, a restart can lose its keys`)
+      return undefined
+    }
+  }
+}

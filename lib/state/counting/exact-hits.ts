@@ -1,0 +1,188 @@
+import type { Clock, Timer } from '../../base/runtime/runtime.js'
+import type { Member, MemberId } from '../../channel/membership/member.js'
+import { BatchedRun } from '../../channel/transport/batched-run.js'
+import type { Entries } from '../entries/entries.js'
+import { COLLECT_MS } from '../sync/outbox.js'
+import type { Peer } from '../sync/peers.js'
+import type { RequestListener } from '../sync/shared-table.js'
+import type { TableMessage } from '../table/messages.js'
+import type { Counts } from './counts.js'
+import { decodeHits, decodeStates, encodeHits, HITS_MAX, type Hit } from './hit-format.js'
+import { ownerOf } from './owner.js'
+import type { WindowState } from './windows.js'
+
+/** Requests are checked this often. Checks are counted, so a pause of this process uses up none of their time. */
+const CHECK_MS = 100
+/** A member that has just joined can stall for 2 s while its application loads. */
+const TIMEOUT_MS = 3_000
+/** Requests have no acknowledgements. After this time the owner is asked for one, so that the channel notices if it is silent. */
+const SUSPECT_MS = 200
+
+interface ExactHitsDeps {
+  readonly clock: Clock
+  readonly entries: Entries
+  readonly counts: Counts
+  readonly flushMs: number
+  /** Whether a member, also this one, drains or has left. */
+  isLeaving(id: MemberId): boolean
+  /** The error for a hit that this member may or may not have counted. */
+  unavailable(member: Member): Error
+}
+
+interface PendingHit extends Hit {
+  /** The members that have certainly not counted it. */
+  readonly refused: readonly MemberId[]
+  resolve(state: WindowState): void
+  reject(error: Error): void
+}
+
+interface Request {
+  readonly owner: Member
+  readonly hits: PendingHit[]
+  ageMs: number
+}
+
+/** Has one member count all hits of a key. The hits of one turn of the event loop share a request to each owner. */
+export class ExactHits implements RequestListener {
+  readonly #deps: ExactHitsDeps
+  readonly #local: Member
+  readonly #sending: BatchedRun
+  readonly #collected = new Map<MemberId, Request>()
+  readonly #sent = new Map<number, Request>()
+  #requests = 0
+  #isWatching = false
+  #hold: Timer | undefined
+
+  constructor(deps: ExactHitsDeps) {
+    this.#deps = deps
+    this.#local = deps.entries.shared.link.topic.local
+    this.#sending = new BatchedRun(deps.clock, () => this.#send())
+    deps.entries.shared.requests = this
+  }
+
+  /** A member that starts lacks counts, and one that drains will be gone before it responds. */
+  get mayOwn(): boolean {
+    return this.#deps.entries.isReady && !this.#deps.isLeaving(this.#local.id)
+  }
+
+  add({ key, by, operation }: Hit): Promise<WindowState> {
+    return new Promise((resolve, reject) => this.#route({ key, by, operation, refused: [], resolve, reject }))
+  }
+
+  /** Counts a hit here. After a quiet time the copies leave at once, so only a busy owner loses hits if it is killed. */
+  count({ key, by, operation }: Hit): WindowState {
+    const { entries, counts, flushMs } = this.#deps
+    const delayMs = Math.min(flushMs, COLLECT_MS)
+    return counts.apply(key, by, operation, entries.shared.outbox.isQuietFor(delayMs) ? 0 : delayMs)
+  }
+
+  receive({ kind, id, body }: Extract<TableMessage, { kind: 'request' | 'reply' }>, from: Member): void {
+    if (kind === 'reply') return this.#replied(id, body, from)
+    const hits = decodeHits(body)
+    // Another member may have counted these keys while this one was paused.
+    if (this.mayOwn)
+      void this.#deps.entries.afterWait(isFresh => this.#reply(from, id, isFresh && this.mayOwn ? hits : []))
+    else this.#reply(from, id, [])
+  }
+
+  lost({ member }: Peer, hasFinished: boolean): void {
+    for (const [id, request] of this.#sent) {
+      if (request.owner.id !== member.id) continue
+      this.#finish(id)
+      if (hasFinished || this.#deps.isLeaving(member.id)) this.#reroute(request)
+      else this.#fail(request)
+    }
+  }
+
+  #route(hit: PendingHit): void {
+    // After a long pause, the others have taken this member out, and do not respond until it has joined again.
+    void this.#deps.entries.afterWait(isFresh => {
+      if (!isFresh) return hit.reject(this.#deps.unavailable(this.#local))
+      const owner = ownerOf(hit.key, this.#candidates(hit.refused)) ?? this.#local
+      if (owner === this.#local) return hit.resolve(this.count(hit))
+      const request = this.#collected.get(owner.id) ?? { owner, hits: [], ageMs: 0 }
+      this.#collected.set(owner.id, request)
+      if (request.hits.push(hit) >= HITS_MAX) this.#send()
+      else this.#sending.ask()
+    })
+  }
+
+  #candidates(refused: readonly MemberId[]): Member[] {
+    const { entries, isLeaving } = this.#deps
+    const { peers } = entries.shared
+    const candidates = this.mayOwn ? [this.#local] : []
+    for (const [id, { member, state }] of peers.hosts)
+      if (state.isReady && !isLeaving(id) && !peers.isSilent(id) && !refused.includes(id)) candidates.push(member)
+    return candidates
+  }
+
+  #send(): void {
+    const { clock, entries } = this.#deps
+    const requests = [...this.#collected.values()]
+    this.#collected.clear()
+    for (const request of requests) {
+      if (!entries.shared.peers.hosts.has(request.owner.id)) {
+        this.#reroute(request)
+        continue
+      }
+      const id = ++this.#requests % 2 ** 31
+      this.#sent.set(id, request)
+      this.#hold ??= clock.hold?.()
+      entries.shared.link.tell(request.owner.id, { kind: 'request', id, body: encodeHits(request.hits) })
+    }
+    this.#watch()
+  }
+
+  /** Without hits, the reply is a refusal. It follows the rows, so a hit that is answered is on the asking member too. */
+  #reply(to: Member, id: number, hits: readonly Hit[]): void {
+    const { outbox, link } = this.#deps.entries.shared
+    const body: number[] = []
+    for (const hit of hits) body.push(...this.count(hit))
+    // The next owner needs all rows first.
+    if (hits.length === 0) outbox.flush()
+    else outbox.sendAhead(to.id)
+    link.tell(to.id, { kind: 'reply', id, body })
+  }
+
+  #replied(id: number, body: readonly unknown[], from: Member): void {
+    const request = this.#sent.get(id)
+    if (request?.owner.id !== from.id) return
+    const states = body.length === 0 ? undefined : decodeStates(body, request.hits.length)
+    this.#finish(id)
+    this.#sending.renew()
+    if (states === undefined) this.#reroute(request)
+    else for (const [at, hit] of request.hits.entries()) hit.resolve(states[at]!)
+  }
+
+  #finish(id: number): void {
+    this.#sent.delete(id)
+    if (this.#sent.size > 0) return
+    this.#hold?.cancel()
+    this.#hold = undefined
+  }
+
+  #reroute({ owner, hits }: Request): void {
+    for (const hit of hits) this.#route({ ...hit, refused: [...hit.refused, owner.id] })
+  }
+
+  #fail({ owner, hits }: Request): void {
+    for (const hit of hits) hit.reject(this.#deps.unavailable(owner))
+  }
+
+  /** One timer serves all requests. */
+  #watch(): void {
+    if (this.#isWatching || this.#sent.size === 0) return
+    this.#isWatching = true
+    this.#deps.clock.setTimer(CHECK_MS, () => {
+      this.#isWatching = false
+      for (const [id, request] of this.#sent) {
+        request.ageMs += CHECK_MS
+        if (request.ageMs > SUSPECT_MS) this.#deps.entries.shared.peers.ask(request.owner, TIMEOUT_MS / 3)
+        if (request.ageMs < TIMEOUT_MS) continue
+        this.#finish(id)
+        this.#fail(request)
+      }
+      this.#watch()
+    })
+  }
+}

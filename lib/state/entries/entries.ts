@@ -1,0 +1,279 @@
+import { processWide } from '../../base/library-copies.js'
+import type { Timer } from '../../base/runtime/runtime.js'
+import { warn } from '../../base/warnings.js'
+import type { MemberId } from '../../channel/membership/member.js'
+import { NOTHING_WANTED } from '../../channel/receipt-rules.js'
+import type { SendReceipt, Topic, TopicListener } from '../../channel/topic.js'
+import { encodeText } from '../../channel/wire/text.js'
+import { type ReplicaOptionsInput, resolveReplicaOptions } from '../../replication/model/options.js'
+import { checkAttribute, VALUE_BYTES_MAX } from '../../replication/records/limits.js'
+import { FreshWaits, runWhenFresh } from '../../replication/repair/fresh-waits.js'
+import type { HandOverReport } from '../../replication/repair/hand-over.js'
+import { STUCK_MS } from '../../replication/repair/joining.js'
+import { Bridge, type BridgeDeps } from '../legacy/bridge.js'
+import type { RecordForm } from '../legacy/record-forms.js'
+import { type Acknowledgement, COLLECT_MS } from '../sync/outbox.js'
+import { SharedTable, type TableEnvironment } from '../sync/shared-table.js'
+import { SLICE } from '../sync/slices.js'
+import { Block, type RowShape } from '../table/row-format.js'
+import { NO_ROW } from '../table/rows.js'
+import type { Table, TableListener } from '../table/table.js'
+
+const owned = processWide('table-entries', () => new WeakMap<object, Entries>())
+
+/** The entries behind a map, counters or presence, for the cluster and the stores. They are no part of what applications see. */
+export function entriesOf(owner: object): Entries {
+  return owned.get(owner) as Entries
+}
+
+/** @throws {MessageTooLargeError} */
+export function checkEntry(key: string, value: Uint8Array): void {
+  if (3 * key.length > VALUE_BYTES_MAX) checkAttribute('key', encodeText(key))
+  if (value.length > VALUE_BYTES_MAX) checkAttribute('value', value)
+}
+
+/** What a map, counters or presence run on. */
+export interface MapEnvironment extends TableEnvironment {
+  /** Opens the topic on which members of 0.3.0 and earlier have this name. Default: there are none. */
+  readonly openOldTopic?: (listener: TopicListener) => Topic
+}
+
+/** The size and state of a map or of counters on one member. */
+export interface EntriesStatus {
+  /** Counters have one for each key, window and member. */
+  readonly keys: number
+  /** An estimate of its memory. */
+  readonly bytes: number
+  /** Keys that this member has evicted. */
+  readonly evictions: number
+  /** False while it is being copied. */
+  readonly isReady: boolean
+  /** True if this member keeps it in the folder of `persist`. */
+  readonly isPersisted?: boolean
+}
+
+interface EntriesSettings {
+  /** See {@link entriesOf}. */
+  readonly owner: object
+  readonly form: RecordForm
+  /** Default: an id is a key. */
+  readonly shape?: RowShape
+  /** Default 0: no limit. */
+  readonly maxSize?: number
+  readonly listener?: TableListener
+  readonly serve?: BridgeDeps['serve']
+}
+
+/** What maps, counters and presence have in common: a shared table, and its bridge to members of earlier releases. */
+export class Entries {
+  readonly shared: SharedTable
+  readonly table: Table
+  /** Fulfilled once the copy is complete. Never rejected; stays pending if it is closed before. */
+  readonly ready: Promise<void>
+  isReady = false
+  readonly #bridge: Bridge | undefined
+  readonly #freshWaits: FreshWaits
+  readonly #block = new Block()
+  /** Until the copy is complete. */
+  readonly #hold: Timer | undefined
+  #becomeReady = (): void => {}
+  #isIncomplete = false
+  /** Calls of `afterWait` that wait. A later one must not overtake them. */
+  #waiting = 0
+
+  /** @throws {InvalidOptionError} */
+  constructor(env: MapEnvironment, given: ReplicaOptionsInput, settings: EntriesSettings) {
+    const { owner, form, serve, listener, shape = { tailBytes: 0 }, maxSize = 0 } = settings
+    const options = resolveReplicaOptions(given)
+    const { openOldTopic: openTopic } = env
+    const progressed = (): void => this.#judge()
+    this.ready = new Promise(resolve => (this.#becomeReady = resolve))
+    this.#bridge =
+      openTopic && new Bridge({ env, options: given, form, serve, openTopic, progressed, shared: () => this.shared })
+    this.shared = new SharedTable(env, {
+      options,
+      shape,
+      maxSize,
+      listener,
+      ready: isIncomplete => {
+        this.#isIncomplete = isIncomplete
+        this.#judge()
+      },
+      refused: member => this.isReady || this.#bridge?.probe(member),
+      tick: () => this.#bridge?.tick(),
+    })
+    this.table = this.shared.table
+    this.#freshWaits = new FreshWaits(this, env.clock, options)
+    this.#hold = env.clock.hold?.()
+    owned.set(owner, this)
+    this.#bridge?.probeClients()
+    this.shared.begin()
+  }
+
+  get name(): string {
+    return this.shared.name
+  }
+
+  get size(): number {
+    return this.table.size
+  }
+
+  get bytes(): number {
+    return this.table.rows.bytes
+  }
+
+  get isClosed(): boolean {
+    return this.shared.link.isClosed
+  }
+
+  get isPersisted(): boolean {
+    return this.shared.stored?.folder !== undefined
+  }
+
+  get fresh(): boolean {
+    return this.isClosed || (this.shared.readiness.fresh && this.#bridge?.mirror?.scope.fresh !== false)
+  }
+
+  whenFresh(): Promise<void> | undefined {
+    if (this.isClosed) return undefined
+    const waits = [this.shared.readiness.whenFresh(), this.#bridge?.mirror?.scope.whenFresh()]
+    return waits.some(wait => wait !== undefined) ? Promise.all(waits).then(() => {}) : undefined
+  }
+
+  /** Calls `run` when the copy is complete and has caught up after a pause, or with false if that takes too long. */
+  afterWait<T>(run: (isFresh: boolean) => T | Promise<T>): T | Promise<T> {
+    return this.isReady && this.#waiting === 0 && this.fresh ? run(true) : this.#wait(run)
+  }
+
+  status(): EntriesStatus {
+    const { size: keys, bytes, isReady, isPersisted } = this
+    return { keys, bytes, evictions: this.shared.upkeep.evictions, isReady, ...(isPersisted && { isPersisted }) }
+  }
+
+  /** Whether another member has the whole copy. */
+  isCopiedBy(id: MemberId): boolean {
+    const hasTable = this.shared.peers.hosts.get(id)?.state.isReady
+    return hasTable ?? this.#bridge?.mirror?.scope.replica.isCopiedBy(id) === true
+  }
+
+  /** Only for a table whose ids are keys. */
+  rowOf(key: string): number {
+    return typeof key === 'string' ? this.table.rows.find(this.#block.begin(key).bytes, 0) : NO_ROW
+  }
+
+  /** The bytes are valid until the next change. */
+  get(key: string): Uint8Array | undefined {
+    const row = this.rowOf(key)
+    return this.table.isLive(row) ? this.table.rows.value(row) : undefined
+  }
+
+  /** Call {@link checkEntry} first. `end`: a whole number by the group's clock, or Infinity. */
+  set(key: string, value: Uint8Array, end: number, delayMs = 0): void {
+    this.write(this.#block.of(key, value), end, delayMs)
+  }
+
+  /** See `Table.remove`. */
+  delete(key: string, isFinal = false): void {
+    const row = this.rowOf(key)
+    if (this.table.rows.hasValue(row)) this.remove(row, isFinal)
+  }
+
+  /** The write is sent within `delayMs`. */
+  write(block: Block, end: number, delayMs: number): void {
+    const { length } = block
+    this.table.write(block, end)
+    this.shared.outbox.sendWithin(delayMs)
+    this.shared.upkeep.makeRoom(length)
+  }
+
+  remove(row: number, isFinal: boolean): void {
+    this.table.remove(row, isFinal)
+    this.shared.outbox.sendWithin(0)
+  }
+
+  /** Hides all rows at once. A slice of them is removed now, and the ticks remove the rest. */
+  clear(): void {
+    this.table.clear()
+    for (let left = SLICE; left > 0 && this.table.removeCleared(); ) left--
+    this.shared.outbox.sendWithin(0)
+  }
+
+  /** Runs a `set` or a `remove` with the delay that it is given, and resolves with the receipt. */
+  acknowledged(wanted: Acknowledgement, isRemoval: boolean, change: (delayMs: number) => void): Promise<SendReceipt> {
+    const { outbox, stored, link } = this.shared
+    const mirror = this.#bridge?.isMixed === true ? this.#bridge.mirror : undefined
+    if (wanted.copies === 0 && stored === undefined && link.topic.local.isClient !== true) {
+      change(COLLECT_MS)
+      return Promise.resolve(NOTHING_WANTED)
+    }
+    const receipt = new Promise<SendReceipt>(settled => outbox.expect(wanted, settled, isRemoval))
+    if (mirror === undefined) {
+      change(0)
+      return receipt
+    }
+    // The members with a table have the records too, so their receipts count all members.
+    const receipts = mirror.acknowledged(wanted, () => change(0))
+    outbox.flush()
+    return receipts.length === 0 ? receipt : worstOf(receipts)
+  }
+
+  /** Whether all changes have reached another member, and the folder. Call it until they have. */
+  flush(): boolean {
+    return ![this.shared.handOver.flush(), this.#bridge?.flush()].includes(false)
+  }
+
+  async handOver(timeoutMs: number, signal?: AbortSignal): Promise<HandOverReport> {
+    const [own, old] = await Promise.all([
+      this.shared.handOver.run(timeoutMs, signal),
+      this.#bridge?.handOver(timeoutMs, signal),
+    ])
+    if (old === undefined) return own
+    return {
+      undelivered: Math.min(own.undelivered, old.undelivered),
+      behind: [...new Set([...own.behind, ...old.behind])],
+    }
+  }
+
+  close(): void {
+    if (this.isClosed) return
+    this.#hold?.cancel()
+    this.shared.close()
+    this.#bridge?.close()
+  }
+
+  #judge(): void {
+    const { readiness } = this.shared
+    const bridge = this.#bridge
+    if (this.isReady || !readiness.isReady || this.isClosed) return
+    // A mirror has a limit of its own.
+    const isStuck = bridge?.mirror === undefined && readiness.runningMs >= STUCK_MS
+    if (bridge?.isSettled === false && !isStuck) return
+    this.isReady = true
+    this.#hold?.cancel()
+    this.#becomeReady()
+    if (this.#isIncomplete || bridge?.isSettled === false || bridge?.mirror?.scope.replica.hasGivenUp === true)
+      warn(
+        'TRIBELINE_INCOMPLETE',
+        `${this.name} could not be copied from the other members, so it may lack keys for now`,
+      )
+  }
+
+  async #wait<T>(run: (isFresh: boolean) => T | Promise<T>): Promise<T> {
+    this.#waiting++
+    await this.ready
+    return await runWhenFresh(
+      () => this.fresh,
+      () => this.#freshWaits.wait(),
+      isFresh => {
+        this.#waiting--
+        return run(isFresh)
+      },
+    )
+  }
+}
+
+/** The first receipt that is not met, or else the last one. */
+export async function worstOf(pending: readonly Promise<SendReceipt>[]): Promise<SendReceipt> {
+  const receipts = await Promise.all(pending)
+  return receipts.find(({ outcome }) => outcome !== 'met') ?? receipts.at(-1) ?? NOTHING_WANTED
+}

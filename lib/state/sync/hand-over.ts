@@ -1,0 +1,93 @@
+import type { Clock } from '../../base/runtime/runtime.js'
+import { pollUntil, TimeLimit } from '../../base/runtime/time-limit.js'
+import type { MemberId } from '../../channel/membership/member.js'
+import type { HandOverReport } from '../../replication/repair/hand-over.js'
+import type { Table } from '../table/table.js'
+import { VersionVector } from '../table/version-vector.js'
+import type { Outbox } from './outbox.js'
+import type { Peer, Peers } from './peers.js'
+
+const ASK_AGAIN_MS = 100
+
+interface HandOverDeps {
+  readonly clock: Clock
+  readonly table: Table
+  readonly peers: Peers
+  readonly outbox: Outbox
+  isLeaving(id: MemberId): boolean
+  isClosed(): boolean
+  /** Undefined if the table is not persisted. */
+  isStored(): boolean | undefined
+}
+
+/** Prepares a member to leave. The vectors of the other members prove that they have its rows. */
+export class HandOver {
+  readonly #deps: HandOverDeps
+
+  constructor(deps: HandOverDeps) {
+    this.#deps = deps
+  }
+
+  /** Whether this member's writes are in its folder, and have reached another member. Call it until they have. */
+  flush(): boolean {
+    const { table, peers, outbox, isStored } = this.#deps
+    outbox.flush()
+    const ready = [...peers.hosts.values()].filter(({ state }) => state.isReady)
+    const isSent = ready.length === 0 || ready.some(peer => this.#hasOwnWrites(peer))
+    if (!isSent) peers.askSome(() => true, ASK_AGAIN_MS)
+    return isStored() !== false && isSent && !table.isClearing
+  }
+
+  /** Waits until all other members have this member's writes, and those that stay have everything else that is here. Never rejects. */
+  async run(timeoutMs: number, signal?: AbortSignal): Promise<HandOverReport> {
+    const { clock, table, peers, outbox, isLeaving, isClosed, isStored } = this.#deps
+    const limit = new TimeLimit(clock, timeoutMs)
+    const isOver = (): boolean => signal?.aborted === true || isClosed()
+    await pollUntil(clock, () => isOver() || !table.isClearing, timeoutMs)
+    outbox.flush()
+    // Later writes of other members need not wait for this one.
+    const target = table.seen.clone()
+    const isDone = (): boolean => {
+      const isHeld = [...peers.hosts.keys()].every(isLeaving) || this.#held().covers(target)
+      if (isStored() !== false && isHeld && peers.areAllKnown && this.#behind().length === 0) return true
+      peers.askSome(() => true, ASK_AGAIN_MS)
+      return false
+    }
+    await pollUntil(clock, () => isOver() || isDone(), limit.leftMs)
+    limit.cancel()
+    return { undelivered: isStored() === true ? 0 : this.#countUndelivered(target), behind: this.#behind() }
+  }
+
+  /** What the members that stay have together. Those that still copy the table do not count. */
+  #held(): VersionVector {
+    const { peers, isLeaving } = this.#deps
+    const held = new VersionVector()
+    for (const [id, { state }] of peers.hosts) if (state.isReady && !isLeaving(id)) held.claim(state.seen)
+    return held
+  }
+
+  #behind(): string[] {
+    return [...this.#deps.peers.hosts.values()].flatMap(peer => (this.#hasOwnWrites(peer) ? [] : peer.member.name))
+  }
+
+  #hasOwnWrites({ state }: Peer): boolean {
+    const { own, seq } = this.#deps.table.origins
+    return seq === 0 || state.seen.has(own, 1, seq)
+  }
+
+  /** A tombstone counts only if a member stays that may have the value. */
+  #countUndelivered(target: VersionVector): number {
+    const { rows, shown, origins, isClearing } = this.#deps.table
+    const held = this.#held()
+    if (held.covers(target) && !isClearing && (origins.seq === 0 || held.has(origins.own, 1, origins.seq))) return 0
+    if (held.isEmpty) return this.#deps.table.size
+    let count = 0
+    for (let row = 0; row < rows.top; row++) {
+      if (!rows.has(row)) continue
+      const [origin, seq] = [rows.origin(row), rows.seq(row)]
+      const isMissing = !held.has(origin, seq) && (origin === origins.own || target.has(origin, seq))
+      if (isMissing || (rows.hasValue(row) && !shown.has(row))) count++
+    }
+    return count
+  }
+}

@@ -1,0 +1,122 @@
+import type { Buffer } from 'node:buffer'
+import { type Clock, recentOf, type Timer } from '../../base/runtime/runtime.js'
+import type { MemberId } from '../../channel/membership/member.js'
+import type { SendReceipt } from '../../channel/topic.js'
+import { BatchedRun } from '../../channel/transport/batched-run.js'
+import { encodeTableMessage } from '../table/messages.js'
+import type { RowWriter } from '../table/row-format.js'
+import type { Link } from './link.js'
+import type { Peers } from './peers.js'
+
+/** How long writes are collected if nobody needs them at once. */
+export const COLLECT_MS = 20
+/** So many bytes are sent without waiting for more, so that they usually fit into one frame. */
+const BATCH_BYTES = 48_000
+
+/** What the receipt of a write waits for. */
+export interface Acknowledgement {
+  readonly ack: 'received' | 'applied'
+  readonly copies: number | 'all'
+  readonly timeoutMs: number
+}
+
+/** Gets the receipt of a write. */
+export type Settled = (receipt: SendReceipt) => void
+
+interface OutboxDeps {
+  readonly clock: Clock
+  readonly link: Link
+  readonly peers: Peers
+  readonly log: RowWriter
+  /** Returns false if the rows should be on disk, and are not. */
+  journal(rows: Buffer, isUrgent: boolean): boolean
+}
+
+/** Sends the log of a table. The writes of one turn of the event loop share a message, an entry in the journal, and a receipt. */
+export class Outbox {
+  readonly #deps: OutboxDeps
+  readonly #batch: BatchedRun
+  /** How much of the log a peer has got ahead of the others. */
+  readonly #sentAhead = new Map<MemberId, number>()
+  #wanted: Acknowledgement | undefined
+  #waiting: Settled[] = []
+  #isUrgent = false
+  #timer: Timer | undefined
+  #sentAtMs = -Infinity
+
+  constructor(deps: OutboxDeps) {
+    this.#deps = deps
+    this.#batch = new BatchedRun(deps.clock, () => this.flush())
+  }
+
+  /** Call it before a write that wants a receipt. `isRemoval`: it may use the reserved room of a full disk. */
+  expect(wanted: Acknowledgement, settled: Settled, isRemoval: boolean): void {
+    const known = this.#wanted ?? wanted
+    if (known.ack !== wanted.ack || known.copies !== wanted.copies || known.timeoutMs !== wanted.timeoutMs) this.flush()
+    this.#wanted = wanted
+    this.#waiting.push(settled)
+    this.#isUrgent ||= isRemoval
+  }
+
+  /** Call it after a write. With 0, the log leaves as soon as the running code has returned. */
+  sendWithin(delayMs: number): void {
+    const { length } = this.#deps.log
+    if (length >= BATCH_BYTES) this.flush()
+    else if (length === 0) return
+    else if (delayMs === 0) this.#batch.ask()
+    else this.#timer ??= this.#deps.clock.setTimer(delayMs, () => this.flush())
+  }
+
+  /** Whether nothing was sent for this long. */
+  isQuietFor(ms: number): boolean {
+    return recentOf(this.#deps.clock) - this.#sentAtMs >= ms
+  }
+
+  /** Call it for each message that arrives; see `BatchedRun.renew`. */
+  received(): void {
+    this.#batch.renew()
+  }
+
+  /** Sends the log to one peer now. The others get it later. */
+  sendAhead(to: MemberId): void {
+    const { log, link } = this.#deps
+    const from = this.#sentAhead.get(to) ?? 0
+    if (from === log.length) return
+    this.#sentAhead.set(to, log.length)
+    link.tell(to, { kind: 'writes', rows: log.since(from) })
+  }
+
+  flush(): void {
+    const { clock, link, peers, log, journal } = this.#deps
+    this.#timer?.cancel()
+    this.#timer = undefined
+    if (log.length === 0) return
+    const [wanted, waiting] = [this.#wanted, this.#waiting]
+    const isJournaled = journal(log.since(0), this.#isUrgent)
+    const isForAll = wanted !== undefined || this.#sentAhead.size === 0
+    if (!isForAll) for (const { member } of peers.all()) this.sendAhead(member.id)
+    const bytes = isForAll ? encodeTableMessage({ kind: 'writes', rows: log.since(0) }) : undefined
+    log.clear()
+    this.#sentAhead.clear()
+    this.#wanted = undefined
+    this.#waiting = []
+    this.#isUrgent = false
+    this.#sentAtMs = recentOf(clock)
+    if (bytes === undefined) return
+    const to = peers.receivers
+    if (wanted === undefined) return link.send(bytes, { to })
+    const { ack, timeoutMs } = wanted
+    link.send(bytes, { to, ack, copies: this.#copiesFor(wanted, to), timeoutMs }, receipt => {
+      // A restart could undo a write that is in no journal.
+      const result = isJournaled || receipt.outcome !== 'met' ? receipt : { ...receipt, outcome: 'short' as const }
+      for (const settled of waiting) settled(result)
+    })
+  }
+
+  /** `copies` are those besides the writer's own. That of a client does not count, so one more member takes its place. */
+  #copiesFor({ copies }: Acknowledgement, to: readonly MemberId[] | undefined): number | 'all' {
+    const { link, peers } = this.#deps
+    const isClient = link.topic.local.isClient === true
+    return isClient && copies !== 'all' && copies < (to?.length ?? peers.members.size) ? copies + 1 : copies
+  }
+}

@@ -1,0 +1,147 @@
+import type { Clock } from '../../base/runtime/runtime.js'
+import { LastTick } from '../../base/runtime/tick.js'
+import { held } from '../../base/runtime/time-limit.js'
+import type { ReplicaOptions } from '../../replication/model/options.js'
+import { STUCK_MS } from '../../replication/repair/joining.js'
+import type { Table } from '../table/table.js'
+import type { Peer, Peers } from './peers.js'
+import type { Repair } from './repair.js'
+import type { StoredTable } from './table-storage.js'
+
+/** While somebody waits, a member that has not responded is asked again after this, because connections may have been reset. */
+const ASK_AGAIN_MS = 200
+
+interface ReadinessDeps {
+  readonly clock: Clock
+  readonly options: Pick<ReplicaOptions, 'tickMs' | 'stallFenceMs' | 'stallFenceTimeoutMs'>
+  readonly table: Table
+  readonly peers: Peers
+  readonly repair: Repair
+  stored(): StoredTable | undefined
+  /** False until the folder is read. Before that, a peer would take this copy's state for all that the host has. */
+  hasBegun(): boolean
+  /** Called once. `isIncomplete`: a member may have had rows that could not be copied. */
+  ready(isIncomplete: boolean): void
+}
+
+/**
+ * Decides when a copy can be relied on. It is ready once it has what the others had at its start. It is not fresh after a pause of
+ * the process, until it has what they had then. Meanwhile the fence is closed.
+ */
+export class Readiness {
+  isReady = false
+  /** Milliseconds in which the process has run since the copy began. It is precise to a tick. */
+  runningMs = 0
+  /** When the fence opened last. */
+  freshSinceMs = 0
+  readonly counts: { stalls: number; fencedMs: number; fenceTimeouts: number } = {
+    stalls: 0,
+    fencedMs: 0,
+    fenceTimeouts: 0,
+  }
+  readonly #deps: ReadinessDeps
+  readonly #lastTick: LastTick
+  #hasCopy = false
+  #isIncomplete = false
+  /** When the fence closed. Undefined while it is open. */
+  #fencedAtMs: number | undefined
+  #opened: { readonly promise: Promise<void>; readonly resolve: () => void } | undefined
+
+  constructor(deps: ReadinessDeps) {
+    this.#deps = deps
+    this.#lastTick = new LastTick(deps.clock)
+  }
+
+  /** Notices a pause. Read it first for each input, which is often handled before timers run. */
+  get fresh(): boolean {
+    const { clock, options, peers, table, hasBegun } = this.#deps
+    const nowMs = clock.monotonic()
+    if (this.#lastTick.agoMs(nowMs) - options.tickMs <= options.stallFenceMs) return this.#fencedAtMs === undefined
+    this.#lastTick.now(nowMs)
+    if (!hasBegun()) return true
+    this.counts.stalls++
+    this.#fencedAtMs = this.runningMs
+    table.isCatchingUp = true
+    peers.round++
+    peers.askSome(() => true, 0)
+    this.judge()
+    return this.#fencedAtMs === undefined
+  }
+
+  whenFresh(): Promise<void> | undefined {
+    if (this.fresh) return undefined
+    if (this.#opened === undefined) {
+      let resolve = (): void => {}
+      const promise = new Promise<void>(fulfil => (resolve = fulfil))
+      this.#opened = { promise, resolve }
+    }
+    return held(this.#deps.clock, this.#opened.promise)
+  }
+
+  tick(): void {
+    const { clock, peers, hasBegun } = this.#deps
+    const isWaiting = !this.fresh || !this.isReady
+    const nowMs = clock.monotonic()
+    const passedMs = this.#lastTick.agoMs(nowMs)
+    this.#lastTick.now(nowMs)
+    if (!hasBegun()) return
+    this.runningMs += passedMs
+    peers.askSome(
+      peer => isWaiting && peer.response?.round !== peers.round,
+      isWaiting ? ASK_AGAIN_MS : 5 * ASK_AGAIN_MS,
+    )
+    this.judge()
+  }
+
+  /** Call it before a member is forgotten that may only be cut off. */
+  vanished(id: string): void {
+    const { peers } = this.#deps
+    this.#isIncomplete ||= !peers.lacks(id) && peers.hosts.get(id)?.state.isReady !== false
+  }
+
+  /** Call it when a peer or the folder has brought news. */
+  judge(): void {
+    const { peers, repair, stored, options, hasBegun } = this.#deps
+    if (!hasBegun()) return
+    const isWaiting = !this.isReady || this.#fencedAtMs !== undefined
+    const isReading = stored()?.isReading === true
+    repair.tick(isWaiting)
+    if (!isWaiting) return
+    const hosts = [...peers.hosts.values()]
+    const hasAll = !isReading && peers.areAllKnown && hosts.every(peer => this.#hasAllOf(peer))
+    if (!this.#hasCopy) {
+      const hasDonor = !isReading && hosts.some(peer => peer.response?.state.isReady === true && this.#hasAllOf(peer))
+      const isStuck = this.runningMs >= repair.progressAtMs + STUCK_MS
+      if (!hasDonor && !isStuck && !(hasAll && stored()?.awaitsFolders !== true)) return
+      this.#hasCopy = true
+      this.#isIncomplete = !hasDonor && (this.#isIncomplete || !hasAll)
+      // An acknowledged write may be on one member that was not the donor.
+      this.#fencedAtMs = isStuck ? -Infinity : this.runningMs
+    }
+    const isUpToDate = (peer: Peer): boolean => this.#hasAllOf(peer) && peer.response?.state.isFresh === true
+    const hasCaughtUp = hasAll || (this.isReady && !isReading && hosts.some(isUpToDate))
+    const waitedMs = this.runningMs - (this.#fencedAtMs ?? this.runningMs)
+    if (!hasCaughtUp && waitedMs < options.stallFenceTimeoutMs) return
+    if (this.isReady) {
+      this.counts.fencedMs += waitedMs
+      this.counts.fenceTimeouts += Number(!hasCaughtUp)
+    }
+    this.open()
+    if (this.isReady) return
+    this.isReady = true
+    this.#deps.ready(this.#isIncomplete)
+  }
+
+  /** Opens the fence. Call it also when the table closes. */
+  open(): void {
+    this.#fencedAtMs = undefined
+    this.freshSinceMs = this.runningMs
+    this.#deps.table.isCatchingUp = false
+    this.#opened?.resolve()
+    this.#opened = undefined
+  }
+
+  #hasAllOf({ response }: Peer): boolean {
+    return response?.round === this.#deps.peers.round && this.#deps.table.seen.covers(response.state.seen)
+  }
+}

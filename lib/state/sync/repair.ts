@@ -1,0 +1,161 @@
+import type { MemberId } from '../../channel/membership/member.js'
+import type { CopyState } from '../table/messages.js'
+import type { Table } from '../table/table.js'
+import { type Chunk, Donation, Intake } from '../table/transfer.js'
+import type { VersionVector } from '../table/version-vector.js'
+import type { Link } from './link.js'
+import type { Peer, Peers } from './peers.js'
+
+/** Writes that a peer has and this copy lacks are usually on their way. They are pulled if they are still missing after this time. */
+const ON_THE_WAY_MS = 300
+/** How long a pull waits for its first chunk, and for each further one. */
+const FIRST_CHUNK_MS = 1_000
+const NEXT_CHUNK_MS = 5_000
+/** Equal vectors with different checksums must last so long, because rows expire at slightly different times in each copy. */
+const DIFFERENT_MS = 800
+/** All rows are compared with the same peer at most this often. */
+const COMPARE_EVERY_MS = 10_000
+
+interface RepairDeps {
+  readonly table: Table
+  readonly link: Link
+  readonly peers: Peers
+  /** Milliseconds in which this process has run. A pause is no part of any timeout here. */
+  runningMs(): number
+  /** How many rows may be dropped in one turn of the event loop. */
+  sliceRows(): number
+  /** Calls back in a later turn, unless the table is closed. */
+  later(run: () => void): void
+  /** A pull is complete. */
+  pulled(): void
+}
+
+/** What a peer has that this copy may lack. */
+interface Debt {
+  owed?: { readonly seen: VersionVector; readonly sinceMs: number } | undefined
+  /** The difference of the checksums while the vectors were equal. */
+  difference?: { readonly bits: number; readonly sinceMs: number } | undefined
+  mustCompare?: boolean
+  comparedAtMs?: number
+  /** The number of the last pull from this peer, so that a donor which fails is not chosen again at once. */
+  lastPull?: number
+}
+
+interface Pull {
+  readonly id: number
+  readonly from: Peer
+  readonly intake: Intake
+  /** Infinity once all chunks have come. */
+  dueMs: number
+}
+
+/** Pulls what this copy lacks, from one peer at a time, and gives peers what they pull. A join is a repair of an empty copy. */
+export class Repair {
+  readonly counts: { pulls: number; divergences: number } = { pulls: 0, divergences: 0 }
+  /** When the last chunk came. */
+  progressAtMs = 0
+  readonly #deps: RepairDeps
+  readonly #debts = new WeakMap<Peer, Debt>()
+  readonly #donations = new WeakMap<Peer, { readonly id: number; readonly donation: Donation }>()
+  #pull: Pull | undefined
+
+  constructor(deps: RepairDeps) {
+    this.#deps = deps
+  }
+
+  get isPulling(): boolean {
+    return this.#pull !== undefined
+  }
+
+  /** Call it when a peer has told its state. `checksum` is this copy's own, as in a {@link CopyState}. */
+  compare(peer: Peer, checksum: CopyState['checksum']): void {
+    const { table, runningMs } = this.#deps
+    const debt = this.#debtOf(peer)
+    const { seen, checksum: theirs } = peer.state
+    if (checksum === undefined || theirs === undefined || !table.seen.covers(seen) || !seen.covers(table.seen)) return
+    const bits = checksum ^ theirs
+    if (bits !== debt.difference?.bits) debt.difference = bits === 0 ? undefined : { bits, sinceMs: runningMs() }
+    const isLasting = debt.difference !== undefined && runningMs() >= debt.difference.sinceMs + DIFFERENT_MS
+    if (!isLasting || runningMs() < (debt.comparedAtMs ?? -Infinity) + COMPARE_EVERY_MS) return
+    this.counts.divergences++
+    debt.mustCompare = true
+    debt.comparedAtMs = runningMs()
+  }
+
+  /** Begins a pull if one is due. `isUrgent`: somebody waits for this copy to be complete. */
+  tick(isUrgent: boolean): void {
+    const { table, link, peers, runningMs } = this.#deps
+    const nowMs = runningMs()
+    if (this.#pull !== undefined && nowMs >= this.#pull.dueMs) this.#pull = undefined
+    const due = peers.all().filter(peer => this.#isDue(peer, isUrgent ? Infinity : nowMs - ON_THE_WAY_MS))
+    if (this.#pull !== undefined || due.length === 0) return
+    // A ready peer has the most, so one pull is usually enough.
+    const rank = (peer: Peer): number => this.#debtOf(peer).lastPull ?? (peer.state.isReady ? -1 : 0)
+    const from = due.reduce((best, peer) => (rank(peer) < rank(best) ? peer : best))
+    const debt = this.#debtOf(from)
+    const id = ++this.counts.pulls
+    const seen = debt.mustCompare === true ? undefined : table.seen
+    debt.lastPull = id
+    debt.mustCompare = false
+    this.#pull = { id, from, intake: new Intake(table), dueMs: nowMs + FIRST_CHUNK_MS * (link.topic.slowdown ?? 1) }
+    link.tell(from.member.id, { kind: 'pull', id, seen })
+  }
+
+  /** Gives up a pull from a peer that is gone. */
+  lost(peer: Peer): void {
+    if (this.#pull?.from === peer && this.#pull.dueMs !== Infinity) this.#pull = undefined
+  }
+
+  /** @throws {ProtocolError} */
+  take(from: MemberId, id: number, chunk: Chunk): void {
+    const { link, runningMs, sliceRows } = this.#deps
+    const pull = this.#pull
+    if (pull?.id !== id || pull.from.member.id !== from || pull.dueMs === Infinity) return
+    this.progressAtMs = runningMs()
+    pull.dueMs = this.progressAtMs + NEXT_CHUNK_MS
+    if (!pull.intake.take(chunk)) this.#pull = undefined
+    else if (chunk.last === undefined) link.tell(from, { kind: 'more', id })
+    else {
+      pull.dueMs = Infinity
+      this.#finish(pull.intake.finish(chunk, sliceRows()))
+    }
+  }
+
+  /** Begins to give a peer what it has not seen, or all rows. */
+  donate(to: Peer, id: number, theirs: VersionVector | undefined): void {
+    this.#donations.set(to, { id, donation: new Donation(this.#deps.table, theirs) })
+    this.donateMore(to, id)
+  }
+
+  donateMore(to: Peer, id: number): void {
+    const running = this.#donations.get(to)
+    if (running?.id !== id) return
+    const chunk = running.donation.next()
+    if (chunk.last !== undefined) this.#donations.delete(to)
+    this.#deps.link.tell(to.member.id, { kind: 'chunk', id, chunk })
+  }
+
+  #finish(steps: Generator<void>): void {
+    if (steps.next().done !== true) return this.#deps.later(() => this.#finish(steps))
+    this.#pull = undefined
+    this.#deps.pulled()
+  }
+
+  /** Whether this copy lacks writes that the peer has had since this time. Later ones do not count, or the wait would never end. */
+  #isDue(peer: Peer, sinceMs: number): boolean {
+    const { table, peers, runningMs } = this.#deps
+    const debt = this.#debtOf(peer)
+    if (debt.owed === undefined || table.seen.covers(debt.owed.seen)) {
+      const { seen } = peer.state
+      debt.owed = table.seen.covers(seen) ? undefined : { seen, sinceMs: runningMs() }
+    }
+    const isOwed = debt.owed !== undefined && debt.owed.sinceMs <= sinceMs
+    return (isOwed || debt.mustCompare === true) && !peers.isSilent(peer.member.id)
+  }
+
+  #debtOf(peer: Peer): Debt {
+    const debt = this.#debts.get(peer) ?? {}
+    this.#debts.set(peer, debt)
+    return debt
+  }
+}

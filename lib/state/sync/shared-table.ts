@@ -1,0 +1,315 @@
+import { Buffer } from 'node:buffer'
+import { ProtocolError } from '../../base/errors.js'
+import type { Clock, Random, Timer } from '../../base/runtime/runtime.js'
+import { untilTick } from '../../base/runtime/tick.js'
+import type { Member, MemberId } from '../../channel/membership/member.js'
+import type { DeliveryOutcome, Topic, TopicListener } from '../../channel/topic.js'
+import { TABLE_TOPIC } from '../../channel/transport/traffic.js'
+import type { ReplicaOptions } from '../../replication/model/options.js'
+import { ScopeErrors } from '../../replication/scope-errors.js'
+import { type CopyState, encodeTableMessage, type TableMessage } from '../table/messages.js'
+import type { RowShape } from '../table/row-format.js'
+import { Table, type TableListener } from '../table/table.js'
+import { HandOver } from './hand-over.js'
+import { Link } from './link.js'
+import { MemoryBudget } from './memory-budget.js'
+import { Outbox } from './outbox.js'
+import { type Peer, Peers } from './peers.js'
+import { Readiness } from './readiness.js'
+import { Repair } from './repair.js'
+import { SLICE } from './slices.js'
+import type { StoredTable, TableStorage } from './table-storage.js'
+import { Upkeep } from './upkeep.js'
+
+/** A member whose heartbeats show another state is asked at most this often. */
+const ASK_EVERY_MS = 900
+const RETIRE_EVERY_MS = 1_000
+/** After its start or a pause, a copy closes no origin for this long. A peer or a folder may still bring more of its writes. */
+const SETTLING_MS = 60_000
+
+/** What a table runs on. */
+export interface TableEnvironment {
+  readonly clock: Clock
+  readonly random: Random
+  openTopic(listener: TopicListener): Topic
+  /** Whether another member drains or has left. Default: none does. */
+  readonly isLeaving?: ((id: MemberId) => boolean) | undefined
+  /** Default: memory has no limit. */
+  readonly budget?: MemoryBudget
+  /** Default: the table is only in memory. */
+  readonly storage?: TableStorage | undefined
+}
+
+/** What a table contains, and whom it reports to. */
+export interface TableSettings {
+  readonly options: ReplicaOptions
+  readonly shape: RowShape
+  /** 0: no limit. */
+  readonly maxSize: number
+  readonly listener?: TableListener | undefined
+  /** See `ReadinessDeps.ready`. */
+  ready(isIncomplete: boolean): void
+  /** A member has no such table. */
+  refused(member: Member): void
+  tick(): void
+}
+
+/** Handles the requests and replies of a table's user. */
+export interface RequestListener {
+  /** @throws {ProtocolError} */
+  receive(message: Extract<TableMessage, { kind: 'request' | 'reply' }>, from: Member): void
+  /** See `PeersDeps.lost`. */
+  lost(peer: Peer, hasFinished: boolean): void
+}
+
+/** Keeps one copy of a table equal to the others. It connects the parts of this folder to a topic and to the host's timers. */
+export class SharedTable {
+  /** With its kind, such as `counters:login`. */
+  readonly name: string
+  readonly table: Table
+  readonly link: Link
+  readonly peers: Peers
+  readonly outbox: Outbox
+  readonly repair: Repair
+  readonly readiness: Readiness
+  readonly upkeep: Upkeep
+  readonly handOver: HandOver
+  readonly stored: StoredTable | undefined
+  readonly errors: ScopeErrors = new ScopeErrors()
+  readonly drops: { unreadable: number; incomplete: number } = { unreadable: 0, incomplete: 0 }
+  requests: RequestListener | undefined
+  readonly #clock: Clock
+  readonly #settings: TableSettings
+  #hasBegun = false
+  #timer: Timer | undefined
+  #retireRound = 0
+
+  constructor(env: TableEnvironment, settings: TableSettings) {
+    const { clock, random, budget = new MemoryBudget(Infinity), isLeaving = () => false } = env
+    const { options, shape, listener, maxSize } = settings
+    this.#clock = clock
+    this.#settings = settings
+    const link = new Link(env.openTopic(this.#topicListener()), clock)
+    const name = link.topic.name.slice(TABLE_TOPIC.length)
+    const now = (): number => link.topic.clusterTime()
+    const table = new Table({ random, shape, listener, now, periodMs: options.retireOriginAfterMs })
+    const peers = new Peers({
+      clock,
+      link,
+      state: () => this.#state(),
+      refused: member => this.#refused(member),
+      lost: (peer, hasFinished) => this.#lost(peer, hasFinished),
+    })
+    const journal = (rows: Buffer, isUrgent: boolean): boolean => this.stored?.append(rows, isUrgent) ?? true
+    const outbox = new Outbox({ clock, link, peers, log: table.log, journal })
+    const parts = { clock, table, link, peers, outbox, options }
+    const sliceRows = (): number => (listener?.isListening() === true || table.observer ? SLICE : 40 * SLICE)
+    const isReady = (): boolean => this.readiness.isReady
+    this.name = name
+    this.table = table
+    this.link = link
+    this.peers = peers
+    this.outbox = outbox
+    this.repair = new Repair({
+      ...parts,
+      sliceRows,
+      runningMs: () => this.readiness.runningMs,
+      later: run => this.after(1, run),
+      pulled: () => {
+        this.stored?.changed()
+        this.readiness.judge()
+      },
+    })
+    this.readiness = new Readiness({
+      ...parts,
+      repair: this.repair,
+      stored: () => this.stored,
+      hasBegun: () => this.#hasBegun,
+      ready: isIncomplete => this.#ready(isIncomplete),
+    })
+    const limits = { name, budget, maxSize: maxSize || Infinity }
+    this.upkeep = new Upkeep({ ...parts, ...limits, isReady, sliceRows, after: (ms, run) => this.after(ms, run) })
+    const isStored = (): boolean | undefined => this.stored?.flush()
+    this.handOver = new HandOver({ ...parts, isLeaving, isStored, isClosed: () => link.isClosed })
+    const read = (): void => this.errors.guard(undefined, () => this.begin())
+    this.stored = env.storage?.open(name, { table, peers, localId: link.topic.local.id, isReady, read })
+    this.#schedule()
+  }
+
+  /** Call it once the owner can handle the callbacks. It is called again whenever the folder has been read. */
+  begin(): void {
+    if (this.stored?.isReading === true || this.link.isClosed) return
+    if (!this.#hasBegun) this.#greet()
+    this.readiness.judge()
+  }
+
+  /** Calls `run` later, unless the table is closed by then. Its errors are handled like those of a tick. */
+  after(delayMs: number, run: () => void): void {
+    this.#clock.setTimer(delayMs, () => this.link.isClosed || this.errors.guard(undefined, run))
+  }
+
+  /** Sends and receives nothing more. The copy can still be read and changed. */
+  close(): void {
+    if (this.link.isClosed) return
+    this.outbox.flush()
+    this.link.send(encodeTableMessage({ kind: 'bye' }), {})
+    this.link.close()
+    this.#timer?.cancel()
+    this.upkeep.close()
+    this.stored?.close()
+    this.readiness.open()
+  }
+
+  #greet(): void {
+    const { local, clients = [] } = this.link.topic
+    this.#hasBegun = true
+    for (const member of [...this.peers.members.values(), ...(local.isClient === true ? [] : clients)])
+      this.peers.ask(member)
+  }
+
+  #topicListener(): TopicListener {
+    const whenBegun = (run: () => void): void => void (this.#hasBegun && this.errors.guard(undefined, run))
+    return {
+      borrows: true,
+      receive: (payload, from) => (this.#hasBegun ? this.#receive(payload, from) : 'deferred'),
+      memberAdded: member => {
+        this.peers.members.set(member.id, member)
+        whenBegun(() => this.peers.ask(member))
+      },
+      memberDisappeared: ({ id }, reason) => {
+        if (reason === 'dead' && this.link.topic.hasEnded?.(id) !== true) this.readiness.vanished(id)
+        this.peers.disappeared(id, reason === 'left')
+        whenBegun(() => {
+          void this.readiness.fresh
+          this.readiness.judge()
+        })
+      },
+      advertise: () => (this.#hasBegun ? this.#summary() : undefined),
+      advertised: (bytes, from) =>
+        whenBegun(() => {
+          if (!this.peers.hosts.has(from.id) || !this.#summary().equals(bytes)) this.peers.ask(from, ASK_EVERY_MS)
+        }),
+      needsAll: () => !this.readiness.isReady,
+      refill: member => whenBegun(() => this.peers.ask(member)),
+    }
+  }
+
+  #receive(payload: Uint8Array, from: Member): DeliveryOutcome {
+    try {
+      const message = this.link.read(payload, from.id)
+      if (message === 'waiting') return 'deferred'
+      if (message === 'incomplete') {
+        this.drops.incomplete++
+        return 'rejected'
+      }
+      this.outbox.received()
+      this.#handle(message, from, this.readiness.fresh)
+      return 'applied'
+    } catch (error) {
+      if (error instanceof ProtocolError) this.drops.unreadable++
+      else this.errors.bugFound(error)
+      return 'rejected'
+    }
+  }
+
+  #handle(message: TableMessage, from: Member, isFresh: boolean): void {
+    const { table, peers, repair, readiness, stored } = this
+    const peer = peers.get(from.id)
+    switch (message.kind) {
+      case 'writes':
+        table.mergeLog(message.rows)
+        // A writer with the same folder has appended them itself.
+        if (stored !== undefined && (peer?.state.folder ?? '') !== stored.folder) stored.append(message.rows, false)
+        return isFresh && readiness.isReady ? undefined : readiness.judge()
+      case 'request':
+      case 'reply':
+        return this.requests?.receive(message, from)
+      case 'ask':
+      case 'state':
+        return this.#heard(message, from)
+      case 'pull':
+        return peer && repair.donate(peer, message.id, message.seen)
+      case 'more':
+        return peer && repair.donateMore(peer, message.id)
+      case 'chunk':
+        return repair.take(from.id, message.id, message.chunk)
+      case 'bye':
+        peers.closed(from.id, true)
+        return readiness.judge()
+      default:
+        throw new ProtocolError('An entry of a file came as a message')
+    }
+  }
+
+  #heard({ kind, round, state }: Extract<TableMessage, { kind: 'ask' | 'state' }>, from: Member): void {
+    const peer = this.peers.heard(from, state, kind === 'state' ? round : undefined)
+    if (peer === undefined) return
+    if (kind === 'ask') this.link.tell(from.id, { kind: 'state', round, state: this.#state() })
+    // Only a response counts for the start. This member's own ask may have come before the other had opened the table.
+    if (!this.readiness.isReady && from.isClient !== true && peer.response === undefined) this.peers.ask(from, 1)
+    this.repair.compare(peer, this.#checksum)
+    this.readiness.judge()
+  }
+
+  get #checksum(): number | undefined {
+    const isSettled =
+      this.readiness.isReady && !this.table.isCatchingUp && !this.repair.isPulling && !this.upkeep.isBusy
+    return isSettled ? this.table.rows.checksum : undefined
+  }
+
+  #state(): CopyState {
+    // Otherwise the peer would pull the writes that are collected here.
+    this.outbox.flush()
+    const { seen, isCatchingUp } = this.table
+    const { isReady } = this.readiness
+    return { seen, isReady, isFresh: isReady && !isCatchingUp, checksum: this.#checksum, folder: this.stored?.folder }
+  }
+
+  /** For heartbeats. Members with equal copies have equal bytes. */
+  #summary(): Buffer {
+    const bytes = Buffer.allocUnsafe(4)
+    bytes.writeInt32LE(this.table.seen.hash ^ this.table.rows.checksum)
+    return bytes
+  }
+
+  #ready(isIncomplete: boolean): void {
+    this.link.send(encodeTableMessage({ kind: 'state', round: 0, state: this.#state() }), {})
+    this.#settings.ready(isIncomplete)
+  }
+
+  #refused(member: Member): void {
+    this.#settings.refused(member)
+    this.readiness.judge()
+  }
+
+  #lost(peer: Peer, hasFinished: boolean): void {
+    this.repair.lost(peer)
+    this.requests?.lost(peer, hasFinished)
+    if (!hasFinished && peer.state.folder !== undefined && peer.state.folder === this.stored?.folder)
+      this.stored.readAgain()
+  }
+
+  #schedule(): void {
+    this.#timer = this.#clock.setTimer(untilTick(this.#clock.monotonic(), this.#settings.options.tickMs), () => {
+      this.#schedule()
+      this.errors.guard(undefined, () => this.#tick())
+    })
+  }
+
+  #tick(): void {
+    const { readiness, link } = this
+    this.stored?.tick()
+    readiness.tick()
+    this.upkeep.tick()
+    this.#settings.tick()
+    // By the group's clock, so that all members close an origin together. One that is late would copy all rows.
+    const round = Math.floor(this.table.now() / RETIRE_EVERY_MS)
+    if (round === this.#retireRound) return
+    this.#retireRound = round
+    this.peers.forgetAbsentClients()
+    const hasSettled =
+      readiness.isReady && readiness.fresh && readiness.runningMs >= readiness.freshSinceMs + SETTLING_MS
+    // A client may be cut off for any time, so it only follows the members.
+    this.table.retireOrigins(hasSettled && link.topic.local.isClient !== true)
+  }
+}

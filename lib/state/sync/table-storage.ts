@@ -1,0 +1,44 @@
+import type { Buffer } from 'node:buffer'
+import type { Table } from '../table/table.js'
+import type { Peers } from './peers.js'
+
+/** What the storage of a table knows of the table's member. */
+export interface StorageHost {
+  readonly table: Table
+  readonly peers: Peers
+  readonly localId: string
+  isReady(): boolean
+  /** Called when the files have been read. */
+  read(): void
+}
+
+/** Persists one table in the folder of `persist`. No method throws. */
+export interface StoredTable {
+  /** The id of the folder. Undefined until this process has read the table's files. */
+  readonly folder: string | undefined
+  /** Whether files are being merged into the table. */
+  readonly isReading: boolean
+  /** Whether a folder of another host had the table, and is still expected back. It may know of later removals. */
+  readonly awaitsFolders: boolean
+  /** Appends rows from a log to the journal, and returns whether that worked. `isUrgent`: they may use the reserved room. */
+  append(rows: Buffer, isUrgent: boolean): boolean
+  /** The table has changes that are in no journal. */
+  changed(): void
+  /** Merges what other processes have written. One that has died may not have sent its last writes. */
+  readAgain(): void
+  tick(): void
+  /** Whether the folder has everything that the table has. Call it until it has. Undefined if the folder cannot be used. */
+  flush(): boolean | undefined
+  close(): void
+}
+
+/** Where a member persists its tables. */
+export interface TableStorage {
+  /** `name`: with its kind, such as `map:codes`. The files are read from a later turn on. */
+  open(name: string, host: StorageHost): StoredTable
+}
+
+/** The storage of a member's sessions has tables only with the option `persist`. */
+export interface WithTables {
+  readonly tables?: TableStorage | undefined
+}

@@ -1,0 +1,120 @@
+import type { Clock } from '../../base/runtime/runtime.js'
+import type { Table } from '../table/table.js'
+import type { Evictable, MemoryBudget } from './memory-budget.js'
+import type { Outbox } from './outbox.js'
+import { SLICE } from './slices.js'
+
+/** How long a tombstone is kept. A copy that has missed it for longer must compare all rows. */
+const TOMBSTONE_MS = 10_000
+/** Between two slices of work. The other members must keep up with the removals. */
+const REST_MS = 2
+/** A slice also ends after this time, because listeners and code that is not compiled yet can be slow. */
+const SLICE_MS = 5
+/** About what a row takes besides its block. */
+const ROW_BYTES = 100
+
+interface UpkeepDeps {
+  /** For people, such as `counters:login`. */
+  readonly name: string
+  readonly clock: Clock
+  readonly table: Table
+  readonly outbox: Outbox
+  readonly budget: MemoryBudget
+  /** Infinity: no limit. */
+  readonly maxSize: number
+  isReady(): boolean
+  sliceRows(): number
+  after(delayMs: number, run: () => void): void
+}
+
+/** Removes the rows that have expired, were cleared or exceed a limit, and forgets old tombstones. It works in slices. */
+export class Upkeep implements Evictable {
+  evictions = 0
+  readonly name: string
+  readonly #deps: UpkeepDeps
+  #wasTooLarge = false
+  #isResting = false
+
+  constructor(deps: UpkeepDeps) {
+    this.#deps = deps
+    this.name = deps.name
+    if (deps.maxSize !== Infinity) deps.table.shown.keepOrder()
+  }
+
+  get bytes(): number {
+    return this.#deps.table.rows.bytes
+  }
+
+  /** Whether rows are changing that no message announces. */
+  get isBusy(): boolean {
+    return this.#isResting || this.#deps.table.isClearing
+  }
+
+  /** From now on, rows are evicted if the budget is used up. */
+  limitMemory(): void {
+    this.#deps.budget.parts.add(this)
+    this.#deps.table.shown.keepOrder()
+  }
+
+  /** A writer makes room for more than it has written, so that no flood outruns the ticks. */
+  makeRoom(blockBytes: number): void {
+    const { table, budget, maxSize } = this.#deps
+    for (let left = 2; left > 0 && table.shown.size > maxSize; left--) this.#shrink()
+    if (!budget.parts.has(this) || budget.excessBytes <= 0) return
+    const goalBytes = budget.excessBytes - 2 * (blockBytes + ROW_BYTES)
+    for (let left = SLICE; left > 0 && budget.excessBytes > goalBytes && budget.debtor?.free() === true; ) left--
+  }
+
+  free(): boolean {
+    const { table, budget, outbox } = this.#deps
+    if (!(table.forget(Infinity) || table.expire() || table.removeCleared())) {
+      if (!this.#evict()) return false
+      budget.evicted(this)
+    }
+    outbox.sendWithin(0)
+    return true
+  }
+
+  tick(): void {
+    const { table, budget, maxSize, isReady } = this.#deps
+    if (this.#isResting) return
+    if (maxSize === Infinity && !budget.parts.has(this)) budget.watch(this)
+    const isTooLarge = (): boolean => table.shown.size > maxSize || budget.debtor === this
+    // A surplus that is new may come from a member whose eviction is on its way.
+    const mayEvict = this.#wasTooLarge
+    this.#wasTooLarge = isTooLarge()
+    const forgetByMs = table.now() - TOMBSTONE_MS
+    this.#work(() => {
+      if (table.removeCleared()) return true
+      // Files and peers bring rows in any order, so a tombstone may still have to beat an older value.
+      if (table.isCatchingUp || !isReady()) return false
+      if (table.expire() || table.forget(forgetByMs)) return true
+      return mayEvict && isTooLarge() && (table.shown.size > maxSize ? this.#evict() : this.free())
+    })
+  }
+
+  close(): void {
+    this.#deps.budget.parts.delete(this)
+  }
+
+  /** Repeats a step until it returns false. */
+  #work(step: () => boolean): void {
+    const { clock, outbox, sliceRows, after } = this.#deps
+    const untilMs = clock.monotonic() + SLICE_MS
+    let hasMore = true
+    for (let left = sliceRows(); hasMore && left > 0 && clock.monotonic() < untilMs; left--) hasMore = step()
+    outbox.sendWithin(0)
+    this.#isResting = hasMore
+    if (hasMore) after(REST_MS, () => this.#work(step))
+  }
+
+  #shrink(): boolean {
+    return this.#deps.table.expire() || this.#evict()
+  }
+
+  #evict(): boolean {
+    const hasEvicted = this.#deps.table.evict()
+    if (hasEvicted) this.evictions++
+    return hasEvicted
+  }
+}

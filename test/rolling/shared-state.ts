@@ -1,0 +1,174 @@
+// Maps, counters and presence in a simulated rolling upgrade from earlier releases, a rollback, and another upgrade, under traffic.
+import assert from 'node:assert/strict'
+import { parseArgs } from 'node:util'
+import * as today from '../../lib/index.js'
+import { SimCluster } from '../../lib/testing/sim-cluster.js'
+import { SimRandom } from '../../lib/testing/sim-random.js'
+import { buildOld, NoHistoryError } from './old-build.js'
+
+/** The first has no presence, and only aligned windows. */
+const RELEASES = ['f87fec7', 'a649805f']
+const SERVERS = ['a', 'b', 'c']
+const CLIENT = 'worker'
+const YEAR_MS = 366 * 86_400_000
+const BLOCK = { windowMs: YEAR_MS, window: 'first-hit', exact: true } as const
+
+type Library = Pick<typeof today, 'createCluster'>
+
+/** Changes everything on all processes, and knows what each of them must show. */
+class Rollout {
+  readonly sim: SimCluster<today.Cluster>
+  readonly #libraries = new Map<string, Library>()
+  readonly #random: SimRandom
+  readonly #hasPresence: boolean
+  readonly #values = new Map<string, number>()
+  readonly #hits = new Map<string, number>()
+  readonly #blocked = new Set<string>()
+  /** Keys with a call under way, or whose last change may not have reached all processes. */
+  readonly #busy = new Set<string>()
+  readonly #faults: string[] = []
+  #steps = 0
+
+  constructor(seed: number, hasPresence: boolean) {
+    this.#random = new SimRandom(`rollout ${seed}`)
+    this.#hasPresence = hasPresence
+    this.sim = new SimCluster({
+      seed,
+      launch: async ({ name, runtime }) => {
+        const mode = name === CLIENT ? 'client' : 'member'
+        const node = await this.#libraries.get(name)!.createCluster({ name, runtime, mode })
+        const presence = hasPresence ? node.presence('online') : undefined
+        presence?.track('lobby', name)
+        await Promise.all([node.map('m').ready, node.counters('hits').ready, presence?.ready])
+        if (name !== CLIENT) this.#compare(node, 'when it is ready')
+        return node
+      },
+    })
+  }
+
+  /** A successor with another name starts before its predecessor drains, as in Kubernetes. */
+  async replace(name: string, successor: string, library: Library): Promise<void> {
+    const start = (): Promise<void> => {
+      this.#libraries.set(successor, library)
+      const member = this.sim.start(successor)
+      return this.#busyUntil(() => member.node !== undefined)
+    }
+    if (successor !== name) await start()
+    const node = this.#libraries.has(name) ? this.sim.node(name) : undefined
+    if (node !== undefined) {
+      const report = node.drain({ graceMs: 200 })
+      await this.#busyUntil(() => node.state === 'left')
+      if (name !== CLIENT) assert.equal((await report).undelivered, 0, `${name} has left keys behind`)
+      this.sim.crash(name)
+    }
+    if (successor === name) await start()
+  }
+
+  async check(withClient: boolean): Promise<void> {
+    await this.traffic(this.#random.pick([0, 500, 3_000]))
+    await this.sim.run(3_000)
+    assert.deepEqual([...this.#busy], [], 'calls have not ended')
+    const running = this.sim.members.filter(({ state }) => state === 'running')
+    const names = running.map(({ name }) => name).filter(name => withClient || name !== CLIENT)
+    for (const name of names) {
+      const node = this.sim.node(name)
+      this.#compare(node, 'at rest')
+      const listed = this.#hasPresence ? node.presence('online').list('lobby') : undefined
+      if (listed) assert.deepEqual(listed.map(({ value }) => value).sort(), names.toSorted(), `presence on ${name}`)
+    }
+    assert.deepEqual(this.#faults, [])
+  }
+
+  async traffic(ms: number): Promise<void> {
+    const untilMs = this.sim.sim.now + ms
+    await this.#busyUntil(() => this.sim.sim.now >= untilMs)
+  }
+
+  async #busyUntil(isDone: () => boolean): Promise<void> {
+    for (const untilMs = this.sim.sim.now + 25_000; !isDone(); await this.sim.run(this.#random.between(1, 60))) {
+      assert.ok(this.sim.sim.now < untilMs, 'a start or a drain does not end')
+      for (const { name, node, state } of this.sim.members)
+        if (state === 'running' && node?.state === 'ready') this.#step(node, name)
+    }
+  }
+
+  #step(node: today.Cluster, name: string): void {
+    const random = this.#random
+    const kind = random.pick(['set', 'set', 'delete', 'hit', 'hit', 'exact', 'exact', 'reset', 'block'] as const)
+    const group = kind === 'set' || kind === 'delete' ? 'key' : kind === 'block' ? 'block' : 'count'
+    const key = `${group} ${random.uint32() % 200}`
+    // A client of an earlier release follows the members only loosely, so it does not remove anything.
+    const isRemoval = kind === 'delete' || kind === 'reset' || kind === 'block'
+    const isLoose = name === CLIENT && this.#libraries.get(name) !== today
+    if (this.#busy.has(key) || (kind === 'block' && !this.#hasPresence) || (isRemoval && isLoose)) return
+    const [map, counters] = [node.map<number>('m'), node.counters('hits')]
+    let call: unknown
+    if (kind === 'set') {
+      this.#values.set(key, ++this.#steps)
+      call = map.setAcked(key, this.#steps, { ttlMs: random.chance(0.5) ? undefined : YEAR_MS, copies: 'all' })
+    } else if (kind === 'delete') {
+      this.#values.delete(key)
+      call = map.deleteAcked(key)
+    } else if (kind === 'reset') {
+      this.#hits.delete(key)
+      call = counters.reset(key)
+    } else if (kind === 'block') {
+      this.#blocked.add(key)
+      call = counters.set(key, 100, BLOCK)
+    } else {
+      this.#hits.set(key, (this.#hits.get(key) ?? 0) + 1)
+      call = counters.add(key, 1, { windowMs: YEAR_MS, exact: kind === 'exact' })
+    }
+    this.#busy.add(key)
+    const failed = (error: unknown): void => void this.#faults.push(`${kind} on ${name}: ${error}`)
+    const release = (): void => void this.sim.sim.schedule(1_500, 'release', 'test', () => this.#busy.delete(key))
+    void Promise.resolve(call).catch(failed).then(release)
+  }
+
+  #compare(node: today.Cluster, when: string): void {
+    const [map, counters] = [node.map<number>('m'), node.counters('hits')]
+    const expect = (key: string, found: unknown, wanted: unknown): void => {
+      if (found !== wanted && !this.#busy.has(key))
+        this.#faults.push(`${node.name} ${when} at ${this.sim.sim.now}: ${key} is ${found}, not ${wanted}`)
+    }
+    for (const key of new Set([...this.#values.keys(), ...map.keys()])) expect(key, map.get(key), this.#values.get(key))
+    for (const key of this.#blocked) expect(key, counters.get(key, BLOCK).count, 100)
+    for (let n = 0; n < 200; n++) {
+      const key = `count ${n}`
+      expect(key, counters.get(key, { windowMs: YEAR_MS }).count, this.#hits.get(key) ?? 0)
+    }
+  }
+}
+
+/** Odd seeds have one server, which is replaced with a surge. Even ones have three, and every other one of those a client. */
+async function run(seed: number, old: Library, hasPresence: boolean): Promise<void> {
+  const rollout = new Rollout(seed, hasPresence)
+  const withClient = seed % 4 === 0
+  let names = seed % 2 === 1 ? ['a'] : [...SERVERS, ...(withClient ? [CLIENT] : [])]
+  for (const name of names) await rollout.replace(name, name, old)
+  await rollout.traffic(5_000)
+  for (const [round, library] of [today, old, today, old].entries()) {
+    const successors = names.map(name => (seed % 2 === 1 ? `a${round}` : name))
+    for (const [at, name] of names.entries()) {
+      await rollout.replace(name, successors[at]!, library)
+      await rollout.check(withClient)
+    }
+    names = successors
+    // The first rollback finds the records gone, and the second one still there.
+    if (round === 0) await rollout.traffic(15_000)
+  }
+}
+
+const { values } = parseArgs({ options: { seed: { type: 'string', default: '1' }, seeds: { type: 'string', default: '4' } } })
+try {
+  for (const release of RELEASES) {
+    const old = (await import(`${await buildOld(release)}/lib/index.js`)) as Library
+    for (let seed = Number(values.seed); seed < Number(values.seed) + Number(values.seeds); seed++) {
+      console.log(`${release}, seed ${seed}`)
+      await run(seed, old, release !== RELEASES[0])
+    }
+  }
+} catch (error) {
+  if (!(error instanceof NoHistoryError)) throw error
+  console.log(`SKIP ${error.message}`)
+}
