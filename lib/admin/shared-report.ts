@@ -103,7 +103,8 @@ export function onlyCopyOf(own: MemberStatus, others: readonly MemberStatus[]): 
   if (others.length === 0 || others.some(({ shared }) => shared === undefined)) return undefined
   const copies = others.flatMap(({ shared }) => shared?.maps.filter(({ isReady }) => isReady) ?? [])
   const only = own.shared?.maps.find(
-    ({ kind, name, keys, isPersisted }) => keys > 0 && isPersisted !== true && !copies.some(copy => copy.kind === kind && copy.name === name),
+    ({ kind, name, keys, isPersisted }) =>
+      keys > 0 && isPersisted !== true && !copies.some(copy => copy.kind === kind && copy.name === name),
   )
   return only && `the ${only.kind} ${JSON.stringify(only.name)}`
 }

@@ -214,7 +214,9 @@ export class TopicEnvironment implements ReplicaEnvironment {
   /** Undefined: all members. */
   #participants(): MemberId[] | undefined {
     const { lacking } = this
-    return lacking?.size ? this.#topic.members.map(({ id }) => id).filter(id => !lacking.has(id)) : undefined
+    if (!lacking?.size) return undefined
+    const { members, clients = [] } = this.#topic
+    return [...members, ...(this.isClient ? [] : clients)].map(({ id }) => id).filter(id => !lacking.has(id))
   }
 
   close(): void {

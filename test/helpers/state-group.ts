@@ -18,7 +18,12 @@ export class StateGroup extends SimCluster<Cluster> {
       async launch({ name, runtime }) {
         Object.assign(runtime, { memoryLimits: { heapBytes: heapMiB * 2 ** 20, processBytes: Infinity } })
         if (name.startsWith('store')) return await createSessionServer({ name, runtime })
-        const cluster = await createCluster({ ...options, name, runtime, mode: name.startsWith('client') ? 'client' : 'member' })
+        const cluster = await createCluster({
+          ...options,
+          name,
+          runtime,
+          mode: name.startsWith('client') ? 'client' : 'member',
+        })
         open?.(cluster)
         return cluster
       },

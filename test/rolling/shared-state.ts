@@ -66,7 +66,8 @@ class Rollout {
 
   async check(withClient: boolean): Promise<void> {
     await this.traffic(this.#random.pick([0, 500, 3_000]))
-    await this.sim.run(3_000)
+    // A client of an earlier release can show a deleted key for 3 s after it has caught up.
+    await this.sim.run(withClient ? 6_000 : 3_000)
     assert.deepEqual([...this.#busy], [], 'calls have not ended')
     const running = this.sim.members.filter(({ state }) => state === 'running')
     const names = running.map(({ name }) => name).filter(name => withClient || name !== CLIENT)
@@ -159,7 +160,9 @@ async function run(seed: number, old: Library, hasPresence: boolean): Promise<vo
   }
 }
 
-const { values } = parseArgs({ options: { seed: { type: 'string', default: '1' }, seeds: { type: 'string', default: '4' } } })
+const { values } = parseArgs({
+  options: { seed: { type: 'string', default: '1' }, seeds: { type: 'string', default: '4' } },
+})
 try {
   for (const release of RELEASES) {
     const old = (await import(`${await buildOld(release)}/lib/index.js`)) as Library

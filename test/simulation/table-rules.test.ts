@@ -63,12 +63,14 @@ test('a healthy group under load pulls nothing, and closes old origins without l
   const replication = { retireOriginAfterMs: 60_000 }
   const group = new StateGroup({ replication, open: cluster => cluster.map('m') })
   const maps = (await group.inOrder('a', 'b', 'c')).map(member => member.map('m'))
+  await group.run(1_000)
   for (let step = 0; step < 2_000; step++) {
     maps[step % 3]!.set(`key ${step % 700}`, step, { ttlMs: step % 7 === 0 ? 300 : undefined })
     await group.run(step < 500 ? 7 : 120)
   }
   await group.run(130_000)
-  for (const map of maps) t.like({ ...map.stats(), origins: entriesOf(map).table.seen.size }, { records: 600, pulls: 0, origins: 0 })
+  for (const map of maps)
+    t.like({ ...map.stats(), origins: entriesOf(map).table.seen.size }, { records: 600, pulls: 0, origins: 0 })
   const [d] = await group.inOrder('d')
   await group.within(1_000, d.map('m').ready)
   t.is(d.map('m').size, 600)
@@ -85,7 +87,10 @@ test('the writes of one turn share a message, and members of this release exchan
     messages++
     send(...all)
   }
-  const receipts = await group.within(50, Promise.all(['x', 'y', 'z'].map(key => a.map('m').setAcked(key, 1, { copies: 'all' }))))
+  const receipts = await group.within(
+    50,
+    Promise.all(['x', 'y', 'z'].map(key => a.map('m').setAcked(key, 1, { copies: 'all' }))),
+  )
   t.deepEqual([messages, new Set(receipts).size, receipts[0]?.outcome], [1, 1, 'met'])
   t.is(table.observer, undefined, 'no mirror is open')
 })
@@ -129,10 +134,18 @@ test('a hung member fails no exact hit that begins after it is known to be silen
 test('with approximate counts, blockDuration blocks a key once, also if a burst steps over the limit', async t => {
   const group = new StateGroup()
   const options = { points: 5, duration: 10, blockDuration: 900, exact: false }
-  const limiters = (await group.inOrder('a', 'b', 'c')).map(cluster => new RateLimiterTribeline({ cluster, ...options }))
+  const limiters = (await group.inOrder('a', 'b', 'c')).map(
+    cluster => new RateLimiterTribeline({ cluster, ...options }),
+  )
   await group.run(2_000)
   const attempt = (at: number): Promise<number> =>
-    group.within(100, limiters[at % 3]!.consume('ann').then(() => 0, ({ msBeforeNext }) => Math.round(msBeforeNext / 1_000)))
+    group.within(
+      100,
+      limiters[at % 3]!.consume('ann').then(
+        () => 0,
+        ({ msBeforeNext }) => Math.round(msBeforeNext / 1_000),
+      ),
+    )
   await group.within(100, Promise.all([...limiters, ...limiters, ...limiters].map(limiter => limiter.consume('ann'))))
   const waits = []
   for (const afterMs of [500, 100_000, 795_000, 6_000]) {

@@ -117,7 +117,7 @@ export class Bridge {
   /** Whether this member's writes have reached the records of another. Call it until they have. */
   flush(): boolean {
     const { mirror } = this
-    return this.#old.size === 0 || (mirror?.isCurrent === true && mirror.scope.replica.handOver.flush())
+    return this.#old.size === 0 || (mirror?.isFilled === true && mirror.scope.replica.handOver.flush())
   }
 
   /** Undefined if no member of an earlier release could take the records. */
@@ -126,8 +126,10 @@ export class Bridge {
     const { clock } = this.#deps.env
     const limit = new TimeLimit(clock, timeoutMs)
     const { table } = this.#deps.shared()
-    const isExported = (): boolean => this.mirror?.isCurrent === true && !table.isClearing
-    await pollUntil(clock, () => this.#old.size === 0 || isExported() || signal?.aborted === true, timeoutMs)
+    const waitFor = (isDone: (() => boolean) | undefined): Promise<void> =>
+      pollUntil(clock, () => this.#old.size === 0 || signal?.aborted === true || isDone?.() !== false, limit.leftMs)
+    await waitFor(() => this.mirror !== undefined && !table.isClearing)
+    await waitFor(this.mirror?.whenExported())
     const report = this.isMixed ? await this.mirror?.scope.handOver(limit.leftMs, signal) : undefined
     limit.cancel()
     return report

@@ -61,8 +61,13 @@ export class Mirror {
   readonly #block = new Block()
   /** By the id of their row. A key has several records if members have created it independently, or with a new end. */
   readonly #known = new ShardedMap<Known[]>()
-  /** Rows whose record should come from another member: those of this tick, and those that are due. */
-  #unchecked = { recent: new Set<number>(), due: new Set<number>() }
+  /**
+   * Changes whose record should come from another member: those of this tick, and those that are due. By the id of their row, with the
+   * time of the removal if it was one.
+   */
+  #unchecked = { recent: new Map<string, number | undefined>(), due: new Map<string, number | undefined>() }
+  /** How often the recent changes have become due. */
+  #rounds = 0
   /** The next row of the pass over all rows. */
   #passAt: number | undefined = 0
   #wasLeader: boolean
@@ -85,10 +90,11 @@ export class Mirror {
     this.#table.observer = (row, cause) => this.#rowChanged(row, cause)
   }
 
-  /** Whether no row waits for its record. */
-  get isCurrent(): boolean {
-    const { recent, due } = this.#unchecked
-    return this.#passAt === undefined && recent.size + due.size === 0
+  /** Returns a function that tells whether all rows that are here now have been checked. */
+  whenExported(): () => boolean {
+    const round = this.#rounds + 2
+    const isIdle = (): boolean => this.#unchecked.recent.size + this.#unchecked.due.size === 0
+    return () => this.#passAt === undefined && (this.#rounds >= round || isIdle())
   }
 
   /** Runs a change of the table. Returns the receipts of the records that it has changed. */
@@ -109,11 +115,15 @@ export class Mirror {
     this.#isResting = !this.#isClosed && this.#replica.ready && !this.#replica.isBehind
     for (let left = 4 * SLICE; this.#isResting && left > 0; left--) {
       const [next] = due
-      if (next !== undefined) due.delete(next)
-      else if (this.#passAt === undefined || this.#passAt >= rows.top) return this.#finishPass()
-      const row = next ?? this.#passAt!++
-      if (this.#table.isLive(row) && (isLeader || (!this.isFilled && rows.origin(row) === origins.own)))
-        this.#check(row)
+      if (next !== undefined) {
+        const [id, removedAt] = next
+        due.delete(id)
+        if (removedAt !== undefined) this.#exportRemoval(id, removedAt)
+        else if (isLeader) this.#check(rows.find(blockOf(id), 0))
+      } else if (this.#passAt !== undefined && this.#passAt < rows.top) {
+        const row = this.#passAt++
+        if (isLeader || (!this.isFilled && rows.has(row) && rows.origin(row) === origins.own)) this.#check(row)
+      } else return this.#finishPass()
     }
     if (this.#isResting) this.scope.after(REST_MS, () => this.work())
   }
@@ -130,7 +140,9 @@ export class Mirror {
     this.#wasLeader = isLeader
     const { recent, due } = this.#unchecked
     if (!this.#isResting) this.work()
-    if (due.size === 0) this.#unchecked = { recent: due, due: recent }
+    if (due.size > 0) return
+    this.#unchecked = { recent: due, due: recent }
+    this.#rounds++
   }
 
   #finishPass(): void {
@@ -144,7 +156,7 @@ export class Mirror {
   // From the table to the records.
 
   #rowChanged(row: number, cause: Cause): void {
-    const { rows } = this.#table
+    const { rows, origins } = this.#table
     const receipts = this.#receipts
     // A listener of the application may change other rows.
     this.#receipts = undefined
@@ -153,23 +165,34 @@ export class Mirror {
       receipts?.pending.push(new Promise(resolve => (settled = resolve)))
       return receipts && settled && { ...receipts.wanted, settled }
     }
-    if (rows.hasValue(row)) return cause === 'local' ? this.#export(row, send()) : void this.#unchecked.recent.add(row)
-    const time = rows.time(row)
+    // An expiry is local on all members, and only the writer of the row mirrors it at once.
+    if (cause === 'remote' || rows.origin(row) !== origins.own) this.#checkLater(row)
+    else if (rows.hasValue(row)) this.#export(row, send())
+    else this.#exportRemoval(this.#idOf(row), rows.time(row), send)
+  }
+
+  #checkLater(row: number): void {
+    const { rows } = this.#table
+    this.#unchecked.recent.set(this.#idOf(row), rows.hasValue(row) ? undefined : rows.time(row))
+  }
+
+  #exportRemoval(id: string, time: number, send?: () => WriteOptions | undefined): void {
     const isDeletion = time === FINAL || this.#deps.form.finalIf === 'never'
     // The newest goes last, so that no older value shows in between.
-    for (const { record } of this.#recordsOf(row).filter(one => one.time <= time))
-      this.#replica.invalidate(record, send(), isDeletion ? DELETION : undefined)
+    for (const { record } of this.#recordsOf(id).filter(one => one.time <= time))
+      this.#replica.invalidate(record, send?.(), isDeletion ? DELETION : undefined)
   }
 
   /** Makes sure that earlier releases show the value of a row, and count it only once. */
   #check(row: number): void {
-    const time = this.#table.rows.time(row)
-    const known = this.#recordsOf(row)
+    if (!this.#table.isLive(row)) return
+    const [id, time] = [this.#idOf(row), this.#table.rows.time(row)]
+    const known = this.#recordsOf(id)
     const current = known.filter(one => one.time >= time)
     const kept = current.find(({ isExported }) => !isExported) ?? current.at(-1)
     if (kept === undefined) return this.#export(row)
     for (const one of known) if (one !== kept && one.isExported) this.#replica.invalidate(one.record)
-    if (this.#recordsOf(row).at(-1)!.time < time) this.#export(row)
+    if (this.#recordsOf(id).at(-1)!.time < time) this.#export(row)
   }
 
   #export(row: number, send?: WriteOptions): void {
@@ -180,7 +203,7 @@ export class Mirror {
       [VALUE, value],
       [TIME, encodeText(String(rows.time(row) / TIME_STEP))],
     ])
-    const outdated = this.#recordsOf(row).map(({ record }) => record)
+    const outdated = this.#recordsOf(this.#idOf(row)).map(({ record }) => record)
     const shown = outdated.at(-1)
     // The end of a record never changes.
     if (shown !== undefined && this.#endOf(shown) === end) this.#replica.write(outdated.pop()!, writes, send)
@@ -224,9 +247,7 @@ export class Mirror {
     const isChanged = (): boolean => !rows.value(row).equals(block.bytes.subarray(block.valueAt, block.length))
     if (time > rowTime || (time === rowTime && rows.hasValue(row) && isChanged()))
       this.#table.import(block, this.#endOf(record), time)
-    else if (time < rowTime || hasOthers || !rows.hasValue(row)) this.#unchecked.recent.add(row)
-    // The row was removed before its record came.
-    if (time <= rowTime && !rows.hasValue(row)) this.scope.after(0, () => this.#replica.invalidate(record))
+    else if (time < rowTime || hasOthers || !rows.hasValue(row)) this.#checkLater(row)
   }
 
   #importRemoval(row: number, { time }: Known, others: readonly Known[], isDeletion: boolean): void {
@@ -250,10 +271,14 @@ export class Mirror {
   }
 
   /** The one that earlier releases show comes last. */
-  #recordsOf(row: number): Known[] {
-    const { bytes, at } = this.#table.rows.version(row)
-    const known = this.#known.get(idOf(bytes, at)) ?? []
+  #recordsOf(id: string): Known[] {
+    const known = this.#known.get(id) ?? []
     return known.toSorted((a, b) => compareStamps(this.#stampOf(a.record), this.#stampOf(b.record)))
+  }
+
+  #idOf(row: number): string {
+    const { bytes, at } = this.#table.rows.version(row)
+    return idOf(bytes, at)
   }
 
   #stampOf(record: RecordKey): Stamp {
@@ -267,6 +292,11 @@ export class Mirror {
   }
 }
 
+/** The beginning of a block, up to the end of its id, as a string. */
 function idOf(bytes: Buffer, at: number): string {
-  return bytes.toString('latin1', at + ID_AT, at + ID_AT + bytes.readUInt32LE(at))
+  return bytes.toString('latin1', at, at + ID_AT + bytes.readUInt32LE(at))
+}
+
+function blockOf(id: string): Buffer {
+  return Buffer.from(id, 'latin1')
 }

@@ -21,6 +21,10 @@ export class MutedTopic implements Topic {
     return this.isMuted ? [] : this.#topic.members
   }
 
+  get clients(): readonly Member[] {
+    return this.#topic.clients ?? []
+  }
+
   get isOnRing(): boolean {
     return this.#topic.isOnRing === true
   }

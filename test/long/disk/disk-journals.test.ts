@@ -71,7 +71,10 @@ test('persist: codes and blocks survive a kill in the same turn, and are discard
   t.is(await printed(TODAY, `${opened} await codes.deleteAcked('a'); crash()`), 'a,b 9')
   t.is(await printed(TODAY, `${opened} await cluster.leave()`), 'b 9')
   await printed(old, `${server}; await cluster.leave()`)
-  t.regex(await printed(TODAY, `${opened} await cluster.leave()`), /keys of counters:hits, map:codes are discarded.*\n 0$/)
+  t.regex(
+    await printed(TODAY, `${opened} await cluster.leave()`),
+    /keys of counters:hits, map:codes are discarded.*\n 0$/,
+  )
 })
 
 test('persist: a write or delete that the disk refuses is not reported as met, and is stored when there is room', async t => {

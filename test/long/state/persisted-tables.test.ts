@@ -9,7 +9,8 @@ import { PersistHosts } from '../../simulation/disk/persist-hosts.js'
 const YEAR = { windowMs: 366 * 86_400_000 }
 const CODES = 'map=codes'
 const codesOf = (cluster: Cluster): ReplicatedMap<unknown> => cluster.map('codes', { persist: true })
-const openAll = (cluster: Cluster): Promise<unknown> => Promise.all([codesOf(cluster).ready, cluster.counters('hits').ready])
+const openAll = (cluster: Cluster): Promise<unknown> =>
+  Promise.all([codesOf(cluster).ready, cluster.counters('hits').ready])
 
 async function started(hosts: PersistHosts, ...names: string[]): Promise<Cluster[]> {
   for (const name of names) hosts.sim.start(name)
@@ -28,7 +29,12 @@ function filesOf(hosts: PersistHosts, folder: string, ending: string): string[] 
 
 test('counters and maps that opt in survive a crash of all processes, and lifetimes keep running', async t => {
   const parts = (cluster: Cluster) =>
-    [codesOf(cluster), cluster.map('cache'), cluster.counters('hits'), cluster.counters('Volatile', { persist: false })] as const
+    [
+      codesOf(cluster),
+      cluster.map('cache'),
+      cluster.counters('hits'),
+      cluster.counters('Volatile', { persist: false }),
+    ] as const
   const hosts = new PersistHosts(1, cluster => Promise.all(parts(cluster).map(({ ready }) => ready)))
   const [a1, a2] = await started(hosts, 'a1', 'a2')
   const [codes, cache, hits, volatile] = parts(a2!)
@@ -36,7 +42,9 @@ test('counters and maps that opt in survive a crash of all processes, and lifeti
   await hosts.done(hits.set('eve', 100, { windowMs: 600_000, window: 'first-hit', exact: true }))
   cache.set('page', 1)
   await hosts.sim.run(100)
-  await hosts.done(Promise.all([codes.setAcked('short', 1, { ttlMs: 30_000 }), codes.setAcked('long', 2, { ttlMs: 90_000 })]))
+  await hosts.done(
+    Promise.all([codes.setAcked('short', 1, { ttlMs: 30_000 }), codes.setAcked('long', 2, { ttlMs: 90_000 })]),
+  )
   killAll(hosts)
   await hosts.sim.run(60_000)
   const after = parts((await started(hosts, 'a3'))[0]!)
@@ -181,11 +189,13 @@ for (const names of LAYOUTS) {
         const isNew = !isSet.has(key)
         isSet.set(key, undefined)
         const copies = random.pick([0, 1, 'all'] as const)
-        void (isNew ? codes.setAcked(key, 'x'.repeat(2_000), { copies }) : codes.deleteAcked(key, { copies })).then(receipt => {
-          // A client has no folder.
-          const isStored = !name.startsWith('x') || receipt.applied > 0
-          if (member.state !== 'dead' && isStored) isSet.set(key, isNew)
-        })
+        void (isNew ? codes.setAcked(key, 'x'.repeat(2_000), { copies }) : codes.deleteAcked(key, { copies })).then(
+          receipt => {
+            // A client has no folder.
+            const isStored = !name.startsWith('x') || receipt.applied > 0
+            if (member.state !== 'dead' && isStored) isSet.set(key, isNew)
+          },
+        )
         member.node!.counters('hits').add('ann', 1, YEAR)
         hits.made++
         const { pauses } = incidents
@@ -219,7 +229,11 @@ for (const names of LAYOUTS) {
           const wrong = [...isSet].filter(([key, is]) => is !== undefined && codesOf(sim.node(name)).has(key) !== is)
           const { count } = sim.node(name).counters('hits').get('ann', YEAR)
           const where = `seed ${seed}, incident ${incident}, ${name}`
-          if (!t.deepEqual(wrong, [], where) || !t.true(count >= hits.safe && count <= hits.made, `${where}: ${count} hits`)) return
+          if (
+            !t.deepEqual(wrong, [], where) ||
+            !t.true(count >= hits.safe && count <= hits.made, `${where}: ${count} hits`)
+          )
+            return
         }
       }
       killAll(hosts)

@@ -21,7 +21,8 @@ function merge(bytes: Uint8Array, shape: RowShape): void {
   assert.doesNotThrow(() => next.pull(copy))
   assert.deepEqual(next.content, copy.content)
   if (shape !== COUNT_SHAPE) return
-  for (const row of copy.table.liveRows()) assert.ok(Number.isFinite(windowOf(copy.table.rows, row) + countOf(copy.table.rows, row)))
+  for (const row of copy.table.liveRows())
+    assert.ok(Number.isFinite(windowOf(copy.table.rows, row) + countOf(copy.table.rows, row)))
 }
 
 const { counts, ...others } = sampleMessages()

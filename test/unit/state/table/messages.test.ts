@@ -17,5 +17,6 @@ test('a request with a hit that the API would refuse is malformed', t => {
   t.like(decodeHits(valid), [{ key: 'ann', by: 1, operation: { kind: 'add', ms: 5, isAligned: false } }])
   const wrong = [[7, 'x'.repeat(2_000)], [0.5], [5, 8, -1, '2'], [-1, Number.NaN], ['1'], [null, -1]]
   for (const [at, values] of wrong.entries())
-    for (const value of values) t.throws(() => decodeHits(valid.with(at, value)), { code: 'PROTOCOL' }, `${at}: ${value}`)
+    for (const value of values)
+      t.throws(() => decodeHits(valid.with(at, value)), { code: 'PROTOCOL' }, `${at}: ${value}`)
 })

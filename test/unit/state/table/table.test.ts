@@ -45,7 +45,9 @@ test('a table behaves like a Map with lifetimes, and its log and its events repr
         plain.delete([...plain.keys()][0] ?? '')
         writer.table.evict()
       } else writer.tidy(step.kind === 'forget')
-      const live = [...plain].flatMap(([name, { value, endMs }]) => (endMs > clock.nowMs ? [[name, value] as const] : []))
+      const live = [...plain].flatMap(([name, { value, endMs }]) =>
+        endMs > clock.nowMs ? [[name, value] as const] : [],
+      )
       assert.deepEqual([writer.content, writer.table.size], [new Map(live), live.length])
     }
     clock.nowMs += 6_000
@@ -59,7 +61,10 @@ test('a table behaves like a Map with lifetimes, and its log and its events repr
 
 test('copies converge after lost, late and repeated writes and interleaved pulls, and no value that was shown returns', t => {
   const copy = fc.nat(2)
-  const exchange = fc.record({ kind: fc.constantFrom('send', 'deliver', 'deliver', 'pull', 'chunk', 'chunk'), other: fc.nat(20) })
+  const exchange = fc.record({
+    kind: fc.constantFrom('send', 'deliver', 'deliver', 'pull', 'chunk', 'chunk'),
+    other: fc.nat(20),
+  })
   const steps = fc.array(fc.tuple(copy, fc.oneof(change, exchange)), { maxLength: 120, size: 'max' })
   const property = fc.property(steps, all => {
     const { clock, all: copies } = tables('a', 'b', 'c')
@@ -84,7 +89,8 @@ test('copies converge after lost, late and repeated writes and interleaved pulls
         else if (step.kind === 'evict') one.table.evict()
         else if (step.kind === 'send') sent.push(one.takeLog())
         else if (step.kind === 'deliver') one.table.mergeLog(sent.at(-1 - (step.other % 4)) ?? Buffer.alloc(0))
-        else if (step.kind === 'pull' && !pulls.has(one)) pulls.set(one, one.pulling(copies[(at + 1 + (step.other % 2)) % 3]!))
+        else if (step.kind === 'pull' && !pulls.has(one))
+          pulls.set(one, one.pulling(copies[(at + 1 + (step.other % 2)) % 3]!))
         else if (step.kind === 'chunk' && pulls.get(one)?.next().done) pulls.delete(one)
         // A tombstone outlasts a pull, except in a flood.
         else one.tidy(step.kind === 'forget' && !pulls.has(one))

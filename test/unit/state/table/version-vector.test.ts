@@ -34,7 +34,16 @@ test('a version vector behaves like a Set of writes', t => {
 
 test('a malformed vector is refused', t => {
   const [id] = ORIGINS
-  const entries = [[id, []], [id, [1]], [id, [0, 1]], [id, [2, 1]], [id, [1, 2, 3, 4]], [id, [1, 2 ** 31]], ['x', [1, 1]], 7]
+  const entries = [
+    [id, []],
+    [id, [1]],
+    [id, [0, 1]],
+    [id, [2, 1]],
+    [id, [1, 2, 3, 4]],
+    [id, [1, 2 ** 31]],
+    ['x', [1, 1]],
+    7,
+  ]
   for (const plain of [null, [], ['', id, []], [ORIGINS[1], id, []], ...entries.map(entry => ['', '', [entry]])])
     t.throws(() => VersionVector.from(plain), { code: 'PROTOCOL' }, JSON.stringify(plain))
 })
