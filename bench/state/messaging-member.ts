@@ -2,20 +2,17 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
-import KeyvRedis from '@keyv/redis'
 import { createAdapter as createRedisAdapter } from '@socket.io/redis-adapter'
-import { Keyv } from 'keyv'
 import { createClient } from 'redis'
 import { Server } from 'socket.io'
 import { io as connect } from 'socket.io-client'
 import { type Cluster, createCluster } from '../../lib/index.js'
-import { KeyvTribeline } from '../../lib/state/keyv.js'
 import { createAdapter } from '../../lib/web/socket-io/index.js'
 import { type LoopbackGroup, loopbackOptions } from '../harness/loopback.js'
 import { serve } from '../harness/worker.js'
 
 /** What a team uses Redis for. */
-export type Use = 'pubsub' | 'socket.io' | 'keyv-set' | 'keyv-get'
+export type Use = 'pubsub' | 'socket.io'
 
 /** The orders of a process that uses tribeline or Redis for one of these. */
 export interface MessagingOrders {
@@ -29,18 +26,11 @@ type Backend = Cluster | string
 type Call = (number: number) => unknown
 
 const MESSAGE = { user: 'ann', text: 'x'.repeat(100), count: 1 }
-const KEYS = 1_000
-const TTL_MS = 600_000
 
 let call: Call
 let missing = 0
 const received = ({ count }: typeof MESSAGE): number => (missing -= count)
 const redisAt = (url: string) => createClient({ url }).connect()
-const keyvOf = (backend: Backend): Keyv =>
-  new Keyv({
-    store: typeof backend === 'string' ? new KeyvRedis(backend) : new KeyvTribeline({ cluster: backend }),
-    throwOnErrors: true,
-  })
 
 const USES: Record<Use, (backend: Backend) => Promise<Call>> = {
   async pubsub(backend) {
@@ -64,15 +54,6 @@ const USES: Record<Use, (backend: Backend) => Promise<Call>> = {
     const client = connect(`ws://127.0.0.1:${(http.address() as AddressInfo).port}`, { transports: ['websocket'] })
     await new Promise<void>(resolve => client.on('chat', received).on('connect', resolve))
     return () => io.emit('chat', MESSAGE)
-  },
-  async 'keyv-set'(backend) {
-    const keyv = keyvOf(backend)
-    return number => keyv.set(`${process.pid} ${number % KEYS}`, MESSAGE, TTL_MS).then(() => missing--)
-  },
-  async 'keyv-get'(backend) {
-    const keyv = keyvOf(backend)
-    await keyv.set('key', MESSAGE, TTL_MS)
-    return () => keyv.get('key').then(received)
   },
 }
 

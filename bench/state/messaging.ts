@@ -6,12 +6,12 @@ import type { MessagingOrders, Use } from './messaging-member.js'
 
 const NODES = 3
 
-/** The CPU for each delivered message or each call of a cache, while three processes all do the same. With `redis`, they use that. */
+/** The CPU for each delivered message, while three processes all do the same. With `redis`, they use that. */
 export async function costOf(use: Use, redis: RedisProcess | undefined, count: number): Promise<Row[]> {
   const members = Array.from({ length: NODES }, () => new Worker<MessagingOrders>('state/messaging-member.js'))
   const all = redis ? [...members, redis] : members
   const group = loopbackGroup(NODES)
-  const results = use.startsWith('keyv') ? 1 : NODES
+  const results = NODES
   const measure = async (rounds: number, together: number): Promise<Row> => {
     const before = await cpuMsOf(all)
     await Promise.all(members.map(one => one.ask('run', { rounds, together, results })))

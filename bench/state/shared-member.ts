@@ -2,28 +2,23 @@ import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as delay } from 'node:timers/promises'
-import { rateLimit, type Store } from 'express-rate-limit'
-import { Redis } from 'ioredis'
-import { RedisStore } from 'rate-limit-redis'
 import { type Cluster, createCluster } from '../../lib/index.js'
 import { type Deployer, startDeployer } from '../../lib/state/deploy/index.js'
-import { RateLimitStore } from '../../lib/state/rate-limit.js'
 import { type LoopbackGroup, loopbackOptions } from '../harness/loopback.js'
 import { serve } from '../harness/worker.js'
 
 /** The orders of a process of the bench `shared`. */
 export interface SharedOrders {
   join(config: { name: string; group: LoopbackGroup }): Promise<void>
-  /** With `redisPort`, the store is rate-limit-redis. */
-  limit(config: { redisPort?: number; exact?: boolean }): Promise<void>
-  hit(config: { hits: number; together: number; keys: number }): Promise<void>
   open(nothing: null): Promise<void>
+  /** Closes the map, and copies it again. */
+  reopen(nothing: null): Promise<void>
   /** Sets keys of the map. They all end after `endsInMs`, if that is given. */
   fill(config: { keys: number; endsInMs?: number }): Promise<void>
   /** Counts one hit for each of so many new keys. */
   flood(keys: number): Promise<void>
   clear(nothing: null): void
-  /** Resolves when the map has this many records, and no memory of removed ones. */
+  /** Resolves when the map has this many keys, and no memory of removed ones. */
   holds(records: number): Promise<void>
   /** The longest turn of the event loop since the last call. `runningMs`: the longest without its waits for a core. */
   longestTurn(nothing: null): { turnMs: number; runningMs: number }
@@ -41,7 +36,6 @@ const THREAD_TIMES = '/proc/thread-self/schedstat'
 
 const turns = monitorEventLoopDelay({ resolution: 2 })
 let cluster: Cluster
-let store: Store
 let deployer: Deployer
 let runningMs = 0
 let startBytes = 0
@@ -51,24 +45,14 @@ serve<SharedOrders>({
   async join({ name, group }) {
     cluster = await createCluster({ ...loopbackOptions(name, group), secret: group.group.repeat(2) })
   },
-  async limit({ redisPort, exact = false }) {
-    const client = redisPort === undefined ? undefined : new Redis(redisPort, '127.0.0.1')
-    const sendCommand = (name: string, ...rest: string[]) => client?.call(name, ...rest) as Promise<number>
-    store = client === undefined ? new RateLimitStore({ cluster, exact }) : new RedisStore({ sendCommand })
-    rateLimit({ store, windowMs: 60_000 })
-    await store.increment('first')
-  },
-  async hit({ hits, together, keys }) {
-    for (let done = 0; done < hits; done += together) {
-      await Promise.all(Array.from({ length: together }, (_, at) => store.increment(`client-${(done + at) % keys}`)))
-      // Without a pause, our store would send thousands of hits in one message.
-      await delay(1)
-    }
-  },
   async open() {
     await Promise.all([cluster.map('many').ready, cluster.counters('many').ready])
     turns.enable()
     if (existsSync(THREAD_TIMES)) watchRunning()
+  },
+  async reopen() {
+    cluster.map('many').close()
+    await cluster.map('many').ready
   },
   async fill({ keys, endsInMs }) {
     const map = cluster.map('many')

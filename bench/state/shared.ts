@@ -3,35 +3,45 @@ import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { signFile } from '../../lib/state/deploy/index.js'
-import { type Bench, type BenchOptions, type BenchResult, find, medianRows, type Row } from '../harness/bench.js'
+import {
+  type Bench,
+  type BenchOptions,
+  type BenchResult,
+  find,
+  medianRows,
+  type Row,
+  type Target,
+} from '../harness/bench.js'
 import { loopbackGroup } from '../harness/loopback.js'
 import { RedisProcess } from '../harness/redis-process.js'
-import { cpuMsOf, Worker } from '../harness/worker.js'
+import { Worker } from '../harness/worker.js'
+import { costOfKeys } from './keys.js'
 import { costOf } from './messaging.js'
 import type { SharedOrders } from './shared-member.js'
 
-const USES = ['pubsub', 'socket.io', 'keyv-set', 'keyv-get'] as const
-const PARTS = ['limits', ...USES, 'deploy', 'maps'] as const
+const USES = ['pubsub', 'socket.io'] as const
+const PARTS = ['keys', ...USES, 'deploy', 'maps'] as const
 const NODES = 3
-const KEYS = 1_000
 const MANY = 1_000_000
 const MANY_WITHIN_MS = 900_000
 const FILE_BYTES = 200_000_000
 
-/** What rate limits, messages, large maps and deployments cost. */
+/** What caches, rate limits, messages, large maps and deployments cost. */
 export const shared: Bench = {
   name: 'shared',
-  title: 'Rate limits, messages, large maps and deployment',
+  title: 'Caches, rate limits, messages, large maps and deployment',
   describe:
-    'Three processes count hits of 1,000 clients, with a pause of 1 ms after each hit or after each 32. Ours use a secret, and ' +
-    'Redis clear text. CPU is that of all processes, Redis included. deploy: one file of 200 MB goes to all three. ' +
-    'clear, expire: two processes have a map with a million keys, which all go at once. flood: a million new keys for counters. ' +
-    'pubsub, socket.io: all three send and get messages of 130 bytes, with the same pauses. ' +
-    'Each has one Socket.IO client in its process. ' +
-    'keyv: they write such values with a ttl, or read one. ' +
+    'Three processes with a secret, beside three that use Redis in clear text. CPU is that of all processes, Redis included. ' +
+    'keys: Keyv writes (set), 90 % reads (mix), the default rate limiter (sum) and an exact one, on 1,000 keys (hot) or new ones, ' +
+    'with 1 or 32 calls at once; whole Express requests (web); and the memory for a key on one server (bytes). ' +
+    'pubsub, socket.io: all three send and get messages of 130 bytes, with a pause of 1 ms after each or after each 32. ' +
+    'Each has one Socket.IO client in its process. deploy: one file of 200 MB goes to all three. ' +
+    'clear, expire: two processes have a map with a million keys, which all go at once. join: the second one copies it. ' +
+    'flood: a million new keys for counters. ' +
     `--kind chooses among ${PARTS.join(', ')}.`,
   measures: [
     { key: 'cpuUs', title: 'CPU of a call or delivery', unit: 'µs CPU', better: 'less' },
+    { key: 'bytes', title: 'memory for a key', unit: 'B', better: 'less' },
     { key: 'moreMiB', title: 'more memory', unit: 'MiB', better: 'less' },
     { key: 'turnMs', title: 'longest turn', unit: 'ms', better: 'less' },
     { key: 'runningMs', title: 'without waits for a core', unit: 'ms', better: 'less' },
@@ -40,27 +50,30 @@ export const shared: Bench = {
   run,
 }
 
-async function run({ quick, passes, progress, pick }: BenchOptions): Promise<BenchResult> {
+async function run(options: BenchOptions): Promise<BenchResult> {
+  const { quick, passes, progress, pick } = options
   const redis = await RedisProcess.start()
   const all: Row[] = []
   const parts = pick('kind', PARTS) ?? PARTS
   const count = quick ? 100 : 3_000
+  const targets: Target[] = []
   try {
+    if (parts.includes('keys')) {
+      const keys = await costOfKeys(redis, options)
+      all.push(...keys.rows)
+      targets.push(...keys.targets)
+    }
     for (let pass = 1; pass <= passes; pass++) {
       progress(`shared: pass ${pass}`)
-      for (const kind of parts.includes('limits') ? [...(redis ? ['rate-limit-redis'] : []), 'sum', 'exact'] : []) {
-        const peer = kind === 'rate-limit-redis' ? redis : undefined
-        all.push(...(await withMembers(peer === undefined, members => hits(members, kind, peer, count))))
-      }
       for (const use of USES.filter(one => parts.includes(one))) {
         if (redis) all.push(...(await costOf(use, redis, count)))
         all.push(...(await costOf(use, undefined, count)))
       }
       if (parts.includes('deploy'))
-        all.push(await withMembers(true, members => deployment(members, quick ? FILE_BYTES / 100 : FILE_BYTES)))
+        all.push(await withMembers(members => deployment(members, quick ? FILE_BYTES / 100 : FILE_BYTES)))
     }
     if (parts.includes('maps'))
-      all.push(...(await withMembers(true, members => manyKeys(members, quick ? MANY / 200 : MANY), 2)))
+      all.push(...(await withMembers(members => manyKeys(members, quick ? MANY / 200 : MANY), 2)))
   } finally {
     await redis?.stop()
   }
@@ -70,6 +83,7 @@ async function run({ quick, passes, progress, pick }: BenchOptions): Promise<Ben
   return {
     rows,
     targets: [
+      ...targets,
       {
         what: 'longest turn of the event loop while a million keys go',
         wanted: { atMost: 50 },
@@ -80,7 +94,7 @@ async function run({ quick, passes, progress, pick }: BenchOptions): Promise<Ben
         what: 'the same while they come or go, without waits for a core',
         wanted: { atMost: 50 },
         unit: 'ms',
-        measured: longest(['fill', 'clear', 'expire', 'flood'], 'runningMs'),
+        measured: longest(['fill', 'join', 'clear', 'expire', 'flood'], 'runningMs'),
       },
       {
         what: 'more memory for a file of 200 MB',
@@ -94,38 +108,19 @@ async function run({ quick, passes, progress, pick }: BenchOptions): Promise<Ben
 
 type Members = Worker<SharedOrders>[]
 
-async function withMembers<T>(areJoined: boolean, work: (members: Members) => Promise<T>, count = NODES): Promise<T> {
+async function withMembers<T>(work: (members: Members) => Promise<T>, count = NODES): Promise<T> {
   const members = Array.from({ length: count }, () => new Worker<SharedOrders>('state/shared-member.js'))
   const group = loopbackGroup(count)
   try {
-    if (areJoined) await Promise.all(members.map((one, at) => one.ask('join', { name: `node${at}`, group })))
+    await Promise.all(members.map((one, at) => one.ask('join', { name: `node${at}`, group })))
     return await work(members)
   } finally {
     await Promise.all(members.map(one => one.stop()))
   }
 }
 
-async function hits(members: Members, kind: string, redis: RedisProcess | undefined, count: number): Promise<Row[]> {
-  const all = redis ? [...members, redis] : members
-  const cpuUs = async (hits: number, together: number): Promise<number> => {
-    const before = await cpuMsOf(all)
-    await Promise.all(members.map(one => one.ask('hit', { hits, together, keys: KEYS })))
-    return (((await cpuMsOf(all)) - before) * 1_000) / (hits * NODES)
-  }
-  for (const one of members) await one.ask('limit', redis ? { redisPort: redis.port } : { exact: kind === 'exact' })
-  // The first hits run before the code is compiled.
-  await cpuUs(count * 4, 4)
-  const rows: Row[] = []
-  for (const together of [32, 1])
-    rows.unshift({
-      labels: { kind, together },
-      values: { cpuUs: await cpuUs(together > 1 ? count * 8 : count, together) },
-    })
-  return rows
-}
-
 async function manyKeys(members: Members, keys: number): Promise<Row[]> {
-  const [writer] = members as [Members[number]]
+  const [writer, reader] = members as [Members[number], Members[number]]
   const hold = (records: number): Promise<unknown> =>
     Promise.all(members.map(one => one.ask('holds', records, MANY_WITHIN_MS)))
   const longestTurn = async (): Promise<Row['values']> => {
@@ -146,6 +141,7 @@ async function manyKeys(members: Members, keys: number): Promise<Row[]> {
   }
   await Promise.all(members.map(one => one.ask('open', null)))
   const fillMs = await measure('fill', () => writer.ask('fill', { keys }, MANY_WITHIN_MS).then(() => hold(keys)))
+  await measure('join', () => reader.ask('reopen', null, MANY_WITHIN_MS))
   await measure('clear', () => writer.ask('clear', null).then(() => hold(0)))
   await writer.ask('fill', { keys, endsInMs: 1.7 * fillMs + 2_000 }, MANY_WITHIN_MS)
   await hold(keys)

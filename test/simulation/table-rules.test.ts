@@ -1,3 +1,5 @@
+import { hash, randomBytes } from 'node:crypto'
+import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { type Cluster, createCluster } from '../../lib/index.js'
 import { entriesOf } from '../../lib/state/entries/entries.js'
@@ -166,4 +168,39 @@ test('a hit that races with reset does not bring the old count back', async t =>
   a!.add('ann', 1, YEAR)
   await group.run(500)
   t.deepEqual([a!.get('ann', YEAR).count, b!.get('ann', YEAR).count], [1, 1])
+})
+
+const RECIPES = readFileSync('lib/docs/guides/replacing-redis.md', 'utf8').split(/^## /m).slice(1)
+
+test('each recipe for replacing Redis names the versions that it was run with', t => {
+  for (const recipe of RECIPES) t.regex(recipe, /was run with .*\d+\.\d+/)
+})
+
+test('the recipe for login codes accepts a code once, also on a member that was paused or is cut off', async t => {
+  const code = /```mjs\n(.*?)```/s
+    .exec(RECIPES.find(text => text.startsWith('Login codes'))!)![1]!
+    .replace(/^import .*/m, '')
+  const load = new Function('cluster', 'hash', 'randomBytes', `${code}; return { issueCode, redeemCode }`)
+  type Recipe = Record<'issueCode' | 'redeemCode', (text: string) => Promise<string | undefined>>
+  const group = new StateGroup()
+  const members = await group.inOrder('a', 'b', 'c')
+  const [a, b, c] = members.map(cluster => load(cluster, hash, randomBytes)) as [Recipe, Recipe, Recipe]
+  const done = <T>(call: Promise<T>): Promise<T> => group.within(10_000, call)
+  await group.run(1_000)
+  const [first, second, third] = (await done(Promise.all(['ann', 'bob', 'eve'].map(a.issueCode)))) as [
+    string,
+    string,
+    string,
+  ]
+  t.deepEqual([await done(b.redeemCode(first)), await done(c.redeemCode(first))], ['ann', undefined])
+  group.pause('c')
+  await group.run(15_000)
+  t.is(await done(a.redeemCode(second)), 'bob')
+  const late = c.redeemCode(second)
+  group.resume('c')
+  t.is(await done(late), undefined)
+  await group.run(10_000)
+  group.partition(['a', 'b'], ['c'])
+  await group.run(15_000)
+  t.deepEqual([await done(a.redeemCode(third)), await done(c.redeemCode(third))], ['eve', undefined])
 })

@@ -244,6 +244,7 @@ const SUBJECTS: Readonly<Record<string, Subject>> = {
   'counters.add': shared('add', {
     call: (options: object) => cluster.counters('hits').add('key', 1, { windowMs: 1_000, ...options }),
   }),
+  'cluster.presence': shared('presence', { call: options => cluster.presence('other', options) }),
   'presence.track': shared('track', { call: options => cluster.presence('online').track('key', 1, options) }),
   'cluster.leader': shared('leader', { call: options => cluster.leader('other', options) }),
   KeyvTribeline: shared('KeyvTribeline', { call: options => new KeyvTribeline(options) }),

@@ -171,7 +171,7 @@ export class SharedTable {
     const whenBegun = (run: () => void): void => void (this.#hasBegun && this.errors.guard(undefined, run))
     return {
       borrows: true,
-      receive: (payload, from) => (this.#hasBegun ? this.#receive(payload, from) : 'deferred'),
+      receive: (payload, from) => this.#receive(payload, from),
       memberAdded: member => {
         this.peers.members.set(member.id, member)
         whenBegun(() => this.peers.ask(member))
@@ -195,6 +195,7 @@ export class SharedTable {
   }
 
   #receive(payload: Uint8Array, from: Member): DeliveryOutcome {
+    if (!this.#hasBegun && this.stored === undefined) return 'deferred'
     try {
       const message = this.link.read(payload, from.id)
       if (message === 'waiting') return 'deferred'
@@ -202,6 +203,8 @@ export class SharedTable {
         this.drops.incomplete++
         return 'rejected'
       }
+      // A member that writes while this one still reads its folder should get its receipt.
+      if (!this.#hasBegun && message.kind !== 'writes') return 'deferred'
       this.outbox.received()
       this.#handle(message, from, this.readiness.fresh)
       return 'applied'
