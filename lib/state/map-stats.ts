@@ -3,7 +3,7 @@ import type { ScopeStats } from '../replication/replica-scope.js'
 import type { Entries } from './entries/entries.js'
 
 /** The metrics of a map on this member. */
-export interface MapMetrics {
+interface MapMetrics {
   /** Keys that have not expired. */
   readonly records: number
   /** Memory outside the heap, in bytes. */
@@ -35,12 +35,12 @@ export interface MapMetrics {
 }
 
 /** The other fields of the sessions' metrics. */
-export type UnusedMapMetrics = {
+type UnusedMapMetrics = {
   /** @deprecated It has no meaning for a map, and is always 0. */
   [Name in Exclude<keyof ScopeStats, keyof MapMetrics>]: number
 }
 
-/** The metrics of a map. The fields of {@link UnusedMapMetrics} are deprecated, and always 0. */
+/** The metrics of a map. Fields without a description are deprecated, and always 0. */
 export interface ReplicatedMapStats extends MapMetrics, UnusedMapMetrics {}
 
 const UNUSED_SIZES = {

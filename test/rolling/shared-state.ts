@@ -10,6 +10,7 @@ import { buildOld, NoHistoryError } from './old-build.js'
 const RELEASES = ['f87fec7', 'a649805f']
 const SERVERS = ['a', 'b', 'c']
 const CLIENT = 'worker'
+const COMMAND = 'command'
 const YEAR_MS = 366 * 86_400_000
 const BLOCK = { windowMs: YEAR_MS, window: 'first-hit', exact: true } as const
 
@@ -35,6 +36,12 @@ class Rollout {
     this.sim = new SimCluster({
       seed,
       launch: async ({ name, runtime }) => {
+        if (name.startsWith(COMMAND)) {
+          const client = await today.createCluster({ runtime, mode: 'client' })
+          client.map('m').set(name, 0)
+          await client.leave()
+          return client
+        }
         const mode = name === CLIENT ? 'client' : 'member'
         const node = await this.#libraries.get(name)!.createCluster({ name, runtime, mode })
         const presence = hasPresence ? node.presence('online') : undefined
@@ -62,6 +69,17 @@ class Rollout {
       this.sim.crash(name)
     }
     if (successor === name) await start()
+  }
+
+  /** A command of this release writes and leaves at once, without waiting for its copy. */
+  async runCommand(): Promise<void> {
+    const name = `${COMMAND} ${this.sim.sim.now}`
+    this.#values.set(name, 0)
+    this.#busy.add(name)
+    const member = this.sim.start(name)
+    await this.#busyUntil(() => member.node?.state === 'left')
+    this.sim.crash(name)
+    this.#busy.delete(name)
   }
 
   async check(withClient: boolean): Promise<void> {
@@ -152,6 +170,7 @@ async function run(seed: number, old: Library, hasPresence: boolean): Promise<vo
     const successors = names.map(name => (seed % 2 === 1 ? `a${round}` : name))
     for (const [at, name] of names.entries()) {
       await rollout.replace(name, successors[at]!, library)
+      await rollout.runCommand()
       await rollout.check(withClient)
     }
     names = successors

@@ -170,6 +170,15 @@ test('a hit that races with reset does not bring the old count back', async t =>
   t.deepEqual([a!.get('ann', YEAR).count, b!.get('ann', YEAR).count], [1, 1])
 })
 
+test('leave waits for the exact hits that are under way', async t => {
+  const group = new StateGroup({ open: cluster => cluster.counters('hits') })
+  const [, client] = await group.inOrder('a', 'client')
+  await group.run(500)
+  const hit = client.counters('hits').add('ann', 1, { ...YEAR, exact: true })
+  await group.within(1_000, client.leave())
+  t.like(await group.within(1, hit), { count: 1 })
+})
+
 const RECIPES = readFileSync('lib/docs/guides/replacing-redis.md', 'utf8').split(/^## /m).slice(1)
 
 test('each recipe for replacing Redis names the versions that it was run with', t => {

@@ -65,6 +65,11 @@ export class ExactHits implements RequestListener {
     return this.#deps.entries.isReady && !this.#deps.isLeaving(this.#local.id)
   }
 
+  /** Whether no hit waits for its owner. */
+  get isIdle(): boolean {
+    return this.#collected.size + this.#sent.size === 0
+  }
+
   add({ key, by, operation }: Hit): Promise<WindowState> {
     return new Promise((resolve, reject) => this.#route({ key, by, operation, refused: [], resolve, reject }))
   }

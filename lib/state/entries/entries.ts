@@ -1,5 +1,6 @@
 import { processWide } from '../../base/library-copies.js'
-import type { Timer } from '../../base/runtime/runtime.js'
+import type { Clock, Timer } from '../../base/runtime/runtime.js'
+import { pollUntil, TimeLimit } from '../../base/runtime/time-limit.js'
 import { warn } from '../../base/warnings.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import { NOTHING_WANTED } from '../../channel/receipt-rules.js'
@@ -71,6 +72,7 @@ export class Entries {
   /** Fulfilled once the copy is complete. Never rejected; stays pending if it is closed before. */
   readonly ready: Promise<void>
   isReady = false
+  readonly #clock: Clock
   readonly #bridge: Bridge | undefined
   readonly #freshWaits: FreshWaits
   readonly #block = new Block()
@@ -87,6 +89,7 @@ export class Entries {
     const options = resolveReplicaOptions(given)
     const { openOldTopic: openTopic } = env
     const progressed = (): void => this.#judge()
+    this.#clock = env.clock
     this.ready = new Promise(resolve => (this.#becomeReady = resolve))
     this.#bridge =
       openTopic && new Bridge({ env, options: given, form, serve, openTopic, progressed, shared: () => this.shared })
@@ -219,13 +222,17 @@ export class Entries {
 
   /** Whether all changes have reached another member, and the folder. Call it until they have. */
   flush(): boolean {
-    return ![this.shared.handOver.flush(), this.#bridge?.flush()].includes(false)
+    return ![this.shared.handOver.flush(), this.#bridge?.flush(), !this.#hasEarlyWrites].includes(false)
   }
 
   async handOver(timeoutMs: number, signal?: AbortSignal): Promise<HandOverReport> {
+    const limit = new TimeLimit(this.#clock, timeoutMs)
+    await pollUntil(this.#clock, () => !this.#hasEarlyWrites || signal?.aborted === true, timeoutMs)
+    const { leftMs } = limit
+    limit.cancel()
     const [own, old] = await Promise.all([
-      this.shared.handOver.run(timeoutMs, signal),
-      this.#bridge?.handOver(timeoutMs, signal),
+      this.shared.handOver.run(leftMs, signal),
+      this.#bridge?.handOver(leftMs, signal),
     ])
     if (old === undefined) return own
     return {
@@ -239,6 +246,11 @@ export class Entries {
     this.#hold?.cancel()
     this.shared.close()
     this.#bridge?.close()
+  }
+
+  /** Before the copy is ready, it is not known who needs its writes. */
+  get #hasEarlyWrites(): boolean {
+    return !this.isReady && !this.isClosed && this.table.origins.seq > 0
   }
 
   #judge(): void {

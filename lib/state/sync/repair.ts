@@ -154,7 +154,8 @@ export class Repair {
   }
 
   #debtOf(peer: Peer): Debt {
-    const debt = this.#debts.get(peer) ?? {}
+    // What a peer has when it appears is not on its way, so it is pulled at once.
+    const debt = this.#debts.get(peer) ?? { owed: { seen: peer.state.seen, sinceMs: -Infinity } }
     this.#debts.set(peer, debt)
     return debt
   }

@@ -187,7 +187,8 @@ export class SharedTable {
       advertise: () => (this.#hasBegun ? this.#summary() : undefined),
       advertised: (bytes, from) =>
         whenBegun(() => {
-          if (!this.peers.hosts.has(from.id) || !this.#summary().equals(bytes)) this.peers.ask(from, ASK_EVERY_MS)
+          const isKnownReady = this.peers.hosts.get(from.id)?.state.isReady === true
+          if (!isKnownReady || !this.#summary().equals(bytes)) this.peers.ask(from, ASK_EVERY_MS)
         }),
       needsAll: () => !this.readiness.isReady,
       refill: member => whenBegun(() => this.peers.ask(member)),

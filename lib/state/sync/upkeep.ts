@@ -6,8 +6,10 @@ import { SLICE } from './slices.js'
 
 /** How long a tombstone is kept. A copy that has missed it for longer must compare all rows. */
 const TOMBSTONE_MS = 10_000
-/** Between two slices of work. The other members must keep up with the removals. */
+/** Between two slices of work. */
 const REST_MS = 2
+/** A slice ends when it has logged so many bytes, because the other members must keep up with the removals. */
+const SLICE_BYTES = 6_000
 /** A slice also ends after this time, because listeners and code that is not compiled yet can be slow. */
 const SLICE_MS = 5
 /** About what a row takes besides its block. */
@@ -99,10 +101,12 @@ export class Upkeep implements Evictable {
 
   /** Repeats a step until it returns false. */
   #work(step: () => boolean): void {
-    const { clock, outbox, sliceRows, after } = this.#deps
+    const { clock, table, outbox, sliceRows, after } = this.#deps
     const untilMs = clock.monotonic() + SLICE_MS
+    const untilBytes = table.log.length + SLICE_BYTES
+    const hasTime = (): boolean => table.log.length < untilBytes && clock.monotonic() < untilMs
     let hasMore = true
-    for (let left = sliceRows(); hasMore && left > 0 && clock.monotonic() < untilMs; left--) hasMore = step()
+    for (let left = sliceRows(); hasMore && left > 0 && hasTime(); left--) hasMore = step()
     outbox.sendWithin(0)
     this.#isResting = hasMore
     if (hasMore) after(REST_MS, () => this.#work(step))

@@ -134,7 +134,6 @@ export class TableOnDisk implements StoredTable {
   close(): void {
     this.#isClosed = true
     this.#writer.close()
-    this.#attempt(() => this.#job?.return())
   }
 
   #check(nowMs: number): void {
@@ -249,7 +248,7 @@ export class TableOnDisk implements StoredTable {
     const { clock } = this.#deps
     const hold = clock.hold?.()
     const step = (result?: unknown): void => {
-      const next = this.#isClosed ? undefined : this.#attempt(() => job.next(result))
+      const next = this.#attempt(() => (this.#isClosed ? job.return() : job.next(result)))
       if (next === undefined || next.done === true) {
         this.#job = undefined
         hold?.cancel()
