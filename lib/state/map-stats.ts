@@ -1,9 +1,8 @@
 import { ReplicaCounters } from '../replication/model/stats.js'
-import type { ScopeStats } from '../replication/replica-scope.js'
 import type { Entries } from './entries/entries.js'
 
 /** The metrics of a map on this member. */
-interface MapMetrics {
+export interface ReplicatedMapStats {
   /** Keys that have not expired. */
   readonly records: number
   /** Memory outside the heap, in bytes. */
@@ -32,16 +31,80 @@ interface MapMetrics {
   readonly listenerErrors: number
   /** How often a read or an event met a value that cannot be decoded. */
   readonly undecodable: number
-}
 
-/** The other fields of the sessions' metrics. */
-type UnusedMapMetrics = {
-  /** @deprecated It has no meaning for a map, and is always 0. */
-  [Name in Exclude<keyof ScopeStats, keyof MapMetrics>]: number
+  /** @deprecated Always 0. */
+  readonly unpacked: number
+  /** @deprecated Always 0. */
+  readonly expiredKept: number
+  /** @deprecated Always 0. */
+  readonly ringBytes: number
+  /** @deprecated Always 0. */
+  readonly fetching: number
+  /** @deprecated Always 0. */
+  readonly checking: number
+  /** @deprecated Always 0. */
+  readonly touchesPending: number
+  /** @deprecated Always 0. */
+  readonly catchUpWaits: number
+  /** @deprecated Always 0. */
+  readonly catchUpTimeouts: number
+  /** @deprecated Always 0. */
+  applied: number
+  /** @deprecated Always 0. */
+  duplicates: number
+  /** @deprecated Always 0. */
+  deferred: number
+  /** @deprecated Always 0. */
+  rejectedAhead: number
+  /** @deprecated Always 0. */
+  withoutRoom: number
+  /** @deprecated Always 0. */
+  fetches: number
+  /** @deprecated Always 0. */
+  fetchesRefused: number
+  /** @deprecated Always 0. */
+  notKept: number
+  /** @deprecated Always 0. */
+  reconciles: number
+  /** @deprecated Always 0. */
+  reconcilesResumed: number
+  /** @deprecated Always 0. */
+  reconcilesAbandoned: number
+  /** @deprecated Always 0. */
+  removedByAbsence: number
+  /** @deprecated Always 0. */
+  removalsUpheld: number
+  /** @deprecated Always 0. */
+  hashesWrong: number
+  /** @deprecated Always 0. */
+  expired: number
+  /** @deprecated Always 0. */
+  renewed: number
+  /** @deprecated Always 0. */
+  revived: number
+  /** @deprecated Always 0. */
+  checks: number
+  /** @deprecated Always 0. */
+  touchesSent: number
+  /** @deprecated Always 0. */
+  tombstonesCollected: number
+  /** @deprecated Always 0. */
+  tombstonesOverflowed: number
+  /** @deprecated Always 0. */
+  expiriesOverflowed: number
+  /** @deprecated Always 0. */
+  startedAlone: number
+  /** @deprecated Always 0. */
+  refills: number
+  /** @deprecated Always 0. */
+  originsClosed: number
+  /** @deprecated Always 0. */
+  originsOverflowed: number
+  /** @deprecated Always 0. */
+  originsClosedAsOthers: number
+  /** @deprecated Always 0. */
+  originsRenewed: number
 }
-
-/** The metrics of a map. Fields without a description are deprecated, and always 0. */
-export interface ReplicatedMapStats extends MapMetrics, UnusedMapMetrics {}
 
 const UNUSED_SIZES = {
   unpacked: 0,
@@ -57,7 +120,7 @@ const UNUSED_SIZES = {
 /** `counted`: what the map counts itself. */
 export function statsOf(
   { shared, size, bytes }: Entries,
-  counted: Pick<MapMetrics, 'listenerErrors' | 'undecodable'>,
+  counted: Pick<ReplicatedMapStats, 'listenerErrors' | 'undecodable'>,
 ): ReplicatedMapStats {
   return {
     ...new ReplicaCounters(),

@@ -19,7 +19,14 @@ test('after the restart of its only server, a client and the new server converge
   group.crash('web')
   client.map('m').set('salt', 1)
   const [web] = await group.inOrder('web')
-  await group.run(3_000)
+  t.is(
+    await group.within(
+      1_000,
+      web.map('m').ready.then(() => web.map('m').size),
+    ),
+    4,
+    'ready waits for the client',
+  )
   web.map('m').set('tea', 2)
   await group.run(100)
   for (const key of ['tea', 'milk']) web.map('m').delete(key)
@@ -168,6 +175,40 @@ test('a hit that races with reset does not bring the old count back', async t =>
   a!.add('ann', 1, YEAR)
   await group.run(500)
   t.deepEqual([a!.get('ann', YEAR).count, b!.get('ann', YEAR).count], [1, 1])
+})
+
+for (const order of ['together', 'one by one']) {
+  test(`exact hits get different counts as soon as all members are ready, if they open the name ${order}`, async t => {
+    const group = new StateGroup()
+    const members = await group.inOrder('a', 'b', 'c')
+    await group.run(1_000)
+    const all = []
+    for (const member of members) {
+      all.push(member.counters('hits'))
+      if (order === 'one by one') await group.within(100, member.counters('hits').ready)
+    }
+    const burst = Promise.all(all.map(({ ready }) => ready)).then(() =>
+      Promise.all(
+        Array.from({ length: 90 }, (_, n) =>
+          members[n % 3]!.counters('hits').add(`key ${n % 10}`, 1, { ...YEAR, exact: true }),
+        ),
+      ),
+    )
+    t.is((await group.within(200, burst)).filter(({ count }) => count === 9).length, 10)
+  })
+}
+
+test('reset removes an exact hit that another member has just been told of', async t => {
+  const group = new StateGroup({ open: cluster => cluster.counters('hits') })
+  const [a, b] = (await group.inOrder('a', 'b', 'c')).map(member => member.counters('hits'))
+  await group.run(500)
+  const options = { ...YEAR, exact: true } as const
+  const sequence = async (key: string): Promise<number> => {
+    for (const _ of [1, 2]) await a!.add(key, 1, options)
+    await b!.reset(key)
+    return (await a!.add(key, 1, options)).count
+  }
+  for (let n = 0; n < 12; n++) t.is(await group.within(200, sequence(`key ${n}`)), 1)
 })
 
 test('leave waits for the exact hits that are under way', async t => {

@@ -46,6 +46,10 @@ export class Counts {
     return rows.findAll(beginCount(this.#block, key).bytes, 0).filter(row => shown.has(row))
   }
 
+  isOwn(row: number): boolean {
+    return writerOf(this.#entries.table.rows, row) === this.#writer
+  }
+
   /** Added hits are sent within `delayMs`, and everything else at once. */
   apply(key: string, by: number, operation: Operation, delayMs: number): WindowState {
     const nowMs = Math.floor(this.#entries.table.now())
@@ -77,10 +81,14 @@ export class Counts {
       // The write may have evicted one of them.
       for (const row of hits.rows) if (this.#entries.table.shown.has(row)) this.#entries.remove(row, true)
     }
-    if (block !== undefined && blockEndMs === nowMs && count > block.limit) {
+    const blocks = block !== undefined && blockEndMs === nowMs && count > block.limit
+    if (blocks) {
       blockEndMs = block.ms === 0 ? endMs : endAfter(nowMs, block.ms)
       this.#add(NO_ROW, BLOCKED, blockEndMs, 1, 0)
     }
+    // The caller may exit as soon as it has the result.
+    if (this.#entries.isPersisted && (blocks || kind === 'set' || kind === 'delete'))
+      this.#entries.shared.outbox.flush()
     return [count, endMs, endMs - nowMs, blockEndMs - nowMs]
   }
 
@@ -93,7 +101,7 @@ export class Counts {
       sum.rows.push(row)
       sum.count += countOf(rows, row)
       if (endMs > sum.endMs) Object.assign(sum, { endMs, own: NO_ROW })
-      if (endMs === sum.endMs && writerOf(rows, row) === this.#writer) sum.own = row
+      if (endMs === sum.endMs && this.isOwn(row)) sum.own = row
     }
     return sum
   }

@@ -1,4 +1,5 @@
 import type { Clock, Timer } from '../../base/runtime/runtime.js'
+import { TimeLimit } from '../../base/runtime/time-limit.js'
 import type { Member, MemberId } from '../../channel/membership/member.js'
 import { BatchedRun } from '../../channel/transport/batched-run.js'
 import type { Entries } from '../entries/entries.js'
@@ -9,7 +10,7 @@ import type { TableMessage } from '../table/messages.js'
 import type { Counts } from './counts.js'
 import { decodeHits, decodeStates, encodeHits, HITS_MAX, type Hit } from './hit-format.js'
 import { ownerOf } from './owner.js'
-import type { WindowState } from './windows.js'
+import { KEY_LENGTH_MAX, type WindowState } from './windows.js'
 
 /** Requests are checked this often. Checks are counted, so a pause of this process uses up none of their time. */
 const CHECK_MS = 100
@@ -72,6 +73,24 @@ export class ExactHits implements RequestListener {
 
   add({ key, by, operation }: Hit): Promise<WindowState> {
     return new Promise((resolve, reject) => this.#route({ key, by, operation, refused: [], resolve, reject }))
+  }
+
+  /** Has the owner of a key send the hits that it has collected. Resolves with whether another member has done so in time. */
+  fetchRows(key: string, timeoutMs: number): Promise<boolean> {
+    const { clock, entries } = this.#deps
+    const isLocal = (ownerOf(key, this.#candidates([])) ?? this.#local) === this.#local
+    if (isLocal || entries.isClosed || key.length > KEY_LENGTH_MAX) return Promise.resolve(false)
+    return new Promise(resolve => {
+      const limit = new TimeLimit(clock, timeoutMs, () => resolve(false))
+      const finish = (hasRows: boolean): void => {
+        limit.cancel()
+        resolve(hasRows)
+      }
+      this.add({ key, by: 0, operation: { kind: 'get' } }).then(
+        () => finish(true),
+        () => finish(false),
+      )
+    })
   }
 
   /** Counts a hit here. After a quiet time the copies leave at once, so only a busy owner loses hits if it is killed. */

@@ -1,7 +1,8 @@
 import { InvalidOptionError } from '../../base/errors.js'
 import { accepted, type OptionRule, oneOf, wholeNumber } from '../../base/options.js'
 
-const KEY_LENGTH_MAX = 1_024
+/** The longest key of counters. */
+export const KEY_LENGTH_MAX = 1_024
 /** The rule for `windowMs`. */
 export const WINDOW: OptionRule<number> = wholeNumber(0, 1, 366 * 86_400_000)
 const AMOUNT = wholeNumber(0, -(2 ** 40), 2 ** 40)

@@ -61,7 +61,7 @@ export class Outbox {
   /** Call it after a write. With 0, the log leaves as soon as the running code has returned. */
   sendWithin(delayMs: number): void {
     const { length } = this.#deps.log
-    if (length >= BATCH_BYTES) this.flush()
+    if (length >= BATCH_BYTES || this.#deps.link.isClosed) this.flush()
     else if (length === 0) return
     else if (delayMs === 0) this.#batch.ask()
     else this.#timer ??= this.#deps.clock.setTimer(delayMs, () => this.flush())
@@ -92,7 +92,7 @@ export class Outbox {
     this.#timer = undefined
     if (log.length === 0) return
     const [wanted, waiting] = [this.#wanted, this.#waiting]
-    const isJournaled = journal(log.since(0), this.#isUrgent)
+    const isJournaled = link.isClosed || journal(log.since(0), this.#isUrgent)
     const isForAll = wanted !== undefined || this.#sentAhead.size === 0
     if (!isForAll) for (const { member } of peers.all()) this.sendAhead(member.id)
     const bytes = isForAll ? encodeTableMessage({ kind: 'writes', rows: log.since(0) }) : undefined
@@ -108,7 +108,7 @@ export class Outbox {
     const { ack, timeoutMs } = wanted
     link.send(bytes, { to, ack, copies: this.#copiesFor(wanted, to), timeoutMs }, receipt => {
       // A restart could undo a write that is in no journal.
-      const result = isJournaled || receipt.outcome !== 'met' ? receipt : { ...receipt, outcome: 'short' as const }
+      const result = isJournaled ? receipt : { ...receipt, outcome: 'unknown' as const }
       for (const settled of waiting) settled(result)
     })
   }

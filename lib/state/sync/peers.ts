@@ -46,6 +46,12 @@ export class Peers {
     return this.hosts.size + this.#lacking.size === this.members.size
   }
 
+  /** A client does not exchange its state with other clients. */
+  get haveAllClientsResponded(): boolean {
+    const { local, clients = [] } = this.#deps.link.topic
+    return local.isClient === true || clients.every(({ id }) => this.clients.has(id))
+  }
+
   /** Who gets this copy's writes. Undefined: everybody. */
   get receivers(): MemberId[] | undefined {
     if (this.#lacking.size === 0) return undefined

@@ -29,6 +29,8 @@ interface ReadinessDeps {
  * the process, until it has what they had then. Meanwhile the fence is closed.
  */
 export class Readiness {
+  /** The first phase of the start is over. Peers are told so. */
+  hasCopy = false
   isReady = false
   /** Milliseconds in which the process has run since the copy began. It is precise to a tick. */
   runningMs = 0
@@ -41,7 +43,6 @@ export class Readiness {
   }
   readonly #deps: ReadinessDeps
   readonly #lastTick: LastTick
-  #hasCopy = false
   #isIncomplete = false
   /** When the fence closed. Undefined while it is open. */
   #fencedAtMs: number | undefined
@@ -107,19 +108,9 @@ export class Readiness {
     const isReading = stored()?.isReading === true
     repair.tick(isWaiting)
     if (!isWaiting) return
-    const hosts = [...peers.hosts.values()]
-    const hasAll = !isReading && peers.areAllKnown && hosts.every(peer => this.#hasAllOf(peer))
-    if (!this.#hasCopy) {
-      const hasDonor = !isReading && hosts.some(peer => peer.response?.state.isReady === true && this.#hasAllOf(peer))
-      const isStuck = this.runningMs >= repair.progressAtMs + STUCK_MS
-      if (!hasDonor && !isStuck && !(hasAll && stored()?.awaitsFolders !== true)) return
-      this.#hasCopy = true
-      this.#isIncomplete = !hasDonor && (this.#isIncomplete || !hasAll)
-      // An acknowledged write may be on one member that was not the donor.
-      this.#fencedAtMs = isStuck ? -Infinity : this.runningMs
-    }
+    if (!this.hasCopy && !this.#takeCopy()) return
     const isUpToDate = (peer: Peer): boolean => this.#hasAllOf(peer) && peer.response?.state.isFresh === true
-    const hasCaughtUp = hasAll || (this.isReady && !isReading && hosts.some(isUpToDate))
+    const hasCaughtUp = this.#hasAll() || (this.isReady && !isReading && [...peers.hosts.values()].some(isUpToDate))
     const waitedMs = this.runningMs - (this.#fencedAtMs ?? this.runningMs)
     if (!hasCaughtUp && waitedMs < options.stallFenceTimeoutMs) return
     if (this.isReady) {
@@ -139,6 +130,39 @@ export class Readiness {
     this.#deps.table.isCatchingUp = false
     this.#opened?.resolve()
     this.#opened = undefined
+  }
+
+  /** Ends the first phase of the start if it can. */
+  #takeCopy(): boolean {
+    const { peers, repair, stored } = this.#deps
+    const isDonor = (peer: Peer): boolean => peer.response?.state.isReady === true && this.#hasAllOf(peer)
+    const hasDonor = [...peers.hosts.values()].some(isDonor)
+    const isStuck = this.runningMs >= repair.progressAtMs + STUCK_MS
+    const hasAll = this.#hasAll()
+    if (!hasDonor && !isStuck && (!hasAll || this.#awaitsClients() || stored()?.awaitsFolders() === true)) return false
+    this.hasCopy = true
+    this.#isIncomplete = !hasDonor && (this.#isIncomplete || !hasAll)
+    // All members are asked once more. An acknowledged write may be on one that was not the donor, and each must know that this
+    // member has its copy before the application goes on, or they would choose different owners for a key.
+    this.#fencedAtMs = isStuck ? -Infinity : this.runningMs
+    peers.round++
+    for (const { member } of peers.all()) peers.ask(member)
+    return !this.isReady
+  }
+
+  /** Without a donor, a client may have the only copy. One that lacks the table does not respond. */
+  #awaitsClients(): boolean {
+    const { peers, options } = this.#deps
+    if (this.runningMs < ASK_AGAIN_MS && !peers.haveAllClientsResponded) return true
+    const isAwaited = (peer: Peer): boolean => !this.#deps.table.seen.covers((peer.response ?? peer).state.seen)
+    return this.runningMs < options.stallFenceTimeoutMs && [...peers.clients.values()].some(isAwaited)
+  }
+
+  #hasAll(): boolean {
+    const { peers, stored } = this.#deps
+    return (
+      stored()?.isReading !== true && peers.areAllKnown && [...peers.hosts.values()].every(peer => this.#hasAllOf(peer))
+    )
   }
 
   #hasAllOf({ response }: Peer): boolean {

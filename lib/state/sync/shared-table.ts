@@ -48,7 +48,7 @@ export interface TableSettings {
   readonly maxSize: number
   readonly listener?: TableListener | undefined
   /** See `ReadinessDeps.ready`. */
-  ready(isIncomplete: boolean): void
+  readonly ready: (isIncomplete: boolean) => void
   /** A member has no such table. */
   refused(member: Member): void
   tick(): void
@@ -125,7 +125,7 @@ export class SharedTable {
       repair: this.repair,
       stored: () => this.stored,
       hasBegun: () => this.#hasBegun,
-      ready: isIncomplete => this.#ready(isIncomplete),
+      ready: settings.ready,
     })
     const limits = { name, budget, maxSize: maxSize || Infinity }
     this.upkeep = new Upkeep({ ...parts, ...limits, isReady, sliceRows, after: (ms, run) => this.after(ms, run) })
@@ -265,8 +265,9 @@ export class SharedTable {
     // Otherwise the peer would pull the writes that are collected here.
     this.outbox.flush()
     const { seen, isCatchingUp } = this.table
-    const { isReady } = this.readiness
-    return { seen, isReady, isFresh: isReady && !isCatchingUp, checksum: this.#checksum, folder: this.stored?.folder }
+    const { hasCopy, isReady } = this.readiness
+    const isFresh = isReady && !isCatchingUp
+    return { seen, isReady: hasCopy, isFresh, checksum: this.#checksum, folder: this.stored?.folder }
   }
 
   /** For heartbeats. Members with equal copies have equal bytes. */
@@ -274,11 +275,6 @@ export class SharedTable {
     const bytes = Buffer.allocUnsafe(4)
     bytes.writeInt32LE(this.table.seen.hash ^ this.table.rows.checksum)
     return bytes
-  }
-
-  #ready(isIncomplete: boolean): void {
-    this.link.send(encodeTableMessage({ kind: 'state', round: 0, state: this.#state() }), {})
-    this.#settings.ready(isIncomplete)
   }
 
   #refused(member: Member): void {

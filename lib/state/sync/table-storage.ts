@@ -19,7 +19,9 @@ export interface StoredTable {
   /** Whether files are being merged into the table. */
   readonly isReading: boolean
   /** Whether a folder of another host had the table, and is still expected back. It may know of later removals. */
-  readonly awaitsFolders: boolean
+  awaitsFolders(): boolean
+  /** Whether the files may have rows that the table lacks, because they cannot be read. */
+  readonly isUnread: boolean
   /** Appends rows from a log to the journal, and returns whether that worked. `isUrgent`: they may use the reserved room. */
   append(rows: Buffer, isUrgent: boolean): boolean
   /** The table has changes that are in no journal. */
@@ -36,6 +38,8 @@ export interface StoredTable {
 export interface TableStorage {
   /** `name`: with its kind, such as `map:codes`. The files are read from a later turn on. */
   open(name: string, host: StorageHost): StoredTable
+  /** Call it for a name that is opened without `persist`. Its files, if it has any, would miss the changes. */
+  warnIfStored(name: string): void
 }
 
 /** The storage of a member's sessions has tables only with the option `persist`. */

@@ -17,6 +17,7 @@ const HEAD_AT = 5
 /** What a copy says about itself. */
 export interface CopyState {
   readonly seen: VersionVector
+  /** Whether it has copied the table. */
   readonly isReady: boolean
   readonly isFresh: boolean
   /** Of its rows. Undefined while it has work to do that changes them. */

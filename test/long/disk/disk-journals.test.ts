@@ -64,7 +64,10 @@ test('persist: codes and blocks survive a kill in the same turn, and are discard
     const block = { windowMs: 60_000, window: 'first-hit' }
     await Promise.all([codes.ready, hits.ready])
     console.log([...codes.keys()].sort().join(), hits.get('eve', block).count);`
-  await printed(TODAY, `${opened} hits.set('eve', 9, block); codes.set('a', 1); await codes.setAcked('b', 2); crash()`)
+  await printed(
+    TODAY,
+    `${opened} codes.set('a', 1); await codes.setAcked('b', 2); await hits.set('eve', 9, block); crash()`,
+  )
   const folder = path.join(persist, 'tribeline-tables', 'map=codes')
   const modes = ['..', '', ...readdirSync(folder)].map(name => statSync(path.join(folder, name)).mode & 0o777)
   t.deepEqual(modes, [0o700, 0o700, 0o600])
@@ -86,7 +89,7 @@ test('persist: a write or delete that the disk refuses is not reported as met, a
   const changes = `await codes.setAcked('old', 1); limit(0)
     console.log((await codes.setAcked('new', 2)).outcome, (await codes.deleteAcked('old')).outcome)
     limit('unlimited'); await cluster.leave()`
-  t.is(await printed(TODAY, server + changes), 'short short')
+  t.is(await printed(TODAY, server + changes), 'unknown unknown')
   t.is(await printed(TODAY, `${server} console.log([...codes.keys()].join()); crash()`), 'new')
 })
 

@@ -69,6 +69,17 @@ test('a name is persisted although the holder has not opened it, and one that no
   t.deepEqual([...codesOf((await started(hosts, 'a2'))[0]!)], [['code', 1]])
 })
 
+test('a process that opens a stored map without persist warns', async t => {
+  const hosts = new PersistHosts(1)
+  const [a1, a2] = await started(hosts, 'a1', 'a2')
+  await hosts.done(codesOf(a1!).setAcked('code', 1))
+  for (const name of ['other', 'codes']) a2!.map(name)
+  t.regex(
+    hosts.warnings.join('|'),
+    /^a2: It has map:codes, but this process opens that without the option persist[^|]*$/,
+  )
+})
+
 test('a delete that only its journal has reaches the other processes of the host when its writer dies', async t => {
   const hosts = new PersistHosts(1, openAll)
   const [a1, a2] = await started(hosts, 'a1', 'a2')
@@ -154,7 +165,10 @@ for (const damage of ['changed', 'cut off']) {
     writeFileSync(snapshot!, damage === 'changed' ? bytes.fill(0, middle, middle + 10) : bytes.subarray(0, middle))
     const [a2] = await started(hosts, 'a2')
     t.true(codesOf(a2!).size > 600 && codesOf(a2!).size < 1_500, `${codesOf(a2!).size} keys`)
-    t.regex(hosts.warnings.join(), /A file of map:codes is damaged/)
+    t.regex(
+      hosts.warnings.join(),
+      /A file of map:codes is damaged.*map:codes starts without the folder of another host/,
+    )
     const [b2] = await started(hosts, 'b2')
     await hosts.sim.run(5_000)
     t.deepEqual([codesOf(a2!).size, codesOf(b2!).size], [1_500, 1_500])

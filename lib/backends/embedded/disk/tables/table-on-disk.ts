@@ -89,9 +89,17 @@ export class TableOnDisk implements StoredTable {
     return this.#isReading
   }
 
-  get awaitsFolders(): boolean {
+  get isUnread(): boolean {
+    return !this.#isRead && !this.#hasMetEarlierRelease
+  }
+
+  awaitsFolders(): boolean {
+    const { clock, awaitUntilMs, name, warn } = this.#deps
     const present = this.#otherFolders()
-    return this.#deps.clock.monotonic() < this.#deps.awaitUntilMs && this.#folders.some(id => !present.includes(id))
+    if (this.#folders.every(id => present.includes(id))) return false
+    if (clock.monotonic() < awaitUntilMs) return true
+    warn(`${name} starts without the folder of another host. Keys that were deleted there can show until it is back`)
+    return false
   }
 
   append(rows: Buffer, isUrgent: boolean): boolean {
@@ -105,6 +113,7 @@ export class TableOnDisk implements StoredTable {
 
   changed(): void {
     this.#isBehind = true
+    this.#checkAtMs = 0
   }
 
   readAgain(): void {
@@ -126,7 +135,9 @@ export class TableOnDisk implements StoredTable {
   }
 
   flush(): boolean | undefined {
-    if (!this.#isRead || this.#hasFailed) return undefined
+    if (this.#hasFailed) return undefined
+    // The holder has just ended, and this process may be the next one.
+    if (!this.#isRead) return this.#isBehind && ['pending', 'usable'].includes(this.#deps.access()) ? false : undefined
     if (this.#isBehind && this.#job === undefined) this.#start(this.#compact())
     return !this.#isBehind && this.#job === undefined
   }
@@ -147,6 +158,8 @@ export class TableOnDisk implements StoredTable {
   #tryToRead(nowMs: number): void {
     const access = this.#isRead ? 'usable' : this.#deps.access()
     this.#hasMetEarlierRelease ||= access === 'earlier release'
+    if (access === 'earlier release')
+      this.#deps.warn('A process of an earlier release has its lock. Maps and counters are stored once that has ended')
     if (access === 'usable') this.#start(this.#read())
     // The table works without the files, and merges them when it can.
     else if (access !== 'pending' || nowMs >= (this.#readByMs ?? 0)) this.#stopWaiting()

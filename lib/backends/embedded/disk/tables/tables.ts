@@ -1,4 +1,4 @@
-import { fsync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, fsync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import type { Clock, Random, Timer } from '../../../../base/runtime/runtime.js'
 import type { StorageHost, StoredTable, TableStorage } from '../../../../state/sync/table-storage.js'
@@ -62,6 +62,13 @@ export class Tables implements TableStorage {
     return new TableOnDisk({ ...this.#deps, name, files, sync, awaitUntilMs, used }, host)
   }
 
+  warnIfStored(name: string): void {
+    const folder = folderNameOf(name)
+    if (!existsSync(path.join(this.#root, folder))) return
+    const risk = `It has ${name}, but this process opens that without the option persist, so keys that it deletes can return later`
+    this.#deps.warn(`${risk}. Pass persist: true, or delete ${path.join(TABLES, folder)} once no process does`)
+  }
+
   /**
    * The holder calls it when it has read the database. Unless that was last written together with the tables, keys may have been
    * deleted since, and would come back. Throws the errors of the file system.
@@ -73,8 +80,10 @@ export class Tables implements TableStorage {
     const stored = namesIn(this.#root)
     rmSync(this.#root, { recursive: true, force: true, maxRetries: 3 })
     if (stored.length === 0) return
-    const why = 'an earlier release has used the folder since, or its database was too old or damaged'
-    warn(`The stored keys of ${stored.map(nameOf).join(', ')} are discarded, because ${why}`)
+    const why = 'an earlier release has used the folder since, or its database was missing, too old or damaged'
+    warn(
+      `The stored keys of ${stored.map(nameOf).join(', ')} are discarded, because ${why}. Running members store theirs again`,
+    )
   }
 
   close(): void {
