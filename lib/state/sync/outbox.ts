@@ -91,11 +91,13 @@ export class Outbox {
     this.#timer?.cancel()
     this.#timer = undefined
     if (log.length === 0) return
-    const [wanted, waiting] = [this.#wanted, this.#waiting]
-    const isJournaled = link.isClosed || journal(log.since(0), this.#isUrgent)
+    const wanted = this.#wanted
+    const waiting = this.#waiting
+    const rows = log.since(0)
+    const isJournaled = link.isClosed || journal(rows, this.#isUrgent)
     const isForAll = wanted !== undefined || this.#sentAhead.size === 0
     if (!isForAll) for (const { member } of peers.all()) this.sendAhead(member.id)
-    const bytes = isForAll ? encodeTableMessage({ kind: 'writes', rows: log.since(0) }) : undefined
+    const bytes = isForAll ? encodeTableMessage({ kind: 'writes', rows }) : undefined
     log.clear()
     this.#sentAhead.clear()
     this.#wanted = undefined

@@ -79,7 +79,7 @@ export class Upkeep implements Evictable {
 
   tick(): void {
     const { table, budget, maxSize, isReady } = this.#deps
-    if (this.#isResting) return
+    if (this.#isResting || (table.rows.size === 0 && !table.isClearing)) return
     if (maxSize === Infinity && !budget.parts.has(this)) budget.watch(this)
     const isTooLarge = (): boolean => table.shown.size > maxSize || budget.debtor === this
     // A surplus that is new may come from a member whose eviction is on its way.

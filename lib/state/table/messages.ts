@@ -61,13 +61,12 @@ export function encodeTableMessage(message: TableMessage): Buffer {
 
 /** Rows are views of `payload`, and are validated when they are merged. @throws {ProtocolError} */
 export function decodeTableMessage(payload: Uint8Array): TableMessage {
-  const view = (from: number, to = payload.length): Buffer =>
-    Buffer.from(payload.buffer, payload.byteOffset + from, to - from)
-  if (payload[0] === WRITES) return { kind: 'writes', rows: view(1) }
-  if (payload[0] !== WITH_HEAD || payload.length < HEAD_AT) throw malformed()
-  const rowsAt = HEAD_AT + view(0).readUInt32LE(1)
-  if (rowsAt > payload.length) throw malformed()
-  const [kind, ...fields] = list(decodeValue(view(HEAD_AT, rowsAt)))
+  const bytes = Buffer.isBuffer(payload) ? payload : Buffer.from(payload.buffer, payload.byteOffset, payload.length)
+  if (bytes[0] === WRITES) return { kind: 'writes', rows: bytes.subarray(1) }
+  if (bytes[0] !== WITH_HEAD || bytes.length < HEAD_AT) throw malformed()
+  const rowsAt = HEAD_AT + bytes.readUInt32LE(1)
+  if (rowsAt > bytes.length) throw malformed()
+  const [kind, ...fields] = list(decodeValue(bytes.subarray(HEAD_AT, rowsAt)))
   const [first, second, third, fourth] = fields
   switch (kind) {
     case 'request':
@@ -81,7 +80,12 @@ export function decodeTableMessage(payload: Uint8Array): TableMessage {
     case 'more':
       return { kind, id: whole(first) }
     case 'chunk': {
-      const chunk = { index: whole(second), isFull: flag(third), rows: view(rowsAt), last: optional(fourth, vectorsOf) }
+      const chunk = {
+        index: whole(second),
+        isFull: flag(third),
+        rows: bytes.subarray(rowsAt),
+        last: optional(fourth, vectorsOf),
+      }
       return { kind, id: whole(first), chunk }
     }
     case 'bye':
