@@ -3,7 +3,7 @@ import type { Entries } from './entries/entries.js'
 
 /** The metrics of a map on this member. */
 export interface ReplicatedMapStats {
-  /** Keys that have not expired. */
+  /** Keys in memory. Those that have just expired may still be counted. */
   readonly records: number
   /** Memory outside the heap, in bytes. */
   readonly packedBytes: number
@@ -119,7 +119,7 @@ const UNUSED_SIZES = {
 
 /** `counted`: what the map counts itself. */
 export function statsOf(
-  { shared, size, bytes }: Entries,
+  { shared, table, bytes }: Entries,
   counted: Pick<ReplicatedMapStats, 'listenerErrors' | 'undecodable'>,
 ): ReplicatedMapStats {
   return {
@@ -129,9 +129,9 @@ export function statsOf(
     ...shared.readiness.counts,
     ...shared.drops,
     ...counted,
-    records: size,
+    records: table.shown.size,
     packedBytes: bytes,
-    tombstones: shared.table.tombstones.size,
+    tombstones: table.tombstones.size,
     reconciling: shared.repair.isPulling,
     internalErrors: shared.errors.internal,
   }

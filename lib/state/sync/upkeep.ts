@@ -8,8 +8,11 @@ import { SLICE } from './slices.js'
 const TOMBSTONE_MS = 10_000
 /** Between two slices of work. */
 const REST_MS = 2
-/** A slice ends when it has logged so many bytes, because the other members must keep up with the removals. */
-const SLICE_BYTES = 6_000
+/**
+ * A slice ends when it has logged so many bytes, because the other members must keep up with the removals. The first slices are smaller,
+ * because their code for that may not be compiled yet.
+ */
+const SLICE_BYTES = { first: 500, more: 25, most: 6_000 }
 /** A slice also ends after this time, because listeners and code that is not compiled yet can be slow. */
 const SLICE_MS = 5
 /** About what a row takes besides its block. */
@@ -100,16 +103,16 @@ export class Upkeep implements Evictable {
   }
 
   /** Repeats a step until it returns false. */
-  #work(step: () => boolean): void {
+  #work(step: () => boolean, bytes: number = SLICE_BYTES.first): void {
     const { clock, table, outbox, sliceRows, after } = this.#deps
     const untilMs = clock.monotonic() + SLICE_MS
-    const untilBytes = table.log.length + SLICE_BYTES
+    const untilBytes = table.log.length + bytes
     const hasTime = (): boolean => table.log.length < untilBytes && clock.monotonic() < untilMs
     let hasMore = true
     for (let left = sliceRows(); hasMore && left > 0 && hasTime(); left--) hasMore = step()
     outbox.sendWithin(0)
     this.#isResting = hasMore
-    if (hasMore) after(REST_MS, () => this.#work(step))
+    if (hasMore) after(REST_MS, () => this.#work(step, Math.min(bytes + SLICE_BYTES.more, SLICE_BYTES.most)))
   }
 
   #shrink(): boolean {
