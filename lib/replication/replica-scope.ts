@@ -4,7 +4,7 @@ import { held } from '../base/runtime/time-limit.js'
 import type { MemberId } from '../channel/membership/member.js'
 import type { Topic, TopicListener } from '../channel/topic.js'
 import { type ReplicaOptionsInput, resolveReplicaOptions } from './model/options.js'
-import type { RecordChange, RecordView } from './model/record-store.js'
+import type { RecordChange } from './model/record-store.js'
 import type { ReplicaStats } from './model/stats.js'
 import type { AwaitListener } from './repair/awaited-peers.js'
 import type { HandOverReport } from './repair/hand-over.js'
@@ -30,10 +30,6 @@ export interface ScopeListener {
   onChange?(change: RecordChange): void
   /** Called once, when the local copy is complete. */
   onReady?(): void
-  /** Called with a record just before a write is merged into it. Must not throw. */
-  readonly onMerging?: (record: RecordView) => void
-  /** Called each time the copy has caught up after a stall, but not if that wait has timed out. */
-  onFresh?(): void
   /** Called after each tick of the replica. */
   onTick?(): void
   /** Called for errors that no caller can catch. Default: the first ten become process warnings. */
@@ -102,11 +98,7 @@ export class ReplicaScope implements Freshness {
         this.#hold?.cancel()
         fulfil()
       },
-      merging: listener.onMerging,
-      freshened: hasTimedOut => {
-        if (!hasTimedOut) this.#errors.guard(undefined, () => listener.onFresh?.())
-        this.#freshen()
-      },
+      freshened: () => this.#freshen(),
       awaits: (phase, awaited) => this.onAwait?.(phase, awaited),
     })
     if (env.persistence === undefined) this.#begin(env)

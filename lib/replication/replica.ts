@@ -50,12 +50,10 @@ import { ValueRepair } from './repair/value-repair.js'
 interface ReplicaListener {
   /** Called after a delta or record was merged. Must not throw. */
   changed?(change: RecordChange): void
-  /** See `LocalCopy.merging`. */
-  readonly merging?: LocalCopy['merging']
   /** Called once, when the copy is complete. */
   ready?(): void
   /** Called each time the copy has caught up after a stall; see {@link Replica.fresh}. */
-  freshened?(hasTimedOut: boolean): void
+  freshened?(): void
   /** Called if peers do not respond while this member starts. */
   readonly awaits?: AwaitListener
 }
@@ -99,7 +97,6 @@ export class Replica implements RecordStore {
     this.#listener = listener
     const copy = new LocalCopy(env, resolveReplicaOptions(options), change => this.#changed(change))
     this.#copy = copy
-    copy.merging = listener.merging
     const peers = new Peers({ id: env.id, name: env.name ?? env.id }, env.isClient)
     this.#peers = peers
     this.#participants = env.lacking && new Participants(copy, peers, env.lacking)
@@ -136,7 +133,7 @@ export class Replica implements RecordStore {
     this.#tombstoneCollector = new TombstoneCollector(copy, peers)
     this.#catchUp = new CatchUp(copy, peers)
     const folder = new SharedFolder(copy, peers, this.#digestExchange)
-    this.#fence = new StallFence(copy, peers, folder, hasTimedOut => this.#caughtUp(hasTimedOut))
+    this.#fence = new StallFence(copy, peers, folder, () => this.#caughtUp())
     this.#joining = new Joining(copy, peers, this.#transferClient, folder, () => this.#becomeReady())
     this.readiness = new Readiness({
       copy,
@@ -629,14 +626,14 @@ export class Replica implements RecordStore {
   }
 
   /** The copy is as complete as it can be now: the stall fence has opened, or no other member is there. */
-  #caughtUp(hasTimedOut = false): void {
+  #caughtUp(): void {
     const wasComplete = this.#isComplete
     this.#isComplete = this.#copy.ready
     if (this.#isComplete && !wasComplete) {
       this.#awaitedPeers.started(this.#joining.hasGivenUp)
       this.#listener.ready?.()
     }
-    this.#listener.freshened?.(hasTimedOut)
+    this.#listener.freshened?.()
   }
 
   /** Notices if the process stood still, because ticks are then much too late. This time does not count as idle. */

@@ -181,8 +181,6 @@ export class LocalCopy implements LimitedCopy {
   journal: ((encoded: readonly Uint8Array[], isLogout: boolean) => boolean) | undefined
   /** Set while this member carries out a logout. All its deltas then count as that, a revocation too. */
   logout: { isJournaled: boolean } | undefined
-  /** Called with a record just before a write is merged into it. */
-  merging?: ((record: RecordView) => void) | undefined
   /** The group's time when it was last read. */
   #clusterMs = 0
   /** `RecentDeltas.added` when this copy began. */
@@ -356,7 +354,6 @@ export class LocalCopy implements LimitedCopy {
   changing(record: ReplicaRecord, created: boolean): boolean {
     const wasShown = !created && !this.expired.has(record.key)
     if (wasShown) this.buckets.changing(record)
-    this.merging?.(record)
     return wasShown
   }
 

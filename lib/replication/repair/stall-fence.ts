@@ -63,7 +63,7 @@ export class StallFence {
   readonly #copy: LocalCopy
   readonly #peers: Peers
   readonly #folder: FenceFolder
-  readonly #opened: (hasTimedOut: boolean) => void
+  readonly #opened: () => void
   readonly #responses = new Map<MemberId, FenceResponse>()
   readonly #lastTick: LastTick
   #upSinceMs: number | undefined
@@ -82,7 +82,7 @@ export class StallFence {
   #waits: () => boolean = () => false
 
   /** @param opened - called each time the fence opens */
-  constructor(copy: LocalCopy, peers: Peers, folder: FenceFolder, opened: (hasTimedOut: boolean) => void) {
+  constructor(copy: LocalCopy, peers: Peers, folder: FenceFolder, opened: () => void) {
     this.#copy = copy
     this.#peers = peers
     this.#folder = folder
@@ -142,7 +142,7 @@ export class StallFence {
     if (this.#isOverdue(now, now - this.#upSinceMs)) {
       this.timeouts++
       this.#missedChanges = true
-      this.#open(true)
+      this.#open()
       return
     }
     if (now - this.#askedAtMs >= this.#askAgainMs()) this.#ask(now)
@@ -240,7 +240,7 @@ export class StallFence {
     if (to.length > 0) this.#copy.env.send(to, digestRequest(this.#copy, this.#peers, this.#round))
   }
 
-  #open(hasTimedOut = false): void {
+  #open(): void {
     // Processes that have ended meanwhile cannot be asked for their last writes.
     this.#folder.mergeJournals()
     if (!this.#isJoining) this.fencedMs += this.#copy.env.monotonic() - (this.#upSinceMs ?? 0)
@@ -250,7 +250,7 @@ export class StallFence {
     this.#missedChanges = false
     this.#upSinceMs = undefined
     this.#responses.clear()
-    this.#opened(hasTimedOut)
+    this.#opened()
   }
 }
 
