@@ -198,6 +198,24 @@ for (const order of ['together', 'one by one']) {
   })
 }
 
+test('members that open a name within a few milliseconds all get ready, and their first exact hits are counted', async t => {
+  const group = new StateGroup()
+  const members = await group.inOrder('a', 'b', 'c')
+  await group.run(1_000)
+  const { random } = group.sim
+  for (let round = 0; round < 150; round++) {
+    const hits = []
+    for (const member of random.shuffle(members)) {
+      hits.push(member.counters(`name${round}`).add('ann', 1, { ...YEAR, exact: true }))
+      await group.run(random.between(0, 3))
+    }
+    await group.within(1_000, Promise.all(hits))
+  }
+  await group.run(100)
+  const counts = Array.from({ length: 150 }, (_, round) => members[0].counters(`name${round}`).get('ann', YEAR).count)
+  t.deepEqual([...new Set(counts)], [3])
+})
+
 test('reset removes an exact hit that another member has just been told of', async t => {
   const group = new StateGroup({ open: cluster => cluster.counters('hits') })
   const [a, b] = (await group.inOrder('a', 'b', 'c')).map(member => member.counters('hits'))

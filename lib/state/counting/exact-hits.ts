@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../base/runtime/runtime.js'
-import { TimeLimit } from '../../base/runtime/time-limit.js'
+import { sleep, TimeLimit } from '../../base/runtime/time-limit.js'
 import type { Member, MemberId } from '../../channel/membership/member.js'
 import { BatchedRun } from '../../channel/transport/batched-run.js'
 import type { Entries } from '../entries/entries.js'
@@ -18,6 +18,8 @@ const CHECK_MS = 100
 const TIMEOUT_MS = 3_000
 /** Requests have no acknowledgements. After this time the owner is asked for one, so that the channel notices if it is silent. */
 const SUSPECT_MS = 200
+/** How long a request waits for a member that has its copy, and is not ready yet. */
+const NEARLY_READY_MS = 200
 
 interface ExactHitsDeps {
   readonly clock: Clock
@@ -103,10 +105,12 @@ export class ExactHits implements RequestListener {
   receive({ kind, id, body }: Extract<TableMessage, { kind: 'request' | 'reply' }>, from: Member): void {
     if (kind === 'reply') return this.#replied(id, body, from)
     const hits = decodeHits(body)
-    // Another member may have counted these keys while this one was paused.
-    if (this.mayOwn)
-      void this.#deps.entries.afterWait(isFresh => this.#reply(from, id, isFresh && this.mayOwn ? hits : []))
-    else this.#reply(from, id, [])
+    const { clock, entries } = this.#deps
+    const { hasCopy, runningMs, copiedAtMs } = entries.shared.readiness
+    // The others know of this copy a round trip before it is ready. After a refusal, two members would count the same key.
+    if (!entries.isReady && hasCopy && runningMs < copiedAtMs + NEARLY_READY_MS)
+      void Promise.race([entries.ready, sleep(clock, NEARLY_READY_MS)]).then(() => this.#respond(from, id, hits))
+    else this.#respond(from, id, hits)
   }
 
   lost({ member }: Peer, hasFinished: boolean): void {
@@ -155,6 +159,13 @@ export class ExactHits implements RequestListener {
       entries.shared.link.tell(request.owner.id, { kind: 'request', id, body: encodeHits(request.hits) })
     }
     this.#watch()
+  }
+
+  #respond(to: Member, id: number, hits: readonly Hit[]): void {
+    // Another member may have counted these keys while this one was paused.
+    if (this.mayOwn)
+      void this.#deps.entries.afterWait(isFresh => this.#reply(to, id, isFresh && this.mayOwn ? hits : []))
+    else this.#reply(to, id, [])
   }
 
   /** Without hits, the reply is a refusal. It follows the rows, so a hit that is answered is on the asking member too. */

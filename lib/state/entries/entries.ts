@@ -103,7 +103,10 @@ export class Entries {
         this.#judge()
       },
       refused: member => this.isReady || this.#bridge?.probe(member),
-      tick: () => this.#bridge?.tick(),
+      tick: () => {
+        this.#bridge?.tick()
+        this.#judge()
+      },
     })
     this.table = this.shared.table
     this.#freshWaits = new FreshWaits(this, env.clock, options)

@@ -27,7 +27,7 @@ export interface BridgeDeps {
   shared(): SharedTable
   /** Opens what else those members expect of a member with the records. */
   readonly serve?: (() => { close(): void }) | undefined
-  /** `isSettled` may have become true. */
+  /** `isSettled` may have become true. It can also change at each `tick`. */
   progressed(): void
 }
 
@@ -78,7 +78,12 @@ export class Bridge {
 
   /** Whether the table has what the members of earlier releases had. */
   get isSettled(): boolean {
-    return this.#unknown.size === 0 && (this.#old.size === 0 || this.mirror?.scope.replica.ready === true)
+    const { peers } = this.#deps.shared()
+    // A member that had no table when it was asked may have opened one since.
+    const haveTables = (ids: Iterable<MemberId>): boolean => [...ids].every(id => peers.get(id) !== undefined)
+    return (
+      haveTables(this.#unknown.keys()) && (haveTables(this.#old.keys()) || this.mirror?.scope.replica.ready === true)
+    )
   }
 
   /** Call it for a member that has no table, while this copy starts. It may have taken this member for one without the records. */
@@ -111,7 +116,6 @@ export class Bridge {
     const haveAllTold = [...this.#old.values()].every(({ hasDigest }) => hasDigest)
     if (isSurveying && waitedMs > 0 && (haveAllTold || waitedMs >= SURVEY_MS) && this.#isLeader())
       this.#openMirror(true)
-    this.#deps.progressed()
   }
 
   /** Whether this member's writes have reached the records of another. Call it until they have. */
@@ -155,7 +159,8 @@ export class Bridge {
       this.#topic.send(request, options, ({ applied, faulty }) => {
         const reason = faulty[0]?.reason
         if (applied > 0 || reason === 'deferred') this.#heard(member)
-        if (reason === 'rejected' && this.#unknown.delete(member.id)) this.#deps.progressed()
+        if (reason === 'rejected') this.#unknown.delete(member.id)
+        this.#deps.progressed()
       }),
     )
   }

@@ -29,8 +29,8 @@ interface ReadinessDeps {
  * the process, until it has what they had then. Meanwhile the fence is closed.
  */
 export class Readiness {
-  /** The first phase of the start is over. Peers are told so. */
-  hasCopy = false
+  /** When the first phase of the start ended. Infinity until then. */
+  copiedAtMs: number = Infinity
   isReady = false
   /** Milliseconds in which the process has run since the copy began. It is precise to a tick. */
   runningMs = 0
@@ -51,6 +51,11 @@ export class Readiness {
   constructor(deps: ReadinessDeps) {
     this.#deps = deps
     this.#lastTick = new LastTick(deps.clock)
+  }
+
+  /** Peers are told so before this copy is ready. */
+  get hasCopy(): boolean {
+    return this.copiedAtMs !== Infinity
   }
 
   /** Notices a pause. Read it first for each input, which is often handled before timers run. */
@@ -140,7 +145,7 @@ export class Readiness {
     const isStuck = this.runningMs >= repair.progressAtMs + STUCK_MS
     const hasAll = this.#hasAll()
     if (!hasDonor && !isStuck && (!hasAll || this.#awaitsClients() || stored()?.awaitsFolders() === true)) return false
-    this.hasCopy = true
+    this.copiedAtMs = this.runningMs
     this.#isIncomplete = !hasDonor && (this.#isIncomplete || !hasAll)
     // All members are asked once more. An acknowledged write may be on one that was not the donor, and each must know that this
     // member has its copy before the application goes on, or they would choose different owners for a key.

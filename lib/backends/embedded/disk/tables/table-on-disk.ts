@@ -138,6 +138,7 @@ export class TableOnDisk implements StoredTable {
     if (this.#hasFailed) return undefined
     // The holder has just ended, and this process may be the next one.
     if (!this.#isRead) return this.#isBehind && ['pending', 'usable'].includes(this.#deps.access()) ? false : undefined
+    this.#isBehind ||= this.#job === undefined && this.#isOldest() && this.#hasNewFolder()
     if (this.#isBehind && this.#job === undefined) this.#start(this.#compact())
     return !this.#isBehind && this.#job === undefined
   }
@@ -208,9 +209,8 @@ export class TableOnDisk implements StoredTable {
     if (!this.#host.isReady() || this.#host.table.seen.isEmpty) return
     const snapshotBytes = files.snapshotBytes()
     const bytesMax = Math.min(JOURNAL_BYTES.most, Math.max(JOURNAL_BYTES.least, snapshotBytes))
-    const hasNewFolder = this.#otherFolders().some(id => !this.#folders.includes(id))
     // Without a snapshot, the table is new or its files were deleted.
-    if (this.#isBehind || hasNewFolder || snapshotBytes === 0 || files.journals.bytes() > bytesMax)
+    if (this.#isBehind || this.#hasNewFolder() || snapshotBytes === 0 || files.journals.bytes() > bytesMax)
       yield* this.#compact()
   }
 
@@ -247,6 +247,12 @@ export class TableOnDisk implements StoredTable {
   #otherFolders(): string[] {
     const ids = Array.from(this.#host.peers.hosts.values(), ({ state }) => state.folder ?? '')
     return [...new Set(ids)].filter(id => id !== '' && id !== this.#deps.folderId())
+  }
+
+  /** The next start waits for the folders that the snapshot names. */
+  #hasNewFolder(): boolean {
+    const isInUse = this.#host.isReady() && !this.#host.table.seen.isEmpty
+    return isInUse && this.#otherFolders().some(id => !this.#folders.includes(id))
   }
 
   #isOldest(): boolean {
