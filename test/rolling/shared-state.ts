@@ -37,7 +37,7 @@ class Rollout {
       seed,
       launch: async ({ name, runtime }) => {
         if (name.startsWith(COMMAND)) {
-          const client = await today.createCluster({ runtime, mode: 'client' })
+          const client = await this.#libraries.get(name)!.createCluster({ runtime, mode: 'client' })
           client.map('m').set(name, 0)
           await client.leave()
           return client
@@ -71,9 +71,10 @@ class Rollout {
     if (successor === name) await start()
   }
 
-  /** A command of this release writes and leaves at once, without waiting for its copy. */
-  async runCommand(): Promise<void> {
+  /** A command writes and leaves at once, without waiting for its copy. */
+  async runCommand(library: Library): Promise<void> {
     const name = `${COMMAND} ${this.sim.sim.now}`
+    this.#libraries.set(name, library)
     this.#values.set(name, 0)
     this.#busy.add(name)
     const member = this.sim.start(name)
@@ -170,12 +171,16 @@ async function run(seed: number, old: Library, hasPresence: boolean): Promise<vo
     const successors = names.map(name => (seed % 2 === 1 ? `a${round}` : name))
     for (const [at, name] of names.entries()) {
       await rollout.replace(name, successors[at]!, library)
-      await rollout.runCommand()
+      await rollout.runCommand(today)
       await rollout.check(withClient)
     }
     names = successors
     // The first rollback finds the records gone, and the second one still there.
-    if (round === 0) await rollout.traffic(15_000)
+    if (round > 0) continue
+    await rollout.traffic(15_000)
+    await rollout.runCommand(old)
+    await rollout.check(withClient)
+    await rollout.traffic(12_000)
   }
 }
 

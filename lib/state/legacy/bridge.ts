@@ -4,6 +4,7 @@ import { MEMBER_ID_RANDOM_BYTES, type Member, type MemberId, memberId } from '..
 import type { DeliveryOutcome, Topic, TopicListener } from '../../channel/topic.js'
 import { unlessStopped } from '../../channel/unless-stopped.js'
 import { decodeMessage, encodeMessage } from '../../replication/messages/message-codec.js'
+import type { ReplicationMessage } from '../../replication/messages/messages.js'
 import type { ReplicaOptionsInput } from '../../replication/model/options.js'
 import type { HandOverReport } from '../../replication/repair/hand-over.js'
 import type { SharedTable, TableEnvironment } from '../sync/shared-table.js'
@@ -16,6 +17,8 @@ const PROBE_EVERY_MS = 1_000
 const SURVEY_MS = 3_000
 /** The mirror closes when no member of an earlier release was there for so long. */
 const KEEP_MS = 10_000
+/** The limit for the writes of clients that wait for the mirror. */
+const EARLY_BYTES_MAX = 4_194_304
 
 /** What a {@link Bridge} needs. */
 export interface BridgeDeps {
@@ -42,6 +45,8 @@ export class Bridge {
   readonly #old = new Map<MemberId, { readonly member: Member; hasDigest: boolean }>()
   /** Members without a table that have not said yet whether they have the records. */
   readonly #unknown = new Map<MemberId, Member>()
+  /** What clients have sent before the mirror was open. Nobody pulls from a client, so it would be lost. */
+  #early = { messages: [] as [Uint8Array, Member][], bytes: 0 }
   #open:
     | { mirror: Mirror; topic: MutedTopic; listener: TopicListener; served: { close(): void } | undefined }
     | undefined
@@ -98,12 +103,12 @@ export class Bridge {
   }
 
   tick(): void {
-    if (this.#old.size + this.#unknown.size === 0 && this.#open === undefined) return
+    if (!this.#isWanted && this.#unknown.size === 0 && this.#open === undefined) return
     const { peers, readiness } = this.#deps.shared()
     const { members, clients = [] } = this.#topic
     const isOld = (id: MemberId): boolean => !peers.get(id) && [...members, ...clients].some(one => one.id === id)
     for (const known of [this.#old, this.#unknown]) for (const id of known.keys()) if (!isOld(id)) known.delete(id)
-    const isSurveying = this.#open === undefined && this.#old.size > 0
+    const isSurveying = this.#open === undefined && this.#isWanted
     if (readiness.runningMs >= this.#probeAtMs) {
       this.#probeAtMs = readiness.runningMs + PROBE_EVERY_MS
       for (const member of isSurveying ? members : this.#unknown.values()) this.#probe(member)
@@ -114,8 +119,9 @@ export class Bridge {
     const waitedMs = readiness.runningMs - (this.#sinceMs ?? Infinity)
     if (isUnused && waitedMs >= KEEP_MS) this.#closeMirror()
     const haveAllTold = [...this.#old.values()].every(({ hasDigest }) => hasDigest)
-    if (isSurveying && waitedMs > 0 && (haveAllTold || waitedMs >= SURVEY_MS) && this.#isLeader())
-      this.#openMirror(true)
+    // The leader may not have heard a client that has left since.
+    const mayOpen = this.#isLeader() || (this.#old.size === 0 && waitedMs >= SURVEY_MS)
+    if (isSurveying && waitedMs > 0 && (haveAllTold || waitedMs >= SURVEY_MS) && mayOpen) this.#openMirror(true)
   }
 
   /** Whether this member's writes have reached the records of another. Call it until they have. */
@@ -147,6 +153,10 @@ export class Bridge {
     this.#topic.close()
   }
 
+  get #isWanted(): boolean {
+    return this.#old.size > 0 || this.#early.bytes > 0
+  }
+
   get #listener(): TopicListener | undefined {
     return this.#open?.topic.isMuted === false ? this.#open.listener : undefined
   }
@@ -175,15 +185,20 @@ export class Bridge {
 
   #receive(payload: Uint8Array, from: Member): DeliveryOutcome {
     const listener = this.#listener
-    const digest = listener === undefined ? digestIn(payload) : undefined
+    const message = listener === undefined ? messageIn(payload) : undefined
     // A request for a digest may be the probe of a member with a table.
-    if (listener !== undefined || digest !== undefined) this.#heard(from)
+    if (message?.kind !== 'askDigest') this.#heard(from)
     if (listener !== undefined) return listener.receive(payload, from)
     const old = this.#old.get(from.id)
-    if (old !== undefined && digest !== undefined) old.hasDigest = true
-    if (digest?.ready === true && from.isClient !== true && this.#old.size > 0 && this.#open === undefined) {
-      this.#openMirror(false)
-      return this.#receive(payload, from)
+    if (message?.kind === 'digest') {
+      if (old !== undefined) old.hasDigest = true
+      if (message.ready && from.isClient !== true && this.#isWanted && this.#open === undefined) {
+        this.#openMirror(false)
+        return this.#receive(payload, from)
+      }
+    } else if (old?.member.isClient === true && message?.kind === 'delta' && this.#early.bytes < EARLY_BYTES_MAX) {
+      this.#early.messages.push([new Uint8Array(payload), from])
+      this.#early.bytes += payload.length
     }
     // A starting member of an earlier release waits for members that neither refuse nor respond.
     return this.#deps.shared().peers.get(from.id) === undefined ? 'deferred' : 'rejected'
@@ -210,6 +225,7 @@ export class Bridge {
       topic.isMuted = false
       for (const member of topic.members) listener.memberAdded?.(member)
       this.probeClients()
+      this.#replay(listener)
     }
     // Each opening numbers its writes from 1, so it needs another origin.
     const origin = memberId(topic.clusterTime(), env.random.bytes(MEMBER_ID_RANDOM_BYTES))
@@ -226,9 +242,15 @@ export class Bridge {
     })
     this.#open = { mirror, topic, listener, served: serve?.() }
     this.#sinceMs = undefined
-    if (!isFirst) return
+    if (!isFirst) return this.#replay(listener)
     mirror.scope.replica.startEmpty()
     mirror.work()
+  }
+
+  #replay(listener: TopicListener): void {
+    const { messages } = this.#early
+    this.#early = { messages: [], bytes: 0 }
+    for (const [payload, from] of messages) listener.receive(payload, from)
   }
 
   #closeMirror(): void {
@@ -238,10 +260,9 @@ export class Bridge {
   }
 }
 
-function digestIn(payload: Uint8Array): { readonly ready: boolean } | undefined {
+function messageIn(payload: Uint8Array): ReplicationMessage | undefined {
   try {
-    const message = decodeMessage(payload, 'lent')
-    return message.kind === 'digest' ? message : undefined
+    return decodeMessage(payload, 'lent')
   } catch (error) {
     if (error instanceof ProtocolError) return undefined
     throw error
