@@ -2,6 +2,8 @@ import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync 
 import path from 'node:path'
 import test from 'ava'
 import type { Cluster, ReplicatedMap } from '../../../lib/index.js'
+import { KeyvTribeline } from '../../../lib/state/keyv.js'
+import { RateLimiterTribeline } from '../../../lib/state/rate-limiter-flexible.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
 import { SEED } from '../../helpers/seed.js'
 import { PersistHosts } from '../../simulation/disk/persist-hosts.js'
@@ -53,6 +55,32 @@ test('counters and maps that opt in survive a crash of all processes, and lifeti
   t.is(after[2].get('eve', { windowMs: 1, window: 'first-hit' }).count, 100)
   await hosts.sim.run(30_000)
   t.deepEqual([after[0].size, hosts.warnings], [0, []])
+})
+
+test('a deployment of the only process keeps the blocks of a limiter and a persisted Keyv, unless they opt out', async t => {
+  const hosts = new PersistHosts(1)
+  const serve = async (name: string, guesses: number): Promise<unknown[]> => {
+    const [cluster] = (await started(hosts, name)) as [Cluster]
+    const rule = { cluster, points: 3, duration: 3_600, blockDuration: 86_400 }
+    const limiters = [
+      new RateLimiterTribeline(rule),
+      new RateLimiterTribeline({ ...rule, prefix: 'other', persist: false }),
+    ]
+    const caches = [new KeyvTribeline({ cluster, persist: true }), new KeyvTribeline({ cluster, name: 'other' })]
+    const attempt = (limiter: RateLimiterTribeline): Promise<string> =>
+      limiter.consume('ann').then(
+        () => 'allowed',
+        () => 'blocked',
+      )
+    let attempts: string[] = []
+    for (let n = 0; n < guesses; n++) attempts = await hosts.done(Promise.all(limiters.map(attempt)))
+    const cached = await hosts.done(Promise.all(caches.map(cache => cache.get('page'))))
+    await hosts.done(Promise.all(caches.map(cache => cache.set('page', name))))
+    await hosts.done(cluster.drain({ graceMs: 0 }))
+    return [...attempts, ...cached]
+  }
+  t.deepEqual(await serve('a1', 5), ['blocked', 'blocked', undefined, undefined])
+  t.deepEqual(await serve('a2', 1), ['blocked', 'allowed', 'a1', undefined])
 })
 
 test('a name is persisted although the holder has not opened it, and one that nobody opens stays and causes a warning', async t => {

@@ -104,6 +104,22 @@ test.serial('a change of a map after the member has left gives one warning', asy
   }
 })
 
+test.serial('a map that asks for persist without a folder warns in production, except in a client', async t => {
+  const sim = new SimCluster({
+    seed: 1,
+    launch: ({ name, runtime }) => createCluster({ runtime, mode: name as 'member' | 'client' }),
+  })
+  const [server, client] = await sim.started('member', 'client')
+  const warnings = watch(t)
+  server!.map('development', { persist: true })
+  const { env } = process
+  process.env = { ...env, NODE_ENV: 'production' }
+  t.teardown(() => void (process.env = env))
+  server!.counters('hits')
+  for (const cluster of [server!, client!]) cluster.map('codes', { persist: true })
+  t.deepEqual(heads(warnings(), 2), ['DISK map:codes'])
+})
+
 test.serial('a function as an attribute gives one warning, unless it is excluded', t => {
   const warnings = watch(t)
   const { sessions } = oneManager({ exclude: 'helper' })
