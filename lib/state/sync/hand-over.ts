@@ -5,7 +5,7 @@ import type { HandOverReport } from '../../replication/repair/hand-over.js'
 import type { Table } from '../table/table.js'
 import { VersionVector } from '../table/version-vector.js'
 import type { Outbox } from './outbox.js'
-import type { Peer, Peers } from './peers.js'
+import type { Peers } from './peers.js'
 
 const ASK_AGAIN_MS = 100
 
@@ -33,7 +33,7 @@ export class HandOver {
     const { table, peers, outbox, isStored } = this.#deps
     outbox.flush()
     const ready = [...peers.hosts.values()].filter(({ state }) => state.isReady)
-    const isSent = ready.length === 0 || ready.some(peer => this.#hasOwnWrites(peer))
+    const isSent = ready.length === 0 || ready.some(({ state }) => this.#hasOwnWrites(state.seen))
     if (!isSent) peers.askSome(() => true, ASK_AGAIN_MS)
     return isStored() !== false && isSent && !table.isClearing
   }
@@ -67,19 +67,21 @@ export class HandOver {
   }
 
   #behind(): string[] {
-    return [...this.#deps.peers.hosts.values()].flatMap(peer => (this.#hasOwnWrites(peer) ? [] : peer.member.name))
+    return [...this.#deps.peers.hosts.values()].flatMap(peer =>
+      this.#hasOwnWrites(peer.state.seen) ? [] : peer.member.name,
+    )
   }
 
-  #hasOwnWrites({ state }: Peer): boolean {
+  #hasOwnWrites(seen: VersionVector): boolean {
     const { own, seq } = this.#deps.table.origins
-    return seq === 0 || state.seen.has(own, 1, seq)
+    return seq === 0 || seen.has(own, 1, seq)
   }
 
   /** A tombstone counts only if a member stays that may have the value. */
   #countUndelivered(target: VersionVector): number {
     const { rows, shown, origins, isClearing } = this.#deps.table
     const held = this.#held()
-    if (held.covers(target) && !isClearing && (origins.seq === 0 || held.has(origins.own, 1, origins.seq))) return 0
+    if (held.covers(target) && !isClearing && this.#hasOwnWrites(held)) return 0
     if (held.isEmpty) return this.#deps.table.size
     let count = 0
     for (let row = 0; row < rows.top; row++) {

@@ -1,4 +1,4 @@
-import type { Clock } from '../../base/runtime/runtime.js'
+import { type Clock, recentOf } from '../../base/runtime/runtime.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import { NOTHING_WANTED } from '../../channel/receipt-rules.js'
 import type { SendReceipt, Topic, TopicSendOptions } from '../../channel/topic.js'
@@ -44,7 +44,7 @@ export class Link {
 
   /** @throws {ProtocolError} */
   read(payload: Uint8Array, from: MemberId): TableMessage | 'waiting' | 'incomplete' {
-    const bytes = this.#defragmenter.take(payload, from, this.#clock.recent?.() ?? this.#clock.monotonic())
+    const bytes = this.#defragmenter.take(payload, from, recentOf(this.#clock))
     return typeof bytes === 'string' ? bytes : decodeTableMessage(bytes)
   }
 

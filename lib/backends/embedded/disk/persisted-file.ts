@@ -48,3 +48,8 @@ export class PersistedFileError extends Error {
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
 }
+
+/** The text of an error without the name of its file, which would make each attempt a new warning. */
+export function reasonOf(error: unknown): string {
+  return messageOf(error).replace(/, \w+ '.*/, '')
+}

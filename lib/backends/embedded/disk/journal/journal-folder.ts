@@ -67,16 +67,26 @@ export class JournalFolder {
   }
 
   #names(): string[] {
-    try {
-      return readdirSync(this.path).filter(name => JOURNAL_NAME.test(name))
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
-      throw error
-    }
+    return namesIn(this.path).filter(name => JOURNAL_NAME.test(name))
   }
 }
 
 /** Whether an error of Node.js or LevelDB says that the disk or the quota is full. */
 export function isFull(error: unknown): boolean {
   return error instanceof Error && /no space left|quota exceeded/i.test(error.message)
+}
+
+/** The names in a folder. None if it is missing. */
+export function namesIn(folder: string): string[] {
+  try {
+    return readdirSync(folder)
+  } catch (error) {
+    if (isMissing(error)) return []
+    throw error
+  }
+}
+
+/** Whether an error says that a file is missing. */
+export function isMissing(error: unknown): boolean {
+  return (error as NodeJS.ErrnoException).code === 'ENOENT'
 }

@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer'
 import { closeSync, existsSync, ftruncateSync, openSync, writeSync } from 'node:fs'
 import type { Clock, Random } from '../../../../base/runtime/runtime.js'
 import { PRIVATE_FILE } from '../level-folder.js'
-import { messageOf } from '../persisted-file.js'
+import { reasonOf } from '../persisted-file.js'
 import { isFull, type JournalFolder } from './journal-folder.js'
 import { encodeEntry, MARKER_BYTES } from './journal-format.js'
 import type { Reserve } from './reserve.js'
@@ -65,8 +65,7 @@ export class JournalWriter {
       } catch (error) {
         this.#pause(isFull(error))
         if (isLogout && isFull(error) && this.#deps.reserve.releaseStep()) continue
-        // Without the name of the file, which would make each attempt a new warning.
-        this.#deps.failed(messageOf(error).replace(/, \w+ '.*/, ''))
+        this.#deps.failed(reasonOf(error))
         return false
       }
     }

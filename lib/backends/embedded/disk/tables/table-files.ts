@@ -1,8 +1,8 @@
 import { Buffer } from 'node:buffer'
-import { closeSync, fstatSync, openSync, readdirSync, readSync, renameSync, statSync, writeFileSync } from 'node:fs'
+import { closeSync, fstatSync, openSync, readSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import type { Random } from '../../../../base/runtime/runtime.js'
-import { JournalFolder } from '../journal/journal-folder.js'
+import { isMissing, JournalFolder, namesIn } from '../journal/journal-folder.js'
 import { decodeEntries, encodeEntry, type JournalContent, MARKER_BYTES } from '../journal/journal-format.js'
 import { PRIVATE_FILE } from '../level-folder.js'
 
@@ -129,19 +129,4 @@ export function* entriesIn({ name, fd }: OpenFile): Iterable<JournalContent> {
 /** Closes the files of `openAll`. */
 export function closeAll(files: readonly OpenFile[]): void {
   for (const { fd } of files) closeSync(fd)
-}
-
-/** The names in a folder. None if it is missing. */
-export function namesIn(folder: string): string[] {
-  try {
-    return readdirSync(folder)
-  } catch (error) {
-    if (isMissing(error)) return []
-    throw error
-  }
-}
-
-/** Whether an error says that a file is missing. */
-export function isMissing(error: unknown): boolean {
-  return (error as NodeJS.ErrnoException).code === 'ENOENT'
 }

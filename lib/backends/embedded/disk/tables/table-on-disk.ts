@@ -3,11 +3,12 @@ import type { Clock, Random } from '../../../../base/runtime/runtime.js'
 import type { StorageHost, StoredTable } from '../../../../state/sync/table-storage.js'
 import { encodeTableMessage } from '../../../../state/table/messages.js'
 import { Donation } from '../../../../state/table/transfer.js'
+import { isMissing } from '../journal/journal-folder.js'
 import { JournalWriter } from '../journal/journal-writer.js'
 import type { Reserve } from '../journal/reserve.js'
-import { messageOf } from '../persisted-file.js'
+import { reasonOf } from '../persisted-file.js'
 import { mergeFile } from './merge-file.js'
-import { closeAll, isMissing, type OpenFile, type Sync, type TableFiles } from './table-files.js'
+import { closeAll, type OpenFile, type Sync, type TableFiles } from './table-files.js'
 
 /** How often the journal is synced, and the size of the files is checked. */
 const CHECK_MS = 1_000
@@ -287,8 +288,7 @@ export class TableOnDisk implements StoredTable {
       if (isMissing(error)) return undefined
       this.#hasFailed = true
       this.#workAtMs = clock.monotonic() + RETRY_MS
-      // Without the name of the file, which would make each attempt a new warning.
-      const why = messageOf(error).replace(/, \w+ '.*/, '')
+      const why = reasonOf(error)
       warn(`The files of ${name} cannot be read or written (${why}). Until that changes, a restart can lose its keys`)
       return undefined
     }

@@ -2,9 +2,10 @@ import { existsSync, fsync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import type { Clock, Random, Timer } from '../../../../base/runtime/runtime.js'
 import type { StorageHost, StoredTable, TableStorage } from '../../../../state/sync/table-storage.js'
+import { namesIn } from '../journal/journal-folder.js'
 import type { Reserve } from '../journal/reserve.js'
 import { PRIVATE_FILE, TABLES } from '../level-folder.js'
-import { namesIn, type Sync, TableFiles } from './table-files.js'
+import { type Sync, TableFiles } from './table-files.js'
 import { type TableAccess, TableOnDisk } from './table-on-disk.js'
 
 /** A process that has a table open writes the time to this file in the table's folder. */
