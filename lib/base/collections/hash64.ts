@@ -7,6 +7,11 @@ export interface Hash64 {
 /** The hash of nothing. */
 export const ZERO_HASH: Hash64 = { high: 0, low: 0 }
 
+/** A hash from its halves. Most buckets of a partition are empty, so those share one object. */
+export function hashOf(high: number, low: number): Hash64 {
+  return high === 0 && low === 0 ? ZERO_HASH : { high, low }
+}
+
 /** 32-bit hash of a string: it multiplies and rotates for each character, and ends with murmur3's last step. */
 export function hashText(text: string, seed: number): number {
   let hash = seed | 0

@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer'
-import type { Hash64 } from '../../base/collections/hash64.js'
+import { type Hash64, hashOf } from '../../base/collections/hash64.js'
 import { ProtocolError } from '../../base/errors.js'
 import { tribeline as proto } from '../../channel/wire/generated/schema.js'
 import { atMost, type Decoded, encode } from '../../channel/wire/protobuf.js'
@@ -111,10 +111,10 @@ export function readBucket(bucket: number): number {
 export function packHashes(hashes: readonly Hash64[]): Uint8Array {
   const bytes = new Uint8Array(BUCKETS * 8)
   const view = new DataView(bytes.buffer)
-  for (const [index, { high, low }] of hashes.entries()) {
+  hashes.forEach(({ high, low }, index) => {
     view.setUint32(index * 8, high)
     view.setUint32(index * 8 + 4, low)
-  }
+  })
   return bytes
 }
 
@@ -122,10 +122,7 @@ export function packHashes(hashes: readonly Hash64[]): Uint8Array {
 export function unpackHashes(bytes: Uint8Array): Hash64[] {
   if (bytes.length !== BUCKETS * 8) throw new ProtocolError('Bucket hashes have another size')
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-  return new Array(BUCKETS).fill(0).map((_, index) => ({
-    high: view.getUint32(index * 8),
-    low: view.getUint32(index * 8 + 4),
-  }))
+  return new Array(BUCKETS).fill(0).map((_, index) => hashOf(view.getUint32(index * 8), view.getUint32(index * 8 + 4)))
 }
 
 /** Encodes a list of buckets, with one bit for each bucket. */

@@ -1,4 +1,4 @@
-import { type Hash64, hashText, ZERO_HASH } from '../../base/collections/hash64.js'
+import { type Hash64, hashOf, hashText, ZERO_HASH } from '../../base/collections/hash64.js'
 import type { RecordKey } from '../model/record-key.js'
 
 /** Records are divided into so many buckets, a power of two. Members compare the hash of each bucket. */
@@ -60,7 +60,7 @@ export class BucketIndex {
 
   hash(bucket: number): Hash64 {
     if (this.#changed.length > 0) this.#count()
-    return { high: this.#halves[2 * bucket]!, low: this.#halves[2 * bucket + 1]! }
+    return hashOf(this.#halves[2 * bucket]!, this.#halves[2 * bucket + 1]!)
   }
 
   add(bucket: number, hash: Hash64): void {

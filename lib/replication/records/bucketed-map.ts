@@ -5,7 +5,8 @@ import { BUCKETS, bucketOf } from './bucket-index.js'
 /** A map by record key that also knows the keys of each bucket. */
 export class BucketedMap<V> {
   #values = new Map<RecordKey, V>()
-  readonly #buckets = new KeyBuckets(BUCKETS, key => this.#values.has(key))
+  /** Undefined until the first key, because the maps of most partitions stay empty. */
+  #buckets: KeyBuckets | undefined
 
   get size(): number {
     return this.#values.size
@@ -21,13 +22,14 @@ export class BucketedMap<V> {
   }
 
   set(key: RecordKey, value: V): void {
+    this.#buckets ??= new KeyBuckets(BUCKETS, one => this.#values.has(one))
     if (!this.#values.has(key)) this.#buckets.add(bucketOf(key), key)
     this.#values.set(key, value)
   }
 
   delete(key: RecordKey): boolean {
     if (!this.#values.delete(key)) return false
-    this.#buckets.delete(bucketOf(key), key)
+    this.#buckets?.delete(bucketOf(key), key)
     return true
   }
 
@@ -42,10 +44,10 @@ export class BucketedMap<V> {
   }
 
   sizeOf(bucket: number): number {
-    return this.#buckets.size(bucket)
+    return this.#buckets?.size(bucket) ?? 0
   }
 
   keys(bucket: number): readonly RecordKey[] {
-    return this.#buckets.keys(bucket)
+    return this.#buckets?.keys(bucket) ?? []
   }
 }

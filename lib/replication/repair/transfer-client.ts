@@ -23,9 +23,11 @@ const REQUEST_HASHES_MAX = 512
 const RETRIES_MAX = 6
 const BACKOFF_MAX = 4
 /** Requests that run at the same time. So the donor can serve one while the responses to the others are on their way. */
-const LANES = 3
+const LANES_MAX = 3
+/** A lane is added for each so many buckets that differ. Most partitions have few records, and need a single request. */
+const LANE_BUCKETS = 16
 
-/** One of the parallel sequences of requests. It covers every third bucket. */
+/** One of the parallel sequences of requests. */
 class Lane {
   /** Buckets still to compare, ascending. `after`: the last key that was compared in the first of them. */
   todo: number[] = []
@@ -58,8 +60,8 @@ class Running {
   readonly compareAgain = new Set<number>()
   /** Records that the donor has removed. They go together with the claim, because the transfer may break off. */
   readonly removedByDonor = new Set<RecordKey>()
-  /** A bucket belongs to the lane with its number modulo `LANES`. Before the header, the first lane counts the time. */
-  readonly lanes: readonly Lane[]
+  /** A bucket belongs to the lane with its number modulo their count. Before the header, one lane counts the time. */
+  lanes: readonly Lane[]
   requests = 0
   /** Whether a record had to be left out. Then the donor's seen-set must not be claimed. */
   isIncomplete = false
@@ -67,7 +69,7 @@ class Running {
   constructor(id: number, donor: MemberId, nowMs: number) {
     this.id = id
     this.donor = donor
-    this.lanes = Array.from({ length: LANES }, () => new Lane(nowMs))
+    this.lanes = [new Lane(nowMs)]
   }
 }
 
@@ -136,15 +138,12 @@ export class TransferClient {
     this.#inherit(message)
     if (!copy.options.rules.claimV0Last) copy.seen.claim(message.digest)
     const buried = new Set(message.buried)
+    const differing: number[] = []
     for (let bucket = 0; bucket < BUCKETS; bucket++) {
-      const differs = !sameHash(message.hashes[bucket]!, copy.buckets.hash(bucket))
-      if (differs || buried.has(bucket)) laneOf(run, bucket).todo.push(bucket)
-      else this.#noteRemoved(copy.expired.keys(bucket), run)
+      if (buried.has(bucket) || !sameHash(message.hashes[bucket]!, copy.buckets.hash(bucket))) differing.push(bucket)
+      else if (copy.expired.size > 0) this.#noteRemoved(copy.expired.keys(bucket), run)
     }
-    for (const lane of run.lanes) {
-      lane.retries = 0
-      if (lane.todo.length > 0) this.#request(lane, run)
-    }
+    this.#compare(differing, run)
     this.#progress(run)
   }
 
@@ -256,10 +255,9 @@ export class TransferClient {
   #progress(run: Running): void {
     if (run.lanes.some(({ todo }) => todo.length > 0)) return
     if (run.compareAgain.size > 0) {
-      for (const bucket of [...run.compareAgain].sort((a, b) => a - b)) laneOf(run, bucket).todo.push(bucket)
+      const buckets = [...run.compareAgain].sort((a, b) => a - b)
       run.compareAgain.clear()
-      for (const lane of run.lanes) if (lane.todo.length > 0) this.#request(lane, run)
-      return
+      return this.#compare(buckets, run)
     }
     this.#end()
     // A request for nothing says that the transfer is over, so that the donor can serve another member at once.
@@ -279,6 +277,14 @@ export class TransferClient {
     }
     this.#report(claimed ? 'finished' : 'failed', run)
     this.#finished(claimed)
+  }
+
+  /** Divides buckets, in ascending order, among new lanes, and requests the first of each. No lane may have buckets left. */
+  #compare(buckets: readonly number[], run: Running): void {
+    const length = Math.min(LANES_MAX, 1 + Math.floor(buckets.length / LANE_BUCKETS))
+    run.lanes = Array.from({ length }, () => new Lane(this.#copy.now()))
+    for (const bucket of buckets) laneOf(run, bucket).todo.push(bucket)
+    for (const lane of run.lanes) if (lane.todo.length > 0) this.#request(lane, run)
   }
 
   #request(lane: Lane, run: Running): void {

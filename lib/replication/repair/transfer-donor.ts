@@ -87,7 +87,7 @@ export class TransferDonor {
         kind: 'reconcileHeader',
         id,
         ...this.#known(),
-        hashes: [...copy.buckets.hashes],
+        hashes: copy.buckets.hashes,
         buried,
       },
       // If no pieces follow, a connection of their own would only cost a handshake.

@@ -81,6 +81,16 @@ export class NearCache {
     for (const write of this.#pending) write.finish()
   }
 
+  /** The replica that has this record. It creates none, because a member that joins looks up keys of all partitions. */
+  holding(key: RecordKey): Replica | undefined {
+    const replica = this.#replicas.get(partitionOfKey(key))
+    return replica?.has(key) === true ? replica : undefined
+  }
+
+  keysOf(partition: number): RecordKey[] {
+    return [...(this.#replicas.get(partition)?.keys() ?? [])]
+  }
+
   replica(partition: number): Replica {
     let replica = this.#replicas.get(partition)
     if (replica === undefined) {
@@ -107,9 +117,8 @@ export class NearCache {
 
   /** Removes a record that has ended at its owners. Returns false if it was not here. */
   end(key: RecordKey, { reason, last }: Invalidation): boolean {
-    const partition = partitionOfKey(key)
-    const replica = this.#replicas.get(partition)
-    if (replica?.has(key) !== true) return false
+    const replica = this.holding(key)
+    if (replica === undefined) return false
     replica.forget(key, reason, last)
     this.#used.delete(key)
     return true
@@ -133,7 +142,7 @@ export class NearCache {
   drop(partition: number, isKept?: (key: RecordKey) => boolean): void {
     const replica = this.#replicas.get(partition)
     if (replica === undefined) return
-    for (const key of [...replica.keys()]) if (isKept?.(key) !== true) this.forget(partition, key)
+    for (const key of this.keysOf(partition)) if (isKept?.(key) !== true) this.forget(partition, key)
     if (replica.size > 0) return
     this.#replicas.delete(partition)
     replica.close()

@@ -376,11 +376,9 @@ export class PartitionedStore implements RecordStore {
 
   /** Where a record is read: in the copy of its partition if that is in sync, else in the near cache. */
   #reader(key: RecordKey): Replica | undefined {
-    const partition = partitionOfKey(key)
-    const copy = this.partitions.copies.get(partition)
+    const copy = this.partitions.copies.get(partitionOfKey(key))
     if (copy?.serves === true && copy.replica.has(key)) return copy.replica
-    const cached = this.#nearCache.replica(partition)
-    return cached.has(key) ? cached : copy?.replica
+    return this.#nearCache.holding(key) ?? copy?.replica
   }
 
   /** Where a record is written. A copy that does not serve must not count as one that has the write. */
@@ -414,8 +412,8 @@ export class PartitionedStore implements RecordStore {
   #evictCached(partition: number): void {
     const copy = this.partitions.copies.get(partition)
     // This member's last write may still be on its way to the owners. A request must not see the record without it.
-    const cached = this.#nearCache.replica(partition)
-    for (const key of [...cached.keys()]) if (copy?.replica.has(key) === true) this.#merge(key, cached, copy.replica)
+    for (const key of this.#nearCache.keysOf(partition))
+      if (copy?.replica.has(key) === true) this.#merge(key, this.#nearCache.replica(partition), copy.replica)
     this.#nearCache.drop(partition, key => copy?.covers([creationDot(key)]) === false && !copy.replica.has(key))
   }
 
@@ -457,10 +455,9 @@ export class PartitionedStore implements RecordStore {
 
   /** Until a copy serves, its records are read in the near cache, which so needs their changes. Returns whether that is the case. */
   #updateCached(key: RecordKey): boolean {
-    const partition = partitionOfKey(key)
-    const copy = this.partitions.copies.get(partition)
-    const cached = copy?.serves === false ? this.#nearCache.replica(partition) : undefined
-    if (copy === undefined || cached?.has(key) !== true) return false
+    const copy = this.partitions.copies.get(partitionOfKey(key))
+    const cached = copy?.serves === false ? this.#nearCache.holding(key) : undefined
+    if (copy === undefined || cached === undefined) return false
     this.#merge(key, copy.replica, cached)
     return true
   }

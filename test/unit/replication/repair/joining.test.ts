@@ -5,7 +5,7 @@ import { bucketOf } from '../../../../lib/replication/records/bucket-index.js'
 import type { Replica } from '../../../../lib/replication/replica.js'
 import { PerfectNetwork } from '../perfect-network.js'
 
-/** A state transfer asks for every third bucket at a time. */
+/** A state transfer of many records asks for every third bucket at a time. */
 const LANES = 3
 
 interface Joining {
@@ -146,3 +146,20 @@ test('a donor that may serve one member at a time serves the next one as soon as
     [true, true],
   )
 })
+
+for (const [records, requests] of [
+  [8, 1],
+  [60, LANES],
+] as const) {
+  test(`a state transfer of ${records} small records asks for them in ${requests} of its lanes`, t => {
+    const network = new PerfectNetwork()
+    const holder = network.add()
+    network.run(1_200)
+    for (let made = 0; made < records; made++) holder.create(new Map([['x', new Uint8Array(8)]]))
+    const newcomer = network.add()
+    network.run(600)
+    t.deepEqual(newcomer.canonicalRecords(), holder.canonicalRecords())
+    const sent = network.sent.filter(message => message.kind === 'reconcileRequest' && message.buckets.length > 0)
+    t.is(sent.length, requests)
+  })
+}
