@@ -32,7 +32,10 @@ export interface Evidence {
   readonly hasListedPeer: boolean
   /** The lookups, dials and members whose first answer is missing. */
   readonly unanswered: readonly string[]
-  /** Whether `discoveryTimeoutMs` has passed since the start began, and since this member last had evidence. */
+  /**
+   * Whether `discoveryTimeoutMs` has passed since the start began, and since this member last had evidence. CPU starvation stretches
+   * the second wait, as it does the handshakes that it waits for.
+   */
   readonly isOverdue: { readonly sinceStart: boolean; readonly sinceEvidence: boolean }
   /** Whether partitions have no owner, or those of this member still lack what live owners have. */
   readonly partitionsLack: 'no session server' | 'state transfer' | undefined

@@ -56,7 +56,11 @@ export class Readiness {
   #verdict: Verdict = judgeReadiness(NO_EVIDENCE)
   #hasNews = false
   #sinceMs: number | undefined
-  #evidenceAtMs = -Infinity
+  #collectedAtMs = Infinity
+  /** The time since the last evidence. Pauses of this process do not count, because its handshakes get that time back too. */
+  #quietMs = 0
+  /** The highest slowdown so far. A handshake keeps the longer timeout that it got when this process was short of CPU. */
+  #slowdown = 1
 
   constructor(deps: ReadinessDeps) {
     this.#deps = deps
@@ -126,7 +130,7 @@ export class Readiness {
       hasStarted,
       partitionsLack,
     })
-    if (isBlocked) this.#evidenceAtMs = copy.now()
+    if (isBlocked) this.#quietMs = 0
     copy.startup = isReady ? Startup.ready : isBlocked ? Startup.blocked : Startup.waiting
     copy.isBlockedByNameOnly = isByNameOnly
     if (hasStarted && !isBlocked && obstacle?.reason !== 'peer not ready') this.#reportLosses()
@@ -143,14 +147,17 @@ export class Readiness {
     const rule = this.#rule
     const nowMs = copy.now()
     this.#sinceMs ??= nowMs
+    this.#quietMs += Math.max(0, Math.min(nowMs - this.#collectedAtMs, copy.options.tickMs))
+    this.#collectedAtMs = nowMs
+    this.#slowdown = Math.max(this.#slowdown, copy.env.heartbeats?.slowdown ?? 1)
     const donors = peers.ready().filter(({ id }) => this.isReady(id) && rule?.ownsSessions(id))
     if (rule === undefined || (!isStuck() && donors.some(peer => this.#hasMerged(peer)))) return { hasCopy: true }
     const unmerged = namesOf(donors.length > 0 ? donors : peers.ready().filter(peer => !this.#hasMerged(peer)))
-    if (donors.length > 0) this.#evidenceAtMs = nowMs
+    if (donors.length > 0) this.#quietMs = 0
     if (unmerged.length > 0) return { hasCopy: false, unmerged }
 
-    const isPast = (sinceMs: number): boolean => nowMs - sinceMs >= copy.options.discoveryTimeoutMs
-    const sinceEvidence = isPast(Math.max(this.#sinceMs, this.#evidenceAtMs))
+    const timeoutMs = copy.options.discoveryTimeoutMs
+    const sinceEvidence = this.#quietMs >= this.#slowdown * timeoutMs
     const unheard = namesOf(peers.present().filter(({ heard }) => !heard))
     const failures: Failure[] = [
       ...(copy.env.heartbeats?.pollFailures?.() ?? []),
@@ -166,7 +173,7 @@ export class Readiness {
       blocked: blocked.map(({ name, isBlockedByNameOnly }) => ({ name, isByNameOnly: isBlockedByNameOnly })),
       hasListedPeer: peers.ready().some(peer => listed.includes(peer.id) && isUnblocked(peer)),
       unanswered: sinceEvidence ? [] : [...(copy.env.pollDiscovery?.() ?? []), ...unheard],
-      isOverdue: { sinceStart: isPast(this.#sinceMs), sinceEvidence },
+      isOverdue: { sinceStart: nowMs - this.#sinceMs >= timeoutMs, sinceEvidence },
     }
   }
 

@@ -108,6 +108,30 @@ for (const topology of TOPOLOGIES) {
   })
 }
 
+// A starved process gives its dials more time, so it learns later that a running peer does not respond.
+for (const [pauseMs, runMs, starvedMs] of [
+  [250, 100, 8_000],
+  [400, 10, 1_000],
+  [400, 10, 60_000],
+  [900, 100, 15_000],
+] as const) {
+  test(`a rollout with dropped handshakes stalls, if new members pause for ${pauseMs} ms at a time for ${starvedMs} ms`, async t => {
+    const group = new Rollout('delta')
+    const { sim } = group
+    await group.withUsers('old')
+    group.faults = { packetBytes: 20, isInbound: true }
+    for (const name of NEW) sim.start(name)
+    for (let ms = 0; ms < starvedMs; ms += pauseMs + runMs) {
+      await sim.run(runMs)
+      for (const name of NEW) sim.pause(name)
+      await sim.run(pauseMs)
+      for (const name of NEW) sim.resume(name)
+    }
+    t.false((await group.states(NEW, STALL_MS)).includes('ready'))
+    t.deepEqual(await group.states(NEW, 100), ['handshake timeout'])
+  })
+}
+
 test('a member that lists only an unready member is not ready either', async t => {
   const group = new Rollout('delta')
   const users = await group.withUsers('old')
