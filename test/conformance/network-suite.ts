@@ -1,6 +1,6 @@
 import { access } from 'node:fs/promises'
 import test from 'ava'
-import type { Listener, Runtime, Stream, StreamEnd } from '../../lib/base/runtime/runtime.js'
+import type { Endpoint, Listener, Runtime, Stream, StreamEnd } from '../../lib/base/runtime/runtime.js'
 
 /** Two hosts of one network, and a way to let it work. */
 export interface NetworkUnderTest {
@@ -15,6 +15,8 @@ export interface NetworkUnderTest {
 }
 
 const TURNS = 2_000
+/** Nothing listens there. A port that was just closed would not do: a child process that another test is starting still has it open. */
+const UNUSED_PORT = 1
 
 /** Tests that every implementation of Network and Clock must pass. `make` creates the one under test. */
 export function networkConformance(name: string, make: () => NetworkUnderTest | Promise<NetworkUnderTest>): void {
@@ -57,12 +59,7 @@ export function networkConformance(name: string, make: () => NetworkUnderTest | 
   })
 
   check('if no server listens, the stream closes with refused, and not before connect returns', async (net, t) => {
-    const listener = await net.wait(
-      net.b.network.listen({ host: net.hostB, port: 0 }, () => ({ data() {}, closed() {} })),
-    )
-    const { endpoint } = listener
-    listener.close()
-    await net.turns(2)
+    const endpoint = { host: net.hostB, port: UNUSED_PORT }
     const peer = new Peer()
     net.a.network.connect(endpoint, 5_000, { data() {}, closed: end => peer.closed(end) })
     t.deepEqual(peer.ends, [])
@@ -126,7 +123,7 @@ export function networkConformance(name: string, make: () => NetworkUnderTest | 
     )
     t.is(error?.code, 'EADDRINUSE')
     first.close()
-    await net.turns(2)
+    await net.untilRefused(first.endpoint)
     const again = await net.wait(net.a.network.listen(first.endpoint, () => ({ data() {}, closed() {} })))
     t.is(again.endpoint.port, first.endpoint.port)
     again.close()
@@ -275,6 +272,17 @@ class Bench {
       await this.under.settle()
     }
     throw new Error('The network did not get there')
+  }
+
+  /** A closed port stays open while a child process that is starting has a copy of the socket. */
+  async untilRefused(endpoint: Endpoint): Promise<void> {
+    for (let n = 0; n < TURNS; n += 1) {
+      const end = new Promise<StreamEnd>(closed => {
+        const stream = this.a.network.connect(endpoint, 5_000, { opened: () => stream.destroy(), data() {}, closed })
+      })
+      if ((await this.wait(end)) === 'refused') return
+    }
+    throw new Error('The port is still open')
   }
 
   async wait<T>(promise: Promise<T>): Promise<T> {
