@@ -33,6 +33,8 @@ export interface LoadOptions {
   readonly reads?: number
   /** Whether the clients keep connections open from one request to the next. Default true. */
   readonly keepAlive?: boolean
+  /** How many requests can be under way. Further clients wait for their turn, so slow servers get less load. Default: no limit. */
+  readonly requestsMax?: number
 }
 
 /** What the clients saw. */
@@ -87,6 +89,9 @@ export class Load {
   readonly #port: number
   readonly #options: Required<LoadOptions>
   readonly #underWay = new Set<Call>()
+  /** The clients that wait because of `requestsMax`. */
+  readonly #queue: (() => void)[] = []
+  #turns = 0
   #doomedRoute: string | undefined
   #running = false
   #done: Promise<unknown> = Promise.resolve()
@@ -94,7 +99,7 @@ export class Load {
 
   constructor(port: number, sessions: number, options: LoadOptions = {}) {
     this.#port = port
-    this.#options = { thinkMs: [700, 1_300], reads: 0, keepAlive: true, ...options }
+    this.#options = { thinkMs: [700, 1_300], reads: 0, keepAlive: true, requestsMax: Infinity, ...options }
     this.#agent = new Agent({ keepAlive: this.#options.keepAlive, maxSockets: 512 })
     this.clients = Array.from({ length: sessions }, () => ({
       cookies: new Map(),
@@ -113,7 +118,10 @@ export class Load {
       this.clients.map(async (client, index) => {
         await delay((index / this.clients.length) * RAMP_MS)
         while (this.#running) {
-          await this.#turn(client)
+          if (++this.#turns > this.#options.requestsMax) await new Promise<void>(start => this.#queue.push(start))
+          if (this.#running) await this.#turn(client)
+          this.#turns--
+          this.#queue.shift()?.()
           await delay(this.#think())
         }
       }),
