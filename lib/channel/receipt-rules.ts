@@ -19,3 +19,11 @@ export const COPIES_RULE: OptionRule<number | 'all'> = custom<number | 'all'>(
 
 /** The rule for how long a receipt waits, in milliseconds. */
 export const RECEIPT_TIMEOUT_RULE: OptionRule<number> = wholeNumber(1_000, 1, 2_147_483_647)
+
+/** `copies` are those besides the writer's own. That of a client does not count, so one more of the `receivers` takes its place. */
+export function copiesOfClient<Copies extends number | 'all' | undefined>(
+  copies: Copies,
+  receivers: number,
+): Copies | number {
+  return typeof copies === 'number' && copies < receivers ? copies + 1 : copies
+}

@@ -1,3 +1,4 @@
+import { type PromiseWithFulfil, promiseWithFulfil } from '../base/promise-with-fulfil.js'
 import type { Clock, Timer } from '../base/runtime/runtime.js'
 import { untilTick } from '../base/runtime/tick.js'
 import { held } from '../base/runtime/time-limit.js'
@@ -194,17 +195,4 @@ export class ReplicaScope implements Freshness {
       this.#listener.onTick?.()
     })
   }
-}
-
-interface PromiseWithFulfil {
-  readonly promise: Promise<void>
-  readonly fulfil: () => void
-}
-
-function promiseWithFulfil(): PromiseWithFulfil {
-  let fulfil = (): void => {}
-  const promise = new Promise<void>(resolve => {
-    fulfil = resolve
-  })
-  return { promise, fulfil }
 }

@@ -1,6 +1,6 @@
 import { type Clock, type Random, recentOf, recentWallOf, type Timer } from '../base/runtime/runtime.js'
 import type { Member, MemberId } from '../channel/membership/member.js'
-import { NOTHING_WANTED } from '../channel/receipt-rules.js'
+import { copiesOfClient, NOTHING_WANTED } from '../channel/receipt-rules.js'
 import type { AckMode, SendReceipt, Topic } from '../channel/topic.js'
 import { ackNumber } from '../channel/transport/types.js'
 import type { FrameBuffer } from '../channel/wire/frame-space.js'
@@ -9,9 +9,10 @@ import type { MessageSendOptions, ReplicaEnvironment } from './copy/local-copy.j
 import type { SharedLimits } from './copy/shared-limits.js'
 import type { SharedTicks } from './copy/shared-ticks.js'
 import { ownRoom } from './messages/delta-codec.js'
-import { bytesOf, fragments, joined, PART_BYTES, WHOLE_BYTES_MAX } from './messages/fragments.js'
+import { bytesOf, joined, PART_BYTES, WHOLE_BYTES_MAX } from './messages/fragments.js'
 import { encodePieces } from './messages/message-codec.js'
 import { keyOf, type ReplicationMessage } from './messages/messages.js'
+import { sendInParts } from './messages/send-in-parts.js'
 import type { DeltaKind } from './model/delta.js'
 import type { HybridClock } from './model/hybrid-clock.js'
 import type { RecordKey } from './model/record-key.js'
@@ -185,7 +186,9 @@ export class TopicEnvironment implements ReplicaEnvironment {
   ): void {
     const pieces = encodePieces(message)
     const { ack, timeoutMs, bulk } = options
-    const copies = this.isClient ? this.#withOwnCopy(options.copies) : options.copies
+    const copies = this.isClient
+      ? copiesOfClient(options.copies, (this.#participants() ?? this.#topic.members).length)
+      : options.copies
     const rest = pieces.length === 1 ? undefined : pieces.slice(1)
     const key = keyOf(message)
     const target = { to: to === 'all' ? this.#participants() : to, ack, copies, timeoutMs, key, bulk, rest }
@@ -193,22 +196,7 @@ export class TopicEnvironment implements ReplicaEnvironment {
     if (bytesOf(pieces) <= Math.max(PART_BYTES, wholeBytesMax)) {
       return this.#topic.send(pieces[0] as Uint8Array, target, settled)
     }
-    const bytes = joined(pieces)
-    const parts = fragments(bytes, this.#numbered)
-    const one = { ...target, rest: undefined }
-    if (parts === undefined) return this.#topic.send(bytes, one, settled)
-    this.#numbered++
-    // Only the last part is acknowledged: a member that has it also has all parts before it.
-    const last = parts.pop() as Uint8Array
-    for (const part of parts) this.#topic.send(part, { ...one, ack: 'none' })
-    this.#topic.send(last, one, settled)
-  }
-
-  /** `copies` are those besides the writer's own. That of a client does not count, so one more member takes its place. */
-  #withOwnCopy(copies: MessageSendOptions['copies']): MessageSendOptions['copies'] {
-    return typeof copies === 'number' && copies < (this.#participants() ?? this.#topic.members).length
-      ? copies + 1
-      : copies
+    sendInParts(this.#topic, joined(pieces), this.#numbered++, { ...target, rest: undefined }, settled)
   }
 
   /** Undefined: all members. */

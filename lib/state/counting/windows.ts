@@ -35,13 +35,18 @@ export type Operation = number | WindowStep
  */
 export type WindowState = [count: number, endMs: number, leftMs: number, blockLeftMs: number]
 
-/** @throws {InvalidOptionError} for a hit that cannot be counted */
-export function checkHit(key: unknown, by: unknown, operation: unknown): void {
+/** @throws {InvalidOptionError} */
+export function checkKeyAndAmount(key: unknown, by: unknown): void {
   if (typeof key !== 'string' || key.length > KEY_LENGTH_MAX) {
     const given = typeof key === 'string' ? `${key.length} characters` : key
     throw new InvalidOptionError('key', `a string of up to ${KEY_LENGTH_MAX} characters`, given)
   }
   accepted(AMOUNT, by, 'by')
+}
+
+/** @throws {InvalidOptionError} for a hit that cannot be counted */
+export function checkHit(key: unknown, by: unknown, operation: unknown): void {
+  checkKeyAndAmount(key, by)
   if (typeof operation !== 'object' || operation === null) return void accepted(WINDOW, operation, 'windowMs')
   const { kind, ms = 0, block } = operation as WindowStep
   accepted(KIND, kind, 'kind')

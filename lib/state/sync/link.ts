@@ -3,7 +3,8 @@ import type { MemberId } from '../../channel/membership/member.js'
 import { NOTHING_WANTED } from '../../channel/receipt-rules.js'
 import type { SendReceipt, Topic, TopicSendOptions } from '../../channel/topic.js'
 import { unlessStopped } from '../../channel/unless-stopped.js'
-import { Defragmenter, fragments } from '../../replication/messages/fragments.js'
+import { Defragmenter } from '../../replication/messages/fragments.js'
+import { sendInParts } from '../../replication/messages/send-in-parts.js'
 import { decodeTableMessage, encodeTableMessage, type TableMessage } from '../table/messages.js'
 
 const NOT_SENT: SendReceipt = { ...NOTHING_WANTED, outcome: 'short' }
@@ -14,7 +15,7 @@ export class Link {
   isClosed = false
   readonly #clock: Clock
   readonly #defragmenter = new Defragmenter()
-  #divided = 0
+  #sent = 0
 
   constructor(topic: Topic, clock: Clock) {
     this.topic = topic
@@ -30,12 +31,7 @@ export class Link {
     let isSent = false
     if (!this.isClosed) {
       unlessStopped(() => {
-        const parts = fragments(bytes, this.#divided)
-        const last = parts?.pop() ?? bytes
-        if (parts !== undefined) this.#divided++
-        // A member that has the last part also has all parts before it.
-        for (const part of parts ?? []) this.topic.send(part, { ...options, ack: 'none' })
-        this.topic.send(last, options, settled)
+        sendInParts(this.topic, bytes, this.#sent++, options, settled)
         isSent = true
       })
     }

@@ -1,6 +1,7 @@
 import type { Buffer } from 'node:buffer'
 import { type Clock, recentOf, type Timer } from '../../base/runtime/runtime.js'
 import type { MemberId } from '../../channel/membership/member.js'
+import { copiesOfClient } from '../../channel/receipt-rules.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import { BatchedRun } from '../../channel/transport/batched-run.js'
 import { encodeTableMessage } from '../table/messages.js'
@@ -108,17 +109,12 @@ export class Outbox {
     const to = peers.receivers
     if (wanted === undefined) return link.send(bytes, { to })
     const { ack, timeoutMs } = wanted
-    link.send(bytes, { to, ack, copies: this.#copiesFor(wanted, to), timeoutMs }, receipt => {
+    const isClient = link.topic.local.isClient === true
+    const copies = isClient ? copiesOfClient(wanted.copies, to?.length ?? peers.members.size) : wanted.copies
+    link.send(bytes, { to, ack, copies, timeoutMs }, receipt => {
       // A restart could undo a write that is in no journal.
       const result = isJournaled ? receipt : { ...receipt, outcome: 'unknown' as const }
       for (const settled of waiting) settled(result)
     })
-  }
-
-  /** `copies` are those besides the writer's own. That of a client does not count, so one more member takes its place. */
-  #copiesFor({ copies }: Acknowledgement, to: readonly MemberId[] | undefined): number | 'all' {
-    const { link, peers } = this.#deps
-    const isClient = link.topic.local.isClient === true
-    return isClient && copies !== 'all' && copies < (to?.length ?? peers.members.size) ? copies + 1 : copies
   }
 }

@@ -1,3 +1,4 @@
+import { type PromiseWithFulfil, promiseWithFulfil } from '../../base/promise-with-fulfil.js'
 import type { Clock } from '../../base/runtime/runtime.js'
 import { LastTick } from '../../base/runtime/tick.js'
 import { held } from '../../base/runtime/time-limit.js'
@@ -46,7 +47,7 @@ export class Readiness {
   #isIncomplete = false
   /** When the fence closed. Undefined while it is open. */
   #fencedAtMs: number | undefined
-  #opened: { readonly promise: Promise<void>; readonly resolve: () => void } | undefined
+  #opened: PromiseWithFulfil | undefined
 
   constructor(deps: ReadinessDeps) {
     this.#deps = deps
@@ -76,11 +77,7 @@ export class Readiness {
 
   whenFresh(): Promise<void> | undefined {
     if (this.fresh) return undefined
-    if (this.#opened === undefined) {
-      let resolve = (): void => {}
-      const promise = new Promise<void>(fulfil => (resolve = fulfil))
-      this.#opened = { promise, resolve }
-    }
+    this.#opened ??= promiseWithFulfil()
     return held(this.#deps.clock, this.#opened.promise)
   }
 
@@ -133,7 +130,7 @@ export class Readiness {
     this.#fencedAtMs = undefined
     this.freshSinceMs = this.runningMs
     this.#deps.table.isCatchingUp = false
-    this.#opened?.resolve()
+    this.#opened?.fulfil()
     this.#opened = undefined
   }
 

@@ -94,7 +94,7 @@ export class RowWriter {
     bytes.writeDoubleLE(time, at + 4)
     bytes.writeDoubleLE(end, at + 12)
     bytes.writeUInt32LE(length, at + 20)
-    copyBytes(block, from, bytes, at + HEAD_BYTES, length)
+    copyBlock(block, from, bytes, at + HEAD_BYTES, length)
     this.length = at + HEAD_BYTES + length
   }
 
@@ -165,7 +165,7 @@ export class RowReader implements RowVersion {
 }
 
 /** Most blocks are so short that a loop is faster than a call into Node.js. */
-export function copyBytes(from: Buffer, at: number, to: Buffer, toAt: number, length: number): void {
+export function copyBlock(from: Buffer, at: number, to: Buffer, toAt: number, length: number): void {
   if (length > 64) from.copy(to, toAt, at, at + length)
   else for (let done = 0; done < length; done++) to[toAt + done] = from[at + done]!
 }

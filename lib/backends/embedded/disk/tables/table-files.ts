@@ -5,6 +5,7 @@ import type { Random } from '../../../../base/runtime/runtime.js'
 import { isMissing, JournalFolder, namesIn } from '../journal/journal-folder.js'
 import { decodeEntries, encodeEntry, type JournalContent, MARKER_BYTES } from '../journal/journal-format.js'
 import { PRIVATE_FILE } from '../level-folder.js'
+import type { Job } from './job-runner.js'
 
 const SNAPSHOT = '.snapshot'
 const UNFINISHED = '.unfinished'
@@ -64,7 +65,7 @@ export class TableFiles {
     replaced: readonly OpenFile[],
     entries: Iterable<Uint8Array>,
     { random, sync }: { readonly random: Random; readonly sync: Sync },
-  ): Generator<Promise<unknown> | undefined, void, unknown> {
+  ): Job {
     const marker = Buffer.from(random.bytes(MARKER_BYTES))
     const name = marker.toString('hex')
     const abandoned = this.#names().filter(one => one.endsWith(UNFINISHED))

@@ -7,6 +7,7 @@ import { isMissing } from '../journal/journal-folder.js'
 import { JournalWriter } from '../journal/journal-writer.js'
 import type { Reserve } from '../journal/reserve.js'
 import { reasonOf } from '../persisted-file.js'
+import { type Job, JobRunner } from './job-runner.js'
 import { mergeFile } from './merge-file.js'
 import { closeAll, type OpenFile, type Sync, type TableFiles } from './table-files.js'
 
@@ -28,8 +29,6 @@ const PAUSE_FACTOR = 5
  * of an `earlier release` changes maps without their files.
  */
 export type TableAccess = 'usable' | 'pending' | 'earlier release' | 'unusable'
-
-type Job = Generator<Promise<unknown> | undefined, void, unknown>
 
 /** What a {@link TableOnDisk} runs on. */
 export interface TableOnDiskDeps {
@@ -53,7 +52,7 @@ export class TableOnDisk implements StoredTable {
   readonly #deps: TableOnDiskDeps
   readonly #host: StorageHost
   readonly #writer: JournalWriter
-  #job: Job | undefined
+  readonly #jobs: JobRunner
   /** Undefined unless the files should be read: until when the table waits for that. */
   #readByMs: number | undefined
   #isReading = true
@@ -64,7 +63,6 @@ export class TableOnDisk implements StoredTable {
   #hasFailed = false
   #hasMetEarlierRelease: boolean
   #isUnsynced = false
-  #isClosed = false
   /** The other folders that the snapshots name. */
   #folders: readonly string[] = []
   #checkAtMs = 0
@@ -77,6 +75,7 @@ export class TableOnDisk implements StoredTable {
     this.#deps = deps
     this.#host = host
     this.#writer = new JournalWriter({ ...deps, folder: files.journals, failed })
+    this.#jobs = new JobRunner(clock, error => this.#jobFailed(error))
     this.#readByMs = clock.monotonic() + PENDING_MS
     this.#hasMetEarlierRelease = deps.access() === 'earlier release'
     clock.soon(() => this.tick())
@@ -127,25 +126,25 @@ export class TableOnDisk implements StoredTable {
 
   tick(): void {
     const nowMs = this.#deps.clock.monotonic()
-    if (this.#isClosed) return
+    if (this.#jobs.isClosed) return
     const isCheckDue = nowMs >= this.#checkAtMs
     if (isCheckDue) this.#check(nowMs)
-    if (this.#job !== undefined || nowMs < this.#workAtMs) return
+    if (this.#jobs.isRunning || nowMs < this.#workAtMs) return
     if (this.#readByMs !== undefined) this.#tryToRead(nowMs)
-    else if (isCheckDue && this.#isOldest()) this.#start(this.#compactIfDue())
+    else if (isCheckDue && this.#isOldest()) this.#jobs.start(this.#compactIfDue())
   }
 
   flush(): boolean | undefined {
     if (this.#hasFailed) return undefined
     // The holder has just ended, and this process may be the next one.
     if (!this.#isRead) return this.#isBehind && ['pending', 'usable'].includes(this.#deps.access()) ? false : undefined
-    this.#isBehind ||= this.#job === undefined && this.#isOldest() && this.#hasNewFolder()
-    if (this.#isBehind && this.#job === undefined) this.#start(this.#compact())
-    return !this.#isBehind && this.#job === undefined
+    this.#isBehind ||= !this.#jobs.isRunning && this.#isOldest() && this.#hasNewFolder()
+    if (this.#isBehind && !this.#jobs.isRunning) this.#jobs.start(this.#compact())
+    return !this.#isBehind && !this.#jobs.isRunning
   }
 
   close(): void {
-    this.#isClosed = true
+    this.#jobs.isClosed = true
     this.#writer.close()
   }
 
@@ -162,7 +161,7 @@ export class TableOnDisk implements StoredTable {
     this.#hasMetEarlierRelease ||= access === 'earlier release'
     if (access === 'earlier release')
       this.#deps.warn('A process of an earlier release has its lock. Maps and counters are stored once that has ended')
-    if (access === 'usable') this.#start(this.#read())
+    if (access === 'usable') this.#jobs.start(this.#read())
     // The table works without the files, and merges them when it can.
     else if (access !== 'pending' || nowMs >= (this.#readByMs ?? 0)) this.#stopWaiting()
   }
@@ -182,7 +181,7 @@ export class TableOnDisk implements StoredTable {
     } finally {
       if (!this.#isRead) this.#readByMs = 0
       // Another process may have died meanwhile.
-      if (this.#readByMs !== Infinity && !this.#isClosed) this.#stopWaiting()
+      if (this.#readByMs !== Infinity && !this.#jobs.isClosed) this.#stopWaiting()
     }
   }
 
@@ -263,34 +262,13 @@ export class TableOnDisk implements StoredTable {
     return ![...peers.hosts].some(([id, { state }]) => state.isReady && precedes(id, state.folder))
   }
 
-  /** Runs a job, one step in each turn of the event loop. */
-  #start(job: Job): void {
-    const { clock } = this.#deps
-    const hold = clock.hold?.()
-    const step = (result?: unknown): void => {
-      const next = this.#attempt(() => (this.#isClosed ? job.return() : job.next(result)))
-      if (next === undefined || next.done === true) {
-        this.#job = undefined
-        hold?.cancel()
-      } else if (next.value === undefined) clock.soon(step)
-      else void next.value.then(settled => clock.soon(() => step(settled)))
-    }
-    this.#job = job
-    step()
-  }
-
-  #attempt<T>(work: () => T): T | undefined {
+  #jobFailed(error: unknown): void {
     const { clock, name, warn } = this.#deps
-    try {
-      return work()
-    } catch (error) {
-      // Another process has finished its snapshot first, and has removed the unfinished one.
-      if (isMissing(error)) return undefined
-      this.#hasFailed = true
-      this.#workAtMs = clock.monotonic() + RETRY_MS
-      const why = reasonOf(error)
-      warn(`The files of ${name} cannot be read or written (${why}). Until that changes, a restart can lose its keys`)
-      return undefined
-    }
+    // Another process has finished its snapshot first, and has removed the unfinished one.
+    if (isMissing(error)) return
+    this.#hasFailed = true
+    this.#workAtMs = clock.monotonic() + RETRY_MS
+    const why = reasonOf(error)
+    warn(`The files of ${name} cannot be read or written (${why}). Until that changes, a restart can lose its keys`)
   }
 }
