@@ -251,9 +251,8 @@ export class PartitionedStore implements RecordStore {
 
   /** Whether a record may be shown: it was loaded, or is in a complete copy. An incomplete one may lack its end. */
   shows(key: RecordKey): boolean {
-    const partition = partitionOfKey(key)
-    const copy = this.partitions.copies.get(partition)
-    return (copy?.isComplete === true && copy.replica.has(key)) || this.#nearCache.replica(partition).has(key)
+    const copy = this.partitions.copies.get(partitionOfKey(key))
+    return (copy?.isComplete === true && copy.replica.has(key)) || this.#nearCache.holding(key) !== undefined
   }
 
   isOld(key: RecordKey): boolean {
