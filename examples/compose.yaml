@@ -37,7 +37,8 @@ services:
     healthcheck:
       test: [CMD, node, -e, "fetch('http://localhost:8080/ready').then(({ ok }) => process.exit(ok ? 0 : 1))"]
       interval: 5s
-    # A server that stops finishes its requests and hands over what only it has. By default, this takes at most 20 seconds.
-    stop_grace_period: 30s
+    # A server that stops finishes its requests and hands over what only it has. By default, this takes at most 25 seconds,
+    # and a cleanup 10 more.
+    stop_grace_period: 40s
 volumes:
   sessions:

@@ -33,15 +33,17 @@ export type { Member, MemberId } from './channel/membership/member.js'
 export type { DisappearedReason, SuspicionVerdict, SuspicionWhy } from './channel/membership/member-table-types.js'
 export type { PubSub, PubSubEvents, PubSubStats } from './channel/pubsub/pubsub.js'
 export type {
+  AbortableRpcHandler,
   RpcChannel,
+  RpcContext,
   RpcHandler,
   RpcMissing,
   RpcReply,
   RpcRequestOptions,
   RpcResult,
-} from './channel/rpc-channel.js'
-export { RpcError } from './channel/rpc-error.js'
-export type { BasicRpc } from './channel/rpc-types.js'
+} from './channel/rpc/rpc-channel.js'
+export { RpcError } from './channel/rpc/rpc-error.js'
+export type { BasicRpc } from './channel/rpc/rpc-types.js'
 export { readSecrets, type SecretSource } from './channel/security/secrets.js'
 export type { SecurityOptions } from './channel/security/security-options.js'
 export { SendError } from './channel/send-error.js'

@@ -76,7 +76,7 @@ io.on('connection', socket => {
     if (!isText(text, 500)) return socket.emit('refused', 'A message has 1 to 500 characters.')
     const { count } = sent.add(user, 1, { windowMs: 60_000, window: 'first-hit' })
     if (count > MESSAGES_PER_MINUTE) return socket.emit('refused', 'Too many messages. Try again in a minute.')
-    io.to(room).emit('said', { user, text })
+    io.to(room).emit('said', { user, text, pid: process.pid })
   })
 })
 

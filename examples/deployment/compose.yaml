@@ -20,6 +20,6 @@ services:
     ports:
       - 8080:8080
     restart: unless-stopped
-    stop_grace_period: 30s
+    stop_grace_period: 40s
 volumes:
   sessions:

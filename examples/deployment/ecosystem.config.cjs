@@ -16,7 +16,7 @@ module.exports = {
       // How long the new process may take to listen. Then PM2 stops the old one regardless. Default: 3000.
       listen_timeout: 30000,
       // How long the old process may take to finish its requests and hand its sessions over. Default: 1600.
-      kill_timeout: 30000,
+      kill_timeout: 40000,
     },
   ],
 }

@@ -17,8 +17,8 @@ spec:
         app: shop
     spec:
       # After SIGTERM a server answers for 5 more seconds, until no new request comes. Then it finishes its requests and hands
-      # over what only it has. This takes at most 20 seconds by default, and needs no preStop hook.
-      terminationGracePeriodSeconds: 30
+      # over what only it has. This takes at most 25 seconds by default, and a cleanup 10 more. It needs no preStop hook.
+      terminationGracePeriodSeconds: 40
       # If all pods ran on one node, its failure would end all sessions. With one node, they still start.
       topologySpreadConstraints:
         - maxSkew: 1

@@ -1,7 +1,7 @@
 import type { Clock } from '../base/runtime/runtime.js'
 import { pollUntil } from '../base/runtime/time-limit.js'
 import { type Member, type MemberId, startedAtMs } from '../channel/membership/member.js'
-import type { BasicRpc } from '../channel/rpc-types.js'
+import type { BasicRpc } from '../channel/rpc/rpc-types.js'
 import type { AdminChannel, AdminCluster, AdminParts } from './admin-host.js'
 import type { MissingServer } from './requests.js'
 

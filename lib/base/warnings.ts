@@ -31,6 +31,7 @@ export const WARNINGS = {
   TRIBELINE_DUPLICATE_NAME: { subjects: 1 },
   /** For each map or counters. */
   TRIBELINE_EVICTING: { subjects: 100 },
+  TRIBELINE_EXIT: {},
   TRIBELINE_FUNCTION_ATTRIBUTE: { subjects: 100, isPerProcess: true },
   TRIBELINE_ID_CHANGES: { subjects: 1, isPerProcess: true },
   TRIBELINE_ID_CONFLICT: { everyMs: 600_000, isPerProcess: true },
@@ -166,6 +167,11 @@ export class Warnings {
     if (isDue || afterQuietMs !== undefined) this.#lastMs.set(key, nowMs)
     return isDue
   }
+}
+
+/** For a listener of `exit`. It bypasses the logger and the next tick of `emitWarning`, because neither may get to run. */
+export function warnAtExit(code: WarningCode, text: string): void {
+  process.emit('warning', Object.assign(new Error(text), { name: 'Warning', code }))
 }
 
 const ofProcess = new Map<WarningCode, Warnings>()

@@ -9,8 +9,11 @@ import { APART_BYTES } from './wire/hot-frames.js'
 /** The topic of `Channel.send`. */
 export const APPLICATION = '~application'
 
-/** Gets the outcome at each receiver. `excused`: the message was for all, and this member does not count. */
-export type EachOutcome = (member: Member, outcome: MemberOutcome | 'excused') => void
+/**
+ * Gets the outcome at each receiver. `excused`: the message was for all, and this member does not count. If it returns true, a failure is
+ * not reported as a dropped message.
+ */
+export type EachOutcome = (member: Member, outcome: MemberOutcome | 'excused') => unknown
 
 const isAtLeastZero = (value: unknown): boolean => typeof value === 'number' && value >= 0
 const isBytes = (value: unknown): boolean => ArrayBuffer.isView(value) && (value as Uint8Array).BYTES_PER_ELEMENT === 1

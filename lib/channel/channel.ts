@@ -1,7 +1,9 @@
 import { Emitter } from '../base/emitter.js'
 import { InvalidStateError, ProtocolError } from '../base/errors.js'
+import { watchExit } from '../base/exit-watch.js'
 import { ListenerGuard } from '../base/listener-guard.js'
-import { accepted } from '../base/options.js'
+import { accepted, warnOfUnknown } from '../base/options.js'
+import { withoutContext } from '../base/runtime/no-context.js'
 import { isProduction } from '../base/runtime/node-development.js'
 import type { Network, Runtime } from '../base/runtime/runtime.js'
 import { pollUntil } from '../base/runtime/time-limit.js'
@@ -22,8 +24,12 @@ import type { MembershipService } from './membership/membership-service.js'
 import { MulticastService } from './membership/multicast-service.js'
 import { StaticService } from './membership/static-service.js'
 import { watchPortConflict } from './port-conflict.js'
-import { PubSub, type PubSubStats } from './pubsub/pubsub.js'
-import { type ApplicationRpcs, RpcChannel, type RpcHandler } from './rpc-channel.js'
+import { BufferLimit, bufferLimitOfProcess } from './pubsub/buffer-limit.js'
+import type { PubSub, PubSubStats } from './pubsub/pubsub.js'
+import { PubSubs } from './pubsub/pubsubs.js'
+import { FLUSH_MS } from './pubsub/stream.js'
+import { ApplicationRpcs } from './rpc/application-rpcs.js'
+import { type AbortableRpcHandler, RpcChannel } from './rpc/rpc-channel.js'
 import { Refusals, refusalText } from './security/refusals.js'
 import { type GroupSecurity, SecureNetwork } from './security/secure-network.js'
 import type {
@@ -36,14 +42,18 @@ import type {
   TopicSendOptions,
 } from './topic.js'
 import { TopicHub } from './topic-hub.js'
-import { FRAGMENTS, isApplicationTraffic } from './transport/traffic.js'
+import { FRAGMENTS, HANDLERS_TOPIC, isApplicationTraffic } from './transport/traffic.js'
 import { transportOf } from './transport-of.js'
 import { decodeValue, encodeValue } from './wire/value-codec.js'
 
 /** Bytes of a frame that are not payload, with room to spare. */
 const FRAME_OVERHEAD_BYTES = 1_024
-/** How long a member that leaves waits until the messages of the application have arrived. */
-const FLUSH_MS = 1_000
+/** How long a member that leaves waits for the last acknowledgements of the application's messages. */
+const DELIVERY_MS = 1_000
+/** All waits of a member that leaves end by this time, which leaves room for the goodbye within 5 s. */
+const LEAVE_MS = 4_750
+/** Members that respond get this much time, even if the others have used it all up. */
+const LAST_CHANCE_MS = 200
 
 /** Events of a {@link Channel}. */
 export interface ChannelEvents {
@@ -89,17 +99,12 @@ export class Channel extends Emitter<ChannelEvents> {
   readonly #fragments: Fragments
   readonly #warnings = new Warnings({ monotonic: () => this.#runtime.clock.monotonic() })
   readonly #refusals: Refusals
-  readonly #pubsubs = new Map<string, PubSub>()
+  readonly #pubsubs: PubSubs
   readonly #isSimulated: boolean
   readonly #stopped: (() => void) | undefined
-  readonly #rpcs: ApplicationRpcs = {
-    running: 0,
-    isDrained: false,
-    open: new Set(),
-    absent: () => this.absent,
-    hasLeftExcused: id => this.#coordinator.hasLeftExcused(id),
-  }
+  readonly #rpcs: ApplicationRpcs
   #unwatchPort: (() => void) | undefined
+  #unwatchExit: (() => void) | undefined
   #started: Promise<void> | undefined
   #left: Promise<void> | undefined
   #state: 'new' | 'starting' | 'running' | 'stopping' | 'stopped' = 'new'
@@ -137,7 +142,7 @@ export class Channel extends Emitter<ChannelEvents> {
       running: () => this.#state === 'running' || this.#state === 'starting',
       send: message => this.#chain.send(message),
       absent: () => this.absent,
-      hasLeftExcused: this.#rpcs.hasLeftExcused,
+      hasLeftExcused: id => this.#coordinator.hasLeftExcused(id),
       failed: (error, topic) => this.#listenerFailed(error, topic),
       dropped: message => this.#dropped(message),
       payloadBytesMax,
@@ -190,10 +195,12 @@ export class Channel extends Emitter<ChannelEvents> {
       receive: (message, from) => this.#hub.receive(message, from),
       memberAdded: member => {
         this.#hub.memberAdded(member)
+        this.#rpcs.directory.memberAdded(member)
         this.#guard.emit('memberAdded', member)
       },
       memberDisappeared: (member, reason) => {
         this.#fragments.forget(member.id)
+        this.#rpcs.directory.memberDisappeared(member)
         this.#hub.memberDisappeared(member, reason)
         this.#guard.emit('memberDisappeared', member, reason)
       },
@@ -207,6 +214,30 @@ export class Channel extends Emitter<ChannelEvents> {
           : chain.receive(message, from),
     }
     this.#application = this.#hub.open(APPLICATION, { receive: (payload, from) => this.#received(payload, from) })
+    const bufferLimit = this.#isSimulated ? new BufferLimit(runtime.memoryLimits) : bufferLimitOfProcess()
+    this.#pubsubs = new PubSubs({
+      clock,
+      limit: bufferLimit,
+      messageBytesMax,
+      warnings: this.#warnings,
+      open: (topic, listener) => {
+        if (this.#left !== undefined || this.#hasEnded()) throw new InvalidStateError('a running channel', 'stopped')
+        return this.#hub.open(topic, listener)
+      },
+      dropped: message => this.#dropped(message),
+    })
+    this.#rpcs = new ApplicationRpcs({
+      clock,
+      replyBytesMax: bufferLimit.maxBytes,
+      local: () => this.local,
+      members: () => this.members,
+      absent: () => this.absent,
+      protocolOf: id => this.#coordinator.protocolOf(id),
+      isSilent: id => this.#coordinator.silent.has(id),
+      hasLeftExcused: id => this.#coordinator.hasLeftExcused(id),
+      hasStopped: () => this.#hasEnded(),
+      openRpc: handler => new RpcChannel(clock, listener => this.#hub.open(HANDLERS_TOPIC, listener), handler),
+    })
   }
 
   /** This member. Host and port are final once started. */
@@ -259,13 +290,21 @@ export class Channel extends Emitter<ChannelEvents> {
   async start(): Promise<void> {
     if (this.#state !== 'new') throw new InvalidStateError('a new channel', this.#state)
     this.#state = 'starting'
-    this.#started = this.#join()
+    this.#started = withoutContext(() => this.#join())
     await this.#started
   }
 
-  /** Leaves: the others see `left` at once. May be called at any time and more than once; a pending `start` rejects. */
+  /**
+   * Waits until the other members have this one's messages, and leaves. That takes 5 s at most. May be called at any time and more than
+   * once; a pending `start` rejects.
+   */
   stop(): Promise<void> {
-    this.#left ??= this.#leave()
+    return this.stopAfter(0)
+  }
+
+  /** As `stop`, for a caller that has used up so much of the time. @internal */
+  stopAfter(spentMs: number): Promise<void> {
+    this.#left ??= this.#leave(spentMs)
     return this.#left
   }
 
@@ -345,13 +384,14 @@ export class Channel extends Emitter<ChannelEvents> {
    * const { complete, replies } = await double.request(21)
    * ```
    */
-  rpc(name: string, handler?: RpcHandler): RpcChannel
+  rpc(name: string, handler?: AbortableRpcHandler): RpcChannel
   /** The same with types for requests and replies. They are not checked at run time. */
   rpc<Request = unknown, Reply = unknown>(
     name: string,
-    handler?: RpcHandler<Request, Reply>,
+    handler?: AbortableRpcHandler<Request, Reply>,
   ): RpcChannel<Request, Reply>
-  rpc(name: string, handler?: RpcHandler): RpcChannel {
+  rpc(name: string, handler?: AbortableRpcHandler, options?: object): RpcChannel {
+    warnOfUnknown(options, [])
     const topic = `~rpc:${name}`
     const application = isApplicationTopic(topic) ? this.#rpcs : undefined
     return new RpcChannel(this.#runtime.clock, listener => this.#hub.open(topic, listener), handler, application)
@@ -372,17 +412,26 @@ export class Channel extends Emitter<ChannelEvents> {
     this.#coordinator.isExcused = isJoining || this.#rpcs.isDrained
   }
 
+  /** From now on this member owns no key of an RPC. @internal */
+  beginLeaving(): void {
+    this.#rpcs.beginLeaving()
+  }
+
   /** Refuses the application's RPCs from now on, without failing a broadcast, and waits for its running handlers. @internal */
   async drainRpcs(timeoutMs: number, signal: AbortSignal): Promise<void> {
-    this.#coordinator.isExcused = this.#rpcs.isDrained = true
     const { clock } = this.#runtime
     const endMs = clock.monotonic() + timeoutMs
-    const isDone = (): boolean => this.#rpcs.running === 0 || signal.aborted || clock.monotonic() >= endMs
+    const isOver = (): boolean => signal.aborted || clock.monotonic() >= endMs
+    const isAnnounced = (): boolean => this.#rpcs.directory.isAnnounced || isOver()
+    if (!isAnnounced()) await pollUntil(clock, isAnnounced, timeoutMs)
+    this.#coordinator.isExcused = this.#rpcs.isDrained = true
+    const isDone = (): boolean => this.#rpcs.running === 0 || isOver()
     if (!isDone()) await pollUntil(clock, isDone, timeoutMs)
   }
 
   /**
-   * Returns the publish/subscribe bus with this name; each call returns the same object. It gets what is published after the first call.
+   * Returns the publish/subscribe bus with this name; each call returns the same object until it is closed. It gets what is published after
+   * the first call.
    *
    * @throws {InvalidOptionError} if the name is not 1 to 64 letters, digits or `-_.:`
    * @throws {InvalidStateError} for a new name after `stop`, or when 1,024 topics are open
@@ -396,24 +445,20 @@ export class Channel extends Emitter<ChannelEvents> {
    * bus.publish('users', 'ann')
    * ```
    */
-  pubsub<T = unknown>(name: string): PubSub<T> {
-    const known = this.#pubsubs.get(name)
-    if (known !== undefined) return known as PubSub<T>
-    const topic = `~pubsub:${accepted(NAME_RULE, name, 'name')}`
-    if (this.#left !== undefined || this.#hasEnded()) throw new InvalidStateError('a running channel', 'stopped')
-    const pubsub = new PubSub<T>(name, {
-      clock: this.#runtime.clock,
-      messageBytesMax: this.#options.receiver.maxMessageBytes ?? MESSAGE_BYTES_MAX,
-      open: listener => this.#hub.open(topic, listener),
-      dropped: member => this.#dropped({ topic, member, reason: 'disappeared' }),
-    })
-    this.#pubsubs.set(name, pubsub)
-    return pubsub
+  pubsub<T = unknown>(name: string): PubSub<T>
+  pubsub(name: string, options?: object): PubSub {
+    warnOfUnknown(options, [])
+    return this.#pubsubs.open(accepted(NAME_RULE, name, 'name') as string)
+  }
+
+  /** Connects a pub/sub that `sharedCluster` has made before the join. Throws as `pubsub` does. @internal */
+  adoptPubSub(name: string, pubsub: PubSub): void {
+    this.#pubsubs.adopt(name, pubsub)
   }
 
   /** For the status of this member. @internal */
   pubsubStats(): (PubSubStats & { readonly name: string })[] {
-    return Array.from(this.#pubsubs, ([name, pubsub]) => ({ name, ...pubsub.stats() }))
+    return this.#pubsubs.stats()
   }
 
   /** Sends the next heartbeat to all members now, for an advertisement that cannot wait; rate-limited. @internal */
@@ -493,6 +538,11 @@ export class Channel extends Emitter<ChannelEvents> {
     if (this.#hasEnded()) throw new InvalidStateError('a channel that starts', 'stopped meanwhile')
     this.#state = 'running'
     if (this.#isSimulated || this.#options.isStandalone === true) return
+    this.#unwatchExit = watchExit(() =>
+      this.#hub.unconfirmed + this.#rpcs.awaited > 0 || this.#pubsubs.hasUnconfirmed
+        ? 'with messages that other members have not confirmed'
+        : undefined,
+    )
     this.#unwatchPort = watchPortConflict(port => {
       const user = [this.local, ...this.members].find(one => one.port === port && one.host === this.local.host)
       return user && `The member ${user.name} uses it for replication`
@@ -500,14 +550,21 @@ export class Channel extends Emitter<ChannelEvents> {
     if (this.#options.security === undefined) warnOfClearText(this.local)
   }
 
-  async #leave(): Promise<void> {
-    if (this.#pubsubs.size > 0) await Promise.all(Array.from(this.#pubsubs.values(), one => one.link.flush()))
+  async #leave(spentMs: number): Promise<void> {
+    const { clock } = this.#runtime
+    const startMs = clock.monotonic() - spentMs
+    const leftOf = (ms: number): number => Math.max(LAST_CHANCE_MS, startMs + ms - clock.monotonic())
+    const { directory, replies } = this.#rpcs
+    this.#rpcs.beginLeaving()
+    const isAnswered = (): boolean => directory.isAnnounced && replies.isEmpty
+    if (!this.#pubsubs.isEmpty || !isAnswered())
+      await Promise.all([this.#pubsubs.flush(leftOf(FLUSH_MS)), pollUntil(clock, isAnswered, leftOf(FLUSH_MS))])
     if (this.#hasEnded()) return
     this.#state = 'stopping'
     this.#stopInterceptors()
     // After the goodbye the others close their connections, also if messages are still on their way.
     const isDelivered = (): boolean => this.#coordinator.isDelivered()
-    if (!isDelivered()) await pollUntil(this.#runtime.clock, isDelivered, FLUSH_MS)
+    if (!isDelivered()) await pollUntil(clock, isDelivered, Math.min(DELIVERY_MS, leftOf(LEAVE_MS)))
     await this.#coordinator.stop()
     // A pending `start` closes what it has opened, and rejects.
     await this.#started?.catch(() => {})
@@ -524,10 +581,11 @@ export class Channel extends Emitter<ChannelEvents> {
 
   #finish(): void {
     this.#state = 'stopped'
-    for (const pubsub of this.#pubsubs.values()) pubsub.link.close()
+    this.#pubsubs.close()
     this.#hub.stop()
-    for (const rpc of this.#rpcs.open) rpc.close()
+    this.#rpcs.close()
     this.#unwatchPort?.()
+    this.#unwatchExit?.()
     this.#stopped?.()
   }
 

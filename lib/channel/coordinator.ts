@@ -47,6 +47,7 @@ export class ChannelCoordinator {
   readonly #ring: Ring
   readonly #health = new LocalHealth()
   readonly #timers = new Set<Timer>()
+  readonly #protocols = new Map<MemberId, number>()
   #chain: ChainEnds | undefined
   #table: MemberTable | undefined
   #ringWatch: RingWatch | undefined
@@ -146,6 +147,11 @@ export class ChannelCoordinator {
 
   hasLeftExcused(id: MemberId): boolean {
     return this.#leftExcused.includes(id)
+  }
+
+  /** The version of the protocol that this member has agreed on with a live one. Otherwise 0. */
+  protocolOf(id: MemberId): number {
+    return this.#protocols.get(id) ?? 0
   }
 
   get isOnRing(): boolean {
@@ -446,6 +452,7 @@ export class ChannelCoordinator {
       const { name, host, port } = effect.member
       debug('%s at %s:%d joined', name, host, port)
       this.#view = ''
+      this.#protocols.set(effect.member.id, effect.protocol)
       this.#ring.add(effect.member, effect.protocol)
       this.#heartbeats.include(effect.member.id)
       // A network partition may have healed. The other absent members dial as soon as they hear this one.
@@ -459,6 +466,7 @@ export class ChannelCoordinator {
       debug('%s at %s:%d is gone: %s', member.name, member.host, member.port, reason)
       this.#view = ''
       this.#heardLast = undefined
+      this.#protocols.delete(member.id)
       this.#ring.remove(member.id)
       if (member.isGuest !== true && !this.hasEnded(member.id)) this.#search.lost(member)
       this.#introductions.viewChanged()

@@ -28,7 +28,7 @@ import type {
   TopicListener,
   TopicSendOptions,
 } from './topic.js'
-import { isApplicationTraffic, TABLE_TOPIC } from './transport/traffic.js'
+import { HANDLERS_TOPIC, isApplicationTraffic, TABLE_TOPIC } from './transport/traffic.js'
 import type { MemberOutcome } from './transport/types.js'
 import type { Advertisement } from './wire/messages.js'
 
@@ -68,6 +68,11 @@ interface TopicHubDeps {
   /** Whether an interceptor needs each message as a single buffer. */
   readonly whole: boolean
   readonly isStandalone?: boolean
+}
+
+interface RpcSend {
+  readonly each: EachOutcome
+  readonly isBroadcast: boolean
 }
 
 /** A class, because V8 stores an object literal with getters as a hash table, which would slow down every message. */
@@ -147,8 +152,8 @@ class OpenTopic implements Topic {
     this.#hub.send(this, payload, options, settled)
   }
 
-  sendEach(payload: Uint8Array, to: readonly MemberId[] | undefined, each: EachOutcome): void {
-    this.#hub.send(this, payload, { to }, undefined, each)
+  sendEach(payload: Uint8Array, to: readonly MemberId[], each: EachOutcome, isBroadcast = false): void {
+    this.#hub.send(this, payload, { to }, undefined, { each, isBroadcast })
   }
 
   close(): void {
@@ -169,6 +174,8 @@ export class TopicHub {
     receiptsUnknown: 0,
   }
 
+  /** How many acknowledgements the application's messages still lack. */
+  unconfirmed = 0
   readonly #deps: TopicHubDeps
   readonly #topics = new Map<string, OpenTopic>()
   /** The topic of the last message, because most messages of one connection have the same topic. */
@@ -234,9 +241,9 @@ export class TopicHub {
     return topic
   }
 
-  /** A table also has a topic for earlier releases, and only that one counts. */
+  /** Topics that release 0.3.0 did not have do not count, so that a program can open as many as it did there. */
   #isFullFor(name: string): boolean {
-    const counts = (topic: string): boolean => !topic.startsWith(TABLE_TOPIC)
+    const counts = (topic: string): boolean => !topic.startsWith(TABLE_TOPIC) && topic !== HANDLERS_TOPIC
     return (
       this.#topics.size >= TOPICS_MAX && counts(name) && [...this.#topics.keys()].filter(counts).length >= TOPICS_MAX
     )
@@ -257,19 +264,19 @@ export class TopicHub {
     payload: Uint8Array,
     options: TopicSendOptions = {},
     settled?: (receipt: SendReceipt) => void,
-    each?: EachOutcome,
+    rpc?: RpcSend,
   ): void {
     const payloadBytesMax = topic.traffic === 'library' ? this.#deps.payloadBytesMax : this.#deps.messageBytesMax
     if (topic.isChecked) checkSend(payload, options)
     if (!this.#deps.running()) throw new InvalidStateError('a running channel', 'not started or stopped')
     if (options.rest !== undefined && (this.#deps.whole || options.rest.length === 0)) {
       const whole = options.rest.length === 0 ? payload : Buffer.concat([payload, ...options.rest])
-      return this.send(topic, whole, { ...options, rest: undefined }, settled, each)
+      return this.send(topic, whole, { ...options, rest: undefined }, settled, rpc)
     }
     const bytes = options.rest === undefined ? payload.length : payloadBytes({ payload, rest: options.rest })
     if (bytes > payloadBytesMax) throw new MessageTooLargeError('The message', bytes, payloadBytesMax)
     this.counts.sent++
-    if (topic.isChecked) return this.#sendChecked(topic, ownBytes(topic.name, payload), options, settled, each)
+    if (topic.isChecked) return this.#sendChecked(topic, ownBytes(topic.name, payload), options, settled, rpc)
     const { ack = 'none', copies = 'all', timeoutMs = TIMEOUT_MS, key, bulk, rest } = options
     const { name } = topic
     const to = receivers(topic, options)
@@ -323,7 +330,7 @@ export class TopicHub {
     payload: Uint8Array,
     options: TopicSendOptions,
     settled?: (receipt: SendReceipt) => void,
-    each?: EachOutcome,
+    rpc?: RpcSend,
   ): void {
     const { ack = 'none', copies = 'all', key, bulk, rest } = options
     const { name, local } = topic
@@ -334,14 +341,18 @@ export class TopicHub {
     const hasRoom = ack === 'none' || this.#outstanding.application < TRACKERS_MAX
     const tracker = ack === 'none' ? undefined : this.#tracker(topic, [...present, ...missing], ack, copies, settled)
     const faulty: FaultyMember[] = []
-    const isBroadcast = options.to === undefined
+    const isBroadcast = rpc?.isBroadcast ?? options.to === undefined
+    // An RPC counts its own requests.
+    const unconfirmed = new Set(rpc === undefined ? present.map(({ id }) => id) : [])
+    this.unconfirmed += unconfirmed.size
     if (tracker !== undefined) tracker.isBroadcast = isBroadcast
     const onOutcome = (member: Member, outcome: MemberOutcome, _final?: boolean, isExcused?: boolean): void => {
+      if (unconfirmed.delete(member.id)) this.unconfirmed--
       if (isBroadcast && (isExcused || this.#excuses(member, outcome))) {
-        each?.(member, 'excused')
+        rpc?.each(member, 'excused')
         return tracker?.excuse(member)
       }
-      each?.(member, outcome)
+      if (rpc?.each(member, outcome) === true) return
       tracker?.outcome(member, outcome)
       if (outcome !== 'queue-full' && outcome !== 'disappeared' && !(outcome === 'rejected' && isLarge)) return
       faulty.push({ member, reason: outcome })

@@ -5,11 +5,13 @@ import { Emitter } from '../base/emitter.js'
 import { InvalidStateError } from '../base/errors.js'
 import { brand } from '../base/library-copies.js'
 import { ListenerGuard } from '../base/listener-guard.js'
+import { warnOfUnknown } from '../base/options.js'
 import type { Runtime } from '../base/runtime/runtime.js'
 import { held } from '../base/runtime/time-limit.js'
 import type { Channel } from '../channel/channel.js'
 import type { AloneReport } from '../channel/membership/discovery/isolation-detector.js'
 import type { Member } from '../channel/membership/member.js'
+import type { PubSub } from '../channel/pubsub/pubsub.js'
 import type { ReplicaScope, ScopeStats } from '../replication/replica-scope.js'
 import { untilFlushed } from '../replication/until-flushed.js'
 import type { SessionBackend } from '../sessions/contract/session-backend.js'
@@ -29,6 +31,7 @@ import { ClusterLog } from './cluster-log.js'
 import type { ResolvedClusterOptions } from './cluster-options.js'
 import { Departures } from './departures.js'
 import { type DrainOptions, type DrainReport, drain, type ResolvedDrainOptions, resolveDrainOptions } from './drain.js'
+import { drainOnSignal, type Slot, slots, watchSlot } from './drain-on-signal.js'
 import { DuplicateNames } from './duplicate-names.js'
 import { handOverAll } from './hand-over.js'
 import { adminDepsOf, SessionLayer } from './session-layer.js'
@@ -283,6 +286,18 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     return this.#shared.presence(name, options) as Presence<T>
   }
 
+  /**
+   * Returns the publish/subscribe bus with this name, as `channel.pubsub` does.
+   *
+   * @throws {InvalidOptionError} if the name is not 1 to 64 letters, digits or `-_.:`
+   * @throws {InvalidStateError} for a new name after `leave`, or if the channel already has 1,024 topics
+   */
+  pubsub<T = unknown>(name: string): PubSub<T>
+  pubsub(name: string, options?: object): PubSub {
+    warnOfUnknown(options, [])
+    return this.channel.pubsub(name)
+  }
+
   /** Makes this member a candidate to lead under this name. Names, repeated calls and errors are as with {@link map}. */
   leader(name: string, options?: LeaderOptions): Leader {
     return this.#shared.leader(name, options)
@@ -313,7 +328,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
    * 3. The member waits until the other members have all its sessions and map entries. If it has the last copy, it also
    *    waits for a member that is joining, and under PM2 or `node:cluster` for one to appear. Then it leaves.
    *
-   * Each step has a timeout. A cluster installs no signal handlers: call `drain` from your own, as in the example.
+   * Each step has a timeout. Call `drain` from your own signal listener, as in the example, or use {@link drainOnSignal}.
    *
    * Further calls return the result of the first one. Calling `leave` in the meantime ends the waiting.
    *
@@ -334,7 +349,26 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   }
 
   /**
-   * Waits for pending writes, for 2.5 s at most, says goodbye to the other members and stops. They keep their copies of the
+   * Installs a graceful shutdown at SIGTERM and SIGINT, as `SharedCluster.drainOnSignal` does. It drains this cluster, and all others
+   * of the process that are shared or have called this method.
+   *
+   * @throws {InvalidOptionError} for an unknown name or a value that is not allowed
+   */
+  drainOnSignal(options?: Omit<DrainOptions, 'server'> & { readonly cleanup?: (() => unknown) | undefined }): void {
+    drainOnSignal(options)
+    if (slots.has(this.channel.local.id)) return
+    const slot: Slot = { member: { joined: Promise.resolve(this), mode: this.#options.mode } }
+    slots.set(this.channel.local.id, slot)
+    watchSlot(slot, this)
+  }
+
+  /** Whether a write to a session, a map or a counter may be lost if the process exits now. @internal */
+  get hasUnconfirmedWrites(): boolean {
+    return this.#layer.hasUnconfirmed || this.#shared.hasUnconfirmed
+  }
+
+  /**
+   * Waits for pending writes and messages, says goodbye and stops, all within 5 s. The other members keep their copies of the
    * sessions, unless `expireSessionsOnShutdown` is set. From the call on, requests get status 503.
    */
   leave(): Promise<void> {
@@ -379,6 +413,8 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   }
 
   async #leave(): Promise<void> {
+    const { clock } = this.#runtime
+    const startMs = clock.monotonic()
     const hasJoined = this.#state !== 'joining'
     if (this.#state !== 'draining') this.#become('draining')
     this.#leaving.abort()
@@ -386,10 +422,10 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     // A drain has waited as long as its caller allows.
     const areMapsFlushed = (): boolean =>
       this.#drained !== undefined || this.#shared.replicated.every(part => part.flush())
-    await Promise.all([this.#layer.close(hasJoined), untilFlushed(this.#runtime.clock, areMapsFlushed)])
+    await Promise.all([this.#layer.close(hasJoined), untilFlushed(clock, areMapsFlushed)])
     this.rebalancer?.close()
     this.#shared.close()
-    await this.channel.stop()
+    await this.channel.stopAfter(clock.monotonic() - startMs)
     this.#log.record('TRIBELINE_LEFT', 'has left the group')
     this.#become('left')
   }
@@ -399,6 +435,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     if (state === 'draining') {
       this.#start.stop()
       this.#shared.beginLeaving()
+      this.channel.beginLeaving()
     }
     this.#guard.emit('stateChanged', state)
   }

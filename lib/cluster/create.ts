@@ -1,5 +1,7 @@
 import { Buffer } from 'node:buffer'
+import { watchExit } from '../base/exit-watch.js'
 import { Log } from '../base/log.js'
+import { withoutContext } from '../base/runtime/no-context.js'
 import type { Runtime } from '../base/runtime/runtime.js'
 import { held } from '../base/runtime/time-limit.js'
 import { Channel } from '../channel/channel.js'
@@ -17,6 +19,12 @@ import { modeOf, optionsFor, runtimeFor, warnOfMode } from './modes.js'
 import { warnOfFolder } from './persist-warnings.js'
 
 type Role = Pick<Member, 'isGuest' | 'isClient' | 'isSessionServer'>
+
+interface Parts {
+  readonly runtime: Runtime
+  readonly channel: Channel
+  readonly resolved: ResolvedClusterOptions
+}
 
 /**
  * Joins the group, and resolves when this member can serve sessions. With full replication (the default), it has then
@@ -40,7 +48,7 @@ type Role = Pick<Member, 'isGuest' | 'isClient' | 'isSessionServer'>
  * ```
  */
 export async function createCluster(options: ClusterOptionsInput = {}): Promise<Cluster> {
-  return await join(options, {})
+  return await withoutContext(join, options, {})
 }
 
 /** As {@link createCluster}, for `tribeline server`. */
@@ -54,8 +62,17 @@ export function createCommandChannel(options: ClusterOptionsInput): Channel {
 }
 
 async function join(options: ClusterOptionsInput, role: Role): Promise<Cluster> {
-  const { runtime, channel, resolved: given } = channelOf(options, role)
-  if ('persist' in options) warnOfFolder(given)
+  const parts = channelOf(options, role)
+  if ('persist' in options) warnOfFolder(parts.resolved)
+  if (options.runtime !== undefined) return await start(parts)
+  const isClient = parts.resolved.mode === 'client'
+  const unwatchJoin = watchExit(() => (isClient ? 'before it has joined, so the servers get nothing of it' : undefined))
+  const cluster = await start(parts).finally(unwatchJoin)
+  const unwatch = watchExit(() => (cluster.hasUnconfirmedWrites ? 'with writes that are not confirmed' : undefined))
+  return cluster.on('stateChanged', state => state === 'left' && unwatch())
+}
+
+async function start({ runtime, channel, resolved: given }: Parts): Promise<Cluster> {
   const resolved = given.persist === undefined ? given : await withFolder(given.persist, given, runtime)
   channel.setJoining(true)
   await channel.start()
@@ -118,10 +135,7 @@ export function createChannel(options: Omit<ClusterOptionsInput, 'sessions' | 'r
   return channel
 }
 
-function channelOf(
-  input: ClusterOptionsInput,
-  role: Role,
-): { runtime: Runtime; channel: Channel; resolved: ResolvedClusterOptions } {
+function channelOf(input: ClusterOptionsInput, role: Role): Parts {
   // The rules of the options convert strings and bytes.
   const options = input as ClusterOptions
   checkClusterOptions(options)

@@ -1,6 +1,6 @@
 import type { Member, MemberId } from '../channel/membership/member.js'
 import type { DisappearedReason } from '../channel/membership/member-table-types.js'
-import type { RpcChannel, RpcHandler } from '../channel/rpc-channel.js'
+import type { RpcChannel, RpcHandler } from '../channel/rpc/rpc-channel.js'
 
 /** A member that has not responded after this counts as one that stays. */
 const RESPONSE_MS = 1_000

@@ -51,6 +51,7 @@ export class SessionLayer {
   readonly reported: Pick<AdminParts, 'group' | 'quorum' | 'isLeaving' | 'ackLatency'>
   readonly #clock: Clock
   readonly #history: IdHistory
+  readonly #latency: AckLatency
   /** Undefined if changes are sent at once. */
   readonly #outbox: Outbox | undefined
 
@@ -141,6 +142,7 @@ export class SessionLayer {
       replica.requireQuorum({ size: quorum, counts, regained: () => this.backend.quorumRegained?.() })
     }
     const latency = new AckLatency(clock)
+    this.#latency = latency
     this.reported = { group: options.channel.group, quorum, isLeaving, ackLatency: () => latency.status() }
     this.sessions = new DeltaManager(
       {
@@ -167,6 +169,7 @@ export class SessionLayer {
         ...environment,
         sessions: this.sessions,
         receipts: options.sessions,
+        latency,
         oldStores: new Migrations({
           ...environment,
           channel,
@@ -189,6 +192,12 @@ export class SessionLayer {
     this.sessions.start()
     // Without a timer, which a test may have faked.
     if (options.mode === 'standalone' && storage === undefined) replica.startEmpty()
+  }
+
+  /** Whether a write waits for its acknowledgement, or has not been sent. */
+  get hasUnconfirmed(): boolean {
+    const inDatabase = this.backend.topology.external?.().pending ?? 0
+    return this.#latency.pending + inDatabase > 0 || this.#outbox?.isEmpty === false
   }
 
   /** Refuses further writes, and waits for the pending ones. `hasJoined`: whether the group had accepted this member. */

@@ -1,10 +1,11 @@
 import { createHash } from 'node:crypto'
-import { InvalidOptionError, InvalidStateError, SessionUnavailableError } from '../base/errors.js'
-import { processWide } from '../base/library-copies.js'
-import { checkNames } from '../base/options.js'
+import { InvalidStateError, SessionUnavailableError } from '../base/errors.js'
+import { withoutContext } from '../base/runtime/no-context.js'
 import { warn } from '../base/warnings.js'
 import { watchPortConflict } from '../channel/port-conflict.js'
+import type { PubSub } from '../channel/pubsub/pubsub.js'
 import type { Cluster } from './cluster.js'
+import { explainClusterMembers } from './cluster-members.js'
 import {
   type ClusterOptions,
   type ClusterOptionsInput,
@@ -13,11 +14,16 @@ import {
   DEFAULT_PORTS,
 } from './cluster-options.js'
 import { createCluster } from './create.js'
-import { DRAIN_OPTIONS, type DrainOptions, type DrainReport, resolveDrainOptions } from './drain.js'
-import { type Mode, modeOf } from './modes.js'
+import { type DrainOptions, type DrainReport, resolveDrainOptions } from './drain.js'
+import { drainOnSignal, type Slot, slots, stopSlot, watchSlot } from './drain-on-signal.js'
+import { EarlyPubSubs } from './early-pubsubs.js'
+import { modeOf } from './modes.js'
 import { stopSignals } from './stop-signals.js'
 
-/** The function that {@link sharedCluster} returns. */
+/**
+ * The function that {@link sharedCluster} returns. It has the members below. Any other member of a {@link Cluster} throws an
+ * InvalidStateError: use it on the result of `await cluster()`.
+ */
 export interface SharedCluster {
   /**
    * Returns this process's member of the group. The first call joins; if that fails, the next call tries again. A member
@@ -29,6 +35,15 @@ export interface SharedCluster {
   (): Promise<Cluster>
   /** As `Cluster.drain`, after a join that is under way. Without a member, it closes no server and resolves with undefined. */
   drain(options?: DrainOptions): Promise<DrainReport | undefined>
+  /** As `Cluster.leave`, after a join that is under way. */
+  leave(): Promise<void>
+  /**
+   * As `Cluster.pubsub`, but it works at once, and starts the join. Until then it keeps what is published. After the join it emits `gap`
+   * once, because it has missed the messages of the others.
+   *
+   * @throws {InvalidOptionError} if the name is not 1 to 64 letters, digits or `-_.:`
+   */
+  pubsub<T = unknown>(name: string): PubSub<T>
   /**
    * Installs a graceful shutdown. At SIGTERM, drains all shared clusters of this process with the HTTP/1 servers
    * that have had a request since this call, and ends the process. At SIGINT it does so without `graceMs`. A server exits
@@ -41,15 +56,6 @@ export interface SharedCluster {
    */
   drainOnSignal(options?: Omit<DrainOptions, 'server'> & { readonly cleanup?: (() => unknown) | undefined }): void
 }
-
-/** What this process has of one group. */
-interface Slot {
-  member?: { readonly joined: Promise<Cluster>; readonly mode: Mode | undefined; optionsHash: string } | undefined
-  isStopped?: boolean
-  hasLeft?: boolean
-}
-
-const slots = processWide('clusters', () => new Map<string, Slot>())
 
 /**
  * Gives a process one member for each group, however often this module is loaded: by hot reloads, or in several bundles.
@@ -68,39 +74,53 @@ const slots = processWide('clusters', () => new Map<string, Slot>())
 export function sharedCluster(
   options: ClusterOptionsInput | (() => ClusterOptionsInput | PromiseLike<ClusterOptionsInput>) = {},
 ): SharedCluster {
-  let found: Promise<[Slot, ClusterOptionsInput]> | undefined
+  let found: Promise<[Slot<Cluster>, ClusterOptionsInput]> | undefined
   let joined: Promise<Cluster> | undefined
 
   const forget = (error: unknown): never => {
     found = joined = undefined
     throw error
   }
-  const find = async (): Promise<[Slot, ClusterOptionsInput]> => {
+  const find = async (): Promise<[Slot<Cluster>, ClusterOptionsInput]> => {
     const input = await (typeof options === 'function' ? options() : options)
     checkClusterOptions(input as ClusterOptions)
     const { group = DEFAULT_GROUP } = input
     const slot = slots.get(group) ?? {}
     slots.set(group, slot)
-    return [slot, input]
+    return [slot as Slot<Cluster>, input]
   }
   const join = async (): Promise<Cluster> => {
-    if (process.env['NEXT_PHASE'] === 'phase-production-build') {
+    if (isNextBuild()) {
       throw new InvalidStateError(
         'a running server',
         '`next build`, which must not join the group. Ask for the cluster in a request, after `await connection()`',
       )
     }
-    return await memberOf(...(await (found ??= find())))
+    const cluster = await memberOf(...(await (found ??= find())))
+    Object.defineProperty(shared, 'name', { value: cluster.name })
+    withoutContext(() => pubsubs.joined(cluster.channel))
+    return cluster
   }
-  const drain: SharedCluster['drain'] = async drainOptions => {
-    resolveDrainOptions(drainOptions)
-    const [slot] = await (found ??= find()).catch(forget)
-    return await drainSlot(slot, drainOptions)
-  }
-  return Object.assign(() => (joined ??= join().catch(forget).finally(watchPortConflict(mayBeOfMember))), {
-    drain,
+  const stop = async (): Promise<Cluster | undefined> => await stopSlot((await (found ??= find()).catch(forget))[0])
+  const leave = async (): Promise<void> => await (await stop())?.leave()
+  const cluster = (): Promise<Cluster> => (joined ??= join().catch(forget).finally(watchPortConflict(mayBeOfMember)))
+  const pubsubs = new EarlyPubSubs(cluster)
+  const shared: SharedCluster = Object.assign(cluster, {
+    async drain(drainOptions?: DrainOptions) {
+      resolveDrainOptions(drainOptions)
+      return await (await stop())?.drain(drainOptions)
+    },
     drainOnSignal,
+    leave,
+    [Symbol.asyncDispose]: leave,
+    pubsub: <T>(name: string, unknown?: object) => pubsubs.open(name, unknown, !isNextBuild()) as PubSub<T>,
   })
+  explainClusterMembers(shared)
+  return shared
+}
+
+function isNextBuild(): boolean {
+  return process.env['NEXT_PHASE'] === 'phase-production-build'
 }
 
 /** The application listens before the join has found the other members, or even has its options. */
@@ -111,35 +131,7 @@ function mayBeOfMember(port: number): string | undefined {
     : undefined
 }
 
-function drainOnSignal(given: Parameters<SharedCluster['drainOnSignal']>[0] = {}): void {
-  checkNames(given, [...DRAIN_OPTIONS, 'cleanup'])
-  const { cleanup, ...options } = given
-  if (cleanup !== undefined && typeof cleanup !== 'function')
-    throw new InvalidOptionError('cleanup', 'a function', cleanup)
-  resolveDrainOptions(options)
-  stopSignals.handle({
-    drain: atSignal => Promise.all([...slots.values()].map(slot => drainSlot(slot, { ...options, ...atSignal }))),
-    cleanup,
-    haveAllLeft,
-    modes: () => [...slots.values()].map(({ member }) => member?.mode),
-  })
-}
-
-/** False before the first join, and while a failed one may be tried again. */
-function haveAllLeft(): boolean {
-  const used = [...slots.values()].filter(({ member, isStopped }) => member !== undefined || isStopped)
-  return used.length > 0 && used.every(({ member, hasLeft }) => member === undefined || hasLeft)
-}
-
-async function drainSlot(slot: Slot, options?: DrainOptions): Promise<DrainReport | undefined> {
-  slot.isStopped = true
-  // Whoever asked for the cluster gets the error of the join.
-  const cluster = await slot.member?.joined.catch(() => undefined)
-  stopSignals.update()
-  return await cluster?.drain(options)
-}
-
-function memberOf(slot: Slot, options: ClusterOptionsInput): Promise<Cluster> {
+function memberOf(slot: Slot<Cluster>, options: ClusterOptionsInput): Promise<Cluster> {
   // A hash, because the options hold the secret.
   const optionsHash = createHash('sha256')
     .update(JSON.stringify(dataOf(options, 3)))
@@ -147,12 +139,8 @@ function memberOf(slot: Slot, options: ClusterOptionsInput): Promise<Cluster> {
   if (slot.member === undefined) {
     if (slot.isStopped) throw new SessionUnavailableError('This process is stopping, and does not join the group')
     slot.member = { mode: modeOf(options as ClusterOptions), joined: createCluster(options), optionsHash }
-    const stateChanged = (state: Cluster['state']): void => {
-      slot.hasLeft = state === 'left'
-      stopSignals.update()
-    }
     slot.member.joined.then(
-      cluster => cluster.on('stateChanged', stateChanged),
+      cluster => watchSlot(slot, cluster),
       () => (slot.member = undefined),
     )
   } else if (slot.member.optionsHash !== optionsHash) {

@@ -39,6 +39,10 @@ export class Outbox {
     else this.#timer ??= this.#clock.setTimer(intervalMs, () => this.flush())
   }
 
+  get isEmpty(): boolean {
+    return this.#waiting.length === 0
+  }
+
   /** Whether a write to this record waits here. */
   has(key: RecordKey): boolean {
     return this.#changed.has(key)

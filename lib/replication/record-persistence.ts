@@ -25,8 +25,11 @@ export interface MemberStorage {
   scope(name: string): RecordPersistence
   /** Warns if one of these scopes has records, because this member will not open them. Never rejects. */
   reportUnused?(names: readonly string[]): Promise<void>
-  /** Persists the last changes, and stops. Never rejects. `isStoredByHolder`: asks the process that has a shared folder's lock. */
-  close(isStoredByHolder?: () => Promise<boolean>): Promise<void>
+  /**
+   * Persists the last changes, and stops. Never rejects. `isStoredByHolder`: asks the process that has a shared folder's lock.
+   * `spentMs`: how long the member has been leaving.
+   */
+  close(isStoredByHolder?: () => Promise<boolean>, spentMs?: number): Promise<void>
 }
 
 /** Where members persist their sessions in addition to their memory. Pass it as `sessions.storage`. */

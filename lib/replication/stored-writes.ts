@@ -1,7 +1,7 @@
 import type { Clock } from '../base/runtime/runtime.js'
 import { sleep, TimeLimit } from '../base/runtime/time-limit.js'
 import type { Member, MemberId } from '../channel/membership/member.js'
-import type { RpcChannel, RpcHandler } from '../channel/rpc-channel.js'
+import type { RpcChannel, RpcHandler } from '../channel/rpc/rpc-channel.js'
 import type { SendReceipt } from '../channel/topic.js'
 import type { RecordPersistence } from './record-persistence.js'
 import type { PersistedCopy } from './repair/persisted-copy.js'

@@ -1,7 +1,10 @@
 import { Emitter } from '../base/emitter.js'
 import { InvalidOptionError, TribelineError } from '../base/errors.js'
+import { brand } from '../base/library-copies.js'
 import { ListenerGuard } from '../base/listener-guard.js'
+import { onAbort } from '../base/on-abort.js'
 import { checkNames } from '../base/options.js'
+import { Warnings } from '../base/warnings.js'
 import type { Member } from '../channel/membership/member.js'
 import { decodeText, encodeText } from '../channel/wire/text.js'
 import { decodeValue, encodeValue } from '../channel/wire/value-codec.js'
@@ -65,6 +68,8 @@ export class PresenceFullError extends TribelineError {
   }
 }
 
+brand({ PresenceFullError })
+
 /** The memory for a member's own entries. Several names can share it. */
 export interface PresenceQuota {
   readonly maxBytes: number
@@ -85,13 +90,16 @@ export class Presence<T> extends Emitter<PresenceEvents<T>> {
   readonly #guard: ListenerGuard<PresenceEvents<T>> = new ListenerGuard(this)
   readonly #entries: MemberEntries
   readonly #quota: PresenceQuota
-  /** One listener for each signal, because Node 20 warns of more than ten. */
-  readonly #ends = new WeakMap<AbortSignal, Set<() => void>>()
+  readonly #deps: MemberEntriesDeps
+  readonly #warnings = new Warnings()
+  /** Its part of the quota. */
+  #usedBytes = 0
   #refusals = 0
 
   /** For `Cluster.presence`. @internal */
   constructor(deps: MemberEntriesDeps, quota: PresenceQuota) {
     super()
+    this.#deps = deps
     this.#quota = quota
     this.#entries = new MemberEntries(deps, this, (key, now, before) => this.#emitChange(key, now, before))
   }
@@ -102,7 +110,7 @@ export class Presence<T> extends Emitter<PresenceEvents<T>> {
   }
 
   /**
-   * Adds an entry, here at once. A key can have many, also of one member. After `Cluster.leave`, it does nothing.
+   * Adds an entry, here at once. A key can have many, also of one member. After `close`, it only warns.
    *
    * @throws {PresenceFullError} at the memory limit. Keys and values that a map refuses are refused here, too
    */
@@ -112,7 +120,8 @@ export class Presence<T> extends Emitter<PresenceEvents<T>> {
     if (signal !== undefined && typeof signal?.addEventListener !== 'function')
       throw new InvalidOptionError('signal', 'an AbortSignal', signal)
     const name = this.#entries.newName(checkedKey(key))
-    const ends = signal && this.#endsOf(signal)
+    if (this.#entries.isClosed) this.#warnings.emit('TRIBELINE_MAP_CLOSED', 'A closed presence tracks no entry')
+    let unwatch: (() => void) | undefined
     let hasEnded = signal?.aborted === true
     let usedBytes = 0
     const resize = (bytes: number): void => {
@@ -122,7 +131,8 @@ export class Presence<T> extends Emitter<PresenceEvents<T>> {
     const end = (): void => {
       if (hasEnded) return
       hasEnded = true
-      ends?.delete(end)
+      unwatch?.()
+      if (this.#entries.isClosed) return
       resize(0)
       this.#entries.write(name, undefined)
     }
@@ -132,7 +142,7 @@ export class Presence<T> extends Emitter<PresenceEvents<T>> {
       checkAttribute('value', bytes)
       // The row and the index each have a copy.
       resize(ENTRY_BYTES + 2 * (key.length + bytes.length))
-      ends?.add(end)
+      unwatch ??= onAbort(signal, end)
       this.#entries.write(name, bytes)
     }
     update(value)
@@ -164,9 +174,15 @@ export class Presence<T> extends Emitter<PresenceEvents<T>> {
     this.#entries.memberChanged(member, isPresent)
   }
 
-  /** For `Cluster.leave`. @internal */
+  /**
+   * Ends this member's entries, and sends and receives nothing more. Reads still work. `Cluster.presence` then opens a new copy.
+   * `Cluster.leave` calls it.
+   */
   close(): void {
+    if (!this.#deps.hasLeft()) this.#entries.endOwn()
     this.#entries.close()
+    this.#reserve(-this.#usedBytes)
+    this.#deps.closed()
   }
 
   #reserve(bytes: number): void {
@@ -175,18 +191,7 @@ export class Presence<T> extends Emitter<PresenceEvents<T>> {
       throw new PresenceFullError(this.#quota.maxBytes)
     }
     this.#quota.usedBytes += bytes
-  }
-
-  #endsOf(signal: AbortSignal): Set<() => void> {
-    const known = this.#ends.get(signal)
-    if (known !== undefined) return known
-    const ends = new Set<() => void>()
-    this.#ends.set(signal, ends)
-    const endAll = (): void => {
-      for (const end of ends) end()
-    }
-    signal.addEventListener('abort', endAll, { once: true })
-    return ends
+    this.#usedBytes += bytes
   }
 
   #decoded({ member, bytes }: ShownEntry, event: string): PresenceEntry<T> | undefined {

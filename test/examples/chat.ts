@@ -69,6 +69,8 @@ async function login(name: string, url: string): Promise<Page> {
   await page.getByLabel('Name').fill(name)
   await page.getByRole('button', { name: 'Log in' }).click()
   await page.getByText(`${name} on process`).waitFor()
+  // The window is too small for the tips.
+  await page.getByText('What to try').click()
   return page
 }
 
@@ -150,7 +152,7 @@ await bob.getByRole('link', { name: 'help' }).click()
 await shows(bob, '#online li', ['bob'])
 await shows(ann, '#online li', [HTML, 'ann'])
 await say(third, HTML)
-await shows(ann, '#messages p > *', [HTML, HTML])
+await shows(ann, '#messages p > *', [HTML, `from process ${servers[2]!.child.pid}`, HTML])
 await say(bob, 'Anyone here?')
 await shows(bob, '#messages span', ['Anyone here?'])
 await bob.getByRole('link', { name: 'general' }).click()

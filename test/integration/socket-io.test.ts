@@ -1,11 +1,16 @@
+import { EventEmitter, once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { deserialize, serialize } from 'node:v8'
 import test from 'ava'
 import fc from 'fast-check'
-import { Server } from 'socket.io'
+import { Server, type ServerOptions } from 'socket.io'
+import { io as connect } from 'socket.io-client'
 import { createCluster } from '../../lib/index.js'
 import { createAdapter } from '../../lib/web/socket-io/index.js'
 import { fromPayload, toPayload } from '../../lib/web/socket-io/payload.js'
 import { PATIENCE_MS, received, socketServer, visit } from '../conformance/socket-io-suite.js'
-import { loopbackGroup } from '../helpers/loopback-cluster.js'
+import { loopbackGroup, type Teardown, until } from '../helpers/loopback-cluster.js'
 import { StateGroup } from '../helpers/state-group.js'
 
 /** What the Redis adapter has no counterpart for. `test/redis/socket-io.test.ts` compares the two. */
@@ -84,4 +89,93 @@ test('Socket.IO: binary data in a payload does not change how the rest is encode
       t.deepEqual(fromPayload(toPayload([value, bytes])), [...fromPayload(toPayload([value])), Buffer.of(1, 2)])
     }),
   )
+})
+
+/** Two servers with a client each, with options that servers and clients share. */
+async function pair(t: Teardown, options: Partial<ServerOptions>) {
+  const join = loopbackGroup(t)
+  const serve = async (name: string) => {
+    const [cluster, http] = [await join(name), createServer().listen(0, '127.0.0.1')]
+    const io = new Server(http, { ...options, adapter: createAdapter(cluster, { requestsTimeout: PATIENCE_MS }) })
+    const url = `http://127.0.0.1:${(await once(http, 'listening').then(() => http.address() as AddressInfo)).port}`
+    const client = connect(url, { ...(options as object), forceNew: true, reconnection: false })
+    t.teardown(() => Promise.all([client.close(), io.close()]).then(() => {}))
+    await once(client as never, 'connect')
+    return { cluster, io, client }
+  }
+  const [a, b] = [await serve('a'), await serve('b')]
+  await until(async () => (await a.io.fetchSockets()).length === 2)
+  return [a, b] as const
+}
+
+test('Socket.IO: drain runs the disconnect handlers of polling clients while they can still emit', async t => {
+  const [a, b] = await pair(t, { transports: ['polling'] })
+  const [socket] = a.io.sockets.sockets.values()
+  socket!.on('disconnect', () => a.io.emit('left', a.cluster.state))
+  const heard = once(b.client as never, 'left')
+  // Between two polls, the connection cannot take the packet that closes it.
+  a.cluster.on('stateChanged', () => socket!.emit('notice'))
+  await a.cluster.drain({ server: a.io.httpServer, graceMs: 0 })
+  t.true(socket!.disconnected)
+  t.deepEqual(await heard, ['draining'])
+})
+
+test('Socket.IO: allSockets covers all servers, and an unanswered acknowledgement is forgotten on each', async t => {
+  const [a, b] = await pair(t, { transports: ['websocket'] })
+  const [remote] = b.io.sockets.sockets.values()
+  remote!.data = { notJson: 1n }
+  t.deepEqual(await a.io.allSockets(), new Set([a.client.id, b.client.id]))
+  t.deepEqual(await a.io.in(remote!.id).allSockets(), new Set([b.client.id]))
+  const acks = (): number => Object(remote).acks.size
+  const asked = once(b.client as never, 'ignored')
+  a.io.timeout(1_000).emit('ignored', () => {})
+  await asked
+  await until(() => acks() === 0)
+})
+
+class Money {
+  readonly cents: bigint
+  constructor(cents: bigint) {
+    this.cents = cents
+  }
+}
+
+/** It has more types than JSON, and even restores a class. */
+const PARSER = {
+  Encoder: class {
+    encode(packet: { data?: unknown }): unknown[] {
+      const data = Array.isArray(packet.data)
+        ? packet.data.map(one => (one instanceof Money ? one.cents : one))
+        : packet.data
+      return [serialize({ ...packet, data })]
+    }
+  },
+  Decoder: class extends EventEmitter {
+    add(bytes: ArrayBuffer): void {
+      const packet = deserialize(new Uint8Array(bytes))
+      if (Array.isArray(packet.data))
+        packet.data = packet.data.map((one: unknown) => (typeof one === 'bigint' ? new Money(one) : one))
+      this.emit('decoded', packet)
+    }
+    destroy(): void {}
+  },
+}
+
+test('Socket.IO: with a custom parser, events and acknowledgements have the same values on all servers', async t => {
+  const servers = await pair(t, { transports: ['websocket'], parser: PARSER })
+  for (const value of [{ at: new Date(0), limit: Infinity, tags: new Set(['a']) }, new Money(250n)]) {
+    const heard = servers.map(({ client }) => once(client as never, 'bid'))
+    servers[0].io.emit('bid', value)
+    t.deepEqual(await Promise.all(heard), [[value], [value]])
+    for (const { client } of servers) client.once('echo', (given, ack) => ack(given))
+    t.deepEqual(await servers[0].io.timeout(PATIENCE_MS).emitWithAck('echo', value), [value, value])
+  }
+})
+
+test.serial('Socket.IO: connectionStateRecovery causes a warning', async t => {
+  const cluster = await createCluster({ mode: 'standalone' })
+  t.teardown(() => cluster.leave())
+  const warned = once(process, 'warning')
+  new Server({ adapter: createAdapter(cluster), connectionStateRecovery: {} })
+  t.regex(String(await warned), /no connectionStateRecovery/)
 })

@@ -140,7 +140,7 @@ test('a member of release 0.1 greets, is greeted, asks, is answered, and leaves'
   await until(() => peer.frames('welcome').length === 1)
   const [welcome] = peer.frames('welcome')
   // The frozen hello offers the protocols 1 to 3.
-  t.deepEqual([welcome?.protocol, welcome?.member.name], [2, 'today'])
+  t.deepEqual([welcome?.protocol, welcome?.member.name], [3, 'today'])
   await until(() => today.members.length === 1)
   t.is(today.members[0]?.name, 'node1')
   t.is(peer.frames('hello')[0]?.protocolMin, 1)
@@ -225,7 +225,7 @@ test('unknown fields and messages of a future release are skipped and counted, a
   // Protocols 1 to 3, with unknown fields.
   socket.write(extended(golden('hello')))
   await until(() => today.members.length === 1)
-  t.is(peer.frames('welcome')[0]?.protocol, 2)
+  t.is(peer.frames('welcome')[0]?.protocol, 3)
   // A kind of frame that is not known: field 31, two bytes.
   socket.write(framed(Uint8Array.of(0xfa, 0x01, 0x02, 0x08, 0x01)))
   // A kind of replication message that is not known: number 99.
@@ -248,9 +248,9 @@ test('a future release without a common protocol version is refused with the rea
   const hello = decodeFrame(golden('hello').subarray(PREFIX_BYTES))
   if (hello?.kind !== 'hello') throw new Error('hello.hex is something else')
   const socket = await peer.dial(today.channel.local.port)
-  socket.write(encodeFrame({ ...hello, protocolMin: 3 }))
+  socket.write(encodeFrame({ ...hello, protocolMin: 4, protocolMax: 4 }))
   await once(socket, 'close')
-  t.deepEqual(peer.frames('refused'), [{ kind: 'refused', reason: 'protocol', detail: 'speaking 1 to 2' }])
+  t.deepEqual(peer.frames('refused'), [{ kind: 'refused', reason: 'protocol', detail: 'speaking 1 to 3' }])
   t.deepEqual(today.channel.stats()['hellosRefused'], { protocol: 1 })
   t.is(today.members.length, 0)
 })

@@ -4,6 +4,7 @@ import { parseArgs } from 'node:util'
 import * as today from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { SimRandom } from '../../lib/testing/sim-random.js'
+import { checkMessages } from './messages.js'
 import { buildOld, NoHistoryError } from './old-build.js'
 
 /** The first has no presence, and only aligned windows. */
@@ -194,6 +195,7 @@ try {
       console.log(`${release}, seed ${seed}`)
       await run(seed, old, release !== RELEASES[0])
     }
+    if (release !== RELEASES[0]) await checkMessages(old)
   }
 } catch (error) {
   if (!(error instanceof NoHistoryError)) throw error

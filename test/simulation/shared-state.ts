@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { type Cluster, createCluster } from '../../lib/index.js'
+import { type Cluster, createCluster, type RpcChannel } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { PresenceModel } from './presence-model.js'
 import { PubSubLedger } from './pubsub-ledger.js'
@@ -21,8 +21,8 @@ export async function runSharedSeed(seed: number): Promise<{ seed: number; fault
 }
 
 /**
- * One seed of counters, leaders, presence and a map, on servers and a client, with cuts, pauses and restarts. Throws if a guarantee is
- * broken. `quorumLess`: makes the quorum too small, to show that the check notices.
+ * One seed of counters, leaders, presence, calls by key and a map, on servers and a client, with cuts, pauses and restarts. Throws
+ * if a guarantee is broken. `quorumLess`: makes the quorum too small, to show that the check notices.
  */
 export async function sharedStateRun(seed: number, quorumLess = 0): Promise<void> {
   const servers = ['a', 'b', 'c', 'd', 'e'].slice(0, seed % 4 === 0 ? 5 : 3)
@@ -39,6 +39,9 @@ export async function sharedStateRun(seed: number, quorumLess = 0): Promise<void
   }
   const messages = new PubSubLedger()
   const presence = new PresenceModel()
+  /** How often each call by key has run. */
+  const runs = new Map<number, number>()
+  const rooms = new WeakMap<Cluster, RpcChannel<number, void>>()
   let twoLeaders: string | undefined
   const sim: SimCluster<Cluster> = new SimCluster({
     seed,
@@ -48,6 +51,10 @@ export async function sharedStateRun(seed: number, quorumLess = 0): Promise<void
       cluster.counters('hits', { flushMs: (seed % 2) * 20 })
       presence.open(cluster)
       openCache(cluster)
+      rooms.set(
+        cluster,
+        cluster.channel.rpc<number, void>('rooms', call => void runs.set(call, (runs.get(call) ?? 0) + 1)),
+      )
       if (name === CLIENT) return cluster
       cluster.leader('one', { quorum }).on('elected', noteLeaders)
       cluster.leader('any')
@@ -125,6 +132,7 @@ export async function sharedStateRun(seed: number, quorumLess = 0): Promise<void
     else if (node !== undefined && step % 3 === 0) {
       hit(node, node.channel.local.id, false)
       if (name !== CLIENT) messages.publish(node.channel)
+      void Promise.allSettled([rooms.get(node)!.callOwner(`room ${step}`, step)])
       hit(node, 'shared', below(2) === 0)
       const ttlMs = pick([undefined, 300, 5_000, 1_000_000])
       const key = `key${below(pick([4, 40]))}`
@@ -147,6 +155,10 @@ export async function sharedStateRun(seed: number, quorumLess = 0): Promise<void
   await sim.run(15_000)
   assert.equal(twoLeaders, undefined)
   assert.deepEqual(returned, [])
+  assert.deepEqual(new Set(runs.values()), new Set([1]), 'a call by key has run twice')
+  const ownersOf = (node: Cluster): unknown[] => [...runs.keys()].map(key => rooms.get(node)!.owner(`${key}`)?.name)
+  for (const node of running()) assert.deepEqual(ownersOf(node), ownersOf(running()[0]!), `the owners on ${node.name}`)
+  assert.ok(ownersOf(running()[0]!).every(name => servers.includes(name as string)))
   assert.deepEqual(messages.faults(runningServers().map(({ channel }) => channel)), [])
   const oldest = runningServers().reduce((a, b) => (a.channel.local.id < b.channel.local.id ? a : b))
   assert.deepEqual([leaders('one'), leaders('any')], [[oldest.name], [oldest.name]])

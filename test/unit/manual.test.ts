@@ -62,8 +62,8 @@ const EMITTERS: Readonly<Record<string, readonly string[]>> = {
   RebalanceEvents: ['Rebalancer'],
   DeployerEvents: ['Deployer'],
 }
-/** Events that the library emits on Node's own servers and sockets. */
-const NODE_EVENTS = ['connection', 'timeout']
+/** Events that the library emits on Node's own servers, sockets and process. */
+const NODE_EVENTS = ['connection', 'timeout', 'warning']
 
 test('the manual has the events of each emitter, and no others', t => {
   const types = found(code, /Emitter<(?!Events\b)(\w+)/g)

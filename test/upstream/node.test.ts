@@ -1,4 +1,5 @@
 /** Private details of Node and V8. The library mostly falls back silently without them, so only these tests notice a change. */
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
@@ -11,6 +12,7 @@ import test, { type ExecutionContext } from 'ava'
 import { readInto, readSecuredInto } from '../../lib/base/runtime/node-stream.js'
 import { nodeResponseOf } from '../../lib/web/http/requests/exchanges/node-hooks.js'
 import { replaceResponse } from '../../lib/web/http/requests/respond/held-response.js'
+import { libraryCopy } from '../helpers/library-copy.js'
 
 const host = '127.0.0.1'
 
@@ -121,4 +123,13 @@ test('V8: requests with a replaced prototype share a hidden class in dictionary 
     console.log(JSON.stringify(shared))`
   const isUsed = Number.parseInt(process.versions.node, 10) < 24
   t.deepEqual(await printedBy(code, '--allow-natives-syntax'), [isUsed, isUsed])
+})
+
+test('withoutContext leaves every AsyncLocalStorage, even one in which it was loaded', async t => {
+  const tenant = new AsyncLocalStorage<string>()
+  const { withoutContext } = tenant.run('loader', () =>
+    libraryCopy<typeof import('../../lib/base/runtime/no-context.js')>('base/runtime/no-context.js'),
+  )
+  const later = (): Promise<unknown> => new Promise(resolve => setImmediate(() => resolve(tenant.getStore())))
+  t.is(await tenant.run('caller', () => withoutContext(later)), undefined)
 })

@@ -17,9 +17,9 @@ socket.on('welcome', ({ user, room, rooms, pid }) => {
 })
 socket.on('online', users => $('online').replaceChildren(...users.map(user => element('li', user))))
 socket.on('refused', why => ($('notice').textContent = why))
-socket.on('said', ({ user, text }) => {
+socket.on('said', ({ user, text, pid }) => {
   const line = element('p')
-  line.append(element('b', user), element('span', text))
+  line.append(element('b', user), element('small', `from process ${pid}`), element('span', text))
   $('messages').append(line)
   line.scrollIntoView()
 })

@@ -240,15 +240,17 @@ export class EmbeddedBackend implements SessionBackend {
   async close(): Promise<void> {
     const isFlushed = (): boolean =>
       ![this.#replicated.replica.handOver.flush(), this.#partitioned?.flush()].includes(false)
+    const { clock, storage, replicated } = this.#deps
+    const startMs = clock.monotonic()
     // A hand-over has waited as long as its caller allows, and has reported the rest.
-    await untilFlushed(this.#deps.clock, () => this.#hasHandedOver || isFlushed())
+    await untilFlushed(clock, () => this.#hasHandedOver || isFlushed())
     this.#isClosed = true
     this.index.close()
     this.#replicated.close()
     this.#partitionWatch?.close()
     this.#partitioned?.close()
     // Last, so that the file has every write that was acknowledged.
-    await this.#deps.storage?.close(this.#deps.replicated.isStoredByHolder)
+    await storage?.close(replicated.isStoredByHolder, clock.monotonic() - startMs)
   }
 
   get #partitioned(): PartitionedStore | undefined {

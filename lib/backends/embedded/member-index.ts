@@ -2,7 +2,7 @@ import { ProtocolError } from '../../base/errors.js'
 import type { Clock } from '../../base/runtime/runtime.js'
 import type { Channel } from '../../channel/channel.js'
 import type { MemberId } from '../../channel/membership/member.js'
-import type { RpcChannel } from '../../channel/rpc-channel.js'
+import type { RpcChannel } from '../../channel/rpc/rpc-channel.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import type { WriteOptions } from '../../replication/model/record-store.js'
 import {

@@ -1,5 +1,6 @@
 import type { Buffer } from 'node:buffer'
 import { InvalidOptionError, TribelineError } from '../../base/errors.js'
+import { brand } from '../../base/library-copies.js'
 import type { Clock, Timer } from '../../base/runtime/runtime.js'
 import { pollUntil } from '../../base/runtime/time-limit.js'
 import { addressText, isLoopback } from '../../channel/membership/address-text.js'
@@ -36,6 +37,8 @@ export class TomcatJoinError extends TribelineError {
     super('TOMCAT_JOIN_FAILED', `The sessions of the Tomcat cluster cannot be fetched. ${why}`, { retriable: true })
   }
 }
+
+brand({ TomcatJoinError })
 
 /** Joins the parts that make this process a DeltaManager for one context, and passes each message to its part. */
 export class TomcatMember {

@@ -1,6 +1,7 @@
 import { uptime } from 'node:os'
 import { performance } from 'node:perf_hooks'
 import * as timers from 'node:timers'
+import { withoutContext } from './no-context.js'
 import type { Clock, Timer } from './runtime.js'
 
 // Taken at load, so that the fake timers of an application's tests neither stop our timers nor run the periodic ones forever.
@@ -64,17 +65,17 @@ export class NodeClock implements Clock {
       this.monotonic()
       run()
     }
-    const timer = setTimeout(readClockAndRun, delayMs).unref()
+    const timer = withoutContext(setTimeout, readClockAndRun, delayMs).unref()
     return { cancel: () => clearTimeout(timer) }
   }
 
   soon(run: () => void): void {
-    setImmediate(run)
+    withoutContext(setImmediate, run)
   }
 
   /** Runs after all settled promises, so that callers that waited for one acknowledgement continue in one batch. */
   next(run: () => void): void {
-    nextTick(run)
+    withoutContext(nextTick, run)
   }
 }
 

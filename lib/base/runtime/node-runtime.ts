@@ -48,11 +48,16 @@ export function createNodeRuntime(): Runtime {
     network: new NodeNetwork(),
     measureWaits: measureLoopWaits,
     supervisor: supervisorOfProcess(),
-    memoryLimits: {
-      // Without a limit, Node reports undefined, 0 or a huge number, depending on its version.
-      processBytes: Math.min(process.constrainedMemory() || Infinity, totalmem()),
-      heapBytes: getHeapStatistics().heap_size_limit,
-    },
+    memoryLimits: memoryOfProcess(),
+  }
+}
+
+/** How much memory this process may use. */
+export function memoryOfProcess(): NonNullable<Runtime['memoryLimits']> {
+  return {
+    // Without a limit, Node reports undefined, 0 or a huge number, depending on its version.
+    processBytes: Math.min(process.constrainedMemory() || Infinity, totalmem()),
+    heapBytes: getHeapStatistics().heap_size_limit,
   }
 }
 

@@ -2,6 +2,7 @@ import { Buffer } from 'node:buffer'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type OnReadOpts, Socket, type SocketConstructorOpts } from 'node:net'
 import { warn } from '../warnings.js'
+import { withoutContext } from './no-context.js'
 import { NodeClock } from './node-clock.js'
 import type { Endpoint, Listener, Stream, StreamEnd, StreamHandlers } from './runtime.js'
 import { TimeLimit } from './time-limit.js'
@@ -35,7 +36,7 @@ export class NodeStream implements Stream {
 
   /** `open` makes the socket. It is read into the memory given. */
   constructor(open: (onread: OnReadOpts) => Socket, remote: Endpoint, opened: boolean) {
-    this.#socket = open({ buffer: READ, callback: length => this.#read(length) })
+    this.#socket = withoutContext(open, { buffer: READ, callback: length => this.#read(length) })
     this.remote = remote
     this.#opened = opened
     this.#socket.unref()

@@ -1,10 +1,17 @@
-import { encodeNote, type Message } from './notes.js'
+import { BACKLOG_BYTES, type BufferLimit, type LimitedBuffer } from './buffer-limit.js'
+import { type Cause, encodeNote, type Message } from './notes.js'
 
-/** How much a publisher keeps for members that are behind. */
-export const BACKLOG_BYTES: number = 32 * 2 ** 20
 const BACKLOG_MS = 60_000
 /** The objects around a batch. */
-const OVERHEAD_BYTES = 256
+export const OVERHEAD_BYTES = 256
+
+interface BacklogDeps {
+  readonly limit: BufferLimit
+  /** The first batch that a subscriber has not confirmed. */
+  firstNeeded(): number
+  /** Batches were dropped. */
+  dropped(): void
+}
 
 interface KeptBatch {
   readonly bytes: Uint8Array
@@ -14,26 +21,40 @@ interface KeptBatch {
 }
 
 /** The latest batches of this publisher, encoded and numbered. */
-export class Backlog {
+export class Backlog implements LimitedBuffer {
   /** The number of the first batch that is kept, and of the next one to be added. */
   oldest = 1
   end = 1
+  readonly #deps: BacklogDeps
   readonly #batches = new Map<number, KeptBatch>()
   #endOffset = 0
   /** When the last batch was published that is no longer kept. */
   #droppedAtMs = -Infinity
 
+  constructor(deps: BacklogDeps) {
+    this.#deps = deps
+    deps.limit.buffers.add(this)
+  }
+
   get bytes(): number {
     return this.bytesBetween(this.oldest, this.end)
   }
 
-  add(messages: Message[], nowMs: number): void {
-    const encoded = encodeNote({ batch: { number: this.end, messages } })
+  add(messages: Message[], causes: Cause[], nowMs: number): void {
+    const encoded = encodeNote({ batch: { number: this.end, messages, causes } })
     // A small Buffer would keep its whole pool in memory.
     const bytes = encoded.buffer.byteLength > encoded.length ? new Uint8Array(encoded) : encoded
     this.#batches.set(this.end++, { bytes, atMs: nowMs, offset: this.#endOffset })
     this.#endOffset += bytes.length + OVERHEAD_BYTES
+    this.#deps.limit.keptBytes += bytes.length + OVERHEAD_BYTES
     this.trim(nowMs)
+    this.#deps.limit.enforce()
+  }
+
+  /** Drops all batches and skips a number, so that subscribers get a gap. */
+  skip(nowMs: number): void {
+    this.add([], [], nowMs)
+    this.shed(() => true, false)
   }
 
   /** `number` is from `oldest` to before `end`. */
@@ -42,11 +63,20 @@ export class Backlog {
   }
 
   trim(nowMs: number): void {
-    for (; this.oldest < this.end; this.#batches.delete(this.oldest++)) {
-      const { atMs } = this.#batches.get(this.oldest)!
-      if (this.bytes <= BACKLOG_BYTES && nowMs - atMs <= BACKLOG_MS) return
-      this.#droppedAtMs = atMs
-    }
+    this.shed(() => this.bytes > BACKLOG_BYTES || nowMs - this.#batches.get(this.oldest)!.atMs > BACKLOG_MS, false)
+  }
+
+  shed(isNeeded: () => boolean, isSafe: boolean): void {
+    const { oldest } = this
+    const end = isSafe ? this.#deps.firstNeeded() : this.end
+    while (this.oldest < end && isNeeded()) this.#dropOldest()
+    if (this.oldest > oldest) this.#deps.dropped()
+  }
+
+  /** Gives its memory back to the process. */
+  close(): void {
+    while (this.oldest < this.end) this.#dropOldest()
+    this.#deps.limit.buffers.delete(this)
   }
 
   /** The first batch from this time on. Less than `oldest` if that one is no longer kept. */
@@ -60,6 +90,13 @@ export class Backlog {
   /** Infinity if `from` is no longer kept. */
   bytesBetween(from: number, to: number): number {
     return from < this.oldest ? Infinity : this.#offsetOf(to) - this.#offsetOf(from)
+  }
+
+  #dropOldest(): void {
+    const { bytes, atMs } = this.#batches.get(this.oldest)!
+    this.#batches.delete(this.oldest++)
+    this.#droppedAtMs = atMs
+    this.#deps.limit.keptBytes -= bytes.length + OVERHEAD_BYTES
   }
 
   #offsetOf(number: number): number {

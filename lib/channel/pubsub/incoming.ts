@@ -8,12 +8,27 @@ export class Incoming {
   next = 0
   /** `closed`: it had not opened the name when it was asked. `ended`: it has said which batch was its last. */
   state: 'unknown' | 'closed' | 'open' | 'ended' = 'unknown'
+  /** Nothing waits for this publisher until it has caught up to this batch. */
+  #givenUp = 0
 
   /** Whether a batch is the expected one. Any other is a duplicate, or is sent again after the next probe. */
   accepts(number: number): boolean {
     if (number !== this.next || number === 0) return false
     this.next++
     return true
+  }
+
+  /** Whether it is worth waiting for this batch. After a wait in vain, that is false for as long as the publisher stays behind. */
+  expects(number: number): boolean {
+    if (number < this.next || this.state === 'ended') return false
+    if (this.#givenUp < Math.max(1, this.next)) return true
+    this.giveUp(number)
+    return false
+  }
+
+  /** This batch has not arrived in time. Default: the next one. */
+  giveUp(number: number = Math.max(1, this.next)): void {
+    this.#givenUp = Math.max(this.#givenUp, number)
   }
 
   /** Returns whether batches are lost for good. */

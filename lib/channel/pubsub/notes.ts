@@ -7,6 +7,10 @@ type Fields = proto.pubsub.Note.$Properties
 export type Note = Decoded<Fields>
 /** A subject and an encoded value. */
 export type Message = proto.pubsub.Message.$Properties
+/** The messages of one turn of the event loop, as received. */
+export type Batch = NonNullable<Note['batch']>
+/** A batch that receivers must deliver before the one that names it. */
+export type Cause = proto.pubsub.Cause.$Properties
 /** A publisher's question how far a receiver is. */
 export type Probe = NonNullable<Note['probe']>
 /** The response to a probe. */

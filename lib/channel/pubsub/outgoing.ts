@@ -5,6 +5,8 @@ import { encodeNote, type Position } from './notes.js'
 const WINDOW_BYTES = 2 ** 20
 /** A probe without a response is repeated after this. */
 const PROBE_AGAIN_MS = 1_000
+/** A publisher does not wait for a member that has confirmed nothing for this long. */
+const STALLED_MS = 5_000
 
 interface OutgoingDeps {
   readonly backlog: Backlog
@@ -26,6 +28,8 @@ export class Outgoing {
   #confirmed = 0
   /** Undefined if no probe awaits its response. */
   #probedAtMs: number | undefined
+  /** Counted in ticks, so that a pause of this process is not taken for one of the member. */
+  #stalledMs = 0
 
   constructor(deps: OutgoingDeps) {
     this.#deps = deps
@@ -37,6 +41,15 @@ export class Outgoing {
 
   get isConfirmed(): boolean {
     return this.#confirmed === this.#deps.backlog.end
+  }
+
+  get isStalled(): boolean {
+    return this.#stalledMs >= STALLED_MS
+  }
+
+  /** The first batch that the member may still need. 0 before it has responded. */
+  get firstNeeded(): number {
+    return Math.max(this.#start, this.#confirmed)
   }
 
   /** False if the member is known to have opened the name after this batch. */
@@ -53,12 +66,19 @@ export class Outgoing {
   send(): void {
     const { backlog } = this.#deps
     if (!this.hasResponded) return
-    const unconfirmed = (): number => backlog.bytesBetween(Math.max(this.#start, this.#confirmed), this.#sent)
+    const unconfirmed = (): number => backlog.bytesBetween(this.firstNeeded, this.#sent)
     while (this.#sent < backlog.end && unconfirmed() < WINDOW_BYTES) this.#deps.send(backlog.get(this.#sent++), false)
     if (this.#probedAtMs === undefined && unconfirmed() >= WINDOW_BYTES / 2) this.probe()
   }
 
-  tick(): void {
+  /** Call while it has not confirmed everything. */
+  tick(tickMs: number): void {
+    this.#stalledMs += tickMs
+    this.ask()
+  }
+
+  /** Asks for a confirmation, unless there is nothing to confirm, or a recent probe awaits its response. */
+  ask(): void {
     if (!this.isConfirmed && this.#deps.now() - (this.#probedAtMs ?? -Infinity) >= PROBE_AGAIN_MS) this.probe()
   }
 
@@ -76,8 +96,9 @@ export class Outgoing {
     if (round !== this.#round || next > backlog.end) return
     this.#probedAtMs = undefined
     this.#start ||= next || Math.max(1, backlog.firstSince(sinceMs))
+    if (next > this.#confirmed) this.#stalledMs = 0
     this.#confirmed = Math.max(this.#confirmed, next)
-    const wanted = Math.max(this.#start, this.#confirmed)
+    const wanted = this.firstNeeded
     if (wanted < sent || wanted > this.#sent || wanted < backlog.oldest) {
       // The probe tells the member where to begin, and what it has missed for good.
       this.#sent = Math.max(wanted, backlog.oldest)

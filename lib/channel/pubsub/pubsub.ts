@@ -1,15 +1,20 @@
 import { Emitter } from '../../base/emitter.js'
 import { InvalidOptionError } from '../../base/errors.js'
 import { ListenerGuard } from '../../base/listener-guard.js'
+import { onAbort } from '../../base/on-abort.js'
 import { warnOfUnknown } from '../../base/options.js'
 import { Warnings } from '../../base/warnings.js'
 import type { Member } from '../membership/member.js'
 import { decodeValue, encodeValue } from '../wire/value-codec.js'
-import { Stream, type StreamDeps, type StreamLink } from './stream.js'
+import type { Outlet } from './outlet.js'
+import type { StreamLink, StreamListener } from './stream.js'
 
 /** Events of a {@link PubSub}. */
 export interface PubSubEvents {
-  /** Messages of this publisher may be missing. Reload or discard what you have derived from them. */
+  /**
+   * Messages of this publisher may be missing. Reload or discard what you have derived from them. A pub/sub that was opened on a
+   * `sharedCluster` before the join emits it once with the local member, for all that it has missed meanwhile.
+   */
   gap: [from: Member]
   /** A subscriber or a listener threw or rejected. Without a listener for this event, the error is a warning. */
   listenerError: [error: unknown, event: string]
@@ -33,47 +38,82 @@ interface Subscription<T> {
 
 /**
  * Publish/subscribe between the members that have opened one name. Subscribers get each publisher's messages once and in order, or the
- * event `gap`. There is no order between publishers, no history, and nothing is stored on disk.
+ * event `gap`. A message also waits up to 250 ms for those that its publisher had received (causal order). There is no history, and
+ * nothing is stored on disk.
  */
 export class PubSub<T = unknown> extends Emitter<PubSubEvents> {
   readonly #guard: ListenerGuard<PubSubEvents>
-  readonly #stream: Stream
   readonly #warnings = new Warnings()
   readonly #subjects = new Map<string, Set<Subscription<T>>>()
   readonly #counts = { published: 0, delivered: 0, gaps: 0 }
+  #outlet: Outlet
+  #stream: StreamLink | undefined
+  #detach: (() => void) | undefined
+  #lastWait: Promise<void> = Promise.resolve()
+  #isClosed = false
 
-  /** @internal */
-  constructor(name: string, deps: StreamDeps) {
+  /** It receives nothing before `attach`. @internal */
+  constructor(name: string, outlet: Outlet) {
     super()
     this.#guard = new ListenerGuard(this, undefined, `the pub/sub ${name}`)
-    this.#stream = new Stream(deps, {
-      message: (subject, value, from) => this.#deliver(subject, value, from),
-      gap: from => this.#gap(from),
-    })
+    this.#outlet = outlet
   }
 
   /** @internal */
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
+
+  /** Valid after `attach`. @internal */
   get link(): StreamLink {
-    return this.#stream
+    return this.#stream as StreamLink
+  }
+
+  /** From now on it uses this stream. `closed` is called at `close`. @internal */
+  attach(stream: StreamLink, closed: () => void): void {
+    const isLate = this.#outlet !== stream
+    this.#outlet.moveTo?.(stream)
+    const listener: StreamListener = {
+      message: (subject, value, from) => this.#deliver(subject, value, from),
+      gap: from => this.#gap(from),
+    }
+    this.#outlet = this.#stream = stream
+    stream.listeners.add(listener)
+    this.#detach = () => {
+      stream.listeners.delete(listener)
+      closed()
+    }
+    if (this.#isClosed) this.#detach()
+    else if (isLate) this.#gap(stream.local)
   }
 
   /**
    * Sends a copy of the value to the subscribers of the subject on all members, this one included. They are called later.
-   * Once this member has left, it only warns, because timers of the application still run at the end of a graceful shutdown.
+   * After `close`, or once this member has left, it only warns, because timers of the application still run at the end of a
+   * graceful shutdown.
    *
    * @throws {MessageTooLargeError} if the encoded value is larger than 16 MiB or `receiver.maxMessageBytes`
    */
   publish(subject: string, value: T): void {
     checkSubject(subject)
-    if (this.#stream.hasEnded) {
-      this.#warnings.emit(
-        'TRIBELINE_MESSAGE_DROPPED',
-        'A message was published after this member had left. Stop publishing when cluster.signal aborts',
-      )
+    if (this.#isClosed || this.#outlet.hasEnded) {
+      const when = this.#isClosed ? 'close()' : 'this member had left. Stop publishing when cluster.signal aborts'
+      this.#warnings.emit('TRIBELINE_MESSAGE_DROPPED', `A message was published after ${when}`)
       return
     }
-    this.#stream.publish(subject, encodeValue(value))
+    this.#outlet.publish(subject, encodeValue(value))
     this.#counts.published++
+  }
+
+  /**
+   * Resolves when the subscribers have caught up far enough for another message (backpressure). If you await it before each `publish`,
+   * they miss nothing. It waits 5 s at most for a member that has stalled. On a `sharedCluster`, it rejects if the join fails.
+   */
+  whenRoom(): Promise<void> {
+    const wait = (): Promise<void> | undefined => this.#outlet.whenRoom()
+    // One caller after the other, so that each sees what the previous one has published.
+    this.#lastWait = this.#lastWait.then(wait, wait)
+    return this.#lastWait
   }
 
   /**
@@ -92,19 +132,27 @@ export class PubSub<T = unknown> extends Emitter<PubSubEvents> {
     const { signal } = options
     const subscription = { listener }
     const all = this.#subjects.get(subject) ?? new Set()
+    if (signal?.aborted === true || this.#isClosed) return () => {}
     const end = (): void => {
-      signal?.removeEventListener('abort', end)
+      unwatch()
       if (all.delete(subscription) && all.size === 0) this.#subjects.delete(subject)
     }
-    if (signal?.aborted === true) return end
-    signal?.addEventListener('abort', end)
+    const unwatch = onAbort(signal, end)
     this.#subjects.set(subject, all.add(subscription))
     return end
   }
 
   /** Returns the current metrics. */
   stats(): PubSubStats {
-    return { ...this.#counts, bufferedBytes: this.#stream.bufferedBytes }
+    return { ...this.#counts, bufferedBytes: this.#outlet.bufferedBytes }
+  }
+
+  /** Ends all subscriptions. Messages that were published before are still delivered to the others. `pubsub` then returns a new object. */
+  close(): void {
+    this.#isClosed = true
+    for (const all of this.#subjects.values()) all.clear()
+    this.#subjects.clear()
+    this.#detach?.()
   }
 
   #deliver(subject: string, bytes: Uint8Array, from: Member): void {

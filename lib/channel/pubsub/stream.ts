@@ -1,64 +1,75 @@
-import { Buffer } from 'node:buffer'
 import { LRUCache } from 'lru-cache'
 import { upTo } from '../../base/collections/up-to.js'
-import { MessageTooLargeError, ProtocolError } from '../../base/errors.js'
+import { ProtocolError } from '../../base/errors.js'
+import { promiseWithFulfil } from '../../base/promise-with-fulfil.js'
 import type { Clock, Timer } from '../../base/runtime/runtime.js'
 import { LastTick, untilTick } from '../../base/runtime/tick.js'
-import { pollUntil } from '../../base/runtime/time-limit.js'
+import { held, pollUntil } from '../../base/runtime/time-limit.js'
 import type { Member, MemberId } from '../membership/member.js'
+import type { DisappearedReason } from '../membership/member-table-types.js'
 import type { DeliveryOutcome, SendReceipt, Topic, TopicListener } from '../topic.js'
-import { BACKLOG_BYTES, Backlog } from './backlog.js'
+import { Backlog } from './backlog.js'
+import type { BufferLimit } from './buffer-limit.js'
+import { CausalOrder } from './causal-order.js'
 import { Incoming } from './incoming.js'
-import { decodeNote, encodeNote, type Message, type Note } from './notes.js'
+import { type Batch, decodeNote, encodeNote, type Message, type Note, type Probe } from './notes.js'
 import { Outgoing } from './outgoing.js'
+import { checkedBytesOf, type Outlet } from './outlet.js'
 
 /** A batch has the messages of one turn of the event loop, up to this size. It fits into the smallest frame. */
 const BATCH_BYTES = 60_000
-/** Room for the fields around a message. */
-const FIELD_BYTES = 32
 const TICK_MS = 200
-/** How long a member that leaves waits until the others have its messages. */
-const FLUSH_MS = 5_000
 /** So many publishers are remembered, because one that was declared dead can return. */
 const PUBLISHERS_MAX = 4_096
 
 /** What a stream needs of its channel. */
 export interface StreamDeps {
   readonly clock: Clock
+  readonly limit: BufferLimit
   readonly messageBytesMax: number
   open(listener: TopicListener): Topic
   /** This member has stopped before that one confirmed its messages. */
   dropped(member: Member): void
+  /** The backlog has dropped messages that this member, which can be the local one, has not confirmed. */
+  overrun(member: Member, isStalled: boolean): void
 }
 
-interface StreamListener {
+/** Gets what a stream receives. */
+export interface StreamListener {
   /** `value` is valid only during the call. */
   message(subject: string, value: Uint8Array, from: Member): void
   gap(from: Member): void
 }
 
-/** What the channel, and requests on top of pub/sub, need of a stream. @internal */
-export interface StreamLink {
+/** What a PubSub, and requests on top of it, need of a stream. @internal */
+export interface StreamLink extends Outlet {
   readonly clock: Clock
-  readonly hasEnded: boolean
+  readonly local: Member
+  readonly listeners: Set<StreamListener>
+  /** Messages were lost before they reached this stream, so all subscribers get a gap. */
+  skip(): void
   /** Called when the result of a function from `receivers` may have changed. */
   onParted: (() => void) | undefined
   /** Call right after a publish. The result says whether a member is still there, and has got that message or may get it. */
   receivers(): (id: MemberId) => boolean
   /** Waits a bounded time until all members have the messages so far, tells them which was the last, and closes. */
-  flush(): Promise<void>
+  flush(timeoutMs?: number): Promise<void>
   close(): void
 }
+
+/** How long a member that leaves waits until the others have its messages. */
+export const FLUSH_MS = 4_000
 
 /** The protocol of one pub/sub name: each publisher's messages arrive once and in order, or a gap is reported. Idle, it sends nothing. */
 export class Stream implements StreamLink {
   onParted: StreamLink['onParted']
+  readonly listeners: Set<StreamListener> = new Set()
   readonly #deps: StreamDeps
-  readonly #listener: StreamListener
   readonly #topic: Topic
   /** It also counts the time in which the machine was suspended. */
   readonly #opened: LastTick
-  readonly #backlog = new Backlog()
+  readonly #backlog: Backlog
+  readonly #order: CausalOrder
   /** For each present member that may have opened the name. */
   readonly #outgoing = new Map<MemberId, Outgoing>()
   readonly #incoming = new LRUCache<MemberId, Incoming>(upTo(PUBLISHERS_MAX))
@@ -69,26 +80,37 @@ export class Stream implements StreamLink {
   #localNext = 1
   #isTurnPlanned = false
   #timer: Timer | undefined
+  /** Set while a publisher waits for room. */
+  #room: { readonly promise: Promise<void>; fulfil(): void } | undefined
   #hasEnded = false
 
-  constructor(deps: StreamDeps, listener: StreamListener) {
+  constructor(deps: StreamDeps) {
+    const { clock, limit } = deps
     this.#deps = deps
-    this.#listener = listener
-    this.#opened = new LastTick(deps.clock)
+    this.#opened = new LastTick(clock)
     this.#topic = deps.open({
       borrows: true,
       receive: (payload, from) => this.#receive(payload, from),
       memberAdded: member => this.#connect(member),
-      memberDisappeared: (member, reason) => {
-        this.#part(member.id)
-        if (!this.#hasEnded && this.#incomingOf(member).mayHaveMissed(member, reason)) listener.gap(member)
-      },
+      memberDisappeared: (member, reason) => this.#disappeared(member, reason),
+    })
+    this.#backlog = new Backlog({ limit, firstNeeded: () => this.#firstNeeded(), dropped: () => this.#reportOverrun() })
+    this.#order = new CausalOrder({
+      clock,
+      limit,
+      openedAgoMs: () => this.#opened.agoMs(clock.monotonic()),
+      incomingOf: id => (id === this.local.id || this.#topic.silentMs?.(id) ? undefined : this.#incomingOf(id)),
+      deliver: (batch, from) => this.#deliver(batch, from),
     })
     for (const member of this.#topic.members) this.#connect(member)
   }
 
   get clock(): Clock {
     return this.#deps.clock
+  }
+
+  get local(): Member {
+    return this.#topic.local
   }
 
   get hasEnded(): boolean {
@@ -99,15 +121,32 @@ export class Stream implements StreamLink {
     return this.#backlog.bytes
   }
 
+  /** Whether another member may lack a message. */
+  get hasUnconfirmed(): boolean {
+    return this.#behind(this.#backlog.end + Math.sign(this.#messages.length)).length > 0
+  }
+
   publish(subject: string, value: Uint8Array): void {
-    const bytes = Buffer.byteLength(subject) + value.length + FIELD_BYTES
-    const bytesMax = Math.min(this.#deps.messageBytesMax, BACKLOG_BYTES / 2)
-    if (bytes > bytesMax) throw new MessageTooLargeError('The message', bytes, bytesMax)
+    const bytes = checkedBytesOf(subject, value, this.#deps.messageBytesMax)
     if (this.#messageBytes + bytes > BATCH_BYTES) this.#sendBatch()
     this.#messages.push({ subject, value })
     this.#messageBytes += bytes
-    if (!this.#isTurnPlanned) this.#deps.clock.soon(this.#endTurn)
-    this.#isTurnPlanned = true
+    this.#planTurn()
+  }
+
+  skip(): void {
+    this.#sendBatch()
+    this.#backlog.skip(this.clock.monotonic())
+    this.#planTurn()
+    this.#planTick()
+  }
+
+  whenRoom(): Promise<void> | undefined {
+    if (this.#hasRoom()) return undefined
+    const room = (this.#room ??= promiseWithFulfil())
+    // Its end asks the members for their confirmations.
+    this.#planTurn()
+    return held(this.clock, room.promise)
   }
 
   receivers(): (id: MemberId) => boolean {
@@ -115,18 +154,16 @@ export class Stream implements StreamLink {
     return id => this.#outgoing.get(id)?.isMeantFor(batch) === true
   }
 
-  async flush(): Promise<void> {
-    const backlog = this.#backlog
+  async flush(timeoutMs: number = FLUSH_MS): Promise<void> {
     this.#sendBatch()
-    const target = backlog.end
-    const behind = (): Member[] => this.#topic.members.filter(({ id }) => this.#outgoing.get(id)?.lacks(target))
+    const target = this.#backlog.end
     const isFlushed = (): boolean => {
-      for (const outgoing of this.#outgoing.values()) outgoing.tick()
-      return behind().length === 0
+      for (const outgoing of this.#outgoing.values()) outgoing.ask()
+      return this.#behind(target).length === 0
     }
-    await pollUntil(this.#deps.clock, isFlushed, FLUSH_MS)
+    await pollUntil(this.clock, isFlushed, timeoutMs)
     this.#sendBatch()
-    for (const member of behind()) this.#deps.dropped(member)
+    for (const member of this.#behind(target)) this.#deps.dropped(member)
     for (const outgoing of this.#outgoing.values()) outgoing.probe(true)
     this.close()
   }
@@ -135,29 +172,80 @@ export class Stream implements StreamLink {
     this.#hasEnded = true
     this.#timer?.cancel()
     this.#outgoing.clear()
+    this.#order.close()
+    // Otherwise the subscribers in this process get the last messages first.
+    if (!this.#isTurnPlanned) this.#backlog.close()
+    this.#wake()
     this.onParted?.()
   }
 
+  /** The members that may lack a batch before this one. */
+  #behind(end: number): Member[] {
+    return this.#topic.members.filter(({ id }) => this.#outgoing.get(id)?.lacks(end))
+  }
+
+  #firstNeeded(): number {
+    let first = this.#localNext
+    for (const { isStalled, firstNeeded } of this.#outgoing.values())
+      if (!isStalled) first = Math.min(first, firstNeeded)
+    return Math.max(first, this.#backlog.oldest)
+  }
+
+  #hasRoom(): boolean {
+    const unconfirmed = this.#backlog.bytesBetween(this.#firstNeeded(), this.#backlog.end) + this.#messageBytes
+    return this.#hasEnded || unconfirmed < this.#deps.limit.unconfirmedBytesMax
+  }
+
+  /** Lets a waiting publisher continue, or asks for the confirmations that it needs. */
+  #wake(): void {
+    if (this.#room === undefined) return
+    if (this.#hasRoom()) {
+      this.#room.fulfil()
+      this.#room = undefined
+    } else for (const outgoing of this.#outgoing.values()) outgoing.ask()
+  }
+
+  #reportOverrun(): void {
+    const { oldest } = this.#backlog
+    if (this.#localNext < oldest) return this.#deps.overrun(this.local, false)
+    for (const member of this.#topic.members) {
+      const outgoing = this.#outgoing.get(member.id)
+      if (outgoing?.hasResponded && outgoing.firstNeeded < oldest) this.#deps.overrun(member, outgoing.isStalled)
+    }
+  }
+
+  #planTurn(): void {
+    if (!this.#isTurnPlanned) this.clock.soon(this.#endTurn)
+    this.#isTurnPlanned = true
+  }
+
   readonly #endTurn = (): void => {
-    const { local } = this.#topic
-    const backlog = this.#backlog
     this.#isTurnPlanned = false
     this.#sendBatch()
+    this.#deliverOwn()
+    if (this.#hasEnded) this.#backlog.close()
+    this.#wake()
+  }
+
+  #deliverOwn(): void {
+    const backlog = this.#backlog
     // What a listener publishes meanwhile waits for the next turn.
     for (const { end } = backlog; this.#localNext < end; ) {
-      if (this.#localNext >= backlog.oldest) this.#deliver(decodeNote(backlog.get(this.#localNext++)), local)
+      if (this.#localNext >= backlog.oldest)
+        this.#deliver(decodeNote(backlog.get(this.#localNext++)).batch!, this.local)
       else {
         this.#localNext = backlog.oldest
-        this.#listener.gap(local)
+        if (!this.#hasEnded) this.#gap(this.local)
       }
     }
   }
 
   #sendBatch(): void {
     if (this.#messages.length === 0) return
-    this.#backlog.add(this.#messages, this.#deps.clock.monotonic())
+    const [messages, roomBytes] = [this.#messages, this.#deps.messageBytesMax - this.#messageBytes]
     this.#messages = []
     this.#messageBytes = 0
+    this.#backlog.add(messages, this.#order.takeCauses(roomBytes), this.clock.monotonic())
     for (const outgoing of this.#outgoing.values()) outgoing.send()
     this.#planTick()
   }
@@ -169,8 +257,9 @@ export class Stream implements StreamLink {
       this.#timer = undefined
       this.#backlog.trim(clock.monotonic())
       const unconfirmed = [...this.#outgoing.values()].filter(({ isConfirmed }) => !isConfirmed)
-      for (const outgoing of unconfirmed) outgoing.tick()
+      for (const outgoing of unconfirmed) outgoing.tick(TICK_MS)
       if (unconfirmed.length > 0 || this.#backlog.bytes > 0) this.#planTick()
+      this.#wake()
     })
   }
 
@@ -180,7 +269,7 @@ export class Stream implements StreamLink {
     if (this.#hasEnded || member.isSessionServer === true || this.#outgoing.get(id)?.hasResponded) return
     const to = [id]
     const settled = ({ faulty }: SendReceipt): void => {
-      const incoming = this.#incomingOf(member)
+      const incoming = this.#incomingOf(id)
       // Its own probe can overtake the refusal.
       if (faulty[0]?.reason !== 'rejected' || incoming.state === 'open') return
       incoming.state = 'closed'
@@ -198,7 +287,18 @@ export class Stream implements StreamLink {
   }
 
   #part(id: MemberId): void {
-    if (this.#outgoing.delete(id)) this.onParted?.()
+    if (!this.#outgoing.delete(id)) return
+    this.onParted?.()
+    this.#wake()
+  }
+
+  #disappeared(member: Member, reason: DisappearedReason): void {
+    const incoming = this.#incomingOf(member.id)
+    incoming.giveUp()
+    this.#order.flush(member.id)
+    this.#order.forget(member.id)
+    this.#part(member.id)
+    if (!this.#hasEnded && incoming.mayHaveMissed(member, reason)) this.#gap(member)
   }
 
   #receive(payload: Uint8Array, from: Member): DeliveryOutcome {
@@ -212,27 +312,40 @@ export class Stream implements StreamLink {
       throw error
     }
     const { batch, probe, position } = note
-    const incoming = this.#incomingOf(from)
-    if (batch !== null && incoming.accepts(batch.number)) this.#deliver(note, from)
-    else if (position !== null) {
+    if (batch !== null && this.#incomingOf(from.id).accepts(batch.number)) {
+      // The batch can be the answer to one that has left before the end of this turn.
+      this.#deliverOwn()
+      this.#order.add(batch, payload, from)
+    } else if (position !== null) {
       this.#outgoing.get(from.id)?.responded(position)
       if (position.next === 0) this.onParted?.()
-    } else if (probe !== null) {
-      const hasGap = incoming.probed(probe)
-      const sinceMs = probe.nowMs - this.#opened.agoMs(this.#deps.clock.monotonic())
-      this.#topic.send(encodeNote({ position: { ...probe, next: incoming.next, sinceMs } }), { to: [from.id] })
-      if (incoming.state === 'ended') this.#part(from.id)
-      else this.#connect(from)
-      if (hasGap) this.#listener.gap(from)
-    }
+      this.#wake()
+    } else if (probe !== null) this.#probed(probe, from)
     return 'applied'
   }
 
-  #deliver({ batch }: Note, from: Member): void {
-    for (const { subject, value } of batch?.messages ?? []) this.#listener.message(subject, value, from)
+  #probed(probe: Probe, from: Member): void {
+    const incoming = this.#incomingOf(from.id)
+    const hasGap = incoming.probed(probe)
+    const sinceMs = probe.nowMs - this.#opened.agoMs(this.clock.monotonic())
+    this.#topic.send(encodeNote({ position: { ...probe, next: incoming.next, sinceMs } }), { to: [from.id] })
+    if (hasGap || incoming.state === 'ended') this.#order.flush(from.id)
+    else this.#order.release()
+    if (incoming.state === 'ended') this.#part(from.id)
+    else this.#connect(from)
+    if (hasGap) this.#gap(from)
   }
 
-  #incomingOf({ id }: Member): Incoming {
+  #deliver({ messages }: Batch, from: Member): void {
+    for (const { subject, value } of messages)
+      for (const listener of this.listeners) listener.message(subject, value, from)
+  }
+
+  #gap(from: Member): void {
+    for (const listener of this.listeners) listener.gap(from)
+  }
+
+  #incomingOf(id: MemberId): Incoming {
     let incoming = this.#incoming.get(id)
     if (incoming === undefined) this.#incoming.set(id, (incoming = new Incoming()))
     return incoming

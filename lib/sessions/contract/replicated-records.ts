@@ -1,7 +1,7 @@
 import type { Clock, Random } from '../../base/runtime/runtime.js'
 import type { Channel } from '../../channel/channel.js'
 import type { MemberId } from '../../channel/membership/member.js'
-import type { RpcChannel, RpcHandler } from '../../channel/rpc-channel.js'
+import type { RpcChannel, RpcHandler } from '../../channel/rpc/rpc-channel.js'
 import type { Topic, TopicListener } from '../../channel/topic.js'
 import type { TransferListener } from '../../replication/copy/local-copy.js'
 import { HybridClock } from '../../replication/model/hybrid-clock.js'

@@ -12,6 +12,8 @@ export interface LatencyStatus {
 
 /** Measures how long session writes wait for their acknowledgements. */
 export class AckLatency {
+  /** How many writes wait now. */
+  pending = 0
   readonly #clock: Pick<Clock, 'monotonic'>
   readonly #buckets = BOUNDS_MS.map(maxMs => ({ maxMs, count: 0 }))
   #count = 0
@@ -23,11 +25,13 @@ export class AckLatency {
 
   /** Pass the result to {@link end}. */
   start(): number {
+    this.pending++
     return this.#clock.monotonic()
   }
 
   end(startMs: number): void {
     const ms = this.#clock.monotonic() - startMs
+    this.pending--
     this.#count++
     this.#sumMs += ms
     for (const bucket of this.#buckets) if (ms <= bucket.maxMs) bucket.count++

@@ -13,6 +13,7 @@ import { MAX_INACTIVE, type RecordChange } from '../../replication/model/record-
 import type { StoredReceipt } from '../../replication/stored-writes.js'
 import { PAGE_MAX, type SessionIndex, type StoredSignOns } from '../contract/session-index.js'
 import type { Ownership } from '../contract/topology.js'
+import type { AckLatency } from '../session/ack-latency.js'
 import { COMMIT_NAMES, type CommitOptions } from '../session/delta-manager-options.js'
 import { debug } from '../session/diagnostics.js'
 import { checkPrincipal, checkRoles, ROLES, readRoles } from '../session/principal.js'
@@ -75,6 +76,7 @@ export interface UsersDeps extends SessionEnvironment {
   readonly sessions: SessionManager
   /** How {@link Users.endAll} is acknowledged: the options of the session manager. */
   readonly receipts: ReceiptOptions
+  readonly latency?: AckLatency | undefined
   /** Undefined: the members persist nothing. */
   readonly stored?: StoredReceipt | undefined
   /** Default: no logout needs a disk. @internal */

@@ -1,6 +1,7 @@
 import type { Clock, Timer } from '../../base/runtime/runtime.js'
 import { sleep, TimeLimit } from '../../base/runtime/time-limit.js'
 import type { Member, MemberId } from '../../channel/membership/member.js'
+import { ownerOf } from '../../channel/membership/owner.js'
 import { BatchedRun } from '../../channel/transport/batched-run.js'
 import type { Entries } from '../entries/entries.js'
 import { COLLECT_MS } from '../sync/outbox.js'
@@ -9,7 +10,6 @@ import type { RequestListener } from '../sync/shared-table.js'
 import type { TableMessage } from '../table/messages.js'
 import type { Counts } from './counts.js'
 import { decodeHits, decodeStates, encodeHits, HITS_MAX, type Hit } from './hit-format.js'
-import { ownerOf } from './owner.js'
 import { KEY_LENGTH_MAX, type WindowState } from './windows.js'
 
 /** Requests are checked this often. Checks are counted, so a pause of this process uses up none of their time. */

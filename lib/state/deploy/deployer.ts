@@ -222,7 +222,8 @@ function textOf({ name, from = 'watchDir', error }: DeployProblem): string {
 export async function startDeployer(options: DeployOptions): Promise<Deployer> {
   checkNames(options, ['cluster', 'deployDir', 'publicKeys', 'watchDir', 'intervalMs'])
   const { cluster, deployDir, publicKeys, watchDir, intervalMs = 1_000 } = options
-  if (typeof cluster?.channel?.rpc !== 'function') throw new InvalidOptionError('cluster', 'a cluster', cluster)
+  if (typeof cluster === 'function' || typeof cluster?.channel?.rpc !== 'function')
+    throw new InvalidOptionError('cluster', 'a cluster', cluster)
   if (!Array.isArray(publicKeys) || publicKeys.length === 0) {
     throw new InvalidOptionError(
       'publicKeys',

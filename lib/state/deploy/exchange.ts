@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import type { Channel } from '../../channel/channel.js'
 import type { Member, MemberId } from '../../channel/membership/member.js'
-import type { BasicRpc, RpcHandler } from '../../channel/rpc-types.js'
+import type { BasicRpc, RpcHandler } from '../../channel/rpc/rpc-types.js'
 import { type DeployFolder, NAMES_MAX } from './deploy-folder.js'
 import { PIECE_BYTES, piecesOf } from './files.js'
 import { type Manifest, manifestOf } from './manifest.js'

@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { type KeyObject, sign, verify } from 'node:crypto'
 import { TribelineError } from '../../base/errors.js'
+import { brand } from '../../base/library-copies.js'
 import { isBlock } from '../../base/options.js'
 
 /** The end of the name of a file that holds a manifest. */
@@ -28,6 +29,8 @@ export class DeployRefusedError extends TribelineError {
     super('DEPLOY_REFUSED', why)
   }
 }
+
+brand({ DeployRefusedError })
 
 /** Whether a name stays within its folder on every system, and cannot be one of ours. */
 export function isFileName(name: unknown): name is string {

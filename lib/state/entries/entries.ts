@@ -136,6 +136,13 @@ export class Entries {
     return this.shared.stored?.folder !== undefined
   }
 
+  /** Whether a write may be lost if the process exits now. */
+  get hasUnconfirmed(): boolean {
+    const { outbox, handOver, peers } = this.shared
+    if (this.#hasEarlyWrites) return this.isPersisted || peers.members.size > 0
+    return (this.isPersisted && this.table.log.length > 0) || !(outbox.isSettled || handOver.isSent)
+  }
+
   get fresh(): boolean {
     return this.isClosed || (this.shared.readiness.fresh && this.#bridge?.mirror?.scope.fresh !== false)
   }

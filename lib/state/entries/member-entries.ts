@@ -17,11 +17,16 @@ const ABSENT_SWEEPS = 30
 /** An entry that its member has not ended is still shown for this long after its removal, because that member writes it again. */
 const REWRITE_MS = 3_000
 
-/** What {@link MemberEntries} needs from its cluster. */
+/** What presence needs from its cluster. */
 export interface MemberEntriesDeps {
   readonly env: MapEnvironment
   readonly channel: Pick<Channel, 'local' | 'members' | 'hosts'>
   readonly replication: ReplicaOptionsInput
+  /** A number that no other entry of this member has had. */
+  nextNumber(): number
+  /** Whether this member is leaving, which ends its entries anyway. */
+  hasLeft(): boolean
+  closed(): void
 }
 
 /** An entry whose member is present. */
@@ -56,12 +61,13 @@ export class MemberEntries {
   readonly #lost = new Set<string>()
   /** Removed entries that are still shown, and for how many more sweeps. */
   readonly #awaited = new Map<string, number>()
-  #numbered = 0
+  readonly #nextNumber: () => number
 
   /** `owner`: see `entriesOf`. */
-  constructor({ env, channel, replication }: MemberEntriesDeps, owner: object, changed: ChangeListener) {
+  constructor({ env, channel, replication, nextNumber }: MemberEntriesDeps, owner: object, changed: ChangeListener) {
     this.#channel = channel
     this.#changed = changed
+    this.#nextNumber = nextNumber
     this.#present = new Map(channel.members.map(member => [member.id, member]))
     this.#stored = new Entries({ ...env, budget: new MemoryBudget(Infinity) }, replication, {
       owner,
@@ -89,7 +95,7 @@ export class MemberEntries {
 
   /** @throws {MessageTooLargeError} */
   newName(key: string): string {
-    const name = `${this.#channel.local.id} ${this.#numbered++} ${key}`
+    const name = `${this.#channel.local.id} ${this.#nextNumber()} ${key}`
     checkAttribute('key', encodeText(name))
     return name
   }
@@ -111,6 +117,10 @@ export class MemberEntries {
     if (other === undefined) return
     other.absentSweeps = 0
     this.#schedule(member.id, other.names, name => this.#showStored(name))
+  }
+
+  endOwn(): void {
+    for (const name of [...this.#own.keys()]) this.write(name, undefined)
   }
 
   close(): void {

@@ -28,12 +28,17 @@ export class HandOver {
     this.#deps = deps
   }
 
+  /** Whether another member is known to have this member's writes, or none could take them. */
+  get isSent(): boolean {
+    const ready = [...this.#deps.peers.hosts.values()].filter(({ state }) => state.isReady)
+    return ready.length === 0 || ready.some(({ state }) => this.#hasOwnWrites(state.seen))
+  }
+
   /** Whether this member's writes are in its folder, and have reached another member. Call it until they have. */
   flush(): boolean {
     const { table, peers, outbox, isStored } = this.#deps
     outbox.flush()
-    const ready = [...peers.hosts.values()].filter(({ state }) => state.isReady)
-    const isSent = ready.length === 0 || ready.some(({ state }) => this.#hasOwnWrites(state.seen))
+    const { isSent } = this
     if (!isSent) peers.askSome(() => true, ASK_AGAIN_MS)
     return isStored() !== false && isSent && !table.isClearing
   }

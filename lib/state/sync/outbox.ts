@@ -44,10 +44,18 @@ export class Outbox {
   #isUrgent = false
   #timer: Timer | undefined
   #sentAtMs = -Infinity
+  /** How many messages were sent, and the number of the last one that has had a receipt. */
+  #sent = 0
+  #settled = 0
 
   constructor(deps: OutboxDeps) {
     this.#deps = deps
     this.#batch = new BatchedRun(deps.clock, () => this.flush())
+  }
+
+  /** Whether the application has got a receipt for the last write, which also covers the earlier ones. */
+  get isSettled(): boolean {
+    return this.#deps.log.length === 0 && this.#settled === this.#sent
   }
 
   /** Call it before a write that wants a receipt. `isRemoval`: it may use the reserved room of a full disk. */
@@ -105,6 +113,7 @@ export class Outbox {
     this.#waiting = []
     this.#isUrgent = false
     this.#sentAtMs = recentOf(clock)
+    const number = ++this.#sent
     if (bytes === undefined) return
     const to = peers.receivers
     if (wanted === undefined) return link.send(bytes, { to })
@@ -112,6 +121,7 @@ export class Outbox {
     const isClient = link.topic.local.isClient === true
     const copies = isClient ? copiesOfClient(wanted.copies, to?.length ?? peers.members.size) : wanted.copies
     link.send(bytes, { to, ack, copies, timeoutMs }, receipt => {
+      this.#settled = Math.max(this.#settled, number)
       // A restart could undo a write that is in no journal.
       const result = isJournaled ? receipt : { ...receipt, outcome: 'unknown' as const }
       for (const settled of waiting) settled(result)

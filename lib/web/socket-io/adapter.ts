@@ -1,25 +1,39 @@
 import { Adapter, type BroadcastFlags, type BroadcastOptions, type Room } from 'socket.io-adapter'
+import type { Clock } from '../../base/runtime/runtime.js'
+import { TimeLimit } from '../../base/runtime/time-limit.js'
+import { warn } from '../../base/warnings.js'
+import { CustomParser, type Packed } from './custom-parser.js'
 import { toPayload } from './payload.js'
 import type { Endpoint, Respond } from './relay.js'
 import type { RelayStart } from './relay-start.js'
 
 /** Sockets in one reply, so that it stays far below the largest message. */
 const SOCKETS_MAX = 500
+/** How long a connection gets to send its last events when the member stops. */
+const CLOSE_MS = 1_000
 
 type Target = [rooms: Room[], except: Room[], flags: BroadcastFlags]
 type Command =
-  | [kind: 'broadcast', target: Target, packet: object]
+  | [kind: 'broadcast', target: Target, ...packet: Packed<object>]
   | [kind: 'join' | 'leave', target: Target, rooms: Room[]]
   | [kind: 'disconnect', target: Target, close: boolean]
-  | [kind: 'fetch', target: Target]
+  | [kind: 'fetch', target: Target, onlyIds?: true]
   | [kind: 'serverSideEmit', packet: unknown[]]
   | [kind: 'rooms' | 'count']
+
+/** A connection of Engine.IO. */
+interface Connection {
+  readonly transport?: { readonly name?: string }
+  close(discard?: boolean): void
+}
 
 /** The adapter of one namespace. It acts on its own sockets within each call, as Socket.IO's default adapter does. */
 export class TribelineAdapter extends Adapter {
   readonly #start: RelayStart
   readonly #timeoutMs: number
   readonly #endpoint: Endpoint
+  /** Undefined with Socket.IO's own parser. */
+  readonly #parser: CustomParser | undefined
   /** Socket.IO calls `serverCount` right after `broadcastWithAck`, and awaits as many counts of clients. It gets one for all servers. */
   #isAfterBroadcast = false
 
@@ -27,15 +41,16 @@ export class TribelineAdapter extends Adapter {
     super(nsp)
     this.#start = start
     this.#timeoutMs = timeoutMs
+    const { parser, connectionStateRecovery } = this.nsp.server.opts ?? {}
+    this.#parser = parser ? new CustomParser(parser, nsp.name) : undefined
+    if (connectionStateRecovery && nsp.name === '/') {
+      const effect = 'Clients reconnect as new sockets, without their rooms and the events that they missed'
+      warn('TRIBELINE_SOCKET_IO', `This adapter has no connectionStateRecovery. ${effect}. Remove that option`)
+    }
     this.#endpoint = {
       namespace: nsp.name,
-      run: (command, respond) => this.#run(command as Command, respond),
-      // Unlike after `disconnect`, clients reconnect by themselves. The engine also has those that are in no namespace yet.
-      closeConnections: () => {
-        if (nsp.name !== '/') return
-        for (const connection of Object.values<{ close(): void }>(this.nsp.server.engine?.clients ?? {}))
-          connection.close()
-      },
+      run: (command, respond, clock) => this.#run(command as Command, respond, clock),
+      closeConnections: clock => nsp.name === '/' && this.#closeConnections(clock),
     }
     start.add(this.#endpoint)
   }
@@ -45,7 +60,7 @@ export class TribelineAdapter extends Adapter {
   }
 
   override broadcast(packet: object, options: BroadcastOptions): void {
-    this.#send(['broadcast', targetOf(options), packet], options)
+    this.#send(this.#broadcastOf(packet, options), options)
     super.broadcast(packet, options)
   }
 
@@ -58,9 +73,10 @@ export class TribelineAdapter extends Adapter {
     let clients = 0
     const respond: Respond = responses => {
       clients += responses.length
-      for (const [response] of responses as unknown[][]) ack(response)
+      for (const response of responses as Packed<unknown>[])
+        ack(this.#parser ? this.#parser.unpackResponse(...response) : response[0])
     }
-    const others = this.#request(['broadcast', targetOf(options), packet], respond, options)
+    const others = this.#request(this.#broadcastOf(packet, options), respond, options)
     super.broadcastWithAck(packet, options, count => (clients += count), ack)
     // Socket.IO has a timeout of its own for a failure.
     others.then(
@@ -80,6 +96,12 @@ export class TribelineAdapter extends Adapter {
     return (
       await Promise.all([super.fetchSockets(options), this.#collect(['fetch', targetOf(options)], options)])
     ).flat()
+  }
+
+  /** For `allSockets`. Socket.IO does not pass the flag `local` on, so it always asks all servers. */
+  override async sockets(rooms: Set<Room>): Promise<Set<string>> {
+    const [own, others] = await Promise.all([super.sockets(rooms), this.#collect(['fetch', targetOf({ rooms }), true])])
+    return new Set([...own, ...(others as { id: string }[]).map(({ id }) => id)])
   }
 
   /** The rooms of all servers. */
@@ -113,6 +135,21 @@ export class TribelineAdapter extends Adapter {
     )
   }
 
+  #broadcastOf(packet: object, options: BroadcastOptions): Command {
+    const packed = this.#parser && !options.flags?.local ? (this.#parser.pack(packet) as Packed<object>) : undefined
+    return packed ? ['broadcast', targetOf(options), ...packed] : ['broadcast', targetOf(options), packet]
+  }
+
+  /** Unlike after `disconnect`, clients reconnect by themselves. The engine also has those that are in no namespace yet. */
+  #closeConnections(clock: Clock): void {
+    const connections = (): Connection[] => Object.values(this.nsp.server.engine?.clients ?? {})
+    // An orderly close would wait for the client's next poll, which the server no longer accepts.
+    for (const connection of connections()) connection.close(connection.transport?.name === 'polling')
+    clock.setTimer(CLOSE_MS, () => {
+      for (const connection of connections()) connection.close(true)
+    })
+  }
+
   #send(command: Command, options?: BroadcastOptions): void {
     if (options?.flags?.local) return
     const payload = toPayload(command)
@@ -134,16 +171,17 @@ export class TribelineAdapter extends Adapter {
   }
 
   /** A later release may send other kinds, which are ignored. */
-  #run(command: Command, respond: Respond | undefined): unknown {
+  #run(command: Command, respond: Respond | undefined, clock: Clock): unknown {
     switch (command[0]) {
-      case 'broadcast':
-        if (respond === undefined) return super.broadcast(command[2], optionsOf(command[1]))
-        return acknowledged(respond, (ack, expect) =>
-          super.broadcastWithAck(command[2], optionsOf(command[1]), expect, ack),
-        )
+      case 'broadcast': {
+        const [, target, ...packed] = command
+        const packet = this.#parser?.unpack(...packed) ?? packed[0]
+        if (respond === undefined) return super.broadcast(packet, optionsOf(target))
+        return this.#broadcastForOther(packet, optionsOf(target), respond, clock)
+      }
       case 'serverSideEmit':
         if (respond === undefined) return this.nsp._onServerSideEmit(command[1])
-        return acknowledged(respond, ack => this.nsp._onServerSideEmit([...command[1], ack]))
+        return acknowledged(respond, listed, ack => this.nsp._onServerSideEmit([...command[1], ack]))
       case 'join':
         return super.addSockets(optionsOf(command[1]), command[2])
       case 'leave':
@@ -152,7 +190,8 @@ export class TribelineAdapter extends Adapter {
         return super.disconnectSockets(optionsOf(command[1]), command[2])
       case 'fetch':
         return super.fetchSockets(optionsOf(command[1])).then(sockets => {
-          while (sockets.length > 0) respond?.(sockets.splice(0, SOCKETS_MAX).map(detailsOf))
+          const shown = command[2] === true ? ({ id }: { id: string }) => ({ id }) : detailsOf
+          while (sockets.length > 0) respond?.(sockets.splice(0, SOCKETS_MAX).map(shown))
         })
       case 'rooms':
         return respond?.([...this.rooms.keys()])
@@ -160,11 +199,29 @@ export class TribelineAdapter extends Adapter {
         return respond?.([1])
     }
   }
+
+  /** Socket.IO forgets unanswered acknowledgements only on the server that has asked, so the others must do it themselves. */
+  #broadcastForOther(
+    packet: { id?: number },
+    options: BroadcastOptions,
+    respond: Respond,
+    clock: Clock,
+  ): Promise<void> {
+    const limit = new TimeLimit(clock, options.flags?.timeout ?? this.#timeoutMs, () => {
+      for (const socket of this.nsp.sockets.values()) socket.acks.delete(packet.id)
+    })
+    const pack = (response: unknown): unknown[] =>
+      this.#parser && response !== undefined ? this.#parser.packResponse(response) : listed(response)
+    const send: Parameters<typeof acknowledged>[2] = (ack, expect) =>
+      super.broadcastWithAck(packet, options, expect, ack)
+    return acknowledged(respond, pack, send).finally(() => limit.cancel())
+  }
 }
 
 /** Passes acknowledgements on, and resolves after the first, or after as many as `expect` says. */
 function acknowledged(
   respond: Respond,
+  pack: (response: unknown) => unknown[],
   send: (ack: (response?: unknown) => void, expect: (count: number) => void) => void,
 ): Promise<void> {
   return new Promise(resolve => {
@@ -175,11 +232,15 @@ function acknowledged(
     }
     send(response => {
       if (missing === 0) return
-      // In a list, because JSON has no undefined.
-      respond([response === undefined ? [] : [response]])
+      respond([pack(response)])
       expect(missing - 1)
     }, expect)
   })
+}
+
+/** JSON has no undefined. */
+function listed(response: unknown): unknown[] {
+  return response === undefined ? [] : [response]
 }
 
 function targetOf({ rooms, except, flags = {} }: BroadcastOptions): Target {

@@ -1,4 +1,5 @@
 import { TribelineError } from '../../base/errors.js'
+import type { Clock } from '../../base/runtime/runtime.js'
 import { TimeLimit } from '../../base/runtime/time-limit.js'
 import { Warnings } from '../../base/warnings.js'
 import type { Channel } from '../../channel/channel.js'
@@ -23,8 +24,8 @@ export type Respond = (results: unknown[]) => void
 export interface Endpoint {
   readonly namespace: string
   /** Runs the command of another adapter. `respond` is given for a request, which is over when the result has resolved. */
-  run(command: unknown[], respond?: Respond): unknown
-  closeConnections(): void
+  run(command: unknown[], respond: Respond | undefined, clock: Clock): unknown
+  closeConnections(clock: Clock): void
 }
 
 type Request = [id: number, namespace: string, command: Payload]
@@ -60,7 +61,8 @@ export class Relay {
       for (const pending of this.#pending.values()) this.#await(pending, pending.reaches)
     }
     signal?.addEventListener('abort', () => {
-      for (const { endpoints } of this.#namespaces.values()) for (const one of endpoints) one.closeConnections()
+      for (const { endpoints } of this.#namespaces.values())
+        for (const one of endpoints) one.closeConnections(bus.link.clock)
     })
   }
 
@@ -121,7 +123,7 @@ export class Relay {
   #run(namespace: string, command: Payload, respond?: Respond, sender?: Endpoint): unknown[] {
     const results: unknown[] = []
     for (const endpoint of this.#namespaces.get(namespace)?.endpoints ?? [])
-      if (endpoint !== sender) results.push(endpoint.run(fromPayload(command), respond))
+      if (endpoint !== sender) results.push(endpoint.run(fromPayload(command), respond, this.#bus.link.clock))
     return results
   }
 

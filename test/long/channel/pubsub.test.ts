@@ -1,8 +1,9 @@
-import test from 'ava'
+import test, { type ExecutionContext } from 'ava'
 import { AdminService, metricsText } from '../../../lib/admin/index.js'
 import { encodeNote } from '../../../lib/channel/pubsub/notes.js'
-import { type Cluster, type ClusterOptions, createCluster } from '../../../lib/index.js'
+import { type Cluster, type ClusterOptions, createCluster, type PubSub } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
+import { StateGroup } from '../../helpers/state-group.js'
 import { PubSubLedger } from '../../simulation/pubsub-ledger.js'
 
 type Sim = SimCluster<Cluster>
@@ -83,6 +84,86 @@ test('pubsub reports a gap if a loop overflows the buffer, which is bounded and 
   await sim.run(61_000)
   for (const name of ['a', 'b']) t.like(bus(name).stats(), { gaps: 1, bufferedBytes: 0 })
   t.deepEqual([faults(), bus('b').stats().delivered > 60], [[], true])
+})
+
+/** Collects the texts of the warning that messages were dropped. */
+function droppedWarnings(t: ExecutionContext): () => Promise<string[]> {
+  const texts: string[] = []
+  const listener = (warning: Error & { code?: string }): unknown =>
+    warning.code === 'TRIBELINE_MESSAGE_DROPPED' && texts.push(warning.message)
+  process.on('warning', listener)
+  t.teardown(() => void process.off('warning', listener))
+  return () => new Promise(resolve => setImmediate(resolve, texts))
+}
+
+for (const [title, names, loops] of [
+  ['one loop', 1, 1],
+  ['120 loops on one name', 1, 120],
+  ['a loop on each of 20 names, in a small process', 20, 1],
+] as const) {
+  test.serial(`pubsub: a publisher that awaits whenRoom loses nothing, with ${title}`, async t => {
+    const warnings = droppedWarnings(t)
+    const sim = new StateGroup({ heapMiB: 128 })
+    const [a, b] = await sim.inOrder('a', 'b')
+    sim.network.link(sim.host('a').address, sim.host('b').address).clogMs = 30
+    const buses = [a, b].map(one => Array.from({ length: names }, (_, at) => one.pubsub(`name-${at}`)))
+    for (const bus of buses.flat()) bus.subscribe('row', () => {})
+    const job = async (bus: PubSub): Promise<void> => {
+      for (let count = 0; count < 120 / names / loops; count++) {
+        await bus.whenRoom()
+        bus.publish('row', Buffer.alloc(400_000))
+      }
+    }
+    await sim.within(60_000, Promise.all(buses[0]!.flatMap(bus => Array.from({ length: loops }, () => job(bus)))))
+    await sim.run(5_000)
+    for (const bus of buses.flat()) t.like(bus.stats(), { delivered: 120 / names, gaps: 0 })
+    t.deepEqual(await warnings(), [])
+  })
+}
+
+test.serial('pubsub: a stalled subscriber holds a publisher up once, and the others miss nothing', async t => {
+  const warnings = droppedWarnings(t)
+  const { sim, bus, publish } = await group({ membership: { hungGraceMs: 60_000 } })
+  const waits: number[] = []
+  const job = async (): Promise<void> => {
+    for (let count = 0; count < 100; count++) {
+      const sinceMs = sim.sim.now
+      await bus('a').whenRoom()
+      waits.push(sim.sim.now - sinceMs)
+      publish('a', 1, 400_000)
+    }
+  }
+  sim.pause('c')
+  void job()
+  await sim.runUntil(() => bus('b').stats().delivered === 100, { within: 8_000 })
+  t.deepEqual(
+    waits.filter(ms => ms > 200).map(ms => Math.round(ms / 1_000)),
+    [5],
+  )
+  t.regex(
+    (await warnings()).join(),
+    /ledger has dropped messages that c had not confirmed. That member does not respond/,
+  )
+})
+
+test.serial('pubsub: all names share one limit, and a publisher that overruns it is warned', async t => {
+  const warnings = droppedWarnings(t)
+  const sim = new StateGroup({ heapMiB: 320 })
+  const [a, b] = await sim.inOrder('a', 'b')
+  const buses = Array.from({ length: 20 }, (_, at) => a.pubsub(`tenant-${at}`))
+  const keptMiB = (): number => buses.reduce((sum, bus) => sum + bus.stats().bufferedBytes, 0) / 2 ** 20
+  for (let round = 0; round < 8; round++) {
+    for (const bus of buses) bus.publish('pictures', Buffer.alloc(500_000))
+    await sim.run(100)
+  }
+  t.true(keptMiB() > 30 && keptMiB() <= 40, String(keptMiB()))
+  t.deepEqual(await warnings(), [], 'nobody has missed a message')
+  b.pubsub('tenant-0')
+  await sim.run(100)
+  for (let count = 0; count < 80; count++) buses[0]!.publish('pictures', Buffer.alloc(500_000))
+  t.regex((await warnings()).join(), /tenant-0 has dropped .* Await whenRoom\(\) before each publish/)
+  await sim.within(5_000, a.leave())
+  t.is(keptMiB(), 0)
 })
 
 for (const [ms, expected] of [
@@ -210,6 +291,9 @@ test('pubsub survives notes that make no sense, and shows in the status and the 
     { position: { next: 2 ** 50 } },
     { position: { sinceMs: -Infinity, sent: 2 ** 50 } },
     { batch: { number: 1, messages: [{ subject: 'numbers', value: Buffer.from([0x92]) }] } },
+    { batch: { number: 2, causes: [{ publisher: Buffer.from([1]), number: 1 }] } },
+    { batch: { number: 3, causes: [{ publisher: Buffer.from(topic.local.id, 'hex'), number: 2 ** 50 }] } },
+    { batch: { number: 4, causes: [{ publisher: Buffer.from(topic.local.id, 'hex'), number: 4 }] } },
   ]
   for (const bytes of [Buffer.from([0xff]), ...notes.map(encodeNote)]) topic.send(bytes)
   publish('a')
@@ -233,4 +317,6 @@ test('the notes of pubsub keep their bytes', t => {
     '1a0f08081100000000000000401809200a',
   ]
   t.is(Buffer.from(encodeNote(note)).toString('hex'), parts.join(''))
+  const causes = [{ publisher: Buffer.from([1]), number: 2, ageMs: 3 }]
+  t.is(Buffer.from(encodeNote({ batch: { causes } })).toString('hex'), '0a091a070a010110021803')
 })

@@ -56,6 +56,22 @@ test('import and require give the same modules, with the same classes', async t 
   t.is(same, 'true')
 })
 
+test('every exported error class accepts the errors of another copy of the library', async t => {
+  const results: Record<string, boolean> = {}
+  for (const { specifier, types } of modules.filter(({ specifier }) => specifier !== NEEDS_NEXT)) {
+    // The bundle, and the files that it was made from.
+    const [one, other] = [await import(specifier), await import(path.resolve(types.replace(/d\.ts$/, 'js')))]
+    for (const [name, Class] of Object.entries<{ prototype?: object }>(one))
+      if (Class?.prototype instanceof Error)
+        results[name] = Class !== other[name] && Object.create(Class.prototype) instanceof other[name]
+  }
+  t.like(results, { TribelineError: true, TomcatJoinError: true })
+  t.deepEqual(
+    Object.keys(results).filter(name => !results[name]),
+    [],
+  )
+})
+
 test('tribeline/express-session loads neither express-session nor Express', async t => {
   const loaded = await run(
     'commonjs',
@@ -231,7 +247,7 @@ const INTERNAL: readonly string[] = [
   'PresenceQuota',
   'ApplicationRpcs',
   'RpcTopic',
-  'StreamDeps',
+  'Outlet',
   'StreamLink',
   'WindowState',
   'WindowStep',

@@ -54,6 +54,23 @@ for (const [cleanup, reason] of [
   })
 }
 
+test('drainOnSignal of a cluster drains it, and the shared ones too', async t => {
+  const result = await run(`const [own, other] = [await createCluster({ ...options, group: 'own' }), await shared()]
+    own.drainOnSignal({ graceMs: 0, cleanup: () => console.log(own.state, other.state) })
+    send('SIGTERM')`)
+  t.like(result, { code: 0, stdout: 'left left\n' })
+})
+
+test('a cluster that has left removes its signal listeners', async t => {
+  const result = await run(`const before = process.listenerCount('exit')
+    const own = await createCluster(options)
+    own.drainOnSignal()
+    console.log(process.listenerCount('SIGTERM'))
+    await own.leave()
+    console.log(process.listenerCount('SIGTERM'), process.listenerCount('exit') === before)`)
+  t.like(result, { code: 0, stdout: '1\n0 true\n' })
+})
+
 test('drainOnSignal refuses a wrong cleanup', t => {
   t.throws(() => sharedCluster().drainOnSignal({ cleanup: 1 as never }), { message: /cleanup must be a function/ })
   t.throws(() => sharedCluster().drainOnSignal({ cleanUp() {} } as never), { message: /cleanup/ })

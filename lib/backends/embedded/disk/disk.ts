@@ -23,6 +23,8 @@ const RETRY_MS = 5_000
 const START_WAIT_MS = 300
 /** How long a stop waits for such a process, and how long it may have the file without a warning. */
 export const PREDECESSOR_MS = 5_000
+/** How long a member that leaves asks the holder of a shared folder. Its journal has what that process does not take. */
+const HOLDER_MS = 3_000
 /** How often it checks that nobody has deleted the file. */
 const VERIFY_MS = 1_000
 /** How often the holder of a shared folder merges its journals, so that they stay short. */
@@ -181,12 +183,12 @@ export class Disk implements MemberStorage, ScopeDisk {
     }
   }
 
-  async close(isStoredByHolder?: () => Promise<boolean>): Promise<void> {
+  async close(isStoredByHolder?: () => Promise<boolean>, spentMs = 0): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
     for (const timer of this.#timers) timer.cancel()
     let isStored = await this.stored()
-    await this.#whileInUse(PREDECESSOR_MS, async () => {
+    await this.#whileInUse(this.journals === undefined ? PREDECESSOR_MS : HOLDER_MS - spentMs, async () => {
       isStored ||= (this.folderId !== undefined && (await isStoredByHolder?.())) || (await this.stored())
       return isStored
     })

@@ -1,5 +1,5 @@
 import type { Member, MemberId } from '../../../channel/membership/member.js'
-import type { RpcChannel } from '../../../channel/rpc-channel.js'
+import type { RpcChannel } from '../../../channel/rpc/rpc-channel.js'
 import { creationDot, type RecordKey } from '../../../replication/model/record-key.js'
 import type { RecordChange } from '../../../replication/model/record-store.js'
 import { partitionOfKey } from './opening-id.js'

@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { LRUCache } from 'lru-cache'
 import type { MemberId } from '../../../channel/membership/member.js'
-import type { RpcChannel } from '../../../channel/rpc-channel.js'
+import type { RpcChannel } from '../../../channel/rpc/rpc-channel.js'
 import { MESSAGE_BYTES_MAX, PART_BYTES } from '../../../replication/messages/fragments.js'
 
 /** Room in a frame for what surrounds the bytes of a response. */

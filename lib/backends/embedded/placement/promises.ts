@@ -1,5 +1,5 @@
 import type { MemberId } from '../../../channel/membership/member.js'
-import type { RpcChannel } from '../../../channel/rpc-channel.js'
+import type { RpcChannel } from '../../../channel/rpc/rpc-channel.js'
 import { decodeMessage, encodeMessage } from '../../../replication/messages/message-codec.js'
 import { SeenSet } from '../../../replication/model/seen-set.js'
 import type { Outbox } from '../../../replication/outbox.js'

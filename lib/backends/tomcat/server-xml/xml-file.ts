@@ -3,6 +3,7 @@ import { readFile, realpath, stat } from 'node:fs/promises'
 import { dirname, resolve, sep } from 'node:path'
 import { parseXml, XmlComment, XmlElement, XmlError, XmlText } from '@rgrove/parse-xml'
 import { TribelineError } from '../../../base/errors.js'
+import { brand } from '../../../base/library-copies.js'
 import { printable } from '../bytes.js'
 
 /** For a file with all its entities. */
@@ -24,6 +25,8 @@ export class ServerXmlError extends TribelineError {
     this.problems = problems
   }
 }
+
+brand({ ServerXmlError })
 
 /** An element of an XML file. */
 export interface Element {

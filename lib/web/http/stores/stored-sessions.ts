@@ -193,6 +193,7 @@ export class StoredSessions<R = never> {
   ) {
     checkMigrate(migrate)
     this.migrates = migrate !== undefined
+    if (typeof options === 'function') throw notCluster(undefined)
     // `users` is there if the options are a cluster.
     const host = options?.sessions === undefined ? options?.cluster : (options as unknown as SessionHost)
     if (host === undefined) throw notCluster(host)

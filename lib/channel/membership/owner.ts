@@ -1,5 +1,5 @@
 import { hashText, mixNumber } from '../../base/collections/hash64.js'
-import type { Member } from '../../channel/membership/member.js'
+import type { Member } from './member.js'
 
 const seeds = new WeakMap<Member, number>()
 

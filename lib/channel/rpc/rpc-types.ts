@@ -1,4 +1,6 @@
-import type { Member, MemberId } from './membership/member.js'
+import type { EachOutcome } from '../application-topics.js'
+import type { Member, MemberId } from '../membership/member.js'
+import type { Topic } from '../topic.js'
 
 /** How a request is sent. */
 export interface RpcRequestOptions {
@@ -11,7 +13,7 @@ export interface RpcRequestOptions {
   readonly mode?: 'first' | 'majority' | 'all'
   /** Milliseconds until the result is what has come by then. A pause of this process counts only in part. Default 3,000. */
   readonly timeoutMs?: number
-  /** Stops the wait; the other members are not notified. */
+  /** Stops the wait, and aborts the signals of the handlers. */
   readonly signal?: AbortSignal
 }
 
@@ -30,12 +32,12 @@ export interface RpcMissing {
   /** One that is not in the group may have only its `id`. */
   readonly member: Member
   /**
-   * `rejected`: it has no handler, handles 4,096 requests already, or has drained. `queue-full`: the request was not sent.
+   * `rejected`: it has no handler, is overloaded, or has drained. `queue-full`: the request was not sent.
    * `no-member`: it is not in the group. `disappeared`: it left or died, or the connection broke. `timeout`: the time was up.
    * `not-awaited`: enough others had replied, or the RPC or channel was closed.
    */
   readonly reason: 'rejected' | 'queue-full' | 'no-member' | 'disappeared' | 'timeout' | 'not-awaited'
-  /** False for `rejected`, `queue-full` and `no-member`. Otherwise the handler may have run, or may still run. */
+  /** False for `rejected`, `queue-full` and `no-member`, and after `close`. Otherwise the handler may have run, or may still run. */
   readonly mayHaveRun: boolean
 }
 
@@ -54,6 +56,31 @@ export type RpcHandler<Request = unknown, Reply = unknown> = (
   request: Request,
   from: Member,
 ) => Reply | PromiseLike<Reply>
+
+/** The third argument of a handler. */
+export interface RpcContext {
+  /**
+   * Aborts when the caller has given up: its time is up, it has aborted, it has enough other replies, or it is gone. For a caller of
+   * release 0.3.0 or earlier, only the last is known.
+   */
+  readonly signal: AbortSignal
+}
+
+/** An {@link RpcHandler} that may also take a signal. */
+export type AbortableRpcHandler<Request = unknown, Reply = unknown> = (
+  request: Request,
+  from: Member,
+  context: RpcContext,
+) => Reply | PromiseLike<Reply>
+
+/** The topic of an RPC. @internal */
+export interface RpcTopic extends Topic {
+  /**
+   * Only for the application's topics. Unlike a receipt, it reports every outcome, however late. `isBroadcast`: the members were not
+   * named, so one that joins or has drained is excused.
+   */
+  sendEach(payload: Uint8Array, to: readonly MemberId[], each: EachOutcome, isBroadcast?: boolean): void
+}
 
 /** The part of an `RpcChannel` that every release has. @internal */
 export interface BasicRpc {

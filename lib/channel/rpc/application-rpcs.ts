@@ -1,0 +1,105 @@
+import type { Clock } from '../../base/runtime/runtime.js'
+import { Deadlines } from '../deadlines.js'
+import type { Member, MemberId } from '../membership/member.js'
+import { ownerOf } from '../membership/owner.js'
+import { HandlerDirectory, type HandlerDirectoryDeps } from './handler-directory.js'
+import { RPC_PROTOCOL } from './messages.js'
+import { WaitingReplies } from './waiting-replies.js'
+
+/** The limit for waiting replies, however much memory the process has. */
+const REPLY_BYTES_MAX = 256 * 2 ** 20
+
+interface ApplicationRpcsDeps extends Omit<HandlerDirectoryDeps, 'members'> {
+  readonly clock: Clock
+  /** How much memory waiting replies may take. */
+  readonly replyBytesMax: number
+  local(): Member
+  members(): readonly Member[]
+  absent(): readonly Member[]
+  protocolOf(id: MemberId): number
+  hasLeftExcused(id: MemberId): boolean
+  hasStopped(): boolean
+}
+
+/** An open RPC, as its channel sees it. */
+export interface OpenRpc {
+  readonly name: string
+  hasHandler(): boolean
+  close(): void
+}
+
+/** What the application's RPCs on one channel share. Those of the library do not depend on a drain, and never ask this member. */
+export class ApplicationRpcs {
+  readonly channel: ApplicationRpcsDeps
+  readonly directory: HandlerDirectory
+  readonly replies: WaitingReplies
+  /** When the callers of the requests that are being handled give up. */
+  readonly deadlines: Deadlines
+  /** Requests whose handler is running, or whose reply has not arrived. A drain waits for them. */
+  running = 0
+  /** Requests of this member that await replies. */
+  awaited = 0
+  /** The id of the next request. All RPCs share it, so that one that is opened again takes no reply to its predecessor. */
+  nextId = 0
+  /** Whether requests of other members are refused. */
+  isDrained = false
+  readonly #open = new Set<OpenRpc>()
+  #isLeaving = false
+
+  constructor(channel: ApplicationRpcsDeps) {
+    const { clock, members, replyBytesMax } = channel
+    this.channel = channel
+    this.replies = new WaitingReplies(clock, Math.min(replyBytesMax, REPLY_BYTES_MAX))
+    this.deadlines = new Deadlines(clock)
+    this.directory = new HandlerDirectory({
+      ...channel,
+      members: () => members().filter(({ id, isSessionServer }) => isSessionServer !== true && this.isCurrent(id)),
+    })
+  }
+
+  /** Whether a member, also this one, understands the messages of this release. */
+  isCurrent(id: MemberId): boolean {
+    return id === this.channel.local().id || this.channel.protocolOf(id) >= RPC_PROTOCOL
+  }
+
+  add(rpc: OpenRpc): void {
+    this.#open.add(rpc)
+    this.handlersChanged()
+    this.directory.start()
+  }
+
+  delete(rpc: OpenRpc): void {
+    this.#open.delete(rpc)
+    this.handlersChanged()
+  }
+
+  handlersChanged(): void {
+    this.directory.set(this.#mayOwn ? [...this.#open].flatMap(rpc => (rpc.hasHandler() ? rpc.name : [])) : [])
+  }
+
+  /** Without any candidate, a handler here is better than none, even in a client or during a drain. */
+  ownerOf(key: string, rpc: OpenRpc): Member | undefined {
+    const candidates = this.directory.candidates(rpc.name)
+    if (rpc.hasHandler() && (this.#mayOwn || candidates.length === 0)) candidates.push(this.channel.local())
+    return ownerOf(key, candidates)
+  }
+
+  /** From now on this member owns no key, but it still responds. */
+  beginLeaving(): void {
+    this.#isLeaving = true
+    this.handlersChanged()
+  }
+
+  /** Call when the channel has stopped. */
+  close(): void {
+    this.beginLeaving()
+    for (const rpc of this.#open) rpc.close()
+    for (const request of this.deadlines) request.timeout()
+    this.deadlines.clear()
+  }
+
+  /** A client may exit at any time. */
+  get #mayOwn(): boolean {
+    return !this.#isLeaving && this.channel.local().isClient !== true
+  }
+}

@@ -1,0 +1,150 @@
+import { LRUCache } from 'lru-cache'
+import { upTo } from '../../base/collections/up-to.js'
+import type { Clock } from '../../base/runtime/runtime.js'
+import type { Member, MemberId } from '../membership/member.js'
+import type { BasicRpc, RpcHandler } from './rpc-types.js'
+
+/** How long a member has to respond to a list. */
+const RESPONSE_MS = 1_000
+const RETRY_MS = 500
+/** A list can arrive before its member is added, and that member may never be. */
+const LISTS_MAX = 2_048
+
+/** The names of the RPCs for which a member can own keys, and how often they have changed. */
+type List = readonly [version: number, names: readonly string[]]
+
+/** What the directory needs of its channel. */
+export interface HandlerDirectoryDeps {
+  readonly clock: Clock
+  /** The other members that keep such a list. */
+  members(): readonly Member[]
+  isSilent(id: MemberId): boolean
+  openRpc(handler: RpcHandler): Pick<BasicRpc, 'request'>
+}
+
+/**
+ * Knows which members can own the keys of an RPC. Two members exchange their lists when they meet and after each change, and repeat
+ * that until it has worked. A member that has never opened an RPC only responds.
+ */
+export class HandlerDirectory {
+  readonly #deps: HandlerDirectoryDeps
+  readonly #rpc: Pick<BasicRpc, 'request'>
+  readonly #lists = new LRUCache<MemberId, { readonly version: number; readonly names: Set<unknown> }>(upTo(LISTS_MAX))
+  /** The calls by key that are under way, for each owner. */
+  readonly #calls = new Map<MemberId, Set<Promise<unknown>>>()
+  /** The exchanges with new members that may have handlers, and those after a change here. */
+  readonly #updates = new Set<Promise<unknown>>()
+  readonly #refreshes = new Map<MemberId, Promise<unknown>>()
+  readonly #retries = new Set<MemberId>()
+  #own: List = [0, []]
+  #confirmedVersion = 0
+  #isStarted = false
+  #isPlanned = false
+
+  constructor(deps: HandlerDirectoryDeps) {
+    this.#deps = deps
+    this.#rpc = deps.openRpc(async (list, { id }) => {
+      // A member that drains waits for this response before it refuses calls, so that none is still on its way when it leaves.
+      if (this.#heard(list, id)?.size === 0) await Promise.allSettled(this.#calls.get(id) ?? [])
+      return this.#own
+    })
+  }
+
+  /** Whether each member has confirmed the latest list, or has not responded in time. */
+  get isAnnounced(): boolean {
+    return this.#confirmedVersion === this.#own[0]
+  }
+
+  /** Call when an RPC is opened. */
+  start(): void {
+    if (this.#isStarted) return
+    this.#isStarted = true
+    for (const member of this.#deps.members()) this.memberAdded(member)
+  }
+
+  /** Resolves when the latest changes have been exchanged, or a member has not responded in time. Undefined if they have. */
+  whenUpdated(): Promise<unknown> | undefined {
+    return this.#updates.size === 0 ? undefined : Promise.all(this.#updates)
+  }
+
+  /** Replaces the list of this member. The changes of one turn of the event loop are announced together. */
+  set(names: readonly string[]): void {
+    const [version, before] = this.#own
+    if (names.length === before.length && names.every((name, at) => name === before[at])) return
+    this.#own = [version + 1, names]
+    if (this.#deps.members().length === 0) this.#confirmedVersion = version + 1
+    else if (!this.#isPlanned) this.#update(this.#announce())
+  }
+
+  /** The other members that can own keys of this RPC now. */
+  candidates(name: string): Member[] {
+    return this.#deps.members().filter(({ id }) => this.serves(id, name) && !this.#deps.isSilent(id))
+  }
+
+  /** Notes a call that has gone to the owner of its key. */
+  track<T>({ id }: Member, call: Promise<T>): Promise<T> {
+    const calls = this.#calls.get(id) ?? new Set()
+    this.#calls.set(id, calls.add(call))
+    return call.finally(() => {
+      calls.delete(call)
+      if (calls.size === 0) this.#calls.delete(id)
+    })
+  }
+
+  /** False if the member is gone, drains or has no handler of this name. */
+  serves(id: MemberId, name: string): boolean {
+    return this.#lists.get(id)?.names.has(name) === true
+  }
+
+  /** Asks a member for its list now. Never rejects. */
+  refresh(id: MemberId): Promise<unknown> {
+    const refresh = this.#refreshes.get(id) ?? this.#exchange(id).finally(() => this.#refreshes.delete(id))
+    this.#refreshes.set(id, refresh)
+    return refresh
+  }
+
+  memberAdded({ id, isClient }: Member): void {
+    if (!this.#isStarted) return
+    const exchange = this.#exchange(id)
+    if (isClient !== true) this.#update(exchange)
+  }
+
+  memberDisappeared({ id }: Member): void {
+    this.#lists.delete(id)
+  }
+
+  #update(work: Promise<unknown>): void {
+    this.#updates.add(work)
+    void work.then(() => this.#updates.delete(work))
+  }
+
+  async #announce(): Promise<void> {
+    this.#isPlanned = true
+    await new Promise<void>(resolve => this.#deps.clock.soon(resolve))
+    const [version] = this.#own
+    this.#isPlanned = false
+    await Promise.all(this.#deps.members().map(({ id }) => this.#exchange(id)))
+    this.#confirmedVersion = Math.max(this.#confirmedVersion, version)
+  }
+
+  /** Never rejects. */
+  async #exchange(id: MemberId): Promise<void> {
+    if (!this.#deps.members().some(member => member.id === id)) return
+    // The request rejects if the channel has stopped.
+    const result = await this.#rpc.request(this.#own, { to: [id], timeoutMs: RESPONSE_MS }).catch(() => undefined)
+    if (result === undefined || this.#heard(result.replies[0]?.value, id) !== undefined || this.#retries.has(id)) return
+    this.#retries.add(id)
+    this.#deps.clock.setTimer(RETRY_MS, () => {
+      this.#retries.delete(id)
+      void this.#exchange(id)
+    })
+  }
+
+  /** Returns the names in the latest list of the member, or undefined if this is no list. */
+  #heard(list: unknown, id: MemberId): ReadonlySet<unknown> | undefined {
+    const [version, names] = Array.isArray(list) ? list : []
+    if (typeof version !== 'number' || !Array.isArray(names)) return undefined
+    if (version >= (this.#lists.get(id)?.version ?? 0)) this.#lists.set(id, { version, names: new Set(names) })
+    return this.#lists.get(id)?.names
+  }
+}
