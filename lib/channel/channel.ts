@@ -224,7 +224,8 @@ export class Channel extends Emitter<ChannelEvents> {
         if (this.#left !== undefined || this.#hasEnded()) throw new InvalidStateError('a running channel', 'stopped')
         return this.#hub.open(topic, listener)
       },
-      dropped: message => this.#dropped(message),
+      unmet: () => this.#coordinator.unmet,
+      dropped: (message, warning) => this.#dropped(message, warning),
     })
     this.#rpcs = new ApplicationRpcs({
       clock,
@@ -516,11 +517,11 @@ export class Channel extends Emitter<ChannelEvents> {
     this.#emitSafely(() => this.emit('listenerError', error, topic) || this.#warnings.listenerFailed(topic, error))
   }
 
-  #dropped(message: DroppedMessage): void {
+  #dropped(message: DroppedMessage, warning?: string): void {
     const { topic, member, reason } = message
     const text = (): string =>
       `A message of ${topic} to ${member.name || 'a member'} was dropped (${reason}). The event dropped reports each`
-    if (!this.#guard.emit('dropped', message)) this.#warnings.emit('TRIBELINE_MESSAGE_DROPPED', text)
+    if (!this.#guard.emit('dropped', message)) this.#warnings.emit('TRIBELINE_MESSAGE_DROPPED', warning ?? text)
   }
 
   async #join(): Promise<void> {
@@ -556,7 +557,7 @@ export class Channel extends Emitter<ChannelEvents> {
     const leftOf = (ms: number): number => Math.max(LAST_CHANCE_MS, startMs + ms - clock.monotonic())
     const { directory, replies } = this.#rpcs
     this.#rpcs.beginLeaving()
-    const isAnswered = (): boolean => directory.isAnnounced && replies.isEmpty
+    const isAnswered = (): boolean => directory.isAnnounced && !directory.isCalling(this.local.id) && replies.isEmpty
     if (!this.#pubsubs.isEmpty || !isAnswered())
       await Promise.all([this.#pubsubs.flush(leftOf(FLUSH_MS)), pollUntil(clock, isAnswered, leftOf(FLUSH_MS))])
     if (this.#hasEnded()) return

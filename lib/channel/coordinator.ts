@@ -141,6 +141,11 @@ export class ChannelCoordinator {
     return this.#table?.absent ?? []
   }
 
+  /** See `Introductions.unmet`. */
+  get unmet(): readonly Member[] {
+    return this.#introductions.unmet
+  }
+
   hasEnded(id: MemberId): boolean {
     return this.#table?.hasEnded(id) ?? false
   }

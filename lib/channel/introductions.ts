@@ -2,7 +2,7 @@ import debugging from 'debug'
 import type { Clock, Endpoint } from '../base/runtime/runtime.js'
 import type { ClockReader } from './clock-reader.js'
 import { type HandshakeContext, helloOf, judgeHello } from './handshake.js'
-import type { DialResult } from './membership/dial-book.js'
+import { type DialResult, endpointKey } from './membership/dial-book.js'
 import type { Search } from './membership/discovery/search.js'
 import type { Health } from './membership/local-health.js'
 import type { Member } from './membership/member.js'
@@ -35,6 +35,8 @@ const ASK_GAP_MAX_MS = 30_000
 const ASK_GAP_BUSY_MS = 1_000
 /** After a long list of members, this member asks for no other for so long. */
 const LIST_GAP_MS = 1_000
+/** After this time, the member that has listed a silent one has removed it too. */
+const LISTED_FOR_MS = 15_000
 
 const debug = debugging('tribeline:membership')
 
@@ -49,12 +51,23 @@ export class Introductions {
   incarnation = 0
 
   readonly #deps: IntroductionDeps
+  /** The servers that others have listed as live, by their addresses, until a dial has met them or shown that they are gone. */
+  readonly #listed = new Map<string, { readonly member: Member; readonly atMs: number }>()
   #askedMs = Number.NEGATIVE_INFINITY
   #askGapMs = ASK_GAP_MIN_MS
   #listedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(deps: IntroductionDeps) {
     this.#deps = deps
+  }
+
+  /** The servers that are members for others, and have not responded to this one yet. */
+  get unmet(): Member[] {
+    const nowMs = this.#deps.clock.monotonic()
+    for (const [key, { member, atMs }] of this.#listed)
+      if (nowMs - atMs > LISTED_FOR_MS || this.#deps.table()?.standing(member.id) !== 'unknown')
+        this.#listed.delete(key)
+    return Array.from(this.#listed.values(), ({ member }) => member)
   }
 
   dial(endpoint: Endpoint): void {
@@ -124,6 +137,7 @@ export class Introductions {
     const { clocks } = this.#deps
     const nowMs = this.#deps.awake()
     this.#deps.search.dialled(endpoint, result)
+    if (result.kind !== 'failed' || result.end === 'refused') this.#listed.delete(endpointKey(endpoint))
     if (result.kind === 'failed') {
       this.counts.dialsFailed++
       debug('%s:%d cannot be reached: %s', endpoint.host, endpoint.port, result.end)
@@ -148,7 +162,13 @@ export class Introductions {
     if (!table.dialled(endpoint, { kind: 'welcome', member, incarnation, protocol }, nowMs)) return
     clocks.readOften(member, clockSettled, table.members.length)
     if (known.length > RING_ABOVE) this.#listedAtMs = nowMs
-    for (const hint of known) table.hint(hint.member, nowMs)
+    for (const { member, absent } of known) {
+      table.hint(member, nowMs)
+      const isNew =
+        !absent && member.isGuest !== true && member.id !== localId && table.standing(member.id) === 'unknown'
+      if (isNew && this.#listed.size < memberTableDefaults.membersMax)
+        this.#listed.set(endpointKey(member), { member, atMs: nowMs })
+    }
   }
 
   #context(table: MemberTable): HandshakeContext {

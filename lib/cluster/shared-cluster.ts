@@ -59,7 +59,7 @@ export interface SharedCluster {
 
 /**
  * Gives a process one member for each group, however often this module is loaded: by hot reloads, or in several bundles.
- * Nothing happens until the returned function is called.
+ * Nothing happens until you call the returned function or its `pubsub`.
  *
  * A function for the options lets a build run without secrets. Each loaded copy calls it, so it should open no connections.
  * The options of the first join stay in force; other ones cause the warning `TRIBELINE_OPTIONS_CHANGED`.

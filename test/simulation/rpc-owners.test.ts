@@ -1,4 +1,5 @@
 import test from 'ava'
+import { promiseWithFulfil } from '../../lib/base/promise-with-fulfil.js'
 import type { Cluster, RpcChannel, RpcError } from '../../lib/index.js'
 import { StateGroup } from '../helpers/state-group.js'
 
@@ -138,3 +139,20 @@ test('a lost announcement is repeated', async t => {
   await group.run(10_000)
   t.deepEqual(new Set(owners('web')), new Set(['b']))
 })
+
+for (const caller of ['web', 'a']) {
+  test(`leave lets a slow call by key finish, which ${caller} has made`, async t => {
+    const { group, rpc, keyOf } = rooms()
+    await group.inOrder('a', 'b', 'web')
+    await group.run(100)
+    const { promise, fulfil } = promiseWithFulfil()
+    rpc('a').handle(() => promise.then(() => 'slow'))
+    const call = rpc(caller).callOwner(keyOf('a'), 0, { timeoutMs: 10_000 })
+    await group.run(100)
+    const left = group.node('a').leave()
+    await group.run(3_000)
+    fulfil()
+    t.is(await group.within(100, call), 'slow')
+    await group.within(500, left)
+  })
+}

@@ -18,6 +18,7 @@ interface KeptBatch {
   readonly atMs: number
   /** The size of all batches before it. */
   readonly offset: number
+  readonly messagesBefore: number
 }
 
 /** The latest batches of this publisher, encoded and numbered. */
@@ -28,6 +29,7 @@ export class Backlog implements LimitedBuffer {
   readonly #deps: BacklogDeps
   readonly #batches = new Map<number, KeptBatch>()
   #endOffset = 0
+  #messages = 0
   /** When the last batch was published that is no longer kept. */
   #droppedAtMs = -Infinity
 
@@ -44,7 +46,8 @@ export class Backlog implements LimitedBuffer {
     const encoded = encodeNote({ batch: { number: this.end, messages, causes } })
     // A small Buffer would keep its whole pool in memory.
     const bytes = encoded.buffer.byteLength > encoded.length ? new Uint8Array(encoded) : encoded
-    this.#batches.set(this.end++, { bytes, atMs: nowMs, offset: this.#endOffset })
+    this.#batches.set(this.end++, { bytes, atMs: nowMs, offset: this.#endOffset, messagesBefore: this.#messages })
+    this.#messages += messages.length
     this.#endOffset += bytes.length + OVERHEAD_BYTES
     this.#deps.limit.keptBytes += bytes.length + OVERHEAD_BYTES
     this.trim(nowMs)
@@ -90,6 +93,11 @@ export class Backlog implements LimitedBuffer {
   /** Infinity if `from` is no longer kept. */
   bytesBetween(from: number, to: number): number {
     return from < this.oldest ? Infinity : this.#offsetOf(to) - this.#offsetOf(from)
+  }
+
+  /** The number of messages in this batch and all later ones. `first` is at least `oldest`. */
+  messagesFrom(first: number): number {
+    return this.#messages - (this.#batches.get(first)?.messagesBefore ?? this.#messages)
   }
 
   #dropOldest(): void {

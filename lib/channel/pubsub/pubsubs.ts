@@ -4,11 +4,11 @@ import type { DroppedMessage, Topic, TopicListener } from '../topic.js'
 import { PubSub, type PubSubStats } from './pubsub.js'
 import { Stream, type StreamDeps } from './stream.js'
 
-interface PubSubsDeps extends Pick<StreamDeps, 'clock' | 'limit' | 'messageBytesMax'> {
+interface PubSubsDeps extends Pick<StreamDeps, 'clock' | 'limit' | 'messageBytesMax' | 'unmet'> {
   readonly warnings: Warnings
   /** @throws {InvalidStateError} if the channel has stopped, or is full */
   open(topic: string, listener: TopicListener): Topic
-  dropped(message: DroppedMessage): void
+  dropped(message: DroppedMessage, warning: string): void
 }
 
 interface Name {
@@ -77,7 +77,7 @@ export class PubSubs {
     const stream = new Stream({
       ...this.#deps,
       open: listener => open(topic, listener),
-      dropped: member => dropped({ topic, member, reason: 'disappeared' }),
+      dropped: member => dropped({ topic, member, reason: 'disappeared' }, unconfirmedText(name, member)),
       overrun: (member, isStalled) =>
         warnings.emit('TRIBELINE_MESSAGE_DROPPED', () => overrunText(name, member, isStalled)),
     })
@@ -85,6 +85,10 @@ export class PubSubs {
     this.#names.set(name, added)
     return added
   }
+}
+
+function unconfirmedText(name: string, member: Member): string {
+  return `${member.name} may lack messages of the pub/sub ${name}, because it had not confirmed them when this member left`
 }
 
 function overrunText(name: string, member: Member, isStalled: boolean): string {

@@ -18,6 +18,8 @@ import { checkedBytesOf, type Outlet } from './outlet.js'
 
 /** A batch has the messages of one turn of the event loop, up to this size. It fits into the smallest frame. */
 const BATCH_BYTES = 60_000
+/** A publisher has no room while so many messages are unconfirmed. A slow subscriber can then finish them within `FLUSH_MS`. */
+const UNCONFIRMED_MESSAGES = 256
 const TICK_MS = 200
 /** So many publishers are remembered, because one that was declared dead can return. */
 const PUBLISHERS_MAX = 4_096
@@ -28,6 +30,8 @@ export interface StreamDeps {
   readonly limit: BufferLimit
   readonly messageBytesMax: number
   open(listener: TopicListener): Topic
+  /** The servers that belong to the group, but have not responded since this member has joined. */
+  unmet(): readonly Member[]
   /** This member has stopped before that one confirmed its messages. */
   dropped(member: Member): void
   /** The backlog has dropped messages that this member, which can be the local one, has not confirmed. */
@@ -181,7 +185,8 @@ export class Stream implements StreamLink {
 
   /** The members that may lack a batch before this one. */
   #behind(end: number): Member[] {
-    return this.#topic.members.filter(({ id }) => this.#outgoing.get(id)?.lacks(end))
+    const unmet = end > 1 && !this.#hasEnded ? this.#deps.unmet().filter(member => member.isSessionServer !== true) : []
+    return [...unmet, ...this.#topic.members.filter(({ id }) => this.#outgoing.get(id)?.lacks(end))]
   }
 
   #firstNeeded(): number {
@@ -192,8 +197,10 @@ export class Stream implements StreamLink {
   }
 
   #hasRoom(): boolean {
-    const unconfirmed = this.#backlog.bytesBetween(this.#firstNeeded(), this.#backlog.end) + this.#messageBytes
-    return this.#hasEnded || unconfirmed < this.#deps.limit.unconfirmedBytesMax
+    const first = this.#firstNeeded()
+    const bytes = this.#backlog.bytesBetween(first, this.#backlog.end) + this.#messageBytes
+    const messages = this.#backlog.messagesFrom(first) + this.#messages.length
+    return this.#hasEnded || (bytes < this.#deps.limit.unconfirmedBytesMax && messages < UNCONFIRMED_MESSAGES)
   }
 
   /** Lets a waiting publisher continue, or asks for the confirmations that it needs. */

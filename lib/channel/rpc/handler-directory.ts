@@ -7,6 +7,8 @@ import type { BasicRpc, RpcHandler } from './rpc-types.js'
 /** How long a member has to respond to a list. */
 const RESPONSE_MS = 1_000
 const RETRY_MS = 500
+/** A member that is still calling this one delays its response to an empty list. It is asked this often, unless it is silent. */
+const ANNOUNCEMENTS_MAX = 4
 /** A list can arrive before its member is added, and that member may never be. */
 const LISTS_MAX = 2_048
 
@@ -91,6 +93,11 @@ export class HandlerDirectory {
     })
   }
 
+  /** Whether a call by key to this member is under way. */
+  isCalling(id: MemberId): boolean {
+    return this.#calls.has(id)
+  }
+
   /** False if the member is gone, drains or has no handler of this name. */
   serves(id: MemberId, name: string): boolean {
     return this.#lists.get(id)?.names.has(name) === true
@@ -123,16 +130,26 @@ export class HandlerDirectory {
     await new Promise<void>(resolve => this.#deps.clock.soon(resolve))
     const [version] = this.#own
     this.#isPlanned = false
-    await Promise.all(this.#deps.members().map(({ id }) => this.#exchange(id)))
+    await Promise.all(this.#deps.members().map(({ id }) => this.#announceTo(id)))
     this.#confirmedVersion = Math.max(this.#confirmedVersion, version)
   }
 
-  /** Never rejects. */
-  async #exchange(id: MemberId): Promise<void> {
-    if (!this.#deps.members().some(member => member.id === id)) return
+  async #announceTo(id: MemberId): Promise<void> {
+    for (let count = 0; count < ANNOUNCEMENTS_MAX; count++)
+      if (!(await this.#exchange(id)) || this.#own[1].length > 0 || this.#deps.isSilent(id)) return
+  }
+
+  /** Resolves with true if the member is there and has not responded. Never rejects. */
+  async #exchange(id: MemberId): Promise<boolean> {
+    if (!this.#deps.members().some(member => member.id === id)) return false
     // The request rejects if the channel has stopped.
     const result = await this.#rpc.request(this.#own, { to: [id], timeoutMs: RESPONSE_MS }).catch(() => undefined)
-    if (result === undefined || this.#heard(result.replies[0]?.value, id) !== undefined || this.#retries.has(id)) return
+    if (result === undefined || this.#heard(result.replies[0]?.value, id) !== undefined) return false
+    if (!this.#retries.has(id)) this.#retryLater(id)
+    return true
+  }
+
+  #retryLater(id: MemberId): void {
     this.#retries.add(id)
     this.#deps.clock.setTimer(RETRY_MS, () => {
       this.#retries.delete(id)

@@ -136,7 +136,8 @@ export class Responder {
   }
 
   #errorOf({ id, from }: Incoming, error: unknown): Uint8Array {
-    const message = error instanceof Error ? error.message : String(error)
+    const { message: given } = Object(error) as { message?: unknown }
+    const message = typeof given === 'string' ? given : String(error)
     const isCurrent = this.#application?.isCurrent(from.id) === true
     return encodeMessage(isCurrent ? ['error', id, message, detailsOf(error)] : ['error', id, message])
   }

@@ -4,7 +4,8 @@ import type { Member } from '../membership/member.js'
 import type { RpcMissing } from './rpc-types.js'
 
 const CAUSES = {
-  rejected: 'It has no handler of this name, is overloaded, or is starting or shutting down',
+  rejected:
+    'It has no handler of this name, is starting or shutting down, or is overloaded (make fewer calls at once, or raise sender.queueBytes)',
   'queue-full': 'Too many requests or messages are waiting',
   'no-member': 'It is not in the group',
   disappeared: 'It left or died, or the connection broke',
@@ -26,6 +27,8 @@ export class RpcError extends TribelineError {
   readonly reason: RpcMissing['reason'] | 'error'
   /** If false, the handler did not run, so the call can safely be repeated. */
   readonly mayHaveRun: boolean
+  /** What the handler threw. Undefined for any other `reason`. */
+  declare cause?: Error & { code?: string | number; status?: number }
 
   constructor(failure: RpcMissing | { readonly member: Member; readonly error: string }, details: object = {}) {
     const what =

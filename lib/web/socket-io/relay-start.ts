@@ -1,6 +1,7 @@
 import type { Lazy } from '../../base/collections/lazy.js'
 import { EagerStart } from '../../base/eager-start.js'
 import { InvalidOptionError, InvalidStateError } from '../../base/errors.js'
+import { watchExit } from '../../base/exit-watch.js'
 import { processWide } from '../../base/library-copies.js'
 import { Warnings } from '../../base/warnings.js'
 import type { Payload } from './payload.js'
@@ -17,6 +18,7 @@ export class RelayStart {
   readonly #endpoints = new Set<Endpoint>()
   readonly #waiting: { use(relay: Relay): void; fail: ((error: unknown) => void) | undefined }[] = []
   readonly #warnings = new Warnings()
+  #unwatchExit: (() => void) | undefined
 
   constructor(cluster: Lazy<SocketIoHost>, key: string) {
     const open = (host: SocketIoHost): Relay => {
@@ -27,6 +29,7 @@ export class RelayStart {
       for (const endpoint of this.#endpoints) relay.add(endpoint)
       for (const { use } of this.#waiting) use(relay)
       this.#waiting.length = 0
+      this.#unwatchExit?.()
       return relay
     }
     this.#start = new EagerStart(cluster, open, 'Socket.IO reaches only the clients of this process')
@@ -50,7 +53,9 @@ export class RelayStart {
       return fail?.(new InvalidStateError('a running cluster', 'starting'))
     }
     if (this.#waiting.push({ use, fail }) > 1) return
+    this.#unwatchExit = watchExit(() => 'before it has joined and sent its Socket.IO events')
     this.#start.get().catch(error => {
+      this.#unwatchExit?.()
       for (const one of this.#waiting.splice(0)) one.fail?.(error)
     })
   }

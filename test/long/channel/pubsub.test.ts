@@ -121,6 +121,57 @@ for (const [title, names, loops] of [
   })
 }
 
+test('pubsub: a script that awaits whenRoom and leaves loses no small messages to a slow subscriber', async t => {
+  const { sim, bus } = await group({}, ['a', 'client'])
+  const job = async (): Promise<void> => {
+    for (let row = 0; row < 8_000; row++) {
+      await bus('client').whenRoom()
+      bus('client').publish('row', row)
+    }
+    await sim.node('client').leave()
+  }
+  let [received, paid, isDone] = [0, 0, false]
+  bus('a').subscribe('row', () => received++)
+  void job().then(() => (isDone = true))
+  while (!isDone) {
+    await sim.run(2)
+    t.true(bus('client').stats().published - received <= 256)
+    if (received === paid) continue
+    // The subscriber needs 5 ms for each message.
+    sim.pause('a')
+    await sim.run(5 * (received - paid))
+    sim.resume('a')
+    paid = received
+  }
+  t.like(bus('a').stats(), { delivered: 8_000, gaps: 0 })
+})
+
+for (const [pauseMs, delivered] of [
+  [3_500, 1],
+  [9_000, 0],
+] as const) {
+  test.serial(
+    `pubsub: a command reaches a server that is paused for ${pauseMs} ms during its join, or warns`,
+    async t => {
+      const warnings = droppedWarnings(t)
+      const { sim, bus, publish } = await group({}, ['a', 'b'])
+      sim.pause('b')
+      const endMs = sim.sim.now + pauseMs
+      await sim.started('client')
+      publish('client')
+      void sim.node('client').leave()
+      await sim.run(endMs - sim.sim.now)
+      sim.resume('b')
+      await sim.run(5_000)
+      t.is(bus('b').stats().delivered, delivered)
+      t.is(
+        (await warnings()).filter(text => text.startsWith('b may lack messages of the pub/sub ledger')).length,
+        1 - delivered,
+      )
+    },
+  )
+}
+
 test.serial('pubsub: a stalled subscriber holds a publisher up once, and the others miss nothing', async t => {
   const warnings = droppedWarnings(t)
   const { sim, bus, publish } = await group({ membership: { hungGraceMs: 60_000 } })

@@ -35,6 +35,11 @@ const JOINED =
 const LOSSES: Record<string, [work: string, warning: RegExp]> = {
   'while it joins': ['cluster()\nawait new Promise(setImmediate)', /^before it has joined/],
   'with a message from before the join': ["cluster.pubsub('cache').publish('rights', 1)", /sent its messages/],
+  'with a Socket.IO event from before the join': [
+    `const [{ Server }, { createAdapter }] = await Promise.all([import('socket.io'), import('tribeline/socket.io')])
+    new Server({ adapter: createAdapter(cluster) }).emit('news')`,
+    /Socket.IO events/,
+  ],
   'with a published message': [`${JOINED}one.pubsub('cache').publish('rights', 1)`, /^with messages/],
   'with a sent message': [`${JOINED}one.channel.send(1)`, /^with messages/],
   'with a write to a map': [`${JOINED}flags.set('a', 1)`, /^with writes/],
