@@ -10,12 +10,12 @@ interface Receivers {
   /** By the multicast, or over their connections where that does not work. */
   readonly others: readonly Member[]
   readonly isMulticast: boolean
-  /** Whether the sender needs no heartbeats in return. */
+  /** Whether the sender needs no more heartbeats in return than a calm member sends. */
   readonly isRing: boolean
 }
 
 /**
- * Chooses the receivers of heartbeats. In a small group these are all members. On the ring they are a few, but a member that
+ * Chooses the receivers of heartbeats. Without the ring these are all members. On the ring they are a few, but a member that
  * starts or has news exchanges heartbeats with all for a while. So the layers above need not know the ring to be correct.
  */
 export class Audience {
@@ -43,12 +43,17 @@ export class Audience {
     this.#askers.set(id, nowMs + this.#holdMs)
   }
 
+  /** Whether neither this member nor another one wants every heartbeat. */
+  isCalm(nowMs: number): boolean {
+    return this.#ring.isQuiet && this.#isRing(nowMs) && this.#askers.size === 0
+  }
+
   /** The receivers of the next heartbeat. */
   next(members: readonly Member[], nowMs: number): Receivers {
     const ring = this.#ring
     for (const [id, untilMs] of this.#askers) if (untilMs <= nowMs) this.#askers.delete(id)
-    if (!ring.isOn) return { direct: [], others: members, isMulticast: true, isRing: false }
     const isRing = this.#isRing(nowMs)
+    if (!ring.isOn) return { direct: [], others: members, isMulticast: true, isRing }
     const direct = [...ring.successors, ring.inTurn(++this.#round) ?? []].flat()
     const others = members.filter(member => (!isRing || this.#askers.has(member.id)) && !direct.includes(member))
     if (!isRing || others.length > ASKERS_BY_CONNECTION_MAX) return { direct, others, isMulticast: true, isRing }
@@ -57,6 +62,6 @@ export class Audience {
   }
 
   #isRing(nowMs: number): boolean {
-    return this.#ring.isOn && nowMs >= this.#allUntilMs
+    return (this.#ring.isOn || this.#ring.isQuiet) && nowMs >= this.#allUntilMs
   }
 }

@@ -16,7 +16,7 @@ export interface MembershipOptions {
   readonly bind: string
   /** Hops of a multicast datagram, 0 to 255: 0 stays on this host, 1 on the local network. Default 1. */
   readonly ttl: number
-  /** Between two heartbeats, ±10 %. Default 500. */
+  /** Between two heartbeats. Default 500, or 1,000 while the group is calm. */
   readonly frequency: number
   /** Silence before a member is verified; at least twice `frequency`. Default 3,000. */
   readonly dropTime: number
@@ -33,7 +33,10 @@ export interface MembershipOptions {
   readonly hungGraceMs: number
   /** How long a dead member is remembered and dialled again. Default 3,600,000. */
   readonly forgetMemberAfterMs: number
-  /** In a group with more members than this, each sends its heartbeats to a few neighbours instead of all. Default 16. */
+  /**
+   * In a group with more members than this, each sends its heartbeats to a few neighbours instead of all. Default 16. Unless this option,
+   * `frequency` or `dropTime` is set, groups of 4 to 16 use a ring with one neighbour.
+   */
   readonly ringAbove?: number
 }
 
@@ -51,6 +54,8 @@ export interface ChannelOptions {
   readonly isSessionServer?: boolean
   /** See `Member.hasNoWeight`. @internal */
   readonly hasNoWeight?: boolean
+  /** Whether none of `frequency`, `dropTime` and `ringAbove` was given, so that a calm group may send fewer heartbeats. @internal */
+  readonly hasDefaultTiming?: boolean
   /** Only members of one group see each other. */
   readonly group: string
   /** How members find each other and notice each other's end. */

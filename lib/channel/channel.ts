@@ -6,6 +6,7 @@ import { accepted, warnOfUnknown } from '../base/options.js'
 import { withoutContext } from '../base/runtime/no-context.js'
 import { isProduction } from '../base/runtime/node-development.js'
 import type { Network, Runtime } from '../base/runtime/runtime.js'
+import { Scheduler } from '../base/runtime/scheduler.js'
 import { pollUntil } from '../base/runtime/time-limit.js'
 import { Warnings, warn } from '../base/warnings.js'
 import { APPLICATION, isApplicationTopic, NAME_RULE, outcomeOf } from './application-topics.js'
@@ -156,6 +157,7 @@ export class Channel extends Emitter<ChannelEvents> {
         random,
         group,
         options: membership,
+        hasDefaultTiming: options.hasDefaultTiming,
         service: serviceOf(world, options),
         hasSealedDatagrams: security !== undefined && !security.acceptsPlain,
         discovery: discoveryOf(network, membership),
@@ -415,6 +417,7 @@ export class Channel extends Emitter<ChannelEvents> {
 
   /** From now on this member owns no key of an RPC. @internal */
   beginLeaving(): void {
+    Scheduler.of(this.#runtime.clock).wake()
     this.#rpcs.beginLeaving()
   }
 

@@ -85,13 +85,14 @@ export class ClockReader {
     this.#read(member, settled, Math.min(CLOCK_ROUNDS, Math.ceil((2 * CLOCK_ROUNDS) / members)))
   }
 
-  /** Call after heartbeat number `count`. Reads the other clocks again when that is due; in a large group, a few in turn. */
-  readAgain(members: readonly Member[], count: number, frequencyMs: number): void {
+  /** Call after heartbeat number `count`. Reads the other clocks again when that is due; one or a few in turn. */
+  readAgain(members: readonly Member[], count: number, frequencyMs: number, isOneEnough = false): void {
     if (count % Math.max(1, Math.round((CLOCK_EVERY_HEARTBEATS * 500) / frequencyMs)) !== 0) return
-    const first = members.length > CLOCKS_AT_ONCE ? this.#nextClock % members.length : 0
-    this.#nextClock = first + CLOCKS_AT_ONCE
+    const atOnce = isOneEnough ? 1 : CLOCKS_AT_ONCE
+    const first = members.length > atOnce ? this.#nextClock % members.length : 0
+    this.#nextClock = first + atOnce
     const inTurn = [...members.slice(first), ...members.slice(0, first)]
-    for (const member of inTurn.slice(0, CLOCKS_AT_ONCE)) this.#read(member, true, 1)
+    for (const member of inTurn.slice(0, atOnce)) this.#read(member, true, 1)
   }
 
   #poll(nowMs: number): void {

@@ -34,6 +34,8 @@ export interface CoordinatorDeps {
   /** See `probeLiveness`. */
   probe(endpoint: Endpoint, done: (isRunning: boolean) => void): void
   readonly options: MembershipOptions
+  /** See `ChannelOptions.hasDefaultTiming`. */
+  readonly hasDefaultTiming?: boolean | undefined
   readonly group: string
   readonly events: CoordinatorEvents
   readonly transport: (receiver: ReceiverHandlers, sender: SenderHandlers) => TransportPort

@@ -1,7 +1,8 @@
 import debugging from 'debug'
 import { hexWord } from '../base/collections/hash64.js'
 import type { Clock, Timer } from '../base/runtime/runtime.js'
-import { LastTick, untilTick } from '../base/runtime/tick.js'
+import { Scheduler, SLEEP_MS, type Ticker } from '../base/runtime/scheduler.js'
+import { LastTick } from '../base/runtime/tick.js'
 import { sleep } from '../base/runtime/time-limit.js'
 import { ClockReader } from './clock-reader.js'
 import type { CoordinatorDeps } from './coordinator-types.js'
@@ -25,6 +26,7 @@ import type { Frame, Heartbeat } from './wire/messages.js'
 
 /** A tick this late means that this process was paused, and not that the others were silent. */
 const STALL_FENCE_MS = 2_000
+const SLEEPS_PER_DROP_TIME = 6
 /** Time for goodbyes to reach the others before the connections close. */
 const GOODBYE_MS = 50
 /** So many members are remembered after an excused goodbye, for messages that interceptors still hold. */
@@ -47,7 +49,8 @@ export class ChannelCoordinator {
   readonly #ring: Ring
   readonly #health = new LocalHealth()
   readonly #timers = new Set<Timer>()
-  readonly #protocols = new Map<MemberId, number>()
+  readonly #scheduler: Scheduler
+  #ticker: Ticker | undefined
   #chain: ChainEnds | undefined
   #table: MemberTable | undefined
   #ringWatch: RingWatch | undefined
@@ -65,8 +68,9 @@ export class ChannelCoordinator {
     this.#deps = deps
     this.#clock = deps.clock
     this.#lastTick = new LastTick(deps.clock)
+    this.#scheduler = Scheduler.of(deps.clock)
     this.#local = provisional
-    this.#ring = new Ring(provisional.id, deps.options.ringAbove)
+    this.#ring = new Ring(provisional.id, deps.options.ringAbove, deps.hasDefaultTiming)
     this.#transport = deps.transport(this.#receiverHandlers(), this.#senderHandlers())
     this.#clocks = new ClockReader({
       clock: this.#clock,
@@ -125,7 +129,8 @@ export class ChannelCoordinator {
       }),
       needsAll: () => deps.events.needsAll(),
       health: this.#health,
-      sent: count => this.#clocks.readAgain(this.members, count, deps.options.frequency),
+      sent: count =>
+        this.#clocks.readAgain(this.members, count, deps.options.frequency, this.#ring.isQuiet && !this.isLargeGroup),
     })
   }
 
@@ -154,13 +159,22 @@ export class ChannelCoordinator {
     return this.#leftExcused.includes(id)
   }
 
-  /** The version of the protocol that this member has agreed on with a live one. Otherwise 0. */
+  /** See `Ring.protocolOf`. */
   protocolOf(id: MemberId): number {
-    return this.#protocols.get(id) ?? 0
+    return this.#ring.protocolOf(id)
   }
 
   get isOnRing(): boolean {
     return this.#ring.isOn
+  }
+
+  get isLargeGroup(): boolean {
+    return this.#ring.isLarge
+  }
+
+  /** See `Topic.endCalm`. */
+  endCalm(): void {
+    if (this.#state === 'running' && !this.isLargeGroup) this.#heartbeats.includeAll()
   }
 
   get slowdown(): number {
@@ -285,8 +299,14 @@ export class ChannelCoordinator {
     }
     if (this.#state !== 'running') return
     this.#search.start()
+    this.#ticker = this.#scheduler.add({
+      tickMs: TRANSPORT_TICK_MS,
+      // A short `dropTime` needs every tick.
+      isBusy: () => options.dropTime < SLEEPS_PER_DROP_TIME * SLEEP_MS || !this.#isCalm(),
+      run: lateMs => this.#tick(lateMs),
+    })
     this.#heartbeats.start()
-    this.#scheduleTick()
+    this.#scheduler.wake()
     this.#clocks.start((delayMs, run) => this.#after(delayMs, run), 2 * options.frequency)
   }
 
@@ -300,7 +320,7 @@ export class ChannelCoordinator {
     this.#transport.goodbye(this.members, this.#local.id, this.isExcused)
     this.#heartbeats.send(true)
     this.#state = 'stopping'
-    for (const timer of this.#timers) timer.cancel()
+    this.#stopTimers()
     await sleep(this.#clock, GOODBYE_MS)
     this.#close()
   }
@@ -360,10 +380,16 @@ export class ChannelCoordinator {
 
   #close(abrupt = false): void {
     this.#state = 'stopped'
-    for (const timer of this.#timers) timer.cancel()
-    this.#timers.clear()
+    this.#stopTimers()
     this.#deps.service.stop()
     this.#transport.stop(this.members, abrupt)
+  }
+
+  #stopTimers(): void {
+    this.#ticker?.cancel()
+    this.#heartbeats.stop()
+    for (const timer of this.#timers) timer.cancel()
+    this.#timers.clear()
   }
 
   #after(delayMs: number, run: () => void): void {
@@ -374,18 +400,14 @@ export class ChannelCoordinator {
     this.#timers.add(timer)
   }
 
-  #scheduleTick(): void {
-    const nowMs = this.#clock.monotonic()
-    const waitMs = untilTick(nowMs, TRANSPORT_TICK_MS)
-    this.#after(waitMs, () => {
-      this.#health.ticked(this.#clock.monotonic() - nowMs - waitMs)
-      this.#tick()
-    })
+  #isCalm(): boolean {
+    return this.#health.isCalm && this.#transport.isCalm() && this.#ringWatch?.isCalm(this.#clock.monotonic()) === true
   }
 
-  #tick(): void {
-    this.#scheduleTick()
+  #tick(lateMs: number): void {
+    this.#health.ticked(lateMs)
     const nowMs = this.#awake()
+    const ticks = Math.max(1, Math.min(SLEEP_MS, this.#lastTick.agoMs(nowMs) - lateMs) / TRANSPORT_TICK_MS)
     this.#lastTick.now(nowMs)
     // After a suspension the time that is missing must be noticed before somebody sets the wall clock.
     this.#clocks.time()
@@ -393,7 +415,7 @@ export class ChannelCoordinator {
     this.#table?.tick(nowMs, this.slowdown)
     if (this.#deps.events.needsAll()) this.#heartbeats.includeAll()
     this.#heartbeats.sweep(nowMs)
-    this.#transport.tick()
+    this.#transport.tick(ticks)
     if (this.silent.size > 0) this.#deps.events.waited()
   }
 
@@ -405,6 +427,7 @@ export class ChannelCoordinator {
     debug('stalled for %d ms: the silence was ours', Math.round(agoMs))
     this.#lastTick.now(nowMs)
     this.#stalls++
+    this.#scheduler.wake()
     this.#clocks.resumed(nowMs)
     this.#table?.forgive(nowMs)
     // The others may have removed this member meanwhile.
@@ -417,15 +440,23 @@ export class ChannelCoordinator {
     const nowMs = this.#awake()
     if (this.#table.get(heartbeat.member.id)) {
       this.#heartbeats.heard(heartbeat, via, nowMs)
-      if (via === 'connection') this.#ringWatch?.alarmed(alarmIn(heartbeat), nowMs)
-    } else if (!heartbeat.leaving && (via === 'connection' || this.#deps.hasSealedDatagrams === true))
-      this.#search.unjoined.signed(heartbeat.member)
+      if (via === 'connection') this.#alarmed(alarmIn(heartbeat), nowMs)
+    } else if (!heartbeat.leaving && heartbeat.member.id !== this.#local.id) {
+      // A member that starts waits only a second for the heartbeats of others.
+      this.endCalm()
+      if (via === 'connection' || this.#deps.hasSealedDatagrams === true) this.#search.unjoined.signed(heartbeat.member)
+    }
     if (!this.#table.heard(heartbeat, via, nowMs)) return
     const member = this.#table.get(heartbeat.member.id)
     if (!member) return
     this.#introductions.compare(member, heartbeat.view, nowMs)
     const rest = withoutMarks(heartbeat)
     if (rest.length > 0) this.#deps.events.advertised(rest, member)
+  }
+
+  #alarmed(ids: readonly MemberId[], nowMs: number): void {
+    this.#ringWatch?.alarmed(ids, nowMs)
+    if (ids.length > 0) this.#ticker?.hurry()
   }
 
   #control(frame: Frame, from: Member): void {
@@ -445,6 +476,8 @@ export class ChannelCoordinator {
   }
 
   #perform(effect: MemberEffect): void {
+    if (effect.kind === 'added' || effect.kind === 'disappeared') this.#scheduler.wake()
+    else this.#ticker?.hurry()
     if (effect.kind === 'dial') this.#introductions.dial(effect.endpoint)
     else if (effect.kind === 'verify') {
       this.#chain?.memberSuspected({ member: effect.member, why: effect.why }, verdict => {
@@ -457,7 +490,6 @@ export class ChannelCoordinator {
       const { name, host, port } = effect.member
       debug('%s at %s:%d joined', name, host, port)
       this.#view = ''
-      this.#protocols.set(effect.member.id, effect.protocol)
       this.#ring.add(effect.member, effect.protocol)
       this.#heartbeats.include(effect.member.id)
       // A network partition may have healed. The other absent members dial as soon as they hear this one.
@@ -471,7 +503,6 @@ export class ChannelCoordinator {
       debug('%s at %s:%d is gone: %s', member.name, member.host, member.port, reason)
       this.#view = ''
       this.#heardLast = undefined
-      this.#protocols.delete(member.id)
       this.#ring.remove(member.id)
       if (member.isGuest !== true && !this.hasEnded(member.id)) this.#search.lost(member)
       this.#introductions.viewChanged()

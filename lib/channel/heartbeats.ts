@@ -1,7 +1,7 @@
 import debugging from 'debug'
 import { hashText } from '../base/collections/hash64.js'
 import type { Clock } from '../base/runtime/runtime.js'
-import { untilTick } from '../base/runtime/tick.js'
+import { Scheduler, type Ticker } from '../base/runtime/scheduler.js'
 import { Audience } from './audience.js'
 import type { After } from './coordinator-types.js'
 import { alarmMark, hasMark, NO_DATAGRAMS, ON_RING, withMark } from './heartbeat-marks.js'
@@ -42,6 +42,8 @@ const HEARD_PER_SECOND = 16
 const GAP_SHARE = 0.4
 /** The same on a host without free CPU, where the heartbeats of a large group take a fifth of it. */
 const BUSY_GAP_SHARE = 0.8
+/** The gap of a calm member in a small group. */
+export const CALM_GAP_MS = 1_000
 /** Urgent heartbeats are no closer than this. */
 const KICK_GAP_MS = 20
 
@@ -60,6 +62,7 @@ export class Heartbeats {
   #count = 0
   #lastMs = Number.NEGATIVE_INFINITY
   #kicked = false
+  #ticker: Ticker | undefined
 
   constructor(deps: HeartbeatDeps) {
     this.#deps = deps
@@ -73,7 +76,25 @@ export class Heartbeats {
   start(): void {
     this.includeAll()
     this.send(false)
-    this.#schedule()
+    const { clock, local } = this.#deps
+    const scheduler = Scheduler.of(clock)
+    // The members of one host wake up together, and hear each other while they are awake. Each host has a moment of its own.
+    scheduler.align(hashText(local().host, 0) >>> 0)
+    const gapMs = (): number => this.#gapMs()
+    this.#ticker = scheduler.add({
+      get tickMs() {
+        return gapMs()
+      },
+      get sleepMs() {
+        return Math.max(CALM_GAP_MS, gapMs())
+      },
+      isBusy: () => !this.#audience.isCalm(clock.monotonic()),
+      run: () => this.send(false),
+    })
+  }
+
+  stop(): void {
+    this.#ticker?.cancel()
   }
 
   send(leaving: boolean): void {
@@ -108,11 +129,13 @@ export class Heartbeats {
 
   include(id: MemberId): void {
     this.#audience.include(id, this.#deps.clock.monotonic())
+    this.#ticker?.hurry()
   }
 
   /** Sends the next one to all now, or as soon as the last is 20 ms old. */
   kick(): void {
     this.#audience.includeAll(this.#deps.clock.monotonic())
+    this.#ticker?.hurry()
     if (this.#kicked) return
     this.#kicked = true
     const waitMs = Math.max(0, this.#lastMs + KICK_GAP_MS - this.#deps.clock.monotonic())
@@ -125,7 +148,7 @@ export class Heartbeats {
   /** A live member's heartbeat: notes its wishes, even when the same heartbeat came by datagram first. */
   heard(heartbeat: Heartbeat, via: HeardVia, nowMs: number): void {
     const { id } = heartbeat.member
-    if (!hasMark(heartbeat, ON_RING)) this.#audience.include(id, nowMs)
+    if (!hasMark(heartbeat, ON_RING)) this.include(id)
     if (via === 'connection' && hasMark(heartbeat, NO_DATAGRAMS))
       this.#datagramsUnheardBy.set(id, nowMs + this.#deps.dropTimeMs)
   }
@@ -144,17 +167,7 @@ export class Heartbeats {
   }
 
   #write(member: Member, heartbeat: Heartbeat): void {
-    this.#deps.transport.control(member, { kind: 'heartbeat', heartbeat })
-  }
-
-  #schedule(): void {
-    const { after, clock, local } = this.#deps
-    // Members of one host share a clock, and send at the same moment. Each host has a moment of its own.
-    const waitMs = untilTick(clock.wall() + (hashText(local().host, 0) >>> 0), this.#gapMs())
-    after(waitMs, () => {
-      this.#schedule()
-      this.send(false)
-    })
+    this.#deps.transport.control(member, { kind: 'heartbeat', heartbeat }, !this.#deps.ring.isQuiet)
   }
 
   #gapMs(): number {

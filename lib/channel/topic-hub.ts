@@ -53,7 +53,9 @@ interface TopicHubDeps {
   pollDiscovery(): readonly string[]
   pollFailures(): readonly DiscoveryFailure[]
   pollUnreachable(): readonly string[]
-  heartbeats(): Required<Pick<Topic, 'isOnRing' | 'slowdown' | 'lastHeartbeat' | 'hasEnded'>>
+  heartbeats(): Required<
+    Pick<Topic, 'isOnRing' | 'isLargeGroup' | 'slowdown' | 'lastHeartbeat' | 'hasEnded' | 'endCalm'>
+  >
   running(): boolean
   send(message: ChannelMessage): void
   absent(): readonly Member[]
@@ -110,6 +112,14 @@ class OpenTopic implements Topic {
 
   get clients(): readonly Member[] {
     return this.#hub.clients
+  }
+
+  get isLargeGroup(): boolean {
+    return this.#deps.heartbeats().isLargeGroup
+  }
+
+  endCalm(): void {
+    this.#deps.heartbeats().endCalm()
   }
 
   get isOnRing(): boolean {

@@ -111,8 +111,12 @@ export interface Topic {
   readonly payloadBytesMax?: number
   /** See `Member.isClient`. They get the library's messages for all, but are in no receipt. */
   readonly clients?: readonly Member[]
-  /** Whether the group is so large that most members' heartbeats come seldom; see `membership.ringAbove`. @internal */
+  /** Whether most members' heartbeats come seldom. @internal */
   readonly isOnRing?: boolean
+  /** Whether the group is so large that messages for all must be rare and short; see `membership.ringAbove`. @internal */
+  readonly isLargeGroup?: boolean
+  /** Exchanges heartbeats with all members now and for a while, unless the group is large. @internal */
+  endCalm?(): void
   /** 1 to 6: how many times as long responses may take, because this process gets too little CPU. @internal */
   readonly slowdown?: number
   /** For how long a member has owed a response; 0 for less than a second. @internal */

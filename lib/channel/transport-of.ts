@@ -47,8 +47,8 @@ export function transportOf(
     send: (message, to, settled) => sender.send(to, message, settled, isApplicationTraffic(message.topic)),
     isDelivered: () => sender.isDelivered(),
     whenRoom: () => sender.whenRoom(),
-    control(member, frame) {
-      sender.sendControl(member.id, frame)
+    control(member, frame, needsConfirmation) {
+      sender.sendControl(member.id, frame, needsConfirmation)
     },
     goodbye(members, id, excused) {
       const frame = { kind: 'goodbye', member: id, ...(excused && { excused }) } as const
@@ -63,8 +63,9 @@ export function transportOf(
       )
     },
     silent: sender.silent,
-    tick() {
-      sender.tick()
+    isCalm: () => sender.isCalm,
+    tick(ticks) {
+      sender.tick(ticks)
       checkAddress?.()
       guess?.tick()
     },

@@ -23,7 +23,7 @@ export interface TransportPort {
   isDelivered(): boolean
   whenRoom(): Promise<void> | undefined
   /** Writes a frame to the member's control connection. */
-  control(member: Member, frame: Frame): void
+  control(member: Member, frame: Frame, needsConfirmation?: boolean): void
   /** Says goodbye to the members, and to newcomers that have dialled this one but are not members here yet. */
   goodbye(members: readonly Member[], local: MemberId, excused: boolean): void
   /** Asks for the member's cluster time. Undefined: no response in time. */
@@ -31,8 +31,10 @@ export interface TransportPort {
   probe(member: Member, timeoutMs: number, settled: (verdict: SuspicionVerdict) => void): void
   /** Members that have owed a response for a second or more, and for how many milliseconds. */
   readonly silent: ReadonlyMap<MemberId, number>
-  /** To be called every `TRANSPORT_TICK_MS`. */
-  tick(): void
+  /** To be called every `TRANSPORT_TICK_MS`, or less often while it is calm. `ticks`: how many of these periods have passed. */
+  tick(ticks: number): void
+  /** Whether no connection waits for anything. */
+  isCalm(): boolean
   /** Sends an echo on every connection to a live member, because the connections may be dead. */
   check(member: Member): void
   /** Closes everything. `abrupt`: without sending what waits. */

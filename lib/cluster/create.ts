@@ -3,6 +3,7 @@ import { watchExit } from '../base/exit-watch.js'
 import { Log } from '../base/log.js'
 import { withoutContext } from '../base/runtime/no-context.js'
 import type { Runtime } from '../base/runtime/runtime.js'
+import { Scheduler } from '../base/runtime/scheduler.js'
 import { held } from '../base/runtime/time-limit.js'
 import { Channel } from '../channel/channel.js'
 import type { Member } from '../channel/membership/member.js'
@@ -150,9 +151,13 @@ function channelOf(input: ClusterOptionsInput, role: Role): Parts {
     const resolved = { ...optionsFor(mode, ofServer, suffix), log }
     const isHost = role.isGuest !== true && resolved.channel.isGuest !== true
     const hasNoWeight = isHost && resolved.placement?.place.weight === 0
+    const { frequency, dropTime, ringAbove, tickMs, touchFlushMs } = { ...options.membership, ...options.replication }
+    const hasDefaultTiming = (frequency ?? dropTime ?? ringAbove) === undefined
+    // These periods hold at all times if they are given.
+    if ((tickMs ?? touchFlushMs) !== undefined) Scheduler.of(runtime.clock).wake(Infinity)
     const channel = new Channel(
       { runtime, isSimulated: options.runtime !== undefined, stopped },
-      { ...resolved.channel, ...role, hasNoWeight },
+      { ...resolved.channel, ...role, hasNoWeight, hasDefaultTiming },
     )
     return { runtime, channel, resolved }
   } catch (error) {

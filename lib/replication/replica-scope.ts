@@ -1,10 +1,10 @@
 import { type PromiseWithFulfil, promiseWithFulfil } from '../base/promise-with-fulfil.js'
 import type { Clock, Timer } from '../base/runtime/runtime.js'
-import { untilTick } from '../base/runtime/tick.js'
+import { Scheduler, type Ticker } from '../base/runtime/scheduler.js'
 import { held } from '../base/runtime/time-limit.js'
 import type { MemberId } from '../channel/membership/member.js'
 import type { Topic, TopicListener } from '../channel/topic.js'
-import { type ReplicaOptionsInput, resolveReplicaOptions } from './model/options.js'
+import { type ReplicaOptions, type ReplicaOptionsInput, resolveReplicaOptions, sleepMsOf } from './model/options.js'
 import type { RecordChange } from './model/record-store.js'
 import type { ReplicaStats } from './model/stats.js'
 import type { AwaitListener } from './repair/awaited-peers.js'
@@ -31,7 +31,7 @@ export interface ScopeListener {
   onChange?(change: RecordChange): void
   /** Called once, when the local copy is complete. */
   onReady?(): void
-  /** Called after each tick of the replica. */
+  /** Called after each tick of the replica. Unless the scope shares its ticks, it then never sleeps. */
   onTick?(): void
   /** Called for errors that no caller can catch. Default: the first ten become process warnings. */
   onError?(error: unknown, source: ScopeErrorSource): void
@@ -61,11 +61,11 @@ export class ReplicaScope implements Freshness {
   readonly #errors: ScopeErrors
   readonly #clock: Clock
   readonly #isLeaving: ScopeEnvironment['isLeaving']
-  readonly #tickMs: number
+  readonly #options: ReplicaOptions
   readonly #listener: ScopeListener
   /** Until the copy is complete. */
   readonly #hold: Timer | undefined
-  #timer: Timer | undefined
+  #ticker: Ticker | undefined
   #closed = false
   #freshened: PromiseWithFulfil | undefined
 
@@ -74,7 +74,7 @@ export class ReplicaScope implements Freshness {
     this.#clock = env.clock
     this.#listener = listener
     this.#isLeaving = env.isLeaving
-    this.#tickMs = resolveReplicaOptions(options).tickMs
+    this.#options = resolveReplicaOptions(options)
     this.#errors = new ScopeErrors(listener.onError?.bind(listener))
     this.#receiver = new TopicReceiver(env.clock, this.#errors)
     this.#topic = env.openTopic(this.#receiver)
@@ -157,7 +157,7 @@ export class ReplicaScope implements Freshness {
     if (this.#closed) return
     this.#closed = true
     this.#hold?.cancel()
-    this.#timer?.cancel()
+    this.#ticker?.cancel()
     this.#environment.close()
     this.#topic.close()
     this.#freshen()
@@ -169,24 +169,19 @@ export class ReplicaScope implements Freshness {
     if (this.#closed) return
     this.#receiver.replica = this.replica
     for (const member of this.#topic.members) this.replica.memberAdded(member)
-    if (ticks === undefined) return this.#schedule()
-    this.#timer = ticks.add(this.#environment, () => {
-      this.#tick()
-      return this.replica.needsTicks
-    })
+    const { replica } = this
+    const { tickMs } = this.#options
+    const sleepMs = this.#listener.onTick === undefined ? sleepMsOf(this.#options) : tickMs
+    const job = { isBusy: () => replica.isBusy, run: () => this.#tick() }
+    this.#ticker =
+      ticks?.add(this.#environment, { ...job, needsTicks: () => replica.needsTicks }) ??
+      Scheduler.of(this.#clock).add({ ...job, tickMs, sleepMs })
+    this.#environment.hurry = this.#ticker.hurry
   }
 
   #freshen(): void {
     this.#freshened?.fulfil()
     this.#freshened = undefined
-  }
-
-  #schedule(): void {
-    this.#timer = this.#clock.setTimer(untilTick(this.#clock.monotonic(), this.#tickMs), () => {
-      if (this.#closed) return
-      this.#tick()
-      this.#schedule()
-    })
   }
 
   #tick(): void {

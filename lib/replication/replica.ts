@@ -13,7 +13,7 @@ import { OriginRetirement } from './invalidation/origin-retirement.js'
 import { TombstoneCollector } from './invalidation/tombstone-collector.js'
 import { Touches } from './invalidation/touches.js'
 import { MessageHandler } from './message-handler.js'
-import type { ReplicationMessage } from './messages/messages.js'
+import { type ReplicationMessage, Startup } from './messages/messages.js'
 import { debug } from './model/debug.js'
 import type { Delta, RecordSnapshot } from './model/delta.js'
 import { type ReplicaOptionsInput, resolveReplicaOptions } from './model/options.js'
@@ -203,6 +203,7 @@ export class Replica implements RecordStore {
   /** False after a stall, until this copy has caught up or `stallFenceTimeoutMs` are over. */
   get fresh(): boolean {
     this.#noticeStall()
+    this.#fence.keepUp()
     return !this.#fence.up
   }
 
@@ -296,12 +297,12 @@ export class Replica implements RecordStore {
   }
 
   catchUp(dot: Dot, timeoutMs: number, done: (here: boolean) => void): void {
-    this.#copy.wake()
     const hold = this.#copy.env.hold?.()
     this.#catchUp.wait(dot, timeoutMs, isHere => {
       hold?.cancel()
       done(isHere)
     })
+    this.#copy.hurry()
   }
 
   /** Makes a new copy ready without the wait for other members. Call it only if none is known to have the scope. */
@@ -397,6 +398,7 @@ export class Replica implements RecordStore {
     if (this.#fence.up) this.#fence.judge()
     if (this.#catchUp.size > 0) this.#catchUp.merged(message.kind === 'delta' ? message.delta.stamp : undefined)
     this.#copy.records.pack()
+    if (message.kind !== 'delta') this.#copy.hurry()
     return outcome
   }
 
@@ -458,6 +460,7 @@ export class Replica implements RecordStore {
     this.#participants?.heard(from)
     this.#digestExchange.advertised(bytes, peer)
     this.#joining.try()
+    if (this.#transferClient.running) this.#copy.hurry()
   }
 
   /** Call when messages to a member were dropped. Sends it these records; the digest shows it the rest. */
@@ -470,7 +473,7 @@ export class Replica implements RecordStore {
     if (lost) this.#joining.retry()
   }
 
-  /** Call every `tickMs`. */
+  /** Call every `tickMs` while {@link isBusy}, and otherwise as `sleepMsOf` says. */
   tick(): void {
     this.#noticeStall()
     this.#copy.forgetTime()
@@ -502,12 +505,21 @@ export class Replica implements RecordStore {
     this.#noticeStall()
   }
 
+  /** Whether something waits for the next tick. */
+  get isBusy(): boolean {
+    const { lastNow, fetches, startup, env, records } = this.#copy
+    if (!this.#isComplete || this.#fence.up || this.isAwaitingPeers || startup !== Startup.ready) return true
+    if (this.#transferClient.running || this.#transferDonor.isServing || this.#valueRepair.isPending) return true
+    if (this.#catchUp.size + fetches.size > 0 || this.#repeatedRemovals.isWaiting || this.handOver.isWaiting)
+      return true
+    if (!this.#fence.quorum.isSafe || this.#tombstoneCollector.isBehind || records.isCompacting) return true
+    return env.isClient !== true && this.#expiry.hasWorkBy(lastNow)
+  }
+
   /** Whether a partition's copy has work that cannot wait for {@link IDLE_TICKS} ticks. */
   get needsTicks(): boolean {
-    const { lastNow, options, fetches } = this.#copy
-    if (!this.#isComplete || this.#fence.up || this.isAwaitingPeers || this.#transferClient.running) return true
-    if (this.#catchUp.size + this.#touches.pending + fetches.size > 0 || this.#repeatedRemovals.isWaiting) return true
-    return this.#expiry.hasWorkBy(lastNow + IDLE_TICKS * options.tickMs)
+    const { lastNow, options } = this.#copy
+    return this.isBusy || this.#touches.pending > 0 || this.#expiry.hasWorkBy(lastNow + IDLE_TICKS * options.tickMs)
   }
 
   digest(): Digest {
@@ -639,7 +651,7 @@ export class Replica implements RecordStore {
   /** Notices if the process stood still, because ticks are then much too late. This time does not count as idle. */
   #noticeStall(now: number = this.#copy.env.monotonic()): void {
     const lateMs = this.#fence.stall(now)
-    const sinceMs = now - this.#copy.stalledMs - this.#copy.lastNow
+    const sinceMs = now - this.#copy.checkedAtMs
     this.#copy.polledAtMs = now
     if (lateMs === 0) return
     // The monotonic clock may have stopped while the machine was suspended. Subtract only the time that it counted.

@@ -29,7 +29,7 @@ export interface SharedEnvironment {
   readonly hybridClock?: HybridClock | undefined
   /** Limits for several scopes together. Default: they hold for each scope. */
   readonly limits?: SharedLimits | undefined
-  /** Default: each scope has a timer of its own. */
+  /** Default: each scope gets its ticks from the scheduler. */
   readonly ticks?: SharedTicks | undefined
   /** See `ReplicaEnvironment.packsNew`. */
   readonly packsNew?: boolean | undefined
@@ -68,6 +68,8 @@ export class TopicEnvironment implements ReplicaEnvironment {
   readonly pollDiscovery: (() => readonly string[]) | undefined
   // Fields and not methods, because some callers pass these functions on without this object.
   readonly wall: () => number = () => recentWallOf(this.#clock)
+  readonly soon: (run: () => void) => void = run => this.#clock.soon(run)
+  hurry: (() => void) | undefined
   readonly room: (bytes: number, ack: AckMode) => FrameBuffer = (bytes, ack) =>
     // A large delta gets memory of its own, so that it is not copied when it is sent.
     // So does a delta that waits, because the memory for frames is used again.

@@ -31,7 +31,7 @@ test('all members choose the same owner among those with a handler, and a change
   await group.run(100)
   const before = owners('web')
   for (const name of ['a', 'b', 'c', 'client']) t.deepEqual(owners(name), before)
-  t.deepEqual(new Set(before), new Set(['a', 'b', 'c']))
+  t.deepEqual([...new Set(before)].sort(), ['a', 'b', 'c'])
 
   await group.started('d')
   await group.run(100)

@@ -3,6 +3,7 @@ import { performance } from 'node:perf_hooks'
 import * as timers from 'node:timers'
 import { withoutContext } from './no-context.js'
 import type { Clock, Timer } from './runtime.js'
+import { untilWakeUp } from './scheduler.js'
 
 // Taken at load, so that the fake timers of an application's tests neither stop our timers nor run the periodic ones forever.
 const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate } = timers
@@ -93,6 +94,11 @@ export function pulse(periodMs: number, run: () => boolean): void {
     if (!run()) clearInterval(timer)
   }, periodMs)
   timer.unref()
+}
+
+/** Runs `run` once, when the member of this process wakes up anyway; never keeps the process alive. */
+export function atWakeUp(run: () => void): void {
+  setTimeout(run, untilWakeUp(Date.now())).unref()
 }
 
 /** Milliseconds by a clock that only goes forward, even if somebody sets the host's time. To measure how long something took. */

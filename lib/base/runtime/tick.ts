@@ -12,7 +12,7 @@ export function untilTick(nowMs: number, periodMs: number): number {
 }
 
 /** The clocks that measure how long ago a tick was. */
-type TickClocks = Pick<Clock, 'monotonic'> & Partial<Pick<Clock, 'wall'>>
+type TickClocks = Pick<Clock, 'monotonic'> & Partial<Pick<Clock, 'wall' | 'soon'>>
 
 /**
  * When a repeated timer ran last, to notice that the process stood still. It takes two clocks, because the monotonic one
@@ -23,6 +23,7 @@ export class LastTick {
   readonly #clocks: TickClocks
   #monotonicMs = 0
   #wallMs = 0
+  #isKeepingUp = false
 
   constructor(clocks: TickClocks) {
     this.#clocks = clocks
@@ -32,6 +33,20 @@ export class LastTick {
   now(nowMs: number): void {
     this.#monotonicMs = nowMs
     this.#wallMs = this.#clocks.wall?.() ?? nowMs
+  }
+
+  /**
+   * Call it for a request. Ticks are rare while a member sleeps, so the time since the last one would make a short pause look long.
+   * The end of this turn of the event loop counts as a tick instead, unless a stall must be noticed first.
+   */
+  keepUp(nowMs: number, { tickMs, stallFenceMs }: { readonly tickMs: number; readonly stallFenceMs: number }): void {
+    if (this.#isKeepingUp || nowMs - this.#monotonicMs <= tickMs) return
+    this.#isKeepingUp = true
+    this.#clocks.soon?.(() => {
+      const endMs = this.#clocks.monotonic()
+      this.#isKeepingUp = false
+      if (this.agoMs(endMs) <= stallFenceMs) this.now(endMs)
+    })
   }
 
   agoMs(nowMs: number): number {

@@ -99,6 +99,12 @@ export class DialBook {
     entry.expected = expected
   }
 
+  /** Whether no address is being dialled or waits for that. */
+  get isIdle(): boolean {
+    for (const { wanted, active } of this.#entries.values()) if (wanted || active) return false
+    return true
+  }
+
   /** The next address to dial now, marked as being dialled; undefined when there is none or enough are out. */
   take(nowMs: number): Endpoint | undefined {
     const free = this.#options.atOnceMax - this.#active

@@ -17,6 +17,11 @@ export class LocalHealth {
     return 1 + Math.floor(this.#lagMs / STEP_MS)
   }
 
+  /** Whether the last ticks came in time. */
+  get isCalm(): boolean {
+    return Math.max(this.#lagMs, this.#lastLateMs) < STEP_MS
+  }
+
   /** Call in each tick. A single late one does not count, because that was a pause. */
   ticked(lateMs: number): void {
     this.#lagMs = Math.max(DECAY * this.#lagMs, Math.min(lateMs, this.#lastLateMs, SLOWDOWN_MAX * STEP_MS - 1))

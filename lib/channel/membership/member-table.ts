@@ -123,6 +123,13 @@ export class MemberTable {
     return nowMs - (this.#entries.get(id)?.heardMs ?? nowMs)
   }
 
+  /** Whether the next tick can wait: nothing is dialled or in doubt, and no member has been silent for `lateMs`. */
+  isCalm(nowMs: number, lateMs: number): boolean {
+    for (const { isExpected, token, deadlineMs, heardMs } of this.#entries.values())
+      if (isExpected || token !== 0 || deadlineMs !== undefined || nowMs - heardMs >= lateMs) return false
+    return this.#dials.isIdle
+  }
+
   /** From now on, only the silence of these members means something. Undefined: that of all. */
   watchOnly(members: readonly Member[] | undefined): void {
     this.#watched = members

@@ -3,7 +3,8 @@ import type { Member, MemberId } from './member.js'
 import type { MemberTable } from './member-table.js'
 import type { Ring } from './ring.js'
 
-/** After these shares of `dropTime`, a silent predecessor is pinged, and then reported to all. */
+/** After these shares of `dropTime`, a silent predecessor gets fast ticks, is pinged, and is reported to all. */
+const LATE_SHARE = 0.4
 const PING_SHARE = 0.5
 const ALARM_SHARE = 0.7
 /** How long a reported member counts as silent. It is a little more, because the alarm has waited for a tick. */
@@ -38,19 +39,28 @@ export class RingWatch {
     this.#deps = deps
   }
 
+  /** Whether the next tick can wait, because no member comes close to being pinged. */
+  isCalm(nowMs: number): boolean {
+    return this.#deps.table.isCalm(nowMs, LATE_SHARE * this.#deps.dropTimeMs)
+  }
+
   /** Call before `MemberTable.tick`. `owing`: members that have not responded to a message, and for how many milliseconds. */
   tick(owing: ReadonlyMap<MemberId, number>, nowMs: number): void {
     const { ring, table, dropTimeMs, ping } = this.#deps
     for (const [id, atMs] of this.#namedAtMs) if (nowMs - atMs >= dropTimeMs) this.#namedAtMs.delete(id)
     table.watchOnly(ring.isOn ? ring.predecessors : undefined)
-    if (!ring.isOn) return
+    if (!ring.isOn && !ring.isQuiet) return
     for (const [id, silentMs] of owing) this.#check(id, nowMs, silentMs)
     const patienceMs = dropTimeMs * this.#deps.health.slowdown
     const isSilent = ({ id }: Member, share: number): boolean => table.silentMs(id, nowMs) >= share * patienceMs
     const failing = this.#pinged.filter(member => isSilent(member, ALARM_SHARE)).map(({ id }) => id)
-    const late = ring.predecessors.filter(member => isSilent(member, PING_SHARE))
+    const late = (ring.isOn ? ring.predecessors : table.members).filter(member => isSilent(member, PING_SHARE))
     for (const member of late) if (!this.#pinged.includes(member)) ping(member)
     this.#pinged = late
+    // Without the ring all members watch each other, and the ping only shows whether the connection is silent, too.
+    if (!ring.isOn) return
+    // With one neighbour, nobody else watches the member before a silent one.
+    if (!ring.isLarge && this.#hasSuspects(nowMs)) for (const { id } of table.members) this.#check(id, nowMs, 0)
     const hasLostAll = failing.length === ring.neighbours && nowMs - this.#lostAllAtMs >= dropTimeMs
     if (hasLostAll || failing.some(id => !this.#namedAtMs.has(id))) {
       this.alarms++
@@ -70,6 +80,11 @@ export class RingWatch {
     // The sender has lost all its predecessors, so nobody on this side may watch the members before those.
     if (ids.length >= ring.neighbours) this.#lostAllAtMs = nowMs
     this.#checkAll(nowMs)
+  }
+
+  #hasSuspects(nowMs: number): boolean {
+    const { table, dropTimeMs } = this.#deps
+    return table.members.some(({ id }) => table.silentMs(id, nowMs) >= ALARM_SHARE * dropTimeMs)
   }
 
   #checkAll(nowMs: number): void {

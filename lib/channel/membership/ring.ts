@@ -1,36 +1,59 @@
 import { hashText } from '../../base/collections/hash64.js'
 import type { Member, MemberId } from './member.js'
 
-/** Groups with more members than this use the ring. */
+/** Groups with more members than this are large. */
 export const RING_ABOVE = 16
 /** The first version of the protocol whose members know the ring. */
 const RING_PROTOCOL = 2
+/** The first version whose members know the ring of a small group, and expect fewer heartbeats from a calm member. */
+const QUIET_PROTOCOL = 3
+/** A quiet group with more members than this uses the ring. */
+const SMALL_RING_ABOVE = 3
 const NEIGHBOURS_MAX = 3
 const MULTICAST_EVERY_LAPS = 4
 
 /**
- * Orders the members of a large group in a circle. Each sends its heartbeats to the next few, and watches the few before it. The
+ * Orders the members of a group in a circle. Each sends its heartbeats to the next few, and watches the few before it. The
  * order is that of the hashes of their ids, so that the members of one host or rack are not neighbours.
  */
 export class Ring {
-  /** How many members each one watches. */
-  readonly neighbours: number
+  readonly #mayBeQuiet: boolean
   readonly #above: number
   readonly #ownHash: number
   readonly #members = new Map<MemberId, Member>()
-  /** Members that expect heartbeats from all. */
-  readonly #older = new Set<MemberId>()
+  readonly #protocols = new Map<MemberId, number>()
+  /** The lowest version among the members. */
+  #protocol = Infinity
   #sorted: readonly Member[] | undefined
 
-  constructor(local: MemberId, above: number = RING_ABOVE) {
+  constructor(local: MemberId, above: number = RING_ABOVE, mayBeQuiet = false) {
     this.#above = above
     this.#ownHash = hashText(local, 0) >>> 0
-    this.neighbours = Math.min(NEIGHBOURS_MAX, Math.ceil(above / 4))
+    this.#mayBeQuiet = mayBeQuiet
+  }
+
+  get isOn(): boolean {
+    return this.isLarge || (this.isQuiet && this.#members.size >= SMALL_RING_ABOVE)
   }
 
   /** Whether the group is large, and all its members know the ring. */
-  get isOn(): boolean {
-    return this.#members.size >= this.#above && this.#older.size === 0
+  get isLarge(): boolean {
+    return this.#members.size >= this.#above && this.#protocol >= RING_PROTOCOL
+  }
+
+  /** Whether this member may send fewer heartbeats, and needs no confirmation of them. */
+  get isQuiet(): boolean {
+    return this.#mayBeQuiet && this.#protocol >= QUIET_PROTOCOL
+  }
+
+  /** How many members each one watches. */
+  get neighbours(): number {
+    return this.isQuiet && !this.isLarge ? 1 : Math.min(NEIGHBOURS_MAX, Math.ceil(this.#above / 4))
+  }
+
+  /** The version of the protocol that this member has agreed on with a live one. Otherwise 0. */
+  protocolOf(id: MemberId): number {
+    return this.#protocols.get(id) ?? 0
   }
 
   /** The members that watch this one. */
@@ -57,13 +80,15 @@ export class Ring {
 
   add(member: Member, protocol: number): void {
     this.#members.set(member.id, member)
-    if (protocol < RING_PROTOCOL) this.#older.add(member.id)
+    this.#protocols.set(member.id, protocol)
+    this.#protocol = Math.min(this.#protocol, protocol)
     this.#sorted = undefined
   }
 
   remove(id: MemberId): void {
     this.#members.delete(id)
-    this.#older.delete(id)
+    this.#protocols.delete(id)
+    this.#protocol = Math.min(...this.#protocols.values())
     this.#sorted = undefined
   }
 

@@ -2,8 +2,9 @@ import { LRUCache } from 'lru-cache'
 import { upTo } from '../../base/collections/up-to.js'
 import { ProtocolError } from '../../base/errors.js'
 import { promiseWithFulfil } from '../../base/promise-with-fulfil.js'
-import type { Clock, Timer } from '../../base/runtime/runtime.js'
-import { LastTick, untilTick } from '../../base/runtime/tick.js'
+import type { Clock } from '../../base/runtime/runtime.js'
+import { Scheduler, type Ticker } from '../../base/runtime/scheduler.js'
+import { LastTick } from '../../base/runtime/tick.js'
 import { held, pollUntil } from '../../base/runtime/time-limit.js'
 import type { Member, MemberId } from '../membership/member.js'
 import type { DisappearedReason } from '../membership/member-table-types.js'
@@ -83,7 +84,7 @@ export class Stream implements StreamLink {
   /** The next batch for the subscribers in this process. */
   #localNext = 1
   #isTurnPlanned = false
-  #timer: Timer | undefined
+  readonly #ticker: Ticker
   /** Set while a publisher waits for room. */
   #room: { readonly promise: Promise<void>; fulfil(): void } | undefined
   #hasEnded = false
@@ -106,6 +107,8 @@ export class Stream implements StreamLink {
       incomingOf: id => (id === this.local.id || this.#topic.silentMs?.(id) ? undefined : this.#incomingOf(id)),
       deliver: (batch, from) => this.#deliver(batch, from),
     })
+    const isBusy = (): boolean => this.#unconfirmed().length > 0
+    this.#ticker = Scheduler.of(clock).add({ tickMs: TICK_MS, isBusy, run: () => this.#tick() })
     for (const member of this.#topic.members) this.#connect(member)
   }
 
@@ -142,7 +145,7 @@ export class Stream implements StreamLink {
     this.#sendBatch()
     this.#backlog.skip(this.clock.monotonic())
     this.#planTurn()
-    this.#planTick()
+    this.#ticker.hurry()
   }
 
   whenRoom(): Promise<void> | undefined {
@@ -174,7 +177,7 @@ export class Stream implements StreamLink {
 
   close(): void {
     this.#hasEnded = true
-    this.#timer?.cancel()
+    this.#ticker.cancel()
     this.#outgoing.clear()
     this.#order.close()
     // Otherwise the subscribers in this process get the last messages first.
@@ -254,20 +257,17 @@ export class Stream implements StreamLink {
     this.#messageBytes = 0
     this.#backlog.add(messages, this.#order.takeCauses(roomBytes), this.clock.monotonic())
     for (const outgoing of this.#outgoing.values()) outgoing.send()
-    this.#planTick()
+    this.#ticker.hurry()
   }
 
-  #planTick(): void {
-    const { clock } = this.#deps
-    if (this.#timer !== undefined || this.#hasEnded) return
-    this.#timer = clock.setTimer(untilTick(clock.monotonic(), TICK_MS), () => {
-      this.#timer = undefined
-      this.#backlog.trim(clock.monotonic())
-      const unconfirmed = [...this.#outgoing.values()].filter(({ isConfirmed }) => !isConfirmed)
-      for (const outgoing of unconfirmed) outgoing.tick(TICK_MS)
-      if (unconfirmed.length > 0 || this.#backlog.bytes > 0) this.#planTick()
-      this.#wake()
-    })
+  #unconfirmed(): Outgoing[] {
+    return [...this.#outgoing.values()].filter(({ isConfirmed }) => !isConfirmed)
+  }
+
+  #tick(): void {
+    this.#backlog.trim(this.clock.monotonic())
+    for (const outgoing of this.#unconfirmed()) outgoing.tick(TICK_MS)
+    this.#wake()
   }
 
   /** Asks a member where to begin, unless it has said so. One that has not opened the name refuses, and asks in turn when it does. */
@@ -290,7 +290,7 @@ export class Stream implements StreamLink {
     })
     this.#outgoing.set(id, outgoing)
     outgoing.probe()
-    this.#planTick()
+    this.#ticker.hurry()
   }
 
   #part(id: MemberId): void {

@@ -153,6 +153,7 @@ export class ChannelSender {
       onOutcome: ack === 0 ? undefined : onOutcome,
       alone,
       fragment,
+      needsConfirmation: true,
     }
     const queues = members === this.#lastTo ? this.#lastQueues : this.#queuesOf(members)
     frames.pinCount++
@@ -188,10 +189,16 @@ export class ChannelSender {
     onOutcome(member, 'queue-full', true)
   }
 
-  /** To be called every `TRANSPORT_TICK_MS`: finds out who does not respond, and dials anew where that may help. */
-  tick(): void {
+  /** See `TransportPort.isCalm`. */
+  get isCalm(): boolean {
+    for (const queue of this.#members.values()) if (!queue.isCalm) return false
+    return true
+  }
+
+  /** Finds out who does not respond, and dials anew where that may help. See `TransportPort.tick`. */
+  tick(ticks = 1): void {
     for (const queue of this.#members.values()) {
-      queue.tick()
+      queue.tick(ticks)
       this.#judge(queue)
     }
     this.#wake()
@@ -225,8 +232,8 @@ export class ChannelSender {
   }
 
   /** Sends a frame over the member's control connection. `false`: no such member, or too much waits already. */
-  sendControl(memberId: MemberId, frame: Frame): boolean {
-    return this.#members.get(memberId)?.putControl(encodeFrame(frame)) ?? false
+  sendControl(memberId: MemberId, frame: Frame, needsConfirmation = true): boolean {
+    return this.#members.get(memberId)?.putControl(encodeFrame(frame), needsConfirmation) ?? false
   }
 
   /** Dials an address and shakes hands. A welcomed `control` connection waits 10 s for {@link addMember}; others are closed. */

@@ -22,6 +22,8 @@ export interface LaneItem {
   readonly onOutcome: OutcomeListener | undefined
   readonly alone: boolean
   readonly fragment?: OutgoingMessage['fragment']
+  /** False if no echo has to follow it, because the receiver notices when it is missing. Default true. */
+  readonly needsConfirmation?: boolean
 }
 
 /** The callbacks of a lane. */
@@ -109,6 +111,10 @@ export class Lane {
     return this.#watch.silentTicks
   }
 
+  get isCalm(): boolean {
+    return this.#first === undefined && this.queued === 0 && this.#watch.isCalm
+  }
+
   get queued(): number {
     return this.#queue.length - this.#head
   }
@@ -168,11 +174,11 @@ export class Lane {
     this.#pump()
   }
 
-  /** To be called every `TRANSPORT_TICK_MS`: finds out whether the member still responds here, and dials anew if not. */
-  tick(): void {
+  /** Finds out whether the member still responds here, and dials anew if not. See `TransportPort.tick`. */
+  tick(ticks = 1): void {
     if (this.#closed) return
     if (!this.open) return this.#watch.tickClosed(this.queued > 0 || this.#owing || this.#purpose === 'control')
-    if (this.#watch.tick(this.#first !== undefined, this.#context.health?.slowdown)) this.ask()
+    if (this.#watch.tick(this.#first !== undefined, this.#context.health?.slowdown, ticks)) this.ask()
     const spare = this.#spare.tick(this.#watch.silentTicks)
     if (spare !== undefined) return this.#replace(spare)
     this.#isHeld = this.#watch.silentTicks > 0 && !this.#spare.hangs
@@ -242,7 +248,7 @@ export class Lane {
   }
 
   #write(item: LaneItem): void {
-    this.#watch.isOwed = true
+    if (item.needsConfirmation !== false) this.#watch.isOwed = true
     this.#connection?.write(item.frame)
     if (item.body !== undefined) for (const piece of item.body) this.#connection?.write(piece)
     if (item.topic === '') return

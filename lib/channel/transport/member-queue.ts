@@ -72,9 +72,13 @@ export class MemberQueue {
     return this.#library.data.reduce((limit, lane) => Math.max(limit, lane.silentTicks), this.#control.silentTicks)
   }
 
-  tick(): void {
+  get isCalm(): boolean {
+    return this.#lanes.every(lane => lane.isCalm)
+  }
+
+  tick(ticks: number): void {
     const before = this.silentTicks
-    for (const lane of this.#lanes) lane.tick()
+    for (const lane of this.#lanes) lane.tick(ticks)
     // A firewall that forgot one connection mostly forgot all.
     if (before === 0 && (this.silentTicks > 0 || this.#application?.data.some(lane => lane.silentTicks > 0))) this.ask()
   }
@@ -92,7 +96,7 @@ export class MemberQueue {
   }
 
   /** `false`: too much is waiting, or the member is gone. */
-  putControl(frame: Uint8Array): boolean {
+  putControl(frame: Uint8Array, needsConfirmation = true): boolean {
     if (this.#closed || this.#control.queued >= CONTROL_QUEUE_LIMIT) return false
     this.#control.put({
       frame,
@@ -102,6 +106,8 @@ export class MemberQueue {
       ack: 0,
       onOutcome: undefined,
       alone: true,
+      fragment: undefined,
+      needsConfirmation,
     })
     return true
   }

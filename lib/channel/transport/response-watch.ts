@@ -1,4 +1,4 @@
-/** Milliseconds between two ticks of the transport. */
+/** Milliseconds between two ticks of the transport, unless it is calm. */
 export const TRANSPORT_TICK_MS = 200
 
 /** Messages nobody is to acknowledge are followed by a request at most this often. */
@@ -12,6 +12,10 @@ export class ResponseWatch {
   #moved = false
   #isAsked = false
   #ticksSinceAsked = 0
+
+  get isCalm(): boolean {
+    return !this.#isAsked && this.silentTicks === 0
+  }
 
   /** The member has sent something; `all`: it has everything that was written. `true`: it had been silent. */
   heard(all: boolean): boolean {
@@ -41,8 +45,8 @@ export class ResponseWatch {
   }
 
   /** `true`: ask now. `isAwaited`: an acknowledgement is due, so silence means something. `slowdown`: see `LocalHealth`. */
-  tick(isAwaited: boolean, slowdown = 1): boolean {
-    this.#ticksSinceAsked++
+  tick(isAwaited: boolean, slowdown = 1, ticks = 1): boolean {
+    this.#ticksSinceAsked += ticks
     const hasMoved = this.#moved
     this.#moved = false
     if (!this.isOwed || hasMoved) {

@@ -1,5 +1,6 @@
 import { type Hash64, xor } from '../../base/collections/hash64.js'
 import type { Timer } from '../../base/runtime/runtime.js'
+import { SLEEP_MS } from '../../base/runtime/scheduler.js'
 import type { Member, MemberId } from '../../channel/membership/member.js'
 import type { AckMode, SendReceipt, Topic } from '../../channel/topic.js'
 import type { FrameBuffer } from '../../channel/wire/frame-space.js'
@@ -83,9 +84,21 @@ export interface ReplicaEnvironment {
   /** Default: every member's heartbeats come often. */
   readonly heartbeats?: Pick<
     Topic,
-    'isOnRing' | 'slowdown' | 'lastHeartbeat' | 'hasEnded' | 'pollFailures' | 'pollUnreachable' | 'clients'
+    | 'isOnRing'
+    | 'isLargeGroup'
+    | 'endCalm'
+    | 'slowdown'
+    | 'lastHeartbeat'
+    | 'hasEnded'
+    | 'pollFailures'
+    | 'pollUnreachable'
+    | 'clients'
   >
   readonly onTransfer?: TransferListener | undefined
+  /** See `Clock.soon`. Default: only ticks show that the process runs. */
+  readonly soon?: (run: () => void) => void
+  /** Something has begun to wait for ticks; see `Replica.isBusy`. Default: they always come every `tickMs`. */
+  hurry?: (() => void) | undefined
   /** If writes to this record are collected and not sent yet, sends them now. */
   flush?(key: RecordKey): void
   readonly random: { uint32(): number }
@@ -258,14 +271,26 @@ export class LocalCopy implements LimitedCopy {
     return nowMs + this.absentMs
   }
 
-  /** Like `now`, but as precise as a tick, and without reading the clock. */
+  /** When this copy last knew that the process had not stood still. Monotonic milliseconds. */
+  get checkedAtMs(): number {
+    return Math.max(this.polledAtMs, this.env.ticks?.atMs ?? -Infinity)
+  }
+
+  /** Like `now`, but without reading the clock. It leaves out most of a stall that has not been noticed yet. */
   get lastNow(): number {
-    return Math.max(this.polledAtMs, this.env.ticks?.atMs ?? -Infinity) - this.stalledMs
+    const { checkedAtMs } = this
+    return Math.min(this.env.recent?.() ?? checkedAtMs, checkedAtMs + SLEEP_MS) - this.stalledMs
   }
 
   /** Call if there may be work for the next tick. */
   wake(): void {
     this.env.ticks?.wake(this.env)
+  }
+
+  /** Call when something has begun to wait for ticks. */
+  hurry(): void {
+    this.wake()
+    this.env.hurry?.()
   }
 
   /** Whether a stamp is too far ahead of the group's clock; see `HybridClock`. */

@@ -71,7 +71,8 @@ export class Expiry {
   #round: Round | undefined
   /** The number of the last request. It is the time of asking, so that each response tells how old it may be. */
   #lastId = 0
-  #roundMax = 8 * ROUND_MIN
+  /** Small at first, because the members of a host begin their rounds in the same tick. */
+  #roundMax = 4 * ROUND_MIN
   #pauseUntilMs = Number.NEGATIVE_INFINITY
 
   /** `isFenced` returns whether the stall fence is closed. `expire` sends an expiry to all members. */

@@ -31,6 +31,11 @@ export class TombstoneCollector {
     this.#expired = new Scan(copy.expired)
   }
 
+  /** Whether more entries wait than one tick can check. */
+  get isBehind(): boolean {
+    return this.#copy.tombstones.size + this.#copy.expired.size > SCAN_MAX
+  }
+
   /** True once for each `BACKLOG` more entries. Their number alone does not count, because they may wait for an absent member. */
   hasNewBacklog(): boolean {
     const { tombstones, expired, options } = this.#copy

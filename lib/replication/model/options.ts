@@ -1,5 +1,6 @@
 import { InvalidOptionError } from '../../base/errors.js'
 import { flag, type RulesOf, resolve, wholeNumber } from '../../base/options.js'
+import { SLEEP_MS } from '../../base/runtime/scheduler.js'
 import { ALL_RULES, type ReplicationRules, RULE_ALIASES, type RuleAliases } from './test-rules.js'
 
 /** Settings of the replication. All times are in milliseconds. Tomcat has none of them. */
@@ -128,6 +129,11 @@ export function resolveReplicaOptions(input?: ReplicaOptionsInput): ReplicaOptio
   const ruleR = rules.ruleR && seenAndAbsentMeansRemoved
   const claimV0Last = rules.claimV0Last && claimSeenSetLast
   return Object.freeze({ ...options, rules: Object.freeze({ ...rules, ruleR, claimV0Last }) })
+}
+
+/** The period of ticks while nothing waits. A sleep must not look like a stall. */
+export function sleepMsOf({ tickMs, stallFenceMs }: ReplicaOptions): number {
+  return stallFenceMs < 2 * SLEEP_MS ? tickMs : Math.max(tickMs, SLEEP_MS)
 }
 
 function rulesOf(all: ReplicationRules): RulesOf<ReplicationRules> {

@@ -71,6 +71,8 @@ export class RecordTable {
   /** Where {@link compact} is in its round, and how many records it still has to visit. */
   #visited = 0
   #toVisit = 0
+  /** Whether the last `compact` has left work for the next one. */
+  isCompacting = false
   /** Reads a record that {@link passivate} has passivated. Throws if that is not possible at present. */
   read: (key: RecordKey) => PackedRecord = () => {
     throw new Error('No record is passivated')
@@ -224,6 +226,7 @@ export class RecordTable {
       record.attributes.compact()
       compacted++
     }
+    this.isCompacting = compacted >= COMPACTED_MAX
   }
 
   /** Adds a new record in packed form, as it arrived. `hash` is the one of its summary. */

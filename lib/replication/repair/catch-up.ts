@@ -1,10 +1,12 @@
 import { stepOf } from '../../base/runtime/time-limit.js'
 import type { LocalCopy } from '../copy/local-copy.js'
-import type { Peers } from '../copy/peers.js'
+import type { Peer, Peers } from '../copy/peers.js'
 import { type Dot, dotText } from '../model/stamp.js'
 
 /** Largest number of waiting callers. Above it, a caller learns at once that the delta is not here. */
 const WAITING_MAX = 4_096
+/** How many members are asked besides the writer. */
+const OTHERS_MAX = 2
 
 interface Caller {
   /** A replica has no timers, so each tick takes off the time since `countedAtMs`, but no more than `stepMs`. */
@@ -17,6 +19,8 @@ interface Caller {
 interface Waiting {
   readonly dot: Dot
   readonly done: Caller[]
+  /** When other members than the writer are asked, too. Infinity once they were. */
+  askOthersAtMs: number
 }
 
 /**
@@ -61,11 +65,10 @@ export class CatchUp {
       entry.done.push(one)
       return
     }
-    this.#waiting.set(name, { dot, done: [one] })
-    const { origin, seq } = dot
-    const writer = this.#peers.writer(origin)
-    const to = (writer === undefined ? present : [writer]).map(({ id }) => id)
-    this.#copy.env.send(to, { kind: 'pull', missing: [{ origin, ranges: [[seq, seq]] }], hint: true })
+    const writer = this.#peers.writer(dot.origin)
+    const askOthersAtMs = writer === undefined ? Infinity : one.countedAtMs + this.#copy.options.tickMs
+    this.#waiting.set(name, { dot, done: [one], askOthersAtMs })
+    this.#pull(dot, writer === undefined ? present : [writer])
   }
 
   /** Call after a merge. `dot` is undefined if it is not known which deltas were merged. */
@@ -82,12 +85,32 @@ export class CatchUp {
     if (this.#size === 0) return
     this.merged(undefined)
     this.#giveUp()
+    const now = this.#copy.env.monotonic()
+    // The link to the writer may be broken, and the next heartbeat of another member may come too late.
+    for (const entry of this.#waiting.values()) {
+      if (now < entry.askOthersAtMs) continue
+      const writer = this.#peers.writer(entry.dot.origin)
+      entry.askOthersAtMs = Infinity
+      this.#pull(
+        entry.dot,
+        this.#peers
+          .ready()
+          .filter(peer => peer !== writer)
+          .slice(0, OTHERS_MAX),
+      )
+    }
   }
 
   /** Ends all waits. Later ones end at once. */
   close(): void {
     this.#isClosed = true
     this.#giveUp()
+  }
+
+  #pull({ origin, seq }: Dot, from: readonly Peer[]): void {
+    const to = from.map(({ id }) => id)
+    if (to.length > 0)
+      this.#copy.env.send(to, { kind: 'pull', missing: [{ origin, ranges: [[seq, seq]] }], hint: true })
   }
 
   #giveUp(): void {
@@ -101,7 +124,7 @@ export class CatchUp {
       if (late.length === 0) continue
       const rest = entry.done.filter(({ leftMs }) => leftMs > 0)
       if (rest.length === 0) this.#waiting.delete(name)
-      else this.#waiting.set(name, { dot: entry.dot, done: rest })
+      else this.#waiting.set(name, { ...entry, done: rest })
       this.timeouts += late.length
       this.#size -= late.length
       for (const { run } of late) run(false)

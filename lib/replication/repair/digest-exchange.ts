@@ -62,7 +62,7 @@ export class DigestExchange {
 
   /** In a large group, a digest that nobody asked for has only the hash of the members. A receiver that knows others asks. */
   digestMessage(
-    listsMembers: boolean = this.#copy.env.heartbeats?.isOnRing !== true,
+    listsMembers: boolean = this.#copy.env.heartbeats?.isLargeGroup !== true,
   ): Extract<ReplicationMessage, { kind: 'digest' }> {
     const awaitsSeconds = this.#awaitedPeers.seconds
     const { floorMs } = this.#copy.clock
@@ -195,6 +195,8 @@ export class DigestExchange {
       else env.send([from], { kind: 'delta', delta })
     }
     if (message.hint === true) return
+    // Other members may lack the same deltas.
+    env.heartbeats?.endCalm?.()
     if (!complete || ended) env.send([from], { kind: 'notKept' })
     else if (count > deltas.length) env.send([from], this.digestMessage())
   }
@@ -221,6 +223,7 @@ export class DigestExchange {
     }
     fetches.set(key, this.#copy.now())
     counters.fetches++
+    this.#copy.hurry()
     env.send([from], { kind: 'fetch', key })
   }
 

@@ -55,12 +55,17 @@ export class HandOver {
     const sinceMs = this.#copy.now()
     const waiting = { target: this.#copy.seen.digest(), sinceMs, untilMs: sinceMs + timeoutMs, isLeaving, done }
     this.#waiting.add(waiting)
+    this.#copy.hurry()
     this.#touches.flush()
     this.#ask()
     this.tick()
     return () => {
       if (this.#waiting.delete(waiting)) done(this.#report(waiting))
     }
+  }
+
+  get isWaiting(): boolean {
+    return this.#waiting.size > 0
   }
 
   tick(): void {

@@ -1,3 +1,4 @@
+import { JITTER_MS } from '../../base/runtime/scheduler.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Peers } from '../copy/peers.js'
@@ -71,6 +72,11 @@ export class Quorum {
     return now < this.#untilMs
   }
 
+  /** False if the lease must be renewed soon. */
+  get isSafe(): boolean {
+    return this.rule === undefined || this.#untilMs - this.#copy.env.monotonic() > QUORUM_LEASE_MS / 2
+  }
+
   /**
    * Whether a member without a disk has started since this one was last up to date, while the others may have gone on without this
    * one. The two then need one more member for a quorum. That many include one that has kept each confirmed change.
@@ -109,8 +115,8 @@ export class Quorum {
     this.#judge(rule, now)
     if (now < this.#untilMs) this.#noteGroup(rule, now)
     for (const id of this.#distrusting) if (this.#peers.get(id)?.present !== true) this.#distrusting.delete(id)
-    const isSafe = this.#untilMs - now > QUORUM_LEASE_MS / 2
-    if (now - (this.#rounds.at(-1)?.atMs ?? -Infinity) < (isSafe ? ASK_MS : ASK_AGAIN_MS)) return
+    const { isSafe } = this
+    if (now - (this.#rounds.at(-1)?.atMs ?? -Infinity) < (isSafe ? ASK_MS - JITTER_MS : ASK_AGAIN_MS)) return
     const round = this.#nextRound()
     this.#rounds = [...this.#rounds.filter(({ atMs }) => now - atMs < QUORUM_LEASE_MS), { round, atMs: now }]
     // As long as the same members respond, the others need not be asked.

@@ -137,7 +137,7 @@ export class Readiness {
     if (!isReady) return
     if (this.#evidence.failures.some(isName)) this.#deps.awaitAgain()
     this.#targets.clear()
-    this.#hasNews = copy.env.heartbeats?.isOnRing !== true
+    this.#hasNews = copy.env.heartbeats?.isLargeGroup !== true
     this.#listener?.ready()
   }
 

@@ -110,6 +110,13 @@ export class StallFence {
     return lateMs
   }
 
+  /** See `LastTick.keepUp`. Call it after `stall`. */
+  keepUp(): void {
+    const { env, polledAtMs, options } = this.#copy
+    const lastTick = env.ticks?.last ?? this.#lastTick
+    lastTick.keepUp(polledAtMs, options)
+  }
+
   /**
    * Call at the end of a state transfer. The fence stays closed until everything that the others have now is here. If `waits` is
    * given, it also stays closed until that is false.
@@ -132,7 +139,7 @@ export class StallFence {
     this.#raise(this.#copy.env.monotonic())
   }
 
-  /** Call every `tickMs`, after `stall`. */
+  /** Call in each tick, after `stall`. */
   tick(): void {
     const now = this.#copy.env.monotonic()
     this.#lastTick.now(now)
@@ -210,8 +217,8 @@ export class StallFence {
   }
 
   #raise(now: number): void {
-    this.#copy.wake()
     this.#upSinceMs = now
+    this.#copy.hurry()
     this.#firstRound = this.#round + 1
     this.#asks = 0
     this.#responses.clear()

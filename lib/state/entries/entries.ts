@@ -107,6 +107,7 @@ export class Entries {
         this.#bridge?.tick()
         this.#judge()
       },
+      isBusy: () => !this.isReady || this.#bridge?.isActive === true,
     })
     this.table = this.shared.table
     this.#freshWaits = new FreshWaits(this, env.clock, options)

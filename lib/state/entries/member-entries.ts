@@ -74,7 +74,7 @@ export class MemberEntries {
       form: PRESENCE_RECORDS,
       listener: { isListening: () => true, changed: (row, cause) => this.#storedChanged(row, cause) },
     })
-    this.#stored.shared.after(SWEEP_MS, () => this.#sweep())
+    this.#stored.shared.every(SWEEP_MS, () => this.#sweep())
   }
 
   get ready(): Promise<void> {
@@ -176,7 +176,6 @@ export class MemberEntries {
 
   /** Sweeps are counted, so that a pause of this process is not taken for the absence of another. */
   #sweep(): void {
-    this.#stored.shared.after(SWEEP_MS, () => this.#sweep())
     const overdue = new Set<string>()
     for (const [name, sweeps] of this.#awaited) {
       if (sweeps > 0) this.#awaited.set(name, sweeps - 1)

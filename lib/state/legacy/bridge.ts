@@ -102,8 +102,13 @@ export class Bridge {
     if (this.#topic.local.isClient !== true) for (const client of this.#topic.clients ?? []) this.#probe(client)
   }
 
+  /** False while it only listens. */
+  get isActive(): boolean {
+    return this.#isWanted || this.#unknown.size > 0 || this.#open !== undefined
+  }
+
   tick(): void {
-    if (!this.#isWanted && this.#unknown.size === 0 && this.#open === undefined) return
+    if (!this.isActive) return
     const { peers, readiness } = this.#deps.shared()
     const { members, clients = [] } = this.#topic
     const isOld = (id: MemberId): boolean => !peers.get(id) && [...members, ...clients].some(one => one.id === id)

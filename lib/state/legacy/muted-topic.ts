@@ -25,6 +25,10 @@ export class MutedTopic implements Topic {
     return this.#topic.clients ?? []
   }
 
+  get isLargeGroup(): boolean {
+    return this.#topic.isLargeGroup === true
+  }
+
   get isOnRing(): boolean {
     return this.#topic.isOnRing === true
   }

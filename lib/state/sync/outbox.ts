@@ -31,6 +31,8 @@ interface OutboxDeps {
   readonly log: RowWriter
   /** Returns false if the rows should be on disk, and are not. */
   journal(rows: Buffer, isUrgent: boolean): boolean
+  /** Called for each batch of local writes. */
+  flushed(): void
 }
 
 /** Sends the log of a table. The writes of one turn of the event loop share a message, an entry in the journal, and a receipt. */
@@ -114,6 +116,7 @@ export class Outbox {
     this.#isUrgent = false
     this.#sentAtMs = recentOf(clock)
     const number = ++this.#sent
+    this.#deps.flushed()
     if (bytes === undefined) return
     const to = peers.receivers
     if (wanted === undefined) return link.send(bytes, { to })

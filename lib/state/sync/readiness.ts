@@ -23,6 +23,8 @@ interface ReadinessDeps {
   hasBegun(): boolean
   /** Called once. `isIncomplete`: a member may have had rows that could not be copied. */
   ready(isIncomplete: boolean): void
+  /** Called when the fence has closed. */
+  hurry(): void
 }
 
 /**
@@ -33,7 +35,7 @@ export class Readiness {
   /** When the first phase of the start ended. Infinity until then. */
   copiedAtMs: number = Infinity
   isReady = false
-  /** Milliseconds in which the process has run since the copy began. It is precise to a tick. */
+  /** Milliseconds in which the process has run since the copy began. It is updated by each tick and input. */
   runningMs = 0
   /** When the fence opened last. */
   freshSinceMs = 0
@@ -44,6 +46,7 @@ export class Readiness {
   }
   readonly #deps: ReadinessDeps
   readonly #lastTick: LastTick
+  #countedAtMs: number
   #isIncomplete = false
   /** When the fence closed. Undefined while it is open. */
   #fencedAtMs: number | undefined
@@ -52,6 +55,7 @@ export class Readiness {
   constructor(deps: ReadinessDeps) {
     this.#deps = deps
     this.#lastTick = new LastTick(deps.clock)
+    this.#countedAtMs = deps.clock.monotonic()
   }
 
   /** Peers are told so before this copy is ready. */
@@ -59,19 +63,14 @@ export class Readiness {
     return this.copiedAtMs !== Infinity
   }
 
+  get isWaiting(): boolean {
+    return !this.isReady || this.#fencedAtMs !== undefined
+  }
+
   /** Notices a pause. Read it first for each input, which is often handled before timers run. */
   get fresh(): boolean {
-    const { clock, options, peers, table, hasBegun } = this.#deps
-    const nowMs = clock.monotonic()
-    if (this.#lastTick.agoMs(nowMs) - options.tickMs <= options.stallFenceMs) return this.#fencedAtMs === undefined
-    this.#lastTick.now(nowMs)
-    if (!hasBegun()) return true
-    this.counts.stalls++
-    this.#fencedAtMs = this.runningMs
-    table.isCatchingUp = true
-    peers.round++
-    peers.askSome(() => true, 0)
-    this.judge()
+    const nowMs = this.#noticePause()
+    this.#lastTick.keepUp(nowMs, this.#deps.options)
     return this.#fencedAtMs === undefined
   }
 
@@ -82,13 +81,10 @@ export class Readiness {
   }
 
   tick(): void {
-    const { clock, peers, hasBegun } = this.#deps
-    const isWaiting = !this.fresh || !this.isReady
-    const nowMs = clock.monotonic()
-    const passedMs = this.#lastTick.agoMs(nowMs)
-    this.#lastTick.now(nowMs)
+    const { peers, hasBegun } = this.#deps
+    this.#lastTick.now(this.#noticePause())
     if (!hasBegun()) return
-    this.runningMs += passedMs
+    const { isWaiting } = this
     peers.askSome(
       peer => isWaiting && peer.response?.round !== peers.round,
       isWaiting ? ASK_AGAIN_MS : 5 * ASK_AGAIN_MS,
@@ -106,7 +102,7 @@ export class Readiness {
   judge(): void {
     const { peers, repair, stored, options, hasBegun } = this.#deps
     if (!hasBegun()) return
-    const isWaiting = !this.isReady || this.#fencedAtMs !== undefined
+    const { isWaiting } = this
     const isReading = stored()?.isReading === true
     repair.tick(isWaiting)
     if (!isWaiting) return
@@ -132,6 +128,25 @@ export class Readiness {
     this.#deps.table.isCatchingUp = false
     this.#opened?.fulfil()
     this.#opened = undefined
+  }
+
+  /** Returns the time. */
+  #noticePause(): number {
+    const { clock, options, peers, table, hasBegun, hurry } = this.#deps
+    const nowMs = clock.monotonic()
+    const wasPaused = this.#lastTick.agoMs(nowMs) - options.tickMs > options.stallFenceMs
+    if (!wasPaused && hasBegun()) this.runningMs += nowMs - this.#countedAtMs
+    this.#countedAtMs = nowMs
+    if (wasPaused) this.#lastTick.now(nowMs)
+    if (!wasPaused || !hasBegun()) return nowMs
+    this.counts.stalls++
+    this.#fencedAtMs = this.runningMs
+    table.isCatchingUp = true
+    peers.round++
+    peers.askSome(() => true, 0)
+    hurry()
+    this.judge()
+    return nowMs
   }
 
   /** Ends the first phase of the start if it can. */

@@ -58,6 +58,7 @@ export class Repair {
   readonly #debts = new WeakMap<Peer, Debt>()
   readonly #donations = new WeakMap<Peer, { readonly id: number; readonly donation: Donation }>()
   #pull: Pull | undefined
+  #isOwed = false
 
   constructor(deps: RepairDeps) {
     this.#deps = deps
@@ -65,6 +66,11 @@ export class Repair {
 
   get isPulling(): boolean {
     return this.#pull !== undefined
+  }
+
+  /** Whether a pull is running, or may soon be due. */
+  get isBusy(): boolean {
+    return this.isPulling || this.#isOwed
   }
 
   /** Call it when a peer has told its state. `checksum` is this copy's own, as in a {@link CopyState}. */
@@ -87,6 +93,7 @@ export class Repair {
     const { table, link, peers, runningMs } = this.#deps
     const nowMs = runningMs()
     if (this.#pull !== undefined && nowMs >= this.#pull.dueMs) this.#pull = undefined
+    this.#isOwed = false
     const due = peers.all().filter(peer => this.#isDue(peer, isUrgent ? Infinity : nowMs - ON_THE_WAY_MS))
     if (this.#pull !== undefined || due.length === 0) return
     // A ready peer has the most, so one pull is usually enough.
@@ -149,6 +156,7 @@ export class Repair {
       const { seen } = peer.state
       debt.owed = table.seen.covers(seen) ? undefined : { seen, sinceMs: runningMs() }
     }
+    this.#isOwed ||= debt.owed !== undefined
     const isOwed = debt.owed !== undefined && debt.owed.sinceMs <= sinceMs
     return (isOwed || debt.mustCompare === true) && !peers.isSilent(peer.member.id)
   }

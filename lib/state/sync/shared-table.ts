@@ -1,11 +1,11 @@
 import { Buffer } from 'node:buffer'
 import { ProtocolError } from '../../base/errors.js'
-import type { Clock, Random, Timer } from '../../base/runtime/runtime.js'
-import { untilTick } from '../../base/runtime/tick.js'
+import type { Clock, Random } from '../../base/runtime/runtime.js'
+import { Scheduler, SLEEP_MS, type Ticker } from '../../base/runtime/scheduler.js'
 import type { Member, MemberId } from '../../channel/membership/member.js'
 import type { DeliveryOutcome, Topic, TopicListener } from '../../channel/topic.js'
 import { TABLE_TOPIC } from '../../channel/transport/traffic.js'
-import type { ReplicaOptions } from '../../replication/model/options.js'
+import { type ReplicaOptions, sleepMsOf } from '../../replication/model/options.js'
 import { ScopeErrors } from '../../replication/scope-errors.js'
 import { type CopyState, encodeTableMessage, type TableMessage } from '../table/messages.js'
 import type { RowShape } from '../table/row-format.js'
@@ -52,6 +52,8 @@ export interface TableSettings {
   /** A member has no such table. */
   refused(member: Member): void
   tick(): void
+  /** Whether `tick` has work that cannot wait. Default: it has none. */
+  isBusy?(): boolean
 }
 
 /** Handles the requests and replies of a table's user. */
@@ -81,7 +83,8 @@ export class SharedTable {
   readonly #clock: Clock
   readonly #settings: TableSettings
   #hasBegun = false
-  #timer: Timer | undefined
+  readonly #ticker: Ticker
+  readonly #repeated: Ticker[] = []
   #retireRound = 0
 
   constructor(env: TableEnvironment, settings: TableSettings) {
@@ -100,8 +103,9 @@ export class SharedTable {
       refused: member => this.#refused(member),
       lost: (peer, hasFinished) => this.#lost(peer, hasFinished),
     })
+    const hurry = (): void => this.#ticker.hurry()
     const journal = (rows: Buffer, isUrgent: boolean): boolean => this.stored?.append(rows, isUrgent) ?? true
-    const outbox = new Outbox({ clock, link, peers, log: table.log, journal })
+    const outbox = new Outbox({ clock, link, peers, log: table.log, journal, flushed: hurry })
     const parts = { clock, table, link, peers, outbox, options }
     const sliceRows = (): number => (listener?.isListening() === true || table.observer ? SLICE : 40 * SLICE)
     const isReady = (): boolean => this.readiness.isReady
@@ -126,6 +130,7 @@ export class SharedTable {
       stored: () => this.stored,
       hasBegun: () => this.#hasBegun,
       ready: settings.ready,
+      hurry,
     })
     const limits = { name, budget, maxSize: maxSize || Infinity }
     this.upkeep = new Upkeep({ ...parts, ...limits, isReady, sliceRows, after: (ms, run) => this.after(ms, run) })
@@ -133,7 +138,13 @@ export class SharedTable {
     this.handOver = new HandOver({ ...parts, isLeaving, isStored, isClosed: () => link.isClosed })
     const read = (): void => this.errors.guard(undefined, () => this.begin())
     this.stored = env.storage?.open(name, { table, peers, localId: link.topic.local.id, isReady, read })
-    this.#schedule()
+    const run = (): void => void this.errors.guard(undefined, () => this.#tick())
+    this.#ticker = Scheduler.of(clock).add({
+      tickMs: options.tickMs,
+      sleepMs: sleepMsOf(options),
+      isBusy: () => this.#isBusy(),
+      run,
+    })
   }
 
   /** Call it once the owner can handle the callbacks. It is called again whenever the folder has been read. */
@@ -148,13 +159,21 @@ export class SharedTable {
     this.#clock.setTimer(delayMs, () => this.link.isClosed || this.errors.guard(undefined, run))
   }
 
+  /** Like {@link after}, but again and again. */
+  every(periodMs: number, work: () => void): void {
+    const run = (): void => void this.errors.guard(undefined, work)
+    this.#repeated.push(
+      Scheduler.of(this.#clock).add({ tickMs: periodMs, sleepMs: periodMs, isBusy: () => false, run }),
+    )
+  }
+
   /** Sends and receives nothing more. The copy can still be read and changed. */
   close(): void {
     if (this.link.isClosed) return
     this.outbox.flush()
     this.link.send(encodeTableMessage({ kind: 'bye' }), {})
     this.link.close()
-    this.#timer?.cancel()
+    for (const ticker of [this.#ticker, ...this.#repeated]) ticker.cancel()
     this.upkeep.close()
     this.stored?.close()
     this.readiness.open()
@@ -208,6 +227,7 @@ export class SharedTable {
       if (!this.#hasBegun && message.kind !== 'writes') return 'deferred'
       this.outbox.received()
       this.#handle(message, from, this.readiness.fresh)
+      this.#ticker.hurry()
       return 'applied'
     } catch (error) {
       if (error instanceof ProtocolError) this.drops.unreadable++
@@ -232,6 +252,8 @@ export class SharedTable {
       case 'state':
         return this.#heard(message, from)
       case 'pull':
+        // Other members may lack the same writes.
+        this.link.topic.endCalm?.()
         return peer && repair.donate(peer, message.id, message.seen)
       case 'more':
         return peer && repair.donateMore(peer, message.id)
@@ -289,11 +311,14 @@ export class SharedTable {
       this.stored.readAgain()
   }
 
-  #schedule(): void {
-    this.#timer = this.#clock.setTimer(untilTick(this.#clock.monotonic(), this.#settings.options.tickMs), () => {
-      this.#schedule()
-      this.errors.guard(undefined, () => this.#tick())
-    })
+  #isBusy(): boolean {
+    const { table, readiness, repair, upkeep, stored } = this
+    const { listener } = this.#settings
+    if (readiness.isWaiting || repair.isBusy || upkeep.hasSurplus || table.isClearing || stored?.isWaiting === true)
+      return true
+    // Reads hide a row that has expired, so only its event depends on the tick.
+    const isEndAwaited = listener?.isListening() === true && table.shown.hasEndWithin(table.now(), SLEEP_MS)
+    return isEndAwaited || this.#settings.isBusy?.() === true
   }
 
   #tick(): void {

@@ -18,6 +18,8 @@ export interface StoredTable {
   readonly folder: string | undefined
   /** Whether files are being merged into the table. */
   readonly isReading: boolean
+  /** Whether it waits for a tick to read the files. */
+  readonly isWaiting: boolean
   /** Whether a folder of another host had the table, and is still expected back. It may know of later removals. */
   awaitsFolders(): boolean
   /** Whether the files may have rows that the table lacks, because they cannot be read. */

@@ -55,6 +55,11 @@ export class Upkeep implements Evictable {
     return this.#isResting || this.#deps.table.isClearing
   }
 
+  get hasSurplus(): boolean {
+    const { table, budget, maxSize } = this.#deps
+    return table.shown.size > maxSize || budget.debtor === this
+  }
+
   /** From now on, rows are evicted if the budget is used up. */
   limitMemory(): void {
     this.#deps.budget.parts.add(this)
@@ -84,17 +89,16 @@ export class Upkeep implements Evictable {
     const { table, budget, maxSize, isReady } = this.#deps
     if (this.#isResting || (table.rows.size === 0 && !table.isClearing)) return
     if (maxSize === Infinity && !budget.parts.has(this)) budget.watch(this)
-    const isTooLarge = (): boolean => table.shown.size > maxSize || budget.debtor === this
     // A surplus that is new may come from a member whose eviction is on its way.
     const mayEvict = this.#wasTooLarge
-    this.#wasTooLarge = isTooLarge()
+    this.#wasTooLarge = this.hasSurplus
     const forgetByMs = table.now() - TOMBSTONE_MS
     this.#work(() => {
       if (table.removeCleared()) return true
       // Files and peers bring rows in any order, so a tombstone may still have to beat an older value.
       if (table.isCatchingUp || !isReady()) return false
       if (table.expire() || table.forget(forgetByMs)) return true
-      return mayEvict && isTooLarge() && (table.shown.size > maxSize ? this.#evict() : this.free())
+      return mayEvict && this.hasSurplus && (table.shown.size > maxSize ? this.#evict() : this.free())
     })
   }
 

@@ -51,6 +51,12 @@ export class EndTimes {
     return this.#past.values().next().value?.first
   }
 
+  /** Whether an entry is over, or ends within a few slots. */
+  hasEndWithin(nowMs: number, withinMs: number): boolean {
+    for (let at = slotOf(nowMs); at <= slotOf(nowMs + withinMs); at++) if (this.#slots.has(at)) return true
+    return this.ended(nowMs) !== undefined
+  }
+
   /** How many entries are over, exactly. */
   countEnded(nowMs: number): number {
     this.#advance(nowMs)

@@ -70,6 +70,10 @@ export class ShownRows {
     return this.#ends.ended(nowMs)
   }
 
+  hasEndWithin(nowMs: number, withinMs: number): boolean {
+    return this.#ends.hasEndWithin(nowMs, withinMs)
+  }
+
   countEnded(nowMs: number): number {
     return this.#ends.countEnded(nowMs)
   }

@@ -1,6 +1,7 @@
 import { Emitter } from '../../base/emitter.js'
 import { ListenerGuard } from '../../base/listener-guard.js'
 import type { Listener, Runtime, Timer, WaitMeter } from '../../base/runtime/runtime.js'
+import { Scheduler } from '../../base/runtime/scheduler.js'
 import { untilTick } from '../../base/runtime/tick.js'
 import { Warnings, warn } from '../../base/warnings.js'
 import type { Member, MemberId } from '../../channel/membership/member.js'
@@ -212,7 +213,8 @@ export class Rebalancer extends Emitter<RebalanceEvents> {
   }
 
   #hasNews(): boolean {
-    if (this.#topic.isOnRing !== true) return false
+    // In a small group, each plan can rest on the latest status of all members.
+    if (this.#topic.isLargeGroup !== true) return true
     const status = this.#status()
     if (this.#sentToAll !== undefined && !isNews(status, this.#sentToAll)) return false
     this.#sentToAll = status
@@ -259,6 +261,7 @@ export class Rebalancer extends Emitter<RebalanceEvents> {
 
   #decide({ isOn, decidedAtMs }: Pick<Status, 'isOn' | 'decidedAtMs'>): void {
     this.#decision = { isOn, decidedAtMs }
+    Scheduler.of(this.#runtime.clock).wake()
     this.#clients.want([])
     // Whoever switches it on again may have fixed the load balancer.
     this.#stopped = undefined

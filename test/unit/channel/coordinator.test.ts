@@ -40,6 +40,7 @@ test('a member that was heard is heard no more once it has left', async t => {
     probe() {},
     silent: new Map(),
     tick() {},
+    isCalm: () => true,
     check() {},
     isDelivered: () => true,
     whenRoom: () => undefined,

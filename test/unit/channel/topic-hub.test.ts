@@ -32,7 +32,14 @@ function hub(
     pollDiscovery: () => [],
     pollFailures: () => [],
     pollUnreachable: () => [],
-    heartbeats: () => ({ isOnRing: false, slowdown: 1, lastHeartbeat: () => undefined, hasEnded: () => false }),
+    heartbeats: () => ({
+      isOnRing: false,
+      isLargeGroup: false,
+      endCalm() {},
+      slowdown: 1,
+      lastHeartbeat: () => undefined,
+      hasEnded: () => false,
+    }),
     running: () => true,
     send: message => void sent.push(message),
     failed: error => {

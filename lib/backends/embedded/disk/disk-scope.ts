@@ -40,6 +40,8 @@ export interface ScopeDisk {
   /** Opens the file, if that was not done yet. Never rejects. */
   opened(): Promise<void>
   stored(): Promise<boolean>
+  /** A scope has something to write. */
+  changed(): void
   /** Forgets a scope. Its records are deleted only if they were read, because nobody else may have them. */
   drop(name: string, wasRead: boolean): void
   failed(error: unknown, file: PersistedFile): Promise<void>
@@ -124,11 +126,14 @@ export class DiskScope implements RecordPersistence {
     return !this.#altered.has(key) && this.#unwritten?.has(key) === false
   }
 
+  get hasChanges(): boolean {
+    const isBehind = this.#altered.size > 0 || !this.#isRead || !this.#isInSync || !this.#isWritten
+    return isBehind || this.copy?.membersHash !== this.#membersHash
+  }
+
   /** `olderThanMs`: writes also if nothing has changed for so long, so that the file does not look old. */
   isDue(nowMs: number, olderThanMs: number): boolean {
-    if (this.copy === undefined) return false
-    const isBehind = this.#altered.size > 0 || !this.#isRead || !this.#isInSync || !this.#isWritten
-    return isBehind || this.copy.membersHash !== this.#membersHash || nowMs - this.#writtenAtMs >= olderThanMs
+    return this.copy !== undefined && (this.hasChanges || nowMs - this.#writtenAtMs >= olderThanMs)
   }
 
   /**
@@ -344,6 +349,7 @@ export class DiskScope implements RecordPersistence {
   }
 
   #note(key: string): void {
+    this.#disk.changed()
     if (!this.#isInSync) return
     this.#altered.add(key)
     if (this.#altered.size <= this.#disk.waitingMax) return

@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer'
 import type { Clock, Timer } from '../../../base/runtime/runtime.js'
+import { JITTER_MS, Scheduler } from '../../../base/runtime/scheduler.js'
 import { sleep } from '../../../base/runtime/time-limit.js'
 import type { MemberStorage, RecordPersistence } from '../../../replication/record-persistence.js'
 import { isRecordEntry } from '../../../replication/repair/persisted-copy.js'
@@ -101,6 +102,8 @@ export class Disk implements MemberStorage, ScopeDisk {
   #settingAside: Promise<void> | undefined
   readonly #timers = new Set<Timer>()
   #writing: Promise<boolean> | undefined
+  /** Whether no write is running or planned. */
+  #isIdle = false
   #isClosed = false
   /** Whether the last write of `close` is over. */
   #hasEnded = false
@@ -157,6 +160,10 @@ export class Disk implements MemberStorage, ScopeDisk {
     // The write under way may have begun before the last change.
     await this.#writing
     return await this.#write()
+  }
+
+  changed(): void {
+    if (this.#trouble === undefined) this.#resume(this.options.syncMs)
   }
 
   drop(name: string, wasRead: boolean): void {
@@ -228,7 +235,10 @@ export class Disk implements MemberStorage, ScopeDisk {
     const { clock, options, housekeeping, warn } = this
     await this.#whileInUse(this.folderId ? 0 : START_WAIT_MS, () => this.#acquire())
     if (this.#trouble?.problem === 'damaged') await this.#acquire()
-    this.#repeat(Math.min(options.syncMs, POLL_MS), async () => ((await this.#write()) ? options.syncMs : POLL_MS))
+    if (this.#isClosed) return
+    const run = (): void => this.#resume(0)
+    this.#timers.add(Scheduler.of(clock).add({ tickMs: POLL_MS, sleepMs: VERIFY_MS, isBusy: () => false, run }))
+    this.#repeat(Math.min(options.syncMs, POLL_MS), this.#sync)
     if (housekeeping.isNeeded) {
       this.#repeat(HOUSEKEEPING_MS, () => {
         if (this.#file !== undefined) housekeeping.tick(clock.monotonic())
@@ -250,9 +260,27 @@ export class Disk implements MemberStorage, ScopeDisk {
     })
   }
 
-  /** Repeats some work until the disk closes. The work returns the pause before the next time. */
-  #repeat(afterMs: number, work: () => number | Promise<number>): void {
-    if (this.#isClosed) return
+  /** Writes what has changed. Returns the pause before the next time, or undefined if only a change or the scheduler needs one. */
+  readonly #sync = async (): Promise<number | undefined> => {
+    const { syncMs } = this.options
+    const isWritten = await this.#write()
+    const isDone = isWritten
+      ? syncMs <= VERIFY_MS && ![...this.#scopes.values()].some(scope => scope.hasChanges)
+      : this.#trouble?.problem === 'in use' && this.#folder?.holder !== undefined
+    this.#isIdle = isDone
+    return isDone ? undefined : isWritten ? syncMs : POLL_MS
+  }
+
+  #resume(afterMs: number): void {
+    if (!this.#isIdle) return
+    this.#isIdle = false
+    if (afterMs > 0) this.#repeat(afterMs, this.#sync)
+    else void this.#sync().then(pauseMs => this.#repeat(pauseMs, this.#sync))
+  }
+
+  /** Repeats some work until the disk closes. The work returns the pause before the next time, if there is one. */
+  #repeat(afterMs: number | undefined, work: () => number | Promise<number | undefined>): void {
+    if (this.#isClosed || afterMs === undefined) return
     const timer = this.clock.setTimer(afterMs, async () => {
       this.#timers.delete(timer)
       this.#repeat(await work(), work)
@@ -328,7 +356,7 @@ export class Disk implements MemberStorage, ScopeDisk {
     const { startupClearAfterMs } = this.options
     try {
       if (this.#isClosed || this.clock.monotonic() >= this.#verifyAtMs) {
-        this.#verifyAtMs = this.clock.monotonic() + VERIFY_MS
+        this.#verifyAtMs = this.clock.monotonic() + VERIFY_MS - JITTER_MS
         await file.verify?.()
       }
       for (const name of this.#dropped) {
@@ -359,7 +387,7 @@ export class Disk implements MemberStorage, ScopeDisk {
   /** Returns the journals that the next header makes unnecessary. */
   #mergeJournals(nowMs: number): readonly string[] {
     if (this.#isClosed || nowMs >= this.#mergeAtMs) {
-      this.#mergeAtMs = nowMs + JOURNALS_MS
+      this.#mergeAtMs = nowMs + JOURNALS_MS - JITTER_MS
       this.journals?.merge()
     }
     return this.journals?.merged ?? []

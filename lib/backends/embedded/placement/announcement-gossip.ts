@@ -23,7 +23,7 @@ export interface AnnouncementGossipDeps {
 /** Spreads announcements, also those of members that the receiver cannot reach. */
 export class AnnouncementGossip {
   readonly #deps: AnnouncementGossipDeps
-  /** On the ring: the hashes in the heartbeats that came since the last comparison. */
+  /** The hashes in the latest heartbeats. On the ring, only in those that came since the last comparison. */
   readonly #hashes = new Map<Member, Buffer>()
   /** Members that have not acknowledged a request yet, and until when they get no other. Each one has a long response. */
   readonly #asked = new Map<MemberId, number>()
@@ -49,9 +49,9 @@ export class AnnouncementGossip {
    * `isStarting` cannot know yet whether the group is large, so it adds only those with a disk.
    */
   greet(to: MemberId, isStarting: boolean): void {
-    const { isOnRing = false, local } = this.#deps.topic
+    const { isLargeGroup = false, local } = this.#deps.topic
     const matters = ({ id, open, disk }: Announcement): boolean =>
-      id === local.id || open.size > 0 || (!isOnRing && (!isStarting || disk !== undefined))
+      id === local.id || open.size > 0 || (!isLargeGroup && (!isStarting || disk !== undefined))
     this.announce(this.#newerThan(new Map()).filter(matters), [to])
   }
 
@@ -61,10 +61,9 @@ export class AnnouncementGossip {
     if (all.length > 0) this.#deps.send({ kind: 'announcements', all }, [to])
   }
 
-  /** On the ring, heartbeats carry a hash of the versions. Their list is long, and is sent only if the hashes differ. */
-  advertise(): Buffer | undefined {
-    const { topic, announcements, clock } = this.#deps
-    if (topic.isOnRing !== true) return undefined
+  /** Heartbeats carry a hash of the versions. Their list is long, and is sent only if the hashes differ. */
+  advertise(): Buffer {
+    const { announcements, clock } = this.#deps
     const bytes = Buffer.alloc(4)
     bytes.writeUInt32BE(announcements.hash(clock.monotonic()))
     return bytes
@@ -91,8 +90,10 @@ export class AnnouncementGossip {
       )
     }
     const own = this.advertise()
-    const members = own ? [...this.#hashes].flatMap(([one, hash]) => (own.equals(hash) ? [] : one)) : topic.members
-    this.#hashes.clear()
+    // Without the ring, a member of an earlier release sends no hash.
+    const members = topic.members.filter(one => !(this.#hashes.get(one)?.equals(own) ?? topic.isOnRing === true))
+    for (const one of this.#hashes.keys())
+      if (topic.isOnRing === true || !topic.members.includes(one)) this.#hashes.delete(one)
     const member = members[random.uint32() % Math.max(1, members.length)]
     if (member !== undefined && !this.#asked.has(member.id)) this.#ask(member.id, announcements.versions(nowMs))
   }

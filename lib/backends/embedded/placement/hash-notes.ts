@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer'
+import { JITTER_MS } from '../../../base/runtime/scheduler.js'
 import type { MemberId } from '../../../channel/membership/member.js'
 import type { Note } from './notes.js'
 import type { PartitionCopy } from './partition-copy.js'
@@ -41,12 +42,13 @@ export class HashNotes {
     this.#changedAtMs = nowMs
   }
 
-  /** `slowdown`: a host without free CPU sends fewer notes; see `LocalHealth`. */
-  tick(nowMs: number, slowdown: number): void {
+  /** `slowdown`: a host without free CPU sends fewer notes; see `LocalHealth`. `wokenAtMs`: see `SharedTicks`. */
+  tick(nowMs: number, slowdown: number, wokenAtMs: number = nowMs): void {
     if (nowMs < this.#nextMs) return
-    this.#nextMs = nowMs + Math.min(slowdown * OFTEN_MS, SELDOM_MS)
+    this.#nextMs = nowMs + Math.min(slowdown * OFTEN_MS, SELDOM_MS) - JITTER_MS
     const sendsAll = nowMs >= this.#allAtMs || nowMs - this.#changedAtMs < CHANGED_FOR_MS
-    if (sendsAll) this.#allAtMs = nowMs + SELDOM_MS
+    if (sendsAll) this.#allAtMs = nowMs + SELDOM_MS - JITTER_MS
+    else if (nowMs - wokenAtMs >= CHANGED_FOR_MS) return
     const notes = new Map<MemberId, [number, number, Uint8Array][]>()
     for (const [partition, { openedAtMs, topic }] of this.#deps.copies) {
       const bytes = topic.advertise()

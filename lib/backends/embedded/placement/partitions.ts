@@ -1,5 +1,5 @@
-import type { Clock, Random, Timer } from '../../../base/runtime/runtime.js'
-import { untilTick } from '../../../base/runtime/tick.js'
+import type { Clock, Random } from '../../../base/runtime/runtime.js'
+import { JITTER_MS, Scheduler, type Ticker } from '../../../base/runtime/scheduler.js'
 import { type Member, type MemberId, startedAtMs } from '../../../channel/membership/member.js'
 import type { DisappearedReason } from '../../../channel/membership/member-table-types.js'
 import type { DeliveryOutcome, SendReceipt, Topic, TopicListener } from '../../../channel/topic.js'
@@ -9,7 +9,7 @@ import { SharedTicks } from '../../../replication/copy/shared-ticks.js'
 import { isPart } from '../../../replication/messages/fragments.js'
 import { isDelta } from '../../../replication/messages/message-codec.js'
 import type { HybridClock } from '../../../replication/model/hybrid-clock.js'
-import { type ReplicaOptionsInput, resolveReplicaOptions } from '../../../replication/model/options.js'
+import { type ReplicaOptionsInput, resolveReplicaOptions, sleepMsOf } from '../../../replication/model/options.js'
 import type { RecordChange } from '../../../replication/model/record-store.js'
 import type { Dot } from '../../../replication/model/stamp.js'
 import type { Outbox } from '../../../replication/outbox.js'
@@ -71,7 +71,7 @@ interface PartitionsDeps {
   completed(partition: number): void
   /** This member is about to close its copy of a partition. */
   closes(partition: number, copy: PartitionCopy): void
-  /** Called several times a second. */
+  /** Called at least twice a second. */
   ticked(): void
   /** Other members should own this partition, so this one should close it. Called in every tick until it is closed. */
   surplus(partition: number): void
@@ -92,7 +92,6 @@ export class Partitions implements TopicListener {
   /** All copies share the limits and the timer. */
   readonly #limits: SharedLimits
   readonly ticks: SharedTicks
-  readonly #tickMs: number
   readonly #restMaxMs: number
   readonly #all: readonly number[]
   readonly #announcements: Announcements
@@ -114,7 +113,7 @@ export class Partitions implements TopicListener {
   /** Since when a copy is complete that is not announced as such. */
   #completedAtMs: number | undefined
   #compareAtMs = 0
-  #timer: Timer | undefined
+  readonly #ticker: Ticker
 
   constructor(deps: PartitionsDeps) {
     const options = resolveReplicaOptions(deps.replication)
@@ -122,8 +121,7 @@ export class Partitions implements TopicListener {
     this.#weight = deps.place.weight
     this.#isUsing = deps.place.holdsAll !== true
     this.#limits = new SharedLimits(options)
-    this.ticks = new SharedTicks(deps.clock, options)
-    this.#tickMs = options.tickMs
+    this.ticks = new SharedTicks(deps.clock, options, () => this.#ticker.hurry())
     this.#restMaxMs = options.stallFenceMs / 2
     this.topic = deps.openTopic(this)
     this.#all = Array.from({ length: deps.options.partitions }, (_, partition) => partition)
@@ -153,7 +151,12 @@ export class Partitions implements TopicListener {
     })
     this.#viewSinceMs = deps.clock.monotonic()
     this.#announce()
-    this.#schedule()
+    this.#ticker = Scheduler.of(deps.clock).add({
+      tickMs: options.tickMs,
+      sleepMs: sleepMsOf(options),
+      isBusy: () => this.ticks.isBusy || !this.#hasOpened || this.#isLeaving || this.#completedAtMs !== undefined,
+      run: () => this.#run(),
+    })
   }
 
   /** How long ago something was, if `atMs` is when it was, in the group's time. A message can be late by any time. */
@@ -305,6 +308,7 @@ export class Partitions implements TopicListener {
   leave(): boolean {
     if (!this.#isLeaving) {
       this.#isLeaving = true
+      this.#ticker.hurry()
       this.#announce()
     }
     return this.copies.size === 0
@@ -330,7 +334,7 @@ export class Partitions implements TopicListener {
 
   close(): void {
     this.isClosed = true
-    this.#timer?.cancel()
+    this.#ticker.cancel()
     for (const copy of this.copies.values()) copy.stop()
     this.topic.close()
   }
@@ -418,6 +422,7 @@ export class Partitions implements TopicListener {
       if (news.length === 0) return 'applied'
       this.#doubts.update()
       this.#plan.changed()
+      Scheduler.of(this.#deps.clock).wake()
       const both = [...before, ...news]
       this.#introduce(partition => both.some(({ open }) => open.has(partition)))
     } else {
@@ -427,16 +432,14 @@ export class Partitions implements TopicListener {
     return 'applied'
   }
 
-  #schedule(restMs = 0): void {
-    this.#timer = this.#deps.clock.setTimer(restMs + untilTick(this.nowMs + restMs, this.#tickMs), () => {
-      if (this.isClosed) return
-      const startMs = this.nowMs
-      this.ticks.run(startMs)
-      this.#tick()
-      // On a busy machine the ticks of all copies would leave no time to read messages. The pause must not look like a stall.
-      const tookMs = this.nowMs - startMs
-      this.#schedule(Math.floor(Math.max(0, Math.min(REST_PER_TICK * tookMs, this.#restMaxMs - tookMs))))
-    })
+  /** Returns how long to rest. */
+  #run(): number {
+    const startMs = this.nowMs
+    this.ticks.run(startMs)
+    this.#tick()
+    // On a busy machine the ticks of all copies would leave no time to read messages. The pause must not look like a stall.
+    const tookMs = this.nowMs - startMs
+    return Math.floor(Math.max(0, Math.min(REST_PER_TICK * tookMs, this.#restMaxMs - tookMs)))
   }
 
   #tick(): void {
@@ -457,13 +460,13 @@ export class Partitions implements TopicListener {
     }
     this.#doubts.update()
     if (this.#hasNews || this.#areCompletionsDue(now)) this.#announce()
-    const { isOnRing = false, slowdown = 1 } = this.topic
-    this.#hashNotes.tick(now, slowdown)
+    const { isLargeGroup = false, slowdown = 1 } = this.topic
+    this.#hashNotes.tick(now, slowdown, this.ticks.wokenAtMs)
     // Nobody greets a client, so it asks until it knows all members.
     if (now >= this.#compareAtMs || (this.local.isClient && !isComplete)) {
-      this.#compareAtMs = now + COMPARE_MS
+      this.#compareAtMs = now + COMPARE_MS - JITTER_MS
       // While a group forms that is large or short of CPU, most of what is missing is on its way.
-      const isForming = !this.#hasOpened && (isOnRing || slowdown > 1) && steadyMs < slowdown * COMPARE_MS
+      const isForming = !this.#hasOpened && (isLargeGroup || slowdown > 1) && steadyMs < slowdown * COMPARE_MS
       if (!isForming) this.#gossip.compare()
     }
     this.#deps.ticked()
@@ -471,7 +474,7 @@ export class Partitions implements TopicListener {
 
   /** Whether this is the only new member of a running group, so that no other start is known to change the plan soon. */
   #joinsAlone(): boolean {
-    if (this.#hasOpened || this.#deps.persisted.hasDisk || this.topic.isOnRing === true) return false
+    if (this.#hasOpened || this.#deps.persisted.hasDisk || this.topic.isLargeGroup === true) return false
     const owners = this.introductions.present.filter(({ id, place }) => id !== this.local.id && place.weight > 0)
     return owners.length > 0 && owners.every(({ open }) => open.size > 0)
   }
@@ -511,7 +514,7 @@ export class Partitions implements TopicListener {
       const openedAtMs = this.rules.ownId ? this.openingTimes.next(partition, this.topic.clusterTime()) : 1
       const completed = (): void => {
         this.#deps.completed(partition)
-        if (this.topic.isOnRing === true) this.#completedAtMs ??= this.nowMs
+        if (this.topic.isLargeGroup === true) this.#completedAtMs ??= this.nowMs
         else this.#changed()
       }
       const shared = {
@@ -563,6 +566,7 @@ export class Partitions implements TopicListener {
   #changed(): void {
     this.#hasNews = true
     this.#plan.changed()
+    Scheduler.of(this.#deps.clock).wake()
   }
 
   #announce(): void {

@@ -89,6 +89,10 @@ export class TableOnDisk implements StoredTable {
     return this.#isReading
   }
 
+  get isWaiting(): boolean {
+    return this.#readByMs !== undefined && this.#isReading
+  }
+
   get isUnread(): boolean {
     return !this.#isRead && !this.#hasMetEarlierRelease
   }

@@ -1,9 +1,11 @@
 import type { ServerResponse } from 'node:http'
-import { pulse } from '../../../../base/runtime/node-clock.js'
+import { atWakeUp, pulse } from '../../../../base/runtime/node-clock.js'
 import type { Session } from '../../../../sessions/session/session.js'
 
 /** Less than a third of the shortest lifetime that a session can have. */
 const PERIOD_MS = 250
+/** With this many seconds of lifetime, a session cannot expire before the checks that begin at the member's next wake-up. */
+const LONG_LIFETIME = 8
 /** Another member may shorten a session's lifetime, so each session is checked after this time at the latest. */
 const REST_MAX_MS = 10_000
 
@@ -22,11 +24,22 @@ export interface RunningUse {
 // Not a Set: its old tables keep ended requests alive until the next full garbage collection. A write then needs a sixth more CPU.
 const running: RunningUse[] = []
 let isPulsing = false
+let isPlanned = false
 
 /** Keeps a session alive from now on, until {@link endUse} or until `use.keepAlive` returns false. */
 export function startUse(use: RunningUse): void {
   if (use.runningAt === -1) use.runningAt = running.push(use) - 1
   if (isPulsing) return
+  if ((use.session?.maxInactiveInterval || Infinity) < LONG_LIFETIME) return startPulse()
+  if (isPlanned) return
+  isPlanned = true
+  atWakeUp(() => {
+    isPlanned = false
+    if (!isPulsing && keepAllAlive()) startPulse()
+  })
+}
+
+function startPulse(): void {
   isPulsing = true
   pulse(PERIOD_MS, keepAllAlive)
 }

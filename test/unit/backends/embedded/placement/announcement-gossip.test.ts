@@ -14,7 +14,7 @@ const KNOWN: readonly Partial<Announcement>[] = [
   { id: 'holder', open: new Map([[0, { openedAtMs: 1, isComplete: true, isRestored: false }]]) },
 ]
 
-for (const [when, isOnRing, isStarting, expected] of [
+for (const [when, isLargeGroup, isStarting, expected] of [
   ['in a small group', false, false, ['self', 'empty', 'disk', 'holder']],
   ['while the member starts', false, true, ['self', 'disk', 'holder']],
   ['in a large group', true, false, ['self', 'holder']],
@@ -26,7 +26,7 @@ for (const [when, isOnRing, isStarting, expected] of [
     const gossip = new AnnouncementGossip({
       clock: { monotonic: () => 0 },
       rules: ALL_PLACEMENT_RULES,
-      topic: { isOnRing, local: { id: 'self' } },
+      topic: { isLargeGroup, local: { id: 'self' } },
       introductions: { knows: () => true },
       announcements,
       send: (note: Note) => told.push(...(note.kind === 'announcements' ? note.all.map(({ id }) => id) : [])),
