@@ -26,7 +26,8 @@ import type { Frame, Heartbeat } from './wire/messages.js'
 
 /** A tick this late means that this process was paused, and not that the others were silent. */
 const STALL_FENCE_MS = 2_000
-const SLEEPS_PER_DROP_TIME = 6
+/** With a shorter `dropTime`, a sleep would delay the failure detection too much. */
+const SLEEP_FROM_DROP_TIME_MS = 3_000
 /** Time for goodbyes to reach the others before the connections close. */
 const GOODBYE_MS = 50
 /** So many members are remembered after an excused goodbye, for messages that interceptors still hold. */
@@ -301,8 +302,7 @@ export class ChannelCoordinator {
     this.#search.start()
     this.#ticker = this.#scheduler.add({
       tickMs: TRANSPORT_TICK_MS,
-      // A short `dropTime` needs every tick.
-      isBusy: () => options.dropTime < SLEEPS_PER_DROP_TIME * SLEEP_MS || !this.#isCalm(),
+      isBusy: () => options.dropTime < SLEEP_FROM_DROP_TIME_MS || !this.#isCalm(),
       run: lateMs => this.#tick(lateMs),
     })
     this.#heartbeats.start()

@@ -43,7 +43,7 @@ const GAP_SHARE = 0.4
 /** The same on a host without free CPU, where the heartbeats of a large group take a fifth of it. */
 const BUSY_GAP_SHARE = 0.8
 /** The gap of a calm member in a small group. */
-export const CALM_GAP_MS = 1_000
+const CALM_GAP_MS = 1_000
 /** Urgent heartbeats are no closer than this. */
 const KICK_GAP_MS = 20
 
