@@ -34,7 +34,8 @@ interface Entry {
   isFast: boolean
 }
 
-const schedulers = new WeakMap<Clock, Scheduler>()
+/** Weak, because the clock of a killed member outlives it in the simulator. Its timer and its channel keep a scheduler alive. */
+const schedulers = new WeakMap<Clock, WeakRef<Scheduler>>()
 let lastOffsetMs = 0
 
 /** How long until the member of this process wakes up anyway. For timers of code that has no access to its clock. */
@@ -61,8 +62,9 @@ export class Scheduler {
 
   /** The scheduler of the member that has this clock. */
   static of(clock: Clock): Scheduler {
-    if (!schedulers.has(clock)) schedulers.set(clock, new Scheduler(clock))
-    return schedulers.get(clock)!
+    let scheduler = schedulers.get(clock)?.deref()
+    if (scheduler === undefined) schedulers.set(clock, new WeakRef((scheduler = new Scheduler(clock))))
+    return scheduler
   }
 
   /** The first tick comes within `tickMs`. Jobs that are due together run in the order in which they were added. */
