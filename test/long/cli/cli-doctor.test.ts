@@ -298,7 +298,7 @@ test.serial('another version of the protocol', async t => {
   t.deepEqual(verdict.causes, ['version'])
   t.regex(
     verdict.firstLine,
-    /another version of the protocol \(speaking 7 to 8; here 1 to 2\)\. Install the same release/,
+    /another version of the protocol \(speaking 7 to 8; here 1 to 3\)\. Install the same release/,
   )
 })
 
