@@ -28,9 +28,8 @@ async function calmGroup(size: number, seed: number, options: ClusterOptions = {
         name: 'loss',
         receive: (message, from, next) => (deaf.has(name) && from.name === 'n0' ? 'applied' : next(message, from)),
       }
-      const logger = { info() {}, warn() {}, error() {} }
       const interceptors = [dispatch(), tcpFailureDetector(), loss]
-      const cluster = await createCluster({ name, runtime, logger, interceptors, ...options })
+      const cluster = await createCluster({ name, runtime, interceptors, ...options })
       for (const event of ['memberDisappeared', 'memberSilent'] as const)
         cluster.channel.on(
           event,
