@@ -39,11 +39,12 @@ const RULES: RulesOf<Required<AdapterOptions>> = {
  * ```
  */
 export function createAdapter(
-  cluster: Lazy<SocketIoHost>,
+  // The second type is for a cluster from another copy of the library.
+  cluster: Lazy<SocketIoHost | { readonly channel: { pubsub(name: string): unknown }; readonly signal?: AbortSignal }>,
   options: AdapterOptions = {},
 ): (namespace: { readonly name: string }) => Adapter {
   const { key, requestsTimeout } = resolve(RULES, options)
-  const start = new RelayStart(cluster, key)
+  const start = new RelayStart(cluster as Lazy<SocketIoHost>, key)
   // Socket.IO calls it with `new`.
   return function adapterOf(namespace) {
     return new TribelineAdapter(namespace, start, requestsTimeout)
