@@ -43,7 +43,7 @@ export class HashNotes {
   }
 
   /** `slowdown`: a host without free CPU sends fewer notes; see `LocalHealth`. `wokenAtMs`: see `SharedTicks`. */
-  tick(nowMs: number, slowdown: number, wokenAtMs: number = nowMs): void {
+  tick(nowMs: number, slowdown: number, wokenAtMs: number): void {
     if (nowMs < this.#nextMs) return
     this.#nextMs = nowMs + Math.min(slowdown * OFTEN_MS, SELDOM_MS) - JITTER_MS
     const sendsAll = nowMs >= this.#allAtMs || nowMs - this.#changedAtMs < CHANGED_FOR_MS

@@ -349,7 +349,7 @@ export class Partitions implements TopicListener {
     return copy.topic.receive(body, from, head, isDelta(body) || isPart(body))
   }
 
-  advertise(): Uint8Array | undefined {
+  advertise(): Uint8Array {
     return this.#gossip.advertise()
   }
 
