@@ -4,6 +4,7 @@
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename } from 'node:path'
 import { build, transform } from 'esbuild'
+import { withChunkNames } from './chunk-names.mjs'
 
 const OUT = 'dist/cjs'
 const write = (name, ...lines) => writeFileSync(`${OUT}/${name}`, `${lines.join('\n')}\n`)
@@ -13,23 +14,26 @@ const entries = Object.values(JSON.parse(readFileSync('package.json', 'utf8')).e
 
 // Entry points share chunks, and load only the peers that they use.
 const CHUNKS = { bundle: true, splitting: true, format: 'esm', platform: 'node', packages: 'external', keepNames: true }
+const bundle = async options => withChunkNames(await build({ ...CHUNKS, ...options, metafile: true, write: false }))
 
-for (const folder of ['dist/esm', OUT]) rmSync(folder, { recursive: true, force: true })
-await build({ ...CHUNKS, entryPoints: [...entries, { in: 'dist/lib/cli/main.js', out: 'cli' }], outdir: 'dist/esm' })
+for (const folder of ['dist/esm', OUT]) {
+  rmSync(folder, { recursive: true, force: true })
+  mkdirSync(folder)
+}
+const cli = { in: 'dist/lib/cli/main.js', out: 'cli' }
+for (const { name, text } of await bundle({ entryPoints: [...entries, cli], outdir: 'dist/esm' }))
+  writeFileSync(`dist/esm/${name}`, text, { mode: text.startsWith('#!') ? 0o755 : 0o644 })
 
 // esbuild splits only ES modules, so there are two passes.
-const { outputFiles } = await build({
-  ...CHUNKS,
+const files = await bundle({
   entryPoints: entries,
   outdir: OUT,
   outExtension: { '.js': '.cjs' },
   // This drops the comments. The second pass formats the code again.
   minifyWhitespace: true,
-  write: false,
 })
-mkdirSync(OUT)
 await Promise.all(
-  outputFiles.map(async ({ path, text }) => {
+  files.map(async ({ name, text }) => {
     const { code } = await transform(text, {
       format: 'cjs',
       // Jest has `import()` only with a flag.
@@ -38,7 +42,7 @@ await Promise.all(
       define: { 'process.nextTick': 'realNextTick' },
       banner: "'use strict'; const realNextTick = process.nextTick;",
     })
-    write(basename(path), code)
+    write(name, code)
   }),
 )
 

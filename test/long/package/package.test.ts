@@ -72,6 +72,18 @@ test('every exported error class accepts the errors of another copy of the libra
   )
 })
 
+for (const flags of [[], ['--no-experimental-require-module']]) {
+  test(`the file in a stack trace is named after the part of the library that threw, with flags [${flags}]`, async t => {
+    const code = `require('${packageName}/disk').diskStorage({ path: 7 })`
+    const { stderr } = await t.throwsAsync<Error & { stderr: string }>(run('commonjs', code, flags))
+    t.regex(stderr, /at .*dist\/(esm|cjs)\/backends-embedded-disk[\w-]*\.c?js:/)
+    t.deepEqual(
+      ['esm', 'cjs'].flatMap(folder => readdirSync(`dist/${folder}`)).filter(name => /[A-Z]|^chunk/.test(name)),
+      [],
+    )
+  })
+}
+
 test('tribeline/express-session loads neither express-session nor Express', async t => {
   const loaded = await run(
     'commonjs',
