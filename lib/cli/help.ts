@@ -13,12 +13,12 @@ const USUAL_CODES: Readonly<Record<number, string>> = {
 
 type Row = readonly [left: string, right: string]
 
-/** The help of the program. */
+/** The text of `tribeline --help`, which lists the commands. */
 export function programHelp(commands: readonly Command[], terminal: Terminal): string {
   return [
     `Usage: ${PROGRAM} COMMAND [options]`,
     '',
-    'Looks after a group of Node servers that share their sessions.',
+    'Inspects and manages a group of Node servers that share their sessions.',
     '',
     ...table(
       commands.map(({ name, summary }) => [name, summary]),
@@ -26,10 +26,11 @@ export function programHelp(commands: readonly Command[], terminal: Terminal): s
     ),
     '',
     `The options of a command: ${PROGRAM} COMMAND --help`,
+    `The installed version:    ${PROGRAM} version`,
   ].join('\n')
 }
 
-/** The help of one command. */
+/** The text of `tribeline COMMAND --help`. */
 export function commandHelp(command: Command, terminal: Terminal): string {
   const { name, summary, about, operands = [], flags, exitCodes, example } = command
   const columns = columnsOf(terminal)
@@ -55,7 +56,7 @@ export function commandHelp(command: Command, terminal: Terminal): string {
   ].join('\n')
 }
 
-/** Two columns, of which the second one is wrapped. */
+/** Lays rows out in two columns, and wraps the text of the second column. */
 function table(rows: readonly Row[], terminal: Terminal): string[] {
   const width = Math.max(...rows.map(([left]) => widthOf(left)))
   const indent = GAP + ' '.repeat(width) + GAP

@@ -1,23 +1,23 @@
 #!/usr/bin/env node
-/** The program `tribeline`. Begin with `program.ts`. */
+/** The entry point of the CLI: signals, the terminal and the exit code. `program.ts` runs the commands. */
 import { MessageChannel } from 'node:worker_threads'
 import { createNodeRuntime } from '../base/runtime/node-runtime.js'
 import { ExitCode } from './command.js'
 import { run } from './program.js'
 import { StandardTerminal } from './terminal.js'
 
-/** The first signal asks for an orderly end, the second one for an end at once. */
+/** The first signal asks for a graceful shutdown, and the second for an immediate exit. */
 const stops = [new AbortController(), new AbortController()] as const
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.on(signal, () => (stops.find(({ signal: { aborted } }) => !aborted) ?? stops[1]).abort())
 }
 
-/** The timers and connections of the library let a process end. An open port keeps this one alive until the command is done. */
+/** The library's timers and sockets do not keep a process alive, so this open port does until the command has finished. */
 const { port1 } = new MessageChannel()
 port1.ref()
 
 const terminal = new StandardTerminal()
-// Node would add the number of the process, and advice for developers.
+// Node's own output of a warning would add the process id and a hint about `--trace-warnings`.
 process.removeAllListeners('warning').on('warning', ({ message }) => terminal.warn(`Warning: ${message}`))
 
 void run(process.argv.slice(2), {

@@ -1,3 +1,4 @@
+import { VERSION } from '../admin/version.js'
 import { TribelineError } from '../base/errors.js'
 import { admin } from './admin.js'
 import { readArguments } from './arguments.js'
@@ -12,13 +13,18 @@ import { sessions } from './sessions.js'
 import { sign } from './sign.js'
 import { status } from './status.js'
 
-/** In the order of the help. */
+/** The commands, in the order in which the help lists them. */
 const COMMANDS: readonly Command[] = [server, doctor, status, sessions, logout, drain, admin, sign, schema]
 
 /** Runs the program with these arguments, and resolves with its exit code. */
 export async function run(args: readonly string[], surroundings: Surroundings): Promise<ExitCode> {
   const { terminal } = surroundings
   const [name, ...rest] = args
+  // npx takes `--version` and `--help` for itself if no command precedes them, so both also work without the dashes.
+  if (name === '--version' || name === '-v' || name === 'version') {
+    terminal.print(VERSION)
+    return ExitCode.done
+  }
   const command = COMMANDS.find(one => one.name === name)
   if (command === undefined) {
     const isHelp = name === '--help' || name === '-h' || name === 'help'
@@ -27,7 +33,7 @@ export async function run(args: readonly string[], surroundings: Surroundings): 
     write(programHelp(COMMANDS, terminal))
     return isHelp ? ExitCode.done : ExitCode.usage
   }
-  // Also behind a mistake, because that is when people ask for help.
+  // `--help` also works after an invalid option, because that is when people need it.
   if (rest.includes('--help') || rest.includes('-h')) {
     terminal.print(commandHelp(command, terminal))
     return ExitCode.done

@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { createNodeRuntime } from '../../../lib/base/runtime/node-runtime.js'
 import { runHere } from '../../integration/cli-helpers.js'
@@ -14,6 +15,13 @@ test('without a command, or with an unknown one, the program lists the commands 
   t.is(nothing.warned, asked.printed)
   t.is(nothing.printed + unknown.printed, '')
 })
+
+for (const flag of ['--version', '-v', 'version']) {
+  test(`tribeline ${flag} prints the version of the package, and nothing else`, async t => {
+    const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
+    t.deepEqual(await call(flag), { code: 0, printed: version, warned: '' })
+  })
+}
 
 test('the help of every command has its options, exit codes and an example, in lines that fit', async t => {
   const { printed } = await call('--help')
