@@ -81,7 +81,7 @@ export class SimulatedGroup {
     return removals
   }
 
-  /** All links lose 5 % of their packets, also those of TCP. One member stands still for up to 4 s, again and again. */
+  /** All links lose 5 % of their packets, also those of TCP. One member stalls for up to 4 s, again and again. */
   async removalsUnderLoss(durationMs: number): Promise<[by: string, whom: string][]> {
     const { sim } = this
     const removals = this.removals()

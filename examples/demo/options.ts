@@ -17,7 +17,7 @@ export interface DemoOptions {
   readonly sessions: number
 }
 
-/** The flags in words. */
+/** The help text of the demo. */
 export const usage = `npm run demo -- [--exit] [--json] [--ack none|received|applied] [--sessions N]
                     [--kills N | --freeze | --restart] [--manager delta|backup] [--servers N]
                     [--postgres URL | --redis URL]
@@ -26,7 +26,7 @@ export const usage = `npm run demo -- [--exit] [--json] [--ack none|received|app
   --ack       what a write waits for: nothing, another node has it, another node has merged it (default applied)
   --kills     kill and restart a node this many times (default 1)
   --freeze    stop a node for 12 seconds (SIGSTOP) instead of killing it
-  --restart   stop all servers as planned, one after the other, and start each again, instead of killing one
+  --restart   shut all servers down gracefully, one after the other, and start each again, instead of killing one
   --manager   which servers hold a session: all (delta, the default) or two of them (backup)
   --servers   so many session servers hold all sessions, and the servers in front of them none (2 to 8)
   --postgres  this PostgreSQL stores the sessions, in the table tribeline_demo

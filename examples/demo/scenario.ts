@@ -42,7 +42,7 @@ async function killOnce(fleet: Fleet, load: Load, view: View, node: string): Pro
 /** Stops each node as a rolling restart does, one after the other, and starts it again. */
 export async function restartAll(fleet: Fleet, view: View): Promise<void> {
   for (const { name } of fleet.nodes) {
-    view.say(`${name} is stopped as planned`)
+    view.say(`${name} shuts down gracefully`)
     fleet.drain(name)
     await fleet.leave(name)
     view.say(`${name} starts again`)

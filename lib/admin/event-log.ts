@@ -3,28 +3,28 @@ import type { MemberEvent, RepairStatus } from './requests.js'
 import type { StorageProblem } from './storage-problems.js'
 
 const EVENTS_MAX = 200
-/** So that a mass logout does not push all other events out. */
+/** The limit for forced logouts in the log, so that a mass logout does not push all other events out. */
 const LOGOUTS_MAX = 100
 const LOGOUT = 'Forced logout of '
-/** Clients move by the thousand. So the log counts events of the same kind within this time as one. */
+/** Events of the same kind within this time become one entry, because clients move by the thousand. */
 const ONE_EVENT_MS = 10_000
 
 const STATES = {
   joining: 'is joining',
   ready: 'is ready',
-  draining: 'is leaving soon',
+  draining: 'is draining',
   left: 'has left',
 } as const
 
 const GONE = {
   left: 'left',
-  dead: 'does not answer any more and was taken out',
+  dead: 'stopped responding and was removed',
   superseded: 'was restarted',
 } as const
 
 interface Entry extends Omit<MemberEvent, 'text'> {
   readonly text: string | ((count: number) => string)
-  /** Things of the same kind soon afterwards are added to the count. Undefined: they are not. */
+  /** Later events of this kind are added to `count` for a while. An entry without a kind stands alone. */
   readonly kind?: string
   count: number
 }
@@ -45,7 +45,7 @@ export class EventLog {
     this.#nowMs = () => host.channel.clusterTime()
     // Commands come and go as client members. That says nothing about the servers.
     host.on('memberAdded', ({ id, name, isGuest }) => {
-      // Ids begin with the time of the start.
+      // A member's id begins with its start time, so a smaller id belongs to a member that was there first.
       const wasThere = host.state === 'joining' && id < host.channel.local.id
       if (!isGuest && !wasThere) this.#add('info', `${name} joined`)
     })
@@ -57,12 +57,12 @@ export class EventLog {
     host.on('memberSilent', ({ name, isGuest }) => {
       if (isGuest) return
       this.silent.add(name)
-      this.#add('problem', `${name} is connected but does not answer`)
+      this.#add('problem', `${name} is connected but does not respond`)
     })
     host.on('memberAnswers', ({ name, isGuest }) => {
       if (isGuest) return
       this.silent.delete(name)
-      this.#add('info', `${name} answers again`)
+      this.#add('info', `${name} responds again`)
     })
     host.on('clockDivergence', ({ name, isGuest }, aheadMs) => {
       if (isGuest) return
@@ -75,14 +75,14 @@ export class EventLog {
       // A member that is alone has nobody who could confirm its changes.
       if (host.channel.hosts.length === 0) return
       this.#count('shortfall', 'problem', 1, changes => {
-        return `${changes === 1 ? 'One change' : `${changes} changes`} of sessions by ${name} had no confirmation in time`
+        return `${changes === 1 ? 'One write' : `${changes} writes`} by ${name} had too few acknowledgements in time`
       })
     })
     rebalancer?.on('moved', (clients, to) => {
-      this.#count(`moved to ${to}`, 'info', clients, all => `${name} sent ${count(all, 'client')} to ${to}`)
+      this.#count(`moved to ${to}`, 'info', clients, all => `${name} moved ${count(all, 'client')} to ${to}`)
     })
     rebalancer?.on('stopped', reason => this.#add('problem', `${name} does not move clients any more. ${reason}`))
-    // A member that joins hears of it later.
+    // The entry gets the time of the switch, because a member that joins learns of it later.
     rebalancer?.on('switched', (isOn, atMs) =>
       this.#add('info', `Rebalancing was switched ${isOn ? 'on' : 'off'}`, atMs),
     )
@@ -108,18 +108,18 @@ export class EventLog {
   noteRepairs(now: RepairStatus): void {
     const { name, state } = this.#host
     const before = this.#repairs
-    // To copy all sessions at the start is no repair.
+    // The state transfer at startup does not count as a repair.
     this.#repairs = state === 'joining' ? undefined : now
     if (before === undefined) return
     const fetches = now.fetches - before.fetches
-    if (fetches > 0) this.#add('info', `${name} had missed changes, and copied ${count(fetches, 'session')} anew`)
+    if (fetches > 0) this.#add('info', `${name} had missed writes, and fetched ${count(fetches, 'session')}`)
     if (now.comparisons > before.comparisons) {
       this.#add('info', `${name} compared all its sessions with those of another member`)
     }
     if (now.divergences > before.divergences) {
       this.#add('problem', `${name} found that its copy differed from that of another member, and repaired it`)
     }
-    if (now.stalls > before.stalls) this.#add('problem', `${name} stood still for more than a second`)
+    if (now.stalls > before.stalls) this.#add('problem', `${name} stalled for more than a second`)
   }
 
   /** Logs the problems that have begun or ended since the last call. */

@@ -70,7 +70,7 @@ export const MEMBER_METRICS: readonly MemberMetric[] = [
     ],
   },
   one('divergences_total', 'Differences between copies that should not exist', ({ repairs }) => repairs.divergences),
-  one('stalls_total', 'Times that the process stood still for over a second', ({ repairs }) => repairs.stalls),
+  one('stalls_total', 'Times that the process stalled for over a second', ({ repairs }) => repairs.stalls),
   {
     name: 'clients',
     help: 'Clients that used the member in the last minute',
@@ -165,7 +165,7 @@ export const MEMBER_METRICS: readonly MemberMetric[] = [
   one('incomplete_partitions', 'Partitions with too few copies', ({ placement }) => placement?.incomplete),
   one(
     'missing_members',
-    'Servers that are gone without a goodbye, and not replaced',
+    'Servers that ended without a graceful shutdown, and are not replaced',
     ({ missing }) => missing?.filter(({ replacedBy }) => replacedBy === undefined).length,
   ),
   one('silent_members', 'Members that do not answer this one', ({ silent }) => silent.length),

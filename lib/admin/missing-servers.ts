@@ -23,7 +23,7 @@ interface Loss {
 }
 
 /**
- * Remembers the servers that are gone without a goodbye. One is replaced when the group has grown back to its former size,
+ * Remembers the servers that ended without a graceful shutdown. One is replaced when the group has grown back to its former size,
  * or if a later server had started shortly before it stopped.
  * `Channel.absent` does not do for this: it forgets a server as soon as any process, even a command, takes its port.
  */

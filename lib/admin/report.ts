@@ -17,7 +17,7 @@ const CLOCK_OFF_MS = 1_000
 const DELAY_MS = 250
 const HEAP_SHARE = 0.9
 
-/** For this long, an equal name is no mistake: at a restart, the new process may run beside the old one. */
+/** How long two members may have the same name: during a restart, the new process can run beside the old one. */
 export const OVERLAP_MS = 60_000
 
 /** The problem of a process with only a channel, after all servers have left. */
@@ -25,7 +25,7 @@ export const NO_SERVER = 'No server is running'
 /** What to do if a member cannot be reached at the address that it announces. */
 export const ADDRESS_REMEDY =
   'Set receiver.address, or behind NAT receiver.announce, to an address that the other members reach, and open its port in the firewall'
-/** The end of a sentence that begins with a member's name. */
+/** The problem of a member whose visitors come from unknown servers. It follows the member's name. */
 export const UNKNOWN_MEMBERS: string =
   'gets visitors from servers that it has never met, and they lose their sessions. ' +
   'Set membership.dns if the servers can reach each other, or else store the sessions in a database (sessions.home)'
@@ -91,7 +91,7 @@ export function reportOf(
   const unreached = new Set(statuses.flatMap(({ servers = [] }) => servers).filter(name => !known.has(name)))
   const silent = new Map(statuses.flatMap(({ silentServers = [] }) => silentServers).map(one => [one.name, one]))
   const notReached = `cannot be reached from ${channel.local.name}`
-  const problem = 'is missing: it ended without saying goodbye, or the network to it is cut'
+  const problem = 'is missing: it ended without a graceful shutdown, or is unreachable'
   const foreign = foreignReportOf(statuses)
   const shared = sharedReportsOf(statuses)
   const realtime = realtimeReportsOf(statuses)
@@ -137,7 +137,7 @@ function missingOf(statuses: readonly MemberStatus[], absent: readonly Member[])
   return [...new Map(all.map(member => [member.name, member])).values()]
 }
 
-/** The hash also covers commands that are just connecting, so it is used only with older members. */
+/** Whether the members see different servers. `viewHash` also covers CLI commands, so it is only the fallback for older members. */
 function doViewsDiffer(statuses: readonly MemberStatus[]): boolean {
   const views = statuses.map(({ servers }) => servers?.join())
   return new Set(views.includes(undefined) ? statuses.map(({ viewHash }) => viewHash) : views).size > 1
@@ -152,7 +152,7 @@ function withoutStatus(member: Member, problem: string): MemberReport {
   return { ...placeOf(member), status: undefined, problem, isSilent: true, behind: undefined }
 }
 
-/** A server that has not responded may be an owner. */
+/** Whether no member owns sessions. That is known only if all servers have responded. */
 function lacksOwners(statuses: readonly MemberStatus[]): boolean {
   return (
     statuses.length > 0 &&
@@ -197,7 +197,7 @@ function problemsOf({ name, status, behind = 0 }: MemberReport, writesPerSecond:
   const problems: string[] = []
   // Without load every member must have every write. Under load, some are always under way.
   if (behind > writesPerSecond && state === 'ready') problems.push(`${name} lacks ${behind} writes of the others`)
-  if (!fresh && state !== 'joining') problems.push(`${name} stood still and is catching up`)
+  if (!fresh && state !== 'joining') problems.push(`${name} has stalled and is catching up`)
   if (status.hasQuorum === false) problems.push(`${name} has no quorum, so its requests get status 503`)
   problems.push(...storageProblemsOf(status).map(({ text }) => text))
   if (status.waitsFor !== undefined) problems.push(`${name} has not started: it waits for ${status.waitsFor}`)
@@ -212,7 +212,7 @@ function problemsOf({ name, status, behind = 0 }: MemberReport, writesPerSecond:
       problems.push(`${name} hears from ${other}, but cannot connect to it. ${ADDRESS_REMEDY}`)
   if (status.addressProblem !== undefined) problems.push(`${name} ${status.addressProblem}`)
   if (status.hasUnknownMembers === true) problems.push(`${name} ${UNKNOWN_MEMBERS}`)
-  for (const other of silent) problems.push(`${name} gets no answer from ${other}`)
+  for (const other of silent) problems.push(`${name} gets no response from ${other}`)
   if (rebalancing?.stopped !== undefined) {
     problems.push(`${name} does not move clients any more. ${rebalancing.stopped}`)
   }
@@ -221,7 +221,7 @@ function problemsOf({ name, status, behind = 0 }: MemberReport, writesPerSecond:
     problems.push(`The clock of ${name} is ${seconds} s ${clock.aheadMs > 0 ? 'ahead' : 'behind'}`)
   }
   if (load.delayMs > DELAY_MS) {
-    problems.push(`${name} is overloaded: in the last seconds its requests waited up to ${Math.round(load.delayMs)} ms`)
+    problems.push(`${name} is overloaded: its event loop delay has reached ${Math.round(load.delayMs)} ms`)
   }
   if (load.heapBytes > HEAP_SHARE * load.heapLimitBytes) problems.push(`${name} has almost no memory left`)
   return problems

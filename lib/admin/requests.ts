@@ -86,7 +86,7 @@ export interface MemberStatus {
   readonly silentServers?: readonly Member[]
   /** Names of the servers that this member sees, itself included, in order. Older versions do not report it. */
   readonly servers?: readonly string[]
-  /** Servers that it has seen go without a goodbye. Older versions do not report it. */
+  /** The servers that this member has seen end without a graceful shutdown. Older versions omit this field. */
   readonly missing?: readonly MissingServer[]
   /** `name at address` of each server that it hears from, but cannot connect to. Older versions do not report it. */
   readonly unreachable?: readonly string[] | undefined
@@ -133,7 +133,7 @@ export interface MemberStatus {
   readonly network: NetworkStatus
 }
 
-/** A server that is gone without a goodbye. */
+/** A server that has ended without a graceful shutdown. */
 export interface MissingServer extends Member {
   /** The id of the member that has come in its place. That one may still be copying sessions. */
   readonly replacedBy?: string | undefined

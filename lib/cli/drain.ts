@@ -7,14 +7,17 @@ import { printable } from './terminal.js'
 
 const FLAGS = {
   ...CONNECTION_FLAGS,
-  grace: { value: 'SECONDS', about: 'How long it goes on serving, until load balancers have noticed. Default: 5' },
-  force: { about: 'Even if sessions are lost, or the other servers cannot serve' },
+  grace: {
+    value: 'SECONDS',
+    about: 'How long the server keeps serving, so that load balancers can notice. Default: 5',
+  },
+  force: { about: 'Drains even if sessions are lost, or the other servers cannot serve' },
 } as const
 
-/** Has a member leave in order. */
+/** The command that shuts a member down gracefully. */
 export const drain: Command = {
   name: 'drain',
-  summary: 'Takes a server out of service, without a failed request or a lost session',
+  summary: 'Shuts a server down gracefully, without a failed request or a lost session',
   about: [
     'The server tells load balancers, finishes its requests, gives its sessions to the others, and leaves the group. Whether ' +
       'its process ends then, and starts again, is up to the application and to what runs it.',
@@ -24,7 +27,7 @@ export const drain: Command = {
   flags: FLAGS,
   exitCodes: {
     [ExitCode.done]: 'the server has left',
-    [ExitCode.failed]: 'it is not safe, or the server could not be asked, or ended without a goodbye',
+    [ExitCode.failed]: 'it is not safe, or the server could not be asked, or it died during the drain',
     [ExitCode.nobody]: 'no server was found',
   },
   example: 'web2 --group shop --secret-file /etc/tribeline/secret',
@@ -55,13 +58,13 @@ async function drainMember(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> 
       await admin.drain(member.id, { graceMs, ifSafe: values.force !== true })
     } catch (error) {
       if (!(error instanceof DrainRefusedError)) throw error
-      terminal.warn(`${printable(error.message)}. It stays in service. To take it out anyway, add --force`)
+      terminal.warn(`${printable(error.message)}. It stays in service. To drain it anyway, add --force`)
       return ExitCode.failed
     }
     terminal.print(`${member.name} finishes its requests and leaves`)
     const isOrderly = (await gone) !== 'dead'
     if (isOrderly) terminal.print(`${member.name} has left`)
-    else terminal.warn(`${member.name} ended without a goodbye`)
+    else terminal.warn(`${member.name} died during the drain`)
     return isOrderly ? ExitCode.done : ExitCode.failed
   })
 }

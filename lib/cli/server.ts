@@ -109,7 +109,7 @@ const HOST_LENGTH_MAX = 55
 /** A server joins in a few seconds, also if it gets many sessions. */
 const HINT_MS = 15_000
 const POLL_MS = 100
-const GONE = { left: 'left', dead: 'does not answer and was taken out', superseded: 'was restarted' } as const
+const GONE = { left: 'left', dead: 'stopped responding and was removed', superseded: 'was restarted' } as const
 
 /** Runs a member that only stores sessions. */
 export const server: Command = {
@@ -202,8 +202,8 @@ function printMembers(cluster: Cluster, terminal: Terminal): void {
   }
   cluster.on('memberAdded', member => print(member, `at ${addressText(member)} joined`))
   cluster.on('memberDisappeared', (member, reason) => print(member, GONE[reason]))
-  cluster.on('memberSilent', member => print(member, 'does not answer'))
-  cluster.on('memberAnswers', member => print(member, 'answers again'))
+  cluster.on('memberSilent', member => print(member, 'does not respond'))
+  cluster.on('memberAnswers', member => print(member, 'responds again'))
   cluster.on('clockDivergence', ({ name }, aheadMs) => {
     const seconds = Math.round(Math.abs(aheadMs) / 1_000)
     terminal.print(`${name} was refused: its clock is ${seconds} s ${aheadMs > 0 ? 'ahead' : 'behind'}`)

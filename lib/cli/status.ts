@@ -21,7 +21,7 @@ const FLAGS = {
 const WATCH_MS = 2_000
 const MIB = 1_048_576
 
-/** Shows how the members of a group are. */
+/** The command that shows the members of a group and their problems. */
 export const status: Command = {
   name: 'status',
   summary: 'Shows the servers of the group, their sessions and load, and what is wrong',
@@ -53,7 +53,7 @@ async function showStatus(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
       await Promise.race([sleep(runtime.clock, WATCH_MS), aborted(stop)])
     }
   })
-  // To watch ends with Ctrl-C.
+  // Ctrl-C is the normal way to end `--watch`, so it is not an error.
   return code === ExitCode.interrupted && values.watch === true ? ExitCode.done : code
 }
 

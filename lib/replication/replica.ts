@@ -223,7 +223,7 @@ export class Replica implements RecordStore {
     return this.#fence.quorum.isMet
   }
 
-  /** How often the process stood still. */
+  /** How often the process stalled. */
   get stalls(): number {
     this.#noticeStall()
     return this.#copy.counters.stalls
@@ -648,7 +648,7 @@ export class Replica implements RecordStore {
     this.#listener.freshened?.()
   }
 
-  /** Notices if the process stood still, because ticks are then much too late. This time does not count as idle. */
+  /** Notices if the process stalled, because ticks are then much too late. This time does not count as idle. */
   #noticeStall(now: number = this.#copy.env.monotonic()): void {
     const lateMs = this.#fence.stall(now)
     const sinceMs = now - this.#copy.checkedAtMs

@@ -171,7 +171,7 @@ export class SimCluster<Node> {
     this.member(name).runtime.process.resume()
   }
 
-  /** Suspends the machine, like closing a laptop. It takes no bytes, and its timers and its monotonic clock stand still. */
+  /** Suspends the machine, like closing a laptop. It takes no bytes, and its timers and its monotonic clock stop. */
   suspend(name: string): void {
     const { host, runtime } = this.member(name)
     if (runtime.process.state !== 'running') return

@@ -27,7 +27,7 @@ export function cancelAtDeath(process: SimProcess, run: () => void): void {
 
 /**
  * One run of a process. If it is paused (SIGSTOP), its callbacks run when it continues. If it is dead, they never run.
- * While its machine is suspended, its monotonic clock and its timers stand still too.
+ * While its machine is suspended, its monotonic clock and its timers stop too.
  */
 export class SimProcess {
   static {

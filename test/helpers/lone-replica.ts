@@ -8,7 +8,7 @@ export interface LoneReplica {
   readonly replica: Replica
   readonly sent: ReplicationMessage[]
   pass(ms: number): void
-  /** The process stands still: time passes without ticks. */
+  /** The process stalls: time passes without ticks. */
   stall(ms: number): void
 }
 

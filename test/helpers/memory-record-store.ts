@@ -24,7 +24,7 @@ interface Delta {
   readonly writes: AttributeWrites
 }
 
-/** A clock that stands still until it is told to move. */
+/** A clock that advances only when the test tells it to. */
 export class ManualClock implements Clock {
   nowMs = 1_000_000
   wall(): number {

@@ -11,7 +11,7 @@ export interface ManagerFixture extends SessionHost {
   readonly clock: ManualClock
 }
 
-/** A clock for real HTTP: its wall time is the host's, and it stands still. */
+/** A clock for real HTTP: its wall time is the host's, and it does not advance. */
 export function clockOfNow(): ManualClock {
   const clock = new ManualClock()
   clock.nowMs = Date.now()

@@ -40,7 +40,7 @@ export function stallingMember(options: DeltaManagerOptions = {}): StallingMembe
     name: 'here',
     sessions,
     freshness,
-    /** What the other member writes while this one stands still. */
+    /** What the other member writes while this one stalls. */
     stallWhile(work: (elsewhere: DeltaManager) => void): void {
       freshness.stall()
       there.held = true

@@ -13,7 +13,7 @@ import { patientRuntime } from '../helpers/patient-runtime.js'
 
 /** Without the problems that any member has on a busy machine. */
 function notBusy(problems: readonly string[]): string[] {
-  return problems.filter(problem => !/is overloaded|stood still/.test(problem))
+  return problems.filter(problem => !/is overloaded|has stalled/.test(problem))
 }
 
 /** A member, and a process that has only a channel. */

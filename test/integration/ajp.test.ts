@@ -696,7 +696,7 @@ test('a planned stop does not wait for a web server that looks at its idle conne
   t.is(ajp.stats().aborted, 0)
 })
 
-/** Time stands still until it is told to move; turns of the event loop end as ever. */
+/** Time advances only when the test tells it to. Turns of the event loop end as usual. */
 class SlowClock extends VirtualClock {
   override soon(run: () => void): void {
     setImmediate(run)

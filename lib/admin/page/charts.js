@@ -1,9 +1,9 @@
 // @ts-check
 
-/** An hour, with a point every two seconds. */
+/** A chart keeps an hour of points, one every two seconds. */
 const POINTS_MAX = 1_800
 
-/** A line that grows to the right. Without uPlot it draws nothing. */
+/** A line chart over time. It draws nothing if uPlot is not loaded. */
 export class Chart {
   /** @type {[number[], number[]]} */
   #data = [[], []]
@@ -27,7 +27,7 @@ export class Chart {
         width: target.clientWidth,
         height: 160,
         legend: { show: false },
-        // The last time is written to the right of the chart, too.
+        // The label of the last time can extend beyond the right edge of the chart.
         padding: [null, 32, null, null],
         cursor: { drag: { x: false, y: false } },
         scales: { y: { range: (_plot, _low, high) => [0, Math.max(1, high * 1.1)] } },
@@ -53,13 +53,13 @@ export class Chart {
     matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => this.#plot?.redraw())
   }
 
-  /** Whether there is something to see. */
+  /** Whether the chart is drawn, which needs uPlot. */
   get isShown() {
     return this.#plot !== undefined
   }
 
   /**
-   * Begins with these points.
+   * Replaces the chart's points, to show the history.
    *
    * @param {readonly number[]} atMs
    * @param {readonly number[]} values
@@ -85,7 +85,7 @@ export class Chart {
 }
 
 /**
- * Labels of the axis.
+ * The labels of the time axis.
  *
  * @param {import('uplot')} _plot
  * @param {readonly number[]} seconds

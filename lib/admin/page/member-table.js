@@ -38,6 +38,9 @@ export class MemberTable {
       for (const [at] of this.#labels.entries()) {
         const cell = /** @type {HTMLTableCellElement} */ (row.cells[at + 1])
         cell.textContent = texts[at] ?? ''
+        // A member that has not responded has only one text, which takes the room of the missing figures.
+        cell.hidden = at >= texts.length
+        cell.colSpan = at === texts.length - 1 ? this.#labels.length - at : 1
       }
       this.#finish?.(member, row)
     }

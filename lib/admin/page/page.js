@@ -13,11 +13,11 @@ import { ago, bytes, element, part, rounded, span, time, visible } from './text.
 const REFRESH_MS = 2_000
 const CONFLICT = 409
 const ID_LETTERS = 12
-const STATES = { joining: 'joining', ready: 'ready', draining: 'leaving soon', left: 'has left' }
+const STATES = { joining: 'joining', ready: 'ready', draining: 'draining', left: 'left' }
 
 const heading = /** @type {HTMLElement} */ (document.querySelector('h1'))
 const sessionsChart = new Chart(part('sessions-chart'), 'Sessions')
-const writesChart = new Chart(part('writes-chart'), 'Changes per second')
+const writesChart = new Chart(part('writes-chart'), 'Writes per second')
 part('no-charts').hidden = sessionsChart.isShown
 
 /** @type {readonly string[]} */
@@ -33,15 +33,15 @@ const clientTable = new MemberTable('clients', ({ status }) => {
 })
 
 /**
- * Asks the server. Rejects with a sentence for people, and the status as its cause.
+ * Calls the REST API. A failure rejects with a message for the user, and with the HTTP status as its cause.
  *
  * @param {string} path
- * @param {object} [body] given: something is to be done
+ * @param {object} [body] makes the request a POST
  */
 async function ask(path, body) {
   const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
   const response = await fetch(path, body === undefined ? {} : init)
-  const answer = await response.json().catch(() => ({ error: `The server answered with ${response.status}` }))
+  const answer = await response.json().catch(() => ({ error: `The server responded with status ${response.status}` }))
   if (!response.ok) throw new Error(answer.error, { cause: response.status })
   return answer
 }
@@ -53,7 +53,7 @@ async function refresh() {
       showReport(report)
       showEvents(events)
     } catch (error) {
-      showHealth('bad', 'This page gets no answer', [error instanceof Error ? error.message : String(error)])
+      showHealth('bad', 'The dashboard gets no response', [error instanceof Error ? error.message : String(error)])
     }
   }
   setTimeout(refresh, REFRESH_MS)
@@ -63,7 +63,7 @@ async function refresh() {
 function showReport(report) {
   permissions = report.permissions
   part('with-attributes').hidden = !permissions.includes('attributes')
-  part('asked').textContent = `as ${report.askedBy} sees it, ${time(report.atMs)}`
+  part('asked').textContent = `reported by ${report.askedBy}, ${time(report.atMs)}`
   const { problems, members, sessions, writesPerSecond } = report
   const group = members.find(({ status }) => status?.group !== undefined)?.status?.group
   if (group !== undefined) heading.textContent = `Cluster ${visible(group)}`
@@ -122,34 +122,34 @@ function showForeign({ foreign }) {
   part('foreign').hidden = foreign === undefined
   if (foreign === undefined) return
   const { product, members, sessions, isLeaving } = foreign
-  const servers = members.map(({ address, isSilent }) => visible(address) + (isSilent ? ' does not answer' : ''))
+  const servers = members.map(({ address, isSilent }) => visible(address) + (isSilent ? ' does not respond' : ''))
   part('foreign-title').textContent = `${product} servers`
   part('foreign-servers').replaceChildren(...(servers.length > 0 ? servers : ['None']).map(text => element('li', text)))
   part('foreign-sessions').textContent =
     `${isLeaving ? `Leaving ${product}. Old sessions left` : 'Shared sessions'}: ${sessions.toLocaleString()}`
 }
 
-/** @param {readonly MemberReport[]} members those that can move clients */
+/** @param {readonly MemberReport[]} members the members that have a rebalancer */
 function showRebalancing(members) {
   part('rebalancing').hidden = members.length === 0
   clientTable.show(members)
   const isOn = members.some(({ status }) => status?.rebalancing?.isOn === true)
   const stopped = members.filter(({ status }) => status?.rebalancing?.stopped !== undefined)
   part('rebalancing-state').textContent = !isOn
-    ? 'Switched off: every client stays where it is.'
+    ? 'Disabled: every client stays on its member.'
     : stopped.length > 0
       ? `Stopped on ${stopped.map(({ name }) => name).join(' and ')}. Repair the load balancer, and try again.`
-      : 'Clients of the last minute. A member with more than its share sends some to the others.'
+      : 'Clients of the last minute. A member with more than its share moves some to the others.'
   const button = /** @type {HTMLButtonElement} */ (part('rebalancing-switch'))
   button.hidden = !permissions.includes('act')
-  button.textContent = !isOn ? 'Switch on' : stopped.length > 0 ? 'Try again' : 'Switch off'
+  button.textContent = !isOn ? 'Enable' : stopped.length > 0 ? 'Try again' : 'Disable'
   button.onclick = () => switchRebalancing(!isOn || stopped.length > 0)
 }
 
 /** @param {boolean} isOn */
 async function switchRebalancing(isOn) {
-  const text = isOn ? 'Let clients move between all members?' : 'Keep all clients where they are, on all members?'
-  await act(text, isOn ? 'Let them move' : 'Keep them', () => ask('api/rebalancing', { isOn }))
+  const text = isOn ? 'Enable rebalancing on all members?' : 'Disable rebalancing on all members?'
+  await act(text, isOn ? 'Enable rebalancing' : 'Disable rebalancing', () => ask('api/rebalancing', { isOn }))
 }
 
 /**
@@ -159,7 +159,7 @@ async function switchRebalancing(isOn) {
  */
 function showHealth(kind, verdict, problems) {
   part('health').className = kind
-  // Screen readers read out each change, so there must be none without need.
+  // Screen readers announce each change of this text, so it is written only if it differs.
   if (part('verdict').textContent !== verdict) part('verdict').textContent = verdict
   document.title = (problems.length === 0 ? '' : `(${problems.length}) `) + heading.textContent
   if (shownProblems === problems.join()) return
@@ -197,16 +197,16 @@ function textsOf({ status, problem, behind }) {
 function finishRow(member, row) {
   row.cells[1]?.classList.toggle('problem', member.isSilent)
   if (row.querySelector('button') === null) {
-    const [weight, out] = [element('button', 'Weight'), element('button', 'Take out')]
-    weight.addEventListener('click', () => weigh(member))
-    out.addEventListener('click', () => drain(member))
-    row.append(element('td', weight, ' ', out))
+    const [weightButton, drainButton] = [element('button', 'Weight'), element('button', 'Drain')]
+    weightButton.addEventListener('click', () => weigh(member))
+    drainButton.addEventListener('click', () => drain(member))
+    row.append(element('td', weightButton, ' ', drainButton))
   }
   const { state, placement, rebalancing } = member.status ?? {}
-  const [weight, out] = row.querySelectorAll('button')
-  if (weight === undefined || out === undefined) return
-  out.hidden = !permissions.includes('act') || state !== 'ready'
-  weight.hidden = out.hidden || (placement === undefined && rebalancing === undefined)
+  const [weightButton, drainButton] = row.querySelectorAll('button')
+  if (weightButton === undefined || drainButton === undefined) return
+  drainButton.hidden = !permissions.includes('act') || state !== 'ready'
+  weightButton.hidden = drainButton.hidden || (placement === undefined && rebalancing === undefined)
 }
 
 /**
@@ -215,10 +215,10 @@ function finishRow(member, row) {
  */
 function copyOf({ placement, isInGrid, foreign }, behind) {
   if (foreign !== undefined && !foreign.isLeaving) return `shared with ${foreign.product}`
-  if (isInGrid === true) return 'those in use'
+  if (isInGrid === true) return 'cache only'
   if (placement !== undefined) return `${Math.round((placement.held * 100) / placement.partitions)} % of all sessions`
   if (behind === undefined) return '–'
-  return behind === 0 ? 'complete' : `lacks ${behind.toLocaleString()} changes`
+  return behind === 0 ? 'complete' : `${behind.toLocaleString()} writes behind`
 }
 
 /** @param {readonly ClusterEvent[]} events */
@@ -236,33 +236,31 @@ function showEvents(events) {
 /** @param {MemberReport} member */
 async function drain({ id, name }) {
   const text =
-    `Take ${name} out of service? It stops taking visitors, hands over its sessions, and leaves. ` +
-    'It comes back when its process is started again.'
-  await act(text, `Take out ${name}`, async () => {
+    `Drain ${name}? It fails its readiness probe, finishes its requests, hands over its sessions and leaves the cluster. ` +
+    'It joins again when its process is restarted.'
+  await act(text, `Drain ${name}`, async () => {
     try {
       await ask('api/drain', { member: id, ifSafe: true })
     } catch (error) {
       if (!(error instanceof Error) || error.cause !== CONFLICT) throw error
-      await act(`${error.message}. It is still in service.`, 'Take it out anyway', () =>
-        ask('api/drain', { member: id }),
-      )
+      await act(`${error.message}. It is still in service.`, 'Drain anyway', () => ask('api/drain', { member: id }))
     }
   })
 }
 
 /** @param {MemberReport} member */
 async function weigh({ id, name }) {
-  const text = `How much should ${name} get, compared with other members? 1 is usual, and with 0 it gives all away.`
+  const text = `Set the weight of ${name}: its share, relative to the other members. The default is 1. With 0, it gets nothing.`
   const weight = /** @type {HTMLInputElement} */ (part('confirm-weight').querySelector('input'))
   part('confirm-weight').hidden = false
   await act(text, 'Set the weight', () => ask('api/weight', { member: id, weight: weight.valueAsNumber }))
   part('confirm-weight').hidden = true
-  // A wrong value would also hold up other questions.
+  // All confirmations share one form, which an invalid weight would block.
   weight.value = '1'
 }
 
 /**
- * Does something after the user has agreed.
+ * Shows a confirmation dialog, and calls `run` if the user agrees.
  *
  * @param {string} question
  * @param {string} yes
@@ -293,7 +291,7 @@ const form = /** @type {HTMLFormElement} */ (part('find'))
 
 async function find() {
   const fields = new FormData(form)
-  // A whole id is a secret, and addresses are written to logs. A signed cookie begins with `s:`.
+  // A whole id is a secret, and URLs are written to logs. A signed cookie begins with `s:`.
   fields.set(
     'idPrefix',
     String(fields.get('idPrefix'))
@@ -365,7 +363,7 @@ form.addEventListener('submit', event => {
   void find()
 })
 
-// Without the last hour, the charts begin now.
+// If the history of the last hour cannot be loaded, the charts start empty.
 const history = await ask('api/history').catch(() => undefined)
 if (history !== undefined) {
   sessionsChart.begin(history.atMs, history.sessions)

@@ -15,7 +15,7 @@ export function untilTick(nowMs: number, periodMs: number): number {
 type TickClocks = Pick<Clock, 'monotonic'> & Partial<Pick<Clock, 'wall' | 'soon'>>
 
 /**
- * When a repeated timer ran last, to notice that the process stood still. It takes two clocks, because the monotonic one
+ * When a repeated timer ran last, to notice that the process stalled. It takes two clocks, because the monotonic one
  * leaves out the time in which the machine was suspended. If somebody sets the wall clock forward, that looks the same,
  * so the reaction to a standstill must do no harm then.
  */

@@ -236,7 +236,7 @@ export class MemberTable {
     }
   }
 
-  /** This process stood still, so it could not hear the others. Each gets a full `dropTime` again. */
+  /** This process stalled, so it could not hear the others. Each gets a full `dropTime` again. */
   forgive(nowMs: number): void {
     for (const entry of this.#entries.values()) {
       entry.heardMs = nowMs

@@ -4,7 +4,7 @@ export const TRANSPORT_TICK_MS = 200
 /** Messages nobody is to acknowledge are followed by a request at most this often. */
 const ASK_EVERY_TICKS = 10
 
-/** Whether a member responds on one lane. Silence is counted in ticks, because a process that stood still did not listen either. */
+/** Whether a member responds on one lane. Silence is counted in ticks, because a process that stalled did not listen either. */
 export class ResponseWatch {
   /** Something was written that the member has not confirmed. A plain field, because every message sets it. */
   isOwed = false

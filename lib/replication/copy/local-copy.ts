@@ -180,9 +180,9 @@ export class LocalCopy implements LimitedCopy {
   unannouncedRemovals = 0
   /** Whether something was left out because the seen-set had no room. Only a state transfer can bring it. */
   incomplete = false
-  /** How long the process stood still, all together. This time does not count as idle. */
+  /** The total length of the process's stalls. This time does not count as idle. */
   stalledMs = 0
-  /** The same as other members count it, also if the local clocks stood still, too. */
+  /** The length of those stalls as other members count it, even if the local clocks were stopped too. */
   absentMs = 0
   /** When the local clock was last read. Each tick reads it. */
   polledAtMs: number
@@ -261,17 +261,17 @@ export class LocalCopy implements LimitedCopy {
     return this.records.size + this.tombstones.size === 0
   }
 
-  /** Local monotonic milliseconds, without the time in which the process stood still. */
+  /** Local monotonic milliseconds, without the time in which the process stalled. */
   now(): number {
     return this.env.monotonic() - this.stalledMs
   }
 
-  /** A time from `now` on a clock that ran on while the process stood still, as those of the other members did. */
+  /** A time from `now` on a clock that ran on while the process stalled, as those of the other members did. */
   othersTime(nowMs: number): number {
     return nowMs + this.absentMs
   }
 
-  /** When this copy last knew that the process had not stood still. Monotonic milliseconds. */
+  /** When this copy last knew that the process had not stalled. Monotonic milliseconds. */
   get checkedAtMs(): number {
     return Math.max(this.polledAtMs, this.env.ticks?.atMs ?? -Infinity)
   }

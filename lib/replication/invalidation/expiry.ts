@@ -134,7 +134,7 @@ export class Expiry {
     if (record !== undefined) record.dueSlot = 0
   }
 
-  /** Call when the process stood still: other members may have accessed the records since this member asked. */
+  /** Call when the process stalled: other members may have accessed the records since this member asked. */
   stalled(): void {
     const now = this.#copy.now()
     // If no other member is present, one may appear soon that knows a later access.

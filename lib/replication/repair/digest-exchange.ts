@@ -248,7 +248,7 @@ export class DigestExchange {
     for (const [key, sinceMs] of fetches) if (now - sinceMs > FETCH_RETRY_MS) fetches.delete(key)
   }
 
-  /** Call when the process stood still: the response to the last `pull` may never arrive. */
+  /** Call when the process stalled: the response to the last `pull` may never arrive. */
   stalled(): void {
     this.#pulling = undefined
   }

@@ -23,7 +23,7 @@ const FETCH_AGAIN_MS = 250
 const JOIN_TIMEOUTS_MAX = 12
 
 /**
- * Says whether a caller may rely on this member's copy before it writes. If a process stood still (SIGSTOP, a
+ * Says whether a caller may rely on this member's copy before it writes. If a process stalled (SIGSTOP, a
  * suspended machine, a blocked event loop), its copy is old, but its next write would win against the writes it missed.
  */
 export interface Freshness {
@@ -38,16 +38,16 @@ export interface Freshness {
 /** A digest that was requested after the stall. */
 interface FenceResponse {
   readonly digest: Digest
-  /** Whether the member that sent it is in sync: it did not stand still itself, and its state transfer is over. */
+  /** Whether the member that sent it is in sync: it did not stall itself, and its state transfer is over. */
   readonly isInSync: boolean
 }
 
 /**
- * Notices that the process stood still, and then holds back requests until the copy has caught up. While the fence is
+ * Notices that the process stalled, and then holds back requests until the copy has caught up. While the fence is
  * closed, `up` is true.
  *
  * It opens as soon as this member has all deltas in the digest of one up-to-date member, or in all digests if all
- * members stood still. It also opens if no other member is present, or if the time is up. Digests from before the stall
+ * members stalled. It also opens if no other member is present, or if the time is up. Digests from before the stall
  * may still arrive, so each request has a round, and only responses to it count.
  *
  * The fence is also closed after a state transfer. Then this member needs the deltas of all others, because an
@@ -99,7 +99,7 @@ export class StallFence {
     return this.#epoch
   }
 
-  /** How long the process stood still, or 0. Call it first for each input, which is often read before timers run. */
+  /** How long the process stalled, or 0. Call it first for each input, which is often read before timers run. */
   stall(now: number = this.#copy.env.monotonic()): number {
     const agoMs = Math.min(this.#lastTick.agoMs(now), this.#copy.env.ticks?.last.agoMs(now) ?? Infinity)
     const lateMs = agoMs - this.#copy.options.tickMs
@@ -126,7 +126,7 @@ export class StallFence {
     const now = this.#copy.env.monotonic()
     if (waits !== undefined) {
       this.#waits = waits
-      // To restore the copy took time, but the process did not stand still.
+      // Restoring the copy took time, but the process did not stall.
       this.#lastTick.now(now)
     }
     this.#fetchedAtMs = now

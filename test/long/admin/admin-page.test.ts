@@ -10,16 +10,16 @@ import { tomcatHome } from '../../../lib/backends/tomcat/index.js'
 import type { Cluster } from '../../../lib/index.js'
 import { loopbackGroup, multicastPort, until } from '../../helpers/loopback-cluster.js'
 
-/** Checks of accessibility, contrast included. */
+/** The script of axe-core, which checks accessibility, including contrast. */
 const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
-/** The browser must not call its maker. */
+/** These flags keep Chromium from making requests of its own, such as for updates. */
 const ARGS = ['--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update']
 const folders = (process.env['PATH'] ?? '').split(path.delimiter)
 const program = ['chromium-headless-shell', 'chromium', 'chromium-browser', 'google-chrome']
   .flatMap(name => folders.map(folder => path.join(folder, name)))
   .find(file => existsSync(file))
 
-/** Far more than a page takes on a busy machine. */
+/** The timeout for each step in the browser. It is far more than a busy machine needs. */
 const PATIENCE_MS = 90_000
 
 let browser: Browser | undefined
@@ -28,7 +28,7 @@ test.before(async () => {
 })
 test.after.always(() => browser?.close())
 
-/** A test with a browser. A machine without one passes it, unless it is to run all there is. */
+/** Declares a test that needs Chromium. Without Chromium, it fails in CI and passes elsewhere. */
 function inBrowser(title: string, run: (t: ExecutionContext, browser: Browser) => Promise<void>): void {
   test.serial(title, async t => {
     if (browser !== undefined) return await run(t, browser)
@@ -43,7 +43,7 @@ interface Opened {
   readonly faults: string[]
 }
 
-/** Opens the page of a member. */
+/** Opens the dashboard of a member. */
 async function open(
   t: ExecutionContext,
   browser: Browser,
@@ -74,39 +74,45 @@ async function open(
   return { page, faults }
 }
 
-inBrowser('the page shows the cluster, and what goes wrong', async (t, browser) => {
-  const join = loopbackGroup(t)
-  const [a, b] = await Promise.all([join('a'), join('b')])
-  AdminService.of(b)
-  for (let n = 0; n < 3; n++) a.sessions.create()
-  for (const member of [a, b]) member.map('prices').set('tea', 1)
-  a.leader('jobs')
-  const { page, faults } = await open(t, browser, a)
-  await page.getByRole('row', { name: /^prices map 1 key, .* all members/ }).waitFor()
-  await page.getByRole('row', { name: 'jobs leader a leads' }).waitFor()
-  await page.getByRole('row', { name: 'b 127.0.0.1' }).waitFor()
-  t.is(await page.locator('#sessions').textContent(), '3')
-  t.is(await page.locator('canvas').count(), 2)
-  b.channel.destroy()
-  await page.getByText('b is missing').waitFor()
-  await page.getByText('b does not answer any more').waitFor()
-  await page.getByRole('button', { name: 'Find' }).click()
-  await page.getByText('The list may be incomplete: b is missing').waitFor()
-  t.deepEqual(faults, [])
-})
+inBrowser(
+  'the dashboard shows the members and their shared state, and reports a member that has died',
+  async (t, browser) => {
+    const join = loopbackGroup(t)
+    const [a, b] = await Promise.all([join('a'), join('b')])
+    AdminService.of(b)
+    for (let n = 0; n < 3; n++) a.sessions.create()
+    for (const member of [a, b]) member.map('prices').set('tea', 1)
+    a.leader('jobs')
+    const { page, faults } = await open(t, browser, a)
+    await page.getByRole('row', { name: /^prices map 1 key, .* all members/ }).waitFor()
+    await page.getByRole('row', { name: 'jobs leader a leads' }).waitFor()
+    await page.getByRole('row', { name: 'b 127.0.0.1' }).waitFor()
+    t.is(await page.locator('#sessions').textContent(), '3')
+    t.is(await page.locator('canvas').count(), 2)
+    b.channel.destroy()
+    await page.getByText('b is missing').waitFor()
+    await page.getByText('b stopped responding').waitFor()
+    await page.getByRole('button', { name: 'Find' }).click()
+    await page.getByText('The list may be incomplete: b is missing').waitFor()
+    t.deepEqual(faults, [])
+  },
+)
 
-inBrowser('the heading and the title name the group, as text', async (t, browser) => {
-  const { page } = await open(t, browser, await loopbackGroup(t)('a'))
-  t.regex((await page.locator('h1').textContent()) ?? '', /^Cluster test-\w+$/)
-  t.regex(await page.title(), /^(\(\d+\) )?Cluster test-\w+$/)
-  // The option allows no markup, but the page must not rely on that.
-  const report = await (await fetch(`${page.url()}api/report`)).text()
-  const body = report.replace(/test-\w+/, '<b>shop</b>')
-  await page.route('**/api/report', route => route.fulfill({ contentType: 'application/json', body }))
-  await page.getByRole('heading', { name: 'Cluster <b>shop</b>' }).waitFor()
-})
+inBrowser(
+  'the heading and the title of the dashboard show the name of the group as text, not as HTML',
+  async (t, browser) => {
+    const { page } = await open(t, browser, await loopbackGroup(t)('a'))
+    t.regex((await page.locator('h1').textContent()) ?? '', /^Cluster test-\w+$/)
+    t.regex(await page.title(), /^(\(\d+\) )?Cluster test-\w+$/)
+    // The option allows no markup, but the page must not rely on that.
+    const report = await (await fetch(`${page.url()}api/report`)).text()
+    const body = report.replace(/test-\w+/, '<b>shop</b>')
+    await page.route('**/api/report', route => route.fulfill({ contentType: 'application/json', body }))
+    await page.getByRole('heading', { name: 'Cluster <b>shop</b>' }).waitFor()
+  },
+)
 
-inBrowser('the page says that no Tomcat is found', async (t, browser) => {
+inBrowser('the dashboard reports that no Tomcat is found', async (t, browser) => {
   const home = tomcatHome({ context: '', membership: { port: multicastPort() }, receiver: { port: 0 } })
   const a = await loopbackGroup(t)('a', { sessions: { home } })
   a.sessions.create()
@@ -116,7 +122,7 @@ inBrowser('the page says that no Tomcat is found', async (t, browser) => {
   t.deepEqual(faults, [])
 })
 
-inBrowser('everything can be done by keyboard', async (t, browser) => {
+inBrowser('a drain, a session search and a logout work by keyboard alone', async (t, browser) => {
   const a = await loopbackGroup(t)('a')
   const sessions = ['ada', 'ada', 'ada'].map(user => {
     const session = a.sessions.create({ attributes: [['cart', ['<b>tea</b>']]] })
@@ -131,21 +137,21 @@ inBrowser('everything can be done by keyboard', async (t, browser) => {
     await button.focus()
     await keyboard.press('Enter')
   }
-  await press('Take out')
+  await press('Drain')
   await page.getByRole('dialog').waitFor()
   await keyboard.press('Escape')
   await page.getByRole('dialog').waitFor({ state: 'hidden' })
   t.is(drained, 0)
-  await press('Take out')
-  await press('Take out a')
+  await press('Drain')
+  await press('Drain a')
   await page.getByText('a would lose 3 sessions').waitFor()
   t.is(drained, 0)
-  await press('Take it out anyway')
+  await press('Drain anyway')
   await until(() => drained === 1)
 
   await page.getByLabel('User').focus()
   await keyboard.type('ada')
-  await page.getByLabel('Show what is in them').focus()
+  await page.getByLabel('Show attribute values').focus()
   await keyboard.press('Space')
   await press('Find')
   await page.getByText('3 sessions', { exact: true }).waitFor()
@@ -162,22 +168,22 @@ inBrowser('everything can be done by keyboard', async (t, browser) => {
   t.regex(faults.join('\n'), /^.* 409 .*$/, 'the browser logs the refused drain, and nothing else')
 })
 
-inBrowser('rebalancing can be switched off and on again, and a member gets another weight', async (t, browser) => {
+inBrowser('the dashboard disables and enables rebalancing, and sets the weight of a member', async (t, browser) => {
   // The weight must not fall because this machine is busy.
   const a = await loopbackGroup(t)('a', { rebalance: { waitMs: 0 } })
   const { page, faults } = await open(t, browser, a)
   const section = page.getByRole('region', { name: 'Rebalancing' })
   for (const [name, yes, isOn] of [
-    ['Switch off', 'Keep them', false],
-    ['Switch on', 'Let them move', true],
+    ['Disable', 'Disable rebalancing', false],
+    ['Enable', 'Enable rebalancing', true],
   ] as const) {
     await section.getByRole('button', { name }).click()
     await page.getByRole('button', { name: yes }).click()
     await until(() => a.rebalancer?.isOn === isOn)
   }
-  await section.getByRole('button', { name: 'Switch off' }).waitFor()
+  await section.getByRole('button', { name: 'Disable' }).waitFor()
   await page.getByRole('button', { name: 'Weight' }).click()
-  await page.getByLabel('Weight').fill('3')
+  await page.getByRole('spinbutton', { name: 'Weight' }).fill('3')
   await page.keyboard.press('Enter')
   await until(() => a.rebalancer?.stats().weight === 300)
   t.deepEqual(faults, [])
@@ -185,7 +191,7 @@ inBrowser('rebalancing can be switched off and on again, and a member gets anoth
 
 for (const colorScheme of ['light', 'dark'] as const) {
   inBrowser(
-    `the page is readable in ${colorScheme} colours, on a screen and on a phone, with long names`,
+    `the dashboard is readable in ${colorScheme} colours, on a screen and on a phone, with long names`,
     async (t, browser) => {
       const a = await loopbackGroup(t)('W'.repeat(64), { rebalance: {} })
       const user = 'W'.repeat(256)
@@ -193,7 +199,7 @@ for (const colorScheme of ['light', 'dark'] as const) {
       void a.users.login(a.sessions.create({ attributes: [['c'.repeat(200), 'x'.repeat(300)]] }), user)
       const { page } = await open(t, browser, a, { colorScheme })
       await page.getByLabel('User').fill(user)
-      await page.getByLabel('Show what is in them').check()
+      await page.getByLabel('Show attribute values').check()
       await page.getByRole('button', { name: 'Find' }).click()
       await page.getByText('One session').waitFor()
       await page.evaluate(AXE)

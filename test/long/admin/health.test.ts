@@ -277,7 +277,7 @@ const reports = test.macro(async (t, change: Partial<MemberStatus>, afterMs: num
 test('a server without Redis beside one with it is a problem', reports, { isInGrid: true }, 0, [
   'a does not use Redis, but other servers do',
 ])
-test('a server that starts has not stood still', reports, { state: 'joining', fresh: false }, 0, [])
+test('a server that is still joining is not reported as stalled', reports, { state: 'joining', fresh: false }, 0, [])
 test('an equal name is no problem during a reload', reports, { name: 'a' }, 0, [])
 test('an equal name is a problem after a minute', reports, { name: 'a' }, 61_000, ['Several servers have the name a'])
 

@@ -156,7 +156,7 @@ test.serial('drain lists the ids of servers with the same name', async t => {
   for (const { channel } of twins) t.true(drain.errors().includes(channel.local.id))
 })
 
-test.serial('drain takes a server out of service; a session server ends', async t => {
+test.serial('the command drain shuts a server down, and the process of a session server exits', async t => {
   const group = new Group(t, { secret: SECRET, sessions: { manager: 'backup' } })
   const web1 = await group.start('web1')
   await group.start('web2')

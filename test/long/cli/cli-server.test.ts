@@ -74,7 +74,7 @@ test('with --disk, sessions outlive the end of all session servers', async t => 
   )
   await next.leave()
   first!.signal('SIGKILL')
-  await last!.said(/^s1 does not answer and was taken out/m)
+  await last!.said(/^s1 stopped responding and was removed/m)
   last!.signal('SIGTERM')
   t.is(await last!.ended, 0)
   t.regex(last!.output(), /may be only on its disk/)

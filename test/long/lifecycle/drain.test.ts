@@ -65,7 +65,7 @@ test('a drain serves on for the grace, hands over, and leaves', async t => {
   await end(sim)
 })
 
-test('a member that stood still wants no requests until it has caught up', async t => {
+test('a member that has stalled is not ready until it has caught up', async t => {
   const sim = await start(10)
   await sim.run(2_000)
   const a = sim.node('a')

@@ -14,7 +14,7 @@ test('a near-cache entry is not shown while no owner responds', async t => {
 })
 
 for (const pauseMs of [4_000, 30_000, 90_000]) {
-  test(`an owner that stood still for ${pauseMs} ms shows no session that ended meanwhile`, async t => {
+  test(`an owner that stalled for ${pauseMs} ms shows no session that ended meanwhile`, async t => {
     const sim = await startGroup('backup', ['a', 'b', 'c', 'web'])
     const users = await logIn(sim, 'web')
     sim.pause('a')

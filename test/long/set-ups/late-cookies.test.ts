@@ -215,7 +215,7 @@ for (const setUp of [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTER
           group.delay(group.web[1], group.web[0], 2_000)
           const timeOf = async (path: string): Promise<number> => {
             const [startMs, sent] = [group.nowMs(), browser.at(ports[1] as number, path)]
-            // The simulated time stands still unless `settled` moves it.
+            // The simulated time advances only in `settled`.
             t.is((await (ack === 'none' ? sent : group.settled(sent))).status, 200)
             return group.nowMs() - startMs
           }

@@ -81,7 +81,7 @@ for (const [version, limit] of [
   })
 }
 
-test('decrement does not reject if the member that counts stands still, or this one has left', async t => {
+test('decrement does not reject if the member that counts stalls, or this one has left', async t => {
   const group = new StateGroup()
   const [a, b] = await group.inOrder('a', 'b')
   const [store] = [a, b].map(cluster => new RateLimitStore({ cluster, exact: true }))

@@ -20,20 +20,20 @@ function host(): {
   return { log: new EventLog(cluster as unknown as AdminHost), cluster, sessions, rebalancer, others, clock }
 }
 
-test('changes without a confirmation are one event in ten seconds', t => {
+test('all shortfalls within ten seconds become one event', t => {
   const { log, sessions, clock } = host()
   sessions.emit('shortfall')
   t.deepEqual(log.last(5), [
-    { atMs: 50_000, level: 'problem', text: 'One change of sessions by a had no confirmation in time' },
+    { atMs: 50_000, level: 'problem', text: 'One write by a had too few acknowledgements in time' },
   ])
   for (let n = 0; n < 999; n++) sessions.emit('shortfall')
   clock.ms += 11_000
   sessions.emit('shortfall')
   t.deepEqual(
-    log.last(5).map(({ atMs, text }) => [atMs, text.replace(/ of .*/, '')]),
+    log.last(5).map(({ atMs, text }) => [atMs, text.replace(/ by .*/, '')]),
     [
-      [61_000, 'One change'],
-      [50_000, '1000 changes'],
+      [61_000, 'One write'],
+      [50_000, '1000 writes'],
     ],
   )
 })
@@ -52,9 +52,9 @@ test('the log tells where clients were sent, why that stopped, and who switched 
     [
       [40_000, 'info', 'Rebalancing was switched off'],
       [61_000, 'problem', 'a does not move clients any more. Clients came back'],
-      [61_000, 'info', 'a sent 3 clients to b'],
-      [50_000, 'info', 'a sent 42 clients to b'],
-      [50_000, 'info', 'a sent one client to c'],
+      [61_000, 'info', 'a moved 3 clients to b'],
+      [50_000, 'info', 'a moved 42 clients to b'],
+      [50_000, 'info', 'a moved one client to c'],
     ],
   )
 })
@@ -72,10 +72,10 @@ test('the log names repairs, but not the copying at the start', t => {
   t.deepEqual(
     log.last(9).map(({ level, text }) => [level, text]),
     [
-      ['problem', 'a stood still for more than a second'],
+      ['problem', 'a stalled for more than a second'],
       ['problem', 'a found that its copy differed from that of another member, and repaired it'],
       ['info', 'a compared all its sessions with those of another member'],
-      ['info', 'a had missed changes, and copied 2 sessions anew'],
+      ['info', 'a had missed writes, and fetched 2 sessions'],
     ],
   )
 })
@@ -87,7 +87,7 @@ test('a member that is alone has nobody to confirm its changes, and that is no e
   t.deepEqual(log.last(5), [])
 })
 
-test('the log knows who does not answer, and forgets old events', t => {
+test('the event log tracks the silent members, and forgets old events', t => {
   const { log, cluster } = host()
   cluster.emit('memberSilent', { name: 'b' })
   t.deepEqual([...log.silent], ['b'])
@@ -95,7 +95,7 @@ test('the log knows who does not answer, and forgets old events', t => {
   t.deepEqual([...log.silent], [])
   t.deepEqual(
     log.last(1).map(({ text }) => text),
-    ['b answers again'],
+    ['b responds again'],
   )
   cluster.emit('memberDisappeared', { name: 'b' }, 'dead')
   t.like(log.last(1), [{ level: 'problem' }])

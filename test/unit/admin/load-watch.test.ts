@@ -47,7 +47,7 @@ test('a blocked event loop counts as a delay, but not for a simulated member', a
   for (const watch of watches) watch.stop()
 })
 
-test('the last hour is kept, with no writes while the process stood still', t => {
+test('the history keeps the last hour, and shows no writes for the time of a stall', t => {
   const clock = new VirtualClock()
   const now = { sessions: 0, share: 1, writes: 0 }
   const history = new History(
@@ -58,7 +58,7 @@ test('the last hour is kept, with no writes while the process stood still', t =>
   now.sessions = 3
   now.writes = 7
   clock.advance(10_000)
-  // A process that stands still runs its timers late.
+  // A process that stalls runs its timers late.
   clock.nowMs += 30_000
   now.writes = 9
   clock.advance(0)

@@ -4,7 +4,7 @@ import type { Member } from '../../../lib/channel/membership/member.js'
 
 const member = (name: string): Member => ({ id: name, name, host: '127.0.0.1', port: 4_000 })
 
-test('a server that is gone without a goodbye is a problem, a process that had only a channel is none', t => {
+test('the report lists a server that has died as a problem, but not a process that had only a channel', t => {
   const absent: Member[] = [member('web2'), { ...member('status-1'), isGuest: true }]
   const channel = { local: member('web1'), members: [], absent, clusterTime: () => 0 }
   const { problems, members } = reportOf(channel, [], [])

@@ -100,7 +100,7 @@ test('an answer that was under way for long is no consent, because the record ma
 
 /**
  * Whether a member keeps a record that it used, when an expiry arrives. The expiry covers a use stamped 2 seconds later.
- * The member lets time pass after its use, or stands still.
+ * The member lets time pass after its use, or stalls.
  */
 function kept(idleMs: number, stalledMs = 0): { kept: boolean; kinds: readonly string[] } {
   const { replica, sent, pass, stall } = loneReplica(ID, NOW_MS)

@@ -38,7 +38,7 @@ class Bench {
     return this.asked.at(-1)?.round ?? 0
   }
 
-  /** The process stands still for this long. Returns the result of the first call afterwards. */
+  /** The process stalls for this long. Returns the result of the first call afterwards. */
   sleep(ms: number): number {
     this.lone.nowMs += ms
     return this.fence.stall()
@@ -131,7 +131,7 @@ test('members that do not answer are asked again in a new round, less and less o
   t.is(bench.opened, 1)
 })
 
-test('the digest of a member that stood still itself opens the fence only if all members did', t => {
+test('the digest of a member that stalled itself opens the fence only if all members did', t => {
   const bench = new Bench()
   bench.sleep(12_000)
   bench.answer('b', 0, { fenced: true })
