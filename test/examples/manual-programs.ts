@@ -157,8 +157,8 @@ function tryBackup(code: string): void {
 }
 
 function tryReadme(): void {
-  const [glance, , , , program, ...rest] = blocksOf(ROOT, 'README.md')
-  // That block is run with the manual.
+  const [glance, , , program, ...rest] = blocksOf(ROOT, 'README.md')
+  // The README's first block is not run here, because it equals a block of the manual.
   assert.equal(glance?.code, codeOf('express.md js 2'))
   writeFileSync('server.mjs', program?.code ?? '')
   const script = rest.map(({ code }) => code).join('')

@@ -37,10 +37,10 @@ function checkLinks(root: string): void {
 
 function main(folder: string): void {
   const [clone, shop] = [join(folder, 'tribeline'), join(folder, 'shop')]
-  const [, commands, , install] = blocksOf('.', 'README.md')
-  // These are steps of their own in `.ci/run`.
+  const [, commands, install] = blocksOf('.', 'README.md')
+  // The demo and the tests are not run here, because they are steps of their own in `.ci/run`.
   assert.equal(commands?.code, 'npm ci && npm run demo\nnpm cit\n')
-  // With `dist`, as `npm ci` leaves it.
+  // The copy includes `dist`, which `npm ci` would have built.
   cpSync('.', clone, { recursive: true, filter: path => !/(^|\/)(node_modules|\.git)$/.test(path) })
   symlinkSync(resolve('node_modules'), join(clone, 'node_modules'))
   const env = {
