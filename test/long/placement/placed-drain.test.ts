@@ -1,8 +1,8 @@
 import test from 'ava'
 import { settled } from '../../simulation/counters.js'
-import { answers, logIn, startGroup, strangers, type Visitor } from '../../simulation/placement/outages.js'
+import { answers, logIn, logOut, startGroup, strangers, type Visitor } from '../../simulation/placement/outages.js'
 
-test('partitions move during the grace, and the member serves on', async t => {
+test('a draining member hands its partitions over during the grace period, and keeps serving', async t => {
   const sim = await startGroup('backup', ['a', 'b', 'c'])
   const users = await logIn(sim, 'a')
   const drain = sim.node('c').drain()
@@ -12,7 +12,7 @@ test('partitions move during the grace, and the member serves on', async t => {
   t.like(await settled(sim, drain), { undelivered: 0 })
 })
 
-test('the last but one member is a backup until its grace is over, and then does not wait', async t => {
+test('if one member stays, a draining one remains its backup during the grace period, and then leaves without waiting', async t => {
   const sim = await startGroup('backup', ['a', 'b', 'c'])
   const users = await logIn(sim, 'a')
   await settled(sim, sim.node('c').drain())
@@ -39,6 +39,42 @@ for (const setUp of ['delta', 'backup'] as const) {
     }
   })
 
+  test(`${setUp}: in a blue-green deployment, both colours serve all sessions, and all blue members can drain at once`, async t => {
+    const [blue, green] = [
+      ['blue1', 'blue2', 'blue3'],
+      ['green1', 'green2', 'green3'],
+    ]
+    const sim = await startGroup(setUp, blue)
+    const open = (name: string) => [sim.node(name).map('prices').ready, sim.node(name).leader('jobs')]
+    await settled(sim, Promise.all(blue.flatMap(open)))
+    const [users, leavers] = [await logIn(sim, 'blue1'), await logIn(sim, 'blue2', 'leaver')]
+    await sim.started(...green)
+    await settled(sim, Promise.all(green.flatMap(open)))
+    const leaders = (names: string[]): string[] => names.filter(name => sim.node(name).leader('jobs').isLeader)
+
+    // Traffic goes to green, and then back to blue.
+    t.deepEqual(await answers(sim, 'green1', users), ['shown'])
+    const newcomers = await logIn(sim, 'green2', 'newcomer')
+    await logOut(sim, 'green3', leavers)
+    t.deepEqual([await answers(sim, 'blue3', newcomers), await answers(sim, 'blue3', leavers)], [['shown'], ['absent']])
+    t.deepEqual([leaders(blue).length, leaders(green)], [1, []])
+
+    sim.node('blue1').map('prices').set('tea', 1)
+    const reports = await settled(sim, Promise.all(blue.map(name => sim.node(name).drain({ graceMs: 0 }))))
+    t.deepEqual(
+      reports.map(({ undelivered }) => undelivered),
+      [0, 0, 0],
+    )
+    for (const name of green) {
+      t.deepEqual(
+        [await answers(sim, name, [...users, ...newcomers]), await answers(sim, name, leavers)],
+        [['shown'], ['absent']],
+      )
+      t.is(sim.node(name).map('prices').get('tea'), 1)
+    }
+    t.is(leaders(green).length, 1)
+  })
+
   test(`${setUp}: leave waits for pending writes`, async t => {
     const sim = await startGroup(setUp, ['a', 'b', 'c'])
     const a = sim.node('a')
@@ -49,7 +85,7 @@ for (const setUp of ['delta', 'backup'] as const) {
   })
 }
 
-test('what the only member that stays could not take is undelivered', async t => {
+test('a drain counts sessions as undelivered if the only remaining member has stalled', async t => {
   const sim = await startGroup('backup', ['a', 'b', 'c', 'd'])
   const users = await logIn(sim, 'a')
   const lacking = users.filter(({ id }) => !sim.node('a').holders(id).includes('a')).length
