@@ -87,11 +87,11 @@ export class SecureNetwork implements Network {
     if (first === undefined) return await this.#network.bindDatagram(options, handlers)
     const sealer = new DatagramSealer(first, this.#random)
     const opener = new DatagramOpener(keys)
-    let sent: Uint8Array | undefined
+    let last: { readonly plain: Uint8Array; readonly sealed: Uint8Array } | undefined
     const socket = await this.#network.bindDatagram(options, {
       message: (bytes, from) => {
-        // Each multicast comes back to its sender, which need not decrypt it.
-        if (sent !== undefined && Buffer.compare(sent, bytes) === 0) return
+        // Each multicast comes back to its sender, which need not decrypt it. `doctor` relies on getting that echo.
+        if (last !== undefined && Buffer.compare(last.sealed, bytes) === 0) return handlers.message(last.plain, from)
         // A Tomcat in the same multicast group is no member without a secret.
         if (decodeText(bytes.subarray(0, 8)) === 'TRIBES-B') return
         const datagram = opener.open(bytes)
@@ -103,8 +103,8 @@ export class SecureNetwork implements Network {
     })
     return {
       send(bytes, to) {
-        sent = sealer.seal(bytes)
-        socket.send(sent, to)
+        last = { plain: bytes, sealed: sealer.seal(bytes) }
+        socket.send(last.sealed, to)
         // For members that cannot open sealed datagrams yet.
         if (acceptsPlain) socket.send(bytes, to)
       },

@@ -103,18 +103,35 @@ test.serial('with --tomcat, the doctor says why a server has no Tomcat', async t
   t.regex(verdict.firstLine, /^web1: No Tomcat is found/)
 })
 
-test.serial('all is well by multicast, also for a server that runs already', async t => {
-  const group = groupName()
-  const port = multicastPort()
-  const options: ClusterOptions = { group, membership: { service: 'multicast', bind: '127.0.0.1', port } }
-  const [web1] = await Promise.all([member(t, 'web1', options), member(t, 'web2', options)])
-  const multicast = ['--interface', '127.0.0.1', '--multicast', `228.0.0.4:${port}`]
-  const verdict = await verdictOf(['--group', group, ...multicast, '--port', String(web1.channel.local.port)])
-  t.deepEqual([verdict.code, verdict.causes], [0, []])
-  t.regex(verdict.firstLine, /^All is well: .* finds web2\.$/)
-})
+for (const secret of [undefined, SECRET]) {
+  test.serial(
+    `the doctor finds no problem in a group that uses multicast ${secret ? 'with' : 'without'} a secret`,
+    async t => {
+      const group = groupName()
+      const port = multicastPort()
+      const options: ClusterOptions = {
+        group,
+        ...(secret && { secret }),
+        membership: { service: 'multicast', bind: '127.0.0.1', port },
+      }
+      const [web1] = await Promise.all([member(t, 'web1', options), member(t, 'web2', options)])
+      const multicast = ['--interface', '127.0.0.1', '--multicast', `228.0.0.4:${port}`]
+      const keys = secret === undefined ? [] : ['--secret-file', secretFile(t, secret)]
+      const verdict = await verdictOf([
+        '--group',
+        group,
+        ...keys,
+        ...multicast,
+        '--port',
+        String(web1.channel.local.port),
+      ])
+      t.deepEqual([verdict.code, verdict.causes], [0, []])
+      t.regex(verdict.firstLine, /^All is well: .* finds web2\.$/)
+    },
+  )
+}
 
-test.serial('no multicast on the interface', async t => {
+test.serial('the doctor reports an interface without multicast', async t => {
   const port = multicastPort()
   const multicast = ['--interface', '127.0.0.1', '--multicast', `228.0.0.4:${port}`]
   const { network } = createNodeRuntime()
@@ -137,7 +154,7 @@ test.serial('no multicast on the interface', async t => {
   t.regex(deaf.firstLine, /^web1 can be reached, but no heartbeat from there arrives by multicast/)
 })
 
-test.serial('another group', async t => {
+test.serial('the doctor reports a listed server of another group', async t => {
   const web = await member(t, 'web1', { group: groupName() })
   const verdict = await verdictOf(['--group', 'shop', '--member', at(web)])
   t.deepEqual([verdict.code, verdict.causes], [1, ['group']])
@@ -147,7 +164,7 @@ test.serial('another group', async t => {
   )
 })
 
-test.serial('another group, heard by multicast', async t => {
+test.serial('the doctor reports a server of another group that it hears by multicast', async t => {
   const port = multicastPort()
   const group = groupName()
   await member(t, 'web1', { group, membership: { service: 'multicast', bind: '127.0.0.1', port } })
@@ -156,7 +173,7 @@ test.serial('another group, heard by multicast', async t => {
   t.regex(verdict.firstLine, new RegExp(`^web1 at 127.0.0.1:\\d+ belongs to the group "${group}"\\. Give all servers`))
 })
 
-test.serial('another secret, none, or one where the others have none', async t => {
+test.serial('the doctor reports a wrong secret, a missing one, and one that the servers do not use', async t => {
   const group = groupName()
   const [secured, plain] = await Promise.all([
     member(t, 'web1', { group, secret: SECRET }),
@@ -184,7 +201,7 @@ test.serial('another secret, none, or one where the others have none', async t =
   )
 })
 
-test.serial('the server of this host has another group, or another secret', async t => {
+test.serial('the doctor reports that the server on its own host has another group or secret', async t => {
   const group = groupName()
   const web = await member(t, 'web1', { group, secret: SECRET })
   const own = ['--port', String(web.channel.local.port), '--member', at(web)]
@@ -202,7 +219,7 @@ test.serial('the server of this host has another group, or another secret', asyn
   t.regex(verdict.firstLine, /^The server at [\d.:]+ belongs to another group than "shop"\. .* set receiver\.port/)
 })
 
-test.serial('a port that another program has taken', async t => {
+test.serial('the doctor reports a port that another program has taken', async t => {
   const group = groupName()
   const web = await member(t, 'web1', { group })
   const taken = await listen(
@@ -217,7 +234,7 @@ test.serial('a port that another program has taken', async t => {
   )
 })
 
-test.serial('a port that refuses connections, as behind a firewall', async t => {
+test.serial('the doctor reports a port that refuses connections, as behind a firewall', async t => {
   const server = createServer()
   const closed = await listen(t, server)
   server.close()
@@ -231,7 +248,7 @@ test.serial('a port that refuses connections, as behind a firewall', async t => 
   )
 })
 
-test.serial('this server is announced on loopback, and the others are on another host', async t => {
+test.serial('the doctor reports a server that announces loopback while the others are on another host', async t => {
   const group = groupName()
   // An address for documentation.
   const web = await member(t, 'web1', {
@@ -249,14 +266,14 @@ test.serial('this server is announced on loopback, and the others are on another
   )
 })
 
-test.serial('a DNS name that leads nowhere', async t => {
+test.serial('the doctor reports a DNS name that does not resolve', async t => {
   const lookup = (): Promise<never> => Promise.reject(Object.assign(new Error('not found'), { code: 'ENOTFOUND' }))
   const verdict = await verdictOf(['--dns', 'shop.example:4000'], { lookup })
   t.deepEqual(verdict.causes, ['dns'])
   t.regex(verdict.firstLine, /^The name shop\.example:4000 leads nowhere \(ENOTFOUND\)\. Correct the name/)
 })
 
-test.serial('a DNS name that leads only to the server itself, whether it runs or not', async t => {
+test.serial('the doctor reports a DNS name that lists only the server itself, whether that runs or not', async t => {
   const group = groupName()
   const lookup = async (): Promise<string[]> => ['127.0.0.1']
   const { port } = (await member(t, 'web1', { group })).channel.local
@@ -269,7 +286,7 @@ test.serial('a DNS name that leads only to the server itself, whether it runs or
   }
 })
 
-test.serial('clocks that differ by more than 10 s', async t => {
+test.serial('the doctor reports clocks that differ by more than 10 s', async t => {
   const group = groupName()
   const runtime = createNodeRuntime()
   const { clock } = runtime
@@ -288,7 +305,7 @@ test.serial('clocks that differ by more than 10 s', async t => {
   )
 })
 
-test.serial('another version of the protocol', async t => {
+test.serial('the doctor reports a server with another version of the protocol', async t => {
   const refused = encodeFrame({ kind: 'refused', reason: 'protocol', detail: 'speaking 7 to 8' })
   const future = await listen(
     t,
@@ -302,7 +319,7 @@ test.serial('another version of the protocol', async t => {
   )
 })
 
-test.serial('two servers that were started with different options', async t => {
+test.serial('the doctor reports two reachable servers that do not know each other', async t => {
   const group = groupName()
   const [web1, web2] = await Promise.all([member(t, 'web1', { group }), member(t, 'web2', { group })])
   const verdict = await verdictOf(['--group', group, '--port', String(web1.channel.local.port), '--member', at(web2)])
@@ -310,7 +327,7 @@ test.serial('two servers that were started with different options', async t => {
   t.regex(verdict.firstLine, /^web1 \(port \d+\) and web2 can be reached, but do not know each other/)
 })
 
-test.serial('nobody else runs', async t => {
+test.serial('the doctor reports that no other server is running', async t => {
   const port = multicastPort()
   const verdict = await verdictOf(['--interface', '127.0.0.1', '--multicast', `228.0.0.4:${port}`])
   t.deepEqual(verdict.causes, ['nobody'])
