@@ -3,7 +3,14 @@ import { AsyncResource } from 'node:async_hooks'
 /** The fields in which Node keeps the stores of AsyncLocalStorage: up to version 22, and later. */
 const STORE_FIELDS = /^(kResourceStore|context_frame)$/
 
-const scope = new AsyncResource('tribeline')
+class Scope extends AsyncResource {
+  /** `jest --detectOpenHandles` reports every resource that is never destroyed, unless this method returns false. */
+  hasRef(): boolean {
+    return false
+  }
+}
+
+const scope = new Scope('tribeline')
 // The library can be loaded during a request, and Node has no public way to leave all stores.
 for (const field of Object.getOwnPropertySymbols(scope))
   if (STORE_FIELDS.test(field.description ?? '')) Reflect.set(scope, field, undefined)
