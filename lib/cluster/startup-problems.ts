@@ -17,7 +17,8 @@ const TEXTS: Record<Obstacle['reason'], readonly [cause: string, remedy: string]
   unreachable: ['a peer is running, but connections to an announced address fail', ADDRESS_REMEDY],
   'state transfer': [
     'a state transfer has not finished',
-    'If this lasts, check whether the network drops large packets (MTU), or a member is overloaded',
+    'If this lasts, run "tribeline status". The other members may not reach the address that this one announces, ' +
+      'the network may drop large packets (MTU), or a member may be overloaded',
   ],
   'peer not ready': [
     'a peer cannot get the sessions either',
@@ -33,7 +34,7 @@ const TEXTS: Record<Obstacle['reason'], readonly [cause: string, remedy: string]
   ],
 }
 
-/** An obstacle in words. */
+/** Describes an obstacle to readiness for the operator, with its remedy. */
 export function problemOf({ reason, peers }: Obstacle): StartupProblem {
   const [cause, remedy] = TEXTS[reason]
   return { reason, detail: peers.length === 0 ? cause : `${cause} (${listed(peers.toSorted())})`, remedy }
