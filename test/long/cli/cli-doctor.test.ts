@@ -212,6 +212,11 @@ test.serial('the doctor reports that the server on its own host has another grou
     secret.firstLine,
     /^The server at [\d.:]+ has another secret or group\. .* another application, set receiver\.port/,
   )
+  const missing = await verdictOf(['--group', group, ...own])
+  t.regex(
+    missing.firstLine,
+    /^The server at [\d.:]+ closes the connection\. It probably wants a secret, and here is none/,
+  )
   const plain = await member(t, 'web2', { group })
   const port = String(plain.channel.local.port)
   const verdict = await verdictOf(['--group', 'shop', '--port', port, '--member', at(plain)])
