@@ -91,7 +91,8 @@ export function sharedProblemsOf(statuses: readonly MemberStatus[]): string[] {
   )
   return [
     ...leaderless.map(
-      ([name]) => `Nobody leads ${name}, so its jobs do not run. Check that its quorum reaches each other`,
+      ([name]) =>
+        `Nobody leads ${name}, so its jobs do not run. Check that as many members as its quorum are running and connected`,
     ),
     ...statuses.flatMap(({ name, shared }) => shared?.deploy?.problems.map(text => `On ${name}, ${text}`) ?? []),
   ]
