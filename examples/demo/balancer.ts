@@ -6,7 +6,7 @@ import { ATTEMPTS_HEADER, GAVE_UP_HEADER, ROUTE_COOKIE, type Target } from './pr
 
 const BODY_BYTES_MAX = 65_536
 const PROXY_TIMEOUT_MS = 2_000
-/** The dashboard's requests get longer, because its member gives the others three seconds to respond. */
+/** The dashboard's requests have a longer timeout, because its member gives the others three seconds to respond. */
 const ADMIN_TIMEOUT_MS = 4_000
 const REFUSED_PAUSE_MS = 500
 const SILENT_PAUSE_MS = 3_000

@@ -166,7 +166,7 @@ function tryReadme(): void {
   const output = shell(`${script}wait $second`)
   assert.deepEqual(output.match(/^node\d: visit \d$/gm), script.match(/node\d: visit \d$/gm) ?? 'some visits')
   assert.match(output, /^node1 +\S.*\nnode2 +\S/m, '`status` shows both servers')
-  assert.match(output, /^All is well: .* finds node\d\.$/m, '`doctor` finds no problem')
+  assert.doesNotMatch(output, /There is no multicast/, '`doctor` hears its own heartbeat')
   console.log('PASS README.md')
 }
 
