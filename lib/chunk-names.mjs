@@ -43,6 +43,8 @@ function candidatesFor(inputs) {
       bytes: bytesInOutput,
     }))
     .sort((one, other) => other.bytes - one.bytes)
+  // esbuild also makes a chunk for modules that only re-export, and it has no code.
+  if (sources.length === 0) return ['empty']
   const total = sources.reduce((sum, { bytes }) => sum + bytes, 0)
   const places = new Map()
   for (const { parts, bytes } of sources) {

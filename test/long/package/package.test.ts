@@ -78,7 +78,9 @@ for (const flags of [[], ['--no-experimental-require-module']]) {
     const { stderr } = await t.throwsAsync<Error & { stderr: string }>(run('commonjs', code, flags))
     t.regex(stderr, /at .*dist\/(esm|cjs)\/backends-embedded-disk[\w-]*\.c?js:/)
     t.deepEqual(
-      ['esm', 'cjs'].flatMap(folder => readdirSync(`dist/${folder}`)).filter(name => /[A-Z]|^chunk/.test(name)),
+      ['esm', 'cjs']
+        .flatMap(folder => readdirSync(`dist/${folder}`))
+        .filter(name => !/^(?!chunk)[a-z][a-z\d+.-]*$/.test(name)),
       [],
     )
   })
