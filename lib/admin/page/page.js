@@ -13,7 +13,6 @@ import { ago, bytes, element, part, rounded, span, time, visible } from './text.
 const REFRESH_MS = 2_000
 const CONFLICT = 409
 const ID_LETTERS = 12
-const STATES = { joining: 'joining', ready: 'ready', draining: 'draining', left: 'left' }
 
 const heading = /** @type {HTMLElement} */ (document.querySelector('h1'))
 const sessionsChart = new Chart(part('sessions-chart'), 'Sessions')
@@ -170,7 +169,7 @@ function showHealth(kind, verdict, problems) {
 /** @param {NonNullable<MemberReport['status']>} status */
 function stateOf({ state, fresh, startupProblem }) {
   if (state === 'ready' && startupProblem !== undefined) return 'not ready'
-  return fresh || state === 'joining' ? STATES[state] : 'catching up'
+  return fresh || state === 'joining' ? state : 'catching up'
 }
 
 /** @param {MemberReport} member */

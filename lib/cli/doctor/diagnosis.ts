@@ -192,13 +192,13 @@ function aboutPort(evidence: Evidence, others: readonly Member[]): Finding[] {
   if (takenBy === undefined || takenBy.result.kind === 'welcome') return []
   // The server takes the next port then, and multicast tells the others.
   if (names.length === 0 && others.length > 0) return []
+  const asServer = aboutResponse(takenBy, evidence)
   // A server with a secret closes the connection of a doctor without one, as any other program might.
-  const lacksSecret =
-    options.security === undefined && takenBy.result.kind === 'failed' && hasClosed(takenBy.result.end)
+  const lacksSecret = options.security === undefined && asServer.some(({ cause }) => cause === 'secret')
   if (takenBy.result.kind === 'refused' || takenBy.refusal === ANOTHER_SECRET || lacksSecret) {
     // Mostly this is the server that the doctor was asked about.
     const otherwise = 'If that server belongs to another application, set receiver.port to a free port'
-    return aboutResponse(takenBy, evidence).map(finding => ({ ...finding, change: `${finding.change}. ${otherwise}` }))
+    return asServer.map(finding => ({ ...finding, change: `${finding.change}. ${otherwise}` }))
   }
   const program = takenBy.refusal === undefined ? 'another program' : `a program that ${takenBy.refusal}`
   const effect = `others do not find the server at ${addressText(announced)}`
@@ -323,11 +323,6 @@ function aboutCompany(
         'Compare their options with those of this command: one of them was started with others, or with a wrong receiver.announce',
     },
   ]
-}
-
-/** Whether the other side accepted the connection, and closed it without a response. */
-function hasClosed(end: StreamEnd | 'protocol'): boolean {
-  return end !== 'protocol' && !NOT_CONNECTED.includes(end)
 }
 
 function isOwn({ port: { announced }, ownAddresses }: Evidence, endpoint: Endpoint): boolean {
