@@ -312,7 +312,7 @@ test('the manual has the defaults of createCluster', t => {
 test('the manual has the options that are given in one cell', async t => {
   for (const [page, before, call] of [
     ['options.md', 'secret: `', (tls: never) => createChannel({ tls })],
-    ['options.md', '`', (persist: never) => createChannel({ persist })],
+    ['options.md', 'pass an object: `', (persist: never) => createChannel({ persist })],
     ['redis.md', '`connectRedisLayout(', connectRedisLayout],
   ] as const) {
     const names = await knownNames({ call }, { unknown: 1 })
