@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
-import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { blocksOf } from './manual-blocks.js'
@@ -42,14 +42,16 @@ function main(folder: string): void {
   assert.equal(commands?.code, 'npm ci && npm run demo\nnpm cit\n')
   // The copy includes `dist`, which `npm ci` would have built.
   cpSync('.', clone, { recursive: true, filter: path => !/(^|\/)(node_modules|\.git)$/.test(path) })
-  symlinkSync(resolve('node_modules'), join(clone, 'node_modules'))
+  // Through a symbolic link, the compiler would find the packages at new paths, and check all files again.
+  const mount = 'mkdir node_modules && mount --bind "$0" node_modules'
   const env = {
     ...process.env,
     npm_config_audit: 'false',
     npm_config_update_notifier: 'false',
     npm_config_loglevel: 'error',
   }
-  execFileSync('bash', ['-ec', install?.code ?? 'false'], { cwd: clone, env })
+  const script = `${mount}\n${install?.code ?? 'false'}`
+  execFileSync('unshare', ['--mount', 'bash', '-ec', script, resolve('node_modules')], { cwd: clone, env })
   checkLinks(join(shop, 'node_modules/tribeline'))
   writeFileSync(join(shop, 'hosts'), `127.0.0.1 localhost cache\n${ADDRESS} shop sessions\n`)
   const run = (part: string): unknown =>
