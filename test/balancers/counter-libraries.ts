@@ -1,7 +1,7 @@
 import { createServer, type Server, type ServerResponse } from 'node:http'
 import { createRequire } from 'node:module'
 import type Koa from 'koa'
-import { type ClusterSessionOptions, clusterSession, type SessionRequest } from '../../lib/web/http/index.js'
+import { type ClusterSessionOptions, clusterSession, type SessionRequest } from 'tribeline/http'
 import type { RouteCookieOptions } from '../../lib/web/http/stores/routed-request.js'
 
 /** A session with a counter in it. */
@@ -63,7 +63,7 @@ function answer(res: ServerResponse, body: string): void {
 async function withExpress(routing: RouteCookieOptions, secret: string, count: Count): Promise<Server> {
   const { default: express } = await import('express')
   const { default: session } = await import('express-session')
-  const onExpress = await import('../../lib/web/http/express.js')
+  const onExpress = await import('tribeline/express')
   const app = express()
   const store = new onExpress.TribelineStore({ cluster: routing.cluster })
   app.use(onExpress.routeCookie(routing))
@@ -76,7 +76,7 @@ async function withExpress(routing: RouteCookieOptions, secret: string, count: C
 
 async function withFastify(routing: RouteCookieOptions, secret: string, count: Count): Promise<Server> {
   const { fastify } = await import('fastify')
-  const onFastify = await import('../../lib/web/http/fastify.js')
+  const onFastify = await import('tribeline/fastify')
   const app = fastify()
   const store = new onFastify.FastifySessionStore({ cluster: routing.cluster })
   await app.register(onFastify.routeCookie, routing)
@@ -92,7 +92,7 @@ async function withFastify(routing: RouteCookieOptions, secret: string, count: C
 }
 
 async function withKoa(routing: RouteCookieOptions, count: Count): Promise<Server> {
-  const onKoa = await import('../../lib/web/http/koa.js')
+  const onKoa = await import('tribeline/koa')
   const koaSession = need('koa-session').default as (options: object, app: Koa) => Koa.Middleware
   const app = new (await import('koa')).default()
   const store = new onKoa.KoaSessionStore({ cluster: routing.cluster })

@@ -1,15 +1,15 @@
 import type { Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import type { Timer } from '../../lib/base/runtime/runtime.js'
 import {
   createCluster,
   type Interceptor,
   type RebalanceOptions,
   type RebalanceStats,
   type SessionsOptions,
-} from '../../lib/index.js'
-import { createAjpServer } from '../../lib/web/ajp/index.js'
-import { type CookieRouting, SessionHttpStats } from '../../lib/web/http/index.js'
+} from 'tribeline'
+import { createAjpServer } from 'tribeline/ajp'
+import { type CookieRouting, SessionHttpStats } from 'tribeline/http'
+import type { Timer } from '../../lib/base/runtime/runtime.js'
 import { type Count, counterServer, type LibraryName } from './counter-libraries.js'
 
 /** A slow node is busy for so much of each period. */
@@ -107,10 +107,7 @@ async function main(config: CounterNodeConfig): Promise<void> {
 
 async function whereabouts({ name, others, isPartitioned, redisPort }: CounterNodeConfig): Promise<SessionsOptions> {
   if (redisPort !== undefined) {
-    const [{ createClient }, { redisHome }] = await Promise.all([
-      import('redis'),
-      import('../../lib/backends/redis/index.js'),
-    ])
+    const [{ createClient }, { redisHome }] = await Promise.all([import('redis'), import('tribeline/redis')])
     return { home: redisHome({ client: createClient({ url: `redis://127.0.0.1:${redisPort}` }) }) }
   }
   if (isPartitioned !== true) return {}

@@ -74,7 +74,7 @@ async function restart(number: number, step: number): Promise<void> {
 }
 
 function command(...words: string[]): Promise<{ stdout: string }> {
-  return promisify(execFile)(process.execPath, [pathOf('../../lib/cli/main.js'), ...words, '--group', 'shop'], { env })
+  return promisify(execFile)(process.execPath, [pathOf('../../esm/cli.js'), ...words, '--group', 'shop'], { env })
 }
 
 /** Waits as the manual tells an operator to. */

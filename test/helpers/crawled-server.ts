@@ -5,9 +5,9 @@
 import { once } from 'node:events'
 import { Agent, createServer, get } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { createCluster } from 'tribeline'
+import { clusterSession, sessionOf } from 'tribeline/http'
 import { peakMiB } from '../../bench/harness/peak-memory.js'
-import { createCluster } from '../../lib/index.js'
-import { clusterSession, sessionOf } from '../../lib/web/http/index.js'
 
 const [capBytes = 0, sessionBytes = 0] = process.argv.slice(2).map(Number)
 // The test sets the cap with `ulimit`, which needs no privileges. Node 20 reports only the cap of a container.

@@ -1,7 +1,7 @@
 /** A member with a disk in a process of its own. It changes sessions all the time, and tells what must be on the disks. */
 import { setTimeout as delay } from 'node:timers/promises'
-import { diskStorage } from '../../lib/backends/embedded/disk/index.js'
-import { createCluster } from '../../lib/index.js'
+import { createCluster } from 'tribeline'
+import { diskStorage } from 'tribeline/disk'
 import { SimRandom } from '../../lib/testing/sim-random.js'
 import { SEED } from './seed.js'
 

@@ -1,8 +1,8 @@
 /** A web server with `persist`, in a process of its own. It listens before it has joined, and `/bug` ends it. */
 import type { AddressInfo } from 'node:net'
 import express from 'express'
-import { sharedCluster } from '../../lib/index.js'
-import session from '../../lib/web/http/express-session.js'
+import { sharedCluster } from 'tribeline'
+import session from 'tribeline/express-session'
 
 const { group, port, persist, secret } = JSON.parse(process.argv[2]!)
 const cluster = sharedCluster({

@@ -1,11 +1,11 @@
 import { setTimeout as delay } from 'node:timers/promises'
+import { type Cluster, compress, createCluster, dispatch, tcpFailureDetector } from 'tribeline'
+import { startDeployer } from 'tribeline/deploy'
+import { readyAnswer } from 'tribeline/http'
+import { KeyvTribeline } from 'tribeline/keyv'
+import { RateLimitStore } from 'tribeline/rate-limit'
 import { type LoopbackGroup, loopbackOptions } from '../../bench/harness/loopback.js'
 import { serve } from '../../bench/harness/worker.js'
-import { type Cluster, compress, createCluster, dispatch, tcpFailureDetector } from '../../lib/index.js'
-import { startDeployer } from '../../lib/state/deploy/index.js'
-import { KeyvTribeline } from '../../lib/state/keyv.js'
-import { RateLimitStore } from '../../lib/state/rate-limit.js'
-import { readyAnswer } from '../../lib/web/http/index.js'
 
 /** A process that uses everything an application can build on. */
 export interface SharedMember {

@@ -10,7 +10,7 @@ import { run } from '../../lib/cli/program.js'
 import { until } from '../helpers/loopback-cluster.js'
 import { MemoryTerminal } from '../unit/cli/memory-terminal.js'
 
-const PROGRAM = fileURLToPath(new URL('../../lib/cli/main.js', import.meta.url))
+const PROGRAM = fileURLToPath(new URL('../../esm/cli.js', import.meta.url))
 
 /** The program `tribeline` in a process of its own. */
 export interface CommandProcess {

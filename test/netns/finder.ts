@@ -1,5 +1,5 @@
 import { createInterface } from 'node:readline'
-import { type ClusterOptions, createCluster } from '../../lib/index.js'
+import { type ClusterOptions, createCluster } from 'tribeline'
 
 /** What a member says, one line of JSON each time something has changed. */
 export interface Finding {

@@ -1,5 +1,5 @@
 import { createInterface } from 'node:readline'
-import { createCluster } from '../../lib/index.js'
+import { createCluster } from 'tribeline'
 
 /** One line of the driver. */
 export interface NodeCommand {

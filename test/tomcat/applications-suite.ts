@@ -222,12 +222,7 @@ async function passesDoctor({ t, node }: Scene, port: number): Promise<void> {
     '--port',
     String(local.port),
   ]
-  const { stdout } = await promisify(execFile)(process.execPath, [
-    'dist/lib/cli/main.js',
-    'doctor',
-    '--tomcat',
-    ...flags,
-  ])
+  const { stdout } = await promisify(execFile)(process.execPath, ['dist/esm/cli.js', 'doctor', '--tomcat', ...flags])
   t.regex(stdout, /^All is well: .* finds the Tomcat at 127/)
 }
 

@@ -10,7 +10,7 @@ import { buildOld } from '../../rolling/old-build.js'
 
 const run = promisify(execFile)
 const FULL_FOLDER = fileURLToPath(new URL('../../helpers/full-folder.js', import.meta.url))
-const TODAY = new URL('../../../lib/index.js', import.meta.url).href
+const TODAY = 'tribeline'
 /** The last release without journals. */
 const BEFORE_JOURNALS = 'a649805f'
 const OWN_MOUNTS = ['--map-root-user', '--mount']

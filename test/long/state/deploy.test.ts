@@ -170,7 +170,7 @@ test('the command signs, and a start repairs a changed file but not a damaged ve
   writeFileSync(join(root, 'key'), privateKey.export({ type: 'pkcs8', format: 'pem' }))
   writeFileSync(join(watchDir, 'app'), 'one')
   const output = execFileSync(process.execPath, [
-    'dist/lib/cli/main.js',
+    'dist/esm/cli.js',
     'sign',
     join(watchDir, 'app'),
     '--key',
