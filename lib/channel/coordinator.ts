@@ -539,7 +539,7 @@ export class ChannelCoordinator {
 
   #senderHandlers(): SenderHandlers {
     return {
-      ended: member => this.#ended(member),
+      ended: (member, end) => this.#ended(member, end === 'refused'),
       control: (frame, from) => this.#control(frame, from),
       refill: (member, topic, keys, lost) => {
         if (this.#state === 'running') this.#deps.events.refill(member, topic, keys, lost)
@@ -550,11 +550,11 @@ export class ChannelCoordinator {
     }
   }
 
-  #ended(member: Member): void {
+  #ended(member: Member, isRefused = false): void {
     if (!this.#isLive(member)) return
     // If the member has removed this one, a heartbeat makes it dial again.
     this.#heartbeats.include(member.id)
-    this.#table?.connectionEnded(member.id, this.#clock.monotonic())
+    this.#table?.connectionEnded(member.id, this.#clock.monotonic(), isRefused)
   }
 }
 

@@ -222,10 +222,12 @@ export class MemberTable {
     }
   }
 
-  /** A connection with the member ended without a goodbye: verified at once. */
-  connectionEnded(id: MemberId, nowMs: number): void {
+  /** A connection with the member ended without a goodbye, or was refused: verified at once. */
+  connectionEnded(id: MemberId, nowMs: number, isRefused = false): void {
     const entry = this.#entries.get(id)
-    if (entry) this.#verify(entry, 'ended', nowMs)
+    if (!entry) return
+    entry.isRefused ||= isRefused
+    this.#verify(entry, 'ended', nowMs)
   }
 
   goodbye(member: Member, nowMs: number): void {
@@ -302,6 +304,7 @@ export class MemberTable {
 
   #alive(entry: MemberEntry, nowMs: number): void {
     entry.isExpected = false
+    entry.isRefused = false
     entry.heardMs = nowMs
     if (entry.deadlineMs === undefined) return
     entry.deadlineMs = undefined
@@ -332,7 +335,7 @@ export class MemberTable {
     reason: DisappearedReason,
     nowMs: number,
     standing: RememberedMember['standing'] = reason === 'dead' ? 'absent' : reason,
-    isRefused = false,
+    isRefused = entry.isRefused,
   ): void {
     const { member, incarnation, count } = entry
     this.#entries.delete(member.id)
@@ -374,6 +377,8 @@ interface MemberEntry {
   why: SuspicionWhy
   /** This process was paused meanwhile, so a missing response means nothing. A refusal still counts. */
   excused: boolean
+  /** Its port has refused a connection since its last sign of life. On Windows, that takes longer than a verification waits. */
+  isRefused: boolean
   /** When a datagram last said that it leaves. */
   leavingMs: number
   /** Set while suspect: when suspicion becomes death. */
@@ -392,6 +397,7 @@ function memberEntry(member: Member, incarnation: number, count: number, nowMs: 
     verifiedMs: nowMs,
     why: 'silence',
     excused: false,
+    isRefused: false,
     leavingMs: Number.NEGATIVE_INFINITY,
     deadlineMs: undefined,
   }

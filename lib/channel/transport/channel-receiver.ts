@@ -45,6 +45,9 @@ const EXCEPTION_LIMIT = 65_536
 const NOT_OWN_ADDRESS = ['EADDRNOTAVAIL', 'EAFNOSUPPORT', 'ENOTFOUND', 'EAI_AGAIN']
 const OWN_ADDRESS_REMEDY =
   'Set receiver.address to an address of this host, or leave it out. Behind NAT, put the outer address in receiver.announce'
+/** From this port on, `EACCES` means that the system has reserved the port, as Windows does for Hyper-V. */
+const UNPRIVILEGED_PORT_MIN = 1_024
+const RESERVED_REMEDY = 'The system has reserved this port or forbids it, so change receiver.port'
 
 /** What accepted connections share. */
 interface ReceiverContext {
@@ -98,7 +101,10 @@ export class ChannelReceiver {
         return this.#listener.endpoint
       } catch (error) {
         const { code = '', message } = error as Error & { readonly code?: string }
-        if (code !== 'EADDRINUSE') {
+        const isReserved = code === 'EACCES' && tried >= UNPRIVILEGED_PORT_MIN
+        if (isReserved && tried === last)
+          throw new ListenError(`Cannot listen on ${host}:${tried}: ${message}. ${RESERVED_REMEDY}`, error)
+        if (code !== 'EADDRINUSE' && !isReserved) {
           const remedy = NOT_OWN_ADDRESS.includes(code) ? `. ${OWN_ADDRESS_REMEDY}` : ''
           throw new ListenError(`Cannot listen on ${host}:${tried}: ${message}${remedy}`, error)
         }

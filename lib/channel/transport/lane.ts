@@ -161,8 +161,9 @@ export class Lane {
       if (this.#connection !== connection) return
       if (result.kind === 'welcome' && result.welcome.member.id === this.#member.id) return this.adopt(connection)
       connection.destroy()
-      // Another process responds there, so this member is gone.
-      this.#break(result.kind === 'failed' ? streamEndOf(result.end) : 'refused')
+      if (result.kind === 'failed') return this.#break(streamEndOf(result.end))
+      // A full receiver is alive. Otherwise another process responds there, so this member is gone.
+      this.#break(result.kind === 'refused' && result.reason === 'limit' ? 'reset' : 'refused')
     })
     this.#connection = connection
   }

@@ -35,6 +35,8 @@ export class OutgoingConnection {
   readonly #endpoint: Endpoint
   readonly #purpose: Hello['purpose']
   #connection: Connection
+  /** The first attempt, while a later one runs beside it. It stays open because Windows reports a refusal only after 2 s. */
+  #first: Connection | undefined
   #settled: ((result: DialResult) => void) | undefined
   #handlers: OutgoingHandlers = NOBODY
   #timer: Timer | undefined
@@ -90,6 +92,7 @@ export class OutgoingConnection {
   }
 
   destroy(): void {
+    this.#first?.destroy()
     this.#connection.destroy()
   }
 
@@ -107,12 +110,14 @@ export class OutgoingConnection {
     const { clock, network, maxFrameBytes } = this.#context
     const connection: Connection = new Connection(clock, maxFrameBytes, {
       opened: () => {
+        this.#keepOnly(connection)
         this.opened = true
         this.#attempt?.cancel()
       },
       frame: frame => this.#frame(frame),
       drained: () => this.#handlers.drained(),
       closed: end => {
+        if (this.#first === connection && end === 'refused') this.#keepOnly(connection)
         if (this.#connection === connection) this.#closed(end)
       },
     })
@@ -122,10 +127,19 @@ export class OutgoingConnection {
     const again = (): void => {
       if (this.opened || this.closed) return
       this.#connection = this.#connect(timeoutMs - ATTEMPT_MS)
-      connection.destroy()
+      if (this.#first === undefined) this.#first = connection
+      else connection.destroy()
     }
     this.#attempt = new TimeLimit(clock, ATTEMPT_MS, again)
     return connection
+  }
+
+  /** Ends the other attempt, because this one decides the result. */
+  #keepOnly(attempt: Connection): void {
+    const other = attempt === this.#first ? this.#connection : this.#first
+    this.#connection = attempt
+    this.#first = undefined
+    other?.destroy()
   }
 
   #timedOut(): void {
@@ -155,6 +169,7 @@ export class OutgoingConnection {
 
   #closed(end: ConnectionEnd): void {
     this.closed = true
+    this.#keepOnly(this.#connection)
     this.#timer?.cancel()
     this.#attempt?.cancel()
     this.#settle({ kind: 'failed', end })

@@ -203,6 +203,19 @@ test('a connection that ended is verified at once; a refused dial means dead now
   t.deepEqual(take(), [{ kind: 'disappeared', member: a, reason: 'dead' }])
 })
 
+for (const isHeardLater of [false, true]) {
+  test(`a slow refusal ${isHeardLater ? 'is void after a sign of life' : 'shows that the process has ended'}`, t => {
+    const { table: it } = table()
+    const a = member(1)
+    join(it, a)
+    it.connectionEnded(a.id, 10, true)
+    if (isHeardLater) it.seen(a.id, 20)
+    it.verified(a.id, 1, 'silent', 1_010)
+    it.tick(2_510)
+    t.deepEqual([it.standing(a.id), it.hasEnded(a.id)], ['absent', !isHeardLater])
+  })
+}
+
 test('a hung process gets its grace from the last sign of life', t => {
   const { table: it, take } = table()
   const a = member(1)

@@ -306,6 +306,13 @@ test('a broken connection: under way is disappeared, dialled again with back-off
   t.deepEqual(log.slice(2), ['ended refused', 'refill t  true'])
 })
 
+test('a member that has too many connections is not reported as refusing, because it is alive', t => {
+  const { stage, put, log } = setUp()
+  put('x', 'k', 2)
+  stage.dialled[0]?.say({ kind: 'refused', reason: 'limit', detail: '' })
+  t.deepEqual(log, ['ended reset'])
+})
+
 test('received first, applied later, each told once; acknowledging the unsent closes the connection', t => {
   const { stage, put, log } = setUp()
   put('p', undefined, 2)
