@@ -53,6 +53,8 @@ export const WARNINGS = {
   /** For each kind of failure. */
   TRIBELINE_MIGRATION: { subjects: 10, everyMs: 600_000 },
   TRIBELINE_MIGRATION_TIMEOUT: {},
+  /** For each error code. */
+  TRIBELINE_MULTICAST: { subjects: 4 },
   TRIBELINE_NO_ADDRESSES: {},
   TRIBELINE_NO_NETWORK: {},
   TRIBELINE_NO_QUORUM: { afterQuietMs: 60_000 },

@@ -112,6 +112,7 @@ function onThisHost({ clock, random, network }: Runtime): Runtime {
             if (isHere(from.host)) handlers.message(bytes, from)
           },
           failed: error => handlers.failed(error),
+          sendFailed: error => handlers.sendFailed?.(error),
         }),
     },
   }

@@ -58,6 +58,7 @@ const TRIALS: Readonly<Record<string, Trial>> = {
     program: () => `${SHOP}await cluster.users.login(cluster.sessions.create(), 'ann')`,
     check: code => assert.match(shell(code), /ann/),
   },
+  'platforms.md js 1': { program: code => SHOP + code },
   'disk.md sh 1': { program: () => SHOP, isAlone: true, check: tryBackup },
   'express.md js 2': {
     program: code =>

@@ -1,18 +1,25 @@
 import test, { type ExecutionContext } from 'ava'
 import { AdminService } from '../../lib/admin/index.js'
 import { Log } from '../../lib/base/log.js'
-import type { Network } from '../../lib/base/runtime/runtime.js'
+import type { Clock, Network, Timer } from '../../lib/base/runtime/runtime.js'
 import { type Cluster, type ClusterOptions, createCluster, type Logger } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { leave, settled } from './counters.js'
 
 const secret = 'a secret that only this test knows'
 
-/** Members on hosts whose network `changed` alters. `codes`: the warnings about addresses. */
-function hosts(t: ExecutionContext, changed: (network: Network) => Partial<Network>, options: ClusterOptions = {}) {
+/** Members on hosts whose network `changed` alters. `codes` and `warnings`: the warnings about the network. */
+function hosts(
+  t: ExecutionContext,
+  changed: (network: Network, clock: Clock) => Partial<Network>,
+  options: ClusterOptions = {},
+) {
   const codes: string[] = []
-  const warn = (fields: { code?: string }): void => {
-    if (/NO_NETWORK|ADDRESS_LOST|WRONG_ADDRESS/.test(`${fields.code}`)) codes.push(`${fields.code}`)
+  const warnings: string[] = []
+  const warn = (fields: { code?: string }, text: string): void => {
+    if (!/NO_NETWORK|ADDRESS_LOST|WRONG_ADDRESS|MULTICAST/.test(`${fields.code}`)) return
+    codes.push(`${fields.code}`)
+    warnings.push(text)
   }
   const logger: Logger = { info() {}, warn, error() {} }
   const errors: string[] = []
@@ -20,7 +27,7 @@ function hosts(t: ExecutionContext, changed: (network: Network) => Partial<Netwo
   const sim = new SimCluster<Cluster>({
     seed: 1,
     launch: ({ name, runtime }) => {
-      const network = { ...runtime.network, ...changed(runtime.network) }
+      const network = { ...runtime.network, ...changed(runtime.network, runtime.clock) }
       return createCluster({ name, secret, logger, runtime: { ...runtime, network }, ...options }).catch(error => {
         errors.push(error.code)
         messages.push(error.message)
@@ -31,10 +38,11 @@ function hosts(t: ExecutionContext, changed: (network: Network) => Partial<Netwo
   t.teardown(async () => {
     await settled(sim, Promise.all(sim.members.map(({ node }) => node?.leave())))
     await leave(sim)
-    // Otherwise the last logger would keep the warnings of later tests.
+    // Otherwise the last logger, or that of a crashed member, would keep the warnings of later tests.
+    while (Log.ofProcess?.hasEnded === false) Log.ofProcess.end()
     Log.open(undefined, sim.lives[0]!.runtime.clock)
   })
-  return { sim, codes, errors, messages }
+  return { sim, codes, warnings, errors, messages }
 }
 
 const loopbackOnly = (network: Network): Partial<Network> => ({
@@ -203,3 +211,98 @@ test.serial('a clock that is really behind is still refused after a pause, and t
   await sim.runUntil(() => isReported, { within: 60_000 })
   t.pass()
 })
+
+const systemError = (code: string): Error => Object.assign(new Error(code), { code })
+
+test.serial('each member warns once if its multicast sends fail', async t => {
+  const refusing = (): Partial<Network> => ({
+    bindDatagram: async (_options, handlers) => ({
+      send: () => handlers.sendFailed?.(systemError('EHOSTUNREACH')),
+      close() {},
+    }),
+  })
+  const { sim, codes, warnings } = hosts(t, refusing)
+  await sim.started('a', 'b')
+  await sim.run(120_000)
+  t.deepEqual(codes, ['TRIBELINE_MULTICAST', 'TRIBELINE_MULTICAST'])
+  t.regex(warnings[0]!, /228\.0\.0\.4:45564 \(EHOSTUNREACH\).*Local Network.*membership\.service to 'static'/)
+})
+
+/** Changes how a network listens or connects, also with encryption. */
+const withStreams =
+  (change: (streams: Streams, clock: Clock) => Partial<Streams>) =>
+  (network: Network, clock: Clock): Partial<Network> => ({
+    ...change(network, clock),
+    secured: security => ({ ...network.secured!(security), ...change(network.secured!(security), clock) }),
+  })
+type Streams = Pick<Network, 'listen' | 'connect'>
+
+/** Windows repeats a refused attempt for 2 s before it reports the refusal. */
+const refusingSlowly = withStreams((network, clock) => ({
+  connect(endpoint, timeoutMs, handlers) {
+    let refusal: Timer | undefined
+    const stream = network.connect(endpoint, timeoutMs, {
+      ...handlers,
+      closed(end) {
+        if (end !== 'refused') return handlers.closed(end)
+        refusal = clock.setTimer(Math.min(2_000, timeoutMs), () => handlers.closed(timeoutMs > 2_000 ? end : 'timeout'))
+      },
+    })
+    const destroy = stream.destroy.bind(stream)
+    stream.destroy = () => {
+      if (refusal === undefined) return destroy()
+      refusal.cancel()
+      clock.soon(() => handlers.closed('local'))
+    }
+    return stream
+  },
+}))
+
+test.serial('the first of three listed members starts as usual, although each refusal takes 2 s', async t => {
+  const members = ['10.0.0.1:4000', '10.0.0.1:4001', '10.0.0.1:4002']
+  const states = []
+  for (const changed of [() => ({}), refusingSlowly]) {
+    const { sim } = hosts(t, changed, { membership: { service: 'static', members } })
+    const first = sim.start('a')
+    await sim.run(5_000)
+    t.is(first.node?.state, 'ready')
+    states.push(first.node?.startupProblem)
+  }
+  t.deepEqual(states[1], states[0])
+})
+
+for (const incident of ['crash', 'partition']) {
+  test.serial(`a ${incident} is recognized as one, although a refusal takes 2 s`, async t => {
+    const { sim } = hosts(t, refusingSlowly)
+    const [lost, ...others] = await sim.started('a', 'b', 'c', 'd', 'e')
+    await sim.run(10_000)
+    const verdicts: boolean[] = []
+    for (const { channel } of others)
+      channel.once('memberDisappeared', () => verdicts.push(channel.hasEnded(lost!.channel.local.id)))
+    if (incident === 'crash') sim.crash('a')
+    else sim.partition(['a'], ['b', 'c', 'd', 'e'])
+    await sim.run(incident === 'crash' ? 3_000 : 6_000)
+    t.deepEqual(
+      verdicts,
+      others.map(() => incident === 'crash'),
+    )
+  })
+}
+
+const RESERVED_PORTS = [
+  ['skips ports that the system has reserved', 4_000, 4_010, /^4010$/],
+  ['says so if all its ports are reserved', 4_000, 5_000, /^Cannot listen on .*EACCES.*reserved.*receiver\.port/],
+  ['does not move away from a privileged port', 1_000, 1_024, /^Cannot listen on 10\.0\.0\.1:1000: EACCES/],
+] as const
+for (const [title, port, firstAllowed, expected] of RESERVED_PORTS) {
+  test.serial(`a member ${title}`, async t => {
+    const reserving = withStreams(network => ({
+      listen: (at, accept) =>
+        at.port < firstAllowed ? Promise.reject(systemError('EACCES')) : network.listen(at, accept),
+    }))
+    const { sim, messages } = hosts(t, reserving, { receiver: { port } })
+    const member = sim.start('a')
+    await sim.runUntil(() => member.node !== undefined || messages.length > 0, { within: 60_000 })
+    t.regex(messages[0] ?? String(member.node?.channel.local.port), expected)
+  })
+}

@@ -194,10 +194,13 @@ function datagramSocket(socket: UdpSocket, handlers: DatagramHandlers): Datagram
     socket.close()
     handlers.failed(error)
   })
+  const sent = (error: Error | null): void => {
+    if (open && error) handlers.sendFailed?.(error)
+  }
   return {
     send(bytes, to) {
-      // With a callback a failed send is not an 'error' event: datagrams are best effort.
-      if (open) socket.send(bytes, to.port, to.host, () => {})
+      // With a callback, a failed send is not an 'error' event, which would close the socket.
+      if (open) socket.send(bytes, to.port, to.host, sent)
     },
     close() {
       if (!open) return

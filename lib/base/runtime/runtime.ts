@@ -165,6 +165,8 @@ export interface DatagramHandlers {
   message(bytes: Uint8Array, from: Endpoint): void
   /** The socket broke after it was bound; it is closed. */
   failed(error: Error): void
+  /** The system refused to send a datagram. The socket stays open. */
+  sendFailed?(error: Error): void
 }
 
 /** The network. @internal */

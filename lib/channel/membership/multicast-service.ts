@@ -6,6 +6,7 @@ import { decodeDatagram, encodeDatagram } from '../wire/datagram.js'
 import type { Heartbeat } from '../wire/messages.js'
 import { addressText } from './address-text.js'
 import type { MembershipCounts, MembershipService, MembershipServiceHandlers } from './membership-service.js'
+import { multicastWarning } from './multicast-warning.js'
 import { LOOPBACK, multicastGroup, outsideAddresses } from './own-address.js'
 
 interface MulticastServiceOptions {
@@ -17,10 +18,15 @@ interface MulticastServiceOptions {
   readonly ttl: number
   /** If set, a host without any network uses the loopback interface, and this is called. Unset: the start fails there. */
   readonly offline?: (() => void) | undefined
+  /** Called for each heartbeat that the system refuses to send. Default: a warning. */
+  readonly sendFailed?: (error: Error, group: Endpoint) => void
 }
 
 /** A socket that broke is opened again after this time. */
 const REOPEN_MS = 1_000
+const WITHOUT_MULTICAST =
+  "Without multicast, set membership.service to 'static', with membership.members or membership.dns. " +
+  'A tribeline command takes --member or --dns'
 
 const debug = debugging('tribeline:membership')
 
@@ -32,6 +38,7 @@ export class MulticastService implements MembershipService {
   readonly #network: Network
   readonly #options: MulticastServiceOptions
   readonly #counts = { sent: 0, heard: 0, foreign: 0, garbage: 0 }
+  readonly #warn = multicastWarning(WITHOUT_MULTICAST)
   #handlers: MembershipServiceHandlers | undefined
   #socket: DatagramSocket | undefined
   #reopen: Timer | undefined
@@ -59,12 +66,10 @@ export class MulticastService implements MembershipService {
       const { port, bind } = this.#options
       const group = addressText({ host: this.#group, port })
       const remedy =
-        "On one host, set membership.bind to '127.0.0.1', or TRIBELINE_MODE=standalone for a single process. " +
-        "Without multicast, set membership.service to 'static', with membership.members or membership.dns. " +
-        'A tribeline command takes --member or --dns'
+        "On one host, set membership.bind to '127.0.0.1', or TRIBELINE_MODE=standalone for a single process"
       const failure = `Cannot join the multicast group ${group} on interface ${bind}`
       const cause = this.#hasNoNetwork() ? 'This host has no network. Connect it, or wait until it is up. ' : ''
-      throw new ListenError(`${cause}${failure}. ${remedy}`, error)
+      throw new ListenError(`${cause}${failure}. ${remedy}. ${WITHOUT_MULTICAST}`, error)
     }
   }
 
@@ -104,7 +109,7 @@ export class MulticastService implements MembershipService {
   }
 
   async #open(): Promise<void> {
-    const { port, ttl } = this.#options
+    const { port, ttl, sendFailed = this.#warn } = this.#options
     const bind = this.#bind
     // An interface that is named has an IPv4 address.
     if (bind === 'auto') this.#group = multicastGroup(this.#options.address, ttl, this.#network)
@@ -112,7 +117,11 @@ export class MulticastService implements MembershipService {
     const multicast = bind === 'auto' ? { address, ttl } : { address, bind, ttl }
     const socket = await this.#network.bindDatagram(
       { port, multicast },
-      { message: (bytes, from) => this.#received(bytes, from), failed: error => this.#failed(error) },
+      {
+        message: (bytes, from) => this.#received(bytes, from),
+        failed: error => this.#failed(error),
+        sendFailed: error => sendFailed(error, { host: address, port }),
+      },
     )
     if (this.#handlers) this.#socket = socket
     else socket.close()

@@ -100,6 +100,7 @@ export class SecureNetwork implements Network {
         else this.#listener.dropped(from, datagram)
       },
       failed: error => handlers.failed(error),
+      sendFailed: error => handlers.sendFailed?.(error),
     })
     return {
       send(bytes, to) {

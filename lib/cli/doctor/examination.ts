@@ -10,6 +10,7 @@ import { endpointKey } from '../../channel/membership/dial-book.js'
 import { ListedMembers } from '../../channel/membership/discovery/listed-members.js'
 import { MEMBER_ID_RANDOM_BYTES, type Member, memberId } from '../../channel/membership/member.js'
 import { MulticastService } from '../../channel/membership/multicast-service.js'
+import { ALLOW_MULTICAST } from '../../channel/membership/multicast-warning.js'
 import { announcedEndpoint, LOOPBACK, ownAddress } from '../../channel/membership/own-address.js'
 import { refusalText } from '../../channel/security/refusals.js'
 import { SecureNetwork } from '../../channel/security/secure-network.js'
@@ -130,7 +131,9 @@ async function checkMulticast(
     `${addressText({ host: membership.address, port: membership.port })} on interface ${bind}`
   let where = on(membership.bind)
   const offline = isProduction() ? undefined : (): void => void (where = on(LOOPBACK))
-  const service = new MulticastService({ clock, network }, { group, ...membership, offline })
+  let sendError: string | undefined
+  const sendFailed = ({ message }: Error): void => void (sendError = `${message}. ${ALLOW_MULTICAST}`)
+  const service = new MulticastService({ clock, network }, { group, ...membership, offline, sendFailed })
   const members = new Map<string, Member>()
   try {
     await service.start({
@@ -156,7 +159,13 @@ async function checkMulticast(
   }
   service.stop()
   const isEchoed = members.delete(local.id)
-  return { where, isEchoed, members: [...members.values()], strangers: [...strangers.values()] }
+  return {
+    where,
+    ...(sendError && !isEchoed && { error: sendError }),
+    isEchoed,
+    members: [...members.values()],
+    strangers: [...strangers.values()],
+  }
 }
 
 function firstCauseOf(error: Error): Error {

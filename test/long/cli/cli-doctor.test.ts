@@ -146,6 +146,13 @@ test.serial('the doctor reports an interface without multicast', async t => {
     nowhere.firstLine,
     /^There is no multicast on 228\.0\.0\.4:\d+ on interface 127\.0\.0\.1: .*service: 'static'/,
   )
+  const refused = await verdictOf(multicast, {
+    bindDatagram: async (_options, handlers) => ({
+      send: () => handlers.sendFailed?.(new Error('send EHOSTUNREACH')),
+      close() {},
+    }),
+  })
+  t.regex(refused.firstLine, /^There is no multicast on .*: send EHOSTUNREACH.*Local Network.*service: 'static'/)
 
   const group = groupName()
   const web = await member(t, 'web1', { group })

@@ -2,6 +2,7 @@ import { Buffer } from 'node:buffer'
 import { ListenError } from '../../../base/errors.js'
 import type { DatagramSocket } from '../../../base/runtime/runtime.js'
 import { sleep } from '../../../base/runtime/time-limit.js'
+import { multicastWarning } from '../../../channel/membership/multicast-warning.js'
 import { encodeMember, isMemberPackage, type TribesMember } from './member-package.js'
 import type { Membership, MembershipDeps } from './membership.js'
 
@@ -17,6 +18,7 @@ export interface MulticastSettings {
 /** Membership by heartbeats to a multicast group. */
 export function multicast({ runtime, local, heartbeat }: MembershipDeps, settings: MulticastSettings): Membership {
   const { address, port, bind = local().host, ttl, frequency } = settings
+  const warn = multicastWarning('Without multicast, give the Tomcats and tomcatHome static members or a DNS name')
   let socket: DatagramSocket | undefined
   let state: 'binding' | 'bound' | 'broken' | 'closed' = 'binding'
   let isAnnounced = false
@@ -25,7 +27,11 @@ export function multicast({ runtime, local, heartbeat }: MembershipDeps, setting
     state = 'binding'
     socket = await runtime.network.bindDatagram(
       { port, multicast: { address, bind, ttl } },
-      { message: bytes => isMemberPackage(bytes) && heartbeat(Buffer.from(bytes)), failed: broke },
+      {
+        message: bytes => isMemberPackage(bytes) && heartbeat(Buffer.from(bytes)),
+        failed: broke,
+        sendFailed: error => warn(error, { host: address, port }),
+      },
     )
     if (state === 'binding') state = 'bound'
     else socket.close()
