@@ -21,7 +21,9 @@ export function commandSecrets(file: string | undefined, terminal: Terminal): re
     if (file === undefined) return variable ? withTrimmed([...readSecrets(variable), variable]) : undefined
     // Only once, because it may be a pipe.
     const bytes = readFileSync(file)
-    if ((statSync(file).mode & OTHERS_READ) !== 0 && !file.startsWith(CONTAINER_SECRETS)) {
+    // Windows has access control lists, and reports each file as readable for all.
+    const isPublic = process.platform !== 'win32' && (statSync(file).mode & OTHERS_READ) !== 0
+    if (isPublic && !file.startsWith(CONTAINER_SECRETS)) {
       terminal.warn(`Warning: every user of this host can read ${file}, and with it all sessions: chmod 600 ${file}`)
     }
     return withTrimmed([...secretsInFile(bytes, file), bytes.toString()])

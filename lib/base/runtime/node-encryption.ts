@@ -244,7 +244,9 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
   #whyOf({ code = '' }: { readonly code?: string | undefined }): string {
     if (code === 'ERR_TLS_HANDSHAKE_TIMEOUT')
       return 'did not finish its TLS handshake in time. It is no member, or a host is overloaded'
-    if (/WRONG_VERSION|HTTP_REQUEST|UNSUPPORTED_PROTOCOL/.test(code)) return 'does not encrypt its connections'
+    // OpenSSL 3.5 reads the first bytes of a frame as the length of a record.
+    if (/WRONG_VERSION|PACKET_LENGTH_TOO_LONG|HTTP_REQUEST|UNSUPPORTED_PROTOCOL/.test(code))
+      return 'does not encrypt its connections'
     if (this.#certificates === undefined) return 'has another secret'
     if (code === 'EPROTO' || code.includes('ALERT')) return "does not accept this member's certificate"
     return `has no certificate that is accepted here (${code})`

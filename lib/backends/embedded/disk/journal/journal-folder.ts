@@ -6,6 +6,7 @@ import { decodeEntries, type JournalContent, MARKER_BYTES } from './journal-form
 
 const OPEN = '.open'
 const SEALED = '.sealed'
+const REMOVED = '.removed'
 const JOURNAL_NAME = /^[\da-f]{16}\.(open|sealed)$/
 
 /**
@@ -63,7 +64,17 @@ export class JournalFolder {
   }
 
   remove(name: string): void {
-    rmSync(path.join(this.path, name), { force: true })
+    const file = path.join(this.path, name)
+    if (process.platform === 'win32') this.#removeRenamed(file)
+    rmSync(file, { force: true })
+  }
+
+  /** With Node 20 on Windows, a removed file keeps its name until its writer closes it, and each access to it fails meanwhile. */
+  #removeRenamed(file: string): void {
+    ignoringErrors(() => renameSync(file, file + REMOVED))
+    // This includes what a crash has left behind.
+    for (const name of namesIn(this.path))
+      if (name.endsWith(REMOVED)) ignoringErrors(() => rmSync(path.join(this.path, name)))
   }
 
   #names(): string[] {
@@ -71,9 +82,17 @@ export class JournalFolder {
   }
 }
 
+function ignoringErrors(work: () => void): void {
+  try {
+    work()
+  } catch {
+    // The file is missing, or waits for its writer.
+  }
+}
+
 /** Whether an error of Node.js or LevelDB says that the disk or the quota is full. */
 export function isFull(error: unknown): boolean {
-  return error instanceof Error && /no space left|quota exceeded/i.test(error.message)
+  return error instanceof Error && /no space left|quota exceeded|not enough space|disk is full/i.test(error.message)
 }
 
 /** The names in a folder. None if it is missing. */
