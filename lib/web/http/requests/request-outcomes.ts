@@ -1,12 +1,9 @@
-import debugging from 'debug'
 import { SessionOvertakenError } from '../../../base/errors.js'
 import { processWide } from '../../../base/library-copies.js'
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
 import { NO_ROOM } from '../../../sessions/session/session-room.js'
+import { debug } from './debug.js'
 import type { HttpSessions } from './http-sessions.js'
-
-/** Never pass it a cookie value or a URL, which can contain a session id. On a hot path, check `debug.enabled` first. */
-export const debug: debugging.Debugger = debugging('tribeline:web')
 
 const CAUSES = {
   stopped: 'this member has left the cluster',

@@ -29,8 +29,8 @@ import { type AfterStart, gateAfterStart, type WithLazyCluster } from './admit/a
 import { ALL_SEEN, ReadYourWrites, type SeenChange } from './admit/read-your-writes.js'
 import { RequestWaits } from './admit/request-waits.js'
 import { DerivedLogins } from './commit/derived-logins.js'
+import { debug } from './debug.js'
 import { HttpSessions } from './http-sessions.js'
-import { debug } from './request-outcomes.js'
 import { isNamed, matches, pathOf } from './request-test.js'
 import { warnNotStored } from './respond/refusal.js'
 import {

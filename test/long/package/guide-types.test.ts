@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import test from 'ava'
-import { SCRIPTS, scriptOf } from '../examples/manual-blocks.js'
+import { SCRIPTS, scriptOf } from '../../examples/manual-blocks.js'
 
 test('the examples of the guides compile in strict TypeScript', t => {
   // Within the package, its name resolves through its exports.
