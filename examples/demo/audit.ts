@@ -2,9 +2,11 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { NodeHandle } from './fleet.js'
 import { type Client, missing, sessionId } from './load.js'
 import type { CartState } from './protocol.js'
+import { waitFor } from './within.js'
 
 /** How long to go on comparing after the differences last decreased. */
 const PATIENCE_MS = 10_000
+const ANSWER_WITHIN_MS = 60_000
 const RETRY_MS = 200
 
 /** The sessions on the nodes, compared with the writes that the clients know to be acknowledged. */
@@ -26,7 +28,9 @@ export async function audit(nodes: readonly NodeHandle[], clients: readonly Clie
   let betterAt = startedAt
   for (;;) {
     const askedAt = Date.now()
-    const copies = await Promise.all(nodes.map(node => ask(node, clients)))
+    const copies = await Promise.all(
+      nodes.map(node => waitFor(`${node.name} to list its sessions`, ANSWER_WITHIN_MS, ask(node, clients))),
+    )
     const result = compare(copies, clients)
     const differences = result.lostSessions + result.lostWrites + result.unequal
     if (differences === 0) return { ...result, settledMs: askedAt - startedAt }

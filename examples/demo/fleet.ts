@@ -3,7 +3,7 @@ import { randomBytes, randomInt } from 'node:crypto'
 import { EventEmitter, once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import type { DrainReport } from 'tribeline'
-import { FREE_PORT_MIN, freePort, PORT_MAX, PORT_MIN } from './free-port.js'
+import { FREE_PORT_MIN, freePort, freePorts, PORT_MAX, PORT_MIN } from './free-port.js'
 import {
   AUTO_BIND,
   type NodeCommand,
@@ -13,9 +13,12 @@ import {
   type NodeStatus,
   type Target,
 } from './protocol.js'
+import { waitFor } from './within.js'
 
 /** Far more than a start takes on a busy machine. */
 const READY_WITHIN_MS = 120_000
+/** Longer than a graceful shutdown can take. */
+const EXIT_WITHIN_MS = 60_000
 const GRACE_MS = 4_000
 const SERVER = fileURLToPath(new URL('server.js', import.meta.url))
 
@@ -65,7 +68,7 @@ export class Fleet extends EventEmitter<FleetEvents> {
   balancerPort = 0
   #balancer: ChildProcess | undefined
   readonly #servesAjp: boolean
-  readonly #shared: Omit<NodeConfig, 'name' | 'httpPort' | 'ajpPort'>
+  #shared: Omit<NodeConfig, 'name' | 'httpPort' | 'ajpPort'>
 
   constructor(names: readonly string[], ack: NodeConfig['ack'], options: FleetOptions = {}) {
     super()
@@ -103,6 +106,15 @@ export class Fleet extends EventEmitter<FleetEvents> {
     return node
   }
 
+  /** Makes the servers find each other by a list of addresses, and returns that list. Call it before the first one starts. */
+  async listMembers(): Promise<readonly string[]> {
+    // Each server takes the first of these ports that is free.
+    const receiverPort = await freePorts(this.nodes.length)
+    const members = this.nodes.map((_, at) => `127.0.0.1:${receiverPort + at}`)
+    this.#shared = { ...this.#shared, receiverPort, members }
+    return members
+  }
+
   /** Starts the balancer and waits for its port. */
   async startBalancer(): Promise<void> {
     const child = fork(fileURLToPath(new URL('balancer.js', import.meta.url)))
@@ -111,7 +123,7 @@ export class Fleet extends EventEmitter<FleetEvents> {
       child.once('exit', () => reject(new Error('The balancer ended')))
       child.once('message', resolve)
     })
-    this.balancerPort = await port
+    this.balancerPort = await waitFor('the balancer to listen', READY_WITHIN_MS, port)
     this.#tellBalancer()
   }
 
@@ -138,7 +150,14 @@ export class Fleet extends EventEmitter<FleetEvents> {
     const child = fork(program, [JSON.stringify(config)])
     node.child = child
     node.state = 'starting'
-    const ready = await this.#ready(node, child)
+    const ready = await waitFor(
+      `${name} to join and copy the sessions`,
+      READY_WITHIN_MS,
+      this.#ready(node, child),
+    ).catch(error => {
+      child.kill('SIGKILL')
+      throw error
+    })
     node.debugPort = ready.debugPort
     node.state = 'up'
     this.#tellBalancer()
@@ -172,11 +191,14 @@ export class Fleet extends EventEmitter<FleetEvents> {
 
   /** Stops a server without a grace period, unless it drains already, and waits for its end. */
   async leave(name: string): Promise<void> {
+    this.node(name).child?.send({ type: 'leave' } satisfies NodeCommand, () => {})
+    await this.exited(name)
+  }
+
+  /** Resolves when the process of a server has ended. */
+  async exited(name: string): Promise<void> {
     const { child } = this.node(name)
-    if (!child) return
-    const exit = once(child, 'exit')
-    child.send({ type: 'leave' } satisfies NodeCommand, () => {})
-    await exit
+    if (child) await waitFor(`${name} to exit`, EXIT_WITHIN_MS, once(child, 'exit'))
   }
 
   /** Suspends a process with SIGSTOP, until `thaw`. */
@@ -199,9 +221,8 @@ export class Fleet extends EventEmitter<FleetEvents> {
 
   /** Ends all processes. A graceful shutdown would wait in vain for a server that takes the sessions. */
   async stop(): Promise<void> {
-    const exits = this.nodes.flatMap(({ child, state }) => (child && state !== 'down' ? [once(child, 'exit')] : []))
     this.killAll()
-    await Promise.all(exits)
+    await Promise.all(this.nodes.map(({ name }) => this.exited(name)))
   }
 
   /** Kills every child by its pid; safe to call at any time. */
@@ -220,18 +241,12 @@ export class Fleet extends EventEmitter<FleetEvents> {
 
   #ready(node: NodeHandle, child: ChildProcess): Promise<Extract<NodeMessage, { type: 'ready' }>> {
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => {
-        reject(new Error(`${node.name} was not ready within ${READY_WITHIN_MS} ms`))
-        child.kill('SIGKILL')
-      }, READY_WITHIN_MS)
       child.on('message', (message: NodeMessage) => {
         if (message.type === 'ready') resolve(message)
         else if (message.type === 'failed') reject(new Error(`${node.name}: ${message.reason}`))
         else this.#heard(node, message)
-        if (message.type === 'ready' || message.type === 'failed') clearTimeout(timer)
       })
       child.once('exit', (code, signal) => {
-        clearTimeout(timer)
         if (node.child === child) {
           node.state = 'down'
           delete node.child

@@ -141,14 +141,14 @@ export class Load {
   }
 
   /**
-   * Resolves when every client has a session, however long a busy machine takes for that.
+   * Resolves when every client has a session, however long a busy machine takes for that, or after `stop`.
    *
    * @param patienceMs After so many milliseconds in which no further client got one, it gives up.
    * @throws with the number of clients that have a session, and why requests failed
    */
   async allStarted(patienceMs: number = PATIENCE_MS): Promise<void> {
     let most = 0
-    for (let since = Date.now(); this.started < this.clients.length; await delay(100)) {
+    for (let since = Date.now(); this.#running && this.started < this.clients.length; await delay(100)) {
       if (this.started > most) {
         most = this.started
         since = Date.now()
@@ -277,7 +277,7 @@ export class Load {
           .then(state => resolve({ state: state as CartState, attempts: Number(res.headers[ATTEMPTS_HEADER] ?? 1) }))
           .catch(reject)
       })
-      req.on('timeout', () => req.destroy(new Error('No answer')))
+      req.on('timeout', () => req.destroy(new Error(`No answer within ${CLIENT_TIMEOUT_MS / 1_000} s`)))
       req.on('error', reject)
       req.end()
     })

@@ -1,16 +1,21 @@
-import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { setTimeout as delay } from 'node:timers/promises'
 import { audit } from './audit.js'
 import { Fleet } from './fleet.js'
 import { Load } from './load.js'
+import { multicastProblem } from './multicast.js'
 import { type DemoOptions, parseOptions, usage } from './options.js'
 import { freezeAndThaw, killAndRestart, restartAll } from './scenario.js'
 import { allKept, type Freeze, inWords, type Outage, type Summary, summarize } from './summary.js'
 import { View } from './view.js'
+import { within } from './within.js'
 
 const NODES = ['node1', 'node2', 'node3']
 const WARM_MS = 1_000
+/** Further clients wait for their turn. So a slow machine serves fewer requests, and none of them times out in a queue. */
+const REQUESTS_MAX = 8
+/** On a busy machine, the kill waits no longer than this for all clients to get a session. */
+const SESSIONS_WITHIN_MS = 10_000
 
 /** Three servers, a balancer, many clients; one server dies and comes back. */
 async function main(options: DemoOptions): Promise<void> {
@@ -26,9 +31,16 @@ async function main(options: DemoOptions): Promise<void> {
     })
   }
   try {
+    const problem = await multicastProblem()
+    if (problem !== undefined) {
+      const members = await fleet.listMembers()
+      console.log(
+        `Multicast does not work here (${problem}), so the servers use a list of members: ${members.join(', ')}`,
+      )
+    }
     await fleet.startBalancer()
     await fleet.startAll()
-    const load = new Load(fleet.balancerPort, options.sessions)
+    const load = new Load(fleet.balancerPort, options.sessions, { requestsMax: REQUESTS_MAX })
     const summary = await run(fleet, load, options)
     if (options.exit) process.exitCode = allKept(summary) ? 0 : 1
     else await stayUp(fleet, load)
@@ -44,11 +56,13 @@ async function run(fleet: Fleet, load: Load, options: DemoOptions): Promise<Summ
   let outages: readonly Outage[] = []
   let freeze: Freeze | undefined
   try {
-    await load.allStarted()
+    const allStarted = load.allStarted()
+    await within(SESSIONS_WITHIN_MS, allStarted)
     await delay(WARM_MS)
     if (options.restart) await restartAll(fleet, view)
     else if (options.freeze) freeze = await freezeAndThaw(fleet, load, view)
     else outages = await killAndRestart(fleet, load, view, options.kills)
+    await allStarted
     view.say('The clients stop')
     await load.stop()
     view.say('Every server is asked for every session')
@@ -83,9 +97,8 @@ async function stayUp(fleet: Fleet, load: Load): Promise<void> {
 async function killOrStart(fleet: Fleet, { figures }: Load, name: string): Promise<void> {
   const { child } = fleet.node(name)
   if (child !== undefined) {
-    const exit = once(child, 'exit')
     fleet.kill(name)
-    await exit
+    await fleet.exited(name)
     console.log(`${name} is killed. Its clients go on with the others`)
     return
   }

@@ -58,6 +58,7 @@ export function parseOptions(args: readonly string[]): DemoOptions {
   const servers = values.servers === undefined ? 0 : wholeNumber('servers', values.servers, 2, 8)
   if (manager !== 'delta' && manager !== 'backup') throw new Error(`--manager must be delta or backup; got ${manager}`)
   if (values.freeze && values.restart) throw new Error('Give --freeze or --restart, not both')
+  if (values.freeze && process.platform === 'win32') throw new Error('--freeze needs SIGSTOP, which Windows lacks')
   const databases = (['postgres', 'redis'] as const).flatMap(kind =>
     values[kind] ? [{ kind, url: values[kind] }] : [],
   )

@@ -11,6 +11,8 @@ export interface NodeConfig {
   readonly group: string
   readonly multicastPort: number
   readonly receiverPort: number
+  /** The addresses of all members. Default: they find each other by multicast. */
+  readonly members?: readonly string[]
   /**
    * The HTTP port. It stays the same after a restart, because the files of balancers name it. Undefined for a session server,
    * which serves no clients.

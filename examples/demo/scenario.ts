@@ -30,7 +30,10 @@ async function killOnce(fleet: Fleet, load: Load, view: View, node: string): Pro
   const failedOver = isSessionServer ? undefined : within(FAILOVER_WITHIN_MS, load.failover(node, since))
   load.resetLongest()
   fleet.kill(node)
-  const [detectMs, failoverMs] = await Promise.all([detected, failedOver, delay(DOWN_MIN_MS)])
+  const [detectMs, failoverMs] = await Promise.all([detected, failedOver, delay(DOWN_MIN_MS), fleet.exited(node)])
+  if (detectMs === undefined) view.say(`Not all servers have noticed the kill within ${DETECT_WITHIN_MS / 1_000} s`)
+  if (failedOver && failoverMs === undefined)
+    view.say(`No client of ${node} was served elsewhere within ${FAILOVER_WITHIN_MS / 1_000} s`)
   const longestMs = isSessionServer ? load.figures.longestDirectMs : undefined
   view.say(`${node} starts again`)
   const started = await fleet.start(node)

@@ -52,7 +52,7 @@ async function main(config: NodeConfig): Promise<void> {
     name: config.name,
     group: config.group,
     membership: {
-      service: 'multicast',
+      ...(config.members ? { service: 'static', members: config.members } : { service: 'multicast' }),
       address: '228.0.0.4',
       port: config.multicastPort,
       bind: '127.0.0.1',

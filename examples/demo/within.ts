@@ -8,3 +8,13 @@ export async function within<T>(limitMs: number, promise: Promise<T>): Promise<T
   done.abort()
   return result
 }
+
+/** The result of a promise. Rejects if it takes longer than `limitMs`. `what` says what the demo is waiting for. */
+export async function waitFor<T>(what: string, limitMs: number, promise: Promise<T>): Promise<T> {
+  const done = await within(
+    limitMs,
+    promise.then(value => ({ value })),
+  )
+  if (done === undefined) throw new Error(`Timeout: the demo has waited ${limitMs / 1_000} s for ${what}`)
+  return done.value
+}
