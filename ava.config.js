@@ -1,6 +1,7 @@
 import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
-import { basename, dirname, relative, resolve } from 'node:path'
+import { basename, dirname, resolve, sep } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
+import { multicastProblem } from './dist/examples/demo/multicast.js'
 
 // On Node 20, V8's optimizer took 40 % of the CPU time, because tests end before its work pays.
 // Without inlining they need a sixth less.
@@ -9,7 +10,7 @@ if (process.versions.node.startsWith('20.')) setFlagsFromString('--no-turbo-inli
 /** From the sources, because `dist` keeps the files of tests that have moved. */
 const FILES = readdirSync('test', { recursive: true })
   .filter(file => file.endsWith('.test.ts'))
-  .map(file => file.replace(/ts$/, 'js'))
+  .map(file => file.replaceAll(sep, '/').replace(/ts$/, 'js'))
   .sort()
 
 /**
@@ -68,7 +69,7 @@ const SUITES = {
       'large-groups': [1, 'long/channel/large-groups'],
       // A logger takes the warnings of its process, so these have their own.
       deployments: [1, 'long/deployments/'],
-      package: [1, 'long/package/package'],
+      package: [1, 'long/package/'],
       'large-values': [1, 'long/sessions/large-values'],
     },
   },
@@ -146,18 +147,18 @@ function configOf(suite) {
   if (!Object.hasOwn(SUITES, suite)) throw new Error(`SUITE is one of ${Object.keys(SUITES).join(', ')}; got ${suite}`)
   const { concurrency, workers } = SUITES[suite]
   // AVA runs a file from the command line only if `files` has it.
-  if (process.argv.some(word => word.includes('dist/test'))) return { concurrency, files: ['dist/test/**/*.test.js'] }
+  if (process.argv.some(word => /dist[\\/]test/.test(word))) return { concurrency, files: ['dist/test/**/*.test.js'] }
   const entries = Object.entries(workers).map(worker => writeEntry(suite, worker))
   return {
     concurrency,
-    files: entries.map(entry => relative('.', entry)),
+    files: Object.keys(workers).map(name => `dist/suites/${suite}/${name}.js`),
     sortTestFiles: (a, b) => entries.indexOf(a) - entries.indexOf(b),
   }
 }
 
 export default {
   ...configOf(process.env.SUITE ?? 'quick'),
-  environmentVariables: { TRIBELINE_MODE: 'member' },
+  environmentVariables: { TRIBELINE_MODE: 'member', TEST_MULTICAST_PROBLEM: (await multicastProblem()) ?? '' },
   require: ['./dist/test/helpers/seed-properties.js'],
   timeout: '4m',
 }

@@ -67,5 +67,6 @@ test('a request stops keeping its session alive when its client disconnects', as
   startUse(use('gone', 1))
   startUse(use('running', 4))
   while (served.length < 4) await pause(10)
-  t.deepEqual(served, ['gone', 'running', 'running', 'running'])
+  // Their order changes when a request of another test ends.
+  t.deepEqual(served.sort(), ['gone', 'running', 'running', 'running'])
 })

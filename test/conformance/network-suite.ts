@@ -1,6 +1,7 @@
 import { access } from 'node:fs/promises'
 import test from 'ava'
 import type { Endpoint, Listener, Runtime, Stream, StreamEnd } from '../../lib/base/runtime/runtime.js'
+import type { Register } from './adapter-suite.js'
 
 /** Two hosts of one network, and a way to let it work. */
 export interface NetworkUnderTest {
@@ -9,8 +10,8 @@ export interface NetworkUnderTest {
   readonly hosts: readonly [string, string]
   /** Lets some milliseconds of the network's time pass: real ones, or simulated ones. */
   settle(): Promise<void>
-  /** Multicast on these hosts: group and interface of each; undefined where there is none. */
-  readonly multicast?: { readonly address: string; readonly bind: readonly [string, string] }
+  /** Multicast on these hosts: group and interface of each. */
+  readonly multicast: { readonly address: string; readonly bind: readonly [string, string] }
   dispose?(): void
 }
 
@@ -19,9 +20,17 @@ const TURNS = 2_000
 const UNUSED_PORT = 1
 
 /** Tests that every implementation of Network and Clock must pass. `make` creates the one under test. */
-export function networkConformance(name: string, make: () => NetworkUnderTest | Promise<NetworkUnderTest>): void {
-  const check = (title: string, run: (net: Bench, t: import('ava').ExecutionContext) => Promise<void>): void => {
-    test(`${name}: ${title}`, async t => {
+export function networkConformance(
+  name: string,
+  make: () => NetworkUnderTest | Promise<NetworkUnderTest>,
+  testMulticast: Register = test,
+): void {
+  const check = (
+    title: string,
+    run: (net: Bench, t: import('ava').ExecutionContext) => Promise<void>,
+    register: Register = test,
+  ): void => {
+    register(`${name}: ${title}`, async t => {
       const under = await make()
       const bench = new Bench(under)
       try {
@@ -154,26 +163,29 @@ export function networkConformance(name: string, make: () => NetworkUnderTest | 
     sender.send(Uint8Array.of(1), { host: net.hostB, port })
   })
 
-  check('multicast reaches every member of the group, the sender too', async (net, t) => {
-    const { multicast } = net.under
-    if (multicast === undefined) return void t.pass('no multicast on this network')
-    const port = 40_000 + (net.a.random.uint32() % 20_000)
-    const heard = [0, 0]
-    const bind = (runtime: Runtime, index: 0 | 1) =>
-      runtime.network.bindDatagram(
-        { port, multicast: { address: multicast.address, bind: multicast.bind[index], ttl: 1 } },
-        { message: () => void (heard[index] = (heard[index] ?? 0) + 1), failed: () => t.fail() },
-      )
-    const a = await net.wait(bind(net.a, 0))
-    const b = await net.wait(bind(net.b, 1))
-    await net.until(() => {
-      a.send(Uint8Array.of(1), { host: multicast.address, port })
-      return heard.every(count => count > 0)
-    })
-    t.true(heard.every(count => count > 0))
-    a.close()
-    b.close()
-  })
+  check(
+    'multicast reaches every member of the group, the sender too',
+    async (net, t) => {
+      const { multicast } = net.under
+      const port = 40_000 + (net.a.random.uint32() % 20_000)
+      const heard = [0, 0]
+      const bind = (runtime: Runtime, index: 0 | 1) =>
+        runtime.network.bindDatagram(
+          { port, multicast: { address: multicast.address, bind: multicast.bind[index], ttl: 1 } },
+          { message: () => void (heard[index] = (heard[index] ?? 0) + 1), failed: () => t.fail() },
+        )
+      const a = await net.wait(bind(net.a, 0))
+      const b = await net.wait(bind(net.b, 1))
+      await net.until(() => {
+        a.send(Uint8Array.of(1), { host: multicast.address, port })
+        return heard.every(count => count > 0)
+      })
+      t.true(heard.every(count => count > 0))
+      a.close()
+      b.close()
+    },
+    testMulticast,
+  )
 
   check('a multicast interface that does not exist is refused', async (net, t) => {
     const options = { port: 0, multicast: { address: '228.0.0.4', bind: '203.0.113.77' } }
@@ -193,8 +205,9 @@ export function networkConformance(name: string, make: () => NetworkUnderTest | 
     const { clock } = net.a
     const ran: string[] = []
     const start = clock.monotonic()
-    clock.setTimer(20, () => void ran.push('late'))
+    // The early one first, so that a pause between the two lines cannot change their order.
     clock.setTimer(2, () => void ran.push('early'))
+    clock.setTimer(20, () => void ran.push('late'))
     const cancelled = clock.setTimer(3, () => void ran.push('cancelled'))
     cancelled.cancel()
     cancelled.cancel()

@@ -1,5 +1,6 @@
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
+import { filesBelow } from '../helpers/files-below.js'
 
 /** A block of code in a page. */
 export interface Block {
@@ -22,8 +23,8 @@ export function blocksOf(folder: string, page: string): Block[] {
 
 /** The paths of the manual's pages within `lib/docs`, without the generated ones. */
 export function manualPages(root: string): string[] {
-  const files = readdirSync(join(root, 'lib/docs'), { recursive: true, encoding: 'utf8' })
-  return files.filter(file => file.endsWith('.md') && !file.startsWith('api/')).sort()
+  const files = filesBelow(join(root, 'lib/docs'))
+  return files.filter(file => file.endsWith('.md') && !file.startsWith('api/'))
 }
 
 /** The blocks of all pages of the manual. `root`: the folder of the package. */

@@ -1,4 +1,4 @@
-/** A member with a web server in a process of its own, which drains at SIGTERM as an application's would. */
+/** A member with a web server in a process of its own, which drains at SIGTERM or at PM2's message `shutdown`. */
 
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -6,13 +6,13 @@ import { createCluster } from '../../lib/index.js'
 import { clusterSession, readyHandler, type SessionRequest } from '../../lib/web/http/index.js'
 import { patientRuntime } from './patient-runtime.js'
 
-const [name = 'child', group = 'test', port, secret = 'secret', graceMs = '0'] = process.argv.slice(2)
+const [name = 'child', group = 'test', membership = '{}', secret = 'secret', graceMs = '0'] = process.argv.slice(2)
 const runtime = patientRuntime()
 const cluster = await createCluster({
   runtime,
   name,
   group,
-  membership: { bind: '127.0.0.1', port: Number(port) },
+  membership: JSON.parse(membership),
   receiver: { address: '127.0.0.1', port: 0 },
 })
 const ready = readyHandler(cluster)
@@ -32,4 +32,5 @@ process.once('SIGTERM', async () => {
   const report = await cluster.drain({ server, graceMs: Number(graceMs) })
   process.send?.({ report }, undefined, {}, () => process.disconnect())
 })
+process.on('message', message => message === 'shutdown' && process.emit('SIGTERM'))
 server.listen(0, '127.0.0.1', () => process.send?.({ port: (server.address() as AddressInfo).port }))

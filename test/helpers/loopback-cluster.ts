@@ -12,6 +12,14 @@ export function multicastPort(): number {
   return 10_000 + ((process.pid + threadId) % 40) * PORTS_PER_FILE + (portCount++ % PORTS_PER_FILE)
 }
 
+/** Why multicast does not work on this machine. `ava.config.js` finds that out. */
+export const MULTICAST_PROBLEM: string | undefined = process.env['TEST_MULTICAST_PROBLEM'] || undefined
+
+/** The membership options with which a member finds these others where multicast does not work. None where it works. */
+export function listing(...others: readonly Pick<Cluster, 'channel'>[]): { members?: string[] } {
+  return MULTICAST_PROBLEM ? { members: others.map(({ channel }) => `127.0.0.1:${channel.local.port}`) } : {}
+}
+
 /** A test, or whatever else ends its members. */
 export type Teardown = Pick<ExecutionContext, 'teardown'>
 
@@ -20,18 +28,29 @@ export function loopbackGroup(t: Teardown): (name: string, more?: ClusterOptions
   const group = `test-${randomBytes(6).toString('hex')}`
   const port = multicastPort()
   const runtime = patientRuntime()
-  return async (name, more = {}) => {
+  const started: Cluster[] = []
+  const join = async (name: string, more: ClusterOptions = {}): Promise<Cluster> => {
+    const running = more.membership?.service === 'static' ? [] : started.filter(({ state }) => state === 'ready')
     const cluster = await createCluster({
       // Redis goes by the real time, so its members must, too.
       ...(more.sessions?.home === undefined && { runtime }),
       ...more,
       name,
       group,
-      membership: { bind: '127.0.0.1', port, ...more.membership },
+      membership: { bind: '127.0.0.1', port, ...listing(...running), ...more.membership },
       receiver: { address: '127.0.0.1', port: 0, ...more.receiver },
     })
     t.teardown(() => cluster.leave())
+    started.push(cluster)
     return cluster
+  }
+  if (MULTICAST_PROBLEM === undefined) return join
+  // One at a time, because a member can only be listed once it has its port.
+  let last: Promise<unknown> = Promise.resolve()
+  return (name, more) => {
+    const joined = last.then(() => join(name, more))
+    last = joined.catch(() => {})
+    return joined
   }
 }
 

@@ -1,7 +1,6 @@
-import { randomBytes } from 'node:crypto'
 import type { Runtime } from '../../lib/base/runtime/runtime.js'
-import { type Cluster, createCluster, type SessionsOptions } from '../../lib/index.js'
-import { multicastPort, until } from './loopback-cluster.js'
+import type { Cluster, SessionsOptions } from '../../lib/index.js'
+import { loopbackGroup, until } from './loopback-cluster.js'
 
 /** Three servers whose sessions lie on two of them. */
 export interface PlacedServers {
@@ -15,17 +14,9 @@ export interface PlacedServers {
 
 /** Starts them, and waits until they see each other. `more`: further options of the one that holds no sessions. */
 export async function placedServers(runtime: Runtime, more: SessionsOptions = {}): Promise<PlacedServers> {
-  const group = `test-${randomBytes(6).toString('hex')}`
-  const port = multicastPort()
+  const join = loopbackGroup({ teardown() {} })
   const start = (name: string, sessions: SessionsOptions): Promise<Cluster> =>
-    createCluster({
-      runtime,
-      name,
-      group,
-      membership: { bind: '127.0.0.1', port },
-      receiver: { address: '127.0.0.1', port: 0 },
-      sessions: { manager: 'backup', location: name, ...sessions },
-    })
+    join(name, { runtime, sessions: { manager: 'backup', location: name, ...sessions } })
   const [holder, other, web] = await Promise.all([
     start('holder', {}),
     start('other', {}),

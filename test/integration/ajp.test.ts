@@ -759,6 +759,8 @@ test('a connection is closed if the web server is silent for too long, but not i
   for (const client of [silent, halfway, bodiless]) t.is(await client.next(), undefined)
   unread.socket.resume()
   await unread.closed
+  // A client can notice the end of its connection before the server does.
+  await until(() => ajp.stats().connections <= 2)
   t.like(ajp.stats(), { idle: 4, connections: 2 })
   answer()
   t.is((await slow.answer())?.body.toString(), 'at last')
@@ -767,6 +769,7 @@ test('a connection is closed if the web server is silent for too long, but not i
   t.is(ajp.stats().connections, 2)
   clock.advance(500)
   t.is(await slow.next(), undefined)
+  await until(() => ajp.stats().connections <= 1)
   t.like(ajp.stats(), { idle: 5, connections: 1 })
   busy.destroy()
   await busy.closed

@@ -15,6 +15,7 @@ import { encodeMessage } from '../../lib/replication/messages/message-codec.js'
 import { NO_WRITES } from '../../lib/replication/model/delta.js'
 import { SimRandom } from '../../lib/testing/sim-random.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
+import { testWith } from '../helpers/platform.js'
 import { testGroup } from './channel-helpers.js'
 
 /** Bad input to a member: taken ports, addresses of other hosts, and invalid messages from strangers. */
@@ -278,75 +279,78 @@ test('invalid requests and replies are rejected', async t => {
   t.is(figures(a).listenerErrors, 0)
 })
 
-test('random, foreign, oversized and forged datagrams are counted and dropped, and real members can still join', async t => {
-  const { a, group, port } = await alone(t)
-  const socket = createSocket('udp4')
-  socket.bind(0, '127.0.0.1')
-  await once(socket, 'listening')
-  socket.setMulticastInterface('127.0.0.1')
-  t.teardown(() => socket.close())
-  const send = (bytes: Uint8Array): Promise<void> =>
-    new Promise((resolve, reject) => {
-      socket.send(bytes, port, '228.0.0.4', error => (error ? reject(error) : resolve()))
-    })
-  const heartbeat = (more: Partial<Heartbeat> = {}): Uint8Array =>
-    encodeDatagram({
+testWith('multicast')(
+  'random, foreign, oversized and forged datagrams are counted and dropped, and real members can still join',
+  async t => {
+    const { a, group, port } = await alone(t)
+    const socket = createSocket('udp4')
+    socket.bind(0, '127.0.0.1')
+    await once(socket, 'listening')
+    socket.setMulticastInterface('127.0.0.1')
+    t.teardown(() => socket.close())
+    const send = (bytes: Uint8Array): Promise<void> =>
+      new Promise((resolve, reject) => {
+        socket.send(bytes, port, '228.0.0.4', error => (error ? reject(error) : resolve()))
+      })
+    const heartbeat = (more: Partial<Heartbeat> = {}): Uint8Array =>
+      encodeDatagram({
+        group,
+        member: stranger(),
+        incarnation: 0,
+        count: 1,
+        view: '0123456789abcdef',
+        leaving: false,
+        clusterTime: a.channel.clusterTime(),
+        advertisements: [],
+        ...more,
+      })
+    const valid = heartbeat()
+    const garbage = [
+      new Uint8Array(),
+      noise(100),
+      noise(1_400),
+      Buffer.from('TRIBES-B and what a Tomcat sends'),
+      Buffer.concat([valid.subarray(0, 4), noise(60)]),
+      valid.subarray(0, valid.length - 1),
+      Buffer.concat([valid, new Uint8Array(1_400)]),
+      Buffer.concat([valid, new Uint8Array(60_000)]),
+    ]
+    // One at a time: a datagram lost to a full buffer would not be counted.
+    for (const [index, bytes] of garbage.entries()) {
+      await send(bytes)
+      await until(() => figures(a).membership.garbage === index + 1)
+    }
+    await send(heartbeat({ group: 'another' }))
+    await until(() => figures(a).membership.foreign === 1)
+
+    const own = a.channel.local
+    const forged = [
+      heartbeat({ member: own, count: Number.MAX_SAFE_INTEGER, leaving: true }),
+      heartbeat({ member: own, count: Number.MAX_SAFE_INTEGER, incarnation: Number.MAX_SAFE_INTEGER }),
+      heartbeat({ leaving: true }),
+      heartbeat({ advertisements: [{ topic: '~sessions', bytes: noise(17) }] }),
+      ...Array.from({ length: 200 }, (_, index) => heartbeat({ member: stranger(`ghost${index}`) })),
+    ]
+    for (const bytes of forged) {
+      const { heard } = figures(a).membership
+      await send(bytes)
+      await until(() => figures(a).membership.heard > heard)
+    }
+    await until(() => figures(a).dialsFailed > 0)
+    t.deepEqual(a.members, [])
+    t.is(figures(a).membership.garbage, garbage.length)
+
+    const b = await createCluster({
+      name: 'b',
       group,
-      member: stranger(),
-      incarnation: 0,
-      count: 1,
-      view: '0123456789abcdef',
-      leaving: false,
-      clusterTime: a.channel.clusterTime(),
-      advertisements: [],
-      ...more,
+      membership: { bind: '127.0.0.1', port, frequency: 100 },
+      receiver: { address: '127.0.0.1', port: 0 },
     })
-  const valid = heartbeat()
-  const garbage = [
-    new Uint8Array(),
-    noise(100),
-    noise(1_400),
-    Buffer.from('TRIBES-B and what a Tomcat sends'),
-    Buffer.concat([valid.subarray(0, 4), noise(60)]),
-    valid.subarray(0, valid.length - 1),
-    Buffer.concat([valid, new Uint8Array(1_400)]),
-    Buffer.concat([valid, new Uint8Array(60_000)]),
-  ]
-  // One at a time: a datagram lost to a full buffer would not be counted.
-  for (const [index, bytes] of garbage.entries()) {
-    await send(bytes)
-    await until(() => figures(a).membership.garbage === index + 1)
-  }
-  await send(heartbeat({ group: 'another' }))
-  await until(() => figures(a).membership.foreign === 1)
-
-  const own = a.channel.local
-  const forged = [
-    heartbeat({ member: own, count: Number.MAX_SAFE_INTEGER, leaving: true }),
-    heartbeat({ member: own, count: Number.MAX_SAFE_INTEGER, incarnation: Number.MAX_SAFE_INTEGER }),
-    heartbeat({ leaving: true }),
-    heartbeat({ advertisements: [{ topic: '~sessions', bytes: noise(17) }] }),
-    ...Array.from({ length: 200 }, (_, index) => heartbeat({ member: stranger(`ghost${index}`) })),
-  ]
-  for (const bytes of forged) {
-    const { heard } = figures(a).membership
-    await send(bytes)
-    await until(() => figures(a).membership.heard > heard)
-  }
-  await until(() => figures(a).dialsFailed > 0)
-  t.deepEqual(a.members, [])
-  t.is(figures(a).membership.garbage, garbage.length)
-
-  const b = await createCluster({
-    name: 'b',
-    group,
-    membership: { bind: '127.0.0.1', port, frequency: 100 },
-    receiver: { address: '127.0.0.1', port: 0 },
-  })
-  t.teardown(() => b.leave())
-  await until(() => a.members.length === 1 && b.members.length === 1)
-  t.deepEqual(
-    a.members.map(({ name }) => name),
-    ['b'],
-  )
-})
+    t.teardown(() => b.leave())
+    await until(() => a.members.length === 1 && b.members.length === 1)
+    t.deepEqual(
+      a.members.map(({ name }) => name),
+      ['b'],
+    )
+  },
+)

@@ -4,7 +4,7 @@ import { Channel } from '../../lib/channel/channel.js'
 import type { ChannelOptions, MembershipOptions } from '../../lib/channel/channel-options.js'
 import type { Interceptor } from '../../lib/channel/interceptor.js'
 import { tcpFailureDetector } from '../../lib/channel/interceptors/tcp-failure-detector.js'
-import { multicastPort } from '../helpers/loopback-cluster.js'
+import { MULTICAST_PROBLEM, multicastPort } from '../helpers/loopback-cluster.js'
 import { patientRuntime } from '../helpers/patient-runtime.js'
 
 /** A group of its own: parallel runs must not meet. */
@@ -28,6 +28,7 @@ export interface TestChannelOptions {
 export const channelRuntime: Runtime = patientRuntime()
 
 const opened = new Set<Channel>()
+const groups = new Set<string>()
 
 /** Ends what a failed test left open, which would keep the process alive. */
 export function destroyAll(): void {
@@ -39,6 +40,10 @@ export function testChannel(
   name: string,
   given: TestChannelOptions = {},
 ): Channel {
+  // Without multicast, the first channel of a group listens on the TCP port with the same number, and the others list it.
+  const isListed = MULTICAST_PROBLEM !== undefined && !groups.has(group)
+  const members = MULTICAST_PROBLEM !== undefined && !isListed ? [`127.0.0.1:${multicastPort}`] : []
+  groups.add(group)
   const options: ChannelOptions = {
     name,
     group,
@@ -50,13 +55,18 @@ export function testChannel(
       ttl: 0,
       frequency: 200,
       dropTime: 1_500,
-      members: [],
+      members,
       suspicionMs: 500,
       hungGraceMs: 4_000,
       forgetMemberAfterMs: 60_000,
       ...given.membership,
     },
-    receiver: { address: '127.0.0.1', port: given.port ?? 0, autoBind: 100, maxFrameBytes: 1_048_576 },
+    receiver: {
+      address: '127.0.0.1',
+      port: given.port ?? (isListed ? multicastPort : 0),
+      autoBind: 100,
+      maxFrameBytes: 1_048_576,
+    },
     sender: { poolSize: 1, timeout: 3_000, queueBytes: 8_388_608, queueAgeMs: 2_000 },
     interceptors: given.interceptors ?? [tcpFailureDetector()],
   }

@@ -6,6 +6,7 @@ import type { Network, Runtime } from '../../lib/base/runtime/runtime.js'
 import type { Channel } from '../../lib/channel/channel.js'
 import { tcpFailureDetector } from '../../lib/channel/interceptors/tcp-failure-detector.js'
 import { encodeDatagram } from '../../lib/channel/wire/datagram.js'
+import { testWith } from '../helpers/platform.js'
 import { channelRuntime, destroyAll, sees, testChannel, testGroup } from './channel-helpers.js'
 
 test.after.always(destroyAll)
@@ -91,7 +92,7 @@ test('a start that fails closes what it had opened', async t => {
   t.deepEqual(stops, ['broken'])
 })
 
-test('a forged goodbye removes no member, and a real one is noticed at once', async t => {
+testWith('multicast')('a forged goodbye removes no member, and a real one is noticed at once', async t => {
   const group = testGroup()
   const a = testChannel(group, 'a')
   const b = testChannel(group, 'b')

@@ -10,6 +10,7 @@ import { dispatch } from '../../lib/channel/interceptors/dispatch.js'
 import { tcpFailureDetector } from '../../lib/channel/interceptors/tcp-failure-detector.js'
 import { throughput } from '../../lib/channel/interceptors/throughput.js'
 import { until } from '../helpers/loopback-cluster.js'
+import { testWith } from '../helpers/platform.js'
 import { channelRuntime, destroyAll, sees, testChannel, testGroup } from './channel-helpers.js'
 
 test.after.always(destroyAll)
@@ -27,17 +28,20 @@ async function trio(): Promise<[Channel, Channel, Channel]> {
   return channels
 }
 
-test('three members find each other by multicast, agree on the view, and see a leave at once', async t => {
-  const [a, b, c] = await trio()
-  t.is(a.viewHash(), b.viewHash())
-  t.is(b.viewHash(), c.viewHash())
-  const gone = once(a, 'memberDisappeared')
-  await c.stop()
-  t.like((await gone)[0], { name: 'c' })
-  t.is((await gone)[1], 'left')
-  await Promise.all([sees(a, 'b'), sees(b, 'a')])
-  await Promise.all([a.stop(), b.stop()])
-})
+testWith('multicast')(
+  'three members find each other by multicast, agree on the view, and see a leave at once',
+  async t => {
+    const [a, b, c] = await trio()
+    t.is(a.viewHash(), b.viewHash())
+    t.is(b.viewHash(), c.viewHash())
+    const gone = once(a, 'memberDisappeared')
+    await c.stop()
+    t.like((await gone)[0], { name: 'c' })
+    t.is((await gone)[1], 'left')
+    await Promise.all([sees(a, 'b'), sees(b, 'a')])
+    await Promise.all([a.stop(), b.stop()])
+  },
+)
 
 test('values arrive with every acknowledgement mode, and the receipt says what happened', async t => {
   const [a, b, c] = await trio()
@@ -175,7 +179,7 @@ test('a member that hears no datagrams stays, and gets its heartbeats over the c
   await Promise.all([a.stop(), b.stop()])
 })
 
-test('another group is refused and counted, by datagram and by connection', async t => {
+testWith('multicast')('another group is refused and counted, by datagram and by connection', async t => {
   const group = testGroup()
   const other = { ...group, group: `${group.group}-other` }
   const a = testChannel(group, 'a')

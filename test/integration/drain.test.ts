@@ -1,4 +1,4 @@
-import { fork } from 'node:child_process'
+import { type ChildProcess, fork } from 'node:child_process'
 import { randomBytes, randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { Agent, createServer, type IncomingMessage, request, type Server, type ServerResponse } from 'node:http'
@@ -13,8 +13,9 @@ import {
   sessionOf,
   upgradeSession,
 } from '../../lib/web/http/index.js'
-import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
+import { listing, loopbackGroup, until } from '../helpers/loopback-cluster.js'
 import { patientRuntime } from '../helpers/patient-runtime.js'
+import { testWith } from '../helpers/platform.js'
 
 const DRAINING = fileURLToPath(new URL('../helpers/draining-process.js', import.meta.url))
 const secret = 'keep it to yourself'
@@ -113,7 +114,13 @@ test('during a drain /ready answers 503, requests under way finish, and other me
   await t.throwsAsync(get(port, '/', agent, cookie), { code: 'ECONNREFUSED' })
 })
 
-test('a process drains at SIGTERM and ends by itself; its clients lose nothing', async t => {
+testWith('SIGTERM')('a process drains at SIGTERM and ends by itself; its clients lose nothing', t =>
+  drainProcess(t, child => child.kill('SIGTERM')),
+)
+
+test('a process drains at a message, as it must on Windows', t => drainProcess(t, child => child.send('shutdown')))
+
+async function drainProcess(t: ExecutionContext, stop: (child: ChildProcess) => void): Promise<void> {
   const group = `test-${randomBytes(6).toString('hex')}`
   const port = randomInt(20_000, 60_000)
   const watcher = await createCluster({
@@ -125,7 +132,13 @@ test('a process drains at SIGTERM and ends by itself; its clients lose nothing',
   t.teardown(() => watcher.leave())
   const gone: string[] = []
   watcher.on('memberDisappeared', (member, reason) => gone.push(`${member.name} ${reason}`))
-  const child = fork(DRAINING, ['a', group, String(port), secret, '300'])
+  const child = fork(DRAINING, [
+    'a',
+    group,
+    JSON.stringify({ bind: '127.0.0.1', port, ...listing(watcher) }),
+    secret,
+    '300',
+  ])
   t.teardown(() => child.kill('SIGKILL'))
   const [{ port: httpPort }] = (await once(child, 'message')) as [{ port: number }]
   await until(() => watcher.members.length === 1)
@@ -137,7 +150,7 @@ test('a process drains at SIGTERM and ends by itself; its clients lose nothing',
 
   const told = once(child, 'message') as Promise<[{ report: DrainReport }]>
   const exit = once(child, 'exit')
-  child.kill('SIGTERM')
+  stop(child)
   let answers = 1
   for (let status: number | undefined = 200; status !== 503; ) status = (await get(httpPort, '/ready', agent)).status
   for (
@@ -157,7 +170,7 @@ test('a process drains at SIGTERM and ends by itself; its clients lose nothing',
   t.deepEqual(gone, ['a left'])
   const [session] = [...watcher.sessions]
   t.is(session?.get('count'), answers + 1)
-})
+}
 
 test('in a drain, streams end at the signal, requests that hang are cut, and the report counts both', async t => {
   const runtime = patientRuntime()

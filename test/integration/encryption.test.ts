@@ -13,7 +13,8 @@ import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
 import type { Stream } from '../../lib/base/runtime/runtime.js'
 import type { Cluster, ClusterOptions } from '../../lib/index.js'
 import { fasterRuntime } from '../helpers/faster-runtime.js'
-import { loopbackGroup, multicastPort, until } from '../helpers/loopback-cluster.js'
+import { loopbackGroup, MULTICAST_PROBLEM, multicastPort, until } from '../helpers/loopback-cluster.js'
+import { testWith } from '../helpers/platform.js'
 
 const secret = 'a secret that all members share'
 const other = 'another secret, as long as that'
@@ -48,8 +49,10 @@ async function turnedAway(
   ofB: ClusterOptions,
 ): Promise<{ readonly a: readonly string[]; readonly b: string }> {
   const start = loopbackGroup(t)
-  const a = await start('a', ofA)
-  const b = await start('b', { ...ofB, membership: { members: [addressOf(a)] } })
+  // `a` dials too, once it has heard of `b` by multicast. Without multicast it needs the address.
+  const port = MULTICAST_PROBLEM ? await freePort() : 0
+  const a = await start('a', { membership: { members: port ? [`127.0.0.1:${port}`] : [] }, ...ofA })
+  const b = await start('b', { ...ofB, receiver: { port }, membership: { members: [addressOf(a)] } })
   const [{ asked }] = (await once(b, 'alone')) as [{ readonly asked: readonly { readonly answer: string }[] }]
   t.deepEqual([a.members, b.members], [[], []])
   // On a busy machine a handshake can time out as well. Then `b` dials again.
@@ -106,7 +109,7 @@ test('with a secret, neither session ids nor attributes nor names can be read on
     t.false(encrypted.includes(text), text)
 })
 
-test('with certificates only, datagrams say nothing but the group and where to dial', async t => {
+testWith('multicast')('with certificates only, datagrams say nothing but the group and where to dial', async t => {
   const encrypted = await eavesdropped(t, certified)
   t.true(encrypted.includes('test-'))
   for (const text of ['the-id-of-a-session', 'the number of a card', 'name-of-'])
@@ -125,7 +128,7 @@ test('a member without a secret is refused, and both say so', async t => {
   t.regex(b, /^closes the connection, as a member with another `secret` or `group` does/)
 })
 
-test('a member with a secret is not met by one without, and both say so', async t => {
+testWith('multicast')('a member with a secret is not met by one without, and both say so', async t => {
   const { b } = await turnedAway(t, {}, { secret })
   t.regex(b, /^closes the connection/)
   const start = loopbackGroup(t)

@@ -5,7 +5,8 @@ import test from 'ava'
 import debugging from 'debug'
 import type { AloneReport } from '../../lib/index.js'
 import { fasterRuntime } from '../helpers/faster-runtime.js'
-import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
+import { loopbackGroup, multicastPort, until } from '../helpers/loopback-cluster.js'
+import { runScript } from '../helpers/run-script.js'
 
 /** A lone member waits for seconds before it asks again, and before it warns. */
 const runtime = fasterRuntime(2)
@@ -76,4 +77,12 @@ test.serial('with DEBUG set, every join and departure is logged', async t => {
   await second.leave()
   await until(() => lines.some(line => line.includes(`second at ${address} is gone: left`)))
   t.pass()
+})
+
+test('a process whose multicast sends are refused warns once, with the error code and the remedy', async t => {
+  const program = `import '${new URL('../helpers/refuse-multicast.js', import.meta.url)}'
+    const membership = { bind: '127.0.0.1', port: ${multicastPort()}, frequency: 100 }
+    await (await createCluster({ membership, receiver: { address: '127.0.0.1', port: 0 } })).leave()`
+  const { stderr } = await runScript(program, {})
+  t.is(stderr.match(/TRIBELINE_MULTICAST.*EHOSTUNREACH.*Local Network/g)?.length, 1, stderr)
 })

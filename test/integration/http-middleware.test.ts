@@ -1,8 +1,7 @@
-import { cp, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
+import { mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http'
-import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
-import { fileURLToPath, pathToFileURL } from 'node:url'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { inspect } from 'node:util'
 import test from 'ava'
 import express from 'express'
@@ -14,6 +13,7 @@ import { TribelineStore } from '../../lib/web/http/express.js'
 import { fastifySession, sessionOf as sessionOfFastify } from '../../lib/web/http/fastify.js'
 import { type HonoSession, honoSession } from '../../lib/web/http/hono.js'
 import { type ClusterSessionOptions, clusterSession, type SessionRequest, sessionOf } from '../../lib/web/http/index.js'
+import { copyLibrary } from '../helpers/library-copy.js'
 import { oneManager } from '../helpers/session-managers.js'
 
 const secret = 'keep it to yourself'
@@ -64,24 +64,13 @@ test('every form of writeHead sends its own cookies together with the session co
 })
 
 test('importing tribeline/express without express-session gives an error that names the missing package', async t => {
-  const folder = await mkdtemp(join(tmpdir(), 'tribeline-'))
+  const folder = copyLibrary()
   t.teardown(() => rm(folder, { recursive: true }))
-  const root = fileURLToPath(new URL('../../../', import.meta.url))
-  const { dependencies } = JSON.parse(await readFile(join(root, 'package.json'), 'utf8')) as { dependencies: object }
-  await cp(fileURLToPath(new URL('../../lib', import.meta.url)), join(folder, 'lib'), {
-    recursive: true,
-    filter: path => !/\.(ts|map)$/.test(path),
-  })
-  await writeFile(join(folder, 'package.json'), '{"type":"module"}')
+  const { devDependencies } = JSON.parse(await readFile('package.json', 'utf8')) as { devDependencies: object }
   // Packages that cannot be entered, so that none of a folder further up is found in their place.
-  for (const name of ['express-session', 'express', 'fastify', 'koa', 'hono']) {
+  for (const name of Object.keys(devDependencies)) {
     await mkdir(join(folder, 'node_modules', name), { recursive: true })
     await writeFile(join(folder, 'node_modules', name, 'package.json'), JSON.stringify({ name, exports: {} }))
-  }
-  for (const name of Object.keys(dependencies)) {
-    const link = join(folder, 'node_modules', name)
-    await mkdir(dirname(link), { recursive: true })
-    await symlink(join(root, 'node_modules', name), link)
   }
   const load = (file: string): Promise<unknown> => import(pathToFileURL(join(folder, 'lib/web/http', file)).href)
   await t.throwsAsync(load('express.js'), { message: /express-session/ })

@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import test from 'ava'
+import { testWith } from '../helpers/platform.js'
 
 /**
  * Makes two dials without a free file descriptor. Node's other threads open and close files at any time, so one can become free
@@ -25,7 +25,7 @@ const PROGRAM = `
   close()
 `
 
-test('a process that has too many open files says so once', async t => {
+testWith('ulimit')('a process that has too many open files says so once', async t => {
   const script = 'ulimit -n 256 && exec "$0" --no-warnings --input-type=module -e "$1"'
   const { stdout } = await promisify(execFile)('sh', ['-c', script, process.execPath, PROGRAM])
   const lines = stdout.trim().split('\n')

@@ -4,10 +4,11 @@ import { once } from 'node:events'
 import { Agent, request } from 'node:http'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import test, { type ExecutionContext } from 'ava'
+import type { ExecutionContext } from 'ava'
 import { createCluster } from '../../lib/index.js'
 import type { ScopeStats } from '../../lib/replication/replica-scope.js'
-import { until } from '../helpers/loopback-cluster.js'
+import { listing, until } from '../helpers/loopback-cluster.js'
+import { testWith } from '../helpers/platform.js'
 
 const COUNTER = fileURLToPath(new URL('../helpers/counter-process.js', import.meta.url))
 const SESSIONS = 20
@@ -46,7 +47,14 @@ async function start(
   let gone = false
   watcher.on('memberDisappeared', member => (gone ||= member.name === 'a'))
   const node = async (name: string): Promise<Node> => {
-    const child = fork(COUNTER, [name, group, String(port), secret, JSON.stringify(membership), halt])
+    const child = fork(COUNTER, [
+      name,
+      group,
+      String(port),
+      secret,
+      JSON.stringify({ ...membership, ...listing(watcher) }),
+      halt,
+    ])
     t.teardown(() => child.kill('SIGKILL'))
     const [message] = (await once(child, 'message')) as [{ port: number }]
     return { child, port: message.port }
@@ -117,13 +125,13 @@ async function stopAndGoOn(
   t.deepEqual(last, Array(SESSIONS).fill(3 + ROUNDS))
 }
 
-test('a member that was stopped for a moment serves requests with the writes it missed', async t => {
+testWith('SIGSTOP')('a member that was stopped for a moment serves requests with the writes it missed', async t => {
   const nodes = await start(t, {})
   await stopAndGoOn(t, nodes, () => delay(STALL_MS))
   t.false(nodes.gone())
 })
 
-test('a stopped member that the others removed joins again before it serves requests', async t => {
+testWith('SIGSTOP')('a stopped member that the others removed joins again before it serves requests', async t => {
   const nodes = await start(t, { frequency: 100, dropTime: 500, suspicionMs: 200, hungGraceMs: 1_000 })
   await stopAndGoOn(t, nodes, async () => {
     await until(nodes.gone)
@@ -131,7 +139,7 @@ test('a stopped member that the others removed joins again before it serves requ
   })
 })
 
-test('after its machine was suspended, a member serves requests with the writes it missed', async t => {
+testWith('SIGSTOP')('after its machine was suspended, a member serves requests with the writes it missed', async t => {
   const nodes = await start(t, {}, 'suspend')
   await stopAndGoOn(t, nodes, () => delay(STALL_MS))
   t.false(nodes.gone())

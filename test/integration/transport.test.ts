@@ -216,7 +216,8 @@ test('a reader that does not read: memory stays bounded, others are not delayed,
     })
     if (n % 200 !== 199) continue
     most = Math.max(most, a.sender.stats().queuedBytes)
-    await until(() => fast.received > n - 2_000)
+    // Until the gate holds, a queue that has overflowed would drain again.
+    await until(() => hold !== undefined && fast.received > n - 2_000)
   }
   await until(() => fast.received === 100_000)
   t.true(full > 0)

@@ -36,6 +36,7 @@ import session from '../../lib/web/http/express-session.js'
 import { clusterSession, type RouteCookieOptions } from '../../lib/web/http/index.js'
 import { StoredSessions } from '../../lib/web/http/stores/stored-sessions.js'
 import { manualPages } from '../examples/manual-blocks.js'
+import { filesBelow } from '../helpers/files-below.js'
 
 /** A row of a table: its cells, by the titles of the columns. */
 type Row = Readonly<Record<string, string>>
@@ -449,7 +450,7 @@ function without(names: readonly string[], others: readonly string[]): string[] 
 }
 
 function files(folder: string, ending: string): string[] {
-  const names = readdirSync(root + folder, { recursive: true, encoding: 'utf8' })
+  const names = filesBelow(root + folder)
   return names.filter(name => name.endsWith(ending)).map(name => `${folder}/${name}`)
 }
 

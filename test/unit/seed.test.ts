@@ -29,3 +29,14 @@ test('a bad TEST_SEED is an error', async t => {
     await t.throwsAsync(seedWith(value), { message: /TEST_SEED must be a whole number from 0 to 2147483647; got/ })
   }
 })
+
+test('TEST_SEED and TEST_DEPTH choose the seeds and the samples', async t => {
+  const script = `import { sampleOf, seeds } from '${new URL('../helpers/seed.js', import.meta.url)}'
+    process.stdout.write([seeds(9), sampleOf(['a', 'b', 'c'], 1)].join(' '))`
+  const chosen = async (TEST_DEPTH: string | undefined): Promise<string> => {
+    const env = { ...process.env, TEST_SEED: '31', TEST_DEPTH }
+    return (await promisify(execFile)(process.execPath, ['--input-type=module', '-e', script], { env })).stdout
+  }
+  t.deepEqual(await Promise.all([undefined, 'short'].map(chosen)), ['31,32,33,34,35,36,37,38,39 a,b,c', '31,32 c'])
+  await t.throwsAsync(chosen('deep'), { message: /TEST_DEPTH must be full or short/ })
+})

@@ -1,6 +1,7 @@
 import test from 'ava'
 import { UsageError } from '../../../lib/cli/command.js'
 import { commandSecrets } from '../../../lib/cli/secret-file.js'
+import { testWith } from '../../helpers/platform.js'
 import { secretFile } from '../../integration/cli-helpers.js'
 import { MemoryTerminal } from './memory-terminal.js'
 
@@ -16,7 +17,7 @@ test('each line of the file is a secret, and so is the whole text', t => {
   t.deepEqual(terminal.warned, [])
 })
 
-test('a file that every user can read brings a warning, which says what to do', t => {
+testWith('file modes')('a file that every user can read brings a warning, which says what to do', t => {
   const terminal = new MemoryTerminal()
   const file = secretFile(t, 'a secret of the group', 0o644)
   t.deepEqual(commandSecrets(file, terminal), ['a secret of the group'])

@@ -5,6 +5,8 @@ import { join, resolve } from 'node:path'
 import test from 'ava'
 import { fromServerXml, type ServerXmlOptions, tomcatHome } from '../../../../lib/backends/tomcat/index.js'
 import { dnsIdOf } from '../../../../lib/backends/tomcat/tribes/dns-members.js'
+import { testWith } from '../../../helpers/platform.js'
+import { temporaryFolder } from '../../../helpers/temporary-folder.js'
 
 const FOLDER = 'test/vectors/server-xml'
 const KEY = '000102030405060708090a0b0c0d0e0f'
@@ -92,14 +94,20 @@ test('a cluster that cannot be joined is refused with all reasons', async t => {
   for (const [options, message] of refused) await t.throwsAsync(read('6-cannot-join.xml', options), { code, message })
 })
 
+testWith('symbolic links')('an entity cannot leave its folder through a symbolic link', async t => {
+  const folder = temporaryFolder()
+  const file = join(folder, 'server.xml')
+  cpSync(`${FOLDER}/4-entities.xml`, file)
+  symlinkSync(resolve(FOLDER, '4-entities.members.xml'), join(folder, '4-entities.members.xml'))
+  await t.throwsAsync(read(file), { code, message: /is outside of/ })
+})
+
 test('a broken or boundless file gives an error without the key', async t => {
   const folder = mkdtempSync(join(tmpdir(), 'server-xml-'))
   t.teardown(() => rmSync(folder, { recursive: true }))
   const file = join(folder, 'server.xml')
   cpSync(`${FOLDER}/4-entities.xml`, file)
   await t.throwsAsync(read(file), { code, message: /server.xml:14: cannot read 4-entities.members.xml/ })
-  symlinkSync(resolve(FOLDER, '4-entities.members.xml'), join(folder, '4-entities.members.xml'))
-  await t.throwsAsync(read(file), { code, message: /is outside of/ })
   writeFileSync(join(folder, 'self.xml'), '&a;')
   const using = (entities: string): string => `<!DOCTYPE x [${entities}]><Cluster>&a;</Cluster>`
   const doubling = Array.from({ length: 25 }, (_, n) => `<!ENTITY a${n || ''} "&a${n + 1};&a${n + 1};">`).join('')

@@ -49,7 +49,8 @@ for (const [name, content, cause] of BAD) {
   test(`${name}, ${cause}: the error names the file`, t => {
     const files = saved(t)
     writeFileSync(files[name], content)
-    t.throws(() => readCertificates(files), { code: 'INVALID_OPTION', message: new RegExp(`${files[name]}.*${cause}`) })
+    const { message } = t.throws(() => readCertificates(files), { code: 'INVALID_OPTION' })
+    t.regex(message.replace(files[name], 'FILE'), new RegExp(`FILE.*${cause}`))
   })
 }
 

@@ -5,8 +5,9 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { LevelFile } from '../../../../../lib/backends/embedded/disk/level-file.js'
-import { databaseFolder, setAside } from '../../../../../lib/backends/embedded/disk/level-folder.js'
+import { databaseFolder, makeFolder, setAside } from '../../../../../lib/backends/embedded/disk/level-folder.js'
 import type { PersistedFileError } from '../../../../../lib/backends/embedded/disk/persisted-file.js'
+import { testWith } from '../../../../helpers/platform.js'
 
 async function folder(t: ExecutionContext): Promise<string> {
   const made = await mkdtemp(path.join(tmpdir(), 'tribeline-'))
@@ -47,6 +48,8 @@ test('it makes missing folders, and keeps what was written', async t => {
 
 test('a process that ends between opening and its first write has lost nothing', async t => {
   const where = await folder(t)
+  await makeFolder(where)
+  const database = await databaseFolder(where)
   for (let times = 1; times <= 2; times++) {
     await (await LevelFile.open(where)).close()
     const next = await LevelFile.open(where)
@@ -54,8 +57,8 @@ test('a process that ends between opening and its first write has lost nothing',
     await next.close()
     t.is(await count(where), times)
   }
-  t.false((await readdir(where)).includes('tribeline-sessions'), 'the database has not moved')
-  for (const name of await readdir(where)) if (name.endsWith('.log')) await writeFile(path.join(where, name), '')
+  t.is(await databaseFolder(where), database, 'the database has not moved')
+  for (const name of await readdir(database)) if (name.endsWith('.log')) await writeFile(path.join(database, name), '')
   const emptied = await LevelFile.open(where)
   t.true(emptied.isRolledBack, 'a log that has lost its writes is still noticed')
   await emptied.close()
@@ -75,13 +78,14 @@ test('a changed byte is noticed', async t => {
   await file.close()
   // Opening it moves the log into a table.
   await (await LevelFile.open(where)).close()
-  for (const name of await readdir(where)) {
+  const database = await databaseFolder(where)
+  for (const name of await readdir(database)) {
     if (!name.endsWith('.ldb')) continue
-    const bytes = await readFile(path.join(where, name))
+    const bytes = await readFile(path.join(database, name))
     const at = bytes.indexOf('nothing')
     if (at < 0) continue
     bytes[at] = 0x4e
-    await writeFile(path.join(where, name), bytes)
+    await writeFile(path.join(database, name), bytes)
   }
   t.is(await problemOf(() => LevelFile.open(where)), 'damaged')
 })
@@ -91,7 +95,7 @@ test('a folder whose list of files is cut is damaged, and can be put aside', asy
   const file = await LevelFile.open(where)
   await file.write([['key', Buffer.from('value')]])
   await file.close()
-  await writeFile(path.join(where, 'CURRENT'), 'MANIFEST')
+  await writeFile(path.join(await databaseFolder(where), 'CURRENT'), 'MANIFEST')
   t.is(await problemOf(() => LevelFile.open(where)), 'damaged')
   t.is(await setAside(where), path.join(where, 'tribeline-damaged'))
   t.deepEqual(await readdir(path.dirname(where)), ['b'], 'nothing outside the folder is needed')
@@ -119,10 +123,11 @@ async function modeOf(...parts: string[]): Promise<number> {
   return (await stat(path.join(...parts))).mode & 0o777
 }
 
-test('only its user can enter the folder, also one that an earlier release has made', async t => {
+testWith('file modes')('only its user can enter the folder, also one that an earlier release has made', async t => {
   const where = await folder(t)
   await count(where)
   t.is(await modeOf(where), 0o700)
+  t.is(await databaseFolder(where), where, 'where earlier releases look for it')
   await chmod(where, 0o755)
   t.is(await count(where), 2)
   t.is(await modeOf(where), 0o700)
@@ -145,8 +150,22 @@ for (const isFirst of [true, false]) {
     const own = ['tribeline-damaged', 'tribeline-sessions']
     t.deepEqual((await readdir(where)).sort(), [...names, ...own].sort())
     for (const name of names) t.is(await readFile(path.join(where, name), 'utf8'), name)
-    t.deepEqual(await Promise.all(['', ...own].map(name => modeOf(where, name))), [0o755, 0o700, 0o700])
   })
+
+  testWith('file modes')(
+    `a folder that the application uses ${isFirst ? 'before' : 'after'} the first start keeps its mode`,
+    async t => {
+      const where = await folder(t)
+      await (isFirst ? mkdir(where, { recursive: true }) : count(where))
+      await chmod(where, 0o755)
+      await writeFile(path.join(where, 'orders.db'), '')
+      await count(where)
+      await setAside(where)
+      await count(where)
+      const names = ['', 'tribeline-damaged', 'tribeline-sessions']
+      t.deepEqual(await Promise.all(names.map(name => modeOf(where, name))), [0o755, 0o700, 0o700])
+    },
+  )
 }
 
 test('a move into the inner folder that broke off is finished', async t => {
@@ -155,9 +174,10 @@ test('a move into the inner folder that broke off is finished', async t => {
     await count(where)
     await count(where)
     const inner = path.join(where, 'tribeline-sessions')
-    await mkdir(inner)
-    for (const name of await readdir(where))
-      if (moved.test(name)) await rename(path.join(where, name), path.join(inner, name))
+    const database = await databaseFolder(where)
+    const names = await readdir(database)
+    await mkdir(inner, { recursive: true })
+    for (const name of names) await rename(path.join(database, name), path.join(moved.test(name) ? inner : where, name))
     t.is(await count(where), 3)
   }
 })
@@ -180,8 +200,9 @@ test('a compaction frees the room of deleted keys, and leaves a database that is
 test("files that another process's LevelDB makes meanwhile are no reason to move the database", async t => {
   const where = await folder(t)
   await (await LevelFile.open(where)).close()
+  const database = await databaseFolder(where)
   let number = 100_000
-  const table = (): string => path.join(where, `${number}.ldb`)
+  const table = (): string => path.join(database, `${number}.ldb`)
   await writeFile(table(), '')
   let timer = setImmediate(function replace() {
     const old = table()
@@ -189,5 +210,5 @@ test("files that another process's LevelDB makes meanwhile are no reason to move
     renameSync(old, table())
     timer = setImmediate(replace)
   })
-  t.is(await databaseFolder(where).finally(() => clearImmediate(timer)), where)
+  t.is(await databaseFolder(where).finally(() => clearImmediate(timer)), database)
 })
