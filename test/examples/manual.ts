@@ -1,6 +1,6 @@
 /**
  * Installs the package as the README says, and runs the blocks of all pages. They use the default ports and multicast, so they get
- * a network namespace of their own. Their processes end with it.
+ * a network namespace of their own. Their processes end with it. With the argument `readme`, only the README's blocks run.
  */
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
@@ -65,6 +65,7 @@ function main(folder: string): void {
       },
     )
   run('readme')
+  if (process.argv[2] === 'readme') return
   const { devDependencies } = JSON.parse(readFileSync('package.json', 'utf8'))
   execFileSync('npm', ['install', ...PACKAGES.map(name => `${name}@${devDependencies[name] ?? 'latest'}`)], {
     cwd: shop,

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { parseArgs } from 'node:util'
 import { SimulatedGroup } from '../../bench/scale/simulated-group.js'
 import type { Cluster, createCluster, SendReceipt } from '../../lib/index.js'
+import { SEED } from '../helpers/seed.js'
 import { buildOld, NoHistoryError } from './old-build.js'
 
 const OLD_COMMIT = 'd4ce9e4'
@@ -114,7 +115,7 @@ async function simulate(group: SimulatedGroup, createOld: typeof createCluster):
 const { values } = parseArgs({ options: { seeds: { type: 'string', default: '1' } } })
 try {
   const old = (await import(`${await buildOld(OLD_COMMIT)}/lib/index.js`)) as { createCluster: typeof createCluster }
-  for (let seed = 1; seed <= Number(values.seeds); seed++) {
+  for (let seed = SEED; seed < SEED + Number(values.seeds); seed++) {
     for (const [at, manager] of (['delta', 'backup'] as const).entries()) {
       const service = (seed + at) % 2 === 0 ? 'multicast' : 'static'
       console.log(`seed ${seed}, ${manager}, ${service}`)

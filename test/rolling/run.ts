@@ -9,15 +9,11 @@ import { LOAD } from '../helpers/demo-clients.js'
 import { EXAMPLE_CHECKS, type Front, QUICK_CHECKS, startFront } from './front.js'
 import { buildOld, NoHistoryError } from './old-build.js'
 import { PlacedGroup } from './placement.js'
+import { RELEASES } from './releases.js'
 import { beginVisits, endVisits, held, type Visit } from './sessions.js'
 
 /** The last commit of the wire version that `test/golden/0.1` keeps. */
 const OLD_COMMIT = '5721073'
-/** The commits of the releases that this build must upgrade from and roll back to. */
-const RELEASES = {
-  '0.2.0': 'f87fec747795ae0542224ce4eca2bc0ef1784dc5',
-  '0.3.0': 'a649805f47567e3d8e5ebb756fa017c57f9b1017',
-}
 const NODES = ['node1', 'node2', 'node3']
 const VISITS = 30
 const BACK_WITHIN_MS = 10_000

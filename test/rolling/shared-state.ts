@@ -4,11 +4,11 @@ import { parseArgs } from 'node:util'
 import * as today from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { SimRandom } from '../../lib/testing/sim-random.js'
+import { SEED } from '../helpers/seed.js'
 import { checkMessages } from './messages.js'
 import { buildOld, NoHistoryError } from './old-build.js'
+import { RELEASES } from './releases.js'
 
-/** The first has no presence, and only aligned windows. */
-const RELEASES = ['f87fec7', 'a649805f']
 const SERVERS = ['a', 'b', 'c']
 const CLIENT = 'worker'
 const COMMAND = 'command'
@@ -186,16 +186,17 @@ async function run(seed: number, old: Library, hasPresence: boolean): Promise<vo
 }
 
 const { values } = parseArgs({
-  options: { seed: { type: 'string', default: '1' }, seeds: { type: 'string', default: '4' } },
+  options: { seed: { type: 'string', default: String(SEED) }, seeds: { type: 'string', default: '4' } },
 })
 try {
-  for (const release of RELEASES) {
-    const old = (await import(`${await buildOld(release)}/lib/index.js`)) as Library
+  for (const [release, commit] of Object.entries(RELEASES)) {
+    const old = (await import(`${await buildOld(commit)}/lib/index.js`)) as Library
     for (let seed = Number(values.seed); seed < Number(values.seed) + Number(values.seeds); seed++) {
       console.log(`${release}, seed ${seed}`)
-      await run(seed, old, release !== RELEASES[0])
+      // 0.2.0 has no presence, and only aligned windows.
+      await run(seed, old, release !== '0.2.0')
     }
-    if (release !== RELEASES[0]) await checkMessages(old)
+    if (release !== '0.2.0') await checkMessages(old, release !== '0.3.0')
   }
 } catch (error) {
   if (!(error instanceof NoHistoryError)) throw error

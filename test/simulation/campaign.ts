@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util'
+import { SEED } from '../helpers/seed.js'
 import { runTasks, type Task } from './campaign-pool.js'
 import { CampaignReport } from './campaign-report.js'
 import { type MutantResult, RULES } from './mutants.js'
@@ -12,7 +13,7 @@ const REPEAT_EVERY = 50
 const USAGE = `npm run sim -- [options]
   Simulates a cluster with faults for each seed, and checks what must always hold. Ends with 1 if something did not.
   --seeds N        so many seeds, default 100
-  --seed N         the first of them, default 1
+  --seed N         the first of them; default: the variable TEST_SEED, or 1
   --hours N        instead of --seeds: goes on for so long
   --stack NAME     channel (default): the whole stack; replica: the replicas alone, which is faster; placement: sessions
                    on some members instead of all, with --seeds, --seed, --rule and --workers only; disk: members with
@@ -32,7 +33,7 @@ const { values } = parseArgs({
   options: {
     help: { type: 'boolean', default: false },
     seeds: { type: 'string', default: '100' },
-    seed: { type: 'string', default: '1' },
+    seed: { type: 'string', default: String(SEED) },
     hours: { type: 'string' },
     json: { type: 'boolean', default: false },
     mutants: { type: 'boolean', default: false },
@@ -48,10 +49,11 @@ if (values.help) {
   process.exit()
 }
 
-for (const name of ['seeds', 'seed', 'hours', 'budget', 'workers'] as const) {
+for (const name of ['seeds', 'hours', 'budget', 'workers'] as const) {
   const value = values[name]
   if (value !== undefined && !(Number(value) > 0)) throw new Error(`--${name} must be a positive number; got ${value}`)
 }
+if (!/^\d+$/.test(values.seed)) throw new Error(`--seed must be a whole number; got ${values.seed}`)
 
 if (values.stack === 'placement' || values.stack === 'disk' || values.stack === 'http' || values.stack === 'shared') {
   if (values.rule !== undefined) oneOf('rule', values.stack === 'placement' ? PLACEMENT_RULES : [], values.rule)

@@ -1,11 +1,12 @@
 import test from 'ava'
 import type { Cluster } from '../../lib/index.js'
+import { seeds } from '../helpers/seed.js'
 import { StateGroup } from '../helpers/state-group.js'
 
 /** The numbers of all messages that the publisher had received or published, by member. */
 type Seen = Record<string, number>
 
-for (const seed of [1, 2, 3, 4, 5]) {
+for (const seed of seeds(5)) {
   test(`pubsub delivers in causal order over uneven links and through pauses, seed ${seed}`, async t => {
     const names = ['a', 'b', 'c', 'd']
     const faults: string[] = []

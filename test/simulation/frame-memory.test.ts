@@ -6,6 +6,7 @@ import { frames } from '../../lib/channel/wire/frame-space.js'
 import { messageRoom } from '../../lib/channel/wire/hot-frames.js'
 import { createChannel } from '../../lib/cluster/create.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
+import { seeds } from '../helpers/seed.js'
 
 // As small as can be, so that it is written again all the time.
 frames.chunkBytes = 4_096
@@ -38,7 +39,7 @@ class Audience {
   }
 }
 
-for (const seed of [1, 2, 3]) {
+for (const seed of seeds(3)) {
   test(`what waits in the process is sent as it was made, seed ${seed}`, async t => {
     const sim = new SimCluster<Channel>({
       seed,

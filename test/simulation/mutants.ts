@@ -26,7 +26,7 @@ const HARM: { readonly [rule in RuleName]: readonly string[] } = {
   renewOrigin: ['14 writable'],
 }
 
-/** Seeds that are known to show the harm, where the first seed does not. If one no longer does, the search only takes longer. */
+/** Seeds that are known to show the harm, where seed 1 does not. If one no longer does, the search only takes longer. */
 const KNOWN_SEEDS: { readonly [rule in RuleName]?: number } = {
   digestRanges: 12,
   markRecordDots: 6,
@@ -64,7 +64,7 @@ export interface MutantResult {
   readonly virtualMs: number
 }
 
-/** Looks for a seed that catches a broken rule. If the known seed is within the budget, it is tried first. */
+/** Looks for a seed that catches a broken rule. The known seed is tried first, wherever the search begins. */
 export async function killMutant(
   rule: RuleName,
   stack: StackName,
@@ -74,9 +74,9 @@ export async function killMutant(
   const pace = mutantPace(rule)
   let passedOver = 0
   let virtualMs = 0
-  const known = KNOWN_SEEDS[rule]
+  const known = KNOWN_SEEDS[rule] ?? 1
   const all = Array.from({ length: budget }, (_, at) => firstSeed + at)
-  for (const [at, seed] of all.sort((a, b) => Number(b === known) - Number(a === known)).entries()) {
+  for (const [at, seed] of [...new Set([known, ...all])].slice(0, budget).entries()) {
     const result = await runSeed(seed, stack, { [rule]: false }, pace)
     virtualMs += result.virtualMs
     const { violation } = result

@@ -1,8 +1,9 @@
 import test from 'ava'
 import type { Cluster, RpcChannel } from '../../lib/index.js'
+import { seeds } from '../helpers/seed.js'
 import { StateGroup } from '../helpers/state-group.js'
 
-for (const seed of [1, 2, 3]) {
+for (const seed of seeds(3)) {
   test(`a rolling restart fails no broadcast and no request to all, seed ${seed}`, async t => {
     const failures: unknown[] = []
     const senders = new Map<Cluster, RpcChannel>()

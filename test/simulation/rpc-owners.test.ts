@@ -1,6 +1,7 @@
 import test from 'ava'
 import { promiseWithFulfil } from '../../lib/base/promise-with-fulfil.js'
 import type { Cluster, RpcChannel, RpcError } from '../../lib/index.js'
+import { seeds } from '../helpers/seed.js'
 import { StateGroup } from '../helpers/state-group.js'
 
 const KEYS = Array.from({ length: 400 }, (_, key) => `room ${key}`)
@@ -44,7 +45,7 @@ test('all members choose the same owner among those with a handler, and a change
   for (const name of ['a', 'd', 'web']) t.deepEqual(owners(name), before, 'a member that drains owns nothing')
 })
 
-for (const seed of [1, 2, 3]) {
+for (const seed of seeds(3)) {
   test(`a rolling restart fails no callOwner, and runs none twice, seed ${seed}`, async t => {
     const { group, runs, rpc } = rooms(seed)
     await group.inOrder('a', 'b', 'c', 'web')

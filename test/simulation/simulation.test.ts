@@ -3,6 +3,7 @@ import type { RecordKey } from '../../lib/replication/model/record-key.js'
 import type { RecordChange } from '../../lib/replication/model/record-store.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { SimRandom } from '../../lib/testing/sim-random.js'
+import { seeds } from '../helpers/seed.js'
 import { channelStack } from './channel-stack.js'
 import { killMutant } from './mutants.js'
 import { runSeed } from './run-seed.js'
@@ -12,7 +13,7 @@ import type { SimNode, StackName } from './sim-node.js'
 const SEEDS: { readonly [stack in StackName]: number } = { channel: 1, replica: 2 }
 
 for (const stack of ['channel', 'replica'] as const) {
-  for (let seed = 1; seed <= SEEDS[stack]; seed++) {
+  for (const seed of seeds(SEEDS[stack])) {
     test(`seed ${seed} keeps every invariant under its faults (${stack})`, async t => {
       const { violation } = await runSeed(seed, stack)
       t.is(violation, undefined, `replay: npm run sim -- --seed ${seed} --seeds 1 --stack ${stack}`)

@@ -1,12 +1,17 @@
 import test from 'ava'
 import { SimulatedGroup } from '../../../bench/scale/simulated-group.js'
 import type { ClusterOptions } from '../../../lib/index.js'
+import type { Register } from '../../conformance/adapter-suite.js'
+import { IS_SHORT } from '../../helpers/seed.js'
+
+/** A short run has only the other tests, which take a few seconds together. */
+const costly: Register = IS_SHORT ? () => {} : test
 
 for (const [manager, service] of [
   ['delta', 'static'],
   ['backup', 'multicast'],
 ] as const) {
-  test(`64 members with ${manager} and ${service}: an idle one receives at most 15 messages a second`, async t => {
+  costly(`64 members with ${manager} and ${service}: an idle one receives at most 15 messages a second`, async t => {
     const group = new SimulatedGroup(64, { sessions: { manager }, membership: { service } })
     const start = await group.start()
     const { messages } = await group.idle()
@@ -46,37 +51,40 @@ for (const service of ['multicast', 'static'] as const) {
     return { group, readyMs: group.sim.sim.now }
   }
 
-  test(`${service}: 40 members that start together are ready as early as a few`, async t => {
+  costly(`${service}: 40 members that start together are ready as early as a few`, async t => {
     const { readyMs } = await (started ??= start())
     t.true(readyMs <= 1_200, `ready after ${readyMs} ms`)
   })
 
-  test(`${service}: all notice a kill, a power loss, a hung process and a cut as early as without the ring`, async t => {
-    const { group } = await (started ??= start())
-    started = undefined
-    const { sim, names } = group
-    await group.see(names)
-    await group.settle()
-    const within = async (limitMs: number, ...sides: string[][]): Promise<void> => {
-      const tookMs = await group.see(...sides)
-      t.true(tookMs <= limitMs, `${tookMs} ms instead of ${limitMs}`)
+  costly(
+    `${service}: all notice a kill, a power loss, a hung process and a cut as early as without the ring`,
+    async t => {
+      const { group } = await (started ??= start())
+      started = undefined
+      const { sim, names } = group
+      await group.see(names)
       await group.settle()
-    }
-    sim.crash('n039')
-    await within(20, names.slice(0, 39))
-    sim.crash('n038', { powerLoss: true })
-    await within(SILENCE_MS, names.slice(0, 38))
-    sim.pause('n037')
-    await within(10_400, names.slice(0, 37))
-    sim.resume('n037')
-    await within(2_000, names.slice(0, 38))
-    const sides = [names.slice(0, 19), names.slice(19, 38)] as const
-    sim.partition(...sides)
-    await within(SILENCE_MS, ...sides)
-    sim.heal()
-    await within(service === 'multicast' ? 5_000 : 20_000, names.slice(0, 38))
-    t.true(await isFlat(group))
-  })
+      const within = async (limitMs: number, ...sides: string[][]): Promise<void> => {
+        const tookMs = await group.see(...sides)
+        t.true(tookMs <= limitMs, `${tookMs} ms instead of ${limitMs}`)
+        await group.settle()
+      }
+      sim.crash('n039')
+      await within(20, names.slice(0, 39))
+      sim.crash('n038', { powerLoss: true })
+      await within(SILENCE_MS, names.slice(0, 38))
+      sim.pause('n037')
+      await within(10_400, names.slice(0, 37))
+      sim.resume('n037')
+      await within(2_000, names.slice(0, 38))
+      const sides = [names.slice(0, 19), names.slice(19, 38)] as const
+      sim.partition(...sides)
+      await within(SILENCE_MS, ...sides)
+      sim.heal()
+      await within(service === 'multicast' ? 5_000 : 20_000, names.slice(0, 38))
+      t.true(await isFlat(group))
+    },
+  )
 }
 
 /** These members run only for moments, until `isDone`. Returns how many milliseconds that took. */
@@ -145,37 +153,40 @@ test('members that lose one of the others do not make the rest remove it, and wr
 /** Ten simulated minutes take three real ones. */
 const MINUTES = Number(process.env['MINUTES'] ?? 2)
 
-test(`${MINUTES} minutes with 64 members, 5 % loss and a slow member remove nobody`, async t => {
+costly(`${MINUTES} minutes with 64 members, 5 % loss and a slow member remove nobody`, async t => {
   const group = await calmGroup(64)
   t.deepEqual(await group.removalsUnderLoss(MINUTES * 60_000), [])
 })
 
-test('what an application advertises reaches all with every heartbeat, unless it says that the ring is enough', async t => {
-  const group = await calmGroup(32)
-  const heard = new Map<string, number>()
-  const [sender, ...others] = group.nodes
-  for (const { channel, name } of others)
-    channel.topic('load', { receive() {}, advertised: () => void heard.set(name, (heard.get(name) ?? 0) + 1) })
-  const hearing = async (ms: number, begin = (): void => {}): Promise<number[]> => {
-    await group.settle()
-    heard.clear()
-    begin()
-    await group.sim.run(ms)
-    return [...heard.values()]
-  }
-  const listener = { receive() {}, advertise: () => Uint8Array.of(1) }
-  const topic = sender!.channel.topic('load', listener)
-  t.deepEqual(
-    await hearing(12_000),
-    others.map(() => 10),
-  )
-  topic.close()
-  sender!.channel.topic('load', { ...listener, needsAll: () => false })
-  t.is((await hearing(12_000)).filter(count => count === 10).length, 3)
-  t.is((await hearing(50, () => sender!.channel.kick())).length, others.length)
-})
+costly(
+  'what an application advertises reaches all with every heartbeat, unless it says that the ring is enough',
+  async t => {
+    const group = await calmGroup(32)
+    const heard = new Map<string, number>()
+    const [sender, ...others] = group.nodes
+    for (const { channel, name } of others)
+      channel.topic('load', { receive() {}, advertised: () => void heard.set(name, (heard.get(name) ?? 0) + 1) })
+    const hearing = async (ms: number, begin = (): void => {}): Promise<number[]> => {
+      await group.settle()
+      heard.clear()
+      begin()
+      await group.sim.run(ms)
+      return [...heard.values()]
+    }
+    const listener = { receive() {}, advertise: () => Uint8Array.of(1) }
+    const topic = sender!.channel.topic('load', listener)
+    t.deepEqual(
+      await hearing(12_000),
+      others.map(() => 10),
+    )
+    topic.close()
+    sender!.channel.topic('load', { ...listener, needsAll: () => false })
+    t.is((await hearing(12_000)).filter(count => count === 10).length, 3)
+    t.is((await hearing(50, () => sender!.channel.kick())).length, others.length)
+  },
+)
 
-test('maps that some members have, and the rebalancer, add nothing to the idle cost', async t => {
+costly('maps that some members have, and the rebalancer, add nothing to the idle cost', async t => {
   const group = await calmGroup(32, { rebalance: {} })
   const maps = group.nodes.slice(0, 20).map(node => node.map<number>('prices'))
   t.true(await isFlat(group))
@@ -187,7 +198,7 @@ test('maps that some members have, and the rebalancer, add nothing to the idle c
   t.true(group.nodes.every(({ rebalancer }) => rebalancer?.isOn === false))
 })
 
-test('many tombstones are forgotten within seconds, and a few after one round of the ring', async t => {
+costly('many tombstones are forgotten within seconds, and a few after one round of the ring', async t => {
   const group = await calmGroup(24)
   const { sessions } = group.sim.node('n000')
   const areForgotten = (): boolean => group.nodes.every(({ replication }) => replication.stats().tombstones === 0)

@@ -8,8 +8,9 @@ import {
   tcpFailureDetector,
 } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
+import { seeds, variantOf } from '../../helpers/seed.js'
 
-const SEEDS = [1, 2, 3]
+const SEEDS = 3
 
 /** A group that has been idle for a while. Each seed stops at another point between two heartbeats. */
 async function calmGroup(size: number, seed: number, options: ClusterOptions = {}, open?: (cluster: Cluster) => void) {
@@ -40,7 +41,7 @@ async function calmGroup(size: number, seed: number, options: ClusterOptions = {
     },
   })
   const nodes = await sim.started(...names)
-  await sim.run(15_000 + 370 * seed)
+  await sim.run(15_000 + 370 * variantOf(seed, SEEDS))
   wakeUps.clear()
   return {
     ...{ sim, names, nodes, events, deaf, wakeUps },
@@ -84,7 +85,7 @@ const INCIDENTS: Record<string, (group: Group, seed: number) => Promise<unknown>
   },
   async 'a second power loss, while the first is being verified, is noticed within 6 s'({ sim, names, until }, seed) {
     sim.crash('n0', { powerLoss: true })
-    await sim.run(1_300 * seed)
+    await sim.run(1_300 * variantOf(seed, SEEDS))
     for (const name of names.slice(2)) sim.crash(name, { powerLoss: true })
     await until('memberDisappeared', ['n1'], names.slice(2), 6_000)
   },
@@ -113,7 +114,8 @@ const INCIDENTS: Record<string, (group: Group, seed: number) => Promise<unknown>
 for (const size of [3, 8]) {
   for (const [title, incident] of Object.entries(INCIDENTS)) {
     test(`in a calm group of ${size}, ${title}`, async t => {
-      for (const seed of SEEDS) await t.notThrowsAsync(incident(await calmGroup(size, seed), seed), `seed ${seed}`)
+      for (const seed of seeds(SEEDS))
+        await t.notThrowsAsync(incident(await calmGroup(size, seed), seed), `seed ${seed}`)
     })
   }
 }

@@ -2,11 +2,12 @@ import test, { type ExecutionContext } from 'ava'
 import type { SendReceipt } from '../../../lib/channel/topic.js'
 import { createCluster } from '../../../lib/cluster/create.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
+import { seeds, variantOf } from '../../helpers/seed.js'
 
 /** A session cluster on simulated machines. */
 type Group = SimCluster<Awaited<ReturnType<typeof createCluster>>>
 
-const SEEDS = [1, 2, 3]
+const SEEDS = 3
 /** A system gives a silent connection up after about a quarter of an hour. */
 const network = { limits: { stallTimeoutMs: 900_000 } }
 
@@ -56,7 +57,7 @@ function writer(group: Group, name: string): { readonly told: SendReceipt[]; wri
 /** The longest that the repair of a fault took with any seed. */
 async function slowest(t: ExecutionContext, repair: (seed: number) => Promise<number>): Promise<number> {
   const tookMs: number[] = []
-  for (const seed of SEEDS) tookMs.push(await repair(seed))
+  for (const seed of seeds(SEEDS)) tookMs.push(await repair(seed))
   t.log(`${tookMs.join(', ')} ms`)
   return Math.max(...tookMs)
 }
@@ -109,7 +110,7 @@ test('after a split of a minute all see all, and hold the same, within 2 s', asy
   const tookMs = await slowest(t, async seed => {
     const group = await started(seed, 'a', 'b', 'c', 'd')
     group.partition(['a', 'b'], ['c', 'd'])
-    await group.run(60_000 + 1_000 * seed)
+    await group.run(60_000 + 1_000 * variantOf(seed, SEEDS))
     const ids = write(group)
     group.heal()
     return group.runUntil(() => allSeeAll(group) && everywhere(group, ids), { within: 1_000_000 })

@@ -1,4 +1,5 @@
 import test from 'ava'
+import { seeds, variantOf } from '../../helpers/seed.js'
 import { answers, logIn, strangers } from '../../simulation/placement/outages.js'
 import { type Faults, Rollout, TOPOLOGIES } from '../../simulation/rollout.js'
 
@@ -49,12 +50,12 @@ for (const topology of TOPOLOGIES) {
   }
 
   test(`${topology}: behind a late proxy, members are ready only when they have the sessions`, async t => {
-    for (const seed of [1, 2, 3]) {
+    for (const seed of seeds(3)) {
       const group = new Rollout(topology, seed)
       const users = await group.withUsers('old')
       group.faults = { refusedBy: ['old', 'web'] }
       for (const name of NEW) group.sim.start(name)
-      t.deepEqual(await group.states(NEW, 3_000 * seed), ['discovering', 'joining'])
+      t.deepEqual(await group.states(NEW, 3_000 * variantOf(seed, 3)), ['discovering', 'joining'])
       group.faults = {}
       await group.untilReady(NEW, 3_000)
       group.sim.crash('old')

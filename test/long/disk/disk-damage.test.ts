@@ -12,8 +12,8 @@ import type { PersistedFileError } from '../../../lib/backends/embedded/disk/per
 import type { Cluster } from '../../../lib/index.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
 import { loopbackGroup, until } from '../../helpers/loopback-cluster.js'
+import { SEED } from '../../helpers/seed.js'
 
-const SEED = process.env['SEED'] ?? '1'
 const ROUNDS = Number(process.env['ROUNDS'] ?? 10)
 /** The files with data. LevelDB reads nothing from the others. */
 const NEEDED = /^(CURRENT|MANIFEST|\d)/

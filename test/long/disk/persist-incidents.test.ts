@@ -1,11 +1,12 @@
 import test from 'ava'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
-import { SEED } from '../../helpers/seed.js'
+import { seeds } from '../../helpers/seed.js'
 import { PersistHosts } from '../../simulation/disk/persist-hosts.js'
 
-const INCIDENTS = 100
+const SEEDS = seeds(10)
 /** A group begins afresh after so many incidents, so that its sessions stay few. */
 const INCIDENTS_PER_GROUP = 10
+const INCIDENTS = SEEDS.length * INCIDENTS_PER_GROUP
 const LAYOUTS = {
   'one process': ['a1'],
   'three processes': ['a1', 'a2', 'a3'],
@@ -106,7 +107,7 @@ async function incident({ sim }: PersistHosts, names: readonly string[], traffic
 for (const [layout, names] of Object.entries(LAYOUTS)) {
   test(`persist, ${layout}: ${INCIDENTS} kills and hangs under traffic lose nothing that was confirmed`, async t => {
     let confirmations = 0
-    for (let seed = SEED; seed < SEED + INCIDENTS / INCIDENTS_PER_GROUP; seed++) {
+    for (const seed of SEEDS) {
       const [hosts, random] = [new PersistHosts(seed), new SimRandom(`incidents ${seed}`)]
       const traffic = new Traffic(hosts, random)
       await hosts.sim.started(...names)

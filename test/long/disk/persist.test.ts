@@ -2,11 +2,12 @@ import { rmSync } from 'node:fs'
 import test from 'ava'
 import { writeToken } from '../../../lib/sessions/session/write-token.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
+import { seeds } from '../../helpers/seed.js'
 import { PersistHosts } from '../../simulation/disk/persist-hosts.js'
 
 const A = ['a1', 'a2', 'a3']
 const B = ['b1', 'b2']
-const SEEDS = Array.from({ length: Number(process.env['SEEDS'] ?? 4) }, (_, seed) => seed)
+const SEEDS = 4
 
 /** A running group, with the ids of a session that is logged in and of one that is logged out. */
 async function group(names: readonly string[], seed = 1): Promise<[PersistHosts, string[]]> {
@@ -27,7 +28,7 @@ async function restart(hosts: PersistHosts, names: readonly string[], ids: reado
 
 for (const [layout, names] of Object.entries({ 'one host': A, 'two hosts': [...A, ...B] })) {
   test(`persist, ${layout}: the first start and one after a crash of all take under 2 s, without a warning`, async t => {
-    for (const seed of SEEDS) {
+    for (const seed of seeds(SEEDS)) {
       t.true((await restart(new PersistHosts(seed), names, [])).lastMs < 2_000)
       const [hosts, ids] = await group(names, seed)
       await hosts.crashAll()
@@ -40,7 +41,7 @@ for (const [layout, names] of Object.entries({ 'one host': A, 'two hosts': [...A
 
   for (const stop of ['leave', 'drain'] as const) {
     test(`persist, ${layout}: ${stop} of all processes in any order keeps their last writes`, async t => {
-      for (const seed of SEEDS) {
+      for (const seed of seeds(SEEDS)) {
         const random = new SimRandom(`stop ${seed}`)
         const [hosts, ids] = await group(names, seed)
         const stops: Promise<void>[] = []
@@ -63,7 +64,7 @@ for (const [layout, names] of Object.entries({ 'one host': A, 'two hosts': [...A
 }
 
 test('persist: a release that crashes at any point of its start loses nothing, and delays no rollback', async t => {
-  for (const seed of SEEDS) {
+  for (const seed of seeds(SEEDS)) {
     const random = new SimRandom(`loop ${seed}`)
     const [hosts, ids] = await group(A, seed)
     await hosts.crashAll()

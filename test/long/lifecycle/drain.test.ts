@@ -2,6 +2,7 @@ import test from 'ava'
 import { type Cluster, type ClusterOptions, createCluster, type DrainReport } from '../../../lib/index.js'
 import { type Launch, SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { readyAnswer } from '../../../lib/web/http/index.js'
+import { seeds } from '../../helpers/seed.js'
 
 const SESSIONS = 20
 
@@ -125,7 +126,7 @@ test('a signal ends the waiting', async t => {
 })
 
 test('what nobody can be given is counted, and the wait for it is bounded', async t => {
-  for (let seed = 1; seed <= 4; seed++) {
+  for (const seed of seeds(4)) {
     const sim = await start(seed)
     await sim.runUntil(() => sim.members.every(({ node }) => node?.sessions.size === SESSIONS), { within: 10_000 })
     // Long enough for all to tell each other in heartbeats that they have the same.
@@ -174,7 +175,7 @@ test('the last member has nobody to hand over to, and does not wait', async t =>
 
 test('a member that is still joining gets everything before the only one who has it leaves', async t => {
   const launch = ({ name, runtime }: Launch): Promise<Cluster> => createCluster({ name, runtime })
-  for (let seed = 1; seed <= 6; seed++) {
+  for (const seed of seeds(6)) {
     const sim = new SimCluster<Cluster>({ seed, launch })
     await sim.started('a')
     const a = sim.node('a')
@@ -219,7 +220,7 @@ test('a map that nobody else has opened is not waited for long', async t => {
 
 test('all members restarted one by one under load: every acknowledged write is on every one of them', async t => {
   const names = ['a', 'b', 'c']
-  for (let seed = 1; seed <= 6; seed++) {
+  for (const seed of seeds(6)) {
     const sim = await start(seed)
     await sim.runUntil(() => sim.members.every(({ node }) => node?.sessions.size === SESSIONS), { within: 10_000 })
     const counts = Array<number>(SESSIONS).fill(1)

@@ -2,6 +2,7 @@ import test from 'ava'
 import { AdminService } from '../../../lib/admin/index.js'
 import { type Cluster, createCluster, type SessionsOptions } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
+import { sampleOf } from '../../helpers/seed.js'
 import { HINDRANCES, runStart } from '../../simulation/start-run.js'
 
 const BACKUP = { manager: 'backup', partitions: 8 } as const
@@ -15,7 +16,7 @@ const SET_UPS: Record<string, (name: string) => SessionsOptions> = {
 const warnings: string[] = []
 process.on('warning', ({ message }) => warnings.push(message))
 
-for (const [title, sessionsOf] of Object.entries(SET_UPS)) {
+for (const [title, sessionsOf] of sampleOf(Object.entries(SET_UPS))) {
   test(`each start ends, and the server takes no session for ended that it cannot reach: ${title}`, async t => {
     for (const hindrance of HINDRANCES) {
       for (const seed of [2, 4])

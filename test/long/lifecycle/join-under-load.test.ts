@@ -1,6 +1,7 @@
 import test from 'ava'
 import { type Cluster, createCluster } from '../../../lib/index.js'
 import { type Launch, SimCluster } from '../../../lib/testing/sim-cluster.js'
+import { seeds } from '../../helpers/seed.js'
 
 const SEEDS = 4
 const WRITE_EVERY_MS = 20
@@ -61,7 +62,7 @@ for (const [lateMs, apartMs] of [
   [1_000, 200],
 ] as const) {
   test(`a restarted member has all that was acknowledged before: ${lateMs} ms, ${apartMs} ms`, async t => {
-    for (let seed = 1; seed <= SEEDS; seed++) {
+    for (const seed of seeds(SEEDS)) {
       const { acknowledged, lacking, readyAfterMs } = await restart(seed, lateMs, apartMs)
       t.log(`seed ${seed}: ${lacking.length} of ${acknowledged} lacking, ready after ${readyAfterMs} ms`)
       t.true(acknowledged > 100)

@@ -1,12 +1,13 @@
 import test from 'ava'
 import { type Cluster, createCluster, type SessionsOptions } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
+import { seeds } from '../../helpers/seed.js'
 import { runManagerChange } from '../../simulation/placement/manager-change.js'
 
 const SEEDS = 3
 
 test('rolling restarts from delta to backup and back lose no session, no login and no write', async t => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of seeds(SEEDS)) {
     t.deepEqual(await runManagerChange(seed, ['delta', 'backup', 'delta', 'delta']), [], `seed ${seed}`)
   }
 })

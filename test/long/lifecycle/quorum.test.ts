@@ -1,8 +1,7 @@
 import test from 'ava'
+import { SEED, sampleOf } from '../../helpers/seed.js'
 import { type QuorumSetUp, runQuorum } from '../../simulation/http/quorum-run.js'
 
-/** `QUORUM_SEEDS=20 npx ava dist/test/long/lifecycle/quorum.test.js --timeout 30m` tries more. */
-const SEEDS = Number(process.env['QUORUM_SEEDS'] ?? 1)
 const BACKUP = { manager: 'backup', partitions: 8 } as const
 
 const SET_UPS: Record<string, QuorumSetUp> = {
@@ -13,9 +12,9 @@ const SET_UPS: Record<string, QuorumSetUp> = {
   'session servers, 2 of 3': { names: ['a', 'b', 'c', 'web1', 'web2'], sessions: { ...BACKUP, quorum: 2 } },
 }
 
-for (const [title, setUp] of Object.entries(SET_UPS)) {
+for (const [title, setUp] of sampleOf(Object.entries(SET_UPS))) {
   test(`with a quorum a logout is final under cuts and pauses: ${title}`, async t => {
-    for (let seed = 1; seed <= SEEDS; seed++) t.deepEqual(await runQuorum(seed, setUp), [], `seed ${seed}`)
+    t.deepEqual(await runQuorum(SEED, setUp), [])
   })
 }
 

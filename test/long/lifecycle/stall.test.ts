@@ -2,6 +2,7 @@ import test from 'ava'
 import { SessionOvertakenError } from '../../../lib/base/errors.js'
 import { type Cluster, createCluster } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
+import { seeds } from '../../helpers/seed.js'
 import { counts, increment, leave, SESSIONS, serve, start } from '../../simulation/counters.js'
 
 const SEEDS = 8
@@ -16,7 +17,7 @@ function pause(sim: SimCluster<Cluster>, name: string, first: (cluster: Cluster)
 
 for (const sleepMs of [1_300, 5_000, 12_000, 40_000]) {
   test(`a member that slept ${sleepMs} ms does not undo what the others wrote meanwhile`, async t => {
-    for (let seed = 1; seed <= SEEDS; seed++) {
+    for (const seed of seeds(SEEDS)) {
       const sim = await start(seed)
       const [a, b, c] = [sim.node('a'), sim.node('b'), sim.node('c')]
       const view = a.sessions.find('0')?.set('count', 2)
@@ -93,7 +94,7 @@ test('a machine that was suspended with all its members does not wait for the ti
 })
 
 test('two that slept do not take each other for awake', async t => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of seeds(SEEDS)) {
     const sim = await start(seed)
     const [a, b, c] = [sim.node('a'), sim.node('b'), sim.node('c')]
     pause(sim, 'a', () => void serve(a, '0'))

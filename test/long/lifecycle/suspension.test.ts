@@ -1,6 +1,7 @@
 import test, { type ExecutionContext } from 'ava'
 import type { Cluster } from '../../../lib/index.js'
 import type { SimCluster } from '../../../lib/testing/sim-cluster.js'
+import { seeds } from '../../helpers/seed.js'
 import { counts, increment, leave, SESSIONS, serve, start } from '../../simulation/counters.js'
 
 const SEEDS = 6
@@ -17,7 +18,7 @@ async function isWholeAtEnd(t: ExecutionContext, sim: SimCluster<Cluster>, seed:
 
 for (const sleepMs of [1_500, 4_000, 14_000, 60_000]) {
   test(`a machine that was suspended for ${sleepMs} ms undoes nothing and is a member again`, async t => {
-    for (let seed = 1; seed <= SEEDS; seed++) {
+    for (const seed of seeds(SEEDS)) {
       const sim = await start(seed)
       const [a, b, c] = [sim.node('a'), sim.node('b'), sim.node('c')]
       sim.suspend('a')
@@ -49,7 +50,7 @@ for (const sleepMs of [1_500, 4_000, 14_000, 60_000]) {
 }
 
 test('two machines that were suspended together do not take each other for awake', async t => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of seeds(SEEDS)) {
     const sim = await start(seed)
     const [a, b, c] = [sim.node('a'), sim.node('b'), sim.node('c')]
     for (const [name, id] of [
@@ -101,7 +102,7 @@ for (const jumpMs of [3_600_000, -3_600_000]) {
 }
 
 test('a machine that is suspended after its wall clock was set back is a member again', async t => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of seeds(SEEDS)) {
     const sim = await start(seed)
     sim.jumpWallClock('a', -3_600_000)
     await sim.run(2_000)
@@ -114,7 +115,7 @@ test('a machine that is suspended after its wall clock was set back is a member 
 })
 
 test('a machine whose wall clock is set back just after it woke is a member again', async t => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of seeds(SEEDS)) {
     const sim = await start(seed)
     sim.suspend('a')
     await sim.run(15_000)

@@ -4,9 +4,10 @@ import { IdChanges } from '../../../lib/sessions/session/ids/id-changes.js'
 import { IdHistory } from '../../../lib/sessions/session/ids/id-history.js'
 import { HttpSessions } from '../../../lib/web/http/requests/http-sessions.js'
 import { EMBEDDED, EXTERNAL } from '../../conformance/set-ups.js'
+import { seeds } from '../../helpers/seed.js'
 import { checkRule } from '../../simulation/ids/id-checker.js'
 
-const SEEDS = Number(process.env.ID_SEEDS ?? 40)
+const SEEDS = seeds(40)
 const SET_UPS = [...EMBEDDED.filter(({ isDurable, kind }) => !isDurable && kind !== 'servers'), ...EXTERNAL]
 
 for (const setUp of SET_UPS) {
@@ -16,7 +17,7 @@ for (const setUp of SET_UPS) {
       for (const rule of [1, 2, 3, 4, 5]) {
         const { violations, excused } = await checkRule(group, mount, rule, SEEDS)
         t.deepEqual(violations, [])
-        t.true(excused <= SEEDS / 4, `rule ${rule} has ${excused} exceptions`)
+        t.true(excused <= SEEDS.length / 4, `rule ${rule} has ${excused} exceptions`)
       }
     })
   }
@@ -45,7 +46,7 @@ for (const [rule, guard, remove] of WITHOUT) {
   test.serial(`session ids: the checker finds that rule ${rule} breaks without ${guard}`, async t => {
     const stub = remove()
     t.teardown(() => stub.restore())
-    const { violations } = await checkRule(await SET_UPS[1]!.start(t), 'middleware', rule, 100)
+    const { violations } = await checkRule(await SET_UPS[1]!.start(t), 'middleware', rule, [...Array(100).keys()])
     t.not(violations.length, 0)
   })
 }

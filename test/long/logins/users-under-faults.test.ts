@@ -2,6 +2,7 @@ import test from 'ava'
 import { type Cluster, type ClusterOptions, createCluster, LoginRefusedError } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
+import { seeds, variantOf } from '../../helpers/seed.js'
 import { leave, running } from '../../simulation/counters.js'
 
 const SEEDS = 8
@@ -59,7 +60,7 @@ function split(sim: Sim, random: SimRandom): void {
 
 for (const whenFull of ['endOldest', 'refuse'] as const) {
   test(`logins of one principal on all members at once, ${whenFull}: as many stay as may, the same everywhere`, async t => {
-    for (let seed = 1; seed <= SEEDS; seed++) {
+    for (const seed of seeds(SEEDS)) {
       const random = new SimRandom(`${whenFull} ${seed}`)
       const size = random.between(3, 5)
       const maxSessions = random.between(1, 3)
@@ -96,7 +97,7 @@ for (const whenFull of ['endOldest', 'refuse'] as const) {
 }
 
 test('whoever logs in, logs out, is thrown out or signs off while members crash and part: all come to the same', async t => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of seeds(SEEDS)) {
     const random = new SimRandom(`mix ${seed}`)
     const size = random.between(3, 5)
     const maxSessions = random.between(0, 3)
@@ -171,7 +172,7 @@ test('whoever logs in, logs out, is thrown out or signs off while members crash 
 })
 
 test('sessions on the side of a partition that did not hear of it end when it is over', async t => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of seeds(SEEDS)) {
     const sim = await start(`cut off ${seed}`, 3)
     const [a, b, c] = [sim.node('a'), sim.node('b'), sim.node('c')]
     const kept = login(a, 'ann')
@@ -196,7 +197,7 @@ test('sessions on the side of a partition that did not hear of it end when it is
 })
 
 test('a sign-off ends the sessions of all applications, also one that began on the other side of a partition', async t => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of seeds(SEEDS)) {
     const sim = await start(`sign-off ${seed}`, 4)
     const [a, b, c] = [sim.node('a'), sim.node('b'), sim.node('c')]
     const first = login(a, 'ann', true) as string
@@ -212,11 +213,11 @@ test('a sign-off ends the sessions of all applications, also one that began on t
     await sim.run(1_000)
     t.is(agreed(sim, 'ann').length, 2, `seed ${seed}`)
     sim.partition(['a', 'b'], ['c', 'd'])
-    await sim.run(seed * 700)
+    await sim.run(variantOf(seed, SEEDS) * 700)
     void a.users.logout(session)
     t.is(a.users.count('ann'), 0, `seed ${seed}`)
     join(c)
-    await sim.run(seed * 400)
+    await sim.run(variantOf(seed, SEEDS) * 400)
     const why = new Set<string>()
     sim.node('d').users.on('ended', event => why.add(event.why))
     sim.heal()
@@ -248,14 +249,14 @@ test('a session that expires leaves its sign-on, which ends when the last has le
 })
 
 test('a member that ends a session and dies has still ended what belongs to it', async t => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of seeds(SEEDS)) {
     const sim = await start(`dies ${seed}`, 4, { users: { maxSessions: 1 } })
     const [a, b, d] = [sim.node('a'), sim.node('b'), sim.node('d')]
     login(b, 'ann')
     await sim.run(1_000)
     const id = login(a, 'ann') as string
     // As if it had died between the login and the end of the other session.
-    await sim.run(seed * 3)
+    await sim.run(variantOf(seed, SEEDS) * 3)
     sim.crash('a', { powerLoss: seed % 2 === 0 })
     await sim.run(30_000)
     t.is(agreed(sim, 'ann').length, 1, `seed ${seed}`)

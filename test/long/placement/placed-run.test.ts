@@ -1,11 +1,6 @@
 import test from 'ava'
 import { runPlaced } from '../../simulation/placement/placed-run.js'
 
-test('through deaths, planned leaves and cuts, no acknowledged write is lost and no wrong session is shown', async t => {
-  // `npm run sim -- --stack placement` runs more seeds.
-  t.deepEqual(await runPlaced(1), [])
-})
-
 test('an owner that is cut off does not report a session as expired that the other side keeps in use', async t => {
   t.deepEqual(await runPlaced(50033), [])
 })

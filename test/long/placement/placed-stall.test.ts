@@ -4,6 +4,7 @@ import { type Cluster, createCluster } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { untilFresh } from '../../../lib/web/http/requests/after-wait.js'
 import { HttpSessions } from '../../../lib/web/http/requests/http-sessions.js'
+import { seeds } from '../../helpers/seed.js'
 import { leave, SESSIONS, settled } from '../../simulation/counters.js'
 
 /** A client that counts its requests in its session, and knows its last write. */
@@ -26,7 +27,7 @@ async function visit({ sessions }: Cluster, client: Client): Promise<void> {
 }
 
 test('a member that slept does not undo what the others wrote, wherever the sessions lie', async t => {
-  for (let seed = 1; seed <= 3; seed++) {
+  for (const seed of seeds(3)) {
     const sim = new SimCluster<Cluster>({
       seed,
       launch: ({ name, runtime }) =>

@@ -8,6 +8,7 @@ import {
 } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
+import { seeds, variantOf } from '../../helpers/seed.js'
 import { leave, running, settled } from '../../simulation/counters.js'
 
 type Sim = SimCluster<Cluster>
@@ -159,13 +160,13 @@ test('all members list the same principals, page by page', async t => {
 
 for (const whenFull of ['endOldest', 'refuse'] as const) {
   test(`logins on both sides of a cut, ${whenFull}: one stays when it is over`, async t => {
-    for (let seed = 1; seed <= 2; seed++) {
+    for (const seed of seeds(2)) {
       const sim = await start(`cut ${seed}`, NAMES, { users: { maxSessions: 1, whenFull } })
       const other = await login(sim, 'a', 'bob')
       sim.partition(['a', 'b'], ['c', 'd', 'web'])
-      await sim.run(seed * 5_000)
+      await sim.run(variantOf(seed, 2) * 5_000)
       const ids = [await login(sim, 'a', 'ann'), await login(sim, 'web', 'ann')]
-      await sim.run(seed * 2_000)
+      await sim.run(variantOf(seed, 2) * 2_000)
       sim.heal()
       await sim.run(15_000)
       t.deepEqual(await idsOf(sim, 'b', 'ann'), [ids[whenFull === 'refuse' ? 0 : 1]!], `seed ${seed}`)
@@ -176,7 +177,7 @@ for (const whenFull of ['endOldest', 'refuse'] as const) {
 }
 
 test('a member that logs a user in and dies has still ended the other session', async t => {
-  for (let seed = 1; seed <= 2; seed++) {
+  for (const seed of seeds(2)) {
     const sim = await start(`dies ${seed}`, NAMES, { users: { maxSessions: 1 } })
     await login(sim, 'b', 'ann')
     const { sessions, users } = sim.node('web')
@@ -192,16 +193,16 @@ test('a member that logs a user in and dies has still ended the other session', 
 })
 
 test('sessions on the side of a cut that did not hear of endAll end when it is over', async t => {
-  for (let seed = 1; seed <= 2; seed++) {
+  for (const seed of seeds(2)) {
     const sim = await start(`revoked ${seed}`, NAMES)
     for (const name of NAMES) await login(sim, name, 'ann')
     sim.partition(['a', 'b'], ['c', 'd', 'web'])
-    await sim.run(seed * 3_000)
+    await sim.run(variantOf(seed, 2) * 3_000)
     await settled(sim, sim.node('a').users.endAll('ann'))
     await login(sim, 'd', 'bob')
     await sim.run(1_000)
     const later = await login(sim, 'a', 'ann')
-    await sim.run(seed * 1_000)
+    await sim.run(variantOf(seed, 2) * 1_000)
     sim.heal()
     await sim.run(15_000)
     t.deepEqual(await idsOf(sim, 'c', 'ann'), [later], `seed ${seed}`)
@@ -221,7 +222,7 @@ interface Made {
   outcome?: 'in' | 'refused'
 }
 
-const SEEDS = [1, 2, 21]
+const SEEDS = [...seeds(2), 21]
 const PRINCIPALS = ['ann', 'bob', 'cy']
 /** More than members' clocks and a delta's way differ by. */
 const ABOUT_MS = 500

@@ -7,6 +7,7 @@ import { outcomesOf } from '../../../lib/web/http/requests/request-outcomes.js'
 import { SessionGate } from '../../../lib/web/http/requests/session-gate.js'
 import { SessionHttpStats } from '../../../lib/web/http/requests/session-http-stats.js'
 import { gateRequest } from '../../helpers/gate-request.js'
+import { seeds } from '../../helpers/seed.js'
 
 const NAMES = ['a', 'b', 'c']
 const STEPS = 60
@@ -79,7 +80,7 @@ class Tour {
 test('lost and late messages: who reads less than was written is told so', async t => {
   let waits = 0
   let stale = 0
-  for (let seed = 1; seed <= 12; seed++) {
+  for (const seed of seeds(12)) {
     const tour = new Tour(seed, { drop: 0.3, duplicate: 0.1, delay: 0.4, fullQueue: 0, delayMaxMs: 600 })
     await tour.sim.started(...NAMES)
     const random = new SimRandom(`client ${seed}`)
@@ -100,11 +101,12 @@ test('lost and late messages: who reads less than was written is told so', async
     t.is(counted, tour.stats.stale)
     t.is(tour.stats.refusedTokens, 0)
   }
-  t.true(waits > 100 && stale > 10, `${waits} waits, ${stale} stale`)
+  const share = seeds(12).length / 12
+  t.true(waits > 100 * share && stale > 10 * share, `${waits} waits, ${stale} stale`)
 })
 
 test('stale requests that write all the same: what they lacked is still asked for, and nothing lacks in the end', async t => {
-  for (let seed = 1; seed <= 6; seed++) {
+  for (const seed of seeds(6)) {
     const faults: ChannelFaults = { drop: 0.5, duplicate: 0, delay: 0.4, fullQueue: 0, delayMaxMs: 600 }
     const tour = new Tour(seed, faults)
     await tour.sim.started(...NAMES)
@@ -121,7 +123,7 @@ test('stale requests that write all the same: what they lacked is still asked fo
 })
 
 test('the only writer of a write is gone: told once, and nobody waits for it again', async t => {
-  for (let seed = 1; seed <= 6; seed++) {
+  for (const seed of seeds(6)) {
     const faults: ChannelFaults = { drop: 0, duplicate: 0, delay: 0, fullQueue: 0 }
     const tour = new Tour(seed, faults)
     await tour.sim.started(...NAMES)

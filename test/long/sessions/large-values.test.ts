@@ -2,6 +2,7 @@ import test from 'ava'
 import { frames } from '../../../lib/channel/wire/frame-space.js'
 import { type Cluster, createCluster, type MergeStrategy } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
+import { seeds } from '../../helpers/seed.js'
 
 // Small, so that it is written again all the time.
 frames.chunkBytes = 40_000
@@ -27,7 +28,7 @@ function faultOf(value: unknown): string | undefined {
   return undefined
 }
 
-for (const seed of [1, 2, 3]) {
+for (const seed of seeds(3)) {
   test(`large values arrive as they were written, seed ${seed}`, async t => {
     const sim = new SimCluster<Cluster>({
       seed,

@@ -2,13 +2,14 @@ import test from 'ava'
 import { type Cluster, createCluster } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
+import { seeds } from '../../helpers/seed.js'
 
 const NAMES = ['a', 'b', 'c']
 const LIFE_S = 30
 /** By how much members' readings of cluster time may differ, and a delta's way. */
 const ABOUT_MS = 200
 
-for (let seed = 1; seed <= 8; seed++) {
+for (const seed of seeds(8)) {
   test(`every member ends a session at one time, whatever their clocks say, seed ${seed}`, async t => {
     const random = new SimRandom(`lifetime-${seed}`)
     const sim = new SimCluster<Cluster>({

@@ -13,6 +13,7 @@ import dropIn from '../../../lib/web/http/express-session.js'
 import * as onFastify from '../../../lib/web/http/fastify.js'
 import { clusterSession } from '../../../lib/web/http/index.js'
 import { EMBEDDED, EXTERNAL, type Group } from '../../conformance/set-ups.js'
+import { sampleOf } from '../../helpers/seed.js'
 import { LEASE_MS } from '../../simulation/external/memory-database.js'
 import { get, type HttpResponse, type Jar, send } from '../../simulation/http/memory-http.js'
 
@@ -207,8 +208,8 @@ for (const name of Object.keys(MIDDLEWARE)) {
   }
 }
 
-for (const name of Object.keys(MIDDLEWARE)) {
-  for (const setUp of [...inMemory, ...EXTERNAL]) {
+for (const [turn, name] of Object.keys(MIDDLEWARE).entries()) {
+  for (const setUp of sampleOf([...inMemory, ...EXTERNAL], turn)) {
     test.serial(`${setUp.name}, ${name}: a request that finds its session in the last moment extends it`, async t => {
       const group = await setUp.start(t)
       const now = sinon.stub(Date, 'now').callsFake(() => group.web[0].sessions.wallMs())
@@ -249,8 +250,8 @@ for (const name of Object.keys(MIDDLEWARE)) {
   }
 }
 
-for (const name of Object.keys(MIDDLEWARE)) {
-  for (const setUp of [inMemory[0]!, ...EXTERNAL]) {
+for (const [turn, name] of Object.keys(MIDDLEWARE).entries()) {
+  for (const setUp of sampleOf([inMemory[0]!, ...EXTERNAL], turn)) {
     test.serial(
       `${setUp.name}, ${name}: a request in the last moment passes neither maxLifetime nor a logout`,
       async t => {

@@ -4,6 +4,7 @@ import type { Clock } from '../../../lib/base/runtime/runtime.js'
 import type { Interceptor } from '../../../lib/channel/interceptor.js'
 import type { ClusterOptions } from '../../../lib/cluster/cluster-options.js'
 import { hasNewUser, mayChangeCookie } from '../../../lib/sessions/session/ids/cookie-rule.js'
+import { acrossSetUps } from '../../conformance/across-set-ups.js'
 import { Browser, gate, SID } from '../../conformance/adapter-suite.js'
 import { call } from '../../conformance/drop-in.js'
 import { type Midway, type Mount, mounts, regenerate } from '../../conformance/mounts.js'
@@ -82,7 +83,7 @@ async function openShop(
   }
 }
 
-for (const setUp of [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTERNAL]) {
+acrossSetUps(test, [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTERNAL], (test, setUp) => {
   for (const mount of mounts.filter(({ hasStore }) => hasStore || setUp.kind === 'delta')) {
     const title = `${setUp.name}, ${mount.name}`
     // This library refuses to regenerate a session that has ended, and the application gets the error.
@@ -257,7 +258,7 @@ for (const setUp of [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTER
       }
     })
   }
-}
+})
 
 for (const mount of mounts.filter(({ cookie }) => cookie === SID)) {
   test(`${mount.name}: a request changes its id, although the cache evicts its session meanwhile`, async t => {

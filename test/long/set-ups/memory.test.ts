@@ -1,5 +1,6 @@
 import test from 'ava'
 import { SessionUnavailableError } from '../../../lib/base/errors.js'
+import { acrossSetUps } from '../../conformance/across-set-ups.js'
 import { Browser, routingOf, secret } from '../../conformance/adapter-suite.js'
 import { adapters } from '../../conformance/adapters.js'
 import { logIn, usersAt } from '../../conformance/backend-suite.js'
@@ -32,8 +33,8 @@ function mostOwned({ all }: Group): number {
   return Math.max(...running.map(member => member.sessions.size - (member.stats().placement?.cached ?? 0)))
 }
 
-for (const setUp of [...EMBEDDED, TOMCAT]) {
-  test.serial(`${setUp.name}: memory: at the limit new sessions get 503, and existing ones go on`, async t => {
+acrossSetUps(test.serial, [...EMBEDDED, TOMCAT], (test, setUp) => {
+  test(`${setUp.name}: memory: at the limit new sessions get 503, and existing ones go on`, async t => {
     const group = await setUp.start(t, { sessions: { maxActiveSessions: 30 } })
     const [a] = group.web
     const visitors = await Promise.all(
@@ -59,13 +60,13 @@ for (const setUp of [...EMBEDDED, TOMCAT]) {
     t.is(await group.settled(cartAt(new Browser(0), port, '/?cart=new')), 'new', 'there is room again')
   })
 
-  test.serial(`${setUp.name}: memory: the limit in bytes holds`, async t => {
+  test(`${setUp.name}: memory: the limit in bytes holds`, async t => {
     const group = await setUp.start(t, { sessions: { maxMemoryBytes: 500_000 } })
     await crawl(group, 150, 20_000)
     t.true(mostOwned(group) >= 15 && mostOwned(group) <= 25, `${mostOwned(group)} sessions of 20 kB`)
   })
 
-  test.serial(`${setUp.name}: memory: the oldest anonymous sessions make room`, async t => {
+  test(`${setUp.name}: memory: the oldest anonymous sessions make room`, async t => {
     const group = await setUp.start(t, {
       sessions: { maxActiveSessions: 30, isAnonymous: session => session.principal === undefined },
     })
@@ -80,7 +81,7 @@ for (const setUp of [...EMBEDDED, TOMCAT]) {
     t.false(ids.slice(0, 200).some(id => left.has(id)))
   })
 
-  test.serial(`${setUp.name}: memory: a limit drops no session that is handed over or restored`, async t => {
+  test(`${setUp.name}: memory: a limit drops no session that is handed over or restored`, async t => {
     const sessions = { maxActiveSessions: -1, isAnonymous: () => true }
     const group = await setUp.start(t, { sessions })
     const ids = Array.from({ length: 40 }, (_, n) => `session-${n}`)
@@ -94,4 +95,4 @@ for (const setUp of [...EMBEDDED, TOMCAT]) {
     await group.elapse(5_000)
     t.deepEqual(await usersAt(group, group.web[2], ids), ['ann'])
   })
-}
+})

@@ -1,5 +1,6 @@
 import test from 'ava'
+import { acrossSetUps } from '../../conformance/across-set-ups.js'
 import { backendSuite } from '../../conformance/backend-suite.js'
 import { EMBEDDED, EXTERNAL } from '../../conformance/set-ups.js'
 
-for (const setUp of [...EMBEDDED, ...EXTERNAL]) backendSuite(test.serial, setUp)
+acrossSetUps(test.serial, [...EMBEDDED, ...EXTERNAL], backendSuite)

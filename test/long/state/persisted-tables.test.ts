@@ -5,7 +5,7 @@ import type { Cluster, ReplicatedMap } from '../../../lib/index.js'
 import { KeyvTribeline } from '../../../lib/state/keyv.js'
 import { RateLimiterTribeline } from '../../../lib/state/rate-limiter-flexible.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
-import { SEED } from '../../helpers/seed.js'
+import { seeds } from '../../helpers/seed.js'
 import { PersistHosts } from '../../simulation/disk/persist-hosts.js'
 
 const YEAR = { windowMs: 366 * 86_400_000 }
@@ -217,7 +217,7 @@ test('tables are discarded with a folder that is older than startupClearAfterMs'
 const LAYOUTS = [['a1'], ['a1', 'a2', 'a3'], ['a1', 'a2', 'b1', 'x1']]
 for (const names of LAYOUTS) {
   test(`persist with ${names}: kills and hangs undo no acknowledged write or delete, and lose only the last hits`, async t => {
-    for (let seed = SEED; seed < SEED + 3; seed++) {
+    for (const seed of seeds(3)) {
       const [hosts, random] = [new PersistHosts(seed, openAll), new SimRandom(`tables ${seed}`)]
       const { sim } = hosts
       /** Each key is set once and deleted once. Undefined: the outcome of the last call is open. */

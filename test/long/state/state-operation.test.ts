@@ -3,6 +3,7 @@ import { AdminService, metricsText } from '../../../lib/admin/index.js'
 import type { Cluster } from '../../../lib/index.js'
 import { KeyvTribeline } from '../../../lib/state/keyv.js'
 import { readyAnswer } from '../../../lib/web/http/index.js'
+import { seeds } from '../../helpers/seed.js'
 import { StateGroup } from '../../helpers/state-group.js'
 import { electionRun } from '../../simulation/elections.js'
 
@@ -117,7 +118,7 @@ for (const pauseMs of [2_500, 19_000]) {
 }
 
 test('under cuts of single links, a quorum that is connected elects one leader', async t => {
-  for (let seed = 1; seed <= 4; seed++) t.deepEqual(await electionRun(seed), [], `seed ${seed}`)
+  for (const seed of seeds(4)) t.deepEqual(await electionRun(seed), [], `seed ${seed}`)
 })
 
 test('messages and requests to all leave out a session server, also one that hangs', async t => {

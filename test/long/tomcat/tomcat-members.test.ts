@@ -17,10 +17,11 @@ import { TribesChannel } from '../../../lib/backends/tomcat/tribes/tribes-channe
 import { type Cluster, createCluster } from '../../../lib/index.js'
 import { digestOf, FORMER_ID } from '../../../lib/sessions/session/ids/history-table.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
+import { seeds } from '../../helpers/seed.js'
 
 /** The protocol of Tomcat among simulated members. `test/tomcat` has real Tomcats. */
 
-const SEEDS = Number(process.env['TOMCAT_SEEDS'] ?? 4)
+const SEEDS = 4
 const context = 'localhost#/shop'
 
 /** Members, and a channel whose messages the test writes, in any order that a Tomcat can cause. */
@@ -227,7 +228,7 @@ test('a Java object can be copied within its session and to its successor, but n
   t.deepEqual(Object.fromEntries(sessions.find(next.id)!.entries()), { n: value, other: value })
 })
 
-for (let seed = 1; seed <= SEEDS; seed++) {
+for (const seed of seeds(SEEDS)) {
   test(`seed ${seed}: through kills, pauses and restarts, each member has every confirmed write and logout`, async t => {
     const names = ['a', 'b', 'c']
     const sim: SimCluster<Cluster> = new SimCluster({

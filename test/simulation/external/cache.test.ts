@@ -2,6 +2,7 @@ import test from 'ava'
 import { sleep } from '../../../lib/base/runtime/time-limit.js'
 import { type Cluster, createCluster } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
+import { seeds } from '../../helpers/seed.js'
 import { LEASE_MS, MemoryDatabase, TRUST_MS } from './memory-database.js'
 
 const NAMES = ['a', 'b', 'c']
@@ -100,7 +101,7 @@ for (const [how, hasLease] of [
   ['is asked for its notices', true],
 ] as const) {
   test(`if a database ${how}, logouts and writes reach all members in the promised time`, async t => {
-    for (let seed = 1; seed <= SEEDS; seed++) {
+    for (const seed of seeds(SEEDS)) {
       const { faults, checks } = await run(seed, hasLease)
       t.deepEqual(faults.slice(0, 3), [], `seed ${seed}`)
       t.true(checks > 1_000)

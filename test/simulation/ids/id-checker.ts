@@ -186,25 +186,25 @@ const RULES: Readonly<Record<number, (run: Episode) => Promise<boolean | string>
   },
 }
 
-/** Runs `seeds` episodes for one of the five rules. Returns the log of each violation, and the number of exceptions. */
+/** Runs an episode with each seed for one of the five rules. Returns the log of each violation, and the number of exceptions. */
 export async function checkRule(
   group: Group,
   mount: Mount,
   rule: number,
-  seeds: number,
+  seeds: readonly number[],
 ): Promise<{ violations: string[]; excused: number }> {
   const servers = group.web.map(cluster => loginSite(cluster, mount, group.sleep))
   const result = { violations: [] as string[], excused: 0 }
-  let running = seeds
-  const episodes = Array.from({ length: seeds }, async (_, seed) => {
+  let running = seeds.length
+  const episodes = seeds.map(async (seed, at) => {
     // Episodes overlap, because an idle group costs more than their requests.
-    await group.sleep(seed * 137)
+    await group.sleep(at * 137)
     const run = new Episode(group, servers, mount, rule, seed)
     const verdict = await RULES[rule]!(run).finally(() => running--)
     if (verdict === false) result.violations.push([`rule ${rule}, seed ${seed}`, ...run.log].join('\n'))
     if (typeof verdict === 'string') result.excused++
   })
-  for (const untilMs = group.nowMs() + seeds * 137 + 60_000; running > 0; await group.elapse(100))
+  for (const untilMs = group.nowMs() + seeds.length * 137 + 60_000; running > 0; await group.elapse(100))
     if (group.nowMs() > untilMs) throw new Error(`${running} episodes hang`)
   await Promise.all(episodes)
   return result

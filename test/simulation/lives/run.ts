@@ -1,10 +1,11 @@
 /** Members come and go: `npm run lives -- [LIVES] [--set-up NAME] [--seed N]`. Fails if a promise breaks, or a cost keeps growing. */
 import { parseArgs } from 'node:util'
+import { SEED } from '../../helpers/seed.js'
 import { SET_UPS } from './fleet.js'
 import { growthOf, runLives } from './lives.js'
 
 const { values, positionals } = parseArgs({
-  options: { 'set-up': { type: 'string' }, seed: { type: 'string', default: '1' } },
+  options: { 'set-up': { type: 'string' }, seed: { type: 'string', default: String(SEED) } },
   allowPositionals: true,
 })
 const [lives, seed] = [Number(positionals[0] ?? 1_100), Number(values.seed)]
