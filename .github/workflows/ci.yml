@@ -5,20 +5,22 @@ on:
     branches: [main]
   pull_request:
   schedule:
-    - cron: "17 4 * * 1"
+    - cron: "17 4 * * *"
   workflow_dispatch:
+    inputs:
+      seed:
+        description: The TEST_SEED of the full checks. By default it follows from the date.
 
 permissions:
   contents: read
 
-# `.ci/run` puts each of its steps into one of four groups, and each group has a job here.
+# Each change gets the quick checks. The full checks run nightly with new seeds, in one job for each group of `.ci/run`.
 # The tests need Debian's packages, and privileges to create network namespaces.
 # The runner and the container are fixed releases, and Debian's packages follow the container's. `.ci/run` pins the other packages.
 # With `--no-skip`, a step that cannot get what it needs fails.
 jobs:
-  static:
-    name: Lint and types
-    if: github.event_name != 'schedule'
+  quick:
+    name: Quick checks
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     container:
@@ -27,75 +29,68 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/setup
-      - run: .ci/run --no-skip static
+      - run: .ci/run --no-skip
 
-  versions:
-    name: List the Node versions
-    if: github.event_name != 'schedule'
-    runs-on: ubuntu-24.04
-    timeout-minutes: 5
-    outputs:
-      steps: ${{ steps.list.outputs.steps }}
-    steps:
-      - uses: actions/checkout@v4
-      - id: list
-        shell: bash
-        run: |
-          names=$(.ci/run --list tests | jq --raw-input --null-input --compact-output '[inputs]')
-          echo "steps=$names" >>"$GITHUB_OUTPUT"
-
-  # The step `test` uses the Node of the container.
-  tests:
-    name: Tests (${{ matrix.step == 'test' && 'node20' || matrix.step }})
-    needs: versions
+  laptop:
+    name: The README's commands (${{ matrix.system }}, Node ${{ matrix.node }})
     strategy:
       fail-fast: false
       matrix:
-        step: ${{ fromJSON(needs.versions.outputs.steps) }}
+        system: [windows-2025, macos-15]
+        node: [20.20.2, 24.16.0]
+    runs-on: ${{ matrix.system }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: ${{ matrix.node }}
+      - run: npm cit
+      # PowerShell would drop a `--` without quotes.
+      - if: ${{ !cancelled() }}
+        run: npm run demo "--" --exit
+
+  plan:
+    name: Choose the seed and list the groups
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      groups: ${{ steps.plan.outputs.groups }}
+      seed: ${{ steps.plan.outputs.seed }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: plan
+        shell: bash
+        env:
+          SEED: ${{ inputs.seed }}
+        # A step uses seeds in a row, so the nights are far apart. A prime distance also changes each remainder.
+        run: |
+          groups=$(.ci/run --list | cut -d : -f 1 | jq --raw-input --null-input --compact-output '[inputs] - ["quick"]')
+          printf 'groups=%s\nseed=%s\n' "$groups" "${SEED:-$(($(date +%s) / 86400 * 10007))}" | tee --append "$GITHUB_OUTPUT"
+
+  full:
+    name: Full checks (${{ matrix.group }}, TEST_SEED=${{ needs.plan.outputs.seed }})
+    needs: plan
+    strategy:
+      fail-fast: false
+      matrix:
+        group: ${{ fromJSON(needs.plan.outputs.groups) }}
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     container:
       image: node:20.20.2-bookworm
       options: --privileged --init
+    env:
+      TEST_SEED: ${{ needs.plan.outputs.seed }}
     steps:
       - uses: actions/checkout@v4
         with:
           # The tests of mixed versions build earlier commits.
           fetch-depth: 0
       - uses: ./.github/actions/setup
-      - run: .ci/run --no-skip ${{ matrix.step }}
-
-  integration:
-    name: Integration
-    if: github.event_name != 'schedule'
-    runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    container:
-      image: node:20.20.2-bookworm
-      options: --privileged --init
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          # The tests of mixed versions build earlier commits.
-          fetch-depth: 0
-      - uses: ./.github/actions/setup
-      - run: .ci/run --no-skip integration
-
-  simulation:
-    name: Simulation
-    if: github.event_name != 'schedule'
-    runs-on: ubuntu-24.04
-    timeout-minutes: 90
-    container:
-      image: node:20.20.2-bookworm
-      options: --privileged --init
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          # The tests of mixed versions build earlier commits.
-          fetch-depth: 0
-      - uses: ./.github/actions/setup
-      - run: .ci/run --no-skip simulation
+      - run: npm ci --no-audit --no-fund
+      - run: .ci/run --no-skip full ${{ matrix.group }}
 
   # The private details that CONTRIBUTING.md lists, against the latest releases of Node and the libraries.
   # Only this job is not pinned.

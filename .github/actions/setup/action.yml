@@ -11,5 +11,3 @@ runs:
       with:
         micromamba-version: 2.9.0-0
         init-shell: none
-    - run: npm ci --no-audit --no-fund
-      shell: bash
