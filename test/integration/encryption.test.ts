@@ -306,3 +306,32 @@ test('a flood of silent connections keeps no member out', async t => {
   await until(() => silent.every(socket => socket.destroyed))
   t.pass()
 })
+
+/** Closes each connection. To clear text it first responds with an alert, as OpenSSL 3.5 does. `dials` has the kind of each one. */
+async function alerting(t: ExecutionContext): Promise<{ membership: { members: string[] }; dials: string[] }> {
+  const dials: string[] = []
+  const server = createServer(socket => {
+    socket
+      .on('error', () => {})
+      .once('data', bytes => {
+        // A single byte is a liveness probe.
+        if (bytes.length > 1) dials.push(bytes[0] === 0x16 ? 'TLS' : 'clear')
+        socket.end(bytes[0] === 0x16 ? '' : Uint8Array.of(0x15, 3, 3, 0, 2, 2, 22))
+      })
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => server.close())
+  return { membership: { members: [`127.0.0.1:${(server.address() as AddressInfo).port}`] }, dials }
+}
+
+test('a member without a secret does not take a TLS alert for another protocol', async t => {
+  const member = await loopbackGroup(t)('a', { membership: (await alerting(t)).membership })
+  t.regex((await once(member, 'alone'))[0].asked[0].answer, /^closes the connection/)
+})
+
+test('a member that accepts clear text tries encryption again after a TLS alert', async t => {
+  const { membership, dials } = await alerting(t)
+  await loopbackGroup(t)('a', { secret, plain: 'accept', membership })
+  await until(() => dials.length >= 3)
+  t.deepEqual(dials.slice(0, 3), ['TLS', 'clear', 'TLS'])
+})

@@ -15,6 +15,7 @@ import { CertificateLoader } from './node-certificates.js'
 import { NodeStream, readSecuredInto, remoteOf, serve } from './node-stream.js'
 import { type Dial, RedialledStream } from './redialled-stream.js'
 import type { Endpoint, Listener, Network, Stream, StreamHandlers, StreamSecurity } from './runtime.js'
+import { ignoringTlsAlert } from './tls-alert.js'
 
 const PROTOCOL: SecureContextOptions = { minVersion: 'TLSv1.3', maxVersion: 'TLSv1.3' }
 /**
@@ -180,19 +181,23 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
   /** An end that says nothing in clear text may be encrypted by now, and is dialled so the next time. */
   #connectPlain(endpoint: Endpoint, timeoutMs: number, handlers: StreamHandlers): Stream {
     let hasResponded = false
-    return this.#network.connect(endpoint, timeoutMs, {
-      opened: () => handlers.opened?.(),
-      data: bytes => {
-        hasResponded = true
-        handlers.data(bytes)
-      },
-      borrows: handlers.borrows === true,
-      drain: () => handlers.drain?.(),
-      closed: end => {
-        if (!hasResponded) this.#plainEnds.delete(nameOf(endpoint))
-        handlers.closed(end)
-      },
-    })
+    return this.#network.connect(
+      endpoint,
+      timeoutMs,
+      ignoringTlsAlert({
+        opened: () => handlers.opened?.(),
+        data: bytes => {
+          hasResponded = true
+          handlers.data(bytes)
+        },
+        borrows: handlers.borrows === true,
+        drain: () => handlers.drain?.(),
+        closed: end => {
+          if (!hasResponded) this.#plainEnds.delete(nameOf(endpoint))
+          handlers.closed(end)
+        },
+      }),
+    )
   }
 
   #server(): Server {

@@ -1,6 +1,7 @@
 import { ProtocolError } from '../../base/errors.js'
 import type { Clock, Endpoint, Network, StreamEnd, Timer } from '../../base/runtime/runtime.js'
 import { TimeLimit } from '../../base/runtime/time-limit.js'
+import { ignoringTlsAlert } from '../../base/runtime/tls-alert.js'
 import type { DialResult } from '../membership/dial-book.js'
 import type { Health } from '../membership/local-health.js'
 import { encodeFrame } from '../wire/codec.js'
@@ -121,7 +122,7 @@ export class OutgoingConnection {
         if (this.#connection === connection) this.#closed(end)
       },
     })
-    connection.attach(network.connect(this.#endpoint, timeoutMs, connection.streamHandlers))
+    connection.attach(network.connect(this.#endpoint, timeoutMs, ignoringTlsAlert(connection.streamHandlers)))
     connection.write(encodeFrame(this.#context.hello(this.#purpose)))
     if (timeoutMs <= ATTEMPT_MS) return connection
     const again = (): void => {
