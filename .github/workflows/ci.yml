@@ -67,7 +67,8 @@ jobs:
         # A step uses seeds in a row, so the nights are far apart. A prime distance also changes each remainder.
         run: |
           groups=$(.ci/run --list | cut -d : -f 1 | jq --raw-input --null-input --compact-output '[inputs] - ["quick"]')
-          printf 'groups=%s\nseed=%s\n' "$groups" "${SEED:-$(($(date +%s) / 86400 * 10007))}" | tee --append "$GITHUB_OUTPUT"
+          day=$(($(date +%s) / 86400))
+          printf 'groups=%s\nseed=%s\n' "$groups" "${SEED:-$((day * 10007))}" | tee --append "$GITHUB_OUTPUT"
 
   full:
     name: Full checks (${{ matrix.group }}, TEST_SEED=${{ needs.plan.outputs.seed }})
