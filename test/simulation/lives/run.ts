@@ -4,6 +4,9 @@ import { SEED } from '../../helpers/seed.js'
 import { SET_UPS } from './fleet.js'
 import { growthOf, runLives } from './lives.js'
 
+/** A shorter run checks only the guarantees, because its bounded lists are still filling up at its end. */
+const GROWTH_LIVES_MIN = 1_000
+
 const { values, positionals } = parseArgs({
   options: { 'set-up': { type: 'string' }, seed: { type: 'string', default: String(SEED) } },
   allowPositionals: true,
@@ -22,7 +25,7 @@ for (const setUp of setUps) {
   const before = process.cpuUsage()
   const { parts, faults } = await runLives(setUp, lives, seed, collectGarbage)
   const { user, system } = process.cpuUsage(before)
-  const problems = faults.length > 0 ? faults.slice(0, 10) : growthOf(parts)
+  const problems = faults.length > 0 || lives < GROWTH_LIVES_MIN ? faults.slice(0, 10) : growthOf(parts)
   console.table(parts)
   console.log(
     `${setUp}, seed ${seed}, ${Math.round((user + system) / 1e6)} s of CPU: ${problems.join('\n') || 'passed'}`,
