@@ -90,7 +90,7 @@ export interface MemberStatus {
   readonly missing?: readonly MissingServer[]
   /** `name at address` of each server that it hears from, but cannot connect to. Older versions do not report it. */
   readonly unreachable?: readonly string[] | undefined
-  /** Set if discovery leads to another address than it guessed at its start: both addresses, and the remedy. */
+  /** Set if discovery leads to another address than it guessed at its start, or if it cannot send multicast. Includes the remedy. */
   readonly addressProblem?: string | undefined
   /** Whether visitors keep coming from servers that it has never met, without their sessions. */
   readonly hasUnknownMembers?: boolean | undefined

@@ -405,7 +405,7 @@ export class Channel extends Emitter<ChannelEvents> {
     return this.#coordinator.unreachable
   }
 
-  /** Set if discovery leads to another address than this member has guessed: a sentence without its name. @internal */
+  /** Set if this member has guessed the wrong address, or cannot announce it by multicast: a sentence without its name. @internal */
   get addressProblem(): string | undefined {
     return this.#coordinator.addressProblem
   }

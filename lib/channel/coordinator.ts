@@ -203,7 +203,8 @@ export class ChannelCoordinator {
   }
 
   get addressProblem(): string | undefined {
-    return this.#transport.addressProblem?.()
+    // With a list or a DNS name, members find each other without multicast.
+    return this.#transport.addressProblem?.() ?? (this.#deps.discovery ? undefined : this.#deps.service.problem)
   }
 
   get silent(): ReadonlyMap<MemberId, number> {

@@ -214,19 +214,27 @@ test.serial('a clock that is really behind is still refused after a pause, and t
 
 const systemError = (code: string): Error => Object.assign(new Error(code), { code })
 
-test.serial('each member warns once if its multicast sends fail', async t => {
-  const refusing = (): Partial<Network> => ({
-    bindDatagram: async (_options, handlers) => ({
-      send: () => handlers.sendFailed?.(systemError('EHOSTUNREACH')),
-      close() {},
-    }),
+for (const members of [[], ['10.0.0.1:4000']]) {
+  test.serial(`each member warns once if its multicast sends fail, with the list [${members}]`, async t => {
+    let isRefusing = true
+    const refusing = (): Partial<Network> => ({
+      bindDatagram: async (_options, handlers) => ({
+        send: () => isRefusing && handlers.sendFailed?.(systemError('EHOSTUNREACH')),
+        close() {},
+      }),
+    })
+    const { sim, codes, warnings } = hosts(t, refusing, { membership: { members } })
+    const [a] = await sim.started('a', 'b')
+    await sim.run(120_000)
+    t.deepEqual(codes, ['TRIBELINE_MULTICAST', 'TRIBELINE_MULTICAST'])
+    t.regex(warnings[0]!, /228\.0\.0\.4:45564 \(EHOSTUNREACH\).*Local Network.*membership\.service to 'static'/)
+    const problems = async () => (await settled(sim, AdminService.of(a!).report())).problems
+    t.deepEqual(await problems(), members.length > 0 ? [] : [warnings[0]!.replace('This member', 'a')])
+    isRefusing = false
+    await sim.run(5_000)
+    t.deepEqual(await problems(), [])
   })
-  const { sim, codes, warnings } = hosts(t, refusing)
-  await sim.started('a', 'b')
-  await sim.run(120_000)
-  t.deepEqual(codes, ['TRIBELINE_MULTICAST', 'TRIBELINE_MULTICAST'])
-  t.regex(warnings[0]!, /228\.0\.0\.4:45564 \(EHOSTUNREACH\).*Local Network.*membership\.service to 'static'/)
-})
+}
 
 /** Changes how a network listens or connects, also with encryption. */
 const withStreams =

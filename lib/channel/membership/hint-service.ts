@@ -17,6 +17,10 @@ export class HintService implements MembershipService {
     return this.#service.counts
   }
 
+  get problem(): string | undefined {
+    return this.#service.problem
+  }
+
   start(handlers: MembershipServiceHandlers): Promise<void> {
     return this.#service.start({
       ...handlers,

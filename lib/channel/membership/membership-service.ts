@@ -28,6 +28,8 @@ export interface MembershipService {
   /** Whether `broadcast` reaches members we are not connected to; if not, heartbeats travel over connections only. */
   readonly broadcasts: boolean
   readonly counts: MembershipCounts
+  /** Set while the system refuses to send the heartbeats: a sentence without the member's name. */
+  readonly problem?: string | undefined
   /**
    * @throws {ListenError} when the port is taken or the interface does not exist
    */

@@ -18,8 +18,8 @@ interface MulticastServiceOptions {
   readonly ttl: number
   /** If set, a host without any network uses the loopback interface, and this is called. Unset: the start fails there. */
   readonly offline?: (() => void) | undefined
-  /** Called for each heartbeat that the system refuses to send. Default: a warning. */
-  readonly sendFailed?: (error: Error, group: Endpoint) => void
+  /** Called for each heartbeat that the system refuses to send. Default: a warning and a `problem`. */
+  readonly sendFailed?: (error: Error) => void
 }
 
 /** A socket that broke is opened again after this time. */
@@ -42,6 +42,8 @@ export class MulticastService implements MembershipService {
   #handlers: MembershipServiceHandlers | undefined
   #socket: DatagramSocket | undefined
   #reopen: Timer | undefined
+  /** The last send that has failed, and its number. */
+  #refusal: { readonly text: string; readonly sent: number } | undefined
   #group: string
   #bind: string
 
@@ -55,6 +57,11 @@ export class MulticastService implements MembershipService {
 
   get counts(): MembershipCounts {
     return { ...this.#counts }
+  }
+
+  get problem(): string | undefined {
+    // The result of the latest send may not be known yet.
+    return this.#refusal && this.#counts.sent - this.#refusal.sent <= 1 ? this.#refusal.text : undefined
   }
 
   async start(handlers: MembershipServiceHandlers): Promise<void> {
@@ -109,7 +116,7 @@ export class MulticastService implements MembershipService {
   }
 
   async #open(): Promise<void> {
-    const { port, ttl, sendFailed = this.#warn } = this.#options
+    const { port, ttl, sendFailed } = this.#options
     const bind = this.#bind
     // An interface that is named has an IPv4 address.
     if (bind === 'auto') this.#group = multicastGroup(this.#options.address, ttl, this.#network)
@@ -120,7 +127,7 @@ export class MulticastService implements MembershipService {
       {
         message: (bytes, from) => this.#received(bytes, from),
         failed: error => this.#failed(error),
-        sendFailed: error => sendFailed(error, { host: address, port }),
+        sendFailed: sendFailed ?? (error => this.#sendFailed(error)),
       },
     )
     if (this.#handlers) this.#socket = socket
@@ -147,6 +154,11 @@ export class MulticastService implements MembershipService {
     }
     this.#counts.heard++
     this.#handlers.heartbeat(heartbeat)
+  }
+
+  #sendFailed(error: Error): void {
+    const text = this.#warn(error, { host: this.#group, port: this.#options.port })
+    this.#refusal = { text, sent: this.#counts.sent }
   }
 
   #failed(error: Error): void {

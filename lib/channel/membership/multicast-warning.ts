@@ -7,14 +7,17 @@ export const ALLOW_MULTICAST =
   'On macOS, give the application that starts Node the Local Network permission. Elsewhere, check the network and the firewall'
 
 /**
- * Returns the function by which one member warns that the system refuses to send its heartbeats.
+ * Returns the function by which one member warns that the system refuses to send its heartbeats. That function returns the text,
+ * without its subject.
  *
  * @param alternative a sentence that says how to do without multicast
  */
-export function multicastWarning(alternative: string): (error: NodeJS.ErrnoException, group: Endpoint) => void {
+export function multicastWarning(alternative: string): (error: NodeJS.ErrnoException, group: Endpoint) => string {
   const warnings = new Warnings()
   return ({ message, code = message }, group) => {
-    const failure = `This member cannot send to the multicast group ${addressText(group)} (${code}), so other members may not find it`
-    warnings.emit('TRIBELINE_MULTICAST', `${failure}. ${ALLOW_MULTICAST}. ${alternative}`, code)
+    const failure = `cannot send to the multicast group ${addressText(group)} (${code}), so other members may not find it`
+    const text = `${failure}. ${ALLOW_MULTICAST}. ${alternative}`
+    warnings.emit('TRIBELINE_MULTICAST', `This member ${text}`, code)
+    return text
   }
 }

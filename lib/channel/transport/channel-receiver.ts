@@ -47,7 +47,8 @@ const OWN_ADDRESS_REMEDY =
   'Set receiver.address to an address of this host, or leave it out. Behind NAT, put the outer address in receiver.announce'
 /** From this port on, `EACCES` means that the system has reserved the port, as Windows does for Hyper-V. */
 const UNPRIVILEGED_PORT_MIN = 1_024
-const RESERVED_REMEDY = 'The system has reserved this port or forbids it, so change receiver.port'
+/** The remedy for `EACCES`. */
+export const RESERVED_REMEDY = 'The system has reserved this port or forbids it, so change receiver.port'
 
 /** What accepted connections share. */
 interface ReceiverContext {

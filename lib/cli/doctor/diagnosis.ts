@@ -6,6 +6,7 @@ import { clusterClockDefaults } from '../../channel/membership/cluster-clock.js'
 import { endpointKey } from '../../channel/membership/dial-book.js'
 import type { Member } from '../../channel/membership/member.js'
 import { refusalText } from '../../channel/security/refusals.js'
+import { RESERVED_REMEDY } from '../../channel/transport/channel-receiver.js'
 import { PROTOCOL_VERSIONS } from '../../channel/wire/codec.js'
 import type { Welcome } from '../../channel/wire/messages.js'
 import type { Evidence, ProbeResponse } from './evidence.js'
@@ -46,7 +47,7 @@ export interface Diagnosis {
 }
 
 const WITHOUT_MULTICAST =
-  "Do without it: set membership: { service: 'static' } and give all servers a DNS name (dns) or addresses (members)"
+  "Do without multicast: set membership: { service: 'static' } and give all servers a DNS name (dns) or addresses (members)"
 
 /** What a connection says of a server with another secret. */
 const ANOTHER_SECRET = 'has another secret'
@@ -89,7 +90,9 @@ export function diagnose(evidence: Evidence): Diagnosis {
 function aboutAddress({ port, ownAddresses, names, multicast, responses }: Evidence): Finding[] {
   const { announced, error } = port
   if (error !== undefined) {
-    const change = 'Set receiver.address to an address of this host, or leave it out'
+    const change = error.includes('EACCES')
+      ? RESERVED_REMEDY
+      : 'Set receiver.address to an address of this host, or leave it out'
     return [{ cause: 'address', problem: `A server cannot listen on ${addressText(announced)}: ${error}`, change }]
   }
   const known = responses.flatMap(response => {

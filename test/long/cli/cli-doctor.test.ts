@@ -131,6 +131,11 @@ for (const secret of [undefined, SECRET]) {
   )
 }
 
+test.serial('the doctor names receiver.port if the system has reserved the port', async t => {
+  const listen = () => Promise.reject(Object.assign(new Error('listen EACCES'), { code: 'EACCES' }))
+  t.regex((await verdictOf(['--member', '127.0.0.1:1'], { listen })).firstLine, /EACCES.*change receiver\.port/)
+})
+
 test.serial('the doctor reports an interface without multicast', async t => {
   const port = multicastPort()
   const multicast = ['--interface', '127.0.0.1', '--multicast', `228.0.0.4:${port}`]
