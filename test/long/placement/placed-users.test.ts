@@ -184,7 +184,7 @@ test('a member that logs a user in and dies has still ended the other session', 
     const session = sessions.create({ deferred: true })
     void users.login(session, 'ann')
     // As if it had died between the login and the question to the others.
-    await sim.run(seed)
+    await sim.run(variantOf(seed, 2))
     sim.crash('web')
     await sim.run(15_000)
     t.is((await idsOf(sim, 'a', 'ann')).length, 1, `seed ${seed}`)
