@@ -5,9 +5,9 @@ import { createProxyServer } from 'httpxy'
 import { ATTEMPTS_HEADER, GAVE_UP_HEADER, ROUTE_COOKIE, type Target } from './protocol.js'
 
 const BODY_BYTES_MAX = 65_536
-const PROXY_TIMEOUT_MS = 2_000
-/** The dashboard's requests have a longer timeout, because its member gives the others three seconds to respond. */
-const ADMIN_TIMEOUT_MS = 4_000
+const PROXY_TIMEOUT_MS = Number(process.argv[2])
+/** The dashboard's requests need this long, because its member gives the others three seconds to respond. */
+const ADMIN_TIMEOUT_MS = Math.max(4_000, PROXY_TIMEOUT_MS)
 const REFUSED_PAUSE_MS = 500
 const SILENT_PAUSE_MS = 3_000
 const CHECK_MS = 500

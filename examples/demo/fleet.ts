@@ -115,9 +115,9 @@ export class Fleet extends EventEmitter<FleetEvents> {
     return members
   }
 
-  /** Starts the balancer and waits for its port. */
-  async startBalancer(): Promise<void> {
-    const child = fork(fileURLToPath(new URL('balancer.js', import.meta.url)))
+  /** Starts the balancer and waits for its port. It tries the next server if one does not answer within `timeoutMs`. */
+  async startBalancer(timeoutMs = 2_000): Promise<void> {
+    const child = fork(fileURLToPath(new URL('balancer.js', import.meta.url)), [String(timeoutMs)])
     this.#balancer = child
     const port = new Promise<number>((resolve, reject) => {
       child.once('exit', () => reject(new Error('The balancer ended')))

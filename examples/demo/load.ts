@@ -3,7 +3,6 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { ATTEMPTS_HEADER, type CartState, GAVE_UP_HEADER, ROUTE_COOKIE, STEP_HEADER, STEPS_KEPT } from './protocol.js'
 
 const RAMP_MS = 2_000
-const CLIENT_TIMEOUT_MS = 10_000
 /** How long to wait for further clients after the last one got its session. */
 const PATIENCE_MS = 30_000
 /** How many failures are listed. */
@@ -35,6 +34,8 @@ export interface LoadOptions {
   readonly keepAlive?: boolean
   /** How many requests can be under way. Further clients wait for their turn, so slow servers get less load. Default: no limit. */
   readonly requestsMax?: number
+  /** How long a client waits for an answer. Default 10,000. */
+  readonly timeoutMs?: number
 }
 
 /** What the clients saw. */
@@ -99,7 +100,14 @@ export class Load {
 
   constructor(port: number, sessions: number, options: LoadOptions = {}) {
     this.#port = port
-    this.#options = { thinkMs: [700, 1_300], reads: 0, keepAlive: true, requestsMax: Infinity, ...options }
+    this.#options = {
+      thinkMs: [700, 1_300],
+      reads: 0,
+      keepAlive: true,
+      requestsMax: Infinity,
+      timeoutMs: 10_000,
+      ...options,
+    }
     this.#agent = new Agent({ keepAlive: this.#options.keepAlive, maxSockets: 512 })
     this.clients = Array.from({ length: sessions }, () => ({
       cookies: new Map(),
@@ -265,7 +273,7 @@ export class Load {
         agent: this.#agent,
         headers,
       }
-      const req = request({ ...options, timeout: CLIENT_TIMEOUT_MS }, res => {
+      const req = request({ ...options, timeout: this.#options.timeoutMs }, res => {
         // Also from an error: a server that lacks the client's last write says there whether to wait for it again.
         takeCookies(client, res)
         if (res.statusCode !== 200) {
@@ -277,7 +285,7 @@ export class Load {
           .then(state => resolve({ state: state as CartState, attempts: Number(res.headers[ATTEMPTS_HEADER] ?? 1) }))
           .catch(reject)
       })
-      req.on('timeout', () => req.destroy(new Error(`No answer within ${CLIENT_TIMEOUT_MS / 1_000} s`)))
+      req.on('timeout', () => req.destroy(new Error(`No answer within ${this.#options.timeoutMs / 1_000} s`)))
       req.on('error', reject)
       req.end()
     })

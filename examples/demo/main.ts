@@ -14,6 +14,8 @@ const NODES = ['node1', 'node2', 'node3']
 const WARM_MS = 1_000
 /** Further clients wait for their turn. So a slow machine serves fewer requests, and none of them times out in a queue. */
 const REQUESTS_MAX = 8
+/** The balancer's timeout. It is long, because a repeated request adds to the load, and a kill needs no timeout to be noticed. */
+const ANSWER_WITHIN_MS = 30_000
 /** On a busy machine, the kill waits no longer than this for all clients to get a session. */
 const SESSIONS_WITHIN_MS = 10_000
 
@@ -38,9 +40,12 @@ async function main(options: DemoOptions): Promise<void> {
         `Multicast does not work here (${problem}), so the servers use a list of members: ${members.join(', ')}`,
       )
     }
-    await fleet.startBalancer()
+    await fleet.startBalancer(options.freeze ? undefined : ANSWER_WITHIN_MS)
     await fleet.startAll()
-    const load = new Load(fleet.balancerPort, options.sessions, { requestsMax: REQUESTS_MAX })
+    const load = new Load(fleet.balancerPort, options.sessions, {
+      requestsMax: REQUESTS_MAX,
+      timeoutMs: 2 * ANSWER_WITHIN_MS,
+    })
     const summary = await run(fleet, load, options)
     if (options.exit) process.exitCode = allKept(summary) ? 0 : 1
     else await stayUp(fleet, load)
