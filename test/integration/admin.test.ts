@@ -8,7 +8,7 @@ import {
   dispatch,
   type Interceptor,
 } from '../../lib/index.js'
-import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
+import { loopbackGroup, MULTICAST_PROBLEM, until } from '../helpers/loopback-cluster.js'
 import { patientRuntime } from '../helpers/patient-runtime.js'
 
 /** Without the problems that any member has on a busy machine. */
@@ -33,7 +33,11 @@ async function memberAndTool(t: ExecutionContext): Promise<{ a: Cluster; channel
 
 test('one member tells how all members are', async t => {
   const join = loopbackGroup(t)
-  const [a, b] = await Promise.all([join('a'), join('b')])
+  // A member without a list would report refused multicast as a problem.
+  const [a, b] = await Promise.all([
+    join('a', { membership: { service: MULTICAST_PROBLEM ? 'static' : 'multicast' } }),
+    join('b'),
+  ])
   const service = AdminService.of(a)
   t.is(AdminService.of(a), service)
   AdminService.of(b)

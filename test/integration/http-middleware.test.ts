@@ -63,19 +63,23 @@ test('every form of writeHead sends its own cookies together with the session co
   }
 })
 
-test('importing tribeline/express without express-session gives an error that names the missing package', async t => {
-  const folder = copyLibrary()
-  t.teardown(() => rm(folder, { recursive: true }))
-  const { devDependencies } = JSON.parse(await readFile('package.json', 'utf8')) as { devDependencies: object }
-  // Packages that cannot be entered, so that none of a folder further up is found in their place.
-  for (const name of Object.keys(devDependencies)) {
-    await mkdir(join(folder, 'node_modules', name), { recursive: true })
-    await writeFile(join(folder, 'node_modules', name, 'package.json'), JSON.stringify({ name, exports: {} }))
-  }
-  const load = (file: string): Promise<unknown> => import(pathToFileURL(join(folder, 'lib/web/http', file)).href)
-  await t.throwsAsync(load('express.js'), { message: /express-session/ })
-  for (const file of ['index.js', 'fastify.js', 'koa.js', 'hono.js']) await t.notThrowsAsync(load(file), file)
-})
+// Serial, because the copy blocks the thread for seconds on a slow disk, and connections of other tests would time out.
+test.serial(
+  'importing tribeline/express without express-session gives an error that names the missing package',
+  async t => {
+    const folder = copyLibrary()
+    t.teardown(() => rm(folder, { recursive: true }))
+    const { devDependencies } = JSON.parse(await readFile('package.json', 'utf8')) as { devDependencies: object }
+    // Packages that cannot be entered, so that none of a folder further up is found in their place.
+    for (const name of Object.keys(devDependencies)) {
+      await mkdir(join(folder, 'node_modules', name), { recursive: true })
+      await writeFile(join(folder, 'node_modules', name, 'package.json'), JSON.stringify({ name, exports: {} }))
+    }
+    const load = (file: string): Promise<unknown> => import(pathToFileURL(join(folder, 'lib/web/http', file)).href)
+    await t.throwsAsync(load('express.js'), { message: /express-session/ })
+    for (const file of ['index.js', 'fastify.js', 'koa.js', 'hono.js']) await t.notThrowsAsync(load(file), file)
+  },
+)
 
 test('Express: middleware that wrapped the response earlier still works, on the first and on later requests', async t => {
   const cluster = oneManager()
