@@ -50,6 +50,7 @@ interface TopicHubDeps {
   /** Members that have owed a response for a second or more, and for how many milliseconds. */
   silent(): ReadonlyMap<MemberId, number>
   clusterTime(): number
+  clockSettled(): boolean
   pollDiscovery(): readonly string[]
   pollFailures(): readonly DiscoveryFailure[]
   pollUnreachable(): readonly string[]
@@ -124,6 +125,10 @@ class OpenTopic implements Topic {
 
   get isOnRing(): boolean {
     return this.#deps.heartbeats().isOnRing
+  }
+
+  get clockSettled(): boolean {
+    return this.#deps.clockSettled()
   }
 
   get slowdown(): number {

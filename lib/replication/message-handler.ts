@@ -9,6 +9,7 @@ import type { Touches } from './invalidation/touches.js'
 import type { Known, ReplicationMessage } from './messages/messages.js'
 import type { DigestExchange } from './repair/digest-exchange.js'
 import type { Joining } from './repair/joining.js'
+import type { MissedAccesses } from './repair/missed-accesses.js'
 import type { StallFence } from './repair/stall-fence.js'
 import type { TransferClient } from './repair/transfer-client.js'
 import type { TransferDonor } from './repair/transfer-donor.js'
@@ -21,6 +22,7 @@ interface MessageHandlerDeps {
   readonly transferClient: TransferClient
   readonly transferDonor: TransferDonor
   readonly touches: Touches
+  readonly missedAccesses: MissedAccesses
   readonly expiry: Expiry
   readonly fence: StallFence
   readonly joining: Joining
@@ -37,7 +39,7 @@ export class MessageHandler {
 
   handle(message: Exclude<ReplicationMessage, { kind: 'delta' }>, from: MemberId): DeliveryOutcome {
     const { copy, peers, merger, digestExchange, transferClient, transferDonor } = this.#deps
-    const { touches, expiry, fence, joining } = this.#deps
+    const { touches, missedAccesses, expiry, fence, joining } = this.#deps
     const { kind } = message
     if (kind === 'record') {
       digestExchange.arrived(message.record.key)
@@ -48,19 +50,25 @@ export class MessageHandler {
       const peer = peers.get(from)
       if (peer?.present !== true) return 'deferred'
       this.inherit(message)
+      const isFirst = peer.folder === undefined
       digestExchange.received(message, peer)
+      if (isFirst && message.ready) missedAccesses.met(peer)
       fence.responded(from, message)
       joining.try()
     } else if (kind === 'tombstone') {
       digestExchange.arrived(message.key)
       merger.takeTombstone(message.key, message.dot, false)
     } else if (kind === 'fetch') digestExchange.fetched(message.key, from)
-    else if (kind === 'pull') digestExchange.pulled(message, from)
+    else if (kind === 'pull') missedAccesses.pulled(from, digestExchange.pulled(message, from))
     else if (kind === 'notKept') digestExchange.notKept(from)
     else if (kind === 'askDigest') {
       const { round, membersHash } = message
-      const digest = digestExchange.digestMessage(membersHash !== peers.hash)
-      copy.env.send([from], fence.respond(from, digest, round), { isRoutine: round === undefined })
+      const respond = (): void => {
+        const digest = digestExchange.digestMessage(membersHash !== peers.hash)
+        copy.env.send([from], fence.respond(from, digest, round), { isRoutine: round === undefined })
+      }
+      if (round === undefined) respond()
+      else missedAccesses.whenTold(from, respond)
     } else if (kind === 'touches') touches.received(message.entries)
     else if (kind === 'check') expiry.check(message.round, message.entries, from)
     else if (kind === 'checked') expiry.checked(message.round, message.later, from)

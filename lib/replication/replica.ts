@@ -37,6 +37,7 @@ import { CatchUp } from './repair/catch-up.js'
 import { DigestExchange } from './repair/digest-exchange.js'
 import { HandOver } from './repair/hand-over.js'
 import { Joining } from './repair/joining.js'
+import { MissedAccesses } from './repair/missed-accesses.js'
 import { Participants } from './repair/participants.js'
 import { PersistedCopy } from './repair/persisted-copy.js'
 import type { QuorumRule } from './repair/quorum.js'
@@ -81,6 +82,7 @@ export class Replica implements RecordStore {
   readonly #transferDonor: TransferDonor
   readonly #valueRepair: ValueRepair
   readonly #touches: Touches
+  readonly #missedAccesses: MissedAccesses
   readonly #expiry: Expiry
   readonly #tombstoneCollector: TombstoneCollector
   readonly #listener: ReplicaListener
@@ -123,6 +125,7 @@ export class Replica implements RecordStore {
     copy.inserted = key => this.#transferClient.inserted(key)
     this.#transferDonor = new TransferDonor(copy, peers, () => this.#digestExchange.known())
     this.#touches = new Touches(copy, (key, access, ageMs) => this.#merger.use(key, access, ageMs))
+    this.#missedAccesses = new MissedAccesses(copy, peers, this.#touches)
     this.#expiry = new Expiry(
       copy,
       peers,
@@ -153,6 +156,7 @@ export class Replica implements RecordStore {
       transferDonor: this.#transferDonor,
       valueRepair: this.#valueRepair,
       touches: this.#touches,
+      missedAccesses: this.#missedAccesses,
       expiry: this.#expiry,
       fence: this.#fence,
       folder,
@@ -268,7 +272,7 @@ export class Replica implements RecordStore {
 
   idleMs(key: RecordKey): number | undefined {
     const record = this.#copy.recordView(key)
-    return record === undefined ? undefined : Math.max(0, this.#copy.lastNow - record.usedAtMs)
+    return record === undefined ? undefined : Math.max(0, this.#copy.idleClock.recent - record.usedAtMs)
   }
 
   /** @throws {MessageTooLargeError} */
@@ -403,9 +407,11 @@ export class Replica implements RecordStore {
   }
 
   memberAdded(member: Member): void {
+    const wasAbsent = this.#peers.get(member.id)?.present === false
     const peer = this.#peers.added(member, this.#copy.now())
     peer.isOnThisHost = this.#copy.env.isOnThisHost?.(member) === true
     this.#participants?.ask(peer)
+    if (wasAbsent && peer.ready) this.#missedAccesses.returned(peer)
     this.#copy.env.send([member.id], this.#digestExchange.digestMessage())
     this.#fence.memberAdded(member.id)
   }
@@ -477,6 +483,7 @@ export class Replica implements RecordStore {
   tick(): void {
     this.#noticeStall()
     this.#copy.forgetTime()
+    this.#copy.idleClock.tick()
     this.#awaitedPeers.tick()
     if (this.#awaitedPeers.takeNews()) this.#copy.env.send('all', this.#digestExchange.digestMessage())
     this.#fence.tick()
@@ -493,6 +500,7 @@ export class Replica implements RecordStore {
     this.readiness.tick()
     this.#repeatedRemovals.tick()
     this.#touches.tick()
+    this.#missedAccesses.tick()
     if (this.#copy.env.isClient !== true) this.#expiry.tick()
     if (!this.#transferDonor.isServing) this.#tombstoneCollector.tick()
     if (!this.#fence.up) this.#originRetirement.tick()
@@ -507,19 +515,19 @@ export class Replica implements RecordStore {
 
   /** Whether something waits for the next tick. */
   get isBusy(): boolean {
-    const { lastNow, fetches, startup, env, records } = this.#copy
+    const { fetches, startup, env, records } = this.#copy
     if (!this.#isComplete || this.#fence.up || this.isAwaitingPeers || startup !== Startup.ready) return true
     if (this.#transferClient.running || this.#transferDonor.isServing || this.#valueRepair.isPending) return true
     if (this.#catchUp.size + fetches.size > 0 || this.#repeatedRemovals.isWaiting || this.handOver.isWaiting)
       return true
     if (!this.#fence.quorum.isSafe || this.#tombstoneCollector.isBehind || records.isCompacting) return true
-    return env.isClient !== true && this.#expiry.hasWorkBy(lastNow)
+    return env.isClient !== true && (this.#missedAccesses.isBusy || this.#expiry.hasWorkWithin(0))
   }
 
   /** Whether a partition's copy has work that cannot wait for {@link IDLE_TICKS} ticks. */
   get needsTicks(): boolean {
-    const { lastNow, options } = this.#copy
-    return this.isBusy || this.#touches.pending > 0 || this.#expiry.hasWorkBy(lastNow + IDLE_TICKS * options.tickMs)
+    const { options } = this.#copy
+    return this.isBusy || this.#touches.pending > 0 || this.#expiry.hasWorkWithin(IDLE_TICKS * options.tickMs)
   }
 
   digest(): Digest {
@@ -528,7 +536,7 @@ export class Replica implements RecordStore {
 
   /** A whole record, for a member that does not hold it. */
   snapshot(key: RecordKey): RecordSnapshot | undefined {
-    return this.#copy.visible(key)?.snapshot(this.#copy.now())
+    return this.#copy.visible(key)?.snapshot(this.#copy.idleClock.now())
   }
 
   /**
@@ -597,16 +605,19 @@ export class Replica implements RecordStore {
     }
   }
 
-  /** An expiry met a record that was accessed later. A new delta makes all members show it again. */
+  /** An expiry met a record that was accessed later. A new delta makes all members show it again, unless that access is too old too. */
   #objectToExpiry(key: RecordKey): void {
-    if (this.#copy.options.rules.renewAsDelta) this.#deltaWriter.renew(key)
+    const record = this.#copy.visible(key)
+    if (record === undefined) return
+    if (this.#expiry.isDue(record)) this.#deltaWriter.expire(key, record.access)
+    else if (this.#copy.options.rules.renewAsDelta) this.#deltaWriter.renew(key, this.#touches.entry(record).ageMs)
     else this.#touches.announce([key])
   }
 
   #receiveDelta(delta: Delta, from: MemberId, encoded: readonly Uint8Array[] | undefined): DeliveryOutcome {
     // A collected write objects to the expiry, and the others must hear of it before they forget the record.
     if (delta.kind === 'expire') this.#copy.env.flush?.(delta.key)
-    const applied = this.#merger.apply(delta, 'remote', encoded, this.#copy.lastNow)
+    const applied = this.#merger.apply(delta, 'remote', encoded)
     if (applied === 'refused') return 'rejected'
     const isSafe = this.kept.folder.journalReceived(delta, from, encoded)
     if (applied === 'fetch') {
@@ -648,7 +659,7 @@ export class Replica implements RecordStore {
     this.#listener.freshened?.()
   }
 
-  /** Notices if the process stalled, because ticks are then much too late. This time does not count as idle. */
+  /** Notices if the process stalled, because ticks are then much too late. */
   #noticeStall(now: number = this.#copy.env.monotonic()): void {
     const lateMs = this.#fence.stall(now)
     const sinceMs = now - this.#copy.checkedAtMs
@@ -656,7 +667,8 @@ export class Replica implements RecordStore {
     if (lateMs === 0) return
     // The monotonic clock may have stopped while the machine was suspended. Subtract only the time that it counted.
     this.#copy.stalledMs += Math.min(lateMs, sinceMs)
-    this.#copy.absentMs += lateMs
+    this.#copy.forgetTime()
+    this.#copy.idleClock.jumped(lateMs - sinceMs)
     debug('%s was paused for %d ms, and catches up', this.#copy.env.name, Math.round(lateMs))
     this.#copy.counters.stalls++
     this.#expiry.stalled()

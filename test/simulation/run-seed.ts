@@ -10,6 +10,7 @@ import { causality } from './checkers/causality.js'
 import { convergence, disagreement } from './checkers/convergence.js'
 import { expiryHappens } from './checkers/expiry-happens.js'
 import { expiryInUse } from './checkers/expiry-in-use.js'
+import { expiryIsFinal } from './checkers/expiry-is-final.js'
 import { honestEvidence } from './checkers/honest-evidence.js'
 import { membership, wrongView } from './checkers/membership.js'
 import { monotonicReads } from './checkers/monotonic-reads.js'
@@ -113,6 +114,7 @@ class SeedRun {
       monotonicReads(),
       expiryInUse(pace),
       expiryHappens(),
+      expiryIsFinal(pace),
       membership(),
       bounded(replica),
     ]

@@ -48,13 +48,13 @@ export class DeltaWriter {
   /** Expires a record. The expiry covers all accesses up to `expiredUpTo`; a later access shows the record again. */
   expire(key: RecordKey, expiredUpTo: AccessStamp): void {
     this.#copy.counters.expired++
-    this.#issue('expire', key, NO_WRITES, {}, expiredUpTo)
+    this.#issue('expire', key, NO_WRITES, {}, { limit: expiredUpTo })
   }
 
-  /** Objects to an expiry, because this member knows a later access. */
-  renew(key: RecordKey): void {
+  /** Objects to an expiry, because this member knows a later access, which was `idleMs` ago. */
+  renew(key: RecordKey, idleMs: number): void {
     this.#copy.counters.renewed++
-    this.#issue('renew', key, NO_WRITES)
+    this.#issue('renew', key, NO_WRITES, {}, { idleMs })
   }
 
   #origin(): MemberId {
@@ -70,16 +70,14 @@ export class DeltaWriter {
     key: RecordKey,
     writes: DeltaWrites,
     options: WriteOptions = {},
-    expiredUpTo?: AccessStamp,
+    more?: Pick<Delta, 'limit' | 'idleMs'>,
   ): IssuedDelta {
-    const { env, clock, records, lastNow } = this.#copy
+    const { env, clock, records } = this.#copy
     // First, because a failed read of the disk must not use up a number.
     const deps = records.get(key)?.context ?? NO_CONTEXT
     const stamp = clock.stamp(env.clusterTime(), this.#origin(), ++this.#copy.issued)
     const delta: Delta =
-      expiredUpTo === undefined
-        ? { kind, key, stamp, deps, writes }
-        : { kind, key, stamp, deps, writes, limit: expiredUpTo }
+      more === undefined ? { kind, key, stamp, deps, writes } : { kind, key, stamp, deps, writes, ...more }
     const encoded = encodeDelta(delta, env.room, options.ack)
     const { journal, logout } = this.#copy
     if (journal?.(encoded, kind === 'invalidate' || logout !== undefined) === false && logout)
@@ -89,7 +87,7 @@ export class DeltaWriter {
       // Send before merging: a delta that a local listener writes in response must be sent after this one.
       env.send('all', { kind: 'delta', delta, encoded }, options, options.settled)
     } finally {
-      this.#merger.apply(delta, 'local', encoded, lastNow)
+      this.#merger.apply(delta, 'local', encoded)
       frames.pinCount--
     }
     return { key, dot: stamp, stamp, bytes: bytesOf(encoded) }

@@ -10,6 +10,7 @@ import { HybridClock, type HybridTime } from '../model/hybrid-clock.js'
 import type { ReplicaOptions } from '../model/options.js'
 import { creationDot, type RecordKey } from '../model/record-key.js'
 import type { AttributeWrites, RecordChange, RecordView, RemovalReason } from '../model/record-store.js'
+import { maxInactiveMs } from '../model/record-store.js'
 import { type MissingDots, SEEN_RANGES_MAX, SeenSet } from '../model/seen-set.js'
 import type { AccessStamp, Dot } from '../model/stamp.js'
 import { ReplicaCounters } from '../model/stats.js'
@@ -20,6 +21,7 @@ import { ReplicaRecord } from '../records/record.js'
 import type { RecordSummary } from '../records/record-reader.js'
 import { RecordTable } from '../records/record-table.js'
 import { DeferredDeltas } from './deferred-deltas.js'
+import { IdleClock, provenAgeMs } from './idle-clock.js'
 import type { BufferedDeltas } from './recent-deltas.js'
 import { type LimitedCopy, SharedLimits } from './shared-limits.js'
 import type { SharedTicks } from './shared-ticks.js'
@@ -88,6 +90,7 @@ export interface ReplicaEnvironment {
     | 'isLargeGroup'
     | 'endCalm'
     | 'slowdown'
+    | 'clockSettled'
     | 'lastHeartbeat'
     | 'hasEnded'
     | 'pollFailures'
@@ -158,6 +161,7 @@ export class LocalCopy implements LimitedCopy {
   donorSeen: SeenSet | undefined
   readonly deferredDeltas: DeferredDeltas = new DeferredDeltas()
   readonly clock: HybridClock
+  readonly idleClock: IdleClock
   readonly limits: SharedLimits
   /** Records that are being fetched, and since when. */
   readonly fetches: Map<RecordKey, number> = new Map()
@@ -180,10 +184,8 @@ export class LocalCopy implements LimitedCopy {
   unannouncedRemovals = 0
   /** Whether something was left out because the seen-set had no room. Only a state transfer can bring it. */
   incomplete = false
-  /** The total length of the process's stalls. This time does not count as idle. */
+  /** The total length of the process's stalls. This time does not count towards waits for other members. */
   stalledMs = 0
-  /** The length of those stalls as other members count it, even if the local clocks were stopped too. */
-  absentMs = 0
   /** When the local clock was last read. Each tick reads it. */
   polledAtMs: number
   /** Called with the key of each new record, before the record is filled. */
@@ -208,6 +210,7 @@ export class LocalCopy implements LimitedCopy {
     this.polledAtMs = env.monotonic()
     this.options = options
     this.clock = env.hybridClock ?? new HybridClock()
+    this.idleClock = new IdleClock(env)
     this.limits = env.limits ?? new SharedLimits(options)
     this.limits.add(this)
     this.#firstDelta = this.limits.recentDeltas.added
@@ -221,7 +224,7 @@ export class LocalCopy implements LimitedCopy {
     const isShown = !this.expired.has(key)
     if (isShown) this.buckets.remove(bucket, this.records.hash(key)!)
     this.records.delete(key)
-    const record = new ReplicaRecord(key, bucket, this.now())
+    const record = new ReplicaRecord(key, bucket, this.idleClock.now())
     this.records.set(key, record)
     if (isShown) this.buckets.add(bucket, record.hash)
   }
@@ -266,11 +269,6 @@ export class LocalCopy implements LimitedCopy {
     return this.env.monotonic() - this.stalledMs
   }
 
-  /** A time from `now` on a clock that ran on while the process stalled, as those of the other members did. */
-  othersTime(nowMs: number): number {
-    return nowMs + this.absentMs
-  }
-
   /** When this copy last knew that the process had not stalled. Monotonic milliseconds. */
   get checkedAtMs(): number {
     return Math.max(this.polledAtMs, this.env.ticks?.atMs ?? -Infinity)
@@ -301,7 +299,13 @@ export class LocalCopy implements LimitedCopy {
     return this.clock.isAhead(stamp, this.#clusterMs)
   }
 
-  /** Call in every tick, because the group's clock may have been set back. */
+  /** See `provenAgeMs`. Call it after `isAhead`, which reads the group's clock. */
+  ageOf({ wallMs }: HybridTime, record?: RecordView): number {
+    if (this.#clusterMs - wallMs < this.options.tickMs || this.env.heartbeats?.clockSettled === false) return 0
+    return provenAgeMs(this.env.clusterTime() - wallMs, record && maxInactiveMs(record))
+  }
+
+  /** Call in every tick and after a stall, because the group's clock may have been set back or have run on. */
   forgetTime(): void {
     this.#clusterMs = 0
   }
@@ -353,7 +357,8 @@ export class LocalCopy implements LimitedCopy {
   /** Adds a new record in packed form, and marks the deltas it contains as seen. */
   insertPacked(record: PackedRecord, summary: RecordSummary): void {
     const { key, hash, names, origin } = summary
-    const view = this.records.setPacked(key, record, hash, this.now() - record.ageMs)
+    const ageMs = Math.max(record.ageMs, this.ageOf(summary))
+    const view = this.records.setPacked(key, record, hash, this.idleClock.now() - ageMs)
     this.#count(origin, 1)
     this.inserted(key)
     this.markDots(key, summary, summary.context)

@@ -35,13 +35,8 @@ export class Merger {
     this.#repeatedRemovals = removals
   }
 
-  /** Merges one delta. `message` is the delta as bytes, if the caller has them. They are copied. */
-  apply(
-    delta: Delta,
-    cause: 'local' | 'remote',
-    message?: readonly Uint8Array[],
-    nowMs: number = this.#copy.now(),
-  ): Applied {
+  /** Merges one delta. `message` is the delta as bytes, if the caller has them. They are copied. `ageMs`: how old it is known to be. */
+  apply(delta: Delta, cause: 'local' | 'remote', message?: readonly Uint8Array[], ageMs = 0): Applied {
     const copy = this.#copy
     const { origin, seq } = delta.stamp
     if (copy.seen.has(origin, seq)) {
@@ -56,7 +51,7 @@ export class Merger {
     if (cause === 'remote' && !copy.hasRoom(origin, seq)) return 'refused'
     copy.clock.observe(delta.stamp)
     if (delta.kind === 'invalidate') return this.#invalidate(delta, cause, message)
-    return this.#merge(delta, cause, message, nowMs)
+    return this.#merge(delta, cause, message, ageMs)
   }
 
   #invalidate(delta: Delta, cause: 'local' | 'remote', message: readonly Uint8Array[] | undefined): Applied {
@@ -71,7 +66,7 @@ export class Merger {
     return 'done'
   }
 
-  #merge(delta: Delta, cause: 'local' | 'remote', message: readonly Uint8Array[] | undefined, now: number): Applied {
+  #merge(delta: Delta, cause: 'local' | 'remote', message: readonly Uint8Array[] | undefined, ageMs: number): Applied {
     const copy = this.#copy
     const { key, stamp, kind } = delta
     const known = copy.records.get(key)
@@ -83,14 +78,15 @@ export class Merger {
     }
     if (known?.hasApplied(stamp.origin, stamp.seq) === true) return this.#finish(delta, message)
     if (!this.#mayMerge(delta, known)) return 'fetch'
+    const now = copy.idleClock.recent
     const record = known ?? copy.insert(key, now)
     const created = known === undefined
     const wasShown = copy.changing(record, created)
     const names = record.applyDelta(delta)
     if (kind === 'expire') this.#defend(record, now)
     else {
-      record.use(stamp, 0, now)
-      if (cause === 'local') record.usedHereAtMs = copy.othersTime(now)
+      record.use(stamp, Math.max(ageMs, copy.ageOf(stamp, record)) + (delta.idleMs ?? 0), now)
+      if (cause === 'local' && kind !== 'renew') record.usedHereAtMs = now
     }
     this.#finish(delta, message)
     copy.counters.applied++
@@ -138,11 +134,12 @@ export class Merger {
     }
     for (const stamp of stamps) copy.clock.observe(stamp)
     const isJudged = compareAccess(limit, known?.limit ?? NEVER) > 0 && compareAccess(snapshot.access, limit) <= 0
-    const now = copy.now()
-    const record = known ?? copy.insert(key, now - snapshot.ageMs)
+    const now = copy.idleClock.now()
+    const lateMs = Math.max(0, copy.ageOf(snapshot.access, known) - snapshot.ageMs)
+    const record = known ?? copy.insert(key, now)
     const created = known === undefined
     const wasShown = copy.changing(record, created)
-    const names = record.join(snapshot, now)
+    const names = record.join(snapshot, now - lateMs)
     this.#defend(record, now)
     copy.markDots(key, creationDot(key), snapshot.context)
     const shown = copy.changed(record, 'remote', created, wasShown, names)
@@ -214,14 +211,16 @@ export class Merger {
   #defend(record: ReplicaRecord, now: number): void {
     if (!record.isExpired) return
     const idleLimitMs = maxInactiveMs(record)
-    if (idleLimitMs === undefined || this.#copy.othersTime(now) - record.usedHereAtMs >= idleLimitMs) return
+    if (idleLimitMs === undefined || now - record.usedHereAtMs >= idleLimitMs) return
     this.#copy.restamp(record, record.limit)
   }
 
   /** Notes an access that came without a delta. An expired record stays hidden: the member that accessed it will object. */
   use(key: RecordKey, access: AccessStamp, ageMs: number): boolean {
-    if (this.#copy.visible(key)?.use(access, ageMs, this.#copy.now()) !== true) return false
-    this.#copy.altered(key)
+    const copy = this.#copy
+    const record = copy.visible(key)
+    if (record?.use(access, Math.max(ageMs, copy.ageOf(access, record)), copy.idleClock.now()) !== true) return false
+    copy.altered(key)
     return true
   }
 

@@ -123,9 +123,15 @@ export class Expiry {
     this.#copy.wake()
   }
 
-  /** Whether a tick may have something to do until then. */
-  hasWorkBy(atMs: number): boolean {
-    return this.#round !== undefined || this.#proposed.size > 0 || this.#wheel.hasDue(atMs)
+  /** Whether a record has been idle for so long that it may expire. */
+  isDue(record: RecordView): boolean {
+    const idleLimitMs = maxInactiveMs(record)
+    return idleLimitMs !== undefined && this.#copy.idleClock.now() >= this.#dueMs(record, idleLimitMs)
+  }
+
+  /** Whether a tick may have something to do within this time. */
+  hasWorkWithin(ms: number): boolean {
+    return this.#round !== undefined || this.#proposed.size > 0 || this.#wheel.hasDue(this.#copy.idleClock.recent + ms)
   }
 
   /** Call when a record has expired or was removed. */
@@ -136,7 +142,7 @@ export class Expiry {
 
   /** Call when the process stalled: other members may have accessed the records since this member asked. */
   stalled(): void {
-    const now = this.#copy.now()
+    const now = this.#copy.idleClock.now()
     // If no other member is present, one may appear soon that knows a later access.
     if (this.#peers.present().length === 0) this.#pauseUntilMs = now + this.#copy.options.aloneAfterStallMs
     if (this.#round === undefined) return
@@ -148,7 +154,7 @@ export class Expiry {
 
   tick(): void {
     if (!this.#copy.ready || this.#isFenced()) return
-    const now = this.#copy.now()
+    const now = this.#copy.idleClock.now()
     if (this.#round !== undefined) this.#conclude(this.#round, now)
     else if (now >= this.#pauseUntilMs && (this.#proposed.size > 0 || this.#wheel.hasDue(now))) this.#begin(now)
   }
@@ -157,7 +163,7 @@ export class Expiry {
   check(round: number, entries: readonly CheckEntry[], from: MemberId): void {
     if (this.#isFenced()) return
     const peer = this.#peers.get(from)
-    if (peer !== undefined) peer.expiringAtMs = this.#copy.now()
+    if (peer !== undefined) peer.expiringAtMs = this.#copy.idleClock.now()
     const later: TouchEntry[] = []
     for (const { key, access } of entries) {
       const known = this.#copy.records.peek(key)
@@ -173,7 +179,7 @@ export class Expiry {
    */
   #isMisjudged(record: ReplicaRecord, judged: AccessStamp): boolean {
     const idleLimitMs = maxInactiveMs(record)
-    const isRecent = idleLimitMs !== undefined && this.#copy.now() - record.usedAtMs < idleLimitMs
+    const isRecent = idleLimitMs !== undefined && this.#copy.idleClock.now() - record.usedAtMs < idleLimitMs
     return isRecent && compareAccess(record.access, judged) <= 0
   }
 
@@ -188,7 +194,7 @@ export class Expiry {
     this.#touches.received(later)
     const round = this.#round
     if (round === undefined || id < round.firstId) return
-    const now = this.#copy.now()
+    const now = this.#copy.idleClock.now()
     if (now - id > this.#validMs(round, now)) return
     round.askedAtMs.set(from, Math.max(id, round.askedAtMs.get(from) ?? 0))
     this.#conclude(round, now)
@@ -197,7 +203,7 @@ export class Expiry {
   memberDisappeared(member: MemberId): void {
     if (this.#round === undefined) return
     this.#round.askedAtMs.delete(member)
-    this.#conclude(this.#round, this.#copy.now())
+    this.#conclude(this.#round, this.#copy.idleClock.now())
   }
 
   /** Looks for records that are due, and asks the other members about them. */
@@ -273,7 +279,7 @@ export class Expiry {
   #conclude(round: Round, now: number): void {
     const { rules, checkTimeoutMs } = this.#copy.options
     const validMs = this.#validMs(round, now)
-    const lacking = (rules.checkBeforeExpire ? this.#peers.owners(now) : [])
+    const lacking = (rules.checkBeforeExpire ? this.#peers.owners(this.#copy.now()) : [])
       .map(peer => peer.id)
       .filter(id => now - (round.askedAtMs.get(id) ?? Number.NEGATIVE_INFINITY) > validMs)
     if (lacking.length === 0) {
@@ -302,7 +308,7 @@ export class Expiry {
       if (compareAccess(record.access, expiredUpTo) > 0) this.file(key)
       else this.#expire(key, expiredUpTo)
     }
-    const now = this.#copy.now()
+    const now = this.#copy.idleClock.now()
     const tookMs = now - round.startedAtMs
     this.#pauseUntilMs = now + Math.min(tookMs, PAUSE_MAX_MS)
     if (tookMs > ROUND_MS) this.#askFewer()
@@ -315,7 +321,7 @@ export class Expiry {
       return read()
     } catch (error) {
       if (!(error instanceof SessionUnavailableError)) throw error
-      this.#fileAt(key, this.#copy.now() + RETRY_MS)
+      this.#fileAt(key, this.#copy.idleClock.now() + RETRY_MS)
       return undefined
     }
   }

@@ -1,4 +1,5 @@
 import { JITTER_MS, SLEEP_MS } from '../../base/runtime/scheduler.js'
+import type { MemberId } from '../../channel/membership/member.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { TouchEntry } from '../messages/messages.js'
 import type { RecordKey } from '../model/record-key.js'
@@ -48,11 +49,11 @@ export class Touches {
   touch(key: RecordKey, ageMs: number): void {
     const { clock, env } = this.#copy
     const record = this.#copy.visible(key)
-    const usedAtMs = this.#copy.now() - ageMs
+    const usedAtMs = this.#copy.idleClock.now() - ageMs
     if (record === undefined || usedAtMs < record.usedAtMs) return
     record.access = clock.access(env.clusterTime(), env.id)
     record.usedAtMs = usedAtMs
-    record.usedHereAtMs = this.#copy.othersTime(usedAtMs)
+    record.usedHereAtMs = usedAtMs
     // Without an idle limit, the limits of a disk still go by the last access.
     const limit = maxInactiveMs(record) ?? Infinity
     const unannouncedMs = usedAtMs - record.announcedAtMs
@@ -95,22 +96,25 @@ export class Touches {
       this.#copy.altered(key)
       entries.push(this.entry(record))
     }
+    this.send('all', entries)
+  }
+
+  send(to: readonly MemberId[] | 'all', entries: readonly TouchEntry[]): void {
     this.#copy.counters.touchesSent += entries.length
     for (let i = 0; i < entries.length; i += BATCH_MAX) {
-      this.#copy.env.send('all', { kind: 'touches', entries: entries.slice(i, i + BATCH_MAX) })
+      this.#copy.env.send(to, { kind: 'touches', entries: entries.slice(i, i + BATCH_MAX) })
     }
   }
 
   entry(record: ReplicaRecord): TouchEntry {
-    const ageMs = Math.max(0, Math.floor(this.#copy.now() - record.usedAtMs))
+    const ageMs = Math.max(0, Math.floor(this.#copy.idleClock.now() - record.usedAtMs))
     return { key: record.key, access: record.access, ageMs }
   }
 
   received(entries: readonly TouchEntry[]): void {
     const copy = this.#copy
-    const clusterTime = copy.env.clusterTime()
     for (const { key, access, ageMs } of entries) {
-      if (copy.clock.isAhead(access, clusterTime)) {
+      if (copy.isAhead(access)) {
         copy.counters.rejectedAhead++
         continue
       }

@@ -63,13 +63,13 @@ export function ownRoom(length: number): FrameBuffer {
 }
 
 /** The value at the end of the message, if it is too large to be copied. */
-function valueApart({ writes, limit }: Delta): Uint8Array | undefined {
-  if (writes.size === 0 || limit !== undefined) return undefined
+function valueApart({ writes, limit, idleMs }: Delta): Uint8Array | undefined {
+  if (writes.size === 0 || limit !== undefined || idleMs !== undefined) return undefined
   const last = writes.valueAt(writes.size - 1)
   return last !== undefined && last.length >= APART_BYTES ? last : undefined
 }
 
-function deltaBytes({ kind, stamp, deps, writes, limit }: Delta, isOwn: boolean, keySeq: number): number {
+function deltaBytes({ kind, stamp, deps, writes, limit, idleMs = 0 }: Delta, isOwn: boolean, keySeq: number): number {
   const { seq, wallMs, counter } = stamp
   let bytes = (kind === 'create' ? 0 : 2) + ID_FIELD_BYTES + uintBytes(seq) + uintBytes(wallMs) + uintBytes(counter)
   if (!isOwn) bytes += ID_FIELD_BYTES + uintBytes(keySeq)
@@ -78,7 +78,7 @@ function deltaBytes({ kind, stamp, deps, writes, limit }: Delta, isOwn: boolean,
   for (let place = 0; place < writes.size; place++) {
     bytes += nestedBytes(pairBytes(writes.nameAt(place), writes.valueAt(place)))
   }
-  return limit === undefined ? bytes : bytes + nestedBytes(accessBytes(limit))
+  return limit === undefined ? bytes + uintBytes(idleMs) : bytes + nestedBytes(accessBytes(limit))
 }
 
 function pairBytes(name: string, value: Uint8Array | undefined): number {
@@ -93,7 +93,7 @@ function writeDelta(
   keySeq: number,
   apart: Uint8Array | undefined,
 ): number {
-  const { kind, key, stamp, deps, writes, limit } = delta
+  const { kind, key, stamp, deps, writes, limit, idleMs = 0 } = delta
   const { origin, seq, wallMs, counter } = stamp
   let at = writeUint(bytes, start, 1, KINDS.indexOf(kind))
   at = writeId(bytes, at, 2, origin)
@@ -116,7 +116,7 @@ function writeDelta(
     at = nest(bytes, at, 2, value.length)
     if (value !== apart || place < writes.size - 1) at = writeBytes(bytes, at, value)
   }
-  return limit === undefined ? at : packAccess(bytes, at, 10, limit)
+  return limit === undefined ? writeUint(bytes, at, 11, idleMs) : packAccess(bytes, at, 10, limit)
 }
 
 /** The parts of a record's key, seen from the member that writes the delta. */
@@ -168,6 +168,7 @@ function readDelta(reader: FieldReader): Delta {
   const deps: [MemberId, number][] = []
   const writes = new SmallMap<Uint8Array | undefined>()
   let limit: AccessStamp | undefined
+  let idleMs = 0
   for (let field = reader.next(end); field !== 0; field = reader.next(end)) {
     if (field === 1) kind = reader.uint32()
     else if (field === 2) origin = reader.id()
@@ -182,6 +183,7 @@ function readDelta(reader: FieldReader): Delta {
       deps.push([dep.origin, dep.seq])
     } else if (field === 9) readWrite(reader, writes)
     else if (field === 10) limit = readAccess(reader)
+    else if (field === 11) idleMs = reader.uint53()
     else reader.skip()
   }
   const name = KINDS[kind]
@@ -197,6 +199,7 @@ function readDelta(reader: FieldReader): Delta {
   const delta: Delta = isLent
     ? { kind: name, key, stamp, deps, writes, isLent }
     : { kind: name, key, stamp, deps, writes }
+  if (name === 'renew' && idleMs > 0) return { ...delta, idleMs }
   return limit === undefined ? delta : { ...delta, limit }
 }
 

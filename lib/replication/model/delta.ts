@@ -29,6 +29,8 @@ export interface Delta {
   readonly writes: DeltaWrites
   /** Only with `expire`: the last access that the expiry knew of. A later access shows the record again. */
   readonly limit?: AccessStamp
+  /** Only with `renew`, which is no access itself: how long before its stamp the record was last accessed. */
+  readonly idleMs?: number
   /**
    * If true, the memory of the values is used again after the call, so code that keeps a value must copy it. This is so
    * for received deltas.

@@ -26,9 +26,9 @@ export class ReplicaRecord {
   access: AccessStamp = NEVER
   /** The last access that an expiry has judged as too old. */
   limit: AccessStamp = NEVER
-  /** Time of the last known access, by the monotonic clock of this process. */
+  /** Time of the last known access, by the `IdleClock`. */
   usedAtMs: number
-  /** Time of the last access on this member; see `LocalCopy.othersTime`. */
+  /** Time of the last access on this member, by the same clock. */
   usedHereAtMs: number = -Infinity
   /** Time of the last access that the other members know of, by the clock of `usedAtMs`. */
   announcedAtMs: number
@@ -113,7 +113,7 @@ export class ReplicaRecord {
     return changed
   }
 
-  /** Merges a whole record into this one. Returns the names of the changed attributes. */
+  /** Merges a whole record into this one. `nowMs`: when the snapshot was made. Returns the names of the changed attributes. */
   join(snapshot: RecordSnapshot, nowMs: number): string[] {
     const changed: string[] = []
     for (const [name, { stamp, value }] of snapshot.attributes)
@@ -127,6 +127,7 @@ export class ReplicaRecord {
   /** Notes an access. Returns false if a later access is known. */
   use(access: AccessStamp, ageMs: number, nowMs: number): boolean {
     if (compareAccess(access, this.access) <= 0) return false
+    if (this.access === NEVER) this.usedAtMs = this.announcedAtMs = nowMs - ageMs
     this.access = access
     this.usedAtMs = Math.max(this.usedAtMs, nowMs - ageMs)
     this.announcedAtMs = Math.max(this.announcedAtMs, this.usedAtMs)

@@ -185,8 +185,8 @@ export class DigestExchange {
     copy.env.send([peer.id], { kind: 'pull', missing })
   }
 
-  /** Another member lacks deltas: sends those that are kept, in the order they were merged here. */
-  pulled(message: Extract<ReplicationMessage, { kind: 'pull' }>, from: MemberId): void {
+  /** Another member lacks deltas: sends those that are kept, in the order they were merged here. Returns them. */
+  pulled(message: Extract<ReplicationMessage, { kind: 'pull' }>, from: MemberId): readonly Delta[] {
     const { env } = this.#copy
     const { deltas, count, complete } = this.#copy.recentDeltas(message.missing, PULL_DELTAS_MAX)
     let ended = false
@@ -194,11 +194,12 @@ export class DigestExchange {
       if (this.#hasEnded(delta)) ended = true
       else env.send([from], { kind: 'delta', delta })
     }
-    if (message.hint === true) return
+    if (message.hint === true) return deltas
     // Other members may lack the same deltas.
     env.heartbeats?.endCalm?.()
     if (!complete || ended) env.send([from], { kind: 'notKept' })
     else if (count > deltas.length) env.send([from], this.digestMessage())
+    return deltas
   }
 
   /** Whether the record of a delta was removed and its tombstone is forgotten. The delta would bring the record back. */
@@ -232,7 +233,7 @@ export class DigestExchange {
     const { env, records, tombstones } = this.#copy
     const record = records.peek(key)
     const dot = tombstones.get(key)
-    if (record !== undefined) env.send([from], { kind: 'record', record: record.snapshot(this.#copy.now()) })
+    if (record !== undefined) env.send([from], { kind: 'record', record: record.snapshot(this.#copy.idleClock.now()) })
     else if (dot !== undefined) env.send([from], { kind: 'tombstone', key, dot })
     else if (this.#copy.ready) env.send([from], { kind: 'notKept' })
   }

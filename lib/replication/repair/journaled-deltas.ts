@@ -65,7 +65,7 @@ export class JournaledDeltas {
     const copy = this.#copy
     copy.clock.trust(delta.stamp.wallMs)
     try {
-      return this.#merger.apply(delta, 'remote', [entry], copy.now() - ageMs) === 'done'
+      return this.#merger.apply(delta, 'remote', [entry], ageMs) === 'done'
     } catch (error) {
       // The record is passivated, and cannot be read at present.
       if (error instanceof SessionUnavailableError) return false

@@ -185,13 +185,13 @@ export class PersistedCopy {
   idleMs(row: number, isInMemory: boolean): number | undefined {
     const { copy } = this.#deps
     const usedAtMs = copy.records.usedAtMs(row, isInMemory)
-    return usedAtMs === undefined ? undefined : copy.now() - usedAtMs
+    return usedAtMs === undefined ? undefined : copy.idleClock.now() - usedAtMs
   }
 
   /** How long a record was not accessed, in milliseconds. Undefined if it has ended. */
   idleMsOf(key: RecordKey): number | undefined {
     const record = this.glance(key)
-    return record && this.#deps.copy.now() - record.usedAtMs
+    return record && this.#deps.copy.idleClock.now() - record.usedAtMs
   }
 
   /** A view of a record that has not expired. */
@@ -237,7 +237,7 @@ export class PersistedCopy {
     if (tombstone?.early === true) {
       return Buffer.concat([TOMBSTONE, encodeFields({ tombstone: tombstoneFields(key, tombstone) })])
     }
-    const record = copy.records.outgoing(key, copy.now())
+    const record = copy.records.outgoing(key, copy.idleClock.now())
     if (record === undefined) return undefined
     const bytes = Buffer.allocUnsafe(RECORD_HEADER_BYTES + record.length)
     const { high, low } = record.hash ?? copy.hash(key)!
@@ -254,7 +254,7 @@ export class PersistedCopy {
   hasAsIn(key: RecordKey, entry: Buffer): boolean {
     const { copy } = this.#deps
     if (!isRecordEntry(entry) || this.rests(key)) return false
-    const record = copy.records.outgoing(key, copy.lastNow)
+    const record = copy.records.outgoing(key, copy.idleClock.recent)
     return record !== undefined && entry.subarray(RECORD_HEADER_BYTES).equals(record.bytes)
   }
 

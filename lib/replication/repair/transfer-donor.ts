@@ -178,7 +178,7 @@ export class TransferDonor {
   ): MeasuredPart | undefined {
     const copy = this.#copy
     const part: Part = { bucket, after, upTo: undefined, keys: [], tombstones: [], records: [] }
-    const now = copy.now()
+    const now = copy.idleClock.now()
     const hasTombstones = copy.tombstones.sizeOf(bucket) > 0
     const isWhole = bytesMax < Infinity
     let work = PART_BYTES

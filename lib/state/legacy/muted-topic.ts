@@ -33,6 +33,10 @@ export class MutedTopic implements Topic {
     return this.#topic.isOnRing === true
   }
 
+  get clockSettled(): boolean {
+    return this.#topic.clockSettled !== false
+  }
+
   get slowdown(): number {
     return this.#topic.slowdown ?? 1
   }

@@ -3,6 +3,7 @@ import { PersistedFileError } from '../../../lib/backends/embedded/disk/persiste
 import { type Cluster, createCluster } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
+import { watchAbandonedSessions } from '../abandoned-sessions.js'
 import type { PlacedResult } from '../placement/placed-campaign.js'
 import { membershipOf } from '../ring-seeds.js'
 import { SimFile } from './sim-file.js'
@@ -93,6 +94,8 @@ export async function runDisk(seed: number, kind: DiskKind): Promise<string[]> {
   })
   await cluster.started(...NAMES)
   const clients = new Clients(cluster, random, kind)
+  const revivals = new Set<string>()
+  watchAbandonedSessions({ group: cluster, sessionsOf: node => node.sessions, fail: what => revivals.add(what) })
 
   for (let step = 0; step < STEPS; step++) {
     await cluster.run(random.between(1, STEP_MS))
@@ -120,7 +123,7 @@ export async function runDisk(seed: number, kind: DiskKind): Promise<string[]> {
   for (const name of NAMES) faults.push(...(await clients.faultsOf(cluster.node(name))))
   await cluster.run(SETTLE_MS)
   for (const name of NAMES) faults.push(...(await clients.faultsOf(cluster.node(name))))
-  return faults
+  return [...faults, ...revivals]
 }
 
 /** What all clients do, and what they may expect afterwards. */

@@ -1,3 +1,4 @@
+import { watchAbandonedSessions } from '../abandoned-sessions.js'
 import type { PlacedResult } from '../placement/placed-campaign.js'
 import { Browsers } from './browsers.js'
 import { EPISODES, recover, type Stage } from './episodes.js'
@@ -29,6 +30,12 @@ export async function runHttpSeed(seed: number): Promise<PlacedResult & { readon
 async function play(stage: Stage): Promise<void> {
   const { site, ledger, browsers } = stage
   await recover(site)
+  watchAbandonedSessions({
+    group: site.group,
+    sessionsOf: ({ cluster }) => (cluster.state === 'ready' ? cluster.sessions : undefined),
+    created: () => ledger.logins++,
+    fail: what => ledger.fail('final expiry', what),
+  })
   for (const [name, episode] of site.random.shuffle(Object.entries(EPISODES)).slice(0, EPISODES_PER_SEED)) {
     const lives = site.group.lives.length
     ledger.episode = name

@@ -5,6 +5,7 @@ import type { Exchange, Site } from './site.js'
 /** The promises that are checked. */
 export type Promised =
   | 'final logout'
+  | 'final expiry'
   | 'no silent drop'
   | 'unknown is not absent'
   | 'ready means complete'

@@ -1,6 +1,8 @@
 import type { RecordKey } from '../../../lib/replication/model/record-key.js'
 import type { Replica } from '../../../lib/replication/replica.js'
+import { isOverdue } from '../../../lib/sessions/session/session-numbers.js'
 import { haveSameHashes } from '../checkers/convergence.js'
+import { servedAtMostMs } from '../checkers/expiry-is-final.js'
 import type { PlacedMember } from './placed-member.js'
 import { PARTITIONS, type PlacedHistory, type PlacedStage } from './placed-stage.js'
 
@@ -48,6 +50,7 @@ export class PlacedChecks {
     const { now } = this.#stage
     this.lost()
     this.#tables()
+    this.#expired()
     const isInPlace = this.problem() === undefined
     this.#inPlaceSinceMs = isInPlace ? (this.#inPlaceSinceMs ?? now) : undefined
     const before = this.#since
@@ -71,6 +74,16 @@ export class PlacedChecks {
       if (names.every(name => holders.some(replica => replica.attribute(key, name) !== undefined))) continue
       writes.delete(key)
       this.#stage.fail('an acknowledged write was lost')
+    }
+  }
+
+  /** Invariant 16; see `expiryIsFinal`. */
+  #expired(): void {
+    const replicas = this.#replicas()
+    for (const [key, usedAtMs] of this.#history.expiring) {
+      if (this.#stage.now - usedAtMs <= servedAtMostMs(1_000 * IDLE_LIMIT_S)) continue
+      if (replicas.some(replica => !isOverdue(replica.idleMs(key) ?? Infinity, IDLE_LIMIT_S)))
+        this.#stage.fail('a session is served after its idle timeout')
     }
   }
 

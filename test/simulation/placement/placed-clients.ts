@@ -108,6 +108,8 @@ export class PlacedClients {
     const { random, now: startedAtMs, backupCopies: copies } = this.#stage
     // A long request of the same client may log out while this one waits. Only an earlier logout is in the cookie.
     const namesLogout = client.isNaming && client.returns > 0
+    // Even a load that fails here may have reached an owner.
+    if (visit.expires) this.#history.expiring.set(visit.key, startedAtMs)
     if (!(await isAvailable(sessions, visit.id, client.seen))) return
     const session = sessions.find(visit.id)
     if (namesLogout && session !== undefined) this.#stage.fail('an ended session was shown')

@@ -29,6 +29,7 @@ function hub(
     members: () => members,
     silent: () => new Map(),
     clusterTime: () => 0,
+    clockSettled: () => true,
     pollDiscovery: () => [],
     pollFailures: () => [],
     pollUnreachable: () => [],

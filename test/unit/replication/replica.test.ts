@@ -232,16 +232,14 @@ test('a record in use at a member that was cut off survives an expiry, although 
   t.false(network.members[1]!.changes.some(({ kind }) => kind === 'removed'))
 })
 
-test('the time of a stall does not count as idle time', t => {
+test('the time of a stall counts as idle time', t => {
   const { network, a } = pair()
   const { key } = a.create(new Map([[MAX_INACTIVE, bytes('5')]]))
   network.flush()
   network.now += 60_000
+  t.is(a.stalls, 1)
+  t.true(a.idleMs(key)! >= 60_000)
   network.run(1_000)
-  t.true(a.has(key))
-  t.true(a.idleMs(key)! < 2_000)
-  t.is(a.stats().stalls, 1)
-  network.run(15_000)
   t.false(a.has(key))
 })
 

@@ -175,6 +175,11 @@ export class NearCache {
         },
         monotonic: () => clock.monotonic(),
         clusterTime: () => topic.clusterTime(),
+        heartbeats: {
+          get clockSettled() {
+            return topic.clockSettled !== false
+          },
+        },
         random,
         hybridClock,
         limits: this.#limits,

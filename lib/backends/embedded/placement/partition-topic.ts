@@ -107,6 +107,10 @@ export class PartitionTopic implements Topic {
     return this
   }
 
+  get clockSettled(): boolean {
+    return this.#outer.clockSettled !== false
+  }
+
   clusterTime(): number {
     return this.#outer.clusterTime()
   }

@@ -1,0 +1,60 @@
+import { MAX_AHEAD_MS } from '../model/hybrid-clock.js'
+
+/** If the group's time gains less than this on the monotonic clock, that is no suspension. */
+const STEP_MIN_MS = 1_000
+
+interface Clocks {
+  monotonic(): number
+  readonly recent?: () => number
+  clusterTime(): number
+}
+
+/**
+ * The clock by which records are idle. It runs on while the process stalls or the machine is suspended, as the clocks of the other
+ * members do. It ignores the wall clock, so that setting that one ends no session.
+ */
+export class IdleClock {
+  readonly #clocks: Clocks
+  #suspendedMs = 0
+  /** By how much the wall clock has jumped ahead without the group's time, which follows only after a real suspension. */
+  #unconfirmedMs = 0
+  /** How far the group's time was ahead of the monotonic clock when it was last read. */
+  #clusterAheadMs = Infinity
+
+  constructor(clocks: Clocks) {
+    this.#clocks = clocks
+  }
+
+  now(): number {
+    if (this.#unconfirmedMs >= STEP_MIN_MS) this.tick()
+    return this.#clocks.monotonic() + this.#suspendedMs
+  }
+
+  /** Like `now`, but usually without reading the clock. */
+  get recent(): number {
+    const recentMs = this.#unconfirmedMs < STEP_MIN_MS ? this.#clocks.recent?.() : undefined
+    return recentMs === undefined ? this.now() : recentMs + this.#suspendedMs
+  }
+
+  /** Call it with the part of a stall that only the wall clock shows. */
+  jumped(ms: number): void {
+    if (ms > 0) this.#unconfirmedMs += ms
+  }
+
+  tick(): void {
+    const aheadMs = this.#clocks.clusterTime() - this.#clocks.monotonic()
+    const stepMs = Math.min(aheadMs - this.#clusterAheadMs, this.#unconfirmedMs)
+    this.#clusterAheadMs = aheadMs
+    if (stepMs < STEP_MIN_MS) return
+    this.#suspendedMs += stepMs
+    this.#unconfirmedMs -= stepMs
+  }
+}
+
+/**
+ * How long ago an access was at least, if its stamp is this old. A message can wait in a socket or a journal for any time. A young
+ * stamp proves nothing, because the clocks of two members can differ.
+ */
+export function provenAgeMs(stampAgeMs: number, idleLimitMs: number = Infinity): number {
+  return stampAgeMs >= Math.min(MAX_AHEAD_MS, idleLimitMs) ? stampAgeMs : 0
+}

@@ -1,0 +1,28 @@
+import { isOverdue } from '../../../lib/sessions/session/session-numbers.js'
+import type { Pace } from '../pace.js'
+import { type Checker, Violation } from '../world.js'
+
+/** For how long after its last access a session may be served at most, as `lib/docs/concepts/guarantees.md` says. */
+export function servedAtMostMs(timeoutMs: number): number {
+  return timeoutMs + Math.min(60_000, timeoutMs / 20) + Math.min(10_000, timeoutMs)
+}
+
+/** Invariant 16: a record that no member has used for its idle timeout, plus the documented slack, is not served again. */
+export function expiryIsFinal(pace: Pace): Checker {
+  return {
+    invariant: '16 expiry is final',
+    sample(world) {
+      for (const node of world.live) {
+        const { name, replica } = node
+        if (world.lifeOf(node).state !== 'running' || !replica.ready) continue
+        for (const key of replica.keys()) {
+          const timeoutMs = world.maxInactiveMs.get(key) ?? Infinity
+          const unusedMs = Math.min(...world.nodes.map(({ id }) => world.unusedMs(key, id)))
+          if (unusedMs <= servedAtMostMs(timeoutMs) + 2 * pace.skewMaxMs + pace.marginMs) continue
+          if (isOverdue(replica.idleMs(key) ?? 0, timeoutMs / 1_000) || !replica.fresh) continue
+          throw new Violation(this.invariant, `${name} serves ${key}, unused for ${unusedMs} of ${timeoutMs} ms`)
+        }
+      }
+    },
+  }
+}
