@@ -130,7 +130,11 @@ export const MEMBER_METRICS: readonly MemberMetric[] = [
   one('full', 'Whether the member has no room for new sessions', ({ isFull }) =>
     isFull === undefined ? undefined : Number(isFull),
   ),
-  one('disk_up', 'Whether the member can write to its disk', ({ disk }) => disk && Number(disk.problem === undefined)),
+  one(
+    'disk_up',
+    'Whether the disk of the member works without a problem',
+    ({ disk }) => disk && Number(disk.problem === undefined),
+  ),
   ofMaps('map_keys', 'Keys of a map, or counts of counters', 'keys'),
   ofMaps('map_bytes', 'Memory of a map or of counters, estimated', 'bytes'),
   ofMaps('map_evictions_total', 'Keys that the member has evicted', 'evictions'),

@@ -100,7 +100,7 @@ export interface MemberStatus {
   readonly stillAwaits?: string | undefined
   /** Its share of the sessions, compared with other members. 0: it takes none. */
   readonly weight?: number | undefined
-  /** Undefined if it persists no sessions on disk. `problem`: why it cannot write there. */
+  /** Undefined if it persists no sessions on disk. `problem`: what is wrong with it, or was in the last minute. */
   readonly disk?: { readonly problem: string | undefined } | undefined
   /** Whether it has no room for new sessions. Undefined with a database, and while it starts. */
   readonly isFull?: boolean | undefined

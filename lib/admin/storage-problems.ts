@@ -28,7 +28,7 @@ export function storageProblemsOf({
   if (problem !== undefined) add(`has a problem with ${product}: ${problem}`, `can use ${product} again`)
   if (foreign?.problem !== undefined)
     add(`has a problem with ${foreign.product}: ${foreign.problem}`, `has no problem with ${foreign.product} any more`)
-  if (disk?.problem !== undefined) add(`cannot write to its disk: ${disk.problem}`, 'can write to its disk again')
+  if (disk?.problem !== undefined) add(`has a problem with its disk: ${disk.problem}`, 'can write to its disk again')
   if (isFull === true)
     add('is full: new sessions get status 503 (sessions.maxActiveSessions or maxMemoryBytes)', 'has room again')
   for (const { problem } of migrations)

@@ -136,7 +136,7 @@ export class Channel extends Emitter<ChannelEvents> {
       members: () => this.members,
       silent: () => this.#coordinator.silent,
       clusterTime: () => this.clusterTime(),
-      clockSettled: () => this.clockSettled,
+      clockLeadMs: () => this.#coordinator.clockLeadMs,
       pollDiscovery: () => this.#coordinator.pollDiscovery(),
       pollFailures: () => this.#coordinator.pollFailures(),
       pollUnreachable: () => this.#coordinator.pollUnreachable(),

@@ -215,6 +215,10 @@ export class ChannelCoordinator {
     return this.#clocks.clusterClock.settled
   }
 
+  get clockLeadMs(): number {
+    return this.#clocks.clusterClock.leadMs
+  }
+
   clusterTime(): number {
     return this.#clocks.time()
   }

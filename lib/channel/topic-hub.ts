@@ -50,7 +50,7 @@ interface TopicHubDeps {
   /** Members that have owed a response for a second or more, and for how many milliseconds. */
   silent(): ReadonlyMap<MemberId, number>
   clusterTime(): number
-  clockSettled(): boolean
+  clockLeadMs(): number
   pollDiscovery(): readonly string[]
   pollFailures(): readonly DiscoveryFailure[]
   pollUnreachable(): readonly string[]
@@ -127,8 +127,8 @@ class OpenTopic implements Topic {
     return this.#deps.heartbeats().isOnRing
   }
 
-  get clockSettled(): boolean {
-    return this.#deps.clockSettled()
+  get clockLeadMs(): number {
+    return this.#deps.clockLeadMs()
   }
 
   get slowdown(): number {

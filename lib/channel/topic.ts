@@ -119,8 +119,8 @@ export interface Topic {
   endCalm?(): void
   /** 1 to 6: how many times as long responses may take, because this process gets too little CPU. @internal */
   readonly slowdown?: number
-  /** False while `clusterTime` may not be the group's time yet. @internal */
-  readonly clockSettled?: boolean
+  /** How far `clusterTime` is ahead at the start, while it is still this host's own time. Infinity: unknown. @internal */
+  readonly clockLeadMs?: number
   /** For how long a member has owed a response; 0 for less than a second. @internal */
   silentMs?(id: MemberId): number
   /** The number of the last heartbeat that came from a member. @internal */

@@ -314,7 +314,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
       placement: this.#backend.topology.placement(),
       ...databaseStats(this.#backend.topology.external?.()),
       ...(this.#backend.topology.foreign && { foreign: this.#backend.topology.foreign.status() }),
-      ...(this.#layer.storage && { disk: { problem: this.#layer.storage.problem } }),
+      ...(this.#layer.storage && { disk: { problem: this.#layer.diskProblem } }),
       replication: this.#backend.stats(),
     }
   }

@@ -25,6 +25,7 @@ import { OWN_CODEC } from '../sessions/session/session-codec.js'
 import { idIndexOf } from '../sessions/session/session-directory.js'
 import { whyOf } from '../sessions/session/session-invalidation.js'
 import { clientLogoutCheck, memberLogoutCheck } from '../sessions/session/stored-logouts.js'
+import { UnstoredEnds, unstoredEnds } from '../sessions/session/unstored-ends.js'
 import { LocalIndex } from '../sessions/users/local-index.js'
 import { UserRecords } from '../sessions/users/user-records.js'
 import { Users } from '../sessions/users/users.js'
@@ -164,6 +165,9 @@ export class SessionLayer {
       },
       options.sessions,
     )
+    const hasDiskProblem = (): boolean => this.diskProblem !== undefined
+    const hasQueued = (id: string): boolean => backend.hasQueued?.(id) === true
+    unstoredEnds.set(this.sessions, new UnstoredEnds({ clock, checkLogout, hasDiskProblem, hasQueued }))
     this.users = new Users(
       {
         ...environment,
@@ -192,6 +196,10 @@ export class SessionLayer {
     this.sessions.start()
     // Without a timer, which a test may have faked.
     if (options.mode === 'standalone' && storage === undefined) replica.startEmpty()
+  }
+
+  get diskProblem(): string | undefined {
+    return this.storage?.problem ?? this.storage?.health?.problem
   }
 
   /** Whether a write waits for its acknowledgement, or has not been sent. */

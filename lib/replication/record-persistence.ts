@@ -20,6 +20,8 @@ export interface MemberStorage {
   readonly persisted: ReadonlySet<string>
   /** Why changes cannot be persisted at present. Undefined: they can. */
   readonly problem?: string | undefined
+  /** What else has gone wrong lately, such as a slow write. @internal */
+  readonly health?: { readonly problem: string | undefined }
   /** Whether the records of an earlier process are still being read. */
   readonly isReading?: boolean
   scope(name: string): RecordPersistence

@@ -6,6 +6,7 @@ import type { Cluster } from '../../lib/cluster/cluster.js'
 import type { ClusterOptions } from '../../lib/cluster/cluster-options.js'
 import type { Session } from '../../lib/sessions/session/session.js'
 import { TribelineStore } from '../../lib/web/http/stores/express-session.js'
+import { servedAtMostMs } from '../simulation/checkers/expiry-is-final.js'
 import { Browser, gate, type Register } from './adapter-suite.js'
 import type { FrontEnd } from './front-ends.js'
 import { cartAt, frontEndsOf, nextId } from './front-ends.js'
@@ -198,6 +199,24 @@ export function backendSuite(test: Register, setUp: SetUp): void {
       await eventually(t, group, () => group.settled(cartAt(browser, there)), 'tea')
     })
   }
+
+  check(
+    'expiry: a member that was cut off does not bring an idle session back',
+    async (t, group) => {
+      const [a, , c] = group.web
+      await logIn(group, c, IDS)
+      await usersAt(group, a, IDS)
+      group.isolate(c)
+      await group.elapse(servedAtMostMs(2_000))
+      t.false((await usersAt(group, c, IDS)).includes('ann'))
+      group.heal()
+      for (let round = 0; round < 10; round++) {
+        for (const member of group.web) t.false((await usersAt(group, member, IDS)).includes('ann'))
+        await group.elapse(200)
+      }
+    },
+    { sessions: { maxInactiveInterval: 2 } },
+  )
 
   check('restart of all: visitors find their sessions, or get new ones at once', async (t, group) => {
     const visitors = (await visitorsOf(t, group, group.web[0], group.web[1])).all

@@ -7,7 +7,7 @@ import type { Cluster } from '../../lib/cluster/cluster.js'
 import type { SessionHost } from '../../lib/web/http/requests/session-host.js'
 import { loopbackGroup, type Teardown, until } from '../helpers/loopback-cluster.js'
 import { oneManager, twoManagers } from '../helpers/session-managers.js'
-import type { EmbeddedSetUp } from './set-ups.js'
+import { type EmbeddedSetUp, PERSIST } from './set-ups.js'
 
 /** Where the sessions are stored while a suite runs. */
 export interface SessionPlace {
@@ -51,13 +51,15 @@ export function reused(start: StartMembers): SessionPlace {
 }
 
 /** Members of a set-up, with real sockets and disks. */
-export function placeOf({ kind, servers, isDurable, sessionsOf }: EmbeddedSetUp): SessionPlace {
+export function placeOf(setUp: EmbeddedSetUp): SessionPlace {
+  const { kind, servers, isDurable, sessionsOf } = setUp
   return reused(async (lifetime, count) => {
     const folder = await mkdtemp(path.join(tmpdir(), 'tribeline-suite-'))
     lifetime.teardown(() => rm(folder, { recursive: true, force: true }))
     const start = loopbackGroup(lifetime)
     const member = (name: string): Promise<Cluster> => {
       const replication = name === (servers[0] ?? 'node1') ? { joinTimeoutMs: 0 } : {}
+      if (setUp === PERSIST) return start(name, { replication, persist: folder })
       const sessions = { ...sessionsOf(name), ...(kind === 'delta' ? {} : { partitions: 2 }) }
       const hasDisk = isDurable && sessions.weight !== 0
       return start(name, {

@@ -11,6 +11,8 @@ import type { SessionsOptions } from '../../lib/cluster/sessions-options.js'
 import type { SessionStorage } from '../../lib/replication/record-persistence.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { SimFile } from '../simulation/disk/sim-file.js'
+import { SimFolder } from '../simulation/disk/sim-folder.js'
+import type { SimVolume } from '../simulation/disk/sim-volume.js'
 import { MemoryDatabase } from '../simulation/external/memory-database.js'
 
 /** A way to store sessions. */
@@ -29,6 +31,8 @@ export interface Group {
   readonly web: readonly [Cluster, Cluster, Cluster]
   /** All running members. */
   readonly all: readonly Cluster[]
+  /** Only with `persist`. */
+  readonly volumes?: readonly SimVolume[]
   /** Lets time pass until a promise has settled. */
   settled<T>(promise: T | Promise<T>): Promise<T>
   elapse(ms: number): Promise<void>
@@ -82,8 +86,8 @@ const DISK = {
   maxBytes: 0,
 }
 
-/** `delta`, `backup` and session servers, each without and with disks. Their groups run on simulated time. */
-export const EMBEDDED: readonly EmbeddedSetUp[] = (['delta', 'backup', 'servers'] as const).flatMap(kind =>
+/** `delta`, `backup` and session servers, each without and with `diskStorage`. */
+const TOPOLOGIES: readonly EmbeddedSetUp[] = (['delta', 'backup', 'servers'] as const).flatMap(kind =>
   [false, true].map(isDurable => {
     const servers = { delta: [], backup: ['s1'], servers: ['s1', 's2', 's3'] }[kind] as string[]
     const setUp: EmbeddedSetUp = {
@@ -105,6 +109,23 @@ export const EMBEDDED: readonly EmbeddedSetUp[] = (['delta', 'backup', 'servers'
     return setUp
   }),
 )
+
+/** `a` and `b` share a folder, and `c` has its own. */
+export const PERSIST: EmbeddedSetUp = {
+  name: 'persist',
+  kind: 'delta',
+  isDurable: true,
+  servers: [],
+  sessionsOf: () => ({}),
+  async start(_t, options = {}) {
+    const folders = [new SimFolder('ab'), new SimFolder('c')] as const
+    const group = await simulated(PERSIST, options, name => folders[name === 'c' ? 1 : 0])
+    return Object.assign(group, { volumes: folders.map(({ volume }) => volume) })
+  },
+}
+
+/** The set-ups in which the members store the sessions. Their groups run on simulated time. */
+export const EMBEDDED: readonly EmbeddedSetUp[] = [...TOPOLOGIES, PERSIST]
 
 /** Node members that speak Tomcat's protocol with each other. `test/tomcat` adds real Tomcats. */
 export const TOMCAT: EmbeddedSetUp = {
@@ -153,17 +174,19 @@ export const EXTERNAL: readonly Omit<EmbeddedSetUp, 'servers' | 'sessionsOf'>[] 
 async function simulated(
   { servers, isDurable, sessionsOf }: Pick<EmbeddedSetUp, 'servers' | 'isDurable' | 'sessionsOf'>,
   options: ClusterOptions,
+  folderOf?: (name: string) => SimFolder,
 ): Promise<SimulatedGroup> {
   const disks = new Map<string, Map<string, Buffer>>()
   const sim: SimCluster<Cluster> = new SimCluster({
     seed: 1,
-    launch({ name, runtime }) {
+    launch(launch) {
+      const { name, runtime } = launch
       const sessions = { ...sessionsOf(name), ...options.sessions }
       const content = disks.get(name) ?? new Map<string, Buffer>()
       disks.set(name, content)
       const open = async (): Promise<SimFile> =>
         new SimFile(content, runtime.clock, sim.sim.random.fork(`disk of ${name}`))
-      const storage: SessionStorage = {
+      const storage: SessionStorage = folderOf?.(name).storageOf(launch) ?? {
         open: clock => new Disk({ clock, options: DISK, open, setAside: async () => 'away', warn: () => {} }),
       }
       const membership = { service: 'static', members: names.map(one => `${sim.host(one).address}:4000`) } as const

@@ -60,6 +60,7 @@ const TRIALS: Readonly<Record<string, Trial>> = {
   },
   'platforms.md js 1': { program: code => SHOP + code },
   'disk.md sh 1': { program: () => SHOP, isAlone: true, check: tryBackup },
+  'disk.md sh 2': { program: () => SHOP, isAlone: true, check: tryOldMaps },
   'express.md js 2': {
     program: code =>
       `${APP}const require = (await import('node:module')).createRequire(import.meta.url)\n${code}${COUNTER}`,
@@ -155,6 +156,21 @@ function tryBackup(code: string): void {
   assert.equal(sessionsAfter("await cluster.sessions.find('of-ann').invalidate()"), '0')
   shell(restore.join('\n'))
   assert.equal(sessionsAfter(''), '1')
+}
+
+/** A map is set aside if the database is missing. */
+function tryOldMaps(code: string): void {
+  const program = `import { createCluster } from 'tribeline'
+    const cluster = await createCluster({ mode: 'standalone', persist: 'maps/sessions' })
+    const flags = cluster.map('flags', { persist: true })
+    await flags.ready
+    console.log([...flags.keys()].join())
+    await flags.setAcked(process.argv[2], true)
+    await cluster.leave()`
+  writeFileSync('script.mjs', program)
+  assert.equal(shell('node script.mjs old; rm -r maps/sessions/tribeline-sessions; node script.mjs new').trim(), '')
+  shell(code.replaceAll('/var/lib/shop', 'maps'))
+  assert.equal(shell('node script.mjs last').trim(), 'old')
 }
 
 function tryReadme(): void {

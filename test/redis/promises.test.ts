@@ -10,6 +10,7 @@ import { compareClientsOnRealTime } from '../conformance/client-comparison.js'
 import { cartAt, frontEnds } from '../conformance/front-ends.js'
 import { sessionStoreSuite } from '../conformance/session-store-suite.js'
 import type { SetUp } from '../conformance/set-ups.js'
+import { unstoredLogouts } from '../conformance/unstored-logouts.js'
 import { Gate } from '../helpers/gate.js'
 import { clientOf, redisGroup } from './redis-group.js'
 
@@ -59,6 +60,7 @@ const inRedis: SetUp = {
 }
 
 backendSuite(test.serial, inRedis)
+unstoredLogouts(test.serial, inRedis)
 compareClientsOnRealTime(test.serial, inRedis)
 
 sessionStoreSuite(test.serial, 'Redis, store', async t => {

@@ -1,4 +1,5 @@
 import test from 'ava'
+import { BACKLOG_BYTES } from '../../lib/channel/pubsub/buffer-limit.js'
 import type { Cluster } from '../../lib/index.js'
 import { seeds } from '../helpers/seed.js'
 import { StateGroup } from '../helpers/state-group.js'
@@ -55,7 +56,7 @@ for (const seed of seeds(5)) {
 
 /** `b` answers each question of `a`. `delays` has how long each answer took from `b` to `c`. */
 async function conversation() {
-  const group = new StateGroup()
+  const group = new StateGroup({ heapMiB: 256 })
   const [a, b, c] = await group.inOrder('a', 'b', 'c')
   const [asking, answering] = [a.channel.pubsub('talk'), b.channel.pubsub('talk')]
   const answer = (): void => answering.publish('answer', group.sim.now)
@@ -121,4 +122,18 @@ test('pubsub delivers the waiting messages of a publisher before it reports the 
   group.crash('b')
   await group.run(500)
   t.deepEqual([gaps, delays.length], [[['b', 1]], 1])
+})
+
+test('pubsub keeps the causal order after more messages have waited than fit into its memory', async t => {
+  const { group, a, c, answering } = await conversation()
+  const order: string[] = []
+  answering.subscribe('question', () => answering.publish('answer', Buffer.alloc(500_000)))
+  for (const subject of ['question', 'answer']) c.channel.pubsub('talk').subscribe(subject, () => order.push(subject))
+  await group.run(500)
+  group.network.link(group.host('a').address, group.host('c').address).clogMs = 100
+  for (let bytes = 0; bytes < BACKLOG_BYTES / 2; bytes += 500_000) {
+    a.channel.pubsub('talk').publish('question', 1)
+    await group.run(300)
+    t.deepEqual(order.splice(0), ['question', 'answer'])
+  }
 })

@@ -114,7 +114,7 @@ class SeedRun {
       monotonicReads(),
       expiryInUse(pace),
       expiryHappens(),
-      expiryIsFinal(pace),
+      expiryIsFinal(pace, () => this.#knowsTime),
       membership(),
       bounded(replica),
     ]
@@ -145,7 +145,18 @@ class SeedRun {
   readonly #stack: NodeStack
   readonly #isSecured: boolean
 
+  /** Some systems tell for how long the machine was suspended. Elsewhere a member learns that from its peers. */
+  get #hasUptime(): boolean {
+    return this.#seed % 2 === 0
+  }
+
+  get #knowsTime(): boolean {
+    const { injected } = this.#faults
+    return !injected.has('clock offset') && (this.#hasUptime || !injected.has('suspension'))
+  }
+
   #launch(launch: Launch, setup: NodeSetup): SimNode | Promise<SimNode> {
+    if (this.#hasUptime) Object.assign(launch.runtime.clock, { uptime: setup.now })
     const launched = this.#stack(launch, setup)
     if (launched instanceof Promise) {
       return launched.then(node => {

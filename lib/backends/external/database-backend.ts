@@ -114,6 +114,10 @@ export class DatabaseBackend implements SessionBackend {
     this.#sessions.unnamed.add(dot)
   }
 
+  hasQueued(id: string): boolean {
+    return this.#sessions.hasQueued(id)
+  }
+
   outlastCaches(): Promise<void> | undefined {
     return this.#sessions.outlastCaches()
   }

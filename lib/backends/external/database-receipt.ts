@@ -13,6 +13,8 @@ export class DatabaseReceipt {
   readonly timeoutMs: number
   /** Whether the writer was promised that its write will be stored. Then it must not be given up. */
   isPromised = false
+  /** Whether the writer has waited for the database in vain. */
+  isOverdue = false
   readonly #clock: Clock
   readonly #settled: WriteOptions['settled']
   #timer: Timer | undefined
@@ -47,6 +49,7 @@ export class DatabaseReceipt {
 
   /** The database has not responded. */
   unconfirmed(): void {
+    this.isOverdue = this.wanted > 0
     this.settle('unknown', 0, this.#failsFast)
   }
 

@@ -294,6 +294,10 @@ export class DatabaseStore implements RecordStore {
     return copies
   }
 
+  hasQueued(id: string): boolean {
+    return this.#writer.hasOverdue(id)
+  }
+
   touch(key: RecordKey): void {
     const record = this.#cache.get(key)
     if (record === undefined) return

@@ -104,6 +104,13 @@ export class DatabaseWriter {
     return this.#invalidations.has(id)
   }
 
+  /** Whether the end or a write of a session still waits here, although its writer has stopped waiting. */
+  hasOverdue(id: string): boolean {
+    if (this.pending === 0) return false
+    const { sending = [], waiting = [] } = this.#deps.cache.find(id) ?? {}
+    return [this.#invalidations.get(id), ...sending, ...waiting].some(change => change?.receipt.isOverdue)
+  }
+
   /** Call when the session has a new write. It is sent at the end of this turn, together with others of the same turn. */
   send(record: DatabaseRecord, bytes: number): void {
     const { clock } = this.#deps

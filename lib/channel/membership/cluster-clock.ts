@@ -72,6 +72,11 @@ export class ClusterClock {
     return this.#settled && this.#slewedAtMs >= this.#doubtedUntilMs
   }
 
+  /** How far the time will step back when it settles, as far as is known. Infinity before the first reading, and 0 once it has settled. */
+  get leadMs(): number {
+    return this.#settled ? 0 : this.#peers.size === 0 ? Infinity : -this.#agreedOffsetMs()
+  }
+
   /** Checks the wall clock. Returns true if it has jumped ahead, so that time may be missing here. */
   poll(wallMs: number, nowMs: number): boolean {
     const aheadMs = wallMs - nowMs
@@ -150,11 +155,15 @@ export class ClusterClock {
   settle(nowMs: number): void {
     if (this.#settled) return
     this.#slew(nowMs)
-    const settled = this.#offsets(true)
-    this.#offsetMs = settled.length > 0 ? median(settled) : median([0, ...this.#offsets(false)])
+    this.#offsetMs = this.#agreedOffsetMs()
     this.#targetMs = this.#offsetMs
     this.#settled = true
     for (const peer of this.#peers.values()) if (!peer.settled) peer.readings.length = 0
+  }
+
+  #agreedOffsetMs(): number {
+    const settled = this.#offsets(true)
+    return settled.length > 0 ? median(settled) : median([0, ...this.#offsets(false)])
   }
 
   #retarget(nowMs: number): void {

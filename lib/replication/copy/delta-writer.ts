@@ -8,6 +8,7 @@ import type { RecordKey } from '../model/record-key.js'
 import type { AttributeWrites, IssuedDelta, WriteOptions } from '../model/record-store.js'
 import { type AccessStamp, dotText } from '../model/stamp.js'
 import { checkLimits } from '../records/limits.js'
+import { journalDelta } from './journaling.js'
 import type { LocalCopy } from './local-copy.js'
 import type { Merger } from './merger.js'
 
@@ -79,9 +80,8 @@ export class DeltaWriter {
     const delta: Delta =
       more === undefined ? { kind, key, stamp, deps, writes } : { kind, key, stamp, deps, writes, ...more }
     const encoded = encodeDelta(delta, env.room, options.ack)
-    const { journal, logout } = this.#copy
-    if (journal?.(encoded, kind === 'invalidate' || logout !== undefined) === false && logout)
-      logout.isJournaled = false
+    const { logout } = this.#copy
+    if (!journalDelta(this.#copy, delta, encoded) && logout) logout.isJournaled = false
     frames.pinCount++
     try {
       // Send before merging: a delta that a local listener writes in response must be sent after this one.

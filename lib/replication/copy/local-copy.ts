@@ -4,7 +4,7 @@ import { SLEEP_MS } from '../../base/runtime/scheduler.js'
 import type { Member, MemberId } from '../../channel/membership/member.js'
 import type { AckMode, SendReceipt, Topic } from '../../channel/topic.js'
 import type { FrameBuffer } from '../../channel/wire/frame-space.js'
-import { type FolderState, type ReplicationMessage, Startup } from '../messages/messages.js'
+import { type FolderState, OnDisk, type ReplicationMessage, Startup } from '../messages/messages.js'
 import type { Context } from '../model/delta.js'
 import { HybridClock, type HybridTime } from '../model/hybrid-clock.js'
 import type { ReplicaOptions } from '../model/options.js'
@@ -90,7 +90,7 @@ export interface ReplicaEnvironment {
     | 'isLargeGroup'
     | 'endCalm'
     | 'slowdown'
-    | 'clockSettled'
+    | 'clockLeadMs'
     | 'lastHeartbeat'
     | 'hasEnded'
     | 'pollFailures'
@@ -194,6 +194,8 @@ export class LocalCopy implements LimitedCopy {
   altered: (key: RecordKey) => void = () => {}
   /** Only with a shared folder: appends a delta to this process's journal. Returns false if that has failed. */
   journal: ((encoded: readonly Uint8Array[], isLogout: boolean) => boolean) | undefined
+  /** See `OnDisk`. It only grows, and members pass it on, because their records outlive them. */
+  onDisk: number = OnDisk.nothing
   /** Set while this member carries out a logout. All its deltas then count as that, a revocation too. */
   logout: { isJournaled: boolean } | undefined
   /** The group's time when it was last read. */
@@ -300,9 +302,10 @@ export class LocalCopy implements LimitedCopy {
   }
 
   /** See `provenAgeMs`. Call it after `isAhead`, which reads the group's clock. */
-  ageOf({ wallMs }: HybridTime, record?: RecordView): number {
-    if (this.#clusterMs - wallMs < this.options.tickMs || this.env.heartbeats?.clockSettled === false) return 0
-    return provenAgeMs(this.env.clusterTime() - wallMs, record && maxInactiveMs(record))
+  ageOf({ wallMs }: HybridTime, record?: Pick<RecordView, 'number'>): number {
+    if (this.#clusterMs - wallMs < this.options.tickMs) return 0
+    const nowMs = this.env.clusterTime() - (this.env.heartbeats?.clockLeadMs ?? 0)
+    return provenAgeMs(nowMs - wallMs, record && maxInactiveMs(record))
   }
 
   /** Call in every tick and after a stall, because the group's clock may have been set back or have run on. */
@@ -357,7 +360,7 @@ export class LocalCopy implements LimitedCopy {
   /** Adds a new record in packed form, and marks the deltas it contains as seen. */
   insertPacked(record: PackedRecord, summary: RecordSummary): void {
     const { key, hash, names, origin } = summary
-    const ageMs = Math.max(record.ageMs, this.ageOf(summary))
+    const ageMs = Math.max(record.ageMs, this.ageOf(summary, record))
     const view = this.records.setPacked(key, record, hash, this.idleClock.now() - ageMs)
     this.#count(origin, 1)
     this.inserted(key)

@@ -23,6 +23,8 @@ export class Peer {
   hasLeft = false
   /** Its shared folder, as it last said. Null: it has none. Undefined: it has sent no digest. */
   folder: FolderState | null | undefined
+  /** Whether it should share a folder and cannot read it, as a process of another user. */
+  lacksFolder = false
   /** Whether its first state transfer was over when it last said so. It then stays ready. */
   ready = false
   /** Whether it has ever sent anything about this scope. Before that, `ready` means nothing. */

@@ -115,7 +115,7 @@ const CODECS: { readonly [Kind in MessageKind]: MessageCodec<MessageOf<Kind>> } 
     fields => {
       const { ready, origin, round, fenced, awaitsSeconds, membersHash, isInMemory, distrusts, startup } = fields
       const { digest, members } = readKnown(fields)
-      const { floorMs } = fields
+      const { floorMs, onDisk, lacksFolder } = fields
       if (!isTime(floorMs, 0)) throw new ProtocolError('A time is out of range')
       return {
         kind: 'digest',
@@ -126,6 +126,8 @@ const CODECS: { readonly [Kind in MessageKind]: MessageCodec<MessageOf<Kind>> } 
         ...(startup !== 0 && { startup }),
         ...(isInMemory && { isInMemory }),
         ...(fields.folder && { folder: readFolder(fields.folder) }),
+        ...(onDisk !== 0 && { onDisk }),
+        ...(lacksFolder && { lacksFolder }),
         ...(floorMs !== 0 && { floorMs }),
         ...(distrusts && { distrusts }),
         ...(membersHash !== 0 && { membersHash }),

@@ -102,6 +102,10 @@ export type ReplicationMessage =
       /** See {@link Startup}. Unset: the sender is ready. */
       readonly startup?: number
       readonly folder?: FolderState
+      /** The sender should share a folder, and cannot read it. */
+      readonly lacksFolder?: boolean
+      /** See {@link OnDisk}. */
+      readonly onDisk?: number
       /** Only while it is ahead of the group's clock; see `HybridClock.trust`. */
       readonly floorMs?: number
     }
@@ -166,3 +170,6 @@ export type MessageKind = ReplicationMessage['kind']
 
 /** What a member says about its readiness. `blocked`: it has evidence of sessions that it cannot get. */
 export const Startup = { ready: 0, waiting: 1, blocked: 2 } as const
+
+/** What the shared folders of a group may hold. `earlier`: no member has read or written one, so they lack the records in memory. */
+export const OnDisk = { nothing: 0, earlier: 1, any: 2 } as const

@@ -36,6 +36,9 @@ export interface IssuedDelta {
 /** The reserved attribute that says after how many seconds without an access a record expires. Without it: never. */
 export const MAX_INACTIVE = '\u0000maxInactive'
 
+/** Reserved attribute of a record that ends the logins of this principal, also those that only a disk has. */
+export const REVOKED = '\u0000revoked'
+
 /** This member's copy of all records. All methods are synchronous. */
 export interface RecordStore {
   /** False until the first state transfer is complete. Until then records can be missing. */
@@ -105,7 +108,7 @@ export interface RecordView extends Due {
 }
 
 /** How long a record may be idle, in milliseconds. Undefined: it never expires. */
-export function maxInactiveMs(record: RecordView): number | undefined {
+export function maxInactiveMs(record: Pick<RecordView, 'number'>): number | undefined {
   const seconds = record.number(MAX_INACTIVE)
   return Number.isFinite(seconds) && seconds > 0 ? seconds * 1_000 : undefined
 }

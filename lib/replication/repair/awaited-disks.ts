@@ -118,10 +118,14 @@ export class AwaitedDisks {
     }
   }
 
-  /** The members that this process has met, except those with its disk. */
+  /** The members that this process has met, except those that have its disk, or lack only the permission for it. */
   #others(): Peer[] {
     return [...this.#peers.all()].filter(
-      peer => peer.name !== this.#copy.env.name && !this.#folder.mayHave(peer) && peer.presentSinceMs > -Infinity,
+      peer =>
+        peer.name !== this.#copy.env.name &&
+        !this.#folder.mayHave(peer) &&
+        !(peer.isOnThisHost && peer.lacksFolder) &&
+        peer.presentSinceMs > -Infinity,
     )
   }
 

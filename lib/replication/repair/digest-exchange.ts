@@ -3,7 +3,7 @@ import type { MemberId } from '../../channel/membership/member.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import { type Peer, type Peers, rememberDigest } from '../copy/peers.js'
 import type { OriginRetirement } from '../invalidation/origin-retirement.js'
-import { type Known, type ReplicationMessage, Startup } from '../messages/messages.js'
+import { type Known, OnDisk, type ReplicationMessage, Startup } from '../messages/messages.js'
 import { debug } from '../model/debug.js'
 import type { Delta } from '../model/delta.js'
 import type { RecordKey } from '../model/record-key.js'
@@ -65,6 +65,7 @@ export class DigestExchange {
     listsMembers: boolean = this.#copy.env.heartbeats?.isLargeGroup !== true,
   ): Extract<ReplicationMessage, { kind: 'digest' }> {
     const awaitsSeconds = this.#awaitedPeers.seconds
+    const { journal, onDisk } = this.#copy
     const { floorMs } = this.#copy.clock
     return {
       kind: 'digest',
@@ -77,6 +78,8 @@ export class DigestExchange {
       ...(this.#copy.startup !== Startup.ready && { startup: this.#copy.startup }),
       ...(this.#copy.env.isInMemory === true && { isInMemory: true }),
       ...(this.#copy.folder && { folder: this.#copy.folder }),
+      ...(journal && !this.#copy.folder && { lacksFolder: true }),
+      ...(onDisk !== OnDisk.nothing && { onDisk }),
       ...(floorMs > 0 && floorMs > this.#copy.env.clusterTime() && { floorMs }),
     }
   }
@@ -158,6 +161,9 @@ export class DigestExchange {
     peer.origin = message.origin
     peer.isInMemory = message.isInMemory === true
     peer.folder = message.folder ?? null
+    peer.lacksFolder = message.lacksFolder === true
+    // Earlier releases do not say what their folder holds.
+    copy.onDisk = Math.max(copy.onDisk, message.onDisk ?? (message.folder ? OnDisk.any : OnDisk.nothing))
     peer.membersHash = message.membersHash ?? peer.membersHash
     peer.awaitsSeconds = message.awaitsSeconds ?? 0
     peer.startup = message.startup ?? Startup.ready

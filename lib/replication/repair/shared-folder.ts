@@ -1,8 +1,10 @@
 import type { MemberId } from '../../channel/membership/member.js'
+import { journalDelta } from '../copy/journaling.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Peer, Peers } from '../copy/peers.js'
 import { encodeDelta } from '../messages/delta-codec.js'
 import type { FolderState, KnownMember } from '../messages/messages.js'
+import { OnDisk } from '../messages/messages.js'
 import type { Delta } from '../model/delta.js'
 import type { DigestExchange } from './digest-exchange.js'
 
@@ -15,6 +17,8 @@ const RIVAL_MS = 3_000
 export interface FolderAccess {
   /** Undefined while it cannot be read. */
   readonly id: string | undefined
+  /** Whether it is known to have had no records when this process began. */
+  readonly isEmpty?: boolean
   readonly isHolder: boolean
   /** See `FolderState`. */
   readonly hasCheckedTables?: boolean
@@ -109,12 +113,10 @@ export class SharedFolder {
    * only the acknowledgement tells it that its logout is stored.
    */
   journalReceived(delta: Delta, from: MemberId, encoded: readonly Uint8Array[] | undefined): boolean {
-    const { journal } = this.#copy
-    if (journal === undefined) return true
+    if (this.#copy.journal === undefined) return true
     const peer = this.#peers.get(from)
     if (peer !== undefined && this.has(peer)) return true
-    const isLogout = delta.kind === 'invalidate'
-    return journal(encoded ?? encodeDelta(delta), isLogout) || !isLogout || peer !== undefined
+    return journalDelta(this.#copy, delta, encoded ?? encodeDelta(delta)) || peer !== undefined
   }
 
   /** Whether another member that is present, or this one, has the folder of this peer. One without a digest needs no successor. */
@@ -165,8 +167,10 @@ export class SharedFolder {
 
   /** Returns whether something has changed. */
   #update(hasStarted: boolean): boolean {
-    const { id, isHolder, hasCheckedTables = false } = this.#access!()
+    const { id, isEmpty, isHolder, hasCheckedTables = false } = this.#access!()
     const before = this.#copy.folder
+    const own = isHolder ? OnDisk.any : isEmpty === true && id === undefined ? OnDisk.nothing : OnDisk.earlier
+    this.#copy.onDisk = Math.max(this.#copy.onDisk, own)
     if (id === undefined) return false
     this.#copy.folder = { id, isHolder, hasStarted, hasCheckedTables }
     if (before?.id !== id || before.isHolder !== isHolder) return true

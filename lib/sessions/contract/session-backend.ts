@@ -62,6 +62,8 @@ export interface SessionBackend {
   noteWrite?(dot: Dot): void
   /** Only with a database: resolves when no cache can lack the writes that the database has confirmed so far. Never rejects. */
   outlastCaches?(): Promise<void> | undefined
+  /** Whether the end of this session or a change of it is queued, because the database has not responded in time. */
+  hasQueued?(id: string): boolean
   /** Whether a record has been unused for too long. Undefined: its idle limit decides. `isPeek`: its load was no access. */
   hasExpired?(key: RecordKey, isPeek?: boolean): boolean | undefined
   /** Changes a random id so that it leads to the right owners. `key`: the record that gets it, if it is stored. */

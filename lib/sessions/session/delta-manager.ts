@@ -44,8 +44,8 @@ import { isNearlyOverdue, isOverdue, writeNumber } from './session-numbers.js'
 import type { SessionRoom } from './session-room.js'
 import { SessionSignals } from './session-signals.js'
 import { SessionWriter } from './session-writer.js'
-import type { LogoutCheck } from './stored-logouts.js'
 import { temporary, unavailable } from './temporary.js'
+import { unstoredEnds } from './unstored-ends.js'
 import { CATCH_UP_MS, readSeenWrite, readWriteToken, UNNAMED } from './write-token.js'
 
 /** Those of `create`, because `getOrCreate` passes them to `find`. */
@@ -79,8 +79,6 @@ export interface DeltaManagerDeps extends SessionEnvironment {
   readonly backend?: ManagerBackend
   /** Undefined: the members persist nothing. */
   readonly stored?: StoredReceipt | undefined
-  /** Default: no logout needs a disk. @internal */
-  readonly checkLogout?: LogoutCheck | undefined
   /** Limits the number of sessions. Default: there is no limit. */
   readonly room?: SessionRoom | undefined
   /** Whether this member may serve sessions. Default: there is no quorum, so it always may. */
@@ -161,7 +159,7 @@ export class DeltaManager implements SessionManager {
       options: resolved,
       copiesMax: deps.copiesMax,
       stored: deps.stored,
-      checkLogout: deps.checkLogout,
+      unstored: () => unstoredEnds.get(this),
       room: deps.room,
       latency: deps.latency,
       history: deps.history,

@@ -12,6 +12,7 @@ import type { AckLatency } from './ack-latency.js'
 import { isAttribute } from './attribute-scope.js'
 import { COMMIT_NAMES, type CommitOptions, checkOverride, type DeltaManagerOptions } from './delta-manager-options.js'
 import { debug, traceCommit } from './diagnostics.js'
+import { endKindOf } from './end-kind.js'
 import type { IdHistory } from './ids/id-history.js'
 import { LargeAttributes } from './large-attributes.js'
 import type { LocalAttributes } from './local-attributes.js'
@@ -26,8 +27,8 @@ import type { SessionCounters } from './session-counters.js'
 import type { SessionDirectory } from './session-directory.js'
 import { CONTINUED, endsLineage, type InvalidateOptions, invalidationWrites } from './session-invalidation.js'
 import { isSuccessor, type SessionRoom } from './session-room.js'
-import { isReplaced, type LogoutCheck } from './stored-logouts.js'
 import { unavailable } from './temporary.js'
+import type { UnstoredEnds } from './unstored-ends.js'
 
 interface SessionWriterDeps {
   readonly store: RecordStore
@@ -36,7 +37,7 @@ interface SessionWriterDeps {
   readonly options: Required<DeltaManagerOptions>
   readonly copiesMax: number | undefined
   readonly stored: StoredReceipt | undefined
-  readonly checkLogout: LogoutCheck | undefined
+  readonly unstored: () => UnstoredEnds | undefined
   readonly room: SessionRoom | undefined
   readonly history: IdHistory | undefined
   /** See `ReceiptDeps`. */
@@ -92,19 +93,20 @@ export class SessionWriter {
     if (key === undefined) return undefined
     const why = options.why ?? (session.principal === undefined ? undefined : 'logout')
     const told = invalidationWrites(why)
-    const { checkLogout, directory, history, store } = this.#deps
-    const isContinued = history?.isContinued(session) === true
-    const last = isContinued ? new Map([...(told ?? []), [CONTINUED, Uint8Array.of(1)]]) : told
+    const { directory, history, store } = this.#deps
+    const kind = endKindOf(session)
+    const last = kind === 'continued' ? new Map([...(told ?? []), [CONTINUED, Uint8Array.of(1)]]) : told
     const send = this.#sending(session, options)
     // Other records with the same id are hidden behind this one. They must end too, or one of them would appear now.
     const rivals = directory.index.shows(key)
       ? directory.index.claimants(session.id).filter(other => other !== key)
       : []
     for (const rival of rivals) store.invalidate(rival)
-    const isLogout = endsLineage(why ?? 'unknown')
-    if (isLogout) history?.end(session)
     const end = (): Promise<SendReceipt> | undefined => this.#sent(session, store.invalidate(key, send, last), send)
-    return checkLogout !== undefined && isLogout && !isContinued && !isReplaced(session) ? checkLogout(end) : end()
+    if (!endsLineage(why ?? 'unknown')) return end()
+    history?.end(session)
+    const unstored = this.#deps.unstored()
+    return unstored === undefined ? end() : unstored.run(session.id, kind === 'logout', end)
   }
 
   changeId(session: Session, { id, writes }: IdChange, options: CommitOptions): Promise<SendReceipt> | undefined {

@@ -1,8 +1,6 @@
 import { SessionUnavailableError } from '../../base/errors.js'
-import { processWide } from '../../base/library-copies.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import type { StoredWrites } from '../../replication/stored-writes.js'
-import type { Session } from './session.js'
 import { ignorable } from './temporary.js'
 
 /**
@@ -15,18 +13,6 @@ export type LogoutCheck = <Receipt extends Promise<SendReceipt> | undefined>(
 
 const NOT_STORED =
   'The session has ended, but no disk has stored that, so a restart could undo it. The disk may be full or read-only'
-
-const replaced = processWide('replacedSessions', () => new WeakSet<Session>())
-
-/** Marks a session that ends because another one takes its place, as in `regenerate`. A full disk must not prevent logins. */
-export function markReplaced(session: Session): void {
-  replaced.add(session)
-}
-
-/** See {@link markReplaced}. */
-export function isReplaced(session: Session): boolean {
-  return replaced.has(session)
-}
 
 /** The check of a member with storage. If its journal cannot take the logout, any database of the group may. */
 export function memberLogoutCheck(writes: StoredWrites): LogoutCheck {

@@ -6,6 +6,7 @@ import type { RecordKey } from '../../replication/model/record-key.js'
 import {
   type AttributeWrites,
   MAX_INACTIVE,
+  REVOKED,
   type RecordStore,
   type WriteOptions,
 } from '../../replication/model/record-store.js'
@@ -25,7 +26,7 @@ import type { Ownership } from '../contract/topology.js'
 import { REVOCATION_SECONDS } from '../session/session-invalidation.js'
 import { writeNumber } from '../session/session-numbers.js'
 import { latestFirst } from './session-summaries.js'
-import { EXCEPT, REVOKED, type UserRecords } from './user-records.js'
+import { EXCEPT, type UserRecords } from './user-records.js'
 
 /** How long a scan may block the event loop in one turn, and how long one page may take. */
 const TURN_MS = 0.5

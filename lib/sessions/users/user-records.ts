@@ -1,6 +1,7 @@
 import { decodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange, RecordStore } from '../../replication/model/record-store.js'
+import { REVOKED } from '../../replication/model/record-store.js'
 import { compareStamps, type Stamp } from '../../replication/model/stamp.js'
 import { StringIndex } from '../../replication/records/string-index.js'
 import type { SessionSummary } from '../contract/session-index.js'
@@ -15,8 +16,6 @@ export const SIGN_ON = '\u0000signOn'
 export const SIGN_ON_ID = '\u0000signOnId'
 /** Reserved attribute of a sign-on: its principal. */
 export const SUBJECT = '\u0000subject'
-/** Reserved attribute of a revocation, which has no session id either: the principal whose earlier logins ended. */
-export const REVOKED = '\u0000revoked'
 /** Reserved attribute of a revocation: the record of the session or sign-on that continues. */
 export const EXCEPT = '\u0000except'
 

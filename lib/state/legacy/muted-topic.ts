@@ -33,8 +33,8 @@ export class MutedTopic implements Topic {
     return this.#topic.isOnRing === true
   }
 
-  get clockSettled(): boolean {
-    return this.#topic.clockSettled !== false
+  get clockLeadMs(): number {
+    return this.#topic.clockLeadMs ?? 0
   }
 
   get slowdown(): number {

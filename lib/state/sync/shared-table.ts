@@ -8,7 +8,7 @@ import { TABLE_TOPIC } from '../../channel/transport/traffic.js'
 import { type ReplicaOptions, sleepMsOf } from '../../replication/model/options.js'
 import { ScopeErrors } from '../../replication/scope-errors.js'
 import { type CopyState, encodeTableMessage, type TableMessage } from '../table/messages.js'
-import type { RowShape } from '../table/row-format.js'
+import { hasRemoval, type RowShape } from '../table/row-format.js'
 import { Table, type TableListener } from '../table/table.js'
 import { HandOver } from './hand-over.js'
 import { Link } from './link.js'
@@ -228,7 +228,7 @@ export class SharedTable {
       this.outbox.received()
       this.#handle(message, from, this.readiness.fresh)
       this.#ticker.hurry()
-      return 'applied'
+      return message.kind !== 'writes' || this.#journal(message.rows, from) ? 'applied' : 'deferred'
     } catch (error) {
       if (error instanceof ProtocolError) this.drops.unreadable++
       else this.errors.bugFound(error)
@@ -237,13 +237,11 @@ export class SharedTable {
   }
 
   #handle(message: TableMessage, from: Member, isFresh: boolean): void {
-    const { table, peers, repair, readiness, stored } = this
+    const { table, peers, repair, readiness } = this
     const peer = peers.get(from.id)
     switch (message.kind) {
       case 'writes':
         table.mergeLog(message.rows)
-        // A writer with the same folder has appended them itself.
-        if (stored !== undefined && (peer?.state.folder ?? '') !== stored.folder) stored.append(message.rows, false)
         return isFresh && readiness.isReady ? undefined : readiness.judge()
       case 'request':
       case 'reply':
@@ -265,6 +263,15 @@ export class SharedTable {
       default:
         throw new ProtocolError('An entry of a file came as a message')
     }
+  }
+
+  /** Returns false if the rows must not be acknowledged: a client has no folder, so only its receipt tells it that they are stored. */
+  #journal(rows: Buffer, from: Member): boolean {
+    const { stored } = this
+    // A writer with the same folder has appended them itself.
+    if (stored === undefined || (this.peers.get(from.id)?.state.folder ?? '') === stored.folder) return true
+    const isClient = from.isClient === true
+    return stored.append(rows, isClient && hasRemoval(rows, this.#settings.shape)) || !isClient
   }
 
   #heard({ kind, round, state }: Extract<TableMessage, { kind: 'ask' | 'state' }>, from: Member): void {

@@ -113,7 +113,8 @@ function fieldsOf(message: Exclude<TableMessage, { kind: 'writes' }>): unknown[]
       return [message.id]
     case 'chunk': {
       const { index, isFull, last } = message.chunk
-      return [message.id, index, isFull, last ? [last.seen.toPlain(), last.forgotten.toPlain()] : null]
+      const time = last?.time === undefined ? [] : [last.time]
+      return [message.id, index, isFull, last ? [last.seen.toPlain(), last.forgotten.toPlain(), ...time] : null]
     }
     case 'bye':
       return []
@@ -133,8 +134,12 @@ function stateOf([seen, isReady, isFresh, checksum, folder]: readonly unknown[])
 }
 
 function vectorsOf(value: unknown): Chunk['last'] {
-  const [seen, forgotten] = list(value)
-  return { seen: VersionVector.from(seen), forgotten: VersionVector.from(forgotten) }
+  const [seen, forgotten, time] = list(value)
+  return {
+    seen: VersionVector.from(seen),
+    forgotten: VersionVector.from(forgotten),
+    ...(typeof time === 'number' && { time }),
+  }
 }
 
 function optional<T>(value: unknown, read: (value: unknown) => T): T | undefined {

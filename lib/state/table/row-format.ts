@@ -164,6 +164,12 @@ export class RowReader implements RowVersion {
   }
 }
 
+/** Whether one of these rows is a tombstone. @throws {ProtocolError} */
+export function hasRemoval(rows: Buffer, shape: RowShape): boolean {
+  for (const row = new RowReader(rows, shape); row.next(); ) if (row.end === REMOVED) return true
+  return false
+}
+
 /** Most blocks are so short that a loop is faster than a call into Node.js. */
 export function copyBlock(from: Buffer, at: number, to: Buffer, toAt: number, length: number): void {
   if (length > 64) from.copy(to, toAt, at, at + length)

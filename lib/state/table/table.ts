@@ -18,6 +18,8 @@ import { type OriginId, VersionVector } from './version-vector.js'
 
 /** The difference between two times within one millisecond. */
 export const TIME_STEP: number = 1 / 1_024
+/** A later time is that of a final tombstone, or so wrong that other rows must not follow it. */
+const TIME_MAX = FINAL / 2
 /** So many rows are checked for one that `clear` has hidden, before the search pauses. */
 const CLEAR_SEARCH_ROWS = 200
 
@@ -93,6 +95,16 @@ export class Table {
     return this.seen.upTo(this.#forgotten)
   }
 
+  /** The latest time of a row that this copy has had, even if that row is forgotten. Each write gets a later one. */
+  get lastTime(): number {
+    return this.#lastTime
+  }
+
+  /** Call it with the {@link lastTime} of a copy whose writes count as seen. */
+  observe(time: number): void {
+    if (time > this.#lastTime && time < TIME_MAX) this.#lastTime = time
+  }
+
   /** Whether reads can see a row. */
   isLive(row: number): boolean {
     if (!this.shown.has(row)) return false
@@ -110,7 +122,7 @@ export class Table {
     const nowMs = this.now()
     const row = this.rows.find(bytes, 0)
     this.#lastTime = Math.max(nowMs, this.#lastTime + TIME_STEP)
-    // The row's time is ahead if its writer's clock was, or if this clock was set back.
+    // The row's time can be beyond `TIME_MAX`.
     const oldTime = row === NO_ROW ? 0 : this.rows.time(row) % FINAL
     const time = Math.max(this.#lastTime, oldTime + TIME_STEP)
     this.#put(row, this.#issue(time, end, bytes, 0, length, nowMs), 'local', nowMs)
@@ -239,6 +251,7 @@ export class Table {
   }
 
   #merge(version: RowVersion, nowMs: number): void {
+    this.observe(version.time)
     const row = this.rows.find(version.bytes, version.at)
     if (row === NO_ROW || this.#beats(version, row)) this.#put(row, version, 'remote', nowMs)
   }

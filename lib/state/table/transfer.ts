@@ -15,8 +15,10 @@ export interface Chunk {
   /** Whether the donor sends all its rows, and not only those that the receiver has not seen. */
   readonly isFull: boolean
   readonly rows: Buffer
-  /** Only in the last chunk: the vectors of the donor. */
-  readonly last?: { readonly seen: VersionVector; readonly forgotten: VersionVector } | undefined
+  /** Only in the last chunk: the vectors of the donor, and its `lastTime` unless it is of an earlier release. */
+  readonly last?:
+    | { readonly seen: VersionVector; readonly forgotten: VersionVector; readonly time?: number }
+    | undefined
 }
 
 /** Cuts a table into chunks, for a peer or a file. The table may change meanwhile. */
@@ -49,8 +51,8 @@ export class Donation {
     }
     const chunk = { index: this.#index++, isFull: theirs === undefined, rows: writer.since(0) }
     if (this.#row < rows.top) return chunk
-    const { forgotten } = this.#table
-    if (theirs?.covers(forgotten) !== false) return { ...chunk, last: { seen: this.seen, forgotten } }
+    const { forgotten, lastTime: time } = this.#table
+    if (theirs?.covers(forgotten) !== false) return { ...chunk, last: { seen: this.seen, forgotten, time } }
     // A tombstone that the receiver lacks was forgotten meanwhile, perhaps before its turn.
     this.#theirs = undefined
     this.#row = 0
@@ -93,6 +95,7 @@ export class Intake {
       if (isGone) table.drop(row, 'remote')
       if ((isGone && ++drops % dropsMax === 0) || (row + 1) % SCAN_ROWS === 0) yield
     }
+    table.observe(last.time ?? 0)
     table.claim(last.seen, isFull ? last.forgotten : undefined)
   }
 

@@ -7,6 +7,7 @@ import { promisify } from 'node:util'
 import test from 'ava'
 import { temporaryFolder } from '../../helpers/temporary-folder.js'
 import { buildOld } from '../../rolling/old-build.js'
+import { printed } from './programs.js'
 
 const run = promisify(execFile)
 const FULL_FOLDER = fileURLToPath(new URL('../../helpers/full-folder.js', import.meta.url))
@@ -17,18 +18,6 @@ const OWN_MOUNTS = ['--map-root-user', '--mount']
 
 let built: Promise<string> | undefined
 const oldBuild = (): Promise<string> => (built ??= buildOld(BEFORE_JOURNALS))
-
-/** Runs a program, and returns what it has printed. It may kill itself with `crash()`. */
-async function printed(library: string, code: string): Promise<string> {
-  const program = `
-    import { createCluster } from '${library}'
-    const crash = () => process.kill(process.pid, 'SIGKILL')
-    ${code}`
-  const { stdout } = await run(process.execPath, ['--input-type=module', '-e', program]).catch(error =>
-    error.signal === 'SIGKILL' ? error : Promise.reject(error),
-  )
-  return stdout.trim()
-}
 
 /** The beginning of a program with a standalone server. Each user has a session whose id is made from the name. */
 function serverOn(persist: string): string {
@@ -54,7 +43,7 @@ test('persist: a crash, a rollback, a logout and a new upgrade bring no session 
   t.is(await step(TODAY, 'crash()'), 'eve,kim')
 })
 
-test('persist: codes and blocks survive a kill in the same turn, and are discarded after a rollback', async t => {
+test('persist: codes and blocks survive a kill in the same turn, and are set aside after a rollback', async t => {
   const old = pathToFileURL(path.join(await oldBuild(), 'lib/index.js')).href
   const persist = temporaryFolder()
   const server = `process.umask(0); process.on('warning', ({ message }) => console.log(message))
@@ -76,7 +65,7 @@ test('persist: codes and blocks survive a kill in the same turn, and are discard
   await printed(old, `${server}; await cluster.leave()`)
   t.regex(
     await printed(TODAY, `${opened} await cluster.leave()`),
-    /keys of counters:hits, map:codes are discarded.*\n 0$/,
+    /keys of counters:hits, map:codes are set aside.*\n 0$/,
   )
 })
 

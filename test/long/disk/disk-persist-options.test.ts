@@ -172,7 +172,7 @@ test("an unknown id fails with an error that names another host's missing disk, 
 
 test("an unknown id fails with an error that names the member's own disk, while that is locked", async t => {
   const hosts = new PersistHosts(1)
-  hosts.holders.set('a', 'stranger')
+  hosts.folder().holder = 'stranger'
   await hosts.sim.started('a1')
   t.regex(String(await failureAt(hosts, 'a1', 'unknown')), /^SESSION_UNAVAILABLE: .*own disk, whose folder is locked/)
 })

@@ -117,7 +117,7 @@ test('a disk that cannot be written is a problem, and the last server is not dra
   const admin = AdminService.of(node)
   member.error = new PersistedFileError('unusable', 'No space left')
   await storedSession(member, node)
-  t.true((await member.done(admin.report())).problems.includes('a cannot write to its disk: No space left'))
+  t.true((await member.done(admin.report())).problems.includes('a has a problem with its disk: No space left'))
   t.regex((await metricsText(admin)).text, /disk_up\{member="a"\} 0/)
   t.regex(String(await member.done(admin.drain('a', { ifSafe: true }).catch(String))), /would lose one session/)
   member.error = undefined

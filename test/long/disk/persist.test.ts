@@ -1,4 +1,3 @@
-import { rmSync } from 'node:fs'
 import test from 'ava'
 import { writeToken } from '../../../lib/sessions/session/write-token.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
@@ -84,9 +83,9 @@ test('persist: a release that crashes at any point of its start loses nothing, a
 
 test('persist: another process takes over when the holder dies, and does not poll the lock before', async t => {
   const [hosts, ids] = await group(A)
-  hosts.attempts = 0
+  hosts.folder().attempts = 0
   await hosts.sim.run(10_000)
-  t.true(hosts.attempts <= 6, `${hosts.attempts} attempts`)
+  t.true(hosts.folder().attempts <= 6, `${hosts.folder().attempts} attempts`)
   hosts.sim.crash('a1')
   ids.push(await hosts.logIn('a3'))
   await hosts.logOut('a2', ids[0]!)
@@ -96,11 +95,11 @@ test('persist: another process takes over when the holder dies, and does not pol
 
 test('persist: a process that is not the last one stops without waiting for the lock, or for a slow takeover', async t => {
   const [hosts] = await group(A)
-  hosts.readMs = 20_000
+  hosts.folder().readMs = 20_000
   hosts.sim.crash('a1')
   await hosts.sim.run(11_000)
   const { leaveMs } = await hosts.done(
-    hosts.sim.node(hosts.holders.get('a') === 'a2' ? 'a3' : 'a2').drain({ graceMs: 0 }),
+    hosts.sim.node(hosts.folder('a').holder === 'a2' ? 'a3' : 'a2').drain({ graceMs: 0 }),
   )
   t.true(leaveMs < 500, `${leaveMs} ms`)
   t.deepEqual(hosts.warnings, [])
@@ -109,7 +108,7 @@ test('persist: a process that is not the last one stops without waiting for the 
 test('persist: a start waits for a holder that reads for a long time', async t => {
   const [hosts, ids] = await group(A)
   await hosts.crashAll()
-  hosts.readMs = 20_000
+  hosts.folder().readMs = 20_000
   t.deepEqual([(await restart(hosts, A, ids)).states, hosts.warnings], [['current absent'], []])
 })
 
@@ -135,7 +134,7 @@ for (const holderDies of [false, true]) {
     await hosts.logOut('b1', ids[0]!)
     await hosts.crashAll()
     for (const name of A) hosts.sim.start(name)
-    await hosts.sim.runUntil(() => hosts.holders.get('a') === 'a1', { within: 100 })
+    await hosts.sim.runUntil(() => hosts.folder('a').holder === 'a1', { within: 100 })
     if (holderDies) hosts.sim.crash('a1')
     await hosts.sim.run(6_000)
     t.false(hosts.sim.members.some(({ node }) => node))
@@ -173,8 +172,7 @@ for (const names of [['a1'], A]) {
     const { sessions, replication } = hosts.sim.node(names.at(-1)!)
     const { id } = sessions.create({ attributes: [['user', 'ann']] })
     const token = writeToken(replication.replica.kept.written)
-    for (const name of names) hosts.sim.crash(name)
-    rmSync(hosts.journals('a').path, { recursive: true })
+    hosts.losePower()
     t.deepEqual((await restart(hosts, names, [id])).states, ['absent'])
     for (const name of names) t.false(hosts.sim.node(name).sessions.isAwaited(token))
   })

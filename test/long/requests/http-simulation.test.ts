@@ -8,3 +8,7 @@ test.serial('a seed takes the same steps each time', async t => {
 test('a revoked session that arrives after a cut is not shown', async t => {
   t.deepEqual((await runHttpSeed(50334)).faults, [])
 })
+
+test('a site with persist keeps its guarantees', async t => {
+  t.deepEqual((await runHttpSeed(3)).faults, [])
+})

@@ -1,5 +1,3 @@
-import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import path from 'node:path'
 import test from 'ava'
 import type { Cluster, ReplicatedMap } from '../../../lib/index.js'
 import { KeyvTribeline } from '../../../lib/state/keyv.js'
@@ -9,24 +7,16 @@ import { seeds } from '../../helpers/seed.js'
 import { PersistHosts } from '../../simulation/disk/persist-hosts.js'
 
 const YEAR = { windowMs: 366 * 86_400_000 }
-const CODES = 'map=codes'
+const CODES = 'tribeline-tables/map=codes'
 const codesOf = (cluster: Cluster): ReplicatedMap<unknown> => cluster.map('codes', { persist: true })
 const openAll = (cluster: Cluster): Promise<unknown> =>
   Promise.all([codesOf(cluster).ready, cluster.counters('hits').ready])
 
-async function started(hosts: PersistHosts, ...names: string[]): Promise<Cluster[]> {
-  for (const name of names) hosts.sim.start(name)
-  await hosts.sim.runUntil(() => names.every(name => hosts.sim.member(name).node), { within: 60_000 })
-  return names.map(name => hosts.sim.node(name))
-}
-
-function killAll({ sim }: PersistHosts): void {
-  for (const { name, state } of sim.members) if (state !== 'dead') sim.crash(name)
-}
-
 function filesOf(hosts: PersistHosts, folder: string, ending: string): string[] {
-  const place = hosts.tables(folder, CODES)
-  return readdirSync(place).flatMap(name => (name.endsWith(ending) ? path.join(place, name) : []))
+  return hosts
+    .folder(folder)
+    .volume.files(CODES)
+    .filter(file => file.endsWith(ending))
 }
 
 test('counters and maps that opt in survive a crash of all processes, and lifetimes keep running', async t => {
@@ -38,7 +28,7 @@ test('counters and maps that opt in survive a crash of all processes, and lifeti
       cluster.counters('Volatile', { persist: false }),
     ] as const
   const hosts = new PersistHosts(1, cluster => Promise.all(parts(cluster).map(({ ready }) => ready)))
-  const [a1, a2] = await started(hosts, 'a1', 'a2')
+  const [a1, a2] = await hosts.started('a1', 'a2')
   const [codes, cache, hits, volatile] = parts(a2!)
   for (const counters of [hits, volatile, a1!.counters('hits')]) counters.add('ann', 2, YEAR)
   await hosts.done(hits.set('eve', 100, { windowMs: 600_000, window: 'first-hit', exact: true }))
@@ -47,9 +37,9 @@ test('counters and maps that opt in survive a crash of all processes, and lifeti
   await hosts.done(
     Promise.all([codes.setAcked('short', 1, { ttlMs: 30_000 }), codes.setAcked('long', 2, { ttlMs: 90_000 })]),
   )
-  killAll(hosts)
+  hosts.killAll()
   await hosts.sim.run(60_000)
-  const after = parts((await started(hosts, 'a3'))[0]!)
+  const after = parts((await hosts.started('a3'))[0]!)
   t.deepEqual([[...after[0]], [...after[1]]], [[['long', 2]], []])
   t.deepEqual([after[2].get('ann', YEAR).count, after[3].get('ann', YEAR).count], [4, 0])
   t.is(after[2].get('eve', { windowMs: 1, window: 'first-hit' }).count, 100)
@@ -60,7 +50,7 @@ test('counters and maps that opt in survive a crash of all processes, and lifeti
 test('a deployment of the only process keeps the blocks of a limiter and a persisted Keyv, unless they opt out', async t => {
   const hosts = new PersistHosts(1)
   const serve = async (name: string, guesses: number): Promise<unknown[]> => {
-    const [cluster] = (await started(hosts, name)) as [Cluster]
+    const [cluster] = (await hosts.started(name)) as [Cluster]
     const rule = { cluster, points: 3, duration: 3_600, blockDuration: 86_400 }
     const limiters = [
       new RateLimiterTribeline(rule),
@@ -85,21 +75,21 @@ test('a deployment of the only process keeps the blocks of a limiter and a persi
 
 test('a name is persisted although the holder has not opened it, and one that nobody opens stays and causes a warning', async t => {
   const hosts = new PersistHosts(1, (cluster, name) => name === 'a1' || openAll(cluster))
-  await started(hosts, 'a1')
-  const [a2] = await started(hosts, 'a2')
+  await hosts.started('a1')
+  const [a2] = await hosts.started('a2')
   await hosts.done(codesOf(a2!).setAcked('code', 1))
   await hosts.sim.run(200_000)
-  t.deepEqual([hosts.holders.get('a'), hosts.warnings], ['a1', []])
-  killAll(hosts)
-  await started(hosts, 'a1')
+  t.deepEqual([hosts.folder('a').holder, hosts.warnings], ['a1', []])
+  hosts.killAll()
+  await hosts.started('a1')
   await hosts.sim.run(200_000)
   t.regex(hosts.warnings.join('|'), /^a1: It has map:codes, which no process .* delete tribeline-tables.map=codes$/)
-  t.deepEqual([...codesOf((await started(hosts, 'a2'))[0]!)], [['code', 1]])
+  t.deepEqual([...codesOf((await hosts.started('a2'))[0]!)], [['code', 1]])
 })
 
 test('a process that opens a stored map without persist warns', async t => {
   const hosts = new PersistHosts(1)
-  const [a1, a2] = await started(hosts, 'a1', 'a2')
+  const [a1, a2] = await hosts.started('a1', 'a2')
   await hosts.done(codesOf(a1!).setAcked('code', 1))
   for (const name of ['other', 'codes']) a2!.map(name)
   t.regex(
@@ -110,7 +100,7 @@ test('a process that opens a stored map without persist warns', async t => {
 
 test('a delete that only its journal has reaches the other processes of the host when its writer dies', async t => {
   const hosts = new PersistHosts(1, openAll)
-  const [a1, a2] = await started(hosts, 'a1', 'a2')
+  const [a1, a2] = await hosts.started('a1', 'a2')
   await hosts.done(codesOf(a1!).setAcked('code', 1))
   hosts.sim.cut(['a1'], ['a2'])
   t.like(await hosts.done(codesOf(a1!).deleteAcked('code', { timeoutMs: 50 })), { outcome: 'unknown' })
@@ -127,92 +117,83 @@ test('an old folder brings no deleted key back, and a start waits for the newer 
     atReady.set(name, [...codesOf(cluster).keys()])
   })
   const atReady = new Map<string, string[]>()
-  const [a1, b1] = await started(hosts, 'a1', 'b1')
+  const [a1, b1] = await hosts.started('a1', 'b1')
   for (const key of ['used', 'kept']) await hosts.done(codesOf(a1!).setAcked(key, 1))
   await hosts.sim.run(3_000)
   hosts.sim.crash('a1')
   await hosts.done(codesOf(b1!).deleteAcked('used'))
   await hosts.sim.run(30_000)
-  killAll(hosts)
-  await started(hosts, 'a2', 'b2')
+  hosts.killAll()
+  await hosts.started('a2', 'b2')
   t.deepEqual([atReady.get('a2'), atReady.get('b2')], [['kept'], ['kept']])
 })
 
 test('rows that a host has only copied are in its folder when it has stopped', async t => {
   const hosts = new PersistHosts(1, openAll)
-  const [a1] = await started(hosts, 'a1')
+  const [a1] = await hosts.started('a1')
   await hosts.done(codesOf(a1!).setAcked('code', 1))
-  const [b1] = await started(hosts, 'b1')
+  const [b1] = await hosts.started('b1')
   await hosts.done(Promise.all([a1!.drain({ graceMs: 0 }), b1!.leave()]))
-  killAll(hosts)
-  t.true(codesOf((await started(hosts, 'b2'))[0]!).has('code'))
+  hosts.killAll()
+  t.true(codesOf((await hosts.started('b2'))[0]!).has('code'))
 })
 
 test('snapshots keep the files small, and replace a folder that was deleted', async t => {
   const hosts = new PersistHosts(1, openAll)
-  const members = await started(hosts, 'a1', 'a2', 'a3')
+  const members = await hosts.started('a1', 'a2', 'a3')
   for (let n = 0; n < 6_000; n++) {
     codesOf(members[n % 3]!).set(`key ${n % 100}`, `${n}`.padEnd(1_000))
     if (n % 10 === 0) await hosts.sim.run(20)
   }
   await hosts.sim.run(2_000)
-  const bytes = filesOf(hosts, 'a', '').reduce((sum, file) => sum + statSync(file).size, 0)
+  const bytes = filesOf(hosts, 'a', '').reduce((sum, file) => sum + hosts.folder().volume.read(file).length, 0)
   t.true(bytes < 1_300_000, `${bytes} bytes after 6 MB of writes`)
   t.is(filesOf(hosts, 'a', '.snapshot').length, 1)
-  rmSync(hosts.tables('a'), { recursive: true })
+  hosts.folder().volume.remove('tribeline-tables')
   await hosts.sim.run(2_000)
-  killAll(hosts)
-  const codes = codesOf((await started(hosts, 'a4'))[0]!)
+  hosts.killAll()
+  const codes = codesOf((await hosts.started('a4'))[0]!)
   t.deepEqual([codes.size, String(codes.get('key 99')).trim(), hosts.warnings], [100, '5999', []])
 })
 
 test('processes that crash right after their start leave a bounded number of files', async t => {
   const hosts = new PersistHosts(1, openAll)
   for (let life = 0; life < 150; life++) {
-    const [a1] = await started(hosts, 'a1')
+    const [a1] = await hosts.started('a1')
     await hosts.done(codesOf(a1!).setAcked(`key ${life}`, life))
-    killAll(hosts)
+    hosts.killAll()
   }
   t.true(filesOf(hosts, 'a', '').length < 70)
-  t.is(codesOf((await started(hosts, 'a1'))[0]!).size, 150)
+  t.is(codesOf((await hosts.started('a1'))[0]!).size, 150)
 })
 
 for (const damage of ['changed', 'cut off']) {
   test(`a snapshot that is ${damage} supplies its other rows, and removes none on other hosts`, async t => {
     const hosts = new PersistHosts(1, openAll)
-    const [a1] = await started(hosts, 'a1', 'b1')
+    const [a1] = await hosts.started('a1', 'b1')
     for (let n = 0; n < 1_500; n++) {
       codesOf(a1!).set(`key ${n}`, 'x'.repeat(1_000))
       if (n % 100 === 0) await hosts.sim.run(10)
     }
     await hosts.sim.run(3_000)
-    killAll(hosts)
+    hosts.killAll()
     const [snapshot] = filesOf(hosts, 'a', '.snapshot')
-    const bytes = readFileSync(snapshot!)
+    const bytes = hosts.folder().volume.read(snapshot!)
     const middle = bytes.length >> 1
-    writeFileSync(snapshot!, damage === 'changed' ? bytes.fill(0, middle, middle + 10) : bytes.subarray(0, middle))
-    const [a2] = await started(hosts, 'a2')
+    hosts
+      .folder()
+      .volume.write(snapshot!, damage === 'changed' ? bytes.fill(0, middle, middle + 10) : bytes.subarray(0, middle))
+    const [a2] = await hosts.started('a2')
     t.true(codesOf(a2!).size > 600 && codesOf(a2!).size < 1_500, `${codesOf(a2!).size} keys`)
     t.regex(
       hosts.warnings.join(),
       /A file of map:codes is damaged.*map:codes starts without the folder of another host/,
     )
-    const [b2] = await started(hosts, 'b2')
+    const [b2] = await hosts.started('b2')
     await hosts.sim.run(5_000)
     t.deepEqual([codesOf(a2!).size, codesOf(b2!).size], [1_500, 1_500])
   })
 }
-
-test('tables are discarded with a folder that is older than startupClearAfterMs', async t => {
-  const hosts = new PersistHosts(1, openAll)
-  const [a1] = await started(hosts, 'a1', 'b1')
-  await hosts.done(codesOf(a1!).setAcked('code', 1))
-  await hosts.crashAll()
-  await hosts.sim.run(2 * 86_400_000)
-  t.is(codesOf((await started(hosts, 'a2'))[0]!).size, 0)
-  t.regex(hosts.warnings.join(), /The stored keys of map:codes are discarded/)
-  t.false(existsSync(hosts.tables('a', CODES)))
-})
 
 const LAYOUTS = [['a1'], ['a1', 'a2', 'a3'], ['a1', 'a2', 'b1', 'x1']]
 for (const names of LAYOUTS) {
@@ -246,7 +227,7 @@ for (const names of LAYOUTS) {
         })
       }
       const incidents = { pauses: 0 }
-      await started(hosts, ...names)
+      await hosts.started(...names)
       for (let incident = 0; incident < 8; incident++) {
         for (let waves = random.pick([1, 2, 3]); waves > 0; waves--) {
           for (let steps = random.pick([1, 5, 40]); steps > 0; steps--) {
@@ -264,7 +245,7 @@ for (const names of LAYOUTS) {
           }
         }
         for (const name of names) if (sim.member(name).state === 'paused') sim.resume(name)
-        await started(hosts, ...names.filter(name => sim.member(name).state === 'dead'))
+        await hosts.started(...names.filter(name => sim.member(name).state === 'dead'))
         await sim.runUntil(() => sim.members.every(({ node }) => node), { within: 120_000 })
         await sim.run(5_000)
         for (const name of names) {
@@ -278,7 +259,7 @@ for (const names of LAYOUTS) {
             return
         }
       }
-      killAll(hosts)
+      hosts.killAll()
     }
   })
 }

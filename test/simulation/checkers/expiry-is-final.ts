@@ -7,12 +7,15 @@ export function servedAtMostMs(timeoutMs: number): number {
   return timeoutMs + Math.min(60_000, timeoutMs / 20) + Math.min(10_000, timeoutMs)
 }
 
-/** Invariant 16: a record that no member has used for its idle timeout, plus the documented slack, is not served again. */
-export function expiryIsFinal(pace: Pace): Checker {
+/**
+ * Invariant 16: a record that no member has used for its idle timeout, plus the documented slack, is not served again. `knowsTime`:
+ * whether the members agree on the time, and can tell how long they were suspended.
+ */
+export function expiryIsFinal(pace: Pace, knowsTime: () => boolean): Checker {
   return {
     invariant: '16 expiry is final',
     sample(world) {
-      for (const node of world.live) {
+      for (const node of knowsTime() ? world.live : []) {
         const { name, replica } = node
         if (world.lifeOf(node).state !== 'running' || !replica.ready) continue
         for (const key of replica.keys()) {

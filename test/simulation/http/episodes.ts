@@ -91,8 +91,8 @@ export const EPISODES: Readonly<Record<string, (stage: Stage) => Promise<void>>>
 
   async 'restart of all'({ site, ledger, browsers }) {
     await browsers.stop()
-    // The last changes reach the disks.
-    await site.sleep(1_000)
+    // The last changes reach the disks. Journals have them already.
+    if (site.folders === undefined) await site.sleep(1_000)
     crash(site, site.names)
     if (!site.hasDisks) for (const visit of ledger.visits) visit.mustExist = false
     browsers.start()

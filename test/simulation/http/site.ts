@@ -5,6 +5,7 @@ import { type Cluster, createCluster, type SessionsOptions } from '../../../lib/
 import { type Launch, SimCluster } from '../../../lib/testing/sim-cluster.js'
 import type { SimRandom } from '../../../lib/testing/sim-random.js'
 import { SimFile } from '../disk/sim-file.js'
+import { SimFolder } from '../disk/sim-folder.js'
 import { membershipOf } from '../ring-seeds.js'
 import { get, type HttpResponse, type Jar } from './memory-http.js'
 import { APIS, type Api, type Page, shop } from './shop.js'
@@ -44,12 +45,14 @@ interface Node {
   shortfalls: number
 }
 
-/** The servers of one run. Any 18 seeds in a row have each layout, with and without disks, with each API. */
+/** The servers of one run. Any 18 seeds in a row have each layout, with and without disks, with each API; any 36 also `persist`. */
 export class Site {
   readonly group: SimCluster<Node>
   readonly random: SimRandom
   readonly layout: (typeof LAYOUTS)[number]
   readonly hasDisks: boolean
+  /** Only with `persist`. `a` and `b` share the first. */
+  readonly folders: readonly SimFolder[] | undefined
   readonly api: Api
   readonly maxSessions: number
   /** The members that hold sessions, those that serve browsers, and both together. */
@@ -63,6 +66,7 @@ export class Site {
     this.random = this.group.sim.random.fork('site')
     this.layout = LAYOUTS[seed % 3]!
     this.hasDisks = seed % 2 === 1
+    this.folders = seed % 12 === 3 ? [new SimFolder('ab', seed), new SimFolder('c', seed)] : undefined
     this.api = APIS[Math.floor(seed / 6) % 3]!
     this.maxSessions = this.random.pick([0, 2])
     this.owners = this.layout === 'backup' ? ['a', 'b', 'c', 'd'] : ['a', 'b', 'c']
@@ -80,7 +84,7 @@ export class Site {
   }
 
   toString(): string {
-    return `${this.layout}${this.hasDisks ? ' with disks' : ''}, ${this.api}`
+    return `${this.layout}${this.folders ? ' with persist' : this.hasDisks ? ' with disks' : ''}, ${this.api}`
   }
 
   log(text: string): void {
@@ -138,7 +142,11 @@ export class Site {
     return node
   }
 
-  #sessionsOf({ name, runtime: { clock } }: Launch): SessionsOptions {
+  #sessionsOf(launch: Launch): SessionsOptions {
+    const {
+      name,
+      runtime: { clock },
+    } = launch
     const weight = this.owners.includes(name) ? 1 : 0
     const layout = this.layout === 'delta' ? {} : ({ manager: 'backup', partitions: 8, weight } as const)
     if (!this.hasDisks || weight === 0) return layout
@@ -146,6 +154,7 @@ export class Site {
     this.#disks.set(name, content)
     const open = async (): Promise<SimFile> => new SimFile(content, clock, this.random)
     const warn = (text: string): void => this.log(`${name}: ${text}`)
+    if (this.folders) return { storage: this.folders[name === 'c' ? 1 : 0]!.storageOf(launch, warn) }
     const disk = { clock, options: DISK_OPTIONS, open, setAside: async () => 'away', warn }
     return { ...layout, storage: { open: () => new Disk(disk) } }
   }

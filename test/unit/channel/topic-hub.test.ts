@@ -29,7 +29,7 @@ function hub(
     members: () => members,
     silent: () => new Map(),
     clusterTime: () => 0,
-    clockSettled: () => true,
+    clockLeadMs: () => 0,
     pollDiscovery: () => [],
     pollFailures: () => [],
     pollUnreachable: () => [],

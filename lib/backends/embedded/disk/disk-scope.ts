@@ -3,13 +3,12 @@ import { SessionUnavailableError } from '../../../base/errors.js'
 import type { Clock } from '../../../base/runtime/runtime.js'
 import type { RecordPersistence } from '../../../replication/record-persistence.js'
 import { isRecordEntry, type PersistedCopy } from '../../../replication/repair/persisted-copy.js'
-import type { FolderAccess } from '../../../replication/repair/shared-folder.js'
+import type { DiskHealth } from './disk-health.js'
+import { messageOf } from './files/file-errors.js'
+import type { FolderPolicy } from './folder-policy.js'
 import type { Housekeeping } from './housekeeping.js'
-import type { Journals } from './journal/journals.js'
-import { IDENTITY } from './level-folder.js'
-import { type FileChange, messageOf, type PersistedFile, PersistedFileError } from './persisted-file.js'
+import { type FileChange, type PersistedFile, PersistedFileError } from './persisted-file.js'
 import { decodeHeader, encodeHeader, HEADERS, type ScopeHeader } from './scope-header.js'
-import type { Tables } from './tables/tables.js'
 
 /** Bytes, and records, that are written in one go. Requests wait while they are collected. */
 const WRITE_BYTES = 262_144
@@ -26,11 +25,8 @@ export interface ScopeDisk {
   readonly file: PersistedFile | undefined
   /** Why it cannot be written, once that was reported. */
   readonly problem: string | undefined
-  /** Only if the processes of a host share the folder (`persist`). Returns undefined until the id could be read. */
-  readonly folderId: (() => string | undefined) | undefined
-  /** Only with a shared folder, which has one scope. */
-  readonly journals: Journals | undefined
-  readonly tables: Tables | undefined
+  readonly health: DiskHealth
+  readonly policy: FolderPolicy
   /** Names of the scopes that the file had when it was opened. */
   readonly persisted: ReadonlySet<string>
   /** See {@link ScopeHeader}. */
@@ -82,8 +78,12 @@ export class DiskScope implements RecordPersistence {
   async open(copy: PersistedCopy): Promise<void> {
     copy.readWith(key => this.#read(copy, key))
     await this.#disk.opened()
-    const { file, folderId, journals } = this.#disk
-    if (folderId !== undefined) this.#share(copy, folderId)
+    const { file, policy } = this.#disk
+    policy.begin(copy, () => ({
+      isOpen: this.#disk.file !== undefined,
+      isRead: this.#isRead,
+      hasProblem: this.#disk.problem !== undefined,
+    }))
     copy.watch(key => this.#note(key))
     if (file !== undefined) {
       try {
@@ -99,7 +99,7 @@ export class DiskScope implements RecordPersistence {
     copy.awaited.hasLostOwnDisk = this.#disk.wasDamaged
     this.copy = copy
     // Journals are worthless without such a header, so nothing may be confirmed before it is written.
-    if (journals !== undefined && this.#isRead && this.#header?.hasJournals !== true) await this.stored()
+    if (policy.hasJournals && this.#isRead && this.#header?.hasJournals !== true) await this.stored()
   }
 
   stored(): Promise<boolean> {
@@ -158,7 +158,7 @@ export class DiskScope implements RecordPersistence {
     try {
       if (isForAll) await this.#deleteEnded(file, copy)
       for (const changes of this.#changesOf(isForAll ? copy.keys() : [...altered], copy)) {
-        await this.#apply(changes, file)
+        await this.#disk.health.watch(this.#apply(changes, file))
         for (const [key] of changes) altered.delete(this.#keyOf(key))
       }
       if (this.#isDropped) return undefined
@@ -188,28 +188,14 @@ export class DiskScope implements RecordPersistence {
     const disk = this.#disk
     disk.hadPeers ||= copy.awaited.hasMetOthers
     const hadPeers = disk.hadPeers || copy.awaited.hasRunningPredecessor
-    return { atMs: copy.clusterTime(), copy: copy.header(), hadPeers, hasJournals: disk.journals !== undefined }
-  }
-
-  #share(copy: PersistedCopy, folderId: () => string | undefined): void {
-    const { journals, options, warn } = this.#disk
-    const storage = {
-      append: journals?.append.bind(journals),
-      mergeJournals: () => void (this.#disk.file && journals?.merge()),
-      cloned: (name: string) =>
-        warn(
-          `${name} has a copy of this folder, so neither host waits for the other's sessions after a stop. ` +
-            `Stop the processes of one host, delete the file ${IDENTITY} in its folder, and start them again`,
-        ),
-    }
-    copy.folder.begin(() => this.#access(folderId()), options.awaitMembersMs, storage)
+    return { atMs: copy.clusterTime(), copy: copy.header(), hadPeers, hasJournals: disk.policy.hasJournals }
   }
 
   /** Fills the copy before it has heard of other members. */
   async #restore(copy: PersistedCopy, file: PersistedFile): Promise<void> {
     const { housekeeping } = this.#disk
     const header = await this.#readHeader(copy, file)
-    if (header === undefined) return this.#adoptJournals(copy, header)
+    if (header === undefined) return this.#disk.policy.adopt(copy, header)
     const names = copy.restore(header.copy)
     await this.#readEntries(file, header, some => {
       for (const [key, entry] of some) this.#restoreEntry(copy, header, key, entry)
@@ -221,29 +207,8 @@ export class DiskScope implements RecordPersistence {
     if (this.#isDropped) return
     this.#isInSync = true
     copy.claim()
-    this.#adoptJournals(copy, header)
+    this.#disk.policy.adopt(copy, header)
     this.#start(copy, names)
-  }
-
-  #adoptJournals(copy: PersistedCopy, header: ScopeHeader | undefined): void {
-    try {
-      this.#disk.tables?.adopt(header?.hasJournals === true)
-      this.#disk.journals?.adopt(copy.journaled, header)
-    } catch (error) {
-      // The database is intact, so it must not be put aside.
-      throw new PersistedFileError('unusable', `Old journals or tables cannot be removed (${messageOf(error)})`, error)
-    }
-  }
-
-  #access(id: string | undefined): FolderAccess {
-    const { file, problem } = this.#disk
-    const isHolder = file !== undefined
-    return {
-      id,
-      isHolder,
-      hasCheckedTables: isHolder && this.#isRead,
-      isPending: !this.#isRead && problem === undefined,
-    }
   }
 
   #start(copy: PersistedCopy, awaited: readonly string[]): void {
@@ -258,7 +223,7 @@ export class DiskScope implements RecordPersistence {
     this.#isInSync = false
     const header = await this.#readHeader(copy, file)
     if (header !== undefined) await this.#mergeEntries(copy, file, header)
-    this.#adoptJournals(copy, header)
+    this.#disk.policy.adopt(copy, header)
     // The holder has ended before this member got its sessions.
     if (header !== undefined && copy.folder.delaysStart) this.#start(copy, copy.awaitedIn(header.copy))
     this.#isRead = true

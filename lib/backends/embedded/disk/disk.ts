@@ -4,15 +4,14 @@ import { JITTER_MS, Scheduler } from '../../../base/runtime/scheduler.js'
 import { sleep } from '../../../base/runtime/time-limit.js'
 import type { MemberStorage, RecordPersistence } from '../../../replication/record-persistence.js'
 import { isRecordEntry } from '../../../replication/repair/persisted-copy.js'
-import type { SharedFolder } from '../../../replication/repair/shared-folder.js'
+import { DiskHealth } from './disk-health.js'
 import { DiskScope, type ScopeDisk } from './disk-scope.js'
+import { messageOf } from './files/file-errors.js'
+import { type FolderPolicy, OWN_FOLDER, PREDECESSOR_MS } from './folder-policy.js'
 import { Housekeeping, type HousekeepingLimits } from './housekeeping.js'
-import { type JournalFiles, Journals } from './journal/journals.js'
-import { type FileProblem, messageOf, type PersistedFile, PersistedFileError } from './persisted-file.js'
+import { type FileProblem, type PersistedFile, PersistedFileError } from './persisted-file.js'
 import { HEADERS, type ScopeHeader } from './scope-header.js'
 import { SizeLimit } from './size-limit.js'
-import type { TableAccess } from './tables/table-on-disk.js'
-import { type TablePlace, Tables } from './tables/tables.js'
 
 /** Version of the format. A file with a higher one is left alone. */
 const FORMAT = 1
@@ -20,16 +19,8 @@ const FORMAT = 1
 const FILE_KEY = 'file'
 /** How often a file that cannot be used is tried again. */
 const RETRY_MS = 5_000
-/** How long a start waits for a process that still has the file. In a reload, that one stops only after this one has started. */
-const START_WAIT_MS = 300
-/** How long a stop waits for such a process, and how long it may have the file without a warning. */
-export const PREDECESSOR_MS = 5_000
-/** How long a member that leaves asks the holder of a shared folder. Its journal has what that process does not take. */
-const HOLDER_MS = 3_000
 /** How often it checks that nobody has deleted the file. */
 const VERIFY_MS = 1_000
-/** How often the holder of a shared folder merges its journals, so that they stay short. */
-const JOURNALS_MS = 1_000
 /** How often a locked file is tried again. */
 export const POLL_MS = 100
 const HOUSEKEEPING_MS = 50
@@ -39,11 +30,7 @@ const SIZE_PAUSE_FACTOR = 4
 /** The file is written at least this often, and at least `WRITES_PER_AGE` times within `startupClearAfterMs`. */
 const WRITE_EVERY_MS = 60_000
 const WRITES_PER_AGE = 20
-const WARNED_MAX = 100
 const WAITING_MAX = 1_000_000
-const HELD_BY_STRANGER =
-  'A process that is no reachable member uses it. Stop that process (on Linux, lslocks shows its pid), ' +
-  'or run "tribeline doctor" to see why it is not found'
 
 /** The options of the storage, without the path. */
 export interface DiskOptions extends HousekeepingLimits {
@@ -59,12 +46,6 @@ export interface DiskDeps {
   readonly options: DiskOptions
   /** See {@link ScopeDisk}. Default 1,000,000. Tests set a low one, so that they reach it. */
   readonly waitingMax?: number
-  /** See {@link ScopeDisk}. */
-  readonly folderId?: () => string | undefined
-  /** Only with `folderId`. */
-  readonly journalFiles?: JournalFiles
-  /** Only with `journalFiles`. */
-  readonly tablePlace?: TablePlace
   /** Rejects with a PersistedFileError. */
   open(): Promise<PersistedFile>
   /** Puts a damaged file out of the way. Returns its new name. */
@@ -82,9 +63,9 @@ export class Disk implements MemberStorage, ScopeDisk {
   readonly options: DiskOptions
   readonly waitingMax: number
   readonly housekeeping: Housekeeping
-  readonly folderId: ScopeDisk['folderId']
-  readonly journals: Journals | undefined
-  readonly tables: Tables | undefined
+  readonly health: DiskHealth
+  readonly policy: FolderPolicy
+  readonly warn: (text: string) => void
   hadPeers = false
   wasDamaged = false
   readonly #deps: DiskDeps
@@ -95,7 +76,6 @@ export class Disk implements MemberStorage, ScopeDisk {
   #file: PersistedFile | undefined
   #openings = 0
   #verifyAtMs = 0
-  #mergeAtMs = 0
   #triedAtMs = 0
   /** Why the file cannot be written, since when, and when it is tried again. It may still be readable. */
   #trouble: { readonly problem: FileProblem; readonly sinceMs: number; readonly retryAtMs: number } | undefined
@@ -109,21 +89,16 @@ export class Disk implements MemberStorage, ScopeDisk {
   #hasEnded = false
   /** The problem that was reported last. Undefined once the file can be written again. */
   #problem: { readonly kind: FileProblem; readonly why: string } | undefined
-  readonly #warned = new Set<string>()
 
-  constructor(deps: DiskDeps) {
+  constructor(deps: DiskDeps, health: DiskHealth = new DiskHealth(deps), policy: FolderPolicy = OWN_FOLDER) {
     this.#deps = deps
     this.clock = deps.clock
     this.options = deps.options
-    this.folderId = deps.folderId
+    this.health = health
+    this.policy = policy
+    this.warn = health.warn
     this.waitingMax = deps.waitingMax ?? WAITING_MAX
     this.housekeeping = new Housekeeping(deps.options, () => this.#scopes.values())
-    const { journalFiles, tablePlace, folderId, clock, options } = deps
-    if (journalFiles === undefined || folderId === undefined) return
-    const shared = { ...journalFiles, clock, warn: this.warn }
-    const access = (): TableAccess => this.#tableAccess
-    this.journals = new Journals({ ...shared, keepMs: options.startupClearAfterMs })
-    this.tables = tablePlace && new Tables({ ...shared, ...tablePlace, ...options, folderId, access })
   }
 
   get file(): PersistedFile | undefined {
@@ -136,13 +111,6 @@ export class Disk implements MemberStorage, ScopeDisk {
 
   get isReading(): boolean {
     return [...this.#scopes.values()].some(({ copy }) => copy === undefined)
-  }
-
-  /** Reports each message only once, because each scope may meet the same problem. */
-  readonly warn = (text: string): void => {
-    if (this.#warned.has(text) || this.#warned.size === WARNED_MAX) return
-    this.#warned.add(text)
-    this.#deps.warn(text)
   }
 
   scope(name: string): RecordPersistence {
@@ -195,8 +163,9 @@ export class Disk implements MemberStorage, ScopeDisk {
     this.#isClosed = true
     for (const timer of this.#timers) timer.cancel()
     let isStored = await this.stored()
-    await this.#whileInUse(this.journals === undefined ? PREDECESSOR_MS : HOLDER_MS - spentMs, async () => {
-      isStored ||= (this.folderId !== undefined && (await isStoredByHolder?.())) || (await this.stored())
+    if (this.#trouble?.problem === 'replaced') isStored = await this.stored()
+    await this.#whileInUse(this.policy.stopWaitMs(spentMs), async () => {
+      isStored ||= (await this.policy.leaveToHolder(isStoredByHolder)) || (await this.stored())
       return isStored
     })
     if (!isStored && this.#trouble?.problem === 'in use')
@@ -206,8 +175,7 @@ export class Disk implements MemberStorage, ScopeDisk {
     // Another process of the host may have asked for a write meanwhile.
     await this.#writing
     this.#scopes.clear()
-    this.journals?.close()
-    this.tables?.close()
+    this.policy.close()
     await this.#leaveFile()
   }
 
@@ -219,24 +187,31 @@ export class Disk implements MemberStorage, ScopeDisk {
     const now = this.clock.monotonic()
     const isNew = this.#trouble?.problem !== problem
     const sinceMs = isNew ? now : this.#trouble!.sinceMs
-    const isBrief = problem === 'in use' || (problem === 'damaged' && isNew)
+    const isBrief = problem === 'in use' || problem === 'replaced' || (problem === 'damaged' && isNew)
     this.#trouble = { problem, sinceMs, retryAtMs: isBrief ? now : now + RETRY_MS }
     if (problem === 'damaged') {
       this.wasDamaged = true
       this.#settingAside = this.#setAside(why)
       await this.#settingAside
+    } else if (problem === 'replaced') {
+      this.health.replaced()
+      // A copy has the same count, although it lacks the last writes.
+      this.#openings = -1
+      await this.#leaveFile()
     } else if (problem !== 'in use') this.#warn(problem, why)
-    else if (this.#folder?.mayBeHeldByPeer ?? this.#isReloading()) this.#trouble = { ...this.#trouble, sinceMs: now }
-    else if (now - sinceMs >= PREDECESSOR_MS)
-      this.#warn(problem, this.folderId ? HELD_BY_STRANGER : 'Another process uses it')
+    else if (this.policy.mayBeLockedByPeer(this.#isReloading())) this.#trouble = { ...this.#trouble, sinceMs: now }
+    else if (now - sinceMs >= PREDECESSOR_MS) this.#warn(problem, this.policy.lockedByStranger)
   }
 
   async #open(): Promise<void> {
     const { clock, options, housekeeping, warn } = this
-    await this.#whileInUse(this.folderId ? 0 : START_WAIT_MS, () => this.#acquire())
+    await this.#whileInUse(this.policy.startWaitMs, () => this.#acquire())
     if (this.#trouble?.problem === 'damaged') await this.#acquire()
     if (this.#isClosed) return
-    const run = (): void => this.#resume(0)
+    const run = (): void => {
+      this.policy.check()
+      this.#resume(0)
+    }
     this.#timers.add(Scheduler.of(clock).add({ tickMs: POLL_MS, sleepMs: VERIFY_MS, isBusy: () => false, run }))
     this.#repeat(Math.min(options.syncMs, POLL_MS), this.#sync)
     if (housekeeping.isNeeded) {
@@ -266,7 +241,7 @@ export class Disk implements MemberStorage, ScopeDisk {
     const isWritten = await this.#write()
     const isDone = isWritten
       ? syncMs <= VERIFY_MS && ![...this.#scopes.values()].some(scope => scope.hasChanges)
-      : this.#trouble?.problem === 'in use' && this.#folder?.holder !== undefined
+      : this.#trouble?.problem === 'in use' && this.policy.isWrittenByPeer
     this.#isIdle = isDone
     return isDone ? undefined : isWritten ? syncMs : POLL_MS
   }
@@ -330,7 +305,7 @@ export class Disk implements MemberStorage, ScopeDisk {
       this.warn('Its last writes are incomplete or damaged. This member uses what was written before them')
     if (openings !== this.#openings || isRolledBack) {
       for (const scope of this.#scopes.values()) scope.begin()
-      this.journals?.release()
+      this.policy.release()
       this.#dropped.clear()
     }
     const names: string[] = []
@@ -365,17 +340,18 @@ export class Disk implements MemberStorage, ScopeDisk {
         this.#dropped.delete(name)
       }
       const now = this.clock.monotonic()
-      const merged = this.#mergeJournals(now)
-      const olderThanMs = merged.length > 0 ? 0 : Math.min(WRITE_EVERY_MS, startupClearAfterMs / WRITES_PER_AGE)
+      const afterHeader = this.policy.beforeWrite(this.#isClosed)
+      const olderThanMs = afterHeader ? 0 : Math.min(WRITE_EVERY_MS, startupClearAfterMs / WRITES_PER_AGE)
       const due = [...this.#scopes.values()].filter(scope => scope.isDue(now, olderThanMs))
       const headers: [DiskScope, ScopeHeader][] = []
       for (const scope of due) {
         const header = await scope.write(file)
         if (header !== undefined) headers.push([scope, header])
       }
-      if (headers.length > 0) await file.write(headers.map(([scope, header]) => scope.headerChange(header)))
+      if (headers.length > 0)
+        await this.health.watch(file.write(headers.map(([scope, header]) => scope.headerChange(header))))
       for (const [scope, header] of headers) scope.written(header, now)
-      if (headers.length > 0) this.journals?.remove(merged)
+      if (headers.length > 0) afterHeader?.()
       this.#problem = undefined
       return true
     } catch (error) {
@@ -384,40 +360,17 @@ export class Disk implements MemberStorage, ScopeDisk {
     }
   }
 
-  /** Returns the journals that the next header makes unnecessary. */
-  #mergeJournals(nowMs: number): readonly string[] {
-    if (this.#isClosed || nowMs >= this.#mergeAtMs) {
-      this.#mergeAtMs = nowMs + JOURNALS_MS - JITTER_MS
-      this.journals?.merge()
-    }
-    return this.journals?.merged ?? []
-  }
-
   async #retry(): Promise<void> {
     if (this.#trouble === undefined) return
     const now = this.clock.monotonic()
     let { retryAtMs } = this.#trouble
     // While a peer writes for this member, all is well, and the lock need not be polled.
-    if (this.#trouble.problem === 'in use' && this.#folder?.holder !== undefined) {
+    if (this.#trouble.problem === 'in use' && this.policy.isWrittenByPeer) {
       this.#trouble = { ...this.#trouble, sinceMs: now }
       this.#problem = undefined
       retryAtMs = this.#triedAtMs + RETRY_MS
     }
     if (this.#isClosed || now >= retryAtMs) await this.#acquire()
-  }
-
-  /** Undefined unless processes share the folder. Its only scope is then the first one. */
-  get #folder(): SharedFolder | undefined {
-    const [scope] = this.#scopes.values()
-    return this.folderId && scope?.copy?.folder
-  }
-
-  get #tableAccess(): TableAccess {
-    const folder = this.#folder
-    if (folder?.hasCheckedTables === true) return 'usable'
-    const holder = folder?.holder?.folder
-    if (!holder) return this.#problem === undefined ? 'pending' : 'unusable'
-    return holder.hasCheckedTables === undefined ? 'earlier release' : holder.hasCheckedTables ? 'usable' : 'pending'
   }
 
   /** Whether another process of this server runs. It is expected to have the file. */

@@ -1,7 +1,9 @@
+import type { Buffer } from 'node:buffer'
 import { readdir, readFile, rm, truncate } from 'node:fs/promises'
 import path from 'node:path'
+import type { ClassicLevel } from 'classic-level'
 import { isTableIntact, type Manifest, readLog, readManifest } from './level-format.js'
-import { loadLevel } from './level-package.js'
+import { loadLevel, openLevel } from './level-package.js'
 import { PersistedFileError } from './persisted-file.js'
 
 /** The name of a write-ahead log. */
@@ -13,6 +15,9 @@ export const DATA_NAME: RegExp = /^\d{6,}\.(log|ldb)$/
  * in this time from a log that has lost its content.
  */
 export const NEW_LOG_MARK = 'tribeline-new-log'
+
+/** For the folders that will be tried again. classic-level never frees all memory of an instance. */
+const probes = new Map<string, ClassicLevel<string, Buffer>>()
 
 /**
  * Verifies a database before LevelDB opens it. LevelDB would skip a damaged block of a log and apply the later ones, take a folder
@@ -40,7 +45,10 @@ export async function checkDatabase(folder: string): Promise<boolean> {
 export async function assertUnlocked(folder: string): Promise<void> {
   const Level = await loadLevel()
   // With these options LevelDB takes its lock, and then fails before it reads anything.
-  await new Level(folder, { createIfMissing: false, errorIfExists: true }).open().catch(({ cause }) => {
+  const probe = probes.get(folder) ?? new Level<string, Buffer>(folder, { createIfMissing: false, errorIfExists: true })
+  probes.delete(folder)
+  await openLevel(probe).catch(({ cause }) => {
+    if (['LEVEL_LOCKED', 'LEVEL_IO_ERROR'].includes(cause?.code)) probes.set(folder, probe)
     if (cause?.code === 'LEVEL_LOCKED') throw new PersistedFileError('in use', cause.message)
     if (cause?.code === 'LEVEL_IO_ERROR') throw new PersistedFileError('unusable', cause.message)
   })

@@ -3,9 +3,11 @@ import { readdir, realpath, rm, stat, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { crc32 } from 'node:zlib'
 import type { ClassicLevel } from 'classic-level'
+import { kindOf, messageOf } from './files/file-errors.js'
+import { type FileStatus, isSameFile } from './files/file-system.js'
 import { checkDatabase, DATA_NAME, missingFile, NEW_LOG_MARK } from './level-check.js'
 import { databaseFolder, makeFolder } from './level-folder.js'
-import { loadLevel } from './level-package.js'
+import { loadLevel, openLevel } from './level-package.js'
 import { type FileChange, type FileProblem, type PersistedFile, PersistedFileError } from './persisted-file.js'
 
 /** Each value begins with the CRC-32 of its key and itself, because LevelDB does not check what it reads. */
@@ -26,11 +28,20 @@ const opened = new Set<string>()
 
 const PROBLEMS: Readonly<Record<string, FileProblem>> = { LEVEL_LOCKED: 'in use', LEVEL_CORRUPTION: 'damaged' }
 
+interface Place {
+  /** The real path of the option `path`. */
+  readonly root: string
+  /** The lock file as the next start will look for it, with links unresolved, and what was there at the opening. */
+  readonly lock: string
+  readonly locked: FileStatus | undefined
+  filesChanged(): void
+}
+
 /** A folder with a database of LevelDB. */
 export class LevelFile implements PersistedFile {
   readonly isRolledBack: boolean
   readonly #level: ClassicLevel<string, Buffer>
-  readonly #root: string
+  readonly #place: Place
   /** Why a write failed. LevelDB would append the next one to half a record, where it cannot be read back. */
   #failure: PersistedFileError | undefined
   #closed: Promise<void> | undefined
@@ -39,14 +50,20 @@ export class LevelFile implements PersistedFile {
   /** Whether the next write must remove {@link NEW_LOG_MARK}. */
   #isLogNew = true
 
-  private constructor(level: ClassicLevel<string, Buffer>, root: string, isRolledBack: boolean) {
+  private constructor(level: ClassicLevel<string, Buffer>, place: Place, isRolledBack: boolean) {
     this.#level = level
-    this.#root = root
+    this.#place = place
     this.isRolledBack = isRolledBack
   }
 
-  /** Makes the folder if it is missing. `isOnlyScanned`: single keys are hardly ever read. @throws {PersistedFileError} */
-  static async open(where: string, isOnlyScanned = false): Promise<LevelFile> {
+  /**
+   * Makes the folder if it is missing.
+   *
+   * @param isOnlyScanned - single keys are hardly ever read
+   * @param filesChanged - called now and then if the database may have new files
+   * @throws {PersistedFileError}
+   */
+  static async open(where: string, isOnlyScanned = false, filesChanged: () => void = () => {}): Promise<LevelFile> {
     const root = await attempt(() => makeFolder(where).then(() => realpath(where)))
     if (opened.has(root)) throw new PersistedFileError('in use', 'It is open already')
     opened.add(root)
@@ -60,11 +77,14 @@ export class LevelFile implements PersistedFile {
         valueEncoding: 'buffer',
         ...(isOnlyScanned && FEW_OPEN_FILES),
       })
-      await level.open()
-      return new LevelFile(level, root, isRolledBack)
+      await openLevel(level)
+      const lock = path.resolve(where, path.relative(root, folder), 'LOCK')
+      return new LevelFile(level, { root, lock, locked: await statusOf(lock), filesChanged }, isRolledBack)
     } catch (error) {
       opened.delete(root)
       throw problemOf(error)
+    } finally {
+      filesChanged()
     }
   }
 
@@ -134,13 +154,17 @@ export class LevelFile implements PersistedFile {
     if (!(await this.#hasRoomToOpen())) return false
     await attempt(() => this.#level.close())
     if (this.#closed !== undefined) return false
-    await this.#withNewLog(() => this.#level.open({ createIfMissing: false }))
+    await this.#withNewLog(() => openLevel(this.#level, { createIfMissing: false }))
     this.#failure = undefined
     return true
   }
 
   async verify(): Promise<void> {
     const { location } = this.#level
+    const { lock, locked, filesChanged } = this.#place
+    const found = await stat(lock).then(status => (isSameFile(status, locked ?? status) ? 'same' : 'copy'), kindOf)
+    if (found === 'copy') throw new PersistedFileError('replaced', 'It was replaced')
+    filesChanged()
     let missing: string | undefined
     try {
       const listing = (await readdir(location)).join()
@@ -148,13 +172,18 @@ export class LevelFile implements PersistedFile {
       if (missing === undefined) this.#verified = listing
     } catch (error) {
       // Other errors, such as too many open files, prove nothing.
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') missing = 'The database'
+      if (kindOf(error) === 'missing') missing = 'The database'
     }
     if (missing !== undefined) throw new PersistedFileError('damaged', `${missing} is missing`)
+    // The database is intact, but a link leads elsewhere now.
+    if (found === 'missing') throw new PersistedFileError('replaced', 'It was replaced')
   }
 
   close(): Promise<void> {
-    this.#closed ??= this.#level.close().finally(() => opened.delete(this.#root))
+    this.#closed ??= this.#level.close().finally(() => {
+      opened.delete(this.#place.root)
+      this.#place.filesChanged()
+    })
     return this.#closed
   }
 
@@ -183,7 +212,7 @@ export class LevelFile implements PersistedFile {
     let bytes = 0
     for (const name of await readdir(location)) {
       // A compaction may have deleted it meanwhile.
-      if (pattern.test(name)) bytes += (await stat(path.join(location, name)).catch(() => undefined))?.size ?? 0
+      if (pattern.test(name)) bytes += (await statusOf(path.join(location, name)))?.size ?? 0
     }
     return bytes
   }
@@ -206,6 +235,10 @@ async function attempt<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
+function statusOf(file: string): Promise<FileStatus | undefined> {
+  return stat(file).catch(() => undefined)
+}
+
 /** A failure is ignored, because it costs at most a needless warning. */
 function markNewLog(folder: string): Promise<void> {
   return writeFile(path.join(folder, NEW_LOG_MARK), '').catch(() => {})
@@ -220,11 +253,7 @@ function problemOf(error: unknown): PersistedFileError {
   // LevelDB's own error is the cause of one that only says that the database is not open.
   const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error
   const code = (cause as { code?: string }).code ?? ''
-  return new PersistedFileError(
-    PROBLEMS[code] ?? 'unusable',
-    cause instanceof Error ? cause.message : String(cause),
-    cause,
-  )
+  return new PersistedFileError(PROBLEMS[code] ?? 'unusable', messageOf(cause), cause)
 }
 
 function withChecksum(key: string, value: Uint8Array): Buffer {

@@ -2,8 +2,11 @@
  * The subfolder for the database. LevelDB deletes every file beside it with a name like its own, such as `20240131.log`. So the
  * database is in `path` itself only while nothing else is there. Earlier releases look for it there.
  */
+
 import { chmod, mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import path from 'node:path'
+import { kindOf } from './files/file-errors.js'
+import { PRIVATE } from './files/node-files.js'
 import { assertUnlocked, fileName, LOG_NAME, manifestIn, NEW_LOG_MARK } from './level-check.js'
 import { readLog } from './level-format.js'
 
@@ -13,16 +16,20 @@ export const IDENTITY = 'tribeline-folder'
 export const JOURNALS = 'tribeline-journals'
 /** The subfolder with the maps and counters of a `persist` folder. */
 export const TABLES = 'tribeline-tables'
-const INNER = 'tribeline-sessions'
+/** The subfolder with the maps and counters that did not belong to the database any more. */
+export const OLD_TABLES = 'tribeline-old-tables'
+/** The subfolder with the database, unless that is in `path` itself. */
+export const INNER = 'tribeline-sessions'
 const DAMAGED = 'tribeline-damaged'
-/** The mode of a folder with sessions. */
-export const PRIVATE = 0o700
-/** The mode of a journal. */
-export const PRIVATE_FILE = 0o600
 const MANIFEST_NAME = /^MANIFEST-\d{6,}$/
 const OWN_NAME = /^(LOCK|LOG|LOG\.old|\d{6,}\.(ldb|dbtmp))$/
 /** LevelDB begins a new log after 4 MiB. A much larger file is not read to find out whose it is. */
 const LOG_BYTES_MAX = 67_108_864
+
+/** Whether this library or LevelDB gives such names to files. */
+export function isStorageName(name: string): boolean {
+  return [/^tribeline-|^CURRENT$/, OWN_NAME, MANIFEST_NAME, LOG_NAME].some(pattern => pattern.test(name))
+}
 
 /** Makes a folder and its parents, if they are missing. Only the folder itself is private. */
 export async function makeFolder(folder: string): Promise<void> {
@@ -36,7 +43,7 @@ export async function databaseFolder(root: string): Promise<string> {
   const names = await readdir(root)
   const own = await ownFiles(root, names)
   // The processes of a host start together, so with `persist` they must neither move a database nor race for a new one's place.
-  const ignored = own.length > 0 ? ['lost+found', IDENTITY, JOURNALS, TABLES] : ['lost+found']
+  const ignored = own.length > 0 ? ['lost+found', IDENTITY, JOURNALS, TABLES, OLD_TABLES] : ['lost+found']
   const isShared = names.some(name => !ignored.includes(name) && !own.includes(name))
   // The mode of a mount point may not be ours to change.
   if (!isShared && own.length > 0) await chmod(root, PRIVATE).catch(() => {})
@@ -105,7 +112,7 @@ async function isLog(file: string): Promise<boolean> {
     const stats = await stat(file)
     return stats.isFile() && stats.size <= LOG_BYTES_MAX && readLog(await readFile(file)).end > 0
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'EACCES') return false
+    if (kindOf(error) === 'denied') return false
     throw error
   }
 }

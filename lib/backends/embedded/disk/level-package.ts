@@ -1,4 +1,5 @@
-import type { ClassicLevel } from 'classic-level'
+import type { Buffer } from 'node:buffer'
+import type { ClassicLevel, OpenOptions } from 'classic-level'
 import { TribelineError } from '../../../base/errors.js'
 
 /** Hidden from bundlers: the root entry point leads here, and applications without `persist` do not have the package. */
@@ -24,6 +25,16 @@ export async function loadLevel(): Promise<typeof ClassicLevel> {
     throw missing('it cannot be loaded', IN_BUNDLES, cause)
   })
   return useLevel(found.ClassicLevel)
+}
+
+/** Opens a database. If that fails, it frees the native memory, which classic-level 3.0 does only for a database that was open. */
+export async function openLevel(level: ClassicLevel<string, Buffer>, options: OpenOptions = {}): Promise<void> {
+  try {
+    await level.open(options)
+  } catch (error) {
+    await (level as { _close?(): Promise<void> })._close?.().catch(() => {})
+    throw error
+  }
 }
 
 function missing(why: string, more = '', cause?: unknown): TribelineError {

@@ -5,13 +5,18 @@ import { InvalidOptionError, InvalidStateError } from '../../../base/errors.js'
 import type { Clock, Runtime } from '../../../base/runtime/runtime.js'
 import { sleep } from '../../../base/runtime/time-limit.js'
 import type { SessionStorage } from '../../../replication/record-persistence.js'
-import { Disk, POLL_MS, PREDECESSOR_MS } from './disk.js'
+import { POLL_MS } from './disk.js'
 import { diskDepsOf } from './disk-options.js'
 import type { DiskStorageOptions } from './disk-rules.js'
-import { isFull, JournalFolder } from './journal/journal-folder.js'
+import { kindOf } from './files/file-errors.js'
+import { nodeFiles } from './files/node-files.js'
+import { FolderOwner } from './folder-owner.js'
+import { PREDECESSOR_MS } from './folder-policy.js'
+import { JournalFolder } from './journal/journal-folder.js'
 import { Reserve } from './journal/reserve.js'
 import { IDENTITY, makeFolder } from './level-folder.js'
 import { loadLevel } from './level-package.js'
+import { openPersistFolder } from './persist-folder.js'
 import type { PersistedFile, PersistedFileError } from './persisted-file.js'
 
 /**
@@ -25,18 +30,20 @@ export async function persistStorage(
   { clock, random }: Runtime,
 ): Promise<SessionStorage> {
   const folder = path.resolve(given)
-  const deps = diskDepsOf({ ...limits, path: folder })
+  const owner = new FolderOwner(folder)
+  const deps = diskDepsOf({ ...limits, path: folder }, owner.giveDatabase)
+  const fs = nodeFiles(owner.give)
   let id: string | undefined
   const identify = async (): Promise<void> => {
     id = await idOf(folder, group, id ?? Buffer.from(random.bytes(16)).toString('hex'))
+    owner.give(path.join(folder, IDENTITY))
   }
-  const journals = new JournalFolder(folder)
-  const journalFiles = { folder: journals, reserve: new Reserve(journals, random), random }
   const open = async (): Promise<PersistedFile> => {
     // Each time, because the folder may have been deleted.
     await identify()
     return await deps.open().catch(error => {
-      if (isFull(error) && journalFiles.reserve.releaseAll()) return deps.open()
+      if (kindOf(error) === 'full' && new Reserve(new JournalFolder(fs, folder), random).releaseAll())
+        return deps.open()
       throw error
     })
   }
@@ -45,12 +52,14 @@ export async function persistStorage(
   await identify().catch(error => (error instanceof InvalidOptionError ? Promise.reject(error) : undefined))
   const opened = isStandalone ? [await whenUnlocked(folder, open, clock)] : []
   const shared = {
+    root: folder,
+    fs,
+    clock,
+    random,
     folderId: () => id,
-    journalFiles,
-    tablePlace: { root: folder },
     open: async () => opened.pop() ?? (await open()),
   }
-  return { open: () => new Disk({ ...deps, ...shared, clock }) }
+  return { open: () => openPersistFolder({ ...deps, ...shared }) }
 }
 
 /**

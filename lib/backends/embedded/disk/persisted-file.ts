@@ -25,13 +25,13 @@ export interface PersistedFile {
    * stays readable. If it rejects, the file is closed.
    */
   resume(): Promise<boolean>
-  /** Rejects if a part of it was deleted since it was opened. Writes do not notice that. */
+  /** Rejects if a part of it was deleted or replaced since it was opened. Writes do not notice that. */
   verify?(): Promise<void>
   close(): Promise<void>
 }
 
 /** Why a file cannot be opened or read. */
-export type FileProblem = 'damaged' | 'in use' | 'newer' | 'unusable'
+export type FileProblem = 'damaged' | 'in use' | 'newer' | 'replaced' | 'unusable'
 
 /** An error of a {@link PersistedFile} that says what kind of problem it is. */
 export class PersistedFileError extends Error {
@@ -42,14 +42,4 @@ export class PersistedFileError extends Error {
     this.name = 'PersistedFileError'
     this.problem = problem
   }
-}
-
-/** The text of anything that was thrown. */
-export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
-}
-
-/** The text of an error without the name of its file, which would make each attempt a new warning. */
-export function reasonOf(error: unknown): string {
-  return messageOf(error).replace(/, \w+ '.*/, '')
 }

@@ -176,8 +176,8 @@ export class NearCache {
         monotonic: () => clock.monotonic(),
         clusterTime: () => topic.clusterTime(),
         heartbeats: {
-          get clockSettled() {
-            return topic.clockSettled !== false
+          get clockLeadMs() {
+            return topic.clockLeadMs ?? 0
           },
         },
         random,

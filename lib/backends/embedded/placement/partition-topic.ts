@@ -107,8 +107,8 @@ export class PartitionTopic implements Topic {
     return this
   }
 
-  get clockSettled(): boolean {
-    return this.#outer.clockSettled !== false
+  get clockLeadMs(): number {
+    return this.#outer.clockLeadMs ?? 0
   }
 
   clusterTime(): number {

@@ -3,6 +3,7 @@ import type { RecordKey } from '../../../replication/model/record-key.js'
 import type { AttributeWrites, RecordChange } from '../../../replication/model/record-store.js'
 import type { StringIndex } from '../../../replication/records/string-index.js'
 import type { CommitOptions } from '../delta-manager-options.js'
+import { endKindOf, markEnd } from '../end-kind.js'
 import { PRINCIPAL } from '../principal.js'
 import { CREATED, idIn, PUBLIC_ID, type Session } from '../session.js'
 import { CONTINUED, whyOf } from '../session-invalidation.js'
@@ -33,8 +34,6 @@ export class IdHistory {
   readonly #lineages: Lineages
   /** By session id; see {@link expect}. */
   readonly #expected = new Map<string, Uint8Array>()
-  /** The views whose end is no logout, because another session continues them. */
-  readonly #continued = new WeakSet<Session>()
 
   /** The store must still be empty. */
   constructor(deps: HistoryDeps) {
@@ -98,7 +97,7 @@ export class IdHistory {
 
   /** Call it before a session ends that another one continues. Returns {@link LINEAGE} for that one. */
   handOn(session: Session): Uint8Array | undefined {
-    this.#continued.add(session)
+    markEnd(session, 'continued')
     const lineage = this.of(session)
     if (lineage === undefined) return undefined
     // If the session has ended, a later one may be noted already.
@@ -108,7 +107,7 @@ export class IdHistory {
 
   /** Undoes {@link handOn}, because no session continues this one after all. */
   takeBack(session: Session): void {
-    this.#continued.delete(session)
+    markEnd(session, 'logout')
     this.end(session)
   }
 
@@ -125,10 +124,6 @@ export class IdHistory {
   /** Call it if {@link LINEAGE} cannot be written now. Then a logout with an old cookie finds the session by its id. */
   follow(id: string, lineage: Uint8Array): void {
     this.#announce('renamed', decodeText(lineage), id)
-  }
-
-  isContinued(session: Session): boolean {
-    return this.#continued.has(session)
   }
 
   /** The principal that this member has stored for a session. A view shows the one from when it was loaded. */
@@ -181,7 +176,7 @@ export class IdHistory {
 
   /** Ends the lineage of a stored session on all members, unless another session continues it. */
   end(session: Session): void {
-    if (session.key === undefined || this.#continued.has(session)) return
+    if (session.key === undefined || endKindOf(session) === 'continued') return
     this.#lineages.end(this.of(session))
     // After an eviction from the cache, this member does not see that the session has got another id.
     if (this.#deps.store.has(session.key)) return

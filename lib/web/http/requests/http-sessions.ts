@@ -178,6 +178,6 @@ function noHistory(): HttpHistory {
     notices: { send: none },
     ...{ changeCookie: none, of: none, handOn: none, takeBack: none, expect: none, follow: none },
     ...{ principalOf: none, retry: none, end: none, endAfterId: none },
-    ...{ stopExpecting: no, isContinued: no, hasEnded: no, isOver: no },
+    ...{ stopExpecting: no, hasEnded: no, isOver: no },
   }
 }

@@ -1,7 +1,9 @@
 import { SendError } from '../../../channel/send-error.js'
 import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
+import { isLogoutRequest } from '../../../sessions/session/end-kind.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { ViewOptions } from '../../../sessions/session/session-manager.js'
+import { unstoredEnds } from '../../../sessions/session/unstored-ends.js'
 import type { PrivateCookies } from '../cookies/shared-caches.js'
 import { type Admission, type Admitted, type GateRequest, PROCEED } from './admit/admission.js'
 import { pausedTooOften, untilFresh } from './after-wait.js'
@@ -306,6 +308,19 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
   /** The cookies of the response that no shared cache may keep. Undefined: it has none. */
   get privateCookies(): PrivateCookies | undefined {
     return this.cookies.private
+  }
+
+  /** Whether the request logs out, and a restart could undo that. */
+  get hasUnstoredLogout(): boolean {
+    const { gate, cookies, loaded: session } = this
+    const id = session && cookies.sent.id
+    if (!session || id === undefined || unstoredEnds.get(gate.sessions.manager)?.has(id) !== true) return false
+    return isLogoutRequest({
+      session,
+      hadUser: cookies.foundPrincipal !== undefined,
+      hasUser: !session.isInvalidated && (gate.logins.userOf(session) ?? principalIn(session)) !== undefined,
+      hasAskedToEnd: session.isInvalidated || cookies.isRenewed,
+    })
   }
 
   /** What must replace the application's response with this status, because a change was dropped. Later changes are dropped too. */

@@ -7,11 +7,12 @@ import { SessionReadOnlyError } from '../../../base/errors.js'
 import { pick } from '../../../base/options.js'
 import { nextTurn } from '../../../base/runtime/node-clock.js'
 import { SendError } from '../../../channel/send-error.js'
+import { markEnd } from '../../../sessions/session/end-kind.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { nodeResponseOf } from '../requests/exchanges/node-hooks.js'
 import { urlOf } from '../requests/exchanges/node-request.js'
 import { isNamed, REQUEST_TEST, type RequestTest } from '../requests/request-test.js'
-import { keepAliveDuring } from '../requests/use/running-accesses.js'
+import { keepAliveDuring, useBriefly } from '../requests/use/running-accesses.js'
 import { withCallback } from '../requests/use/session-callbacks.js'
 import type { Callback } from './callbacks.js'
 import { saveEarly } from './early-save.js'
@@ -69,7 +70,6 @@ export class TribelineStore extends Store {
   readonly #methods: StoreMethods<SessionData>
   readonly #passive: RequestTest<IncomingMessage>
   #generate: ((req: Request) => void) | undefined
-  #isRegenerating = false
 
   /** @throws {InvalidOptionError} without a cluster, or when an option is out of range. */
   constructor(options: LazyStoreOptions<IncomingMessage> & Pick<TribelineStoreOptions, 'migrate' | 'passive'>) {
@@ -104,6 +104,7 @@ export class TribelineStore extends Store {
   /** Writes the attributes that changed since the session was loaded. */
   override set(sid: string, data: SessionData, callback?: Callback<[]>): void {
     const responses = [nodeResponseOf(requestOf(data))]
+    this.#stored.guardLogout(responses[0], () => currentOf(requestOf(data) as Request))
     withCallback(callback, done =>
       this.#methods.set(sid, data, guarded(this.#stored, responses, done), this.#callerOf(sid, data)),
     )
@@ -114,9 +115,7 @@ export class TribelineStore extends Store {
     // express-session does not say which request calls. But it has taken the session from that request.
     const responses = this.#stored.responsesOf(sid).filter(({ req }) => !(req as { session?: object }).session)
     for (const res of responses) this.#guardChange(res)
-    withCallback(callback, done =>
-      this.#methods.destroy(sid, guarded(this.#stored, responses, done), this.#isRegenerating),
-    )
+    withCallback(callback, done => this.#methods.destroy(sid, guarded(this.#stored, responses, done)))
   }
 
   /** Names the write that ended a session, for `SessionManager.whenCaughtUp`. The last 1,000 are remembered. @internal */
@@ -177,21 +176,20 @@ export class TribelineStore extends Store {
   #regenerate(req: Request, done: Callback<[]> | undefined): void {
     if (this.#stored.isReadOnly(urlOf(req), req)) return done?.(new SessionReadOnlyError(req.sessionID))
     visitOf(req).hasAskedToEnd = true
+    const view = viewOf(req.session)
+    const release = view && useBriefly(view)
     const generate = (error: unknown): void => {
-      this.#isRegenerating = false
+      release?.()
+      if (view !== undefined) markEnd(view, 'logout')
       if (!error || error instanceof SendError) this.#generate?.(req)
       done?.(error)
     }
     // The session of a new visitor is stored nowhere. Loading it would fail while one of its owners hangs.
-    if (req.session && viewOf(req.session) === undefined) return generate(null)
-    visitOf(req).isRegenerated = viewOf(req.session) !== undefined
-    // A field and no argument, because a subclass may override `destroy`.
-    this.#isRegenerating = true
-    try {
-      this.destroy(req.sessionID, guarded(this.#stored, [nodeResponseOf(req)], generate))
-    } finally {
-      this.#isRegenerating = false
-    }
+    if (req.session && view === undefined) return generate(null)
+    visitOf(req).isRegenerated = view !== undefined
+    // Not an argument, because a subclass may override `destroy`.
+    if (view !== undefined) markEnd(view, 'replaced')
+    this.destroy(req.sessionID, guarded(this.#stored, [nodeResponseOf(req)], generate))
   }
 
   /** Keeps the response of a request from reporting a change that is not stored, and its cookie from shared caches. Returns it. */
@@ -207,7 +205,7 @@ export class TribelineStore extends Store {
 
   #guardChange(res: ServerResponse | undefined): void {
     const req = res?.req as Request | undefined
-    if (req !== undefined) this.#stored.guardChange(res, visitOf(req), () => (req.session ? sessionOf(req) : null))
+    if (req !== undefined) this.#stored.guardChange(res, visitOf(req), () => currentOf(req))
   }
 
   /** The request of a session object. Undefined if it has none. */
@@ -229,6 +227,11 @@ export class TribelineStore extends Store {
     const expires = Object.hasOwn(req.session, 'touch') && req.session.cookie?.expires
     return expires instanceof Date && expires === visitOf(req).expires
   }
+}
+
+/** See `StoredSessions.guardChange`. */
+function currentOf(req: Request): Session | null | undefined {
+  return req.session ? sessionOf(req) : null
 }
 
 /** The request of a session object, which express-session puts on it as `req`. */

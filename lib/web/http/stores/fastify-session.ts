@@ -104,11 +104,8 @@ function guardChange(
   const current = (): StoreRequest['session'] => (request as StoreRequest).session
   const session = current()
   const found = session ? carriedBy(session) : undefined
-  stored.arrive(
-    visit,
-    session && found ? idInCookie(session) : cookiesOf(request as StoreRequest).find(isMissed),
-    found,
-  )
+  const sent = session && found ? idInCookie(session) : cookiesOf(request as StoreRequest).find(isMissed)
+  stored.arrive(visit, sent, found, sent && anyKeyInCookie(sent))
   stored.guardChange(res, visit, () => (current() ? viewIn(current()) : null))
 }
 
@@ -258,6 +255,7 @@ export class FastifySessionStore {
     const isSuccessor = viewIn(old) !== undefined
     if (old && old !== data) visit.hasAskedToEnd = true
     if (base === undefined && request !== undefined) guardChange(this.#stored, request, res)
+    else this.#stored.guardLogout(res, () => base)
     if (isNew && old && old !== data) {
       // From 11.2 on, `regenerate` does not call `destroy` for a session that is stored nowhere.
       const isUnseen = old.sessionStoreId !== undefined && !isSuccessor && !this.#isReadOnly(request)

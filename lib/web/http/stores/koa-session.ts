@@ -1,5 +1,6 @@
 import type { Context } from 'koa'
 import { traceLoad } from '../../../sessions/session/diagnostics.js'
+import { markEnd } from '../../../sessions/session/end-kind.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { pausedTooOften, untilFresh } from '../requests/after-wait.js'
 import { debug } from '../requests/debug.js'
@@ -109,6 +110,7 @@ export class KoaSessionStore {
     const needed = base !== undefined || ctx === undefined ? { sid: key, view: base } : undefined
     this.#stored.guardCookie(res, key, base)
     if (base === undefined) this.#stored.guardChange(res, visit, () => visit.views?.get(key))
+    else this.#stored.guardLogout(res, () => base)
     await this.#write(ctx, needed, () => {
       const data = Object.fromEntries(Object.entries(session).filter(([name]) => !name.startsWith('_')))
       const cookie = cookieOf(session, maxAge, base ?? this.#stored.find(key))
@@ -139,6 +141,7 @@ export class KoaSessionStore {
     const isCopied = !isLogout && session !== undefined && loaded !== undefined && visit.hasLoggedOut !== true
     await this.#write(ctx, { sid: key }, () => {
       visit.isRegenerated = loaded !== undefined
+      if (loaded !== undefined) markEnd(loaded, session ? 'replaced' : 'logout')
       visit.succession = isCopied ? Succession.after(this.#stored, key, isReadOnly) : undefined
       const receipt = isCopied ? visit.succession?.receipt : this.#stored.end(key, isReadOnly)
       visit.hasLoggedOut ||= session === null

@@ -11,7 +11,7 @@ import {
   replaceResponse,
 } from '../requests/respond/held-response.js'
 import { guardHeaders } from '../requests/respond/node-headers.js'
-import { type OwnResponse, refusalOf, replaces } from '../requests/respond/refusal.js'
+import { type OwnResponse, refusalOf, replaces, UNAVAILABLE } from '../requests/respond/refusal.js'
 import { ResponseOutlet } from '../requests/respond/response-outlet.js'
 import {
   announce,
@@ -26,6 +26,10 @@ import { visitOf } from './store-visit.js'
 type Callback = (error?: unknown) => void
 /** `hasFailed`: whether the last write of the request was dropped. */
 type GetChange = (hasFailed: boolean) => CookieChange | undefined
+
+interface FailureCounter {
+  countFailure(symptom: 'write_failed', error: unknown): boolean
+}
 
 /** What @fastify/session expects of a store if a session has ended. */
 export class SessionGoneError extends Error {
@@ -46,7 +50,7 @@ type Guarded = ServerResponse & { [GUARD]?: ResponseGuard }
  * applications ignore the error of `destroy`.
  */
 export function guarded(
-  stored: { countFailure(symptom: 'write_failed', error: unknown): boolean },
+  stored: FailureCounter,
   responses: readonly (ServerResponse | undefined)[],
   callback: Callback | undefined,
 ): Callback | undefined {
@@ -111,6 +115,18 @@ export function guardChange(res: ServerResponse | undefined, getChange: GetChang
   if (res !== undefined && !res.headersSent) guardOf(res).getChange = getChange
 }
 
+/** See `StoredSessions.guardLogout`. The library gets no error, because a login by `regenerate` makes the same calls. */
+export function guardLogout(stored: FailureCounter, res: ServerResponse, isUnstored: () => boolean): void {
+  if (isResponseOver(res)) return
+  const guard = guardOf(res)
+  const refusal = (): OwnResponse | undefined => {
+    if (!isUnstored()) return undefined
+    guard.isCounted ||= stored.countFailure('write_failed', new SessionUnavailableError())
+    return UNAVAILABLE
+  }
+  guard.logoutRefusal = refusal
+}
+
 /** Call it while the headers are made. The client gets nothing before the promise, which must not reject, has resolved. */
 export function holdOutput(res: ServerResponse, until: Promise<unknown> | undefined): void {
   if (until !== undefined) guardOf(res).holdOutput(until)
@@ -128,6 +144,7 @@ class ResponseGuard {
   waiting: (() => void)[] | undefined
   cookies: readonly GuardedCookie[] = []
   getChange: GetChange | undefined
+  logoutRefusal: (() => OwnResponse | undefined) | undefined
   /** A request counts as one 503, however many of its writes fail. */
   isCounted = false
   readonly #res: ServerResponse
@@ -237,7 +254,7 @@ class ResponseGuard {
 
   /** The library has passed the error to the application. So a status from 500 on is that of its error page. */
   #refusalFor(status: number): OwnResponse | undefined {
-    const refusal = this.#refusal
+    const refusal = this.#refusal ?? this.logoutRefusal?.()
     return refusal !== undefined && status < 500 && replaces(refusal, status) ? refusal : undefined
   }
 

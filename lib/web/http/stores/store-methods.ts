@@ -46,15 +46,14 @@ export class StoreMethods<Data extends object> {
     )
   }
 
-  /** `isReplaced`: see `markReplaced`. */
-  destroy(sid: string, callback: Callback<[]> | undefined, isReplaced = false): void {
+  destroy(sid: string, callback: Callback<[]> | undefined): void {
     const stored = this.#stored
     settleBoth(
       stored,
       { sid },
       callback,
       migration => migration.delete(stored.idOf(sid)),
-      () => stored.end(sid, false, isReplaced),
+      () => stored.end(sid),
     )
   }
 

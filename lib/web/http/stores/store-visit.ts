@@ -7,6 +7,8 @@ interface Arrival {
   /** By `HistoryTable.now`. */
   readonly atMs: number
   readonly sentId: string | undefined
+  /** The same session, as the cluster names it. */
+  readonly id: string | undefined
   readonly principal: string | undefined
   /** The user that the attributes named. */
   readonly user: string | undefined

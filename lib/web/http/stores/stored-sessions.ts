@@ -13,12 +13,13 @@ import { encodeText } from '../../../channel/wire/text.js'
 import { encodeValue } from '../../../channel/wire/value-codec.js'
 import { type AttributeScopeOptions, scopeOf } from '../../../sessions/session/attribute-scope.js'
 import { type CommitOptions, overridesOf } from '../../../sessions/session/delta-manager-options.js'
+import { endKindOf, isLogoutRequest, markEnd } from '../../../sessions/session/end-kind.js'
 import { digestOf, FORMER_ID } from '../../../sessions/session/ids/history-table.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { CreateSessionOptions, SessionManager, ViewOptions } from '../../../sessions/session/session-manager.js'
 import { markSuccessor } from '../../../sessions/session/session-room.js'
-import { markReplaced } from '../../../sessions/session/stored-logouts.js'
 import { isTemporary } from '../../../sessions/session/temporary.js'
+import { unstoredEnds } from '../../../sessions/session/unstored-ends.js'
 import { keepFromUnsigned } from '../cookies/tomcat-cookie.js'
 import { AfterStart, startFailed } from '../requests/admit/after-start.js'
 import { DerivedLogins, PRINCIPAL_OF, type PrincipalOf } from '../requests/commit/derived-logins.js'
@@ -29,11 +30,11 @@ import { countStale, countUnavailable, type UnavailableCause } from '../requests
 import { isNamed, REQUEST_TEST, type RequestTest } from '../requests/request-test.js'
 import type { SessionHost } from '../requests/session-host.js'
 import { refuseTomcat } from '../requests/tomcat-routing.js'
-import { responsesUsing, viewInUse } from '../requests/use/running-accesses.js'
+import { type RunningUse, responsesUsing, runningUses, viewInUse } from '../requests/use/running-accesses.js'
 import { Migration } from './migrate/migration.js'
 import { checkMigrate, type MigrateOptions } from './migrate/options.js'
-import { guardChange, guardCookie } from './response-guard.js'
-import { callingVisit, type StoreVisit } from './store-visit.js'
+import { guardChange, guardCookie, guardLogout } from './response-guard.js'
+import { callingVisit, type StoreVisit, visitOf } from './store-visit.js'
 import type { StoredCookie } from './stored-cookie.js'
 import {
   ageOf,
@@ -335,13 +336,22 @@ export class StoredSessions<R = never> {
     guardCookie(res, sid, isOutdated, encoded)
   }
 
-  /** Call it when a request gets its session. `sentId`: the id in its cookie, if that has a valid signature. `view`: what was found. */
-  arrive(visit: StoreVisit, sentId: string | undefined, view: Session | undefined): void {
+  /**
+   * Call it when a request gets its session. `sentId`: the id in its cookie, if that has a valid signature. `view`: what was found.
+   * `sid`: the id that the store was asked for.
+   */
+  arrive(
+    visit: StoreVisit,
+    sentId: string | undefined,
+    view: Session | undefined,
+    sid: string | undefined = sentId,
+  ): void {
     if (visit.arrival !== undefined) return
     if (view === undefined && debug.enabled)
       debug('no session: %s', sentId ? 'it has ended or is unknown' : 'the session library has found no valid cookie')
     const [principal, user] = [view?.principal, view && this.logins.namedIn(view.pendingDelta)]
-    visit.arrival = { atMs: this.start.now?.sessions.history.table.now() ?? 0, sentId, principal, user }
+    const id = view?.id ?? (sid && this.idOf(sid))
+    visit.arrival = { id, atMs: this.start.now?.sessions.history.table.now() ?? 0, sentId, principal, user }
   }
 
   /**
@@ -349,9 +359,10 @@ export class StoredSessions<R = never> {
    * request's session if that is stored, or null if the request has no session any more.
    */
   guardChange(res: ServerResponse | undefined, visit: StoreVisit, current: () => Session | null | undefined): void {
+    this.guardLogout(res, current)
     guardChange(res, hasFailed => {
       if (this.start.now === undefined) return undefined
-      const { sessions, logins } = this.start.now
+      const { sessions } = this.start.now
       const { history } = sessions
       const { atMs = history.table.now(), sentId, principal: before } = visit.arrival ?? {}
       const view = current()
@@ -362,22 +373,43 @@ export class StoredSessions<R = never> {
       const isRefused =
         view !== null &&
         (hasFailed ? view?.key === undefined || !view.isValid : visit.hasDeletedCookie === true && !isStored(view))
-      // The application may have called `login` with another view of its new session.
-      const explicit = view?.isNew === true ? history.principalOf(view) : undefined
+      const isEmptied = keptNothing && view?.isValid === true && view.names().length === 0
       return {
         history,
         atMs,
         sentId,
         before,
-        after: view ? (logins.userOf(view) ?? explicit) : undefined,
+        after: this.#userOf(view),
         isMeant: view === null || (visit.hasAskedToEnd === true && !keptNothing),
-        isVoid: isLost || isRefused || (keptNothing && view?.isValid === true && view.names().length === 0),
+        isVoid: isLost || isRefused || isEmptied || this.#isUnstoredLogout(visit, view),
         withhold() {
           history.withheldCookies++
           if (view) sessions.discard(view)
         },
       }
     })
+  }
+
+  /** Call it before a write, so that the response confirms no logout that a restart could undo. `current`: as for `guardChange`. */
+  guardLogout(res: ServerResponse | undefined, current: () => Session | null | undefined): void {
+    if (res?.req !== undefined) guardLogout(this, res, () => this.#isUnstoredLogout(visitOf(res.req), current()))
+  }
+
+  #isUnstoredLogout({ arrival, hasAskedToEnd = false }: StoreVisit, session: Session | null | undefined): boolean {
+    if (!arrival?.id || !this.start.now || unstoredEnds.get(this.sessions.manager)?.has(arrival.id) !== true)
+      return false
+    return isLogoutRequest({
+      session,
+      hadUser: (arrival.principal ?? arrival.user) !== undefined,
+      hasUser: this.#userOf(session) !== undefined,
+      hasAskedToEnd: hasAskedToEnd || session === null,
+    })
+  }
+
+  #userOf(view: Session | null | undefined): string | undefined {
+    if (!view) return undefined
+    // The application may have called `login` with another view of its new session.
+    return this.logins.userOf(view) ?? (view.isNew ? this.sessions.history.principalOf(view) : undefined)
   }
 
   /** A view of the session. Undefined if it does not exist or has expired. */
@@ -436,9 +468,12 @@ export class StoredSessions<R = never> {
   }
 
   /** Ends the session. Undefined if there is none. Throws a SessionReadOnlyError if `isReadOnly`. */
-  end(sid: string, isReadOnly = false, isReplaced = false): Promise<unknown> | undefined {
+  end(sid: string, isReadOnly = false): Promise<unknown> | undefined {
     const view = this.findToEnd(sid, isReadOnly)
-    if (view !== undefined && isReplaced) markReplaced(view)
+    // The library names only the id, so the request's own view says what its end means.
+    const isRegenerating = ({ session }: RunningUse): boolean =>
+      session?.id === this.idOf(sid) && endKindOf(session) === 'replaced'
+    if (view !== undefined && runningUses().some(isRegenerating)) markEnd(view, 'replaced')
     if (view !== undefined) return this.endFound(sid, view)
     // The session has ended during the request. Another member may have regenerated it.
     const loaded = viewInUse(this.idOf(sid))

@@ -78,3 +78,11 @@ test('the end of a turn with a request counts as a tick, unless the turn was a s
   }
   t.deepEqual([agoAfterTurnOf(10), agoAfterTurnOf(1_200)], [0, 1_600])
 })
+
+test('a job that another one cancels does not run, although both are due together', t => {
+  const { clock, add } = bench()
+  add({ run: () => second.cancel() })
+  const second = add()
+  clock.advance(1_000)
+  t.deepEqual(second.ticks, [])
+})

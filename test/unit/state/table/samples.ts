@@ -21,6 +21,7 @@ export function sampleMessages(): Record<string, TableMessage> {
   const state = { seen, isReady: true, isFresh: false, checksum: rows.checksum, folder: 'f' }
   const step = { kind: 'add', ms: Infinity, isAligned: true, block: { limit: 5, ms: 900 } } as const
   const hits = [1_000, step].map(operation => ({ key: 'ann', by: 1, operation }))
+  const chunk = new Donation(map.table).next()
   return {
     writes: { kind: 'writes', rows: map.takeLog() },
     counts: { kind: 'writes', rows: counters.takeLog() },
@@ -28,7 +29,9 @@ export function sampleMessages(): Record<string, TableMessage> {
     state: { kind: 'state', round: 2, state: { ...state, checksum: undefined, folder: undefined } },
     pull: { kind: 'pull', id: 3, seen },
     more: { kind: 'more', id: 3 },
-    chunk: { kind: 'chunk', id: 3, chunk: new Donation(map.table).next() },
+    // As 0.4.0 sends and stores it.
+    chunk: { kind: 'chunk', id: 3, chunk: { ...chunk, last: { seen, forgotten: map.table.forgotten } } },
+    'chunk-with-time': { kind: 'chunk', id: 3, chunk },
     bye: { kind: 'bye' },
     request: { kind: 'request', id: 4, body: encodeHits(hits) },
     reply: { kind: 'reply', id: 4, body: [1, 2, 3, 0, 6, Infinity, Infinity, 900] },

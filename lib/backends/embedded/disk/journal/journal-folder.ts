@@ -1,7 +1,8 @@
 import { Buffer } from 'node:buffer'
-import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs'
 import path from 'node:path'
-import { JOURNALS, PRIVATE } from '../level-folder.js'
+import { attempt, kindOf } from '../files/file-errors.js'
+import { contentOf, type FileSystem, namesIn, syncFolder, syncFolderNow } from '../files/file-system.js'
+import { JOURNALS } from '../level-folder.js'
 import { decodeEntries, type JournalContent, MARKER_BYTES } from './journal-format.js'
 
 const OPEN = '.open'
@@ -13,17 +14,28 @@ const JOURNAL_NAME = /^[\da-f]{16}\.(open|sealed)$/
  * The subfolder with the journals of a `persist` folder. A file is named after its marker. The holder of the lock seals a file by
  * renaming it, which tells its writer to begin a new one. So nobody needs to know whether the writer is still running.
  *
- * All methods are synchronous, because no request may be served in between, and throw the errors of the file system.
+ * All methods but `sync` are synchronous, because no request may be served in between, and throw the errors of the file system.
  */
 export class JournalFolder {
+  readonly fs: FileSystem
   readonly path: string
 
-  constructor(root: string, name: string = JOURNALS) {
+  constructor(fs: FileSystem, root: string, name: string = JOURNALS) {
+    this.fs = fs
     this.path = path.join(root, name)
   }
 
   make(): void {
-    mkdirSync(this.path, { recursive: true, mode: PRIVATE })
+    this.fs.makeFolder(this.path)
+  }
+
+  /** Makes the folder and the names in it survive a power loss. Resolves as `FileSystem.sync` does. */
+  async sync(): Promise<unknown> {
+    return (await syncFolder(this.fs, this.path)) ?? (await syncFolder(this.fs, path.dirname(this.path)))
+  }
+
+  syncNow(): void {
+    for (const folder of [this.path, path.dirname(this.path)]) syncFolderNow(this.fs, folder)
   }
 
   /** The path of a file that is not sealed yet. */
@@ -33,7 +45,7 @@ export class JournalFolder {
 
   /** The size of all journals together. */
   bytes(): number {
-    const sizeOf = (name: string): number => statSync(path.join(this.path, name), { throwIfNoEntry: false })?.size ?? 0
+    const sizeOf = (name: string): number => this.fs.stat(path.join(this.path, name))?.size ?? 0
     return this.#names().reduce((sum, name) => sum + sizeOf(name), 0)
   }
 
@@ -43,11 +55,11 @@ export class JournalFolder {
       if (name.endsWith(SEALED)) return name
       const sealed = name.replace(OPEN, SEALED)
       try {
-        renameSync(path.join(this.path, name), path.join(this.path, sealed))
+        this.fs.rename(path.join(this.path, name), path.join(this.path, sealed))
         return sealed
       } catch (error) {
         // A full disk may have no room for the new name. The file can still be read.
-        if (isFull(error)) return name
+        if (kindOf(error) === 'full') return name
         throw error
       }
     })
@@ -55,7 +67,7 @@ export class JournalFolder {
 
   read(name: string): JournalContent {
     const marker = Buffer.from(name.slice(0, 2 * MARKER_BYTES), 'hex')
-    return decodeEntries(marker, readFileSync(path.join(this.path, name)))
+    return decodeEntries(marker, contentOf(this.fs, path.join(this.path, name)))
   }
 
   /** Whether the file is sealed. Its writer repeats any later append in a new file. */
@@ -66,46 +78,18 @@ export class JournalFolder {
   remove(name: string): void {
     const file = path.join(this.path, name)
     if (process.platform === 'win32') this.#removeRenamed(file)
-    rmSync(file, { force: true })
+    this.fs.remove(file)
   }
 
   /** With Node 20 on Windows, a removed file keeps its name until its writer closes it, and each access to it fails meanwhile. */
   #removeRenamed(file: string): void {
-    ignoringErrors(() => renameSync(file, file + REMOVED))
+    attempt(() => this.fs.rename(file, file + REMOVED))
     // This includes what a crash has left behind.
-    for (const name of namesIn(this.path))
-      if (name.endsWith(REMOVED)) ignoringErrors(() => rmSync(path.join(this.path, name)))
+    for (const name of namesIn(this.fs, this.path))
+      if (name.endsWith(REMOVED)) attempt(() => this.fs.remove(path.join(this.path, name)))
   }
 
   #names(): string[] {
-    return namesIn(this.path).filter(name => JOURNAL_NAME.test(name))
+    return namesIn(this.fs, this.path).filter(name => JOURNAL_NAME.test(name))
   }
-}
-
-function ignoringErrors(work: () => void): void {
-  try {
-    work()
-  } catch {
-    // The file is missing, or waits for its writer.
-  }
-}
-
-/** Whether an error of Node.js or LevelDB says that the disk or the quota is full. */
-export function isFull(error: unknown): boolean {
-  return error instanceof Error && /no space left|quota exceeded|not enough space|disk is full/i.test(error.message)
-}
-
-/** The names in a folder. None if it is missing. */
-export function namesIn(folder: string): string[] {
-  try {
-    return readdirSync(folder)
-  } catch (error) {
-    if (isMissing(error)) return []
-    throw error
-  }
-}
-
-/** Whether an error says that a file is missing. */
-export function isMissing(error: unknown): boolean {
-  return (error as NodeJS.ErrnoException).code === 'ENOENT'
 }

@@ -1,10 +1,8 @@
-import { Buffer } from 'node:buffer'
-import { closeSync, existsSync, ftruncateSync, openSync, writeSync } from 'node:fs'
 import type { Clock, Random } from '../../../../base/runtime/runtime.js'
-import { PRIVATE_FILE } from '../level-folder.js'
-import { reasonOf } from '../persisted-file.js'
-import { isFull, type JournalFolder } from './journal-folder.js'
-import { encodeEntry, MARKER_BYTES } from './journal-format.js'
+import type { DiskHealth, Failure } from '../disk-health.js'
+import { kindOf, reasonOf } from '../files/file-errors.js'
+import { JournalFile } from './journal-file.js'
+import type { JournalFolder } from './journal-folder.js'
 import type { Reserve } from './reserve.js'
 
 /** The limit for all journals of a folder. A start reads them in one go. */
@@ -18,28 +16,36 @@ const PAUSE_MS = 1_000
 /** How often one entry is tried. The holder may seal the file, and another program may take the room that was freed. */
 const ATTEMPTS = 8
 
-interface JournalWriterDeps {
+/** What all journals of a folder have in common. */
+export interface JournalDeps {
   readonly clock: Clock
+  /** For the markers of the files. */
   readonly random: Random
-  readonly folder: JournalFolder
   readonly reserve: Reserve
+  readonly health: DiskHealth
   /** Default 64 MiB. Tests set a low one, so that they reach it. */
   readonly bytesMax?: number | undefined
-  failed(why: string): void
 }
 
-interface OpenJournal {
-  readonly marker: Buffer
-  readonly path: string
-  readonly fd: number
-  bytes: number
+interface JournalWriterDeps extends JournalDeps {
+  readonly folder: JournalFolder
+  /** How a message begins that names this journal. */
+  readonly title: string
+  /** Whether a journal is synced before it is closed. */
+  readonly isDurable?: boolean
+  /** Whether a process runs that shortens the journals. Default: one does. */
+  hasHolder?(): boolean
+  /** Called if entries that were appended may not be in the folder after all. */
+  lost?(): void
 }
 
-/** Appends to the journal of this process. It does not call fsync: the entries survive the process, but not a power loss. */
+/** Appends to the journal of this process. The entries survive the process at once, but a power loss only after `sync`. */
 export class JournalWriter {
+  readonly #appends: Failure
+  readonly #syncs: Failure
   readonly #deps: JournalWriterDeps
   readonly #bytesMax: number
-  #file: OpenJournal | undefined
+  #file: JournalFile | undefined
   /** The size of all journals when they were last measured, and what this process has added since. */
   #measuredBytes = 0
   #addedBytes = 0
@@ -48,12 +54,9 @@ export class JournalWriter {
 
   constructor(deps: JournalWriterDeps) {
     this.#deps = deps
+    this.#appends = deps.health.failure()
+    this.#syncs = deps.health.failure()
     this.#bytesMax = deps.bytesMax ?? JOURNAL_BYTES_MAX
-  }
-
-  /** Of the file that it appends to, if one is open. */
-  get fd(): number | undefined {
-    return this.#file?.fd
   }
 
   /** Returns whether the holder of the lock will find the entry. */
@@ -61,40 +64,57 @@ export class JournalWriter {
     if (this.#isClosed || (!isLogout && this.#isPaused())) return false
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
       try {
-        if (this.#write(pieces, isLogout)) return true
+        if (!this.#write(pieces, isLogout)) continue
+        // A logout can use room that other changes lack.
+        if (!isLogout) this.#appends.clear()
+        return true
       } catch (error) {
-        this.#pause(isFull(error))
-        if (isLogout && isFull(error) && this.#deps.reserve.releaseStep()) continue
-        this.#deps.failed(reasonOf(error))
-        return false
+        const isFull = kindOf(error) === 'full'
+        this.#pause(isFull)
+        this.#appends.report(
+          `${this.#deps.title} cannot be written (${reasonOf(error)})`,
+          'Until that changes, a crash can lose changes',
+        )
+        if (!(isLogout && isFull && this.#deps.reserve.releaseStep())) return false
       }
     }
     return false
   }
 
+  /** Begins to sync the entries so far. */
+  sync(): void {
+    if (this.#file?.isSynced === false) void this.#file.sync().then(error => this.#synced(error))
+  }
+
+  /** Leaves a journal that was sealed or replaced, and returns whether it is still open. Throws the errors of the file system. */
+  verify(): boolean {
+    const state = this.#file?.state
+    if (state === 'open') return true
+    this.#leaveFile()
+    if (state !== 'replaced') return false
+    this.#deps.health.replaced()
+    this.#deps.lost?.()
+    return false
+  }
+
   close(): void {
     this.#isClosed = true
-    this.#leaveFile()
+    try {
+      if (this.#deps.isDurable === true) this.#file?.syncNow()
+    } catch (error) {
+      this.#synced(error)
+    }
+    this.#file?.close()
+    this.#file = undefined
   }
 
   /** Returns false if the file was sealed, because the holder may then have read it before this entry was there. */
   #write(pieces: readonly Uint8Array[], isLogout: boolean): boolean {
+    if (this.#file?.isIntact === false) this.#leaveFile()
     this.#checkLimit(isLogout)
-    this.#file ??= this.#create()
-    const file = this.#file
-    const entry = encodeEntry(file.marker, pieces)
-    try {
-      for (let done = 0; done < entry.length; )
-        done += writeSync(file.fd, entry, done, entry.length - done, file.bytes + done)
-    } catch (error) {
-      this.#cutOff(file)
-      throw error
-    }
-    file.bytes += entry.length
-    this.#addedBytes += entry.length
-    if (existsSync(file.path)) return true
-    this.#leaveFile()
-    return false
+    this.#file ??= new JournalFile(this.#deps.folder, this.#deps.random)
+    this.#addedBytes += this.#file.append(pieces)
+    return this.verify()
   }
 
   #checkLimit(isLogout: boolean): void {
@@ -104,24 +124,21 @@ export class JournalWriter {
     this.#measuredBytes = this.#deps.folder.bytes()
     this.#addedBytes = 0
     if (this.#measuredBytes < bytesMax) return
-    throw new Error('The journals have reached their limit. Restart the process that has the lock if it hangs')
+    const cause =
+      this.#deps.hasHolder?.() === false
+        ? 'no member that responds has the lock. Restart the process that has it if it hangs'
+        : 'changes come faster than they are stored, as in a bulk load'
+    throw new Error(`The journals have reached their limit, because ${cause}`)
   }
 
-  #create(): OpenJournal {
-    const { folder, random } = this.#deps
-    const marker = Buffer.from(random.bytes(MARKER_BYTES))
-    const path = folder.fileOf(marker)
-    folder.make()
-    return { marker, path, fd: openSync(path, 'wx', PRIVATE_FILE), bytes: 0 }
-  }
-
-  /** Removes a part of an entry, which would look like damage once another entry follows. */
-  #cutOff(file: OpenJournal): void {
-    try {
-      ftruncateSync(file.fd, file.bytes)
-    } catch {
-      this.#leaveFile()
-    }
+  /** After a failed sync, the system may have dropped the entries, and report success the next time. */
+  #synced(error: unknown): void {
+    if (!error) return this.#syncs.clear()
+    this.#syncs.report(
+      `${this.#deps.title} cannot be synced (${reasonOf(error)})`,
+      'Until that changes, a power loss can lose changes',
+    )
+    this.#deps.lost?.()
   }
 
   /** On a full disk, the reserve is filled first. Otherwise other changes would use up the room that was freed for logouts. */
@@ -139,12 +156,8 @@ export class JournalWriter {
   }
 
   #leaveFile(): void {
-    const file = this.#file
+    if (this.#deps.isDurable === true) this.sync()
+    this.#file?.close()
     this.#file = undefined
-    try {
-      if (file !== undefined) closeSync(file.fd)
-    } catch {
-      // The descriptor is free all the same.
-    }
   }
 }

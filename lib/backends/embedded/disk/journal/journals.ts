@@ -1,26 +1,15 @@
-import type { Clock, Random } from '../../../../base/runtime/runtime.js'
 import type { JournaledDeltas } from '../../../../replication/repair/journaled-deltas.js'
-import { messageOf } from '../persisted-file.js'
+import type { Failure } from '../disk-health.js'
+import { reasonOf } from '../files/file-errors.js'
 import type { ScopeHeader } from '../scope-header.js'
 import type { JournalFolder } from './journal-folder.js'
-import { JournalWriter } from './journal-writer.js'
-import type { Reserve } from './reserve.js'
+import { type JournalDeps, JournalWriter } from './journal-writer.js'
 
-/** The files with which the processes of a folder keep their changes until the holder of the lock has stored them. */
-export interface JournalFiles {
+interface JournalsDeps extends JournalDeps {
   readonly folder: JournalFolder
-  readonly reserve: Reserve
-  /** For the markers of the files. */
-  readonly random: Random
-  /** See `JournalWriterDeps`. */
-  readonly bytesMax?: number | undefined
-}
-
-interface JournalsDeps extends JournalFiles {
-  readonly clock: Clock
   /** For how long a delta is kept that needs changes which this copy lacks. */
   readonly keepMs: number
-  warn(text: string): void
+  hasHolder(): boolean
 }
 
 /**
@@ -30,6 +19,7 @@ interface JournalsDeps extends JournalFiles {
 export class Journals {
   readonly #deps: JournalsDeps
   readonly #writer: JournalWriter
+  readonly #reads: Failure
   /** Only while this process is the holder, and its copy has everything that the database has. */
   #deltas: JournaledDeltas | undefined
   /** Sealed files whose deltas are in the copy. */
@@ -38,9 +28,8 @@ export class Journals {
 
   constructor(deps: JournalsDeps) {
     this.#deps = deps
-    const failed = (why: string): void =>
-      deps.warn(`Its journal cannot be written (${why}). Until that changes, a crash can lose this member's changes`)
-    this.#writer = new JournalWriter({ ...deps, failed })
+    this.#reads = deps.health.failure()
+    this.#writer = new JournalWriter({ ...deps, title: 'Its journal' })
   }
 
   /** The files that can be removed once a header is synced that is made after this call. */
@@ -64,6 +53,8 @@ export class Journals {
       const logouts = header === undefined ? [] : deltas.logoutsIn(this.#read(new Set(names)))
       for (const logout of logouts) this.append([logout], true)
       this.remove(names)
+      // Otherwise a power loss could bring them back, beside a header that trusts them.
+      if (names.length > 0) folder.syncNow()
     }
     this.#deltas = deltas
     this.merge()
@@ -101,6 +92,7 @@ export class Journals {
     const { folder, keepMs } = this.#deps
     // A listener of a merged change may notice a stall, which leads here again.
     this.#isMerging = true
+    this.#reads.clear()
     try {
       const names = new Set(folder.seal().filter(name => !this.#merged.has(name)))
       const { waiting, unreadable } = deltas.merge(this.#read(names), keepMs)
@@ -127,10 +119,10 @@ export class Journals {
   }
 
   #warnOfFailure(error: unknown): void {
-    this.#deps.warn(`A journal cannot be read (${messageOf(error)})`)
+    this.#reads.report(`A journal cannot be read (${reasonOf(error)})`, 'Its changes may be missing until that changes')
   }
 
   #warnOfDamage(): void {
-    this.#deps.warn('A journal has damaged entries. Their changes are lost, unless another member has them')
+    this.#deps.health.warn('A journal has damaged entries. Their changes are lost, unless another member has them')
   }
 }

@@ -1,7 +1,7 @@
-import { appendFileSync, statfsSync, statSync, truncateSync } from 'node:fs'
 import path from 'node:path'
 import type { Random } from '../../../../base/runtime/runtime.js'
-import { PRIVATE_FILE } from '../level-folder.js'
+import { attempt } from '../files/file-errors.js'
+import { withFile } from '../files/file-system.js'
 import type { JournalFolder } from './journal-folder.js'
 
 const RESERVE_BYTES = 8_388_608
@@ -28,49 +28,45 @@ export class Reserve {
 
   /** Takes as much room as is missing or free. Returns whether it is complete. */
   fill(): boolean {
-    return attempt(() => {
+    return succeeds(() => {
       this.#folder.make()
+      const { fs } = this.#folder
       const missing = this.#wanted - this.#size
       // Random bytes, because a file system may compress zeros.
-      if (missing > 0) appendFileSync(this.#file, this.#random.bytes(missing), { mode: PRIVATE_FILE })
+      if (missing > 0) withFile(fs, this.#file, 'a', fd => fs.write(fd, this.#random.bytes(missing), fs.sizeOf(fd)))
       return true
     })
   }
 
   /** Frees room for some logouts. Returns false if their share is used up. */
   releaseStep(): boolean {
-    return attempt(() => {
+    return succeeds(() => {
       const left = this.#size - STEP_BYTES
       if (left < this.#wanted * (1 - LOGOUT_SHARE)) return false
-      truncateSync(this.#file, left)
+      this.#folder.fs.truncate(this.#file, left)
       return true
     })
   }
 
   /** Returns false if there was nothing to free. */
   releaseAll(): boolean {
-    return attempt(() => {
+    return succeeds(() => {
       if (this.#size === 0) return false
-      truncateSync(this.#file, 0)
+      this.#folder.fs.truncate(this.#file, 0)
       return true
     })
   }
 
   get #size(): number {
-    return statSync(this.#file, { throwIfNoEntry: false })?.size ?? 0
+    return this.#folder.fs.stat(this.#file)?.size ?? 0
   }
 
   get #wanted(): number {
-    const { blocks, bsize } = statfsSync(this.#folder.path)
-    // Some file systems do not report their size.
-    return Math.min(this.#bytesMax, Math.floor(blocks * bsize * VOLUME_SHARE) || this.#bytesMax)
+    const volumeBytes = this.#folder.fs.volumeBytes(this.#folder.path)
+    return Math.min(this.#bytesMax, Math.floor(volumeBytes * VOLUME_SHARE) || this.#bytesMax)
   }
 }
 
-function attempt(work: () => boolean): boolean {
-  try {
-    return work()
-  } catch {
-    return false
-  }
+function succeeds(work: () => boolean): boolean {
+  return attempt(work) === true
 }

@@ -1,10 +1,10 @@
 import { Buffer } from 'node:buffer'
-import { closeSync, fstatSync, openSync, readSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import type { Random } from '../../../../base/runtime/runtime.js'
-import { isMissing, JournalFolder, namesIn } from '../journal/journal-folder.js'
+import { attempt, kindOf } from '../files/file-errors.js'
+import { contentOf, type FileSystem, namesIn } from '../files/file-system.js'
+import { JournalFolder } from '../journal/journal-folder.js'
 import { decodeEntries, encodeEntry, type JournalContent, MARKER_BYTES } from '../journal/journal-format.js'
-import { PRIVATE_FILE } from '../level-folder.js'
 import type { Job } from './job-runner.js'
 
 const SNAPSHOT = '.snapshot'
@@ -19,11 +19,9 @@ const LISTINGS_MAX = 8
 export interface OpenFile {
   readonly name: string
   readonly isSnapshot: boolean
+  readonly fs: FileSystem
   readonly fd: number
 }
-
-/** Syncs a file to the disk. It never rejects, and resolves with the error if there is one. */
-export type Sync = (fd: number) => Promise<unknown>
 
 /**
  * The files of one table: snapshots of all its rows, and the journals with the writes since. Both have the format of a journal. They
@@ -32,27 +30,28 @@ export type Sync = (fd: number) => Promise<unknown>
 export class TableFiles {
   readonly journals: JournalFolder
 
-  constructor(root: string, folderName: string) {
-    this.journals = new JournalFolder(root, folderName)
+  constructor(fs: FileSystem, root: string, folderName: string) {
+    this.journals = new JournalFolder(fs, root, folderName)
   }
 
   /** The size of all snapshots. 0 if there is none. */
   snapshotBytes(): number {
-    const sizeOf = (name: string): number => statSync(this.#pathOf(name), { throwIfNoEntry: false })?.size ?? 0
+    const sizeOf = (name: string): number => this.journals.fs.stat(this.#pathOf(name))?.size ?? 0
     return this.#names().reduce((sum, name) => sum + (name.endsWith(SNAPSHOT) ? sizeOf(name) : 0), 0)
   }
 
   /** Opens all files of one moment, the snapshots first. Close them with {@link closeAll}. */
   openAll(): OpenFile[] {
+    const { fs } = this.journals
     for (let listing = 1; ; listing++) {
       const files: OpenFile[] = []
       try {
-        for (const name of this.#names().filter(one => !one.endsWith(UNFINISHED)))
-          files.push({ name, isSnapshot: name.endsWith(SNAPSHOT), fd: openSync(this.#pathOf(name), 'r') })
+        for (const name of this.#names().filter(one => !one.endsWith(UNFINISHED) && !this.#isForeignAndEmpty(one)))
+          files.push({ name, isSnapshot: name.endsWith(SNAPSHOT), fs, fd: fs.open(this.#pathOf(name), 'r') })
         return files.sort((a, b) => Number(b.isSnapshot) - Number(a.isSnapshot))
       } catch (error) {
         closeAll(files)
-        if (!isMissing(error) || listing === LISTINGS_MAX) throw error
+        if (kindOf(error) !== 'missing' || listing === LISTINGS_MAX) throw error
       }
     }
   }
@@ -61,43 +60,37 @@ export class TableFiles {
    * Writes a snapshot, and then removes the files that it replaces. It yields after each entry, and yields a promise that must settle
    * before it goes on.
    */
-  *replace(
-    replaced: readonly OpenFile[],
-    entries: Iterable<Uint8Array>,
-    { random, sync }: { readonly random: Random; readonly sync: Sync },
-  ): Job {
+  *replace(replaced: readonly OpenFile[], entries: Iterable<Uint8Array>, random: Random): Job {
+    const { fs } = this.journals
     const marker = Buffer.from(random.bytes(MARKER_BYTES))
     const name = marker.toString('hex')
     const abandoned = this.#names().filter(one => one.endsWith(UNFINISHED))
     this.journals.make()
-    const fd = openSync(this.#pathOf(name + UNFINISHED), 'wx', PRIVATE_FILE)
+    const fd = fs.open(this.#pathOf(name + UNFINISHED), 'wx')
     try {
       for (const entry of entries) {
-        writeFileSync(fd, encodeEntry(marker, [entry]))
+        fs.write(fd, encodeEntry(marker, [entry]), fs.sizeOf(fd))
         yield
       }
-      const error = yield sync(fd)
+      const error = yield fs.sync(fd)
       if (error) throw error
-      renameSync(this.#pathOf(name + UNFINISHED), this.#pathOf(name + SNAPSHOT))
+      fs.rename(this.#pathOf(name + UNFINISHED), this.#pathOf(name + SNAPSHOT))
     } finally {
-      closeSync(fd)
+      fs.close(fd)
       this.journals.remove(name + UNFINISHED)
     }
-    yield* this.#syncFolder(sync)
+    // Otherwise a power loss could keep the removals, and lose the new name.
+    const error = yield this.journals.sync()
+    if (error) throw error
     // The writer of a journal that is not sealed may still append to it.
     const done = replaced.filter(file => file.isSnapshot || this.journals.isSealed(file.name))
     for (const old of [...done.map(file => file.name), ...abandoned]) this.journals.remove(old)
   }
 
-  /** Otherwise a power loss could keep the removals, and lose the new name. Windows cannot open a folder. */
-  *#syncFolder(sync: Sync): Generator<Promise<unknown>, void, unknown> {
-    if (process.platform === 'win32') return
-    const fd = openSync(this.journals.path, 'r')
-    try {
-      yield sync(fd)
-    } finally {
-      closeSync(fd)
-    }
+  /** Root gives a new file to the folder's owner before it writes to it. */
+  #isForeignAndEmpty(name: string): boolean {
+    const [{ fs }, file] = [this.journals, this.#pathOf(name)]
+    return fs.stat(file)?.size === 0 && attempt(() => contentOf(fs, file)) === undefined
   }
 
   #pathOf(name: string): string {
@@ -105,17 +98,17 @@ export class TableFiles {
   }
 
   #names(): string[] {
-    return namesIn(this.journals.path).filter(name => FILE_NAME.test(name))
+    return namesIn(this.journals.fs, this.journals.path).filter(name => FILE_NAME.test(name))
   }
 }
 
 /** Reads the entries of a file, some at a time. */
-export function* entriesIn({ name, fd }: OpenFile): Iterable<JournalContent> {
+export function* entriesIn({ name, fs, fd }: OpenFile): Iterable<JournalContent> {
   const marker = Buffer.from(name.slice(0, 2 * MARKER_BYTES), 'hex')
-  const { size } = fstatSync(fd)
+  const size = fs.sizeOf(fd)
   for (let at = 0, length = READ_BYTES; at < size; ) {
     const memory = Buffer.allocUnsafeSlow(Math.min(length, size - at))
-    const bytes = memory.subarray(0, readSync(fd, memory, 0, memory.length, at))
+    const bytes = memory.subarray(0, fs.read(fd, memory, at))
     const content = decodeEntries(marker, bytes)
     const last = content.entries.at(-1)
     if (at + memory.length === size) return yield content
@@ -129,5 +122,5 @@ export function* entriesIn({ name, fd }: OpenFile): Iterable<JournalContent> {
 
 /** Closes the files of `openAll`. */
 export function closeAll(files: readonly OpenFile[]): void {
-  for (const { fd } of files) closeSync(fd)
+  for (const { fs, fd } of files) fs.close(fd)
 }

@@ -1,15 +1,15 @@
 import type { Buffer } from 'node:buffer'
-import type { Clock, Random } from '../../../../base/runtime/runtime.js'
+import { JITTER_MS } from '../../../../base/runtime/scheduler.js'
 import type { StorageHost, StoredTable } from '../../../../state/sync/table-storage.js'
 import { encodeTableMessage } from '../../../../state/table/messages.js'
 import { Donation } from '../../../../state/table/transfer.js'
-import { isMissing } from '../journal/journal-folder.js'
-import { JournalWriter } from '../journal/journal-writer.js'
-import type { Reserve } from '../journal/reserve.js'
-import { reasonOf } from '../persisted-file.js'
+import type { Failure } from '../disk-health.js'
+import { attempt, kindOf, reasonOf } from '../files/file-errors.js'
+import type { ReplacementWatch } from '../files/replacement-watch.js'
+import { type JournalDeps, JournalWriter } from '../journal/journal-writer.js'
 import { type Job, JobRunner } from './job-runner.js'
 import { mergeFile } from './merge-file.js'
-import { closeAll, type OpenFile, type Sync, type TableFiles } from './table-files.js'
+import { closeAll, type OpenFile, type TableFiles } from './table-files.js'
 
 /** How often the journal is synced, and the size of the files is checked. */
 const CHECK_MS = 1_000
@@ -31,20 +31,16 @@ const PAUSE_FACTOR = 5
 export type TableAccess = 'usable' | 'pending' | 'earlier release' | 'unusable'
 
 /** What a {@link TableOnDisk} runs on. */
-export interface TableOnDiskDeps {
+export interface TableOnDiskDeps extends JournalDeps {
   readonly name: string
-  readonly clock: Clock
-  readonly random: Random
   readonly files: TableFiles
-  readonly reserve: Reserve
-  readonly sync: Sync
+  readonly watch: ReplacementWatch
   /** Until this monotonic time, a start waits for the folders of other hosts. */
   readonly awaitUntilMs: number
   folderId(): string | undefined
   access(): TableAccess
   /** Called at each check. */
   used(): void
-  warn(text: string): void
 }
 
 /** Persists one table. Each process reads all files and appends to its own journal. The oldest one of the host writes the snapshots. */
@@ -53,6 +49,7 @@ export class TableOnDisk implements StoredTable {
   readonly #host: StorageHost
   readonly #writer: JournalWriter
   readonly #jobs: JobRunner
+  readonly #failure: Failure
   /** Undefined unless the files should be read: until when the table waits for that. */
   #readByMs: number | undefined
   #isReading = true
@@ -60,21 +57,35 @@ export class TableOnDisk implements StoredTable {
   #isRead = false
   /** Whether the table has changes that no file has. */
   #isBehind = false
+  /** The same for changes that should be in this process's journal. The other processes rely on that, so this one must store them. */
+  #hasUnstored = false
+  /** Whether the running snapshot has such changes. */
+  #isStoring = false
+  #isFlushing = false
   #hasFailed = false
   #hasMetEarlierRelease: boolean
-  #isUnsynced = false
+  #replacements: number
   /** The other folders that the snapshots name. */
   #folders: readonly string[] = []
+  /** Those that they named at the start, until they are back. */
+  #unmetFolders: readonly string[] | undefined
   #checkAtMs = 0
   #workAtMs = 0
 
   constructor(deps: TableOnDiskDeps, host: StorageHost) {
-    const { clock, files, name, warn } = deps
-    const failed = (why: string): void =>
-      warn(`The journal of ${name} cannot be written (${why}). Until that changes, a crash can lose its changes`)
+    const { clock, files, name, health, watch } = deps
+    const lost = (): void => void (this.#hasUnstored = true)
     this.#deps = deps
     this.#host = host
-    this.#writer = new JournalWriter({ ...deps, folder: files.journals, failed })
+    this.#writer = new JournalWriter({
+      ...deps,
+      folder: files.journals,
+      title: `The journal of ${name}`,
+      isDurable: true,
+      lost,
+    })
+    this.#failure = health.failure()
+    this.#replacements = watch.count
     this.#jobs = new JobRunner(clock, error => this.#jobFailed(error))
     this.#readByMs = clock.monotonic() + PENDING_MS
     this.#hasMetEarlierRelease = deps.access() === 'earlier release'
@@ -93,26 +104,29 @@ export class TableOnDisk implements StoredTable {
     return this.#readByMs !== undefined && this.#isReading
   }
 
-  get isUnread(): boolean {
-    return !this.#isRead && !this.#hasMetEarlierRelease
+  get mayHaveOtherRows(): boolean {
+    return this.#hasUnstored || this.#isStoring || (!this.#isRead && !this.#hasMetEarlierRelease)
   }
 
   awaitsFolders(): boolean {
-    const { clock, awaitUntilMs, name, warn } = this.#deps
+    const { clock, awaitUntilMs, name, health } = this.#deps
     const present = this.#otherFolders()
     if (this.#folders.every(id => present.includes(id))) return false
     if (clock.monotonic() < awaitUntilMs) return true
-    warn(`${name} starts without the folder of another host. Keys that were deleted there can show until it is back`)
+    health.warn(
+      `${name} starts without the folder of another host. Keys that were deleted there can show until it is back`,
+    )
     return false
   }
 
   append(rows: Buffer, isUrgent: boolean): boolean {
-    // The next holder would discard what is written now.
+    // The next holder would set aside what is written now.
     const isInVain = !this.#isRead && this.#hasMetEarlierRelease
     const isWritten = !isInVain && this.#writer.append([encodeTableMessage({ kind: 'writes', rows })], isUrgent)
-    this.#isUnsynced ||= isWritten
-    this.#isBehind ||= !isWritten
-    return isWritten || isInVain
+    this.#isBehind ||= isInVain
+    this.#hasUnstored ||= !isWritten && !isInVain
+    // It may do so too if nobody could check the folder.
+    return isInVain || (isWritten && (this.#isRead || this.#deps.access() !== 'unusable'))
   }
 
   changed(): void {
@@ -135,16 +149,23 @@ export class TableOnDisk implements StoredTable {
     if (isCheckDue) this.#check(nowMs)
     if (this.#jobs.isRunning || nowMs < this.#workAtMs) return
     if (this.#readByMs !== undefined) this.#tryToRead(nowMs)
-    else if (isCheckDue && this.#isOldest()) this.#jobs.start(this.#compactIfDue())
+    else if (isCheckDue && (this.#hasUnstored || this.#isOldest())) this.#jobs.start(this.#compactIfDue())
   }
 
   flush(): boolean | undefined {
+    // A failure from before the shutdown may be over.
+    this.#hasFailed &&= this.#isFlushing || !this.#isRead
+    this.#isFlushing = true
     if (this.#hasFailed) return undefined
+    this.#deps.watch.check()
+    this.#noticeReplacement()
+    const isBehind = this.#isBehind || this.#hasUnstored
     // The holder has just ended, and this process may be the next one.
-    if (!this.#isRead) return this.#isBehind && ['pending', 'usable'].includes(this.#deps.access()) ? false : undefined
-    this.#isBehind ||= !this.#jobs.isRunning && this.#isOldest() && this.#hasNewFolder()
-    if (this.#isBehind && !this.#jobs.isRunning) this.#jobs.start(this.#compact())
-    return !this.#isBehind && !this.#jobs.isRunning
+    if (!this.#isRead) return isBehind && ['pending', 'usable'].includes(this.#deps.access()) ? false : undefined
+    if (this.#jobs.isRunning) return false
+    if (!isBehind && !(this.#isOldest() && this.#namesWrongFolders())) return true
+    this.#jobs.start(this.#compact())
+    return false
   }
 
   close(): void {
@@ -153,18 +174,27 @@ export class TableOnDisk implements StoredTable {
   }
 
   #check(nowMs: number): void {
-    this.#checkAtMs = nowMs + CHECK_MS
+    this.#checkAtMs = nowMs + CHECK_MS - JITTER_MS
     if (this.#isRead) this.#deps.used()
-    const { fd } = this.#writer
-    if (this.#isUnsynced && fd !== undefined) void this.#deps.sync(fd)
-    this.#isUnsynced = false
+    this.#noticeReplacement()
+    this.#writer.sync()
+  }
+
+  /** A copy of the folder lacks what was written since it was made. */
+  #noticeReplacement(): void {
+    const { count } = this.#deps.watch
+    attempt(() => this.#writer.verify())
+    this.#hasUnstored ||= count !== this.#replacements && !this.#host.table.seen.isEmpty
+    this.#replacements = count
   }
 
   #tryToRead(nowMs: number): void {
     const access = this.#isRead ? 'usable' : this.#deps.access()
     this.#hasMetEarlierRelease ||= access === 'earlier release'
     if (access === 'earlier release')
-      this.#deps.warn('A process of an earlier release has its lock. Maps and counters are stored once that has ended')
+      this.#deps.health.warn(
+        'A process of an earlier release has its lock. Maps and counters are stored once that has ended',
+      )
     if (access === 'usable') this.#jobs.start(this.#read())
     // The table works without the files, and merges them when it can.
     else if (access !== 'pending' || nowMs >= (this.#readByMs ?? 0)) this.#stopWaiting()
@@ -181,6 +211,7 @@ export class TableOnDisk implements StoredTable {
     try {
       const { length } = yield* this.#mergeAll()
       this.#isRead = true
+      this.#failure.clear()
       if (length > FILES_MAX) yield* this.#compact()
     } finally {
       if (!this.#isRead) this.#readByMs = 0
@@ -191,20 +222,22 @@ export class TableOnDisk implements StoredTable {
 
   /** Returns the files that it has merged. They are closed by then. */
   *#mergeAll(): Generator<undefined, OpenFile[]> {
-    const { files, name, warn } = this.#deps
+    const { files, name, health } = this.#deps
     const opened = files.openAll()
     const folders = new Set<string>()
     try {
       for (const file of opened) {
         const merged = yield* mergeFile(this.#host.table, file)
         for (const id of merged.folders) folders.add(id)
-        if (merged.isDamaged) warn(`A file of ${name} is damaged. Some keys are lost, unless another member has them`)
+        if (merged.isDamaged)
+          health.warn(`A file of ${name} is damaged. Some keys are lost, unless another member has them`)
         this.#isBehind ||= merged.isDamaged
       }
     } finally {
       closeAll(opened)
     }
     this.#folders = [...folders].filter(id => id !== this.#deps.folderId())
+    this.#unmetFolders ??= this.#folders
     return opened
   }
 
@@ -214,23 +247,33 @@ export class TableOnDisk implements StoredTable {
     const snapshotBytes = files.snapshotBytes()
     const bytesMax = Math.min(JOURNAL_BYTES.most, Math.max(JOURNAL_BYTES.least, snapshotBytes))
     // Without a snapshot, the table is new or its files were deleted.
-    if (this.#isBehind || this.#hasNewFolder() || snapshotBytes === 0 || files.journals.bytes() > bytesMax)
+    if (
+      this.#isBehind ||
+      this.#hasUnstored ||
+      this.#namesWrongFolders() ||
+      snapshotBytes === 0 ||
+      files.journals.bytes() > bytesMax
+    )
       yield* this.#compact()
   }
 
   *#compact(): Job {
-    const { clock, files } = this.#deps
+    const { clock, files, random } = this.#deps
     const sinceMs = clock.monotonic()
     let isDone = false
     try {
       files.journals.seal()
       const replaced = yield* this.#mergeAll()
-      this.#isBehind = false
+      this.#isStoring = this.#hasUnstored
+      this.#isBehind = this.#hasUnstored = false
       if (this.#host.isReady()) this.#folders = this.#otherFolders()
-      yield* files.replace(replaced, this.#snapshot(), this.#deps)
+      yield* files.replace(replaced, this.#snapshot(), random)
       isDone = true
       this.#hasFailed = false
+      this.#failure.clear()
     } finally {
+      this.#hasUnstored ||= this.#isStoring && !isDone
+      this.#isStoring = false
       this.#isBehind ||= !isDone
       const nowMs = clock.monotonic()
       // Full journals cannot wait long.
@@ -253,10 +296,12 @@ export class TableOnDisk implements StoredTable {
     return [...new Set(ids)].filter(id => id !== '' && id !== this.#deps.folderId())
   }
 
-  /** The next start waits for the folders that the snapshot names. */
-  #hasNewFolder(): boolean {
-    const isInUse = this.#host.isReady() && !this.#host.table.seen.isEmpty
-    return isInUse && this.#otherFolders().some(id => !this.#folders.includes(id))
+  /** The next start waits for the folders that the snapshot names. One that has not come back for this start may be retired. */
+  #namesWrongFolders(): boolean {
+    if (!this.#host.isReady() || this.#host.table.seen.isEmpty) return false
+    const present = this.#otherFolders()
+    this.#unmetFolders = this.#unmetFolders?.filter(id => this.#folders.includes(id) && !present.includes(id))
+    return Boolean(this.#unmetFolders?.length) || present.some(id => !this.#folders.includes(id))
   }
 
   #isOldest(): boolean {
@@ -267,12 +312,15 @@ export class TableOnDisk implements StoredTable {
   }
 
   #jobFailed(error: unknown): void {
-    const { clock, name, warn } = this.#deps
+    const { clock, name } = this.#deps
     // Another process has finished its snapshot first, and has removed the unfinished one.
-    if (isMissing(error)) return
+    if (kindOf(error) === 'missing') return
     this.#hasFailed = true
     this.#workAtMs = clock.monotonic() + RETRY_MS
     const why = reasonOf(error)
-    warn(`The files of ${name} cannot be read or written (${why}). Until that changes, a restart can lose its keys`)
+    this.#failure.report(
+      `The files of ${name} cannot be read or written (${why})`,
+      'Until that changes, a restart can lose its keys',
+    )
   }
 }

@@ -1,12 +1,13 @@
-import { existsSync, fsync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { Buffer } from 'node:buffer'
 import path from 'node:path'
-import type { Clock, Random, Timer } from '../../../../base/runtime/runtime.js'
+import type { Timer } from '../../../../base/runtime/runtime.js'
 import type { StorageHost, StoredTable, TableStorage } from '../../../../state/sync/table-storage.js'
-import { namesIn } from '../journal/journal-folder.js'
-import type { Reserve } from '../journal/reserve.js'
-import { PRIVATE_FILE, TABLES } from '../level-folder.js'
-import { type Sync, TableFiles } from './table-files.js'
-import { type TableAccess, TableOnDisk } from './table-on-disk.js'
+import { attempt } from '../files/file-errors.js'
+import { contentOf, type FileSystem, namesIn, syncFolderNow, withFile } from '../files/file-system.js'
+import { OLD_TABLES, TABLES } from '../level-folder.js'
+import { setTablesAside } from './old-tables.js'
+import { TableFiles } from './table-files.js'
+import { TableOnDisk, type TableOnDiskDeps } from './table-on-disk.js'
 
 /** A process that has a table open writes the time to this file in the table's folder. */
 const USED = 'used'
@@ -16,22 +17,11 @@ const UNUSED_AFTER_MS = 3 * USED_EVERY_MS
 /** A table that is opened late still gives the other hosts this long to open it too. */
 const AWAIT_MIN_MS = 1_000
 
-/** Where the tables of a `persist` folder are. */
-export interface TablePlace {
+interface TablesDeps extends Omit<TableOnDiskDeps, 'name' | 'files' | 'awaitUntilMs' | 'used'> {
   /** The folder of `persist`. */
   readonly root: string
-  /** Default: `fsync`. A simulation cannot wait for the real one. */
-  readonly sync?: Sync
-}
-
-interface TablesDeps extends TablePlace {
-  readonly clock: Clock
-  readonly random: Random
-  readonly reserve: Reserve
+  readonly fs: FileSystem
   readonly awaitMembersMs: number
-  folderId(): string | undefined
-  access(): TableAccess
-  warn(text: string): void
 }
 
 /** The maps and counters in a `persist` folder. Each has a subfolder, which only the processes that have it open read and write. */
@@ -49,25 +39,26 @@ export class Tables implements TableStorage {
   }
 
   open(name: string, host: StorageHost): StoredTable {
-    const { clock, awaitMembersMs, sync = syncFile } = this.#deps
-    const files = new TableFiles(this.#root, folderNameOf(name))
+    const { clock, awaitMembersMs, fs } = this.#deps
+    const files = new TableFiles(fs, this.#root, folderNameOf(name))
     const awaitUntilMs = Math.max(this.#awaitUntilMs, clock.monotonic() + Math.min(AWAIT_MIN_MS, awaitMembersMs))
     let usedAtMs = -Infinity
     const used = (): void => {
       if (clock.monotonic() < usedAtMs + USED_EVERY_MS) return
       // The folder is missing until the first write.
-      const write = (): void =>
-        writeFileSync(path.join(files.journals.path, USED), `${clock.wall()}`, { mode: PRIVATE_FILE })
-      if (succeeds(write)) usedAtMs = clock.monotonic()
+      attempt(() => {
+        withFile(fs, path.join(files.journals.path, USED), 'w', fd => fs.write(fd, Buffer.from(`${clock.wall()}`), 0))
+        usedAtMs = clock.monotonic()
+      })
     }
-    return new TableOnDisk({ ...this.#deps, name, files, sync, awaitUntilMs, used }, host)
+    return new TableOnDisk({ ...this.#deps, name, files, awaitUntilMs, used }, host)
   }
 
   warnIfStored(name: string): void {
     const folder = folderNameOf(name)
-    if (!existsSync(path.join(this.#root, folder))) return
+    if (attempt(() => this.#deps.fs.stat(path.join(this.#root, folder))) === undefined) return
     const risk = `It has ${name}, but this process opens that without the option persist, so keys that it deletes can return later`
-    this.#deps.warn(`${risk}. Pass persist: true, or delete ${path.join(TABLES, folder)} once no process does`)
+    this.#deps.health.warn(`${risk}. Pass persist: true, or delete ${path.join(TABLES, folder)} once no process does`)
   }
 
   /**
@@ -75,15 +66,23 @@ export class Tables implements TableStorage {
    * deleted since, and would come back. Throws the errors of the file system.
    */
   adopt(areValid: boolean): void {
-    const { clock, warn } = this.#deps
-    this.#timer ??= clock.setTimer(UNUSED_AFTER_MS, () => succeeds(() => this.#warnOfUnused()))
+    const { clock, fs, root, health } = this.#deps
+    this.#timer ??= clock.setTimer(UNUSED_AFTER_MS, () => attempt(() => this.#warnOfUnused()))
+    // Now, so that no process of another user makes it.
+    attempt(() => {
+      if (fs.stat(this.#root) !== undefined) return
+      fs.makeFolder(this.#root)
+      syncFolderNow(fs, root)
+    })
     if (areValid) return
-    const stored = namesIn(this.#root)
-    rmSync(this.#root, { recursive: true, force: true, maxRetries: 3 })
-    if (stored.length === 0) return
+    // The tables that are open here must be stored again.
+    this.#deps.watch.count++
+    const moved = setTablesAside(this.#deps)
+    if (moved.length === 0) return
     const why = 'an earlier release has used the folder since, or its database was missing, too old or damaged'
-    warn(
-      `The stored keys of ${stored.map(nameOf).join(', ')} are discarded, because ${why}. Running members store theirs again`,
+    health.warn(
+      `The stored keys of ${moved.map(nameOf).join(', ')} are set aside in ${OLD_TABLES}, because ${why}. Running members store ` +
+        'theirs again. Otherwise see "Restoring old maps" in lib/docs/backends/disk.md. Those steps can undo deletes',
     )
   }
 
@@ -92,13 +91,14 @@ export class Tables implements TableStorage {
   }
 
   #warnOfUnused(): void {
-    const { clock, warn } = this.#deps
-    for (const folder of namesIn(this.#root)) {
-      let usedAtMs = 0
-      succeeds(() => (usedAtMs = Number(readFileSync(path.join(this.#root, folder, USED), 'utf8'))))
+    const { clock, fs, health } = this.#deps
+    for (const folder of namesIn(fs, this.#root)) {
+      const usedAtMs = Number(attempt(() => String(contentOf(fs, path.join(this.#root, folder, USED)))) ?? 0)
       if (clock.wall() - usedAtMs <= UNUSED_AFTER_MS - USED_EVERY_MS) continue
       const remedy = `If it is not needed any more, delete ${path.join(TABLES, folder)}`
-      warn(`It has ${nameOf(folder)}, which no process of this host has opened with the option persist. ${remedy}`)
+      health.warn(
+        `It has ${nameOf(folder)}, which no process of this host has opened with the option persist. ${remedy}`,
+      )
     }
   }
 }
@@ -110,17 +110,4 @@ function folderNameOf(name: string): string {
 
 function nameOf(folder: string): string {
   return folder.replace(/%([\da-f]{2})/g, (_, code) => String.fromCharCode(Number.parseInt(code, 16))).replace('=', ':')
-}
-
-function syncFile(fd: number): Promise<unknown> {
-  return new Promise(resolve => fsync(fd, resolve))
-}
-
-function succeeds(work: () => unknown): boolean {
-  try {
-    work()
-    return true
-  } catch {
-    return false
-  }
 }

@@ -18,6 +18,7 @@ interface WritesDeps {
 interface WritingRequest {
   /** Its present session. */
   readonly loaded: Session | undefined
+  readonly hasUnstoredLogout: boolean
   /** If set, a receipt also waits for the result of this function. */
   readonly afterLateWrite?: (() => Promise<void> | undefined) | undefined
 }
@@ -54,7 +55,7 @@ export class RequestWrites {
 
   /** Whether no member has stored one of the writes, so that the response must not say that it was stored. */
   get isLost(): boolean {
-    return this.#lostBy !== undefined
+    return this.#lostBy !== undefined || this.#request.hasUnstoredLogout
   }
 
   /** The error of the first such write. */

@@ -3,10 +3,10 @@ import { NOTHING_WANTED } from '../../../../channel/receipt-rules.js'
 import { SendError } from '../../../../channel/send-error.js'
 import type { SendReceipt } from '../../../../channel/topic.js'
 import { encodeText } from '../../../../channel/wire/text.js'
+import { endKindOf, markEnd } from '../../../../sessions/session/end-kind.js'
 import { LINEAGE } from '../../../../sessions/session/ids/id-history.js'
 import type { Session } from '../../../../sessions/session/session.js'
 import { markSuccessor } from '../../../../sessions/session/session-room.js'
-import { markReplaced } from '../../../../sessions/session/stored-logouts.js'
 import { ignorable } from '../../../../sessions/session/temporary.js'
 import type { LoginOptions } from '../../../../sessions/users/users.js'
 import { pausedTooOften, untilFresh } from '../after-wait.js'
@@ -48,11 +48,11 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     const { gate } = this
     const { history } = gate.sessions
     const names = typeof options.keep === 'object' ? options.keep : undefined
+    markEnd(old, 'replaced')
     const lineage = names && history.handOn(old)
     const isOpen = old.isValid || (!old.isInvalidated && gate.sessions.isUnknown(old.id))
     const isThere = isOpen && names !== undefined && !history.isOver(old) && !gate.users?.isRevoked?.(old)
     const kept = isThere ? names.filter(name => old.has(name)).map(name => [name, old.get(name)] as const) : []
-    markReplaced(old)
     const ended = this.#isLoggedInMeanwhile(old) ? undefined : this.endIfOpen(old)
     this.cookies.renew(old)
     this.cookies.hasKeptNothing = names !== undefined && !(isThere && (lineage ?? old.key) !== undefined)
@@ -174,7 +174,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     const { history } = this.gate.sessions
     const { id } = this.cookies.sent
     if (id === undefined || session.key !== undefined || session.isReadOnly || this.cookies.isRenewed) return
-    if (!history.isContinued(session)) history.endAfterId(id)
+    if (endKindOf(session) !== 'continued') history.endAfterId(id)
   }
 
   #invalidate(session: Session): Promise<SendReceipt> | undefined {

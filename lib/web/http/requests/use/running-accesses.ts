@@ -72,6 +72,13 @@ export function keepAliveDuring(session: Session, res: ServerResponse, isPassive
   res.once('close', () => endUse(use))
 }
 
+/** Has a view count as that of a running request, even if no request has loaded it, until the result is called. */
+export function useBriefly(session: Session): () => void {
+  const use: RunningUse = { runningAt: -1, session, keepAlive: () => session.isValid }
+  startUse(use)
+  return () => endUse(use)
+}
+
 /** The running responses for which a store has loaded this session. */
 export function responsesUsing(id: string): ServerResponse[] {
   const responses = new Set<ServerResponse>()

@@ -1,10 +1,11 @@
 import { closeSync, openSync, readdirSync, writeSync } from 'node:fs'
 import test from 'ava'
-import { isFull, JournalFolder } from '../../../../../lib/backends/embedded/disk/journal/journal-folder.js'
+import { nodeFiles } from '../../../../../lib/backends/embedded/disk/files/node-files.js'
+import { JournalFolder } from '../../../../../lib/backends/embedded/disk/journal/journal-folder.js'
 import { temporaryFolder } from '../../../../helpers/temporary-folder.js'
 
 test('a journal that is removed while its writer has it open is neither read nor counted again', t => {
-  const folder = new JournalFolder(temporaryFolder())
+  const folder = new JournalFolder(nodeFiles(), temporaryFolder())
   folder.make()
   const fd = openSync(folder.fileOf(Buffer.alloc(8)), 'wx')
   writeSync(fd, 'an entry')
@@ -13,17 +14,4 @@ test('a journal that is removed while its writer has it open is neither read nor
   t.deepEqual([folder.seal(), folder.bytes()], [[], 0])
   closeSync(fd)
   t.deepEqual(readdirSync(folder.path), [])
-})
-
-test("LevelDB's texts for a full disk are recognized, also those of Windows", t => {
-  const texts = [
-    'No space left on device',
-    'There is not enough space on the disk.',
-    'The disk is full.',
-    'Access is denied.',
-  ]
-  t.deepEqual(
-    texts.map(text => isFull(new Error(`IO error: 000003.log: ${text}`))),
-    [true, true, true, false],
-  )
 })

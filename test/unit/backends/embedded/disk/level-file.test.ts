@@ -1,9 +1,12 @@
 import { randomBytes } from 'node:crypto'
 import { renameSync } from 'node:fs'
-import { chmod, mkdir, mkdtemp, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { chmod, mkdir, mkdtemp, readdir, readFile, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test, { type ExecutionContext } from 'ava'
+import { ClassicLevel } from 'classic-level'
+import sinon from 'sinon'
 import { LevelFile } from '../../../../../lib/backends/embedded/disk/level-file.js'
 import { databaseFolder, makeFolder, setAside } from '../../../../../lib/backends/embedded/disk/level-folder.js'
 import type { PersistedFileError } from '../../../../../lib/backends/embedded/disk/persisted-file.js'
@@ -211,4 +214,36 @@ test("files that another process's LevelDB makes meanwhile are no reason to move
     timer = setImmediate(replace)
   })
   t.is(await databaseFolder(where).finally(() => clearImmediate(timer)), database)
+})
+
+/** The native calls of classic-level. */
+const binding = createRequire(import.meta.url)('classic-level/binding.js')
+
+test.serial('LevelDB is asked to sync each write', async t => {
+  const file = await LevelFile.open(await folder(t))
+  t.teardown(() => file.close())
+  const write = sinon.spy(binding, 'batch_write')
+  t.teardown(() => write.restore())
+  await file.write([['a/1', Buffer.from('one')]])
+  t.like(
+    write.args.map(([, options]) => options),
+    [{ sync: true }],
+  )
+})
+
+test.serial('attempts to open a locked database free their native memory', async t => {
+  const where = await folder(t)
+  await LevelFile.open(where).then(file => file.close())
+  const holder = new ClassicLevel(await databaseFolder(await realpath(where)))
+  await holder.open()
+  t.teardown(() => holder.close())
+  const spies = ['db_init', 'db_open', 'db_close'].map(name => sinon.spy(binding, name))
+  t.teardown(() => {
+    for (const spy of spies) spy.restore()
+  })
+  for (let attempt = 0; attempt < 5; attempt++) t.is(await problemOf(() => LevelFile.open(where)), 'in use')
+  t.deepEqual(
+    spies.map(({ callCount }) => callCount),
+    [1, 5, 5],
+  )
 })

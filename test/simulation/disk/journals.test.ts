@@ -1,9 +1,7 @@
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import path from 'node:path'
 import test from 'ava'
 import { decodeHeader, encodeHeader } from '../../../lib/backends/embedded/disk/scope-header.js'
 import { encodeFields } from '../../../lib/replication/messages/entry-codec.js'
-import { PersistHosts } from '../../simulation/disk/persist-hosts.js'
+import { PersistHosts } from './persist-hosts.js'
 
 const HEADER = '=all'
 
@@ -13,13 +11,12 @@ async function started(...names: string[]): Promise<PersistHosts> {
   return hosts
 }
 
-function journalsOf(hosts: PersistHosts, folder = 'a'): string[] {
-  const root = hosts.journals(folder).path
-  return readdirSync(root).map(name => path.join(root, name))
+function journalsOf(hosts: PersistHosts): string[] {
+  return hosts.folder().volume.files('tribeline-journals')
 }
 
-function killAll({ sim }: PersistHosts): void {
-  for (const { name } of sim.members) sim.crash(name)
+function journalBytes(hosts: PersistHosts): number {
+  return journalsOf(hosts).reduce((sum, file) => sum + hosts.folder().volume.read(file).length, 0)
 }
 
 async function statesAfterStart(hosts: PersistHosts, name: string, ids: readonly string[]): Promise<string> {
@@ -40,7 +37,7 @@ async function confirmedWhileHolderHangs(hosts: PersistHosts, writer = 'a2'): Pr
 test('journals: the first login in a new folder survives an immediate crash', async t => {
   const hosts = await started('a1')
   const { id } = hosts.sim.node('a1').sessions.create({ attributes: [['user', 'ann']] })
-  killAll(hosts)
+  hosts.killAll()
   t.is(await statesAfterStart(hosts, 'a1', [id]), 'current')
 })
 
@@ -66,7 +63,7 @@ for (const [writer, kind] of Object.entries({ b1: 'another host', x1: 'a client'
   test(`journals: a folder keeps what it has acknowledged to ${kind} while its holder hangs`, async t => {
     const hosts = await started('a1', 'a2', writer)
     const ids = await confirmedWhileHolderHangs(hosts, writer)
-    killAll(hosts)
+    hosts.killAll()
     hosts.sim.start('a1')
     await hosts.whenReady(['a1'], [])
     t.deepEqual(
@@ -79,14 +76,14 @@ for (const [writer, kind] of Object.entries({ b1: 'another host', x1: 'a client'
 test('journals: after an earlier release has written the database, only their logouts count', async t => {
   const hosts = await started('a1', 'a2')
   const ids = await confirmedWhileHolderHangs(hosts)
-  killAll(hosts)
-  const content = hosts.contents.get('a')!
+  hosts.killAll()
+  const content = hosts.folder().database
   const header = content.get(HEADER)!
   const flagAt = header.lastIndexOf(encodeFields({ hasJournals: true }))
   content.set(HEADER, Buffer.concat([header.subarray(0, flagAt), header.subarray(flagAt + 3)]))
   for (let starts = 0; starts < 2; starts++) {
     t.is(await statesAfterStart(hosts, 'a1', ids), 'absent absent')
-    killAll(hosts)
+    hosts.killAll()
   }
 })
 
@@ -100,12 +97,12 @@ for (const [loss, lose] of Object.entries(LOSSES)) {
   test(`journals: a database that is ${loss} takes them with it`, async t => {
     const hosts = await started('a1', 'a2')
     const ids = await confirmedWhileHolderHangs(hosts)
-    killAll(hosts)
-    lose(hosts.contents.get('a')!)
+    hosts.killAll()
+    lose(hosts.folder().database)
     for (let starts = 0; starts < 2; starts++) {
       t.is(await statesAfterStart(hosts, 'a1', ids), 'absent absent')
       t.deepEqual(journalsOf(hosts), [])
-      killAll(hosts)
+      hosts.killAll()
     }
   })
 }
@@ -114,16 +111,17 @@ test('journals: a damaged entry is reported, and the entries around it are merge
   const hosts = await started('a1')
   const { sessions } = hosts.sim.node('a1')
   const ids = ['ann', 'bob', 'eve'].map(user => sessions.create({ attributes: [['user', user]] }).id)
-  killAll(hosts)
+  hosts.killAll()
   const [file] = journalsOf(hosts)
-  writeFileSync(file!, readFileSync(file!, 'latin1').replace('bob', 'rob'), 'latin1')
+  const { volume } = hosts.folder()
+  volume.write(file!, Buffer.from(volume.read(file!).toString('latin1').replace('bob', 'rob'), 'latin1'))
   t.is(await statesAfterStart(hosts, 'a1', ids), 'current absent current')
   t.regex(hosts.warnings.join(), /^a1: A journal has damaged entries[^,]*, unless another member has them$/)
 })
 
 test('journals: at their limit, writes go on in memory, and logouts are stored or refused', async t => {
   const hosts = new PersistHosts(1)
-  hosts.journalBytesMax = 8_000
+  hosts.folder().journalBytesMax = 8_000
   await hosts.sim.started('a1', 'a2', 'x1')
   const ids: string[] = []
   for (let count = 0; count < 120; count++) ids.push(await hosts.logIn('a2'))
@@ -132,7 +130,8 @@ test('journals: at their limit, writes go on in memory, and logouts are stored o
   hosts.sim.pause('a1')
   await hosts.sim.run(12_000)
   for (let count = 0; count < 200; count++) t.is(hosts.states('a2', [await hosts.logIn('a2')]), 'current')
-  t.true(hosts.journals('a').bytes() < 8_500)
+  t.true(journalBytes(hosts) < 8_500)
+  t.regex(hosts.warnings.join(), /Restart the process that has it if it hangs/)
   const outcomes: string[] = []
   for (const [at, id] of ids.entries()) {
     const outcome = hosts.logOut(at % 2 ? 'a2' : 'x1', id).then(() => 'confirmed')
@@ -142,18 +141,18 @@ test('journals: at their limit, writes go on in memory, and logouts are stored o
   const refused = outcomes.indexOf('503 SESSION_UNAVAILABLE')
   t.true(refused > 20)
   t.deepEqual(new Set(outcomes.slice(refused)), new Set(['503 SESSION_UNAVAILABLE']))
-  t.true(hosts.journals('a').bytes() < 12_500)
-  killAll(hosts)
+  t.true(journalBytes(hosts) < 12_500)
+  hosts.killAll()
   const confirmed = ids.slice(0, refused)
   t.is(await statesAfterStart(hosts, 'a1', confirmed), confirmed.map(() => 'absent').join(' '))
 })
 
 test('journals: a logout that no journal takes is confirmed if the folder of another host stores it', async t => {
   const hosts = new PersistHosts(1)
-  hosts.journalBytesMax = 0
+  for (const id of ['a', 'b']) hosts.folder(id).journalBytesMax = 0
   await hosts.sim.started('a1', 'a2', 'b1')
   const ids = await confirmedWhileHolderHangs(hosts)
-  killAll(hosts)
+  hosts.killAll()
   for (const name of ['a1', 'b1']) hosts.sim.start(name)
   await hosts.whenReady(['a1', 'b1'], [])
   t.is(hosts.sim.node('a1').sessions.find(ids[0]!), undefined)
@@ -166,7 +165,7 @@ test('journals: crashes and graceful stops leave no files behind', async t => {
     await hosts.logIn('a1')
     if (restarts % 3 === 2) await hosts.done(hosts.sim.node('a1').leave())
     t.true(journalsOf(hosts).length <= (restarts % 3 === 2 ? 0 : 2))
-    killAll(hosts)
+    hosts.killAll()
     await hosts.sim.started('a1')
   }
   t.is(hosts.sim.node('a1').sessions.size, 30)
@@ -178,15 +177,15 @@ test('persist: the next holder writes only the sessions that differ', async t =>
   for (let count = 0; count < 50; count++) ids.push(await hosts.logIn(count % 2 ? 'a1' : 'a2'))
   await hosts.sim.run(2_000)
   hosts.sim.crash('a1')
-  hosts.written.length = 0
+  hosts.folder().written.length = 0
   const { sessions } = hosts.sim.node('a2')
   sessions.commit(sessions.find(ids[0]!)!.set('user', 'bob'))
   sessions.invalidate(sessions.find(ids[1]!)!)
   ids.push(sessions.create({ attributes: [['user', 'eve']] }).id)
   await hosts.sim.run(8_000)
-  t.is(hosts.written.filter(key => key.startsWith('all/')).length, 3)
+  t.is(hosts.folder().written.filter(key => key.startsWith('all/')).length, 3)
   t.deepEqual(journalsOf(hosts), [])
-  killAll(hosts)
+  hosts.killAll()
   await hosts.sim.started('a1')
   const users = ids.map(id => hosts.sim.node('a1').sessions.find(id)?.get('user'))
   t.deepEqual([users.slice(0, 3), users.at(-1), users.filter(Boolean).length], [['bob', undefined, 'a2'], 'eve', 50])
@@ -197,7 +196,7 @@ test('persist: after the clock was set back, later writes win over restored valu
   const id = await hosts.logIn('a1')
   const names = ['a1', 'a2', 'b1']
   for (const [round, writer] of names.entries()) {
-    killAll(hosts)
+    hosts.killAll()
     for (const name of names) hosts.sim.jumpWallClock(name, -3_600_000 * (round + 1))
     await hosts.sim.started(...names)
     const { sessions } = hosts.sim.node(writer)
@@ -214,7 +213,7 @@ test('persist: two hosts with the same folder id cause a warning, and a takeover
   hosts.sim.crash('a1', { powerLoss: true })
   await hosts.sim.run(20_000)
   t.deepEqual(hosts.warnings, [])
-  hosts.copiedIds.set('b', 'a')
+  hosts.folder('b').id = 'a'
   await hosts.sim.started('b1')
   await hosts.sim.run(6_000)
   t.is(hosts.warnings.length, 2)

@@ -1,0 +1,57 @@
+import { LRUCache } from 'lru-cache'
+import { upTo } from '../../base/collections/up-to.js'
+import { processWide } from '../../base/library-copies.js'
+import type { Clock } from '../../base/runtime/runtime.js'
+import type { SendReceipt } from '../../channel/topic.js'
+import { digestOf } from './ids/history-table.js'
+import type { LogoutCheck } from './stored-logouts.js'
+import { ignorable } from './temporary.js'
+
+const REFUSED_MAX = 10_000
+/** A disk that has failed is tried again after this time. A client cannot see whether that has worked. */
+const RETRY_MS = 5_000
+
+interface UnstoredEndsDeps {
+  readonly clock: Clock
+  readonly checkLogout: LogoutCheck | undefined
+  hasDiskProblem(): boolean
+  /** See `SessionBackend.hasQueued`. */
+  hasQueued(id: string): boolean
+}
+
+/** By session manager. One of the application's own has none. */
+export const unstoredEnds: WeakMap<object, UnstoredEnds> = processWide('unstoredEnds', () => new WeakMap())
+
+/** Knows the sessions that have ended only in memory. A response must not confirm such a logout, not even if it is repeated. */
+export class UnstoredEnds {
+  readonly #deps: UnstoredEndsDeps
+  /** By the digest of an id, when no disk has taken its end. */
+  #refusedAtMs: LRUCache<string, number> | undefined
+
+  constructor(deps: UnstoredEndsDeps) {
+    this.#deps = deps
+  }
+
+  has(id: string): boolean {
+    const { clock, hasDiskProblem, hasQueued } = this.#deps
+    const atMs = this.#refusedAtMs?.get(digestOf(id))
+    return atMs === undefined ? hasQueued(id) : hasDiskProblem() || clock.monotonic() - atMs < RETRY_MS
+  }
+
+  /** Ends a session; see {@link LogoutCheck}. Only a certain logout rejects, because a full disk must not prevent logins. */
+  run(id: string, isLogout: boolean, end: () => Promise<SendReceipt> | undefined): Promise<SendReceipt> | undefined {
+    const { clock, checkLogout } = this.#deps
+    if (checkLogout === undefined) return end()
+    let receipt: Promise<SendReceipt> | undefined
+    const checked = checkLogout(() => (receipt = end()))
+    if (checked === undefined || checked === receipt) return checked
+    const refused = async (error: unknown): Promise<SendReceipt> => {
+      const result = await receipt!
+      this.#refusedAtMs ??= new LRUCache(upTo(REFUSED_MAX))
+      this.#refusedAtMs.set(digestOf(id), clock.monotonic())
+      if (isLogout) throw error
+      return result
+    }
+    return ignorable(checked.catch(refused))
+  }
+}

@@ -1,0 +1,130 @@
+import { execFileSync } from 'node:child_process'
+import { chownSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import path from 'node:path'
+import test from 'ava'
+import { temporaryFolder } from '../../helpers/temporary-folder.js'
+import { printed } from './programs.js'
+
+const NOBODY = 65_534
+
+/** Runs a program with `start`, which returns a member with the map `flags`. `warnings` has those about the disk. */
+function run(code: string, { days = 0, user = 0 } = {}): Promise<string> {
+  return printed(
+    'tribeline',
+    `const { now } = Date
+    Date.now = () => now() + ${days} * 86_400_000
+    const warnings = []
+    process.on('warning', ({ code, message }) => code === 'TRIBELINE_DISK' && warnings.push(message))
+    async function start(persist, peer) {
+      const cluster = await createCluster({
+        persist,
+        secret: 'a secret that is long enough for the group',
+        receiver: { address: '127.0.0.1', port: 0 },
+        membership: { service: 'static', members: peer ? ['127.0.0.1:' + peer.channel.local.port] : [] },
+      })
+      const flags = cluster.map('flags', { persist: true })
+      await flags.ready
+      return Object.assign(cluster, { flags, keys: () => [...flags.keys()].sort().join() })
+    }
+    if (${user}) {
+      // This loads all code, which the other user may be unable to read.
+      await (await start(${JSON.stringify(temporaryFolder())})).leave()
+      process.setgid(${user})
+      process.setuid(${user})
+    }
+    ${code}`,
+  )
+}
+
+const REPLACEMENTS = {
+  'a copy behind a link': 'rm -r first && ln -s copy first',
+  'a copy, by changing a link': 'ln -sfn copy shop',
+  'an empty folder, by changing a link': 'mkdir empty && ln -sfn empty shop',
+}
+for (const [what, command] of Object.entries(REPLACEMENTS)) {
+  test(`persist: a folder that is replaced with ${what} is reported, and gets all changes`, async t => {
+    const parent = temporaryFolder()
+    const shop = JSON.stringify(path.join(parent, 'shop'))
+    const report = await run(`
+      const { execSync } = await import('node:child_process')
+      const [{ existsSync }, { setTimeout }] = [await import('node:fs'), await import('node:timers/promises')]
+      const shell = command => execSync(command, { cwd: ${JSON.stringify(parent)} })
+      shell('mkdir first && ln -s first shop')
+      const cluster = await start(${shop})
+      const { sessions, flags } = cluster
+      const logIn = id => sessions.commit(sessions.create({ id }).set('user', id), { ack: 'stored', ackTimeoutMs: 60_000 })
+      await Promise.all([logIn('ann'), flags.setAcked('a', 1)])
+      shell('cp -a first copy')
+      await Promise.all([sessions.find('ann').invalidate(), flags.deleteAcked('a'), flags.setAcked('b', 1), logIn('bob')])
+      shell('${command}')
+      // A new database is begun within a second.
+      if (${what.includes('empty')}) while (!existsSync(${shop} + '/tribeline-journals/reserve')) await setTimeout(20)
+      await flags.setAcked('c', 1)
+      await cluster.leave()
+      console.log(warnings.some(text => text.startsWith(${shop} + ': Its files were replaced')))`)
+    t.is(report, 'true')
+    t.is(
+      await run(
+        `const cluster = await start(${shop}); console.log(cluster.keys(), ...cluster.sessions.ids()); crash()`,
+      ),
+      'b,c bob',
+    )
+  })
+}
+
+test("persist: maps that are too old stay private, and the manual's steps restore them", async t => {
+  const folders = [temporaryFolder(), temporaryFolder()]
+  const both = (code: string): string => `process.umask(0)
+    const [one, two] = ${JSON.stringify(folders)}.map(path => ({ path, awaitMembersMs: 0 }))
+    const a = await start(one)
+    const b = await start(two, a)
+    ${code}
+    await Promise.all([a.leave(), b.leave()])`
+  await run(both(`await a.flags.setAcked('friday', 1)`))
+  const monday = await run(both(`await a.flags.setAcked('monday', 1); console.log(a.keys(), warnings.join())`), {
+    days: 3,
+  })
+  const [, heading, page] = /^monday .* see "(.*?)" in (\S+)\./.exec(monday) ?? []
+  const steps = /```sh\n(.*?)```/s.exec(readFileSync(page!, 'utf8').split(`# ${heading}\n`)[1]!)![1]!
+  for (const folder of folders) {
+    const old = path.join(folder, 'tribeline-old-tables')
+    for (const name of ['', ...readdirSync(old, { recursive: true })])
+      t.is(statSync(path.join(old, `${name}`)).mode & 0o077, 0)
+    execFileSync('sh', ['-ec', steps.replace('/var/lib/shop/sessions', folder)])
+  }
+  t.is(await run(both('console.log(a.keys(), b.keys())'), { days: 3 }), 'friday friday')
+})
+
+test('persist: a process of this host that cannot read its folder does not make that of the server too old', async t => {
+  const shop = JSON.stringify(temporaryFolder())
+  await run(`const server = await start(${shop})
+    const script = await start(${shop} + '/tribeline-folder/unreadable', server)
+    await script.flags.setAcked('script', 1)
+    await script.leave()
+    await server.leave()`)
+  t.is(await run(`console.log((await start(${shop})).keys()); crash()`, { days: 3 }), 'script')
+})
+
+// Only root can run a process as another user.
+if (process.geteuid?.() === 0) {
+  for (const users of [
+    [NOBODY, 0, NOBODY],
+    [0, NOBODY, 0],
+  ]) {
+    test(`persist: processes of the users ${users} each find all that the others have stored`, async t => {
+      const folder = temporaryFolder()
+      chownSync(folder, NOBODY, NOBODY)
+      const found = []
+      for (const [n, user] of users.entries()) {
+        const program = `process.umask(0o077)
+          const cluster = await start(${JSON.stringify(folder)})
+          cluster.sessions.create({ attributes: [['n', ${n}]] })
+          await cluster.flags.setAcked('${n}', 1)
+          console.log(cluster.keys(), cluster.sessions.size, ...warnings)
+          crash()`
+        found.push(await run(program, { user }))
+      }
+      t.deepEqual(found, ['0 1', '0,1 2', '0,1,2 3'])
+    })
+  }
+}
