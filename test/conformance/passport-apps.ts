@@ -63,7 +63,11 @@ export const onExpress: (middleware: (cluster: SessionHost) => SessionHandler) =
       })(req, res, next)
     })
     app.get('/logout', (req, res, next) => {
-      req.logout({ keepSessionInfo: keeps(req.url) }, error => (error ? next(error) : res.redirect('/')))
+      req.logout({ keepSessionInfo: keeps(req.url) }, error => {
+        if (error) return next(error)
+        if (req.url.includes('flash')) req.flash('info', 'bye')
+        res.redirect('/')
+      })
     })
     app.get('/add', (req, res) => {
       const session = sessionOf(req)!

@@ -1,10 +1,12 @@
 import type { ExecutionContext } from 'ava'
+import type { RequestHandler } from 'express'
 import expressSession from 'express-session'
 import type { Cluster } from '../../lib/cluster/cluster.js'
 import { TribelineStore } from '../../lib/web/http/express.js'
+import type { SessionHost } from '../../lib/web/http/requests/session-host.js'
 import { Browser, type Register, secret } from './adapter-suite.js'
 import { adapters } from './adapters.js'
-import { call, serveDropIn } from './drop-in.js'
+import { call, type Handler, serveDropIn, serveWith } from './drop-in.js'
 import { cartAt, frontEnds } from './front-ends.js'
 import { applications, onExpress } from './passport-apps.js'
 import { type Bag, libraries } from './session-libraries.js'
@@ -28,20 +30,29 @@ async function regenerate(url: string, current: () => Bag): Promise<undefined> {
   if (url === '/login') current().user = `user ${++logins}`
 }
 
-const withStore = onExpress(
-  cluster =>
-    expressSession({
-      secret,
-      store: new TribelineStore({ cluster }),
-      resave: false,
-      saveUninitialized: false,
-    }) as never,
-)
+const withStore = (cluster: SessionHost): RequestHandler =>
+  expressSession({ secret, store: new TribelineStore({ cluster }), resave: false, saveUninitialized: false })
+
+/** With Redis, the callback must get no error, because many programs would throw it. */
+function destroyAndClear(t: ExecutionContext, cluster: Cluster): Handler {
+  return async (req, bag, res) => {
+    if (req.url === '/login') bag.user = 'ann'
+    if (req.url !== '/logout') return
+    const error = await call(bag, 'destroy')
+    if (cluster.stats().disk === undefined) t.is(error, null)
+    res.clearCookie('connect.sid')
+  }
+}
+
 const PATHS = { login: '/login', logout: '/logout' }
 const SHOPS: Record<string, readonly Shop[]> = {
   destroy: frontEnds.map(({ name, serve }) => ({ ...PATHS, name, serve, login: '/?cart=tea' })),
-  Passport: Object.entries({ ...applications, withStore }).flatMap(([name, serve]) =>
-    ['/logout', '/logout?keep'].map(logout => ({
+  'destroy and clearCookie': [
+    { ...PATHS, name: 'drop-in', serve: (t, cluster) => serveDropIn(t, { cluster }, destroyAndClear(t, cluster)) },
+    { ...PATHS, name: 'store', serve: (t, cluster) => serveWith(t, withStore(cluster), destroyAndClear(t, cluster)) },
+  ],
+  Passport: Object.entries({ ...applications, store: onExpress(withStore as never) }).flatMap(([name, serve]) =>
+    ['/logout', '/logout?keep', '/logout?flash'].map(logout => ({
       name: name + logout,
       serve,
       logout,

@@ -21,7 +21,7 @@ export function endKindOf(view: Session): EndKind {
 }
 
 /** What a request has done with its session, when it responds. */
-interface RequestOutcome {
+export interface RequestOutcome {
   readonly hadUser: boolean
   readonly hasUser: boolean
   /** Whether the application has asked for the end of the session, or for a new one. */

@@ -3,6 +3,7 @@ import { upTo } from '../../base/collections/up-to.js'
 import { processWide } from '../../base/library-copies.js'
 import type { Clock } from '../../base/runtime/runtime.js'
 import type { SendReceipt } from '../../channel/topic.js'
+import { isLogoutRequest, type RequestOutcome } from './end-kind.js'
 import { digestOf } from './ids/history-table.js'
 import type { LogoutCheck } from './stored-logouts.js'
 import { ignorable } from './temporary.js'
@@ -27,6 +28,8 @@ export class UnstoredEnds {
   readonly #deps: UnstoredEndsDeps
   /** By the digest of an id, when no disk has taken its end. */
   #refusedAtMs: LRUCache<string, number> | undefined
+  /** The digests of those that had a user. A repeated logout does not find the session any more. */
+  #ofUsers: LRUCache<string, true> | undefined
 
   constructor(deps: UnstoredEndsDeps) {
     this.#deps = deps
@@ -36,6 +39,13 @@ export class UnstoredEnds {
     const { clock, hasDiskProblem, hasQueued } = this.#deps
     const atMs = this.#refusedAtMs?.get(digestOf(id))
     return atMs === undefined ? hasQueued(id) : hasDiskProblem() || clock.monotonic() - atMs < RETRY_MS
+  }
+
+  /** Whether a request that came with such an id is a logout. */
+  isLogout(id: string, outcome: RequestOutcome): boolean {
+    if (outcome.hadUser) (this.#ofUsers ??= new LRUCache(upTo(REFUSED_MAX))).set(digestOf(id), true)
+    const isRepeated = outcome.hasAskedToEnd && this.#ofUsers?.has(digestOf(id)) === true
+    return isLogoutRequest({ ...outcome, hadUser: outcome.hadUser || isRepeated })
   }
 
   /** Ends a session; see {@link LogoutCheck}. Only a certain logout rejects, because a full disk must not prevent logins. */

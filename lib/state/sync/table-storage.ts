@@ -22,8 +22,10 @@ export interface StoredTable {
   readonly isWaiting: boolean
   /** Whether a folder of another host had the table, and is still expected back. It may know of later removals. */
   awaitsFolders(): boolean
-  /** Whether the files may have rows that the table lacks, because they cannot be read or have missed a removal. */
-  readonly mayHaveOtherRows: boolean
+  /** Whether the files may have rows that the table lacks, because they cannot be read. */
+  readonly isUnread: boolean
+  /** Whether the files lack a change that should be in this process's journal. */
+  readonly hasUnstored?: boolean
   /** Appends rows from a log to the journal, and returns whether that worked. `isUrgent`: they may use the reserved room. */
   append(rows: Buffer, isUrgent: boolean): boolean
   /** The table has changes that are in no journal. */

@@ -126,6 +126,11 @@ export class IdHistory {
     this.#announce('renamed', decodeText(lineage), id)
   }
 
+  /** Programs reach it through `sessions.history`. */
+  isContinued(session: Session): boolean {
+    return endKindOf(session) === 'continued'
+  }
+
   /** The principal that this member has stored for a session. A view shows the one from when it was loaded. */
   principalOf({ key }: Session): string | undefined {
     const stored = key === undefined ? undefined : this.#deps.store.attribute(key, PRINCIPAL)

@@ -14,6 +14,7 @@ export type HttpHistory = Omit<
   HistoryForHttp,
   | 'notices'
   | 'isEnding'
+  | 'isContinued'
   | 'forgetOldest'
   | 'stop'
   | 'renames'

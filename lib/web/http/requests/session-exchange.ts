@@ -1,10 +1,9 @@
 import { SendError } from '../../../channel/send-error.js'
 import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
-import { isLogoutRequest } from '../../../sessions/session/end-kind.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { ViewOptions } from '../../../sessions/session/session-manager.js'
 import { unstoredEnds } from '../../../sessions/session/unstored-ends.js'
-import type { PrivateCookies } from '../cookies/shared-caches.js'
+import { nameOf, type PrivateCookies } from '../cookies/shared-caches.js'
 import { type Admission, type Admitted, type GateRequest, PROCEED } from './admit/admission.js'
 import { pausedTooOften, untilFresh } from './after-wait.js'
 import { principalIn } from './commit/derived-logins.js'
@@ -307,15 +306,18 @@ export abstract class SessionExchange<R> implements GateRequest<R>, RunningUse {
 
   /** The cookies of the response that no shared cache may keep. Undefined: it has none. */
   get privateCookies(): PrivateCookies | undefined {
-    return this.cookies.private
+    if (!this.#isRefusalCounted || !this.hasUnstoredLogout) return this.cookies.private
+    // The client needs its cookie to repeat the logout, even if the application has cleared it.
+    return { has: cookie => nameOf(cookie) === this.gate.cookie.name, isRenewal: false, isOutdated: () => true }
   }
 
   /** Whether the request logs out, and a restart could undo that. */
   get hasUnstoredLogout(): boolean {
     const { gate, cookies, loaded: session } = this
     const id = session && cookies.sent.id
-    if (!session || id === undefined || unstoredEnds.get(gate.sessions.manager)?.has(id) !== true) return false
-    return isLogoutRequest({
+    const unstored = unstoredEnds.get(gate.sessions.manager)
+    if (!session || id === undefined || unstored?.has(id) !== true) return false
+    return unstored.isLogout(id, {
       session,
       hadUser: cookies.foundPrincipal !== undefined,
       hasUser: !session.isInvalidated && (gate.logins.userOf(session) ?? principalIn(session)) !== undefined,

@@ -13,13 +13,13 @@ import { encodeText } from '../../../channel/wire/text.js'
 import { encodeValue } from '../../../channel/wire/value-codec.js'
 import { type AttributeScopeOptions, scopeOf } from '../../../sessions/session/attribute-scope.js'
 import { type CommitOptions, overridesOf } from '../../../sessions/session/delta-manager-options.js'
-import { endKindOf, isLogoutRequest, markEnd } from '../../../sessions/session/end-kind.js'
+import { endKindOf, markEnd } from '../../../sessions/session/end-kind.js'
 import { digestOf, FORMER_ID } from '../../../sessions/session/ids/history-table.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { CreateSessionOptions, SessionManager, ViewOptions } from '../../../sessions/session/session-manager.js'
 import { markSuccessor } from '../../../sessions/session/session-room.js'
 import { isTemporary } from '../../../sessions/session/temporary.js'
-import { unstoredEnds } from '../../../sessions/session/unstored-ends.js'
+import { type UnstoredEnds, unstoredEnds } from '../../../sessions/session/unstored-ends.js'
 import { keepFromUnsigned } from '../cookies/tomcat-cookie.js'
 import { AfterStart, startFailed } from '../requests/admit/after-start.js'
 import { DerivedLogins, PRINCIPAL_OF, type PrincipalOf } from '../requests/commit/derived-logins.js'
@@ -395,10 +395,19 @@ export class StoredSessions<R = never> {
     if (res?.req !== undefined) guardLogout(this, res, () => this.#isUnstoredLogout(visitOf(res.req), current()))
   }
 
+  /** Whether a request came with a session whose end is not stored. */
+  mayRepeatLogout({ arrival }: StoreVisit): boolean {
+    return arrival?.id !== undefined && this.#unstored?.has(arrival.id) === true
+  }
+
+  get #unstored(): UnstoredEnds | undefined {
+    return this.start.now && unstoredEnds.get(this.sessions.manager)
+  }
+
   #isUnstoredLogout({ arrival, hasAskedToEnd = false }: StoreVisit, session: Session | null | undefined): boolean {
-    if (!arrival?.id || !this.start.now || unstoredEnds.get(this.sessions.manager)?.has(arrival.id) !== true)
-      return false
-    return isLogoutRequest({
+    const unstored = this.#unstored
+    if (!arrival?.id || unstored?.has(arrival.id) !== true) return false
+    return unstored.isLogout(arrival.id, {
       session,
       hadUser: (arrival.principal ?? arrival.user) !== undefined,
       hasUser: this.#userOf(session) !== undefined,

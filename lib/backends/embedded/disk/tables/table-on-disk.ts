@@ -104,8 +104,12 @@ export class TableOnDisk implements StoredTable {
     return this.#readByMs !== undefined && this.#isReading
   }
 
-  get mayHaveOtherRows(): boolean {
-    return this.#hasUnstored || this.#isStoring || (!this.#isRead && !this.#hasMetEarlierRelease)
+  get isUnread(): boolean {
+    return !this.#isRead && !this.#hasMetEarlierRelease
+  }
+
+  get hasUnstored(): boolean {
+    return this.#hasUnstored || this.#isStoring
   }
 
   awaitsFolders(): boolean {

@@ -79,7 +79,7 @@ export class Tables implements TableStorage {
     this.#deps.watch.count++
     const moved = setTablesAside(this.#deps)
     if (moved.length === 0) return
-    const why = 'an earlier release has used the folder since, or its database was missing, too old or damaged'
+    const why = 'its database was too old, missing, damaged, or written by an earlier release'
     health.warn(
       `The stored keys of ${moved.map(nameOf).join(', ')} are set aside in ${OLD_TABLES}, because ${why}. Running members store ` +
         'theirs again. Otherwise see "Restoring old maps" in lib/docs/backends/disk.md. Those steps can undo deletes',
