@@ -5,7 +5,9 @@ import { IdHistory } from '../../../lib/sessions/session/ids/id-history.js'
 import { HttpSessions } from '../../../lib/web/http/requests/http-sessions.js'
 import { EMBEDDED, EXTERNAL } from '../../conformance/set-ups.js'
 import { seeds } from '../../helpers/seed.js'
+import { get, type HttpResponse, type Jar } from '../../simulation/http/memory-http.js'
 import { checkRule } from '../../simulation/ids/id-checker.js'
+import { loginSite, type Order } from '../../simulation/ids/login-site.js'
 
 const SEEDS = seeds(40)
 /**
@@ -62,3 +64,23 @@ for (const [rule, guard, remove] of WITHOUT) {
     t.not(violations.length, 0)
   })
 }
+
+test('a logout through a store is final while another request that has regenerated the session still runs', async t => {
+  const group = await SET_UPS[0]!.start(t)
+  const site = loginSite(group.web[0], 'store', group.sleep)
+  const send = async (jar: Jar, ...orders: Order[]): Promise<HttpResponse> => {
+    const paths = orders.map(order => `/?order=${encodeURIComponent(JSON.stringify(order))}`)
+    const responses = paths.map(path => new Promise<HttpResponse>(resolve => get(site, path, jar, resolve)))
+    await group.elapse(1_000)
+    return await responses[0]!
+  }
+  const login = await send(new Map(), { action: 'passport', user: 'ann', login: 'ann' })
+  const { jar } = await send(
+    login.jar,
+    { action: 'keep', waitsMs: [10, 0] },
+    { action: 'keep', waitsMs: [100, 300] },
+    { action: 'logout', waitsMs: [200, 0] },
+    { action: 'keep', waitsMs: [100, 300] },
+  )
+  t.is((await send(jar, { action: 'read' })).body, '{}')
+})

@@ -30,7 +30,7 @@ import { countStale, countUnavailable, type UnavailableCause } from '../requests
 import { isNamed, REQUEST_TEST, type RequestTest } from '../requests/request-test.js'
 import type { SessionHost } from '../requests/session-host.js'
 import { refuseTomcat } from '../requests/tomcat-routing.js'
-import { type RunningUse, responsesUsing, runningUses, viewInUse } from '../requests/use/running-accesses.js'
+import { type RunningUse, responsesUsing, runningUses } from '../requests/use/running-accesses.js'
 import { Migration } from './migrate/migration.js'
 import { checkMigrate, type MigrateOptions } from './migrate/options.js'
 import { guardChange, guardCookie, guardLogout } from './response-guard.js'
@@ -484,9 +484,8 @@ export class StoredSessions<R = never> {
       session?.id === this.idOf(sid) && endKindOf(session) === 'replaced'
     if (view !== undefined && runningUses().some(isRegenerating)) markEnd(view, 'replaced')
     if (view !== undefined) return this.endFound(sid, view)
-    // The session has ended during the request. Another member may have regenerated it.
-    const loaded = viewInUse(this.idOf(sid))
-    if (loaded !== undefined) this.sessions.history.end(loaded)
+    // The session has ended during the request. Another request may have regenerated it, and the view of that one ends nothing.
+    for (const { session } of runningUses()) if (session?.id === this.idOf(sid)) this.sessions.history.end(session)
     return undefined
   }
 
