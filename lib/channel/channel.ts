@@ -53,6 +53,8 @@ const FRAME_OVERHEAD_BYTES = 1_024
 const DELIVERY_MS = 1_000
 /** All waits of a member that leaves end by this time, which leaves room for the goodbye within 5 s. */
 const LEAVE_MS = 4_750
+/** How much of that time the member's own RPC calls get. */
+const OWN_CALLS_MS = 2_000
 /** Members that respond get this much time, even if the others have used it all up. */
 const LAST_CHANCE_MS = 200
 
@@ -422,7 +424,7 @@ export class Channel extends Emitter<ChannelEvents> {
     this.#rpcs.beginLeaving()
   }
 
-  /** Refuses the application's RPCs from now on, without failing a broadcast, and waits for its running handlers. @internal */
+  /** Refuses the application's RPCs from now on, without failing a broadcast, and waits for its handlers and calls. @internal */
   async drainRpcs(timeoutMs: number, signal: AbortSignal): Promise<void> {
     const { clock } = this.#runtime
     const endMs = clock.monotonic() + timeoutMs
@@ -430,7 +432,7 @@ export class Channel extends Emitter<ChannelEvents> {
     const isAnnounced = (): boolean => this.#rpcs.directory.isAnnounced || isOver()
     if (!isAnnounced()) await pollUntil(clock, isAnnounced, timeoutMs)
     this.#coordinator.isExcused = this.#rpcs.isDrained = true
-    const isDone = (): boolean => this.#rpcs.running === 0 || isOver()
+    const isDone = (): boolean => this.#rpcs.running + this.#rpcs.awaited === 0 || isOver()
     if (!isDone()) await pollUntil(clock, isDone, timeoutMs)
   }
 
@@ -561,7 +563,11 @@ export class Channel extends Emitter<ChannelEvents> {
     const leftOf = (ms: number): number => Math.max(LAST_CHANCE_MS, startMs + ms - clock.monotonic())
     const { directory, replies } = this.#rpcs
     this.#rpcs.beginLeaving()
-    const isAnswered = (): boolean => directory.isAnnounced && !directory.isCalling(this.local.id) && replies.isEmpty
+    // A drain has waited for the calls as long as its caller allows.
+    const awaitsReplies = (): boolean =>
+      this.#rpcs.awaited > 0 && !this.#rpcs.isDrained && clock.monotonic() < startMs + OWN_CALLS_MS
+    const isAnswered = (): boolean =>
+      directory.isAnnounced && !directory.isCalling(this.local.id) && replies.isEmpty && !awaitsReplies()
     if (!this.#pubsubs.isEmpty || !isAnswered())
       await Promise.all([this.#pubsubs.flush(leftOf(FLUSH_MS)), pollUntil(clock, isAnswered, leftOf(FLUSH_MS))])
     if (this.#hasEnded()) return

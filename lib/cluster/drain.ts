@@ -26,7 +26,7 @@ export interface DrainOptions {
    */
   readonly graceMs?: number
   /**
-   * How long running requests and RPC handlers may take after that. Then connections are cut. 0 to 600,000; default 10,000, or 200
+   * How long running requests and RPCs may take after that. Then connections are cut. 0 to 600,000; default 10,000, or 200
    * in watch mode.
    */
   readonly requestTimeoutMs?: number
@@ -43,7 +43,7 @@ export interface DrainOptions {
 export interface DrainReport {
   /** How long requests were served before the servers were closed. */
   readonly graceMs: number
-  /** How long the drain waited for running requests and RPC handlers. */
+  /** How long the drain waited for running requests and RPCs. */
   readonly requestsMs: number
   /** How long the drain waited for the other members to get what they lacked. */
   readonly handOverMs: number

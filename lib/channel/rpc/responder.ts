@@ -71,7 +71,7 @@ export class Responder {
     const { handler } = this
     const application = this.#application
     // A handler that a drain waits for may still call this member.
-    const isRefused = !this.#isLocal(from) && (application?.isDrained || application?.replies.has(from.id))
+    const isRefused = !this.#isLocal(from) && (application?.isDrained || application?.replies.refuses(from.id))
     if (!handler || this.#handling >= HANDLING_MAX || isRefused) return 'rejected'
     const request = new Incoming(id, from, this.#abandon)
     this.#handling++

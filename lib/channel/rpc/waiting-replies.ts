@@ -2,6 +2,8 @@ import type { Clock, Timer } from '../../base/runtime/runtime.js'
 import type { MemberId } from '../membership/member.js'
 
 const RETRY_MS = 20
+/** A caller is stalled if it has made no room for this long. */
+const STALLED_MS = 2_000
 /** The objects around a reply. */
 const OVERHEAD_BYTES = 512
 
@@ -18,6 +20,10 @@ export interface WaitingReply {
 interface Queue {
   readonly replies: Set<WaitingReply>
   bytes: number
+  /** Since a reply has left. Counted in retries, so that a pause of this process is not taken for one of the caller. */
+  stuckMs: number
+  /** Whether one of its replies was given up for the memory limit. */
+  hasOverflowed: boolean
 }
 
 /** The replies of all RPCs of a channel that wait for room. */
@@ -37,15 +43,17 @@ export class WaitingReplies {
     return this.#queues.size === 0
   }
 
-  /** Whether a reply to this member waits. */
-  has(to: MemberId): boolean {
-    return this.#queues.has(to)
+  /** Whether new requests of this member must be refused. */
+  refuses(from: MemberId): boolean {
+    const queue = this.#queues.get(from)
+    return queue !== undefined && (queue.hasOverflowed || queue.stuckMs >= STALLED_MS)
   }
 
   add(reply: WaitingReply): void {
-    const queue = this.#queues.get(reply.to) ?? { replies: new Set(), bytes: 0 }
+    const queue = this.#queues.get(reply.to) ?? { replies: new Set(), bytes: 0, stuckMs: 0, hasOverflowed: false }
     this.#queues.set(reply.to, queue)
     queue.replies.add(reply)
+    queue.hasOverflowed ||= reply.giveUp === undefined
     this.#resize(queue, bytesOf(reply))
     this.#timer ??= this.#clock.setTimer(RETRY_MS, () => this.#retry())
     while (this.#bytes > this.#maxBytes) this.#giveOneUp(reply)
@@ -60,7 +68,9 @@ export class WaitingReplies {
 
   /** Takes one from the longest queue, so that a stalled caller does not cost the others their replies. */
   #giveOneUp(newest: WaitingReply): void {
-    const { replies } = [...this.#queues.values()].reduce((a, b) => (b.bytes > a.bytes ? b : a))
+    const longest = [...this.#queues.values()].reduce((a, b) => (b.bytes > a.bytes ? b : a))
+    const { replies } = longest
+    longest.hasOverflowed = true
     const reply = replies.has(newest) && newest.giveUp ? newest : [...replies].find(({ giveUp }) => giveUp)!
     this.delete(reply)
     reply.giveUp?.()
@@ -68,7 +78,8 @@ export class WaitingReplies {
 
   #retry(): void {
     this.#timer = undefined
-    for (const { replies } of [...this.#queues.values()]) {
+    for (const [to, { replies, stuckMs }] of [...this.#queues]) {
+      const { size } = replies
       let tooLargeBytes = Infinity
       for (const reply of [...replies]) {
         if (reply.bytes >= tooLargeBytes || !replies.has(reply)) continue
@@ -76,6 +87,8 @@ export class WaitingReplies {
         reply.retry()
         if (this.#queues.get(reply.to)?.replies.has(reply)) tooLargeBytes = reply.bytes
       }
+      const rest = this.#queues.get(to)
+      if (rest !== undefined) rest.stuckMs = rest.replies.size < size ? 0 : stuckMs + RETRY_MS
     }
   }
 

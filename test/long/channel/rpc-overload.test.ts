@@ -1,6 +1,8 @@
 import test from 'ava'
+import { WaitingReplies, type WaitingReply } from '../../../lib/channel/rpc/waiting-replies.js'
 import type { RpcError } from '../../../lib/index.js'
 import { StateGroup } from '../../helpers/state-group.js'
+import { VirtualClock } from '../../helpers/virtual-clock.js'
 
 const never = (): Promise<never> => new Promise(() => {})
 
@@ -86,15 +88,62 @@ test('a caller whose replies wait is refused until its timeout, and costs the ot
   t.true(requestsMs < 1_100, `no reply waits any more: ${requestsMs}`)
 })
 
-test('new requests of a caller are refused while its replies wait', async t => {
-  const { group, calls, release } = await pages()
-  const burst = calls('a', 300, 100_000)
-  await group.run(100)
-  release()
-  t.deepEqual(await outcomesOf(group, 100, calls('a', 1, 0)), { 'rejected false': 1 })
-  await outcomesOf(group, 5_000, burst)
-  t.deepEqual(await outcomesOf(group, 100, calls('a', 1, 0)), { reply: 1 })
+for (const [title, count, outcome] of [
+  ['answered while its replies wait', 300, 'reply'],
+  ['refused while its replies exceed the memory limit', 600, 'rejected false'],
+] as const) {
+  test(`new requests of a caller are ${title}`, async t => {
+    const { group, calls, release } = await pages()
+    const burst = calls('a', count, 100_000)
+    await group.run(100)
+    release()
+    t.deepEqual(await outcomesOf(group, 1_000, calls('a', 1, 0)), { [outcome]: 1 })
+    await outcomesOf(group, 5_000, burst)
+    t.deepEqual(await outcomesOf(group, 100, calls('a', 1, 0)), { reply: 1 })
+  })
+}
+
+test('a caller that has taken no reply for two seconds is refused until it takes one again', t => {
+  const clock = new VirtualClock()
+  const replies = new WaitingReplies(clock, Infinity)
+  let room = 0
+  for (let count = 0; count < 2; count++) {
+    const reply: WaitingReply = { to: 'a', bytes: 1, retry: () => room-- > 0 || replies.add(reply), giveUp() {} }
+    replies.add(reply)
+  }
+  const refusesAfter = (ms: number): boolean => {
+    clock.advance(ms)
+    return replies.refuses('a')
+  }
+  t.deepEqual([refusesAfter(1_900), refusesAfter(200), replies.refuses('b')], [false, true, false])
+  room = 1
+  t.deepEqual([refusesAfter(1_900), refusesAfter(200)], [false, true])
 })
+
+for (const [how, limitMs] of [
+  ['drain', 3_000],
+  ['drain', 500],
+  ['leave', 2_000],
+] as const) {
+  test(`a ${how} waits ${limitMs} ms for the member's own calls, and rejects the rest`, async t => {
+    const group = new StateGroup()
+    const [a, b] = await group.inOrder('a', 'b')
+    const { clock } = group.member('b').runtime
+    b.channel.rpc<number>('work', ms => new Promise<void>(done => clock.setTimer(ms, done)))
+    const rpc = a.channel.rpc('work')
+    const calls = Promise.allSettled(
+      [limitMs - 100, 9_000].map(ms => rpc.call(b.channel.local, ms, { timeoutMs: 20_000 })),
+    )
+    await group.within<unknown>(
+      limitMs + 300,
+      how === 'leave' ? a.leave() : a.drain({ graceMs: 0, requestTimeoutMs: limitMs }),
+    )
+    t.deepEqual(
+      (await calls).map(({ status }) => status),
+      ['fulfilled', 'rejected'],
+    )
+  })
+}
 
 test('a stalled member affects only the calls to it', async t => {
   const group = new StateGroup()
