@@ -68,6 +68,7 @@ export class TopicEnvironment implements ReplicaEnvironment {
   readonly pollDiscovery: (() => readonly string[]) | undefined
   // Fields and not methods, because some callers pass these functions on without this object.
   readonly wall: () => number = () => recentWallOf(this.#clock)
+  readonly idleMs: () => number = () => this.#clock.idleMs?.() ?? 0
   readonly soon: (run: () => void) => void = run => this.#clock.soon(run)
   hurry: (() => void) | undefined
   readonly room: (bytes: number, ack: AckMode) => FrameBuffer = (bytes, ack) =>

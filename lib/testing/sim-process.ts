@@ -48,6 +48,9 @@ export class SimProcess {
   #suspendedAtMs: number | undefined
   /** How long it was suspended, all together. */
   #suspendedMs = 0
+  #pausedAtMs = 0
+  /** How long it was paused, all together. Like a blocked event loop, it was not idle then. */
+  #pausedMs = 0
 
   constructor(sim: Simulator, host: SimHost) {
     this.#sim = sim
@@ -61,6 +64,7 @@ export class SimProcess {
         return recentMs
       },
       recent: () => recentMs,
+      idleMs: () => (this.#state === 'paused' ? this.#pausedAtMs : this.#awakeMs()) - this.#pausedMs,
       setTimer: (delayMs, run) => {
         const readClockAndRun = (): void => {
           this.clock.monotonic()
@@ -89,7 +93,9 @@ export class SimProcess {
 
   /** Stops it as SIGSTOP does, until `resume`; virtual time continues. Nothing happens unless it is running. */
   pause(): void {
-    if (this.#state === 'running') this.#state = 'paused'
+    if (this.#state !== 'running') return
+    this.#state = 'paused'
+    this.#pausedAtMs = this.#awakeMs()
   }
 
   /**
@@ -99,6 +105,7 @@ export class SimProcess {
   resume(): void {
     if (this.#state !== 'paused' || this.#suspendedAtMs !== undefined) return
     this.#state = 'running'
+    this.#pausedMs += this.#awakeMs() - this.#pausedAtMs
     // A stream of its own, so that a pause does not change the other random numbers of a run.
     const random = new SimRandom(`${this.#sim.seed}/resume/${this.host.name}/${this.#sim.now}`)
     if (random.chance(0.5)) this.#held.sort((a, b) => Number(b.isFirst) - Number(a.isFirst))

@@ -40,6 +40,10 @@ export class NodeClock implements Clock {
     return this.#recent
   }
 
+  idleMs(): number {
+    return performance.nodeTiming.idleTime
+  }
+
   recent(): number {
     return this.#recent
   }

@@ -33,6 +33,8 @@ export interface Clock {
   uptime?(): number
   /** The CPU time that this process has used. Unset: unknown. @internal */
   cpuMs?(): number
+  /** How long the event loop has waited for input or timers, in total. Unset: unknown. @internal */
+  idleMs?(): number
   /** Runs once after `delayMs`; never keeps the process alive. */
   setTimer(delayMs: number, run: () => void): Timer
   /** Keeps the process alive until the result is cancelled. Unset: a listening socket does that all the time. */

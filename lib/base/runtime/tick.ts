@@ -12,7 +12,12 @@ export function untilTick(nowMs: number, periodMs: number): number {
 }
 
 /** The clocks that measure how long ago a tick was. */
-type TickClocks = Pick<Clock, 'monotonic'> & Partial<Pick<Clock, 'wall' | 'soon'>>
+type TickClocks = Pick<Clock, 'monotonic'> & Partial<Pick<Clock, 'wall' | 'soon'>> & { idleMs?(): number }
+
+interface StallLimits {
+  readonly tickMs: number
+  readonly stallFenceMs: number
+}
 
 /**
  * When a repeated timer ran last, to notice that the process stalled. It takes two clocks, because the monotonic one
@@ -23,6 +28,7 @@ export class LastTick {
   readonly #clocks: TickClocks
   #monotonicMs = 0
   #wallMs = 0
+  #idleMs = 0
   #isKeepingUp = false
 
   constructor(clocks: TickClocks) {
@@ -33,19 +39,33 @@ export class LastTick {
   now(nowMs: number): void {
     this.#monotonicMs = nowMs
     this.#wallMs = this.#clocks.wall?.() ?? nowMs
+    this.#idleMs = this.#clocks.idleMs?.() ?? 0
   }
 
   /**
-   * Call it for a request. Ticks are rare while a member sleeps, so the time since the last one would make a short pause look long.
+   * Whether the process may have been paused for more than `stallFenceMs` since the tick. A pause hits the event loop either while it
+   * waits or while it runs code. So the two times are judged separately, and sleep does not make a short block look long.
+   */
+  hasStalled(nowMs: number, { tickMs, stallFenceMs }: StallLimits): boolean {
+    // If ticks are rare by comparison, the usual time between them must not count.
+    const limitMs = stallFenceMs + (4 * tickMs > stallFenceMs ? tickMs : 0)
+    const agoMs = this.agoMs(nowMs)
+    if (agoMs <= limitMs) return false
+    const idleMs = (this.#clocks.idleMs?.() ?? 0) - this.#idleMs
+    return Math.max(idleMs, agoMs - idleMs) > limitMs
+  }
+
+  /**
+   * Call it for a request. Ticks are rare while a member sleeps, so the work since the last one would make a short block look long.
    * The end of this turn of the event loop counts as a tick instead, unless a stall must be noticed first.
    */
-  keepUp(nowMs: number, { tickMs, stallFenceMs }: { readonly tickMs: number; readonly stallFenceMs: number }): void {
-    if (this.#isKeepingUp || nowMs - this.#monotonicMs <= tickMs) return
+  keepUp(nowMs: number, limits: StallLimits): void {
+    if (this.#isKeepingUp || nowMs - this.#monotonicMs <= limits.tickMs) return
     this.#isKeepingUp = true
     this.#clocks.soon?.(() => {
       const endMs = this.#clocks.monotonic()
       this.#isKeepingUp = false
-      if (this.agoMs(endMs) <= stallFenceMs) this.now(endMs)
+      if (!this.hasStalled(endMs, limits)) this.now(endMs)
     })
   }
 

@@ -123,6 +123,11 @@ export class MemberTable {
     return nowMs - (this.#entries.get(id)?.heardMs ?? nowMs)
   }
 
+  /** How long ago the last sign of life came, even if none is expected. */
+  unheardMs(id: MemberId, nowMs: number): number {
+    return nowMs - (this.#entries.get(id)?.aliveMs ?? nowMs)
+  }
+
   /** Whether the next tick can wait: nothing is dialled or in doubt, and no member has been silent for `lateMs`. */
   isCalm(nowMs: number, lateMs: number): boolean {
     for (const { isExpected, token, deadlineMs, heardMs } of this.#entries.values())
@@ -242,6 +247,7 @@ export class MemberTable {
   forgive(nowMs: number): void {
     for (const entry of this.#entries.values()) {
       entry.heardMs = nowMs
+      entry.aliveMs = nowMs
       entry.datagramMs = nowMs
       entry.excused = true
       if (entry.deadlineMs !== undefined) this.#alive(entry, nowMs)
@@ -305,6 +311,7 @@ export class MemberTable {
   #alive(entry: MemberEntry, nowMs: number): void {
     entry.isExpected = false
     entry.isRefused = false
+    entry.aliveMs = nowMs
     entry.heardMs = nowMs
     if (entry.deadlineMs === undefined) return
     entry.deadlineMs = undefined
@@ -364,7 +371,9 @@ interface MemberEntry {
   readonly member: Member
   incarnation: number
   count: number
-  /** Last sign of life, of any kind. While none is expected, it is the time of the last tick. */
+  /** Last sign of life, of any kind. */
+  aliveMs: number
+  /** The same, but while no sign of life is expected, it is the time of the last tick. */
   heardMs: number
   /** One sign of life is expected, although the member is not watched. */
   isExpected: boolean
@@ -390,6 +399,7 @@ function memberEntry(member: Member, incarnation: number, count: number, nowMs: 
     member,
     incarnation,
     count,
+    aliveMs: nowMs,
     heardMs: nowMs,
     isExpected: false,
     datagramMs: nowMs,

@@ -59,6 +59,7 @@ export class RingWatch {
     this.#pinged = late
     // Without the ring all members watch each other, and the ping only shows whether the connection is silent, too.
     if (!ring.isOn) return
+    if (!ring.isLarge) this.#checkLinks(nowMs, patienceMs)
     // With one neighbour, nobody else watches the member before a silent one.
     if (!ring.isLarge && this.#hasSuspects(nowMs)) for (const { id } of table.members) this.#check(id, nowMs, 0)
     const hasLostAll = failing.length === ring.neighbours && nowMs - this.#lostAllAtMs >= dropTimeMs
@@ -80,6 +81,14 @@ export class RingWatch {
     // The sender has lost all its predecessors, so nobody on this side may watch the members before those.
     if (ids.length >= ring.neighbours) this.#lostAllAtMs = nowMs
     this.#checkAll(nowMs)
+  }
+
+  /** Each member sends a heartbeat to all others in turn. If one has missed its turn, only the link from it may be broken. */
+  #checkLinks(nowMs: number, patienceMs: number): void {
+    const { table, dropTimeMs } = this.#deps
+    const allTurnsMs = table.members.length * LATE_SHARE * patienceMs
+    for (const { id } of table.members)
+      if (table.unheardMs(id, nowMs) >= allTurnsMs) this.#check(id, nowMs, PING_SHARE * dropTimeMs)
   }
 
   #hasSuspects(nowMs: number): boolean {

@@ -9,9 +9,6 @@ import type { ReplicaRecord } from '../records/record.js'
 
 /** Largest number of entries in one message. */
 const BATCH_MAX = 1_000
-/** An access that is far from the idle limit waits for others up to this share of its granularity, and this many times `touchFlushMs`. */
-const WAIT_SHARE = 1 / 6
-const WAIT_FLUSHES_MAX = 10
 
 /** Notes accesses without a write. Other members are informed in batches, and only if the last access they know of is too old. */
 export class Touches {
@@ -20,8 +17,6 @@ export class Touches {
   #dirty = new Set<RecordKey>()
   #flushedAtMs = 0
   #tickedAtMs = 0
-  /** How long after the last batch the next one is due. */
-  #waitMs = Infinity
 
   /** @param use - notes an access by another member; returns false if a later one was known */
   constructor(copy: LocalCopy, use: (key: RecordKey, access: AccessStamp, ageMs: number) => boolean) {
@@ -61,7 +56,6 @@ export class Touches {
     // Other members would take the record for expired before the next batch reaches them.
     if (unannouncedMs > limit - this.#copy.options.touchFlushMs) return this.announce([key])
     this.#dirty.add(key)
-    this.#waitMs = Math.min(this.#waitMs, unannouncedMs < limit / 2 ? WAIT_SHARE * this.granularityMs(limit) : 0)
     this.#copy.wake()
   }
 
@@ -71,8 +65,7 @@ export class Touches {
     // The next tick probably takes as long to come as this one did.
     const nextMs = now + Math.min(SLEEP_MS, now - this.#tickedAtMs)
     this.#tickedAtMs = now
-    const waitMs = Math.min(Math.max(touchFlushMs, this.#waitMs), WAIT_FLUSHES_MAX * touchFlushMs)
-    if (this.#dirty.size === 0 || nextMs - this.#flushedAtMs <= waitMs + JITTER_MS) return
+    if (this.#dirty.size === 0 || nextMs - this.#flushedAtMs <= touchFlushMs + JITTER_MS) return
     this.#flushedAtMs = now
     this.flush()
   }
@@ -82,7 +75,6 @@ export class Touches {
     if (this.#dirty.size === 0) return
     const keys = [...this.#dirty]
     this.#dirty.clear()
-    this.#waitMs = Infinity
     this.announce(keys)
   }
 

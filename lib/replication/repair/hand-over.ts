@@ -87,6 +87,7 @@ export class HandOver {
 
   /** Whether no write of this member still has to reach its first other member. If one has, asks the others again. */
   flush(): boolean {
+    this.#touches.flush()
     if (this.#peers.ready().length === 0 || this.#held(ALL_STAY).covers(this.#written())) return true
     if (this.#copy.now() - this.#askedAtMs >= ASK_AGAIN_MS) this.#ask()
     return false

@@ -101,9 +101,10 @@ export class StallFence {
 
   /** How long the process stalled, or 0. Call it first for each input, which is often read before timers run. */
   stall(now: number = this.#copy.env.monotonic()): number {
-    const agoMs = Math.min(this.#lastTick.agoMs(now), this.#copy.env.ticks?.last.agoMs(now) ?? Infinity)
-    const lateMs = agoMs - this.#copy.options.tickMs
-    if (lateMs <= this.#copy.options.stallFenceMs) return 0
+    const { env, options } = this.#copy
+    const shared = env.ticks?.last
+    if (shared?.hasStalled(now, options) === false || !this.#lastTick.hasStalled(now, options)) return 0
+    const lateMs = Math.min(this.#lastTick.agoMs(now), shared?.agoMs(now) ?? Infinity) - options.tickMs
     this.#lastTick.now(now)
     this.quorum.stalled(this.#round + 1, now)
     this.#raise(now)

@@ -134,7 +134,7 @@ export class Readiness {
   #noticePause(): number {
     const { clock, options, peers, table, hasBegun, hurry } = this.#deps
     const nowMs = clock.monotonic()
-    const wasPaused = this.#lastTick.agoMs(nowMs) - options.tickMs > options.stallFenceMs
+    const wasPaused = this.#lastTick.hasStalled(nowMs, options)
     if (!wasPaused && hasBegun()) this.runningMs += nowMs - this.#countedAtMs
     this.#countedAtMs = nowMs
     if (wasPaused) this.#lastTick.now(nowMs)
