@@ -42,6 +42,7 @@ export const WARNINGS = {
   TRIBELINE_LARGE_ATTRIBUTE: { subjects: 1_000 },
   /** For each map. */
   TRIBELINE_LARGE_MAP: { subjects: 100 },
+  TRIBELINE_LARGE_VALUE: { subjects: 1 },
   TRIBELINE_LAST_PEER_LOST: { everyMs: 60_000 },
   TRIBELINE_LISTENER_ERROR: { subjects: 10 },
   TRIBELINE_LISTENER_FAILED: { everyMs: 60_000 },

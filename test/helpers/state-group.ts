@@ -1,8 +1,10 @@
 import { createSessionServer } from '../../lib/cluster/create.js'
 import { type Cluster, type ClusterOptionsInput, createCluster } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
+import type { SimNetworkOptions } from '../../lib/testing/sim-network.js'
 
-interface Options extends Pick<ClusterOptionsInput, 'receiver' | 'replication'> {
+interface Options extends Pick<ClusterOptionsInput, 'receiver' | 'replication' | 'sender'> {
+  readonly network?: SimNetworkOptions
   readonly seed?: number
   /** The limit of each heap. */
   readonly heapMiB?: number
@@ -12,9 +14,10 @@ interface Options extends Pick<ClusterOptionsInput, 'receiver' | 'replication'> 
 
 /** Simulated members for maps, counters and leaders. Names that begin with `store` are session servers, and with `client` clients. */
 export class StateGroup extends SimCluster<Cluster> {
-  constructor({ seed = 1, heapMiB = Infinity, open, ...options }: Options = {}) {
+  constructor({ seed = 1, heapMiB = Infinity, open, network = {}, ...options }: Options = {}) {
     super({
       seed,
+      network,
       async launch({ name, runtime }) {
         Object.assign(runtime, { memoryLimits: { heapBytes: heapMiB * 2 ** 20, processBytes: Infinity } })
         if (name.startsWith('store')) return await createSessionServer({ name, runtime })

@@ -1,6 +1,7 @@
+import { Buffer } from 'node:buffer'
 import { processWide } from '../../base/library-copies.js'
 import type { Clock, Timer } from '../../base/runtime/runtime.js'
-import { pollUntil, TimeLimit } from '../../base/runtime/time-limit.js'
+import { held, pollUntil, TimeLimit } from '../../base/runtime/time-limit.js'
 import { warn } from '../../base/warnings.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import { NOTHING_WANTED } from '../../channel/receipt-rules.js'
@@ -16,7 +17,7 @@ import type { RecordForm } from '../legacy/record-forms.js'
 import { type Acknowledgement, COLLECT_MS } from '../sync/outbox.js'
 import { SharedTable, type TableEnvironment } from '../sync/shared-table.js'
 import { SLICE } from '../sync/slices.js'
-import { Block, type RowShape } from '../table/row-format.js'
+import { Block, REMOVED, type RowShape } from '../table/row-format.js'
 import { NO_ROW } from '../table/rows.js'
 import type { Table, TableListener } from '../table/table.js'
 
@@ -75,11 +76,13 @@ export class Entries {
   readonly #clock: Clock
   readonly #bridge: Bridge | undefined
   readonly #freshWaits: FreshWaits
+  readonly #repairWaitMs: number
   readonly #block = new Block()
   /** Until the copy is complete. */
   readonly #hold: Timer | undefined
   #becomeReady = (): void => {}
   #isIncomplete = false
+  #repaired: Promise<unknown> | undefined
   /** Calls of `afterWait` that wait. A later one must not overtake them. */
   #waiting = 0
 
@@ -111,6 +114,7 @@ export class Entries {
     })
     this.table = this.shared.table
     this.#freshWaits = new FreshWaits(this, env.clock, options)
+    this.#repairWaitMs = options.stallFenceTimeoutMs
     this.#hold = env.clock.hold?.()
     owned.set(owner, this)
     this.#bridge?.probeClients()
@@ -159,6 +163,22 @@ export class Entries {
     return this.isReady && this.#waiting === 0 && this.fresh ? run(true) : this.#wait(run)
   }
 
+  /** Whether this copy knows that it may show a value which was deleted. */
+  get hasMissedRemoval(): boolean {
+    return this.shared.repair.missedRemovalAtMs !== undefined
+  }
+
+  /** Resolves when {@link hasMissedRemoval} is false, or has been true for `stallFenceTimeoutMs`. */
+  whenRepaired(): Promise<unknown> {
+    const { repair, readiness } = this.shared
+    const leftMs = (repair.missedRemovalAtMs ?? -Infinity) + this.#repairWaitMs - readiness.runningMs
+    if (leftMs <= 0) return Promise.resolve()
+    this.#repaired ??= pollUntil(this.#clock, () => !this.hasMissedRemoval, leftMs).then(
+      () => (this.#repaired = undefined),
+    )
+    return held(this.#clock, this.#repaired)
+  }
+
   status(): EntriesStatus {
     const { size: keys, bytes, isReady, isPersisted } = this
     return { keys, bytes, evictions: this.shared.upkeep.evictions, isReady, ...(isPersisted && { isPersisted }) }
@@ -190,6 +210,14 @@ export class Entries {
   delete(key: string, isFinal = false): void {
     const row = this.rowOf(key)
     if (this.table.rows.hasValue(row)) this.remove(row, isFinal)
+  }
+
+  /** Unlike `delete`, it also beats earlier writes that have not arrived. So it leaves a tombstone even if the key is absent. */
+  invalidate(key: string, wanted: Acknowledgement): Promise<SendReceipt> {
+    // No copy can have such a key, or would accept its tombstone.
+    if (Buffer.byteLength(key) > VALUE_BYTES_MAX) return Promise.resolve(NOTHING_WANTED)
+    const isRemoval = this.table.rows.hasValue(this.rowOf(key))
+    return this.acknowledged(wanted, isRemoval, () => this.write(this.#block.begin(key), REMOVED, 0))
   }
 
   /** The write is sent within `delayMs`. */

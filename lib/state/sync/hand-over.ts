@@ -5,7 +5,7 @@ import type { HandOverReport } from '../../replication/repair/hand-over.js'
 import type { Table } from '../table/table.js'
 import { VersionVector } from '../table/version-vector.js'
 import type { Outbox } from './outbox.js'
-import type { Peers } from './peers.js'
+import type { Peer, Peers } from './peers.js'
 
 const ASK_AGAIN_MS = 100
 
@@ -15,6 +15,8 @@ interface HandOverDeps {
   readonly peers: Peers
   readonly outbox: Outbox
   isLeaving(id: MemberId): boolean
+  /** See `Repair.isDonatingTo`. */
+  isDonatingTo(peer: Peer): boolean
   isClosed(): boolean
   /** Undefined if the table is not persisted. */
   isStored(): boolean | undefined
@@ -45,7 +47,7 @@ export class HandOver {
 
   /** Waits until all other members have this member's writes, and those that stay have everything else that is here. Never rejects. */
   async run(timeoutMs: number, signal?: AbortSignal): Promise<HandOverReport> {
-    const { clock, table, peers, outbox, isLeaving, isClosed, isStored } = this.#deps
+    const { clock, table, peers, outbox, isLeaving, isDonatingTo, isClosed, isStored } = this.#deps
     const limit = new TimeLimit(clock, timeoutMs)
     const isOver = (): boolean => signal?.aborted === true || isClosed()
     await pollUntil(clock, () => isOver() || !table.isClearing, timeoutMs)
@@ -54,7 +56,9 @@ export class HandOver {
     const target = table.seen.clone()
     const isDone = (): boolean => {
       const isHeld = [...peers.hosts.keys()].every(isLeaving) || this.#held().covers(target)
-      if (isStored() !== false && isHeld && peers.areAllKnown && this.#behind().length === 0) return true
+      const isBeingCopied = [...peers.hosts].some(([id, peer]) => !isLeaving(id) && isDonatingTo(peer))
+      if (isStored() !== false && isHeld && !isBeingCopied && peers.areAllKnown && this.#behind().length === 0)
+        return true
       peers.askSome(() => true, ASK_AGAIN_MS)
       return false
     }

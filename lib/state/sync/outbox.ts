@@ -55,9 +55,14 @@ export class Outbox {
     this.#batch = new BatchedRun(deps.clock, () => this.flush())
   }
 
-  /** Whether the application has got a receipt for the last write, which also covers the earlier ones. */
+  /** Whether the last write has arrived or has had its receipt, which also covers the earlier ones. */
   get isSettled(): boolean {
     return this.#deps.log.length === 0 && this.#settled === this.#sent
+  }
+
+  /** Call it when another member has the same rows as this one. */
+  arrived(): void {
+    this.#settled = this.#sent
   }
 
   /** Call it before a write that wants a receipt. `isRemoval`: it may use the reserved room of a full disk. */

@@ -1,7 +1,11 @@
 import type { Clock } from '../../base/runtime/runtime.js'
 import type { Member, MemberId } from '../../channel/membership/member.js'
 import { type CopyState, encodeTableMessage } from '../table/messages.js'
+import type { VersionVector } from '../table/version-vector.js'
 import type { Link } from './link.js'
+
+/** A little less than the time between two ticks of a sleeping member. */
+const ASK_NEIGHBOUR_MS = 400
 
 /** A member or client that has the table open. A new object stands for each time that it opens the table or returns. */
 export interface Peer {
@@ -98,6 +102,18 @@ export class Peers {
       const peer = this.hosts.get(id)
       if (peer === undefined ? !this.#lacking.has(id) : isWanted(peer)) this.ask(member, pauseMs)
     }
+  }
+
+  /**
+   * Heartbeats show a lost write quickly only to the neighbour on the ring, which may lack the table. So the members that have it form a
+   * ring of their own, and each asks the next until that one is known to have the writes in `seen`.
+   */
+  askNeighbour(seen: VersionVector): void {
+    const { isOnRing, local } = this.#deps.link.topic
+    if (this.#lacking.size === 0 || isOnRing !== true) return
+    const ids = [...this.hosts.keys()].filter(id => !this.isSilent(id)).sort()
+    const next = this.hosts.get(ids.find(id => id > local.id) ?? ids[0] ?? '')
+    if (next?.state.seen.covers(seen) === false) this.ask(next.member, ASK_NEIGHBOUR_MS)
   }
 
   /** Notes the state of a member. `round`: only with a response. Undefined if this copy cannot send to the member. */

@@ -3,6 +3,7 @@ import type { CopyState } from '../table/messages.js'
 import type { Table } from '../table/table.js'
 import { type Chunk, Donation, Intake } from '../table/transfer.js'
 import type { VersionVector } from '../table/version-vector.js'
+import { ChunkWindow } from './chunk-window.js'
 import type { Link } from './link.js'
 import type { Peer, Peers } from './peers.js'
 
@@ -54,10 +55,13 @@ export class Repair {
   readonly counts: { pulls: number; divergences: number } = { pulls: 0, divergences: 0 }
   /** When the last chunk came. */
   progressAtMs = 0
+  /** Since when this copy knows that it has missed a removal. Undefined once that is repaired, or if no peer can repair it. */
+  missedRemovalAtMs: number | undefined
   readonly #deps: RepairDeps
   readonly #debts = new WeakMap<Peer, Debt>()
-  readonly #donations = new WeakMap<Peer, { readonly id: number; readonly donation: Donation }>()
+  readonly #donations = new WeakMap<Peer, ChunkWindow>()
   #pull: Pull | undefined
+  #pullId = 0
   #isOwed = false
 
   constructor(deps: RepairDeps) {
@@ -95,17 +99,20 @@ export class Repair {
     if (this.#pull !== undefined && nowMs >= this.#pull.dueMs) this.#pull = undefined
     this.#isOwed = false
     const due = peers.all().filter(peer => this.#isDue(peer, isUrgent ? Infinity : nowMs - ON_THE_WAY_MS))
+    if (!this.isBusy) this.missedRemovalAtMs = undefined
     if (this.#pull !== undefined || due.length === 0) return
     // A ready peer has the most, so one pull is usually enough.
     const rank = (peer: Peer): number => this.#debtOf(peer).lastPull ?? (peer.state.isReady ? -1 : 0)
     const from = due.reduce((best, peer) => (rank(peer) < rank(best) ? peer : best))
     const debt = this.#debtOf(from)
-    const id = ++this.counts.pulls
-    const seen = debt.mustCompare === true ? undefined : table.seen
+    // A copy that is opened again must not take the chunks for its predecessor, which lack the values that it had.
+    const id = (this.#pullId = Math.max(this.#pullId + 1, Math.floor(table.now())))
+    const wanted = debt.mustCompare === true ? { seen: undefined, known: table.seen } : { seen: table.seen }
+    this.counts.pulls++
     debt.lastPull = id
     debt.mustCompare = false
     this.#pull = { id, from, intake: new Intake(table), dueMs: nowMs + FIRST_CHUNK_MS * (link.topic.slowdown ?? 1) }
-    link.tell(from.member.id, { kind: 'pull', id, seen })
+    link.tell(from.member.id, { kind: 'pull', id, ...wanted })
   }
 
   /** Gives up a pull from a peer that is gone. */
@@ -120,6 +127,7 @@ export class Repair {
     if (pull?.id !== id || pull.from.member.id !== from || pull.dueMs === Infinity) return
     this.progressAtMs = runningMs()
     pull.dueMs = this.progressAtMs + NEXT_CHUNK_MS
+    if (chunk.isFull) this.missedRemovalAtMs ??= this.progressAtMs
     if (!pull.intake.take(chunk)) this.#pull = undefined
     else if (chunk.last === undefined) link.tell(from, { kind: 'more', id })
     else {
@@ -128,23 +136,36 @@ export class Repair {
     }
   }
 
-  /** Begins to give a peer what it has not seen, or all rows. */
-  donate(to: Peer, id: number, theirs: VersionVector | undefined): void {
-    this.#donations.set(to, { id, donation: new Donation(this.#deps.table, theirs) })
+  /** Begins to give a peer what it has not seen. The other arguments are those of its `pull`. */
+  donate(to: Peer, id: number, seen: VersionVector | undefined, known: VersionVector | undefined = seen): void {
+    const last = this.#donations.get(to)
+    const failed = last?.isCompletedBy(known ?? to.state.seen) === false ? last : undefined
+    this.#donations.set(
+      to,
+      new ChunkWindow(to.member, id, new Donation(this.#deps.table, known, seen === undefined), failed),
+    )
     this.donateMore(to, id)
   }
 
   donateMore(to: Peer, id: number): void {
-    const running = this.#donations.get(to)
-    if (running?.id !== id) return
-    const chunk = running.donation.next()
-    if (chunk.last !== undefined) this.#donations.delete(to)
-    this.#deps.link.tell(to.member.id, { kind: 'chunk', id, chunk })
+    const { link, table } = this.#deps
+    const window = this.#donations.get(to)
+    if (window?.id !== id) return
+    for (const chunk of window.next(table.now())) link.tell(to.member.id, { kind: 'chunk', id, chunk })
+  }
+
+  /** Whether a peer is copying rows from this member. It would have to begin again with another one. */
+  isDonatingTo(peer: Peer): boolean {
+    const window = this.#donations.get(peer)
+    return (
+      window?.isCompletedBy(peer.state.seen) === false && window.wasAskedSince(this.#deps.table.now() - NEXT_CHUNK_MS)
+    )
   }
 
   #finish(steps: Generator<void>): void {
     if (steps.next().done !== true) return this.#deps.later(() => this.#finish(steps))
     this.#pull = undefined
+    this.missedRemovalAtMs = undefined
     this.#deps.pulled()
   }
 

@@ -135,7 +135,13 @@ export class SharedTable {
     const limits = { name, budget, maxSize: maxSize || Infinity }
     this.upkeep = new Upkeep({ ...parts, ...limits, isReady, sliceRows, after: (ms, run) => this.after(ms, run) })
     const isStored = (): boolean | undefined => this.stored?.flush()
-    this.handOver = new HandOver({ ...parts, isLeaving, isStored, isClosed: () => link.isClosed })
+    this.handOver = new HandOver({
+      ...parts,
+      isLeaving,
+      isStored,
+      isDonatingTo: peer => this.repair.isDonatingTo(peer),
+      isClosed: () => link.isClosed,
+    })
     const read = (): void => this.errors.guard(undefined, () => this.begin())
     this.stored = env.storage?.open(name, { table, peers, localId: link.topic.local.id, isReady, read })
     const run = (): void => void this.errors.guard(undefined, () => this.#tick())
@@ -208,6 +214,7 @@ export class SharedTable {
         whenBegun(() => {
           const isKnownReady = this.peers.hosts.get(from.id)?.state.isReady === true
           if (!isKnownReady || !this.#summary().equals(bytes)) this.peers.ask(from, ASK_EVERY_MS)
+          else this.outbox.arrived()
         }),
       needsAll: () => !this.readiness.isReady,
       refill: member => whenBegun(() => this.peers.ask(member)),
@@ -252,7 +259,7 @@ export class SharedTable {
       case 'pull':
         // Other members may lack the same writes.
         this.link.topic.endCalm?.()
-        return peer && repair.donate(peer, message.id, message.seen)
+        return peer && repair.donate(peer, message.id, message.seen, message.known)
       case 'more':
         return peer && repair.donateMore(peer, message.id)
       case 'chunk':
@@ -332,6 +339,7 @@ export class SharedTable {
     const { readiness, link } = this
     this.stored?.tick()
     readiness.tick()
+    this.peers.askNeighbour(this.table.seen)
     this.upkeep.tick()
     this.#settings.tick()
     // By the group's clock, so that all members close an origin together. One that is late would copy all rows.

@@ -31,8 +31,13 @@ export type TableMessage =
   | { readonly kind: 'writes'; readonly rows: Buffer }
   /** `ask` gets the response `state` with its round. */
   | { readonly kind: 'ask' | 'state'; readonly round: number; readonly state: CopyState }
-  /** Asks for the first chunk. Without `seen`, it asks for all rows. */
-  | { readonly kind: 'pull'; readonly id: number; readonly seen: VersionVector | undefined }
+  /** Asks for the first chunk. Without `seen`, it asks for all rows, but needs no values of the writes in `known`. */
+  | {
+      readonly kind: 'pull'
+      readonly id: number
+      readonly seen: VersionVector | undefined
+      readonly known?: VersionVector
+    }
   | { readonly kind: 'more'; readonly id: number }
   | { readonly kind: 'chunk'; readonly id: number; readonly chunk: Chunk }
   /** The sender has closed the table. */
@@ -76,7 +81,12 @@ export function decodeTableMessage(payload: Uint8Array): TableMessage {
     case 'state':
       return { kind, round: whole(first), state: stateOf(fields.slice(1)) }
     case 'pull':
-      return { kind, id: whole(first), seen: optional(second, VersionVector.from) }
+      return {
+        kind,
+        id: whole(first),
+        seen: optional(second, VersionVector.from),
+        ...(third !== undefined && { known: VersionVector.from(third) }),
+      }
     case 'more':
       return { kind, id: whole(first) }
     case 'chunk': {
@@ -108,7 +118,7 @@ function fieldsOf(message: Exclude<TableMessage, { kind: 'writes' }>): unknown[]
       return [message.round, seen.toPlain(), isReady, isFresh, checksum ?? null, folder ?? null]
     }
     case 'pull':
-      return [message.id, message.seen?.toPlain() ?? null]
+      return [message.id, message.seen?.toPlain() ?? null, ...(message.known ? [message.known.toPlain()] : [])]
     case 'more':
       return [message.id]
     case 'chunk': {

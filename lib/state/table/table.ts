@@ -117,7 +117,7 @@ export class Table {
     for (let row = 0, { top } = this.rows; row < top && this.shown.size > 0; row++) if (this.isLive(row)) yield row
   }
 
-  /** Writes a value, which beats the one that is here. `end`: a whole number, or Infinity. */
+  /** Writes a value, which beats the one that is here. `end`: a whole number, Infinity, or `REMOVED` for a block without a value. */
   write({ bytes, length }: Block, end: number): void {
     const nowMs = this.now()
     const row = this.rows.find(bytes, 0)
@@ -177,6 +177,12 @@ export class Table {
       const row = rows.find(bytes, version.at)
       if (row !== NO_ROW && rows.seq(row) === version.seq && rows.origin(row) === version.origin) shared(row)
     }
+  }
+
+  /** A row for a copy that has seen its write, and so never merges it. The value is left out if the format allows that. */
+  withoutValue(row: number): RowVersion {
+    if (this.#shape.valueBytes !== undefined) return this.rows.version(row)
+    return { ...this.#tombstoneOf(row), end: this.rows.end(row) }
   }
 
   /** Call it when the rows of a copy with these vectors are merged. */

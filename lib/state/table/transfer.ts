@@ -12,7 +12,7 @@ const SCAN_ROWS = 20_000
 export interface Chunk {
   /** From 0. */
   readonly index: number
-  /** Whether the donor sends all its rows, and not only those that the receiver has not seen. */
+  /** Whether the donor also lists the rows that the receiver has seen. Their values may be left out. */
   readonly isFull: boolean
   readonly rows: Buffer
   /** Only in the last chunk: the vectors of the donor, and its `lastTime` unless it is of an earlier release. */
@@ -26,17 +26,18 @@ export class Donation {
   /** The chunks contain these writes, or what has replaced them. */
   readonly seen: VersionVector
   readonly #table: Table
-  readonly #writer = new RowWriter()
-  /** Undefined while all rows are sent. */
-  #theirs: VersionVector | undefined
+  #writer = new RowWriter()
+  readonly #theirs: VersionVector | undefined
+  #isFull: boolean
   #row = 0
   #index = 0
 
-  /** `theirs`: what the receiver has seen. Without it, the receiver gets all rows. */
-  constructor(table: Table, theirs?: VersionVector) {
+  /** `theirs`: what the receiver has seen. Without it, the receiver gets all values. `isFull`: see {@link Chunk}. */
+  constructor(table: Table, theirs?: VersionVector, isFull = false) {
     this.#table = table
     this.seen = table.seen.clone()
-    this.#theirs = theirs?.covers(table.forgotten) === true ? theirs : undefined
+    this.#theirs = theirs
+    this.#isFull = isFull || theirs?.covers(table.forgotten) !== true
   }
 
   /** Its rows are valid until the next call. */
@@ -47,14 +48,18 @@ export class Donation {
     const endRow = Math.min(rows.top, this.#row + SCAN_ROWS)
     for (; this.#row < endRow && writer.length < CHUNK_BYTES; this.#row++) {
       const row = this.#row
-      if (rows.has(row) && theirs?.has(rows.origin(row), rows.seq(row)) !== true) writer.add(rows.version(row))
+      if (!rows.has(row)) continue
+      if (theirs?.has(rows.origin(row), rows.seq(row)) !== true) writer.add(rows.version(row))
+      else if (this.#isFull && rows.hasValue(row)) writer.add(this.#table.withoutValue(row))
     }
-    const chunk = { index: this.#index++, isFull: theirs === undefined, rows: writer.since(0) }
+    const chunk = { index: this.#index++, isFull: this.#isFull, rows: writer.since(0) }
     if (this.#row < rows.top) return chunk
+    // A finished donation may be kept, but its buffer must not be.
+    this.#writer = new RowWriter()
     const { forgotten, lastTime: time } = this.#table
-    if (theirs?.covers(forgotten) !== false) return { ...chunk, last: { seen: this.seen, forgotten, time } }
+    if (this.#isFull || theirs?.covers(forgotten)) return { ...chunk, last: { seen: this.seen, forgotten, time } }
     // A tombstone that the receiver lacks was forgotten meanwhile, perhaps before its turn.
-    this.#theirs = undefined
+    this.#isFull = true
     this.#row = 0
     return chunk
   }

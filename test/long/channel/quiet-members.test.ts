@@ -185,3 +185,76 @@ for (const stallFenceMs of [1_000, 300]) {
     }
   })
 }
+
+for (const manager of ['delta', 'backup'] as const) {
+  test(`with ${manager}, a sleeping member takes a block of 1,001 ms for a stall, and never one of 850 ms`, async t => {
+    const { sim } = await calmGroup(3, 1, { sessions: { manager } }, cluster => cluster.map('flags'))
+    const node = sim.node('n0')
+    const stalls = (): number[] => [node.stats().replication.stalls, node.map('flags').stats().stalls]
+    for (let phaseMs = 0; phaseMs < 500; phaseMs += 70) {
+      for (const blockMs of [850, 1_001]) {
+        await sim.run(7_000 - (sim.sim.now % 1_000) + phaseMs)
+        const before = stalls()
+        sim.pause('n0')
+        await sim.run(blockMs)
+        sim.resume('n0')
+        t.deepEqual(
+          stalls().map((count, at) => count > before[at]!),
+          [blockMs > 1_000, blockMs > 1_000],
+          `at ${phaseMs} ms`,
+        )
+      }
+    }
+  })
+
+  for (const end of ['kill', 'leave']) {
+    test(`with ${manager}, the last visits before a ${end} keep their sessions alive`, async t => {
+      const { sim } = await calmGroup(2, 1, { sessions: { manager, maxInactiveInterval: 600 } })
+      const [ending, staying] = [sim.node('n0'), sim.node('n1')]
+      const ids = Array.from({ length: 10 }, () => staying.sessions.create({ attributes: [['user', 'ann']] }).id)
+      await sim.run(270_000)
+      for (const id of ids) {
+        await sim.run(200)
+        ending.sessions.find(id)!.touch()
+      }
+      if (end === 'leave') void ending.leave()
+      await sim.run(1_100)
+      sim.crash('n0')
+      await sim.run(420_000)
+      t.deepEqual(
+        ids.filter(id => staying.sessions.find(id) === undefined),
+        [],
+      )
+    })
+  }
+}
+
+test('in a calm group of 8, each broken link gives its subscriber a gap within 15 s', async t => {
+  for (const seed of seeds(1)) {
+    for (let at = 1; at < 8; at++) {
+      const { sim, nodes } = await calmGroup(8, seed, {}, cluster => cluster.pubsub('cache'))
+      let hasGap = false
+      nodes[at]!.pubsub('cache').on('gap', () => (hasGap = true))
+      sim.partition(['n0'], [`n${at}`])
+      nodes[0]!.pubsub('cache').publish('rights', 'ann')
+      await t.notThrowsAsync(
+        sim.runUntil(() => hasGap, { within: 15_000 }),
+        `seed ${seed}, n${at}`,
+      )
+    }
+  }
+})
+
+test('a lost write is repaired within 1.2 s if only two of twelve members have the map', async t => {
+  const { sim, nodes, deaf } = await calmGroup(12, 1)
+  for (let at = 1; at < 7; at++) {
+    const [writer, reader] = [nodes[0]!.map(`map${at}`), nodes[at]!.map(`map${at}`)]
+    await sim.run(10_000 + 170 * at)
+    deaf.add(`n${at}`)
+    writer.set('sale', true)
+    await sim.run(20)
+    deaf.clear()
+    t.false(reader.has('sale'))
+    await sim.runUntil(() => reader.has('sale'), { within: 1_200 })
+  }
+})
