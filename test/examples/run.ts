@@ -5,6 +5,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'nod
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
+import { createInterface } from 'node:readline'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { freePort } from '../../examples/demo/free-port.js'
@@ -134,6 +135,19 @@ class Browser {
   }
 }
 
+/** The warnings of the example that is running, except those that report an incident which this program has caused. */
+const warnings: string[] = []
+const incidents: RegExp[] = []
+
+function noteWarning(line: string): void {
+  if (line.includes('Warning: ') && !incidents.some(codes => codes.test(line))) warnings.push(line)
+}
+
+function kill(child: ChildProcess | undefined): void {
+  incidents.push(/TRIBELINE_(MEMBER_DIED|LAST_PEER_LOST|SOCKET_IO)/)
+  child?.kill('SIGKILL')
+}
+
 /** What a container gets from outside. */
 const CONTAINER = {
   CLUSTER_SECRET: 'a secret for this check',
@@ -151,6 +165,7 @@ function start(
   const child = spawn(process.execPath, [file, ...args], { cwd: dirname(file), env, stdio: ['ignore', 'pipe', 'pipe'] })
   let output = ''
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (text: Buffer) => (output += text))
+  createInterface({ input: child.stderr }).on('line', noteWarning)
   const said = async (pattern: RegExp): Promise<void> => {
     for (const deadline = Date.now() + PATIENCE_MS; !pattern.test(output); await delay(20)) {
       const isOver = child.exitCode !== null && child.stdout.readableEnded && child.stderr.readableEnded
@@ -199,7 +214,9 @@ async function runServers(file: string, { names = ['node1', 'node2'], steps, mor
       await logout
       if (!expected.test(answer)) throw new Error(`${path} should answer ${expected}, and answered: ${answer}`)
     }
-    await more?.(urls, () => children.shift()?.kill('SIGKILL'))
+    await more?.(urls, () => kill(children.shift()))
+    // All servers stop together, so their sessions are really lost.
+    incidents.push(/TRIBELINE_DATA_LOST/)
     for (const child of children) child.kill('SIGINT')
     for (const child of children) await endOf(child)
   } finally {
@@ -239,7 +256,7 @@ async function runGenerated(app: string): Promise<void> {
     const [first, second] = [await serve(), await serve()]
     const body = new URLSearchParams({ username: 'ann', password: 'tea' })
     assert.equal(await browser.ask(`${first}/login`, { method: 'POST', body }), 'hello ann')
-    children[0]?.kill('SIGKILL')
+    kill(children[0])
     assert.equal(await browser.ask(second), 'ann is logged in')
     const { child, said } = start(join(root, 'dist/esm/cli.js'), ['logout', 'ann', '--group', 'shop'])
     children.push(child)
@@ -282,7 +299,9 @@ async function main(folder: string): Promise<void> {
 
 async function report(folder: string, name: string, run: (path: string) => Promise<void>): Promise<void> {
   try {
+    warnings.length = incidents.length = 0
     await run(join(folder, name))
+    assert.deepEqual(warnings, [])
     console.log(`PASS ${name}`)
   } catch (error) {
     console.log(`FAIL ${name}: ${error instanceof Error ? error.message : error}`)
