@@ -5,6 +5,7 @@ import type { Request } from 'express'
 import theirs from 'express-session'
 import sinon from 'sinon'
 import { InvalidOptionError, SessionUnavailableError } from '../../lib/index.js'
+import { ExpressGate } from '../../lib/web/http/drop-in/gate.js'
 import { routeCookie, TribelineStore } from '../../lib/web/http/express.js'
 import session, { sessionOf, upgradeSession } from '../../lib/web/http/express-session.js'
 import { clusterSession } from '../../lib/web/http/index.js'
@@ -218,6 +219,13 @@ test("a server waits for the client's last write, and stores no empty session in
   t.like(await browser.at(behind, '/'), { text: 'true', set: [] })
   t.is(wait.callCount, 1)
   t.is(b.sessions.size, 0)
+})
+
+test('the cookie for the last write has the lifetime of the session cookie, unless it is deleted', t => {
+  const gate = new ExpressGate({ cluster: oneManager(), secret, cookie: { maxAge: HOUR_MS } })
+  const cookie = (value: string): string => gate.seenCookie({ name: 'seen', value }, {} as never)
+  t.regex(cookie('1'), /^seen=1; Max-Age=3600; Path=\/; HttpOnly; Expires=[^;]+$/)
+  t.is(cookie(''), 'seen=; Max-Age=0; Path=/; HttpOnly; Expires=Thu, 01 Jan 1970 00:00:00 GMT')
 })
 
 test('the cookie is also sent after save, after a change of it alone, and for a new secret', async t => {

@@ -82,6 +82,13 @@ for (const { name, cookie, serve } of mounts) {
     t.is(later.headers.get('cache-control'), 'private')
   })
 
+  test(`${name}: Expires follows each Max-Age, or Java would quote the value`, async t => {
+    const [cluster] = userMembers()
+    const { set } = await new Browser(await serve(t, { cluster })).get('/?cart=1')
+    t.regex(String(named(set, 'tribeline_seen.id')), /; Max-Age=60;/)
+    for (const one of set) if (one.includes('Max-Age')) t.regex(one, /; Max-Age=.*; Expires=/)
+  })
+
   test(`${name}: a late response does not bring back an id that has ended`, async t => {
     const [cluster] = userMembers()
     const [arrived, goesOn] = [gate(), gate()]

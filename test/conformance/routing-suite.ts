@@ -184,7 +184,7 @@ export function routingSuite(test: TestFn, adapter: Adapter): void {
     t.is((await browser.at(second, '/look')).text, '1 false')
     const other = await both(t, { seenCookie: 'last_write', cookie: { maxAge: 5_000, sameSite: 'strict' } })
     const { set } = await other.browser.get('/')
-    t.regex(String(named(set, 'last_write')), /; Max-Age=5; Path=\/; HttpOnly; SameSite=Strict$/)
+    t.regex(String(named(set, 'last_write')), /; Max-Age=5; Path=\/; HttpOnly; SameSite=Strict; Expires=[^;]+ GMT$/)
   })
 
   check('stats counts requests, reads, writes, deltas and bytes', async t => {

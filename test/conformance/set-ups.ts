@@ -191,10 +191,10 @@ async function simulated(
       }
       const membership = { service: 'static', members: names.map(one => `${sim.host(one).address}:4000`) } as const
       return createCluster({
+        membership,
         ...options,
         name,
         runtime,
-        membership,
         sessions: isDurable && sessions.weight !== 0 ? { ...sessions, storage } : sessions,
       })
     },

@@ -321,28 +321,74 @@ for (const [name, middleware] of Object.entries(WITH_RESAVE)) {
   }
 }
 
+const stream: RequestHandler = (req, res, next) => {
+  if (req.path !== '/stream') return next()
+  res.write(' ', () => res.end(Object.assign(req.session, { user: 'cid' }).user))
+}
+
+for (const setUp of EXTERNAL) {
+  for (const name of [...Object.keys(MIDDLEWARE), '@fastify/session with routeCookie']) {
+    test.serial(
+      `${setUp.name}, standalone, ${name}: no write waits for the caches, and each client reads it`,
+      async t => {
+        const group = await setUp.start(t, { mode: 'standalone' })
+        const serve = async (member: Cluster) =>
+          name in MIDDLEWARE ? site(name, member, {}, [stream]) : await fastifySite(member)
+        const [a, b] = [await serve(group.web[0]), await serve(group.web[1])]
+        const { jar } = await visit(group, a, '/login/ann')
+        const cookie = [...jar].map(pair => pair.join('=')).join('; ')
+        group.lag(group.web[1], 20)
+        const browser = (server: Server, path: string) => visit(group, server, path, jar)
+        // An app with a jar looks the same as a server that forwards the cookies of a browser.
+        const app = (server: Server, path: string, headers: Record<string, string> = { cookie }) =>
+          group.settled(new Promise<{ body: string }>(done => send(server, path, headers, done)))
+        const quickly = async (write: () => Promise<unknown>): Promise<void> => {
+          const sinceMs = group.nowMs()
+          await write()
+          t.true(group.nowMs() - sinceMs < LEASE_MS / 2)
+        }
+        t.is((await browser(b, '/')).body, 'ann')
+        for (const [user, reader] of Object.entries({ bob: browser, bea: app, ben: browser })) {
+          await quickly(() => app(a, `/login/${user}`))
+          t.is((await reader(b, '/')).body, user)
+        }
+        if (name in MIDDLEWARE) {
+          await quickly(() => browser(a, '/stream'))
+          t.is((await browser(b, '/')).body, 'cid')
+        }
+        await quickly(() => browser(a, '/login/dan'))
+        await quickly(() => app(a, '/login/eve', {}))
+      },
+    )
+  }
+}
+
 for (const name of Object.keys(MIDDLEWARE)) {
   test.serial(
-    `PostgreSQL without a group, ${name}: a browser reads the write of a forwarder and of a stream`,
+    `PostgreSQL, not standalone but without a group, ${name}: a browser reads the write of a stream`,
     async t => {
-      const group = await EXTERNAL[1]!.start(t, { mode: 'standalone' })
-      const stream: RequestHandler = (req, res, next) => {
-        if (req.path !== '/stream') return next()
-        res.write(' ', () => res.end(Object.assign(req.session, { user: 'cid' }).user))
-      }
+      // The simulated network has no such host.
+      const group = await EXTERNAL[1]!.start(t, { membership: { service: 'static', members: ['10.9.9.9:4000'] } })
+      t.is(group.web[0].members.length, 0)
       const [a, b] = group.web.map(member => site(name, member, {}, [stream])) as [Server, Server]
       const { jar } = await visit(group, a, '/login/ann')
       t.is((await visit(group, b, '/', jar)).body, 'ann')
-      const cookie = [...jar].map(pair => pair.join('=')).join('; ')
-      await group.settled(new Promise(done => send(a, '/login/bob', { cookie }, done)))
-      t.is((await visit(group, b, '/', jar)).body, 'bob')
-      await visit(group, a, '/stream', jar)
-      t.is((await visit(group, b, '/', jar)).body, 'cid')
-      // Other writes do not wait for the caches.
       const sinceMs = group.nowMs()
-      await visit(group, a, '/login/dan', jar)
-      await group.settled(new Promise(done => send(a, '/login/eve', {}, done)))
-      t.true(group.nowMs() - sinceMs < LEASE_MS)
+      await visit(group, a, '/stream', jar)
+      t.true(group.nowMs() - sinceMs >= LEASE_MS)
+      t.is((await visit(group, b, '/', jar)).body, 'cid')
     },
   )
+
+  test.serial(`Redis, standalone, ${name}: a browser gets the cached session during an outage`, async t => {
+    const group = await EXTERNAL[0]!.start(t, { mode: 'standalone' })
+    const server = site(name, group.web[0])
+    const { jar } = await visit(group, server, '/login/ann')
+    await visit(group, server, '/', jar)
+    group.isolate(group.web[0])
+    for (const afterMs of [0, 3_000, 10_000]) {
+      await group.elapse(afterMs)
+      t.is((await visit(group, server, '/', jar)).body, 'ann')
+    }
+  })
 }

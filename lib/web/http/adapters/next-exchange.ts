@@ -42,12 +42,6 @@ export class NextExchange extends FetchExchange {
     return !this.areHeadersSent
   }
 
-  /** If the application sets cookies too, Next.js parses ours again and drops `Max-Age=0`. */
-  override async finish(): Promise<readonly string[]> {
-    const cookies = await super.finish()
-    return cookies.map(one => (/; Max-Age=0(;|$)/.test(one) ? `${one}; Expires=${new Date(0).toUTCString()}` : one))
-  }
-
   /** A cookie in the jar makes Next.js render the page again, which may call the action again. So an action that only reads avoids it. */
   sendFromAction(jar: CookieJar, cookies: readonly string[]): void {
     const res = this.nodeResponse

@@ -4,6 +4,7 @@ import { LRUCache } from 'lru-cache'
 import { upTo } from '../../../base/collections/up-to.js'
 import { InvalidOptionError } from '../../../base/errors.js'
 import { checkNames, custom, flag, type OptionRule, oneOf, pick } from '../../../base/options.js'
+import { NodeClock } from '../../../base/runtime/node-clock.js'
 import { withTrimmed } from '../../../channel/security/secrets.js'
 import { lifetimeSeconds } from '../../../sessions/session/session-numbers.js'
 import { cookiesIn, isRepeated, plainCookie } from './cookie-header.js'
@@ -19,6 +20,8 @@ const VERIFIED_LENGTH_MAX = 1_024
 const VALUE_LENGTH_MAX = 4096
 /** The form of a member's name. Another route is ignored. */
 export const ROUTE: RegExp = /^[\w-]{1,64}$/
+/** Dates in cookies follow the host's clock, as the `Date` header does. */
+const HOST_CLOCK = new NodeClock()
 
 const RULES: { readonly [Name in keyof Required<SessionCookieOptions>]: OptionRule<unknown> } = {
   path: custom<unknown>(undefined, "a path: '/' and what follows, without ;", isPath),
@@ -240,7 +243,7 @@ export function setCookie(
 ): string {
   const { path = '/', httpOnly = true, sameSite = 'lax', secure = 'auto', domain, partitioned = false } = options
   try {
-    return stringifySetCookie(name, value, {
+    const cookie = stringifySetCookie(name, value, {
       path,
       httpOnly,
       sameSite,
@@ -248,9 +251,22 @@ export function setCookie(
       // Browsers refuse a cookie with such a name if it is not secure.
       secure: secure === 'auto' ? connectionSecure || isSecureName(name) : secure,
       ...(domain === undefined ? {} : { domain }),
-      ...(maxAgeMs === null ? {} : { maxAge: maxAgeMs === 0 ? 0 : lifetimeSeconds(maxAgeMs) }),
     })
+    return withLifetime(cookie, maxAgeMs)
   } catch (error) {
     throw new InvalidOptionError('cookie', 'what a cookie allows', error instanceof Error ? error.message : name)
   }
+}
+
+/**
+ * Adds the lifetime to a `Set-Cookie` value that has none. `maxAgeMs`: as for {@link setCookie}.
+ *
+ * `Max-Age` does not depend on the client's clock, and comes first because Java takes the first of the two. Without `Expires`, Java
+ * would return the value in quotes (RFC 2965), and Next.js, which drops `Max-Age=0`, would not delete the cookie.
+ */
+export function withLifetime(cookie: string, maxAgeMs: number | null): string {
+  if (maxAgeMs === null) return cookie
+  const seconds = maxAgeMs === 0 ? 0 : lifetimeSeconds(maxAgeMs)
+  const expires = new Date(seconds === 0 ? 0 : HOST_CLOCK.wall() + seconds * 1_000)
+  return `${cookie.replace(/;|$/, `; Max-Age=${seconds}$&`)}; Expires=${expires.toUTCString()}`
 }

@@ -7,7 +7,7 @@ import type { CreateSessionOptions } from '../../../sessions/session/session-man
 import { lifetimeSeconds } from '../../../sessions/session/session-numbers.js'
 import { writeCookieValue } from '../cookies/cookie-value.js'
 import { type IdSigner, idSigner } from '../cookies/id-signer.js'
-import type { SentCookies } from '../cookies/session-cookie.js'
+import { type SentCookies, withLifetime } from '../cookies/session-cookie.js'
 import { type Admission, type GateRequest, SKIP } from '../requests/admit/admission.js'
 import type { SeenChange } from '../requests/admit/read-your-writes.js'
 import { debug } from '../requests/debug.js'
@@ -21,6 +21,12 @@ import { type CookieOptions, checkExpressOptions, type ExpressSessionOptions, ke
 
 type Client = GateRequest<IncomingMessage>
 
+interface SeenEnd {
+  /** All but the lifetime. */
+  readonly attributes: string
+  readonly maxAgeMs: number | null
+}
+
 /** The gate with the options and cookies of express-session. Each session keeps its cookie, as in a `TribelineStore`. */
 export class ExpressGate extends SessionGate<IncomingMessage> {
   readonly options: ExpressSessionOptions
@@ -31,7 +37,7 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
   /** The lifetime of a session whose cookie has the `maxAge` of the options. */
   readonly #usualSeconds: number | undefined
   /** The attributes of the `seenCookie`, if they are the same for all requests. */
-  readonly #seenEnd: string | undefined
+  readonly #seenEnd: SeenEnd | undefined
 
   /** @throws {InvalidOptionError} if an option is unknown or has a wrong value */
   constructor(options: ExpressSessionOptions) {
@@ -164,8 +170,8 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
   }
 
   override seenCookie({ name, value }: SeenChange, client: Client): string {
-    const end = this.#seenEnd ?? seenEnd(this.#newCookie(this.#cookieOptions(client), client))
-    return `${name}=${value}${value === '' ? `${end.replace(/; Max-Age=\d+$/, '')}; Max-Age=0` : end}`
+    const { attributes, maxAgeMs } = this.#seenEnd ?? seenEnd(this.#newCookie(this.#cookieOptions(client), client))
+    return withLifetime(`${name}=${value}${attributes}`, value === '' ? 0 : maxAgeMs)
   }
 
   #hasExpiry(session: Session): boolean {
@@ -193,9 +199,9 @@ function forSignOn({ secure, partitioned, sameSite }: CookieOptions): object {
 }
 
 /** Browsers must send the `seenCookie` wherever they send the session cookie. */
-function seenEnd(cookie: Cookie): string {
+function seenEnd(cookie: Cookie): SeenEnd {
   const { originalMaxAge } = cookie
-  const lifetime = originalMaxAge && !isExpired(cookie) ? `; Max-Age=${lifetimeSeconds(originalMaxAge)}` : ''
+  const maxAgeMs = originalMaxAge && !isExpired(cookie) ? originalMaxAge : null
   cookie.expires = null
-  return attributeText(cookie) + lifetime
+  return { attributes: attributeText(cookie), maxAgeMs }
 }

@@ -22,6 +22,7 @@ import {
   SessionCookie,
   secretsOf,
   setCookie,
+  withLifetime,
 } from '../cookies/session-cookie.js'
 import { keepFromUnsigned, opensUnsigned, TomcatCookie } from '../cookies/tomcat-cookie.js'
 import { type Admission, type Admitted, type GateRequest, isPageRequest, redirectTo, SKIP } from './admit/admission.js'
@@ -78,7 +79,7 @@ export class SessionGate<R> {
   readonly logins: DerivedLogins
   readonly signOn: SignOnGate | undefined
   readonly trustsProxy: boolean
-  /** See `ResponseFacts`. */
+  /** In the mode `standalone`, no member announces its writes. So all requests bypass the cache of a database, and no write waits. */
   readonly isStandalone: boolean
   /** Options for the writes of a request. */
   readonly send: CommitOptions
@@ -98,7 +99,7 @@ export class SessionGate<R> {
   /** Of several session cookies, the one whose session exists counts, or else one whose id was replaced. */
   readonly #chooseId = (ids: readonly string[]): string | undefined =>
     ids.find(id => this.#open(id) !== undefined) ?? ids.find(id => this.sessions.isFormerId(id))
-  /** The attributes of the `seenCookie`, as strings: for plain connections, for TLS. */
+  /** The attributes of the `seenCookie` without its lifetime: for plain connections, for TLS. */
   readonly #seenEnds: [string | undefined, string | undefined] = [undefined, undefined]
 
   /**
@@ -332,7 +333,6 @@ export class SessionGate<R> {
       isCookieOld: this.route.sendsId(sent, member),
       isRouteOld: this.route.cookie === undefined ? undefined : sent.route !== member,
       writes,
-      isStandalone: this.isStandalone,
     })
     if (typeof wish === 'object') return { plan, own: { session: wish.deletion, route: undefined } }
     const isDue = stored !== undefined && (plan.sendsSession || plan.sendsRoute)
@@ -409,26 +409,26 @@ export class SessionGate<R> {
     const last = isDecisive ? written.at(-1) : undefined
     const decided = last === undefined ? undefined : readYourWrites.decided(sent, last)
     if (decided !== undefined)
-      cookies.push(`${this.seenCookie(decided, client).replace(LIFETIME, '')}; Max-Age=${DECISIVE_MS / 1_000}`)
+      cookies.push(withLifetime(this.seenCookie(decided, client).replace(LIFETIME, ''), DECISIVE_MS))
     return cookies
   }
 
   /** Does the wait of a plan. `tokens` name the writes. Undefined if there is nothing to wait for. Never rejects. */
   awaitOwners(wait: Wait, tokens: readonly string[], id?: string): Promise<void> | undefined {
     // Without a `seenCookie`, the application relies on sticky sessions.
-    if (wait === 'nothing' || this.readYourWrites === undefined) return undefined
+    if (wait === 'nothing' || this.isStandalone || this.readYourWrites === undefined) return undefined
     return this.sessions.history.awaitOwners?.(id, { tokens, ack: this.send.ack, outlastsCaches: wait === 'caches' })
   }
 
   readonly #mayMissWrites = (client: GateRequest<unknown>): boolean =>
-    this.readYourWrites !== undefined && !namesItsWrites(this.kindOf(client))
+    this.readYourWrites !== undefined && (this.isStandalone || !namesItsWrites(this.kindOf(client)))
 
   seenCookie({ name, value }: SeenChange, { isSecure }: ClientConnection): string {
-    if (value === '') return setCookie(name, '', isSecure, this.cookie.options, 0)
+    const { options } = this.cookie
     const index = isSecure ? 1 : 0
     // The value needs no encoding, and the attributes are always the same.
-    this.#seenEnds[index] ??= setCookie(name, '', isSecure, this.cookie.options).slice(name.length + 1)
-    return `${name}=${value}${this.#seenEnds[index]}`
+    this.#seenEnds[index] ??= setCookie(name, '', isSecure, options, null).slice(name.length + 1)
+    return withLifetime(`${name}=${value}${this.#seenEnds[index]}`, value === '' ? 0 : (options.maxAge ?? null))
   }
 
   /** Whether a trusted proxy says that the client uses TLS. `header`: `X-Forwarded-Proto`. */

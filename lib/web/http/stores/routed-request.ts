@@ -71,12 +71,10 @@ export function route(
       isCookieOld: false,
       isRouteOld: routes.length > 0,
       writes: written.length > 0 ? 'named' : 'none',
-      isStandalone: gate.isStandalone,
     })
     addCookies(res, args, cookieList(plan, { session, others: NONE, helpers }).slice(session === undefined ? 0 : 1))
     holdOutput(res, gate.awaitOwners(plan.wait, written))
-    // The wait for the caches must be repeated for a write that is not acknowledged yet.
-    let covered = plan.wait === 'caches' ? NONE : written
+    let covered = written
     const afterLateWrite = (): Promise<void> | undefined => {
       const late = getVisit().written.filter(token => !covered.includes(token))
       covered = [...covered, ...late]

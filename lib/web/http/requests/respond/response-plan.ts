@@ -31,8 +31,6 @@ export interface ResponseFacts {
   readonly isRouteOld: boolean | undefined
   /** `named`: a cookie in these headers names the request's writes. `unnamed`: no cookie for them reaches the client. */
   readonly writes: 'none' | 'named' | 'unnamed'
-  /** Whether the member is in the mode `standalone`, where it cannot tell the others of a write. */
-  readonly isStandalone: boolean
 }
 
 /**
@@ -72,10 +70,9 @@ export function planResponse(facts: ResponseFacts): ResponsePlan {
   }
 }
 
-function waitOf({ client, writes, isStandalone }: ResponseFacts): Wait {
+function waitOf({ client, writes }: ResponseFacts): Wait {
   if (writes === 'none' || (writes === 'named' && namesItsWrites(client))) return 'nothing'
-  // The browser behind a forwarding server trusts the caches. A client without helpers bypasses them.
-  return writes === 'unnamed' || (isStandalone && client.hasHelper) ? 'caches' : 'owners'
+  return writes === 'unnamed' ? 'caches' : 'owners'
 }
 
 /** The `Set-Cookie` values of a response, by kind. */

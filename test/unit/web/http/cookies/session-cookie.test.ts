@@ -1,4 +1,5 @@
 import test from 'ava'
+import { parseSetCookie } from 'cookie'
 import { sign } from 'cookie-signature'
 import fc from 'fast-check'
 import { SessionCookie } from '../../../../../lib/web/http/cookies/session-cookie.js'
@@ -77,4 +78,14 @@ test('what no cookie allows is refused at once', t => {
     t.notThrows(() => new SessionCookie('sid', 'x', { ...options, secure: true }))
     t.notThrows(() => new SessionCookie('sid', 'x', options))
   }
+})
+
+test('Expires says the same as Max-Age', t => {
+  const cookie = new SessionCookie('sid', 'x', { maxAge: 90_000 })
+  const beforeMs = Date.now()
+  const issuedMs = Number(parseSetCookie(cookie.issue('a', false)).expires) - 90_000
+  t.true(issuedMs > beforeMs - 1_000 && issuedMs <= Date.now())
+  t.like(parseSetCookie(cookie.clear(false)), { maxAge: 0, expires: new Date(0) })
+  t.notRegex(cookie.issue('a', false, '', Infinity, null), /Max-Age|Expires/)
+  t.regex(cookie.issue('a', false, '', Infinity, Infinity), /; Expires=\w+, \d\d \w+ \d{4} /)
 })

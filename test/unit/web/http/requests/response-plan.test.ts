@@ -20,7 +20,6 @@ const USUAL: ResponseFacts = {
   isCookieOld: false,
   isRouteOld: false,
   writes: 'none',
-  isStandalone: false,
 }
 const LOGIN = { hasNewId: true, isRouteOld: true, writes: 'named' } as const
 const WRITE = { writes: 'named' } as const
@@ -49,9 +48,6 @@ const TABLE: readonly [situation: string, facts: Partial<ResponseFacts>, cookies
   ['another request has changed the id', { ...LOGIN, session: 'outdated', renews: true }, 'seen', 'nothing'],
   ['the same for an app', { ...LOGIN, session: 'outdated', client: APP }, '', 'owners'],
   ['the cookies do not reach the browser', { writes: 'unnamed' }, 'seen', 'caches'],
-  ['a browser writes in standalone mode', { ...WRITE, isStandalone: true }, 'seen', 'nothing'],
-  ['a jar writes in standalone mode', { ...WRITE, isStandalone: true, client: JAR }, 'seen', 'caches'],
-  ['an app writes in standalone mode', { ...WRITE, isStandalone: true, client: APP }, '', 'owners'],
 ]
 
 for (const [situation, given, cookies, wait] of TABLE) {
