@@ -11,6 +11,7 @@ import { membership } from './membership/membership.js'
 import { memory } from './memory/memory.js'
 import { peers } from './peers/peers.js'
 import { placement } from './placement/placement.js'
+import { releases } from './releases/releases.js'
 import { replication } from './replication/replication.js'
 import { comparison } from './report/compare.js'
 import { pageOf } from './report/html.js'
@@ -36,6 +37,7 @@ const benches: readonly Bench[] = [
   scale,
   placement,
   shared,
+  releases,
   codec,
   admin,
 ]
@@ -46,7 +48,7 @@ const USAGE = `npm run bench -- [NAME ...] [options]
   --json           the report as JSON on stdout instead of tables
   --compare FILE   ratios to an earlier report (the output of --json)
   --html FILE      a page with charts
-  --nodes 2,4      and --bytes, --ack, --writers, --kind, --stack, --network, ...: only these cases, where the bench has them
+  --nodes 2,4      and --bytes, --ack, --writers, --kind, --stack, --network, --part, --shape, --incident, ...: only these cases, if it has them
 benches:
 ${benches.map(({ name, title }) => `  ${name.padEnd(16)} ${title}`).join('\n')}`
 

@@ -1,0 +1,25 @@
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { buildOld } from '../../test/rolling/old-build.js'
+import { RELEASES } from '../../test/rolling/releases.js'
+
+const ENTRY_POINTS = ['index', 'state/keyv', 'state/rate-limit', 'state/rate-limiter-flexible']
+
+/** The public exports of one build. */
+export type Library = typeof import('../../lib/index.js') &
+  typeof import('../../lib/state/keyv.js') &
+  typeof import('../../lib/state/rate-limit.js') &
+  typeof import('../../lib/state/rate-limiter-flexible.js')
+
+/** Loads the build in a folder `dist`, by default this one. */
+export async function loadBuild(dist: string = fileURLToPath(new URL('../..', import.meta.url))): Promise<Library> {
+  const modules = await Promise.all(ENTRY_POINTS.map(name => import(pathToFileURL(`${dist}/lib/${name}.js`).href)))
+  return Object.assign({}, ...modules)
+}
+
+/** Compiles and loads the earlier releases, by version. @throws {NoHistoryError} if their commits are missing */
+export async function loadReleases(): Promise<Map<string, Library>> {
+  const releases = new Map<string, Library>()
+  for (const version of ['0.4.0', '0.3.0'] as const)
+    releases.set(version, await loadBuild(await buildOld(RELEASES[version])))
+  return releases
+}
