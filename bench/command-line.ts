@@ -16,6 +16,9 @@ const CHOICES = [
   'sessions',
   'home',
   'client',
+  'part',
+  'shape',
+  'incident',
 ]
 const OPTIONS = new Set([...OUTPUTS, ...CHOICES])
 
