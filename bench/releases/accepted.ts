@@ -19,4 +19,10 @@ export const ACCEPTED: readonly Accepted[] = [
     atMost: 100_000,
     reason: 'A reset first asks for hits that have not arrived yet. 0.3.0 removed only those that it knew',
   },
+  {
+    scenario: 'pubsub 8 hot broken-link',
+    result: 'agreeMs',
+    atMost: 15_000,
+    reason: 'On the heartbeat ring, a member hears from most others only in turn. That keeps idle members cheap',
+  },
 ]

@@ -12,6 +12,7 @@ import { PersistHosts } from '../../simulation/disk/persist-hosts.js'
 const PAGE = 'x'.repeat(10_000)
 /** A round trip takes 10 ms. */
 const network = { quality: { minDelayMs: 5, maxDelayMs: 5 }, limits: { windowBytes: 2_000_000, splitting: 0 } }
+const narrow = { ...network, limits: { windowBytes: 100_000, splitting: 0 } }
 const cacheOf = (cluster: Cluster, persist?: boolean): KeyvTribeline => new KeyvTribeline({ cluster, persist })
 
 function fill(cluster: Cluster, pages: number, name = 'keyv'): void {
@@ -99,13 +100,13 @@ test('after a network partition, a Keyv read waits for the repair of a missed de
   t.deepEqual(await group.within(200, Promise.all([cacheOf(b).get('gone'), cacheOf(b).get('kept')])), [undefined, 2])
 })
 
-for (const [title, maps, pages, withinMs, sender] of [
+for (const [title, maps, pages, withinMs, options] of [
   ['30 MB', 1, 3_000, 400, {}],
   ['ten maps of 5 MB', 10, 500, 600, {}],
-  ['a map through a small queue', 1, 1_000, 1_000, { queueBytes: 65_536 }],
+  ['a map through a small queue', 1, 1_000, 15_000, { sender: { queueBytes: 65_536 }, network: narrow }],
 ] as const) {
   test(`a new member copies ${title} within ${withinMs} ms`, async t => {
-    const group = new StateGroup({ network, sender })
+    const group = new StateGroup({ network, ...options })
     const names = Array.from({ length: maps }, (_, at) => `map${at}`)
     const [a] = await group.inOrder('a')
     for (const name of names) fill(a, pages, name)
@@ -116,7 +117,7 @@ for (const [title, maps, pages, withinMs, sender] of [
 }
 
 test('a drain lets a running copy finish, although another member has the map', async t => {
-  const group = new StateGroup({ network: { ...network, limits: { windowBytes: 100_000, splitting: 0 } } })
+  const group = new StateGroup({ network: narrow })
   const [writer, a, b, c] = await group.inOrder('writer', 'a', 'b', 'c')
   fill(writer, 1_000)
   await group.within(30_000, Promise.all([a, b].map(one => one.map('keyv').ready)))
@@ -159,6 +160,7 @@ test('the tombstones of absent keys stay within the memory limit, and evict no v
 test.serial('Keyv warns once of entries that are too large, and they harm no other write', async t => {
   const group = new StateGroup({ open: cacheOf })
   const [a, b] = await group.inOrder('a', 'b')
+  await group.within(1_000, b.map('keyv').ready)
   const emitWarning = sinon.stub(process, 'emitWarning')
   t.teardown(() => emitWarning.restore())
   const [cache, large] = [cacheOf(a), PAGE.repeat(200)]
@@ -181,4 +183,19 @@ test('a write without a receipt causes no warning at exit once another member ha
   a.map('flags').set('sale', true)
   t.true(a.hasUnconfirmedWrites)
   await group.runUntil(() => !a.hasUnconfirmedWrites, { within: 1_100 })
+})
+
+test('a map that is opened again pulls under new ids, so it takes no chunk for the closed copy', async t => {
+  const group = new StateGroup({ network })
+  const [a, b] = await group.inOrder('a', 'b')
+  fill(a, 3)
+  await group.run(1_000)
+  const pullId = async (): Promise<number> => {
+    const map = b.map('keyv')
+    const take = sinon.spy(entriesOf(map).shared.repair, 'take')
+    await group.within(1_000, map.ready)
+    map.close()
+    return take.firstCall.args[1]
+  }
+  t.not(await pullId(), await pullId())
 })

@@ -60,11 +60,11 @@ class Bench {
   }
 }
 
-test('a tick that is late by exactly the limit is no stall, a later one is', t => {
+test('a pause of exactly the limit is no stall, a longer one is', t => {
   const bench = new Bench()
-  t.is(bench.sleep(TICK_MS + LIMIT_MS), 0)
+  t.is(bench.sleep(LIMIT_MS), 0)
   t.false(bench.fence.up)
-  t.is(bench.sleep(1), LIMIT_MS + 1)
+  t.is(bench.sleep(1), LIMIT_MS + 1 - TICK_MS)
   t.true(bench.fence.up)
   t.is(bench.fence.stall(), 0, 'a stall is reported once')
   t.deepEqual(bench.asked, [{ to: ['b', 'c'], round: 1 }], 'the members are asked at once')

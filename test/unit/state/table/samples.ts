@@ -28,6 +28,7 @@ export function sampleMessages(): Record<string, TableMessage> {
     ask: { kind: 'ask', round: 2, state },
     state: { kind: 'state', round: 2, state: { ...state, checksum: undefined, folder: undefined } },
     pull: { kind: 'pull', id: 3, seen },
+    'pull-with-known': { kind: 'pull', id: 3, seen: undefined, known: seen },
     more: { kind: 'more', id: 3 },
     // As 0.4.0 sends and stores it.
     chunk: { kind: 'chunk', id: 3, chunk: { ...chunk, last: { seen, forgotten: map.table.forgotten } } },

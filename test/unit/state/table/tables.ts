@@ -51,7 +51,7 @@ export class TextTable {
 
   /** Yields after each chunk. Returns whether the donor has sent all its rows. */
   *pulling(donor: TextTable, isFull = false): Generator<undefined, boolean> {
-    const donation = new Donation(donor.table, isFull ? undefined : this.table.seen.clone())
+    const donation = new Donation(donor.table, this.table.seen.clone(), isFull)
     const intake = new Intake(this.table)
     for (;;) {
       const next = donation.next()
