@@ -76,7 +76,7 @@ export class DiskHealth {
           if (this.#clock.monotonic() - sinceMs > BLOCKED_MS)
             this.#slowness.report(
               'It is slow: an access has blocked this process for more than a second',
-              'All its requests have waited meanwhile',
+              'All its requests have waited meanwhile. A pause of the process during that access looks the same',
             )
         }
       }
