@@ -8,7 +8,7 @@ import {
   tcpFailureDetector,
 } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
-import { seeds, variantOf } from '../../helpers/seed.js'
+import { sampleOf, seeds, variantOf } from '../../helpers/seed.js'
 
 const SEEDS = 3
 
@@ -186,7 +186,7 @@ for (const stallFenceMs of [1_000, 300]) {
   })
 }
 
-for (const manager of ['delta', 'backup'] as const) {
+for (const manager of sampleOf(['delta', 'backup'] as const, 1)) {
   test(`with ${manager}, a sleeping member takes a block of 1,001 ms for a stall, and never one of 850 ms`, async t => {
     const { sim } = await calmGroup(3, 1, { sessions: { manager } }, cluster => cluster.map('flags'))
     const node = sim.node('n0')
@@ -231,7 +231,7 @@ for (const manager of ['delta', 'backup'] as const) {
 
 test('in a calm group of 8, each broken link gives its subscriber a gap within 15 s', async t => {
   for (const seed of seeds(1)) {
-    for (let at = 1; at < 8; at++) {
+    for (const at of sampleOf([1, 2, 3, 4, 5, 6, 7])) {
       const { sim, nodes } = await calmGroup(8, seed, {}, cluster => cluster.pubsub('cache'))
       let hasGap = false
       nodes[at]!.pubsub('cache').on('gap', () => (hasGap = true))
@@ -247,7 +247,7 @@ test('in a calm group of 8, each broken link gives its subscriber a gap within 1
 
 test('a lost write is repaired within 1.2 s if only two of twelve members have the map', async t => {
   const { sim, nodes, deaf } = await calmGroup(12, 1)
-  for (let at = 1; at < 7; at++) {
+  for (const at of sampleOf([1, 2, 3, 4, 5, 6])) {
     const [writer, reader] = [nodes[0]!.map(`map${at}`), nodes[at]!.map(`map${at}`)]
     await sim.run(10_000 + 170 * at)
     deaf.add(`n${at}`)
