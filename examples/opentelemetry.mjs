@@ -1,17 +1,20 @@
 /**
- * OpenTelemetry spans for session loads and commits, as children of the request's span.
- * Install: npm install ./tribeline-*.tgz express @opentelemetry/api @opentelemetry/sdk-trace-node @opentelemetry/instrumentation-http
+ * OpenTelemetry spans for sessions, Keyv calls, exact hits and RPC, as children of the request's span.
+ * Install: npm install ./tribeline-*.tgz express keyv @opentelemetry/api @opentelemetry/sdk-trace-node @opentelemetry/instrumentation-http
  * Set CLUSTER_SECRET in both terminals to the same output of "openssl rand -base64 32".
  * Start, in two terminals: node opentelemetry.mjs node1 8080
  *                          node opentelemetry.mjs node2 8081
- * Then run "curl -c jar -b jar localhost:8080", and see its spans with "curl localhost:8080/spans".
+ * Then run "curl -c jar -b jar localhost:8080" and "curl localhost:8080/price",
+ * and see their spans with "curl localhost:8080/spans".
  */
 import { tracingChannel } from 'node:diagnostics_channel'
 import { SpanStatusCode, trace } from '@opentelemetry/api'
 import { HttpInstrumentation } from '@opentelemetry/instrumentation-http'
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node'
+import Keyv from 'keyv'
 import { createCluster, readSecrets } from 'tribeline'
 import { clusterSession } from 'tribeline/http'
+import { KeyvTribeline } from 'tribeline/keyv'
 
 // In production, use your own setup with an OTLP exporter.
 const exporter = new InMemorySpanExporter()
@@ -21,10 +24,13 @@ new HttpInstrumentation({ ignoreIncomingRequestHook: req => req.url === '/spans'
 // Copy this block into your application. It works with every middleware and store.
 const tracer = trace.getTracer('tribeline')
 const spans = new WeakMap()
-for (const channel of ['tribeline.session.load', 'tribeline.session.commit']) {
+for (const kind of ['session.load', 'session.commit', 'keyv', 'counters.exact', 'rpc.request']) {
+  const channel = `tribeline.${kind}`
   tracingChannel(channel).subscribe({
     start(message) {
-      const attributes = { 'tribeline.source': message.source, 'tribeline.bytes': message.bytes }
+      const attributes = Object.fromEntries(
+        Object.entries(message).map(([field, value]) => [`tribeline.${field}`, value]),
+      )
       spans.set(message, tracer.startSpan(channel, { attributes }))
     },
     asyncEnd(message) {
@@ -48,6 +54,10 @@ const cluster = await createCluster({
   receiver: { address: '127.0.0.1' },
 })
 
+const cache = new Keyv({ store: new KeyvTribeline({ cluster }) })
+const hits = cluster.counters('hits')
+const prices = cluster.channel.rpc('prices', () => 250)
+
 const app = express()
 // Prints each request's span with its children.
 app.get('/spans', (_req, res) => {
@@ -59,6 +69,15 @@ app.get('/spans', (_req, res) => {
     ...below(root.spanContext().spanId).map(span => `  ${span.name} ${JSON.stringify(span.attributes)}`),
   ])
   res.type('text').send(`${lines.join('\n')}\n`)
+})
+app.get('/price', async (req, res) => {
+  await hits.add(req.ip, 1, { windowMs: 60_000, exact: true })
+  let price = await cache.get('tea')
+  if (price === undefined) {
+    price = await prices.callOwner('tea', 'tea')
+    await cache.set('tea', price, 10_000)
+  }
+  res.send(`${price}\n`)
 })
 app.use(clusterSession({ cluster }))
 app.get('/', (req, res) => {

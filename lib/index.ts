@@ -125,6 +125,7 @@ export {
   type CountersOptions,
   type CountOptions,
   CountUnavailableError,
+  type ListedCount,
 } from './state/counters.js'
 export type { Leader, LeaderEvents, LeaderOptions } from './state/leader.js'
 export {

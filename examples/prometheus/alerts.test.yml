@@ -19,6 +19,23 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: 'tribeline_limit_usage_ratio{job="shop",member="a",kind="sessions"}'
+        values: 0.5x15 0.9x3 0.7x1 0.9x20
+      - series: 'tribeline_limit_usage_ratio{job="shop",member="a",kind="caches"}'
+        values: 0.79x40
+      - series: 'tribeline_limit_usage_ratio{job="shop",member="a",kind="pubsub"}'
+        values: 1x40
+    alert_rule_test:
+      - { alertname: TribelineLimitNearlyFull, eval_time: 19m, exp_alerts: [] }
+      - alertname: TribelineLimitNearlyFull
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: { job: shop, severity: warning, member: a, kind: sessions }
+            exp_annotations:
+              summary: 'a uses 90% of its limit for sessions. Run "tribeline status".'
+
+  - interval: 1m
+    input_series:
       - series: 'tribeline_ready{job="shop",member="a"}'
         values: 1x15 0x3 1x1 0x20
     alert_rule_test:

@@ -19,6 +19,15 @@ groups:
         annotations:
           summary: "{{ $labels.member }} is not ready. Its /ready response says why."
 
+      # Pub/sub buffers are left out, because they drop old messages by design. If a full cache is normal for you, leave out "caches" too.
+      - alert: TribelineLimitNearlyFull
+        expr: max by (job, member, kind, name) (tribeline_limit_usage_ratio{kind!="pubsub"}) >= 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.member }} uses {{ $value | humanizePercentage }} of its limit for {{ $labels.kind }}. Run "tribeline status".'
+
       - alert: TribelineRequestsUnavailable
         expr: sum by (job, cause) (rate(tribeline_requests_unavailable_total[3m])) > 0
         for: 5m

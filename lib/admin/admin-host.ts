@@ -8,7 +8,7 @@ import type { SessionIndex } from '../sessions/contract/session-index.js'
 import type { DatabaseStatus, ExternalStatus, ForeignStatus } from '../sessions/contract/topology.js'
 import type { SessionManager } from '../sessions/session/session-manager.js'
 import type { Users } from '../sessions/users/users.js'
-import type { SharedStatus } from '../state/shared-status.js'
+import type { LimitStatus, SharedStatus } from '../state/shared-status.js'
 import type { Rebalancer } from '../web/balance/rebalancer.js'
 import type { ClusterState, StartupProblem } from '../web/http/service/readiness.js'
 import type { MemberStatus, PlacementStatus } from './requests.js'
@@ -85,6 +85,10 @@ export interface AdminHost extends AdminCluster {
 export interface AdminStore {
   keys(): Iterable<string>
   attribute(key: string, name: string): Uint8Array | undefined
+  /** Unset: a search cannot find the largest sessions. */
+  attributes?(key: string): ReadonlyMap<string, Uint8Array> | undefined
+  /** About the size of a record. Unset: a search reads its attributes to learn it. */
+  bytesOf?(key: string): number | undefined
   /** Milliseconds since the last access. Unset: a search opens each session to learn it. */
   idleMs?(key: string): number | undefined
 }
@@ -138,6 +142,8 @@ export interface AdminParts {
   isFull?(): boolean | undefined
   /** Its maps, counters, leaders and deployed files. */
   shared?(): SharedStatus
+  /** How much it uses of each memory limit. */
+  limits?(): readonly LimitStatus[]
   /** See `Channel.unreachable`. */
   unreachable?(): readonly string[]
   /** See `MemberStatus.addressProblem`. */

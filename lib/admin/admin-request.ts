@@ -41,11 +41,14 @@ export function checkOrigin({ headers }: RequestContent): void {
  *
  * @throws {RefusedRequest}
  */
-export async function readJson(req: RequestContent): Promise<Readonly<Record<string, unknown>>> {
+export async function readJson(
+  req: RequestContent,
+  bytesMax: number = BODY_BYTES_MAX,
+): Promise<Readonly<Record<string, unknown>>> {
   if (!/^application\/json\s*(;|$)/i.test(req.headers['content-type'] ?? '')) {
     throw new RefusedRequest(415, 'The body must have the type application/json')
   }
-  const value = req.body === undefined ? parse(await readText(req)) : req.body
+  const value = req.body === undefined ? parse(await readText(req, bytesMax)) : req.body
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
     throw new RefusedRequest(400, 'The body must be a JSON object')
   }
@@ -58,12 +61,12 @@ function isOwnOrigin({ origin, host, 'x-forwarded-host': forwarded }: IncomingMe
   return URL.canParse(origin) && [host, forwarded].includes(new URL(origin).host)
 }
 
-async function readText(req: RequestContent): Promise<string> {
+async function readText(req: RequestContent, bytesMax: number): Promise<string> {
   const chunks: Uint8Array[] = []
   let bytes = 0
   for await (const chunk of req) {
     bytes += chunk.length
-    if (bytes > BODY_BYTES_MAX) throw new RefusedRequest(413, `The body must not exceed ${BODY_BYTES_MAX} bytes`)
+    if (bytes > bytesMax) throw new RefusedRequest(413, `The body must not exceed ${bytesMax} bytes`)
     chunks.push(chunk)
   }
   return Buffer.concat(chunks).toString()

@@ -9,20 +9,28 @@ import type { AdminChannel, AdminCluster, AdminParts } from './admin-host.js'
 import { checkDrain } from './drain-check.js'
 import { type ClusterHistory, mergedHistory } from './history.js'
 import { MemberResponder } from './member-responder.js'
-import { type ClusterEvent, type MergedSession, mergedEvents, mergedSessions } from './merged-responses.js'
-import { type ClusterReport, NO_SERVER, reportOf } from './report.js'
+import { type ClusterEvent, largestOf, type MergedSession, mergedEvents, mergedSessions } from './merged-responses.js'
+import { type ClusterReport, LACKS_FEATURE, NO_SERVER, reportOf } from './report.js'
 import { checkedRequest, isRequestName, LIMIT_MAX, limitOf } from './request-rules.js'
 import type { AdminQuestions, MemberAnswer, QuestionName, SessionQuery } from './requests.js'
-import { indexFinder } from './session-finders.js'
+import { indexFinder, LARGEST_SEARCH_MS } from './session-finders.js'
 import { isHashedRef } from './session-search.js'
 
 const RPC = '~admin'
 /** A member may need a second to measure its load, and two to search its sessions. */
 const TIMEOUT_MS = 3_000
+/** These wait for other members, or work through millions of keys or sessions. */
+const LONGER_MS: { readonly [Name in QuestionName]?: number } = {
+  findKeys: 8_000,
+  readKey: 8_000,
+  deleteKeys: 15_000,
+  clearKeys: 1_800_000,
+  endAllSessions: 1_800_000,
+}
 
 /** Sessions of the whole cluster. */
 export interface SessionList {
-  /** The session accessed last is the first. */
+  /** The session accessed last is the first, or with `largest` the largest one. */
   readonly sessions: readonly MergedSession[]
   /** Whether there may be more sessions than the listed ones. */
   readonly more: boolean
@@ -103,7 +111,7 @@ export class AdminService {
   }
 
   /**
-   * Asks members, and resolves when each has responded or 3 s have passed. Default: all members, this one included.
+   * Asks members, and resolves when each has responded or its time is up (mostly 3 s). Default: all members, this one included.
    *
    * @throws {InvalidOptionError} for a value that is not allowed. Then no member was asked
    * @internal
@@ -137,7 +145,7 @@ export class AdminService {
     const idPrefix = checked.idPrefix?.trim().replace(/(…|\.{3})$/, '') ?? ''
     // Also with a database all members are asked, because only they know the exact time of an access.
     const pages = await this.ask('sessions', { ...checked, idPrefix })
-    const sessions = mergedSessions(pages)
+    const sessions = checked.largest === true ? largestOf(mergedSessions(pages)) : mergedSessions(pages)
     const limit = limitOf(checked)
     const problems = new Set(
       pages.flatMap(({ member, answer, problem }) =>
@@ -148,6 +156,8 @@ export class AdminService {
     for (const name of pages.flatMap(({ answer }) => answer?.servers ?? [])) {
       if (!asked.has(name)) problems.add(`${name} cannot be reached from ${this.#channel.local.name}`)
     }
+    for (const { member, answer } of checked.largest === true ? pages : [])
+      if (answer?.sessions.some(({ bytes }) => bytes === undefined)) problems.add(`${member.name} ${LACKS_FEATURE}`)
     if (pages.length === 0) problems.add(NO_SERVER)
     return {
       sessions: sessions.slice(0, limit),
@@ -287,15 +297,16 @@ export class AdminService {
   ): Promise<MemberAnswer<Name>> {
     if (member.id === this.#channel.local.id)
       return { member, ...(await held(this.#clock, this.#respondLocally(name, fields))) }
-    const limit = new TimeLimit(this.#clock, TIMEOUT_MS - 100)
+    const timeoutMs = timeoutOf(name, fields)
+    const limit = new TimeLimit(this.#clock, timeoutMs - 100)
     const request = { ask: name, ...fields }
-    const { replies } = await this.#rpc.request(request, { to: [member.id], timeoutMs: TIMEOUT_MS })
+    const { replies } = await this.#rpc.request(request, { to: [member.id], timeoutMs })
     const isLate = limit.leftMs === 0
     limit.cancel()
     const [reply] = replies
     if (reply?.error !== undefined) return { member, problem: `failed: ${reply.error}` }
     if (reply !== undefined) return { member, ...(reply.value as Reply<Name>) }
-    if (isLate) return { member, problem: 'did not answer', isSilent: true }
+    if (isLate) return { member, problem: 'did not respond', isSilent: true }
     return { member, problem: 'has no sessions, or runs an older version' }
   }
 
@@ -317,3 +328,8 @@ export class AdminService {
 }
 
 type Reply<Name extends QuestionName> = Omit<MemberAnswer<Name>, 'member'>
+
+function timeoutOf(name: QuestionName, request: object): number {
+  const isLongSearch = name === 'sessions' && (request as SessionQuery).largest === true
+  return isLongSearch ? LARGEST_SEARCH_MS + TIMEOUT_MS : (LONGER_MS[name] ?? TIMEOUT_MS)
+}

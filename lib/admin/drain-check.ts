@@ -19,7 +19,7 @@ brand({ DrainRefusedError })
 /** Throws a DrainRefusedError unless this member's data outlives it, and the remaining members can serve without it. */
 export function checkDrain({ id, name }: Member, statuses: readonly MemberStatus[], members: readonly Member[]): void {
   const own = statuses.find(status => status.id === id)
-  if (own === undefined) throw new DrainRefusedError(`${name} does not answer, so sessions may be lost`)
+  if (own === undefined) throw new DrainRefusedError(`${name} does not respond, so sessions may be lost`)
   const others = statuses.filter(other => other !== own)
   const isApplication = (status: MemberStatus): boolean =>
     !members.some(one => one.id === status.id && one.isSessionServer)
@@ -58,7 +58,7 @@ function checkLoss(own: MemberStatus, others: readonly MemberStatus[], applicati
     applications.filter(({ state }) => state === 'ready'),
   )
   if (only !== undefined)
-    throw new DrainRefusedError(`${name} would lose ${only}, because no other server has copied it`)
+    throw new DrainRefusedError(`${name} would lose ${only}, because no other member has copied it`)
   const { sessions } = holdingOf(own)
   if (isInGrid === true || sessions <= 0 || (disk !== undefined && disk.problem === undefined)) return
   const isReached = (other: MemberStatus): boolean =>
@@ -70,7 +70,7 @@ function checkLoss(own: MemberStatus, others: readonly MemberStatus[], applicati
   const lost = (areSharedKept ? 0 : shared) + (takers.length > 0 ? 0 : sessions - shared)
   if (lost <= 0) return
   const count = lost === 1 ? 'one session' : `${lost} sessions`
-  throw new DrainRefusedError(`${name} would lose ${count}, because no other server is ready to take over`)
+  throw new DrainRefusedError(`${name} would lose ${count}, because no other member is ready to take over`)
 }
 
 /** Older versions do not report their weight. */

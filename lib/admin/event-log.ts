@@ -104,6 +104,11 @@ export class EventLog {
     if (this.#events.filter(isLogout).length > LOGOUTS_MAX) this.#events.splice(this.#events.findIndex(isLogout), 1)
   }
 
+  /** Logs what an administrator has done. */
+  noteAction(text: string): void {
+    this.#add('info', text)
+  }
+
   /** Logs the repairs since the last call. It leaves out requests for single changes, because healthy groups have them, too. */
   noteRepairs(now: RepairStatus): void {
     const { name, state } = this.#host

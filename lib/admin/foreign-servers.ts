@@ -33,6 +33,6 @@ export function withoutForeign(statuses: readonly MemberStatus[]): string[] {
     .filter(({ foreign }) => foreign === undefined)
     .map(
       ({ name }) =>
-        `${name} is not in the ${report.product} cluster, but other servers are: it lacks their sessions (sessions.home)`,
+        `${name} is not in the ${report.product} cluster, but other members are: it lacks their sessions (sessions.home)`,
     )
 }

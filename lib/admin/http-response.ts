@@ -4,6 +4,7 @@ import { InvalidOptionError, TribelineError } from '../base/errors.js'
 import { RefusedRequest, type RequestContent } from './admin-request.js'
 import type { AdminService } from './admin-service.js'
 import { DrainRefusedError } from './drain-check.js'
+import { NoSuchName } from './keys/key-admin.js'
 import type { PageFile } from './page-files.js'
 import { type AdminPermission, ROUTES } from './routes.js'
 
@@ -100,6 +101,7 @@ function refusal(error: unknown): RouteResponse {
 function statusOf(error: unknown): number {
   if (error instanceof RefusedRequest) return error.status
   if (error instanceof InvalidOptionError) return 400
+  if (error instanceof NoSuchName) return 404
   if (error instanceof DrainRefusedError) return 409
   return error instanceof TribelineError ? 503 : 500
 }

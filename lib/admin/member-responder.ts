@@ -1,13 +1,21 @@
 import { InvalidStateError } from '../base/errors.js'
 import type { Clock } from '../base/runtime/runtime.js'
+import { pubsubsOf } from '../channel/pubsub/pubsubs.js'
 import { SeenSet } from '../replication/model/seen-set.js'
 import type { ReplicaStats } from '../replication/model/stats.js'
+import type { SessionIndex } from '../sessions/contract/session-index.js'
+import type { NamedKeys } from '../state/named-keys.js'
 import { outcomesOf } from '../web/http/requests/request-outcomes.js'
 import { Migrations } from '../web/http/stores/migrate/migrations.js'
 import type { AdminCluster, AdminParts } from './admin-host.js'
+import { endAllSessions } from './end-all-sessions.js'
 import { EventLog } from './event-log.js'
+import { countOf } from './figures.js'
 import { History } from './history.js'
 import { holdingOf } from './holdings.js'
+import type { KeysName } from './keys/key-requests.js'
+import { KeyResponder } from './keys/key-responder.js'
+import { MessageWatches } from './keys/message-watches.js'
 import { LoadWatch } from './load-watch.js'
 import { MissingServers } from './missing-servers.js'
 import { countWithoutSurge } from './quorum-size.js'
@@ -28,12 +36,20 @@ import { storageProblemsOf } from './storage-problems.js'
 import { VERSION } from './version.js'
 
 const EVENTS = 50
-const LACKS_SESSIONS = 'Some sessions may be on servers that are away'
+const LACKS_SESSIONS = 'Some sessions may be on members that are unavailable'
+const IN_OLD_STORE = 'A migration is in step 1, so the old store may have further sessions. Clear that store too'
 
 type Responder = {
   readonly [Name in QuestionName]: (
     ask: AdminQuestions[Name]['ask'],
   ) => AdminQuestions[Name]['answer'] | Promise<AdminQuestions[Name]['answer']>
+}
+
+/** What only a member from `createCluster` has. Unlike `AdminParts`, it is no part of the exported types. */
+export interface ClusterParts extends AdminParts {
+  /** Finds all sessions of the cluster. */
+  readonly index?: Pick<SessionIndex, 'scan'>
+  keysOf?(name: KeysName): NamedKeys | undefined
 }
 
 /** Responds to all requests about this member, and acts on it. */
@@ -48,11 +64,15 @@ export class MemberResponder implements Responder {
   readonly #history: History
   readonly #search: SessionSearch
   readonly #missing: MissingServers
-  readonly #deps: AdminParts
+  readonly #keys: KeyResponder
+  readonly #watches: MessageWatches
+  readonly #clock: Clock
+  readonly #deps: ClusterParts
 
-  constructor(host: AdminCluster, clock: Clock, deps: AdminParts) {
+  constructor(host: AdminCluster, clock: Clock, deps: ClusterParts) {
     const { store = host.replication.replica, grid } = deps
     this.#deps = deps
+    this.#clock = clock
     this.#missing = new MissingServers(host, clock, deps)
     this.#host = host
     this.isInGrid = grid !== undefined
@@ -60,6 +80,8 @@ export class MemberResponder implements Responder {
     deps.onForcedLogout?.(principal => this.#log.noteLogout(principal))
     this.#load = new LoadWatch(clock, () => host.sessions.stats().committed, deps.isSimulated)
     this.#search = new SessionSearch(host, store, clock, grid, deps.isForeign)
+    this.#keys = new KeyResponder({ clock, keysOf: name => deps.keysOf?.(name), log: this.#log })
+    this.#watches = new MessageWatches(clock, name => pubsubsOf(host.channel)?.streamOf(name))
     this.#history = new History(
       clock,
       () => host.channel.clusterTime(),
@@ -124,6 +146,7 @@ export class MemberResponder implements Responder {
       weight: this.#deps.weightOf?.(channel.local.id),
       disk,
       isFull: host.state === 'joining' ? undefined : this.#deps.isFull?.(),
+      limits: this.#deps.limits?.(),
       sessions: sessions.sessions,
       isInGrid: this.isInGrid,
       writes: sessions.committed,
@@ -184,12 +207,34 @@ export class MemberResponder implements Responder {
   }
 
   async endUser({ principal }: AdminQuestions['endUser']['ask']): Promise<boolean> {
-    const { channel, users } = this.#host
-    const isAlone = channel.hosts.length === 0 && !this.isInGrid && !Migrations.of(this.#host.sessions)?.areRead
-    const { outcome } = await users.endAll(principal, { copies: 'all' })
+    const isAlone = this.#isAlone && !Migrations.of(this.#host.sessions)?.areRead
+    const { outcome } = await this.#host.users.endAll(principal, { copies: 'all' })
     this.#log.noteLogout(principal)
     return (isAlone || outcome === 'met') && this.#unreached().length === 0
   }
+
+  async endAllSessions(): Promise<AdminQuestions['endAllSessions']['answer']> {
+    const { index } = this.#deps
+    if (index === undefined) throw new InvalidStateError('a member from createCluster', 'another one')
+    const isAlone = this.#isAlone
+    const { ended, unconfirmed, failure } = await endAllSessions(this.#host, index, this.#clock)
+    this.#log.noteAction(`Logged out all users: ${countOf(ended, 'session')} ended`)
+    const problems = [
+      ...(failure === undefined ? [] : [failure]),
+      ...(unconfirmed === 0 || isAlone
+        ? []
+        : [`Not all members have confirmed the end of ${countOf(unconfirmed, 'session')}`]),
+      ...this.#unreached(),
+      ...(Migrations.of(this.#host.sessions)?.areRead ? [IN_OLD_STORE] : []),
+    ]
+    return { sessions: ended, problems }
+  }
+
+  readonly findKeys: Responder['findKeys'] = request => this.#keys.find(request)
+  readonly readKey: Responder['readKey'] = request => this.#keys.read(request)
+  readonly deleteKeys: Responder['deleteKeys'] = request => this.#keys.delete(request)
+  readonly clearKeys: Responder['clearKeys'] = request => this.#keys.clear(request)
+  readonly watchMessages: Responder['watchMessages'] = request => this.#watches.next(request)
 
   drain(options: AdminQuestions['drain']['ask']): true {
     // The response must leave before the member does. The application hears of an error as of any other of its promises.
@@ -211,6 +256,11 @@ export class MemberResponder implements Responder {
     if (rebalancer === undefined) throw new InvalidStateError("a member with the option 'rebalance'", 'one without')
     rebalancer.setOn(isOn)
     return true
+  }
+
+  /** Whether nobody could confirm a logout. */
+  get #isAlone(): boolean {
+    return this.#host.channel.hosts.length === 0 && !this.isInGrid
   }
 
   /** Why there may be sessions that no present member can list. */

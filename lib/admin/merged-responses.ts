@@ -25,10 +25,16 @@ export function mergedSessions(pages: readonly MemberAnswer<'sessions'>[]): Merg
       const members = answer?.isInGrid ? [] : [...owners]
       // The member that saw the last access has the newest state.
       const newest = known === undefined || session.idleMs < known.idleMs ? session : known
-      merged.set(session.ref, { ...newest, members })
+      const bytes = session.bytes ?? known?.bytes
+      merged.set(session.ref, { ...newest, ...(bytes !== undefined && { bytes }), members })
     }
   }
   return [...merged.values()].sort((a, b) => a.idleMs - b.idleMs)
+}
+
+/** The largest first. Members of earlier releases report no size. */
+export function largestOf(sessions: readonly MergedSession[]): MergedSession[] {
+  return sessions.filter(({ bytes }) => bytes !== undefined).sort((a, b) => (b.bytes ?? 0) - (a.bytes ?? 0))
 }
 
 /** Each event once, the newest first. */

@@ -1,4 +1,5 @@
 import type { PubSubStats } from '../channel/pubsub/pubsub.js'
+import { type LimitStatus, usageOf } from '../state/shared-status.js'
 import { isReady } from './member-readiness.js'
 import type { ClusterReport, MemberReport } from './report.js'
 import type { MemberStatus } from './requests.js'
@@ -130,6 +131,11 @@ export const MEMBER_METRICS: readonly MemberMetric[] = [
   one('full', 'Whether the member has no room for new sessions', ({ isFull }) =>
     isFull === undefined ? undefined : Number(isFull),
   ),
+  ofLimits('limit_usage_ratio', 'Share of a limit that is in use', limit => limit.max && usageOf(limit)),
+  ofLimits('limit_used_bytes', 'Memory that counts towards a limit', ({ kind, used }) =>
+    kind === 'session-count' ? undefined : used,
+  ),
+  ofLimits('limit_max_bytes', 'A memory limit', ({ kind, max }) => (kind === 'session-count' ? undefined : max)),
   one(
     'disk_up',
     'Whether the disk of the member works without a problem',
@@ -238,6 +244,19 @@ function ofMaps(name: string, help: string, figure: 'keys' | 'bytes' | 'eviction
     help,
     labels: ['kind', 'name'],
     read: ({ shared }) => shared?.maps.map(map => [map[figure], { kind: map.kind, name: map.name }]) ?? [],
+  }
+}
+
+function ofLimits(name: string, help: string, figure: (limit: LimitStatus) => number | undefined): MemberMetric {
+  return {
+    name,
+    help,
+    labels: ['kind', 'name'],
+    read: ({ limits = [] }) =>
+      limits.flatMap((limit): Value[] => {
+        const value = figure(limit)
+        return value === undefined ? [] : [[value, { kind: limit.kind, ...(limit.name && { name: limit.name }) }]]
+      }),
   }
 }
 

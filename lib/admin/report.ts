@@ -2,6 +2,7 @@ import type { Channel } from '../channel/channel.js'
 import { compareMembers, type Member, startedAtMs } from '../channel/membership/member.js'
 import { type ForeignReport, foreignReportOf, withoutForeign } from './foreign-servers.js'
 import { holdingOf, totalSessions } from './holdings.js'
+import { type LimitReport, limitReportsOf, nearlyFullOf } from './limit-report.js'
 import { smallQuorumOf } from './quorum-size.js'
 import type { MemberAnswer, MemberStatus } from './requests.js'
 import {
@@ -21,7 +22,9 @@ const HEAP_SHARE = 0.9
 export const OVERLAP_MS = 60_000
 
 /** The problem of a process with only a channel, after all servers have left. */
-export const NO_SERVER = 'No server is running'
+export const NO_SERVER = 'No member is running'
+/** The problem of a member that is too old for a request. It follows the member's name. */
+export const LACKS_FEATURE = 'runs release 0.4.0 or an earlier one, which cannot do this. Upgrade it'
 /** What to do if a member cannot be reached at the address that it announces. */
 export const ADDRESS_REMEDY =
   'Set receiver.address, or behind NAT receiver.announce, to an address that the other members reach, and open its port in the firewall'
@@ -51,6 +54,8 @@ export interface ClusterReport {
   readonly shared?: readonly SharedReport[]
   /** Presence and pub/sub. Missing if there are none. */
   readonly realtime?: readonly RealtimeReport[]
+  /** How full each memory limit is. Missing if no member reports one. */
+  readonly limits?: readonly LimitReport[]
 }
 
 /** One member, as it and the others see it. */
@@ -95,6 +100,7 @@ export function reportOf(
   const foreign = foreignReportOf(statuses)
   const shared = sharedReportsOf(statuses)
   const realtime = realtimeReportsOf(statuses)
+  const limits = limitReportsOf(statuses)
   return {
     atMs: channel.clusterTime(),
     askedBy: channel.local.name,
@@ -122,6 +128,7 @@ export function reportOf(
     ...(foreign && { foreign }),
     ...(shared.length > 0 && { shared }),
     ...(realtime.length > 0 && { realtime }),
+    ...(limits.length > 0 && { limits }),
   }
 }
 
@@ -169,7 +176,7 @@ function withoutDatabase(statuses: readonly MemberStatus[]): string[] {
   const product = productOf(user)
   return statuses
     .filter(status => status.isInGrid === false || (status.isInGrid === true && productOf(status) !== product))
-    .map(({ name }) => `${name} does not use ${product}, but other servers do: it lacks their sessions (sessions.home)`)
+    .map(({ name }) => `${name} does not use ${product}, but other members do: it lacks their sessions (sessions.home)`)
 }
 
 function duplicateNamesOf(statuses: readonly MemberStatus[], nowMs: number): string[] {
@@ -177,7 +184,7 @@ function duplicateNamesOf(statuses: readonly MemberStatus[], nowMs: number): str
     .filter(({ id, state }) => state === 'ready' && nowMs - startedAtMs(id) > OVERLAP_MS)
     .map(({ name }) => name)
   const duplicates = new Set(names.filter((name, at) => names.indexOf(name) < at))
-  return [...duplicates].map(name => `Several servers have the name ${name}: give each its own`)
+  return [...duplicates].map(name => `Several members have the name ${name}: give each its own`)
 }
 
 function incompleteOf(statuses: readonly MemberStatus[]): string[] {
@@ -199,7 +206,7 @@ function problemsOf({ name, status, behind = 0 }: MemberReport, writesPerSecond:
   if (behind > writesPerSecond && state === 'ready') problems.push(`${name} lacks ${behind} writes of the others`)
   if (!fresh && state !== 'joining') problems.push(`${name} has stalled and is catching up`)
   if (status.hasQuorum === false) problems.push(`${name} has no quorum, so its requests get status 503`)
-  problems.push(...storageProblemsOf(status).map(({ text }) => text))
+  problems.push(...storageProblemsOf(status).map(({ text }) => text), ...nearlyFullOf(status))
   if (status.waitsFor !== undefined) problems.push(`${name} has not started: it waits for ${status.waitsFor}`)
   if (status.stillAwaits !== undefined) {
     const effect = 'so unknown session ids get status 503 for up to a minute. Check those names and hosts'

@@ -1,18 +1,19 @@
 import type { Member } from '../channel/membership/member.js'
 import type { DatabaseStatus, ExternalStatus, ForeignStatus } from '../sessions/contract/topology.js'
 import type { LatencyStatus } from '../sessions/session/ack-latency.js'
-import type { SharedStatus } from '../state/shared-status.js'
+import type { LimitStatus, SharedStatus } from '../state/shared-status.js'
 import type { RebalanceStats } from '../web/balance/rebalancer.js'
 import type { RequestOutcomes } from '../web/http/requests/request-outcomes.js'
 import type { ClusterState, StartupProblem } from '../web/http/service/readiness.js'
 import type { MigrationStatus } from '../web/http/stores/migrate/migrations.js'
+import type { KeyQuestions } from './keys/key-requests.js'
 
 /**
  * The requests that members send each other (`ask`), and the responses (`answer`). Each request has a name, so a member of an older
  * release can say that it does not know it. New fields may be added to a response; a field never changes its meaning.
  * @internal
  */
-export interface AdminQuestions {
+export interface AdminQuestions extends KeyQuestions {
   /** The state of the member. With `checksForeign`, it first asks the servers of another product, before a drain. */
   status: { readonly ask: object & { readonly checksForeign?: boolean }; readonly answer: MemberStatus }
   /** How many of these writes the member does not have. */
@@ -27,6 +28,11 @@ export interface AdminQuestions {
   endSession: { readonly ask: { readonly ref: string }; readonly answer: boolean }
   /** Ends all sessions of a principal on all members. True if all other members confirmed it. */
   endUser: { readonly ask: { readonly principal: string }; readonly answer: boolean }
+  /** Ends the sessions of all users on all members. `problems`: why some may be left, as plain sentences. */
+  endAllSessions: {
+    readonly ask: object
+    readonly answer: { readonly sessions: number; readonly problems: readonly string[] }
+  }
   /** Begins a planned stop of the member asked. */
   drain: { readonly ask: { readonly graceMs?: number }; readonly answer: true }
   /** Changes the share of clients that the member asked takes, or of sessions if clients do not move. */
@@ -104,6 +110,8 @@ export interface MemberStatus {
   readonly disk?: { readonly problem: string | undefined } | undefined
   /** Whether it has no room for new sessions. Undefined with a database, and while it starts. */
   readonly isFull?: boolean | undefined
+  /** How much it uses of each memory limit. Older versions do not report it. */
+  readonly limits?: readonly LimitStatus[] | undefined
   /** Sessions on this member. */
   readonly sessions: number
   /** Whether the sessions are stored in a database. Those on this member are copies of the ones that it accesses. */
@@ -229,6 +237,8 @@ export interface SessionQuery {
   readonly idPrefix?: string
   /** Whether to show the attributes. At most 20 sessions are then listed. Default: false. */
   readonly attributes?: boolean
+  /** Whether to list the largest sessions, and not those accessed last. Default: false. */
+  readonly largest?: boolean
   /** Whether the response has `lacksPrincipals`. Default: false. */
   readonly checksPrincipals?: boolean
   /** 1 to 500 sessions. Default: 50. */
@@ -265,7 +275,9 @@ export interface FoundSession {
   readonly idleMs: number
   /** Seconds without access after which it expires. -1: never. */
   readonly maxInactiveInterval: number
-  /** Names of the attributes, 64 at most. */
+  /** The size of its stored attributes. Only with `largest`. */
+  readonly bytes?: number
+  /** Names of the attributes, 64 at most. With `largest`, the largest is the first. */
   readonly names: readonly string[]
   /** The values as text for people, each shortened to 1,000 characters. */
   readonly attributes?: Readonly<Record<string, string>>

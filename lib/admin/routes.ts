@@ -1,14 +1,22 @@
+import { accepted, wholeNumber } from '../base/options.js'
 import { checkOrigin, RefusedRequest, type RequestContent, readJson } from './admin-request.js'
 import type { AdminService } from './admin-service.js'
+import { deleteKeys, findKeys, type GivenName, readKey } from './keys/key-admin.js'
+import type { KeyFilter } from './keys/key-requests.js'
 import { type MetricsOptions, metricsText } from './metrics.js'
 import { type PageFile, pageFile } from './page-files.js'
 import type { SessionQuery } from './requests.js'
 
 /**
  * What a request may do. `read`: see members, metrics, events and sessions without their values. `attributes`: also see what
- * is in sessions. `act`: end sessions, log out users, drain members.
+ * is in sessions. `keys`: search the keys of maps, counters and presence, and see their values. `act`: end sessions, log out users,
+ * drain members, and together with `keys` delete keys.
  */
-export type AdminPermission = 'read' | 'attributes' | 'act'
+export type AdminPermission = 'read' | 'attributes' | 'keys' | 'act'
+
+const KEYS_LIMIT = wholeNumber(50, 1, 500)
+/** The longest key fits into it, even if JSON escapes each character. */
+const KEYS_BODY_BYTES_MAX = 200_000
 
 interface RouteCall {
   readonly service: AdminService
@@ -32,6 +40,8 @@ export const ROUTES: Readonly<Record<string, Route>> = {
   'GET /page.js': file('page.js'),
   'GET /charts.js': file('charts.js'),
   'GET /member-table.js': file('member-table.js'),
+  'GET /keys.js': file('keys.js'),
+  'GET /actions.js': file('actions.js'),
   'GET /text.js': file('text.js'),
   'GET /uplot.js': file('uplot.js'),
   'GET /uplot.css': file('uplot.css'),
@@ -66,6 +76,23 @@ export const ROUTES: Readonly<Record<string, Route>> = {
     throw new RefusedRequest(404, 'There is no such session any more')
   }),
   'POST /api/end-user': act((service, { principal }) => service.endUser(principal as string)),
+  'POST /api/find-keys': withKeys((service, { name, kind, match, largest, limit = 50 }) =>
+    findKeys(
+      service,
+      { name, kind } as GivenName,
+      { match, largest, limit: accepted(KEYS_LIMIT, limit, 'limit') } as KeyFilter,
+    ),
+  ),
+  'POST /api/read-key': withKeys(async (service, { name, kind, key }) => {
+    const found = await readKey(service, { name, kind } as GivenName, key as string)
+    if (found.items.length === 0) throw new RefusedRequest(404, 'There is no such key any more')
+    return found
+  }),
+  'POST /api/delete-keys': withKeys(async (service, { name, kind, keys }) => {
+    const change = await deleteKeys(service, { name, kind } as GivenName, keys as string[])
+    if (change.deleted === 0) throw new RefusedRequest(404, 'There is no such key any more')
+    return change
+  }, 'act'),
   'POST /api/drain': act(async (service, { member, graceMs, ifSafe = false }) => {
     await service.drain(member as string, {
       ifSafe: ifSafe as boolean,
@@ -98,13 +125,30 @@ function act(run: Act): Route {
   }
 }
 
+/** Keys can be secrets and URLs are logged, so even a search is a POST. */
+function withKeys(run: Act, further: AdminPermission = 'keys'): Route {
+  return {
+    permission: 'keys',
+    run: async ({ service, req, permissions }) => {
+      if (!permissions.includes(further)) throw new RefusedRequest(403, 'You may not do this')
+      checkOrigin(req)
+      return await run(service, await readJson(req, KEYS_BODY_BYTES_MAX))
+    },
+  }
+}
+
 function sessionQuery(query: URLSearchParams, attributes: boolean): SessionQuery {
   const limit = numberIn(query, 'limit')
   const texts = ['ref', 'principal', 'idPrefix'].flatMap(name => {
     const value = query.get(name)
     return value === null || value === '' ? [] : [[name, value] as const]
   })
-  return { ...Object.fromEntries(texts), attributes, ...(limit === undefined ? {} : { limit }) }
+  return {
+    ...Object.fromEntries(texts),
+    attributes,
+    largest: query.get('largest') === 'true',
+    ...(limit === undefined ? {} : { limit }),
+  }
 }
 
 function numberIn(query: URLSearchParams, name: string): number | undefined {

@@ -5,14 +5,19 @@ import type { SessionIndex } from '../sessions/contract/session-index.js'
 import { PUBLIC_ID } from '../sessions/session/session.js'
 import type { AdminCluster, AdminGrid, AdminStore } from './admin-host.js'
 import { LIMIT_MAX } from './request-rules.js'
+import type { SessionQuery } from './requests.js'
 
 const SEARCH_MS = 2_000
+/** The largest sessions are wanted when the memory is full, and a part of all sessions may not have them. */
+export const LARGEST_SEARCH_MS = 20_000
 /** How long a search may block the event loop in one turn. */
 const TURN_MS = 0.5
 /** Records between two readings of the clock. */
 const STEP_KEYS = 32
 
-type Access = { readonly id: string; readonly idleMs: number }
+/** The lowest rank comes first. */
+type Ranked = { readonly id: string; readonly rank: number }
+type RankOf = (key: string, searchMs: number) => number
 type Host = Pick<AdminCluster, 'sessions' | 'users'>
 
 /** The ids that a search has found. */
@@ -23,8 +28,8 @@ export interface Matches {
   readonly isCutShort?: boolean
 }
 
-/** Finds the sessions on this member that were accessed last. */
-export type LocalFinder = (principal: string | undefined, idPrefix: string, limit: number) => Promise<Matches>
+/** Finds the sessions on this member that were accessed last, or the largest ones. */
+export type LocalFinder = (query: SessionQuery, limit: number) => Promise<Matches>
 
 /**
  * Finds the sessions of a backend that stores them outside of the members. The backend has no order of access, so a search returns
@@ -38,24 +43,28 @@ export function indexFinder(
   return {
     look: async id => void (await sessions.peek?.(id)?.catch(() => {})),
     async search(principal, idPrefix) {
-      if (principal === undefined) return await scanned(index, idPrefix, LIMIT_MAX, deadline(clock))
+      if (principal === undefined) return await scanned(index, idPrefix, LIMIT_MAX, deadline(clock, SEARCH_MS))
       const {
         items: [found = []],
         isComplete,
       } = await index.byPrincipal([principal])
       if (!isComplete) throw new SessionUnavailableError()
-      return matching(found, idPrefix, LIMIT_MAX)
+      return matching(
+        found.map(({ id, idleMs }) => ({ id, rank: idleMs })),
+        idPrefix,
+        LIMIT_MAX,
+      )
     },
   }
 }
 
 /** Searches in short steps, between which requests are served. */
 export function localFinder({ sessions, users }: Host, store: AdminStore, clock: Clock): LocalFinder {
-  async function accessedLast(idPrefix: string, limit: number, isLate: () => boolean): Promise<Matches> {
+  async function scan(idPrefix: string, limit: number, rankOf: RankOf, isLate: () => boolean): Promise<Matches> {
     if (isLate()) return { ids: [], more: true, isCutShort: true }
     const startMs = clock.monotonic()
-    let best: Access[] = []
-    let [count, turnMs, worstMs] = [0, startMs, Number.POSITIVE_INFINITY]
+    let best: Ranked[] = []
+    let [count, turnMs, worst] = [0, startMs, Number.POSITIVE_INFINITY]
     for (const key of store.keys()) {
       if (++count % STEP_KEYS === 0 && clock.monotonic() - turnMs >= TURN_MS) {
         if (isLate()) return { ...matching(best, '', limit), more: true, isCutShort: true }
@@ -63,31 +72,40 @@ export function localFinder({ sessions, users }: Host, store: AdminStore, clock:
         turnMs = clock.monotonic()
       }
       if (idPrefix !== '' && idOf(store, key)?.startsWith(idPrefix) !== true) continue
-      const idleNowMs = store.idleMs?.(key) ?? sessions.find(idOf(store, key) ?? '')?.idleMs ?? Number.POSITIVE_INFINITY
-      // Sessions grow older during the search.
-      const idleMs = idleNowMs - (turnMs - startMs)
-      const id = idleMs < worstMs ? idOf(store, key) : undefined
-      if (id === undefined || best.push({ id, idleMs }) <= 2 * limit) continue
-      best = best.sort(byUse).slice(0, limit + 1)
-      worstMs = best.at(-1)?.idleMs ?? worstMs
+      const rank = rankOf(key, turnMs - startMs)
+      const id = rank < worst ? idOf(store, key) : undefined
+      if (id === undefined || best.push({ id, rank }) <= 2 * limit) continue
+      best = best.sort(byRank).slice(0, limit + 1)
+      worst = best.at(-1)?.rank ?? worst
     }
     return matching(best, '', limit)
   }
+  const bySize: RankOf = key => -(store.bytesOf?.(key) ?? bytesOf(store.attributes?.(key)))
+  // Sessions grow older during the search.
+  const byAccess: RankOf = (key, searchMs) =>
+    (store.idleMs?.(key) ?? sessions.find(idOf(store, key) ?? '')?.idleMs ?? Number.POSITIVE_INFINITY) - searchMs
   let last: Promise<unknown> = Promise.resolve()
-  return async (principal, idPrefix, limit) => {
-    if (principal !== undefined) return matching(users.sessions(principal), idPrefix, limit)
+  return async ({ principal, idPrefix = '', largest = false }, limit) => {
+    if (principal !== undefined) {
+      const ranked = users
+        .sessions(principal)
+        .map(({ id, key = '', idleMs }) => ({ id, rank: largest ? bySize(key, 0) : idleMs }))
+      return matching(ranked, idPrefix, limit)
+    }
     if (sessions.find(idPrefix) !== undefined) return { ids: [idPrefix], more: false }
-    const isLate = deadline(clock)
+    const isLate = deadline(clock, largest ? LARGEST_SEARCH_MS : SEARCH_MS)
     // One search after the other, so that many at a time delay requests no longer than one does.
-    const matches = last.then(() => accessedLast(idPrefix, limit, isLate))
+    const matches = last.then(() => scan(idPrefix, limit, largest ? bySize : byAccess, isLate))
     last = matches.catch(() => {})
     return await matches
   }
 }
 
-/** Puts the session that was accessed last first. */
-export function byUse(a: { readonly idleMs: number }, b: { readonly idleMs: number }): number {
-  return a.idleMs - b.idleMs
+/** The size of the attributes of a record. */
+export function bytesOf(attributes: ReadonlyMap<string, Uint8Array> | undefined): number {
+  let bytes = 0
+  for (const [name, value] of attributes ?? []) bytes += name.length + value.length
+  return bytes
 }
 
 /** The session id of a record. */
@@ -96,14 +114,18 @@ export function idOf(store: AdminStore, key: string): string | undefined {
   return bytes === undefined ? undefined : decodeText(bytes)
 }
 
-function deadline(clock: Clock): () => boolean {
-  const endMs = clock.monotonic() + SEARCH_MS
+function deadline(clock: Clock, ms: number): () => boolean {
+  const endMs = clock.monotonic() + ms
   return () => clock.monotonic() > endMs
 }
 
-function matching(sessions: readonly Access[], idPrefix: string, limit: number): Matches {
+function byRank(a: Ranked, b: Ranked): number {
+  return a.rank - b.rank
+}
+
+function matching(sessions: readonly Ranked[], idPrefix: string, limit: number): Matches {
   const ids = sessions
-    .toSorted(byUse)
+    .toSorted(byRank)
     .map(({ id }) => id)
     .filter(id => id.startsWith(idPrefix))
   return { ids: ids.slice(0, limit), more: ids.length > limit }

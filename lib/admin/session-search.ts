@@ -9,10 +9,11 @@ import type { Session } from '../sessions/session/session.js'
 import type { AdminCluster, AdminGrid, AdminStore } from './admin-host.js'
 import { limitOf } from './request-rules.js'
 import type { FoundSession, SessionPage, SessionQuery } from './requests.js'
-import { byUse, idOf, type LocalFinder, localFinder, type Matches } from './session-finders.js'
+import { bytesOf, idOf, type LocalFinder, localFinder, type Matches } from './session-finders.js'
 
 /** A database must respond in this time, so that the member can still respond to its caller. */
 const DATABASE_MS = 2_600
+const ONLY_A_SAMPLE = 'Only the cached sessions, and a sample of those in the database, were compared'
 const NAMES_MAX = 64
 const TEXT_MAX = 1_000
 /** Members refuse messages above 1 MiB, unless their option `receiver.maxFrameBytes` says otherwise. */
@@ -26,10 +27,12 @@ const PASSWORD = /((?:password|credentials)'?:\s+)(['"`])(?:\\.|(?!\2)[^\\])*\2/
 
 type Host = Pick<AdminCluster, 'name' | 'sessions' | 'users' | 'holders' | 'stats'>
 
-/** The idle time is read at once, because a cache can evict the session. */
+/** The idle time and the attributes are read at once, because a cache can evict the session. */
 interface Hit {
   readonly session: Session
   readonly idleMs: number
+  readonly bytes: number
+  readonly stored: ReadonlyMap<string, Uint8Array> | undefined
 }
 
 interface Found {
@@ -72,13 +75,9 @@ export class SessionSearch {
     const sessions: FoundSession[] = []
     const owners: (readonly string[])[] = []
     let room = RESPONSE_BYTES_MAX
-    for (const hit of hits.toSorted(byUse).slice(0, limit)) {
-      const described = describe(
-        hit,
-        this.#refOf(hit.session),
-        query.attributes === true,
-        this.#isForeign(hit.session.key ?? ''),
-      )
+    const sorted = hits.toSorted((a, b) => (query.largest === true ? b.bytes - a.bytes : a.idleMs - b.idleMs))
+    for (const hit of sorted.slice(0, limit)) {
+      const described = describe(hit, this.#refOf(hit.session), query, this.#isForeign(hit.session.key ?? ''))
       const names = this.#host.holders?.(hit.session.id) ?? []
       room -= Buffer.byteLength(JSON.stringify([described, names]))
       if (room < 0) break
@@ -98,15 +97,17 @@ export class SessionSearch {
     return session !== undefined && (session.key === key || this.#refOf(session) === ref) ? session : undefined
   }
 
-  async #matches({ ref, principal, idPrefix = '' }: SessionQuery, limit: number): Promise<Found> {
-    if (ref !== undefined) return { hits: hitsOf(await this.byRef(ref)), more: false, problems: [] }
-    const local = await this.#local(principal, idPrefix, limit)
+  async #matches(query: SessionQuery, limit: number): Promise<Found> {
+    const { ref, principal, idPrefix = '' } = query
+    if (ref !== undefined) return { hits: this.#hitsOf(await this.byRef(ref)), more: false, problems: [] }
+    const local = await this.#local(query, limit)
     const grid = this.#grid
     if (grid === undefined) return await this.#open(local)
     // The sessions that this member has accessed last are in its cache.
     const search = async (): Promise<Found> => {
       const stored = await grid.search(principal, idPrefix, limit)
-      return await this.#open({ ...stored, ids: [...new Set([...local.ids, ...stored.ids])] }, grid)
+      const found = await this.#open({ ...stored, ids: [...new Set([...local.ids, ...stored.ids])] }, grid)
+      return query.largest === true && stored.more ? { ...found, problems: [...found.problems, ONLY_A_SAMPLE] } : found
     }
     const found = await new Promise<Found | undefined>(resolve => {
       const timer = new TimeLimit(this.#clock, DATABASE_MS, () => resolve(undefined))
@@ -122,7 +123,7 @@ export class SessionSearch {
     const hits = await Promise.all(
       ids.map(async id => {
         await grid?.look(id)
-        return hitsOf(this.#view(id))
+        return this.#hitsOf(this.#view(id))
       }),
     )
     const problem = `${this.#host.name} could not search all sessions in time. A search by user is faster`
@@ -141,6 +142,12 @@ export class SessionSearch {
     return ref
   }
 
+  #hitsOf(session: Session | undefined): Hit[] {
+    if (session === undefined) return []
+    const stored = this.#store.attributes?.(session.key ?? '')
+    return [{ session, idleMs: session.idleMs, bytes: bytesOf(stored), stored }]
+  }
+
   #view(id: string): Session | undefined {
     return this.#host.sessions.find(id, { readOnly: true })
   }
@@ -155,12 +162,18 @@ function hashedRef(text: string): string {
   return `${createHash('sha256').update(text).digest('base64url')}#0`
 }
 
-function hitsOf(session: Session | undefined): Hit[] {
-  return session === undefined ? [] : [{ session, idleMs: session.idleMs }]
-}
-
-function describe({ session, idleMs }: Hit, ref: string, withValues: boolean, isForeign: boolean): FoundSession {
-  const names = session.names().slice(0, NAMES_MAX)
+function describe(
+  { session, idleMs, bytes, stored }: Hit,
+  ref: string,
+  query: SessionQuery,
+  isForeign: boolean,
+): FoundSession {
+  const { attributes: withValues = false, largest = false } = query
+  const sizeOf = (name: string): number => (largest ? (stored?.get(name)?.length ?? 0) : 0)
+  const names = session
+    .names()
+    .sort((a, b) => sizeOf(b) - sizeOf(a))
+    .slice(0, NAMES_MAX)
   const { id, principal, createdAt, maxInactiveInterval } = session
   return {
     ref,
@@ -169,6 +182,7 @@ function describe({ session, idleMs }: Hit, ref: string, withValues: boolean, is
     createdAt,
     idleMs: Math.round(idleMs),
     maxInactiveInterval,
+    ...(largest && { bytes }),
     names,
     ...(withValues
       ? { attributes: Object.fromEntries(names.map(name => [name, textOf(session, name, isForeign)])) }

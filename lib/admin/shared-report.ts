@@ -1,3 +1,5 @@
+import { bytesText, countOf, numberOf } from './figures.js'
+import { unitOf } from './keys/key-requests.js'
 import type { MemberStatus } from './requests.js'
 
 /** A map, counters, a leader or a deployed file, as all members together see it. */
@@ -6,6 +8,8 @@ export interface SharedReport {
   readonly name: string
   /** Its size, who leads, or its versions, for people. The status of each member has the metrics. */
   readonly summary: string
+  /** What limits the size of a map, of counters or of presence, for people. */
+  readonly limit?: string
   /** Names of the members that have it. */
   readonly members: readonly string[]
 }
@@ -27,11 +31,16 @@ export function sharedReportsOf(statuses: readonly MemberStatus[]): SharedReport
         const evictions = most('evictions')
         const copying = namesOf(copies.filter(({ isReady }) => !isReady))
         return [
-          `${most('keys').toLocaleString('en')} ${most('keys') === 1 ? 'key' : 'keys'}`,
-          `${(most('bytes') / 2 ** 20).toFixed(1)} MiB`,
-          ...(evictions > 0 ? [`${evictions.toLocaleString('en')} evicted`] : []),
+          countOf(most('keys'), unitOf(kind)),
+          bytesText(most('bytes')),
+          ...(evictions > 0 ? [`${numberOf(evictions)} evicted`] : []),
           ...(copying === '' ? [] : [`being copied to ${copying}`]),
         ].join(', ')
+      },
+      copies => {
+        const [maxSize, maxBytes] = [leastOf(copies, 'maxSize'), leastOf(copies, 'maxBytes')]
+        const limits = [maxSize && countOf(maxSize, unitOf(kind)), maxBytes && `${bytesText(maxBytes)} shared`]
+        return limits.filter(Boolean).join(', ') || 'none'
       },
     ),
   )
@@ -61,18 +70,22 @@ export function realtimeReportsOf(statuses: readonly MemberStatus[]): RealtimeRe
       const refusals = copies.reduce((sum, copy) => sum + copy.refusals, 0)
       const copying = namesOf(copies.filter(({ isReady }) => !isReady))
       return [
-        `${entries.toLocaleString('en')} ${entries === 1 ? 'entry' : 'entries'}`,
-        ...(refusals > 0 ? [`${refusals.toLocaleString('en')} refused`] : []),
+        `${numberOf(entries)} ${entries === 1 ? 'entry' : 'entries'}`,
+        bytesText(Math.max(...copies.map(copy => copy.bytes))),
+        ...(refusals > 0 ? [`${numberOf(refusals)} refused`] : []),
         ...(copying === '' ? [] : [`being copied to ${copying}`]),
       ].join(', ')
+    },
+    copies => {
+      const maxBytes = leastOf(copies, 'maxBytes')
+      return maxBytes ? `${bytesText(maxBytes)} for each member` : 'none'
     },
   )
   const pubsubs = rowsOf(
     'pubsub',
     grouped(statuses, ({ shared }) => shared?.pubsubs),
     all => {
-      const sum = (figure: 'published' | 'gaps'): string =>
-        all.reduce((total, one) => total + one[figure], 0).toLocaleString('en')
+      const sum = (figure: 'published' | 'gaps'): string => numberOf(all.reduce((total, one) => total + one[figure], 0))
       return `${sum('published')} published, ${sum('gaps')} ${sum('gaps') === '1' ? 'gap' : 'gaps'}`
     },
   )
@@ -132,6 +145,7 @@ function rowsOf<T, Kind extends string>(
   kind: Kind,
   byName: ReadonlyMap<string, OfMember<T>[]>,
   summaryOf: (parts: readonly OfMember<T>[]) => string,
+  limitOf?: (parts: readonly OfMember<T>[]) => string,
 ): (Omit<SharedReport, 'kind'> & { readonly kind: Kind })[] {
   return [...byName]
     .sort(([a], [b]) => (a < b ? -1 : 1))
@@ -139,8 +153,16 @@ function rowsOf<T, Kind extends string>(
       kind,
       name,
       summary: summaryOf(parts),
+      // Members of earlier releases report no limits.
+      ...(limitOf && parts.some(({ member }) => member.limits !== undefined) && { limit: limitOf(parts) }),
       members: parts.map(one => one.member.name).sort(),
     }))
+}
+
+/** The lowest limit that a member has, or 0 if none has one. */
+function leastOf<Name extends string>(copies: readonly { readonly [N in Name]?: number }[], name: Name): number {
+  const limits = copies.flatMap(copy => copy[name] ?? [])
+  return limits.length === 0 ? 0 : Math.min(...limits)
 }
 
 function namesOf(parts: readonly OfMember<unknown>[]): string {

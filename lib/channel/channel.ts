@@ -220,7 +220,7 @@ export class Channel extends Emitter<ChannelEvents> {
     }
     this.#application = this.#hub.open(APPLICATION, { receive: (payload, from) => this.#received(payload, from) })
     const bufferLimit = this.#isSimulated ? new BufferLimit(runtime.memoryLimits) : bufferLimitOfProcess()
-    this.#pubsubs = new PubSubs({
+    this.#pubsubs = new PubSubs(this, {
       clock,
       limit: bufferLimit,
       messageBytesMax,

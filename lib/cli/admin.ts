@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type RequestListener } from 'node:http'
-import { adminHandler } from '../admin/index.js'
+import { type AdminPermission, adminHandler } from '../admin/index.js'
 import { ListenError } from '../base/errors.js'
 import type { Channel } from '../channel/channel.js'
 import { wholeNumberOf } from './arguments.js'
@@ -11,23 +11,24 @@ import { aborted } from './stopping.js'
 
 const FLAGS = {
   ...CONNECTION_FLAGS,
-  'http-port': { value: 'PORT', about: 'Port of the page on 127.0.0.1. Default: any free one' },
-  'read-only': { about: 'The page can end no session and stop no server' },
+  'http-port': { value: 'PORT', about: 'Port of the dashboard on 127.0.0.1. Default: any free one' },
+  'read-only': { about: 'The dashboard can end no session, delete no key and drain no member' },
+  keys: { about: 'The dashboard can also search keys, show their values and delete them' },
 } as const
 
 const HOST = '127.0.0.1'
 const KEY_BYTES = 18
 
-/** Serves the administrator's page on this host. */
+/** Serves the dashboard on this host. */
 export const admin: Command = {
   name: 'admin',
-  summary: "Serves the administrator's page of the group, for a browser on this host",
+  summary: 'Serves the dashboard of the group, for a browser on this host',
   about: [
-    'It prints the address, and goes on until Ctrl-C. Whoever has the address can use the page, so keep it to yourself. ' +
+    'It prints the address, and goes on until Ctrl-C. Whoever has the address can use the dashboard, so keep it to yourself. ' +
       'From another host: ssh -L 8000:127.0.0.1:PORT, and then the same address with localhost:8000.',
   ],
   flags: FLAGS,
-  exitCodes: { [ExitCode.failed]: 'the port is taken', [ExitCode.nobody]: 'no server was found' },
+  exitCodes: { [ExitCode.failed]: 'the port is taken', [ExitCode.nobody]: 'no member was found' },
   example: '--group shop --secret-file /etc/tribeline/secret',
   run: serveAdmin,
 }
@@ -38,7 +39,7 @@ async function serveAdmin(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
   // Other users of this host can reach the port, too, but not guess this path.
   const path = `/${Buffer.from(runtime.random.bytes(KEY_BYTES)).toString('base64url')}`
   const code = await connected(call, FLAGS, 'admin', async ({ channel }) => {
-    const server = createServer(pageOf(channel, path, values['read-only'] === true)).listen(port, HOST)
+    const server = createServer(pageOf(channel, path, values)).listen(port, HOST)
     try {
       await once(server, 'listening')
     } catch (cause) {
@@ -54,11 +55,11 @@ async function serveAdmin(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
   return code === ExitCode.interrupted ? ExitCode.done : code
 }
 
-function pageOf(channel: Channel, path: string, isReadOnly: boolean): RequestListener {
-  const handle = adminHandler(channel, {
-    path,
-    authorize: () => (isReadOnly ? ['read', 'attributes'] : ['read', 'attributes', 'act']),
-  })
+function pageOf(channel: Channel, path: string, values: Values<typeof FLAGS>): RequestListener {
+  const permissions: AdminPermission[] = ['read', 'attributes']
+  if (values.keys === true) permissions.push('keys')
+  if (values['read-only'] !== true) permissions.push('act')
+  const handle = adminHandler(channel, { path, authorize: () => permissions })
   return (req, res) => {
     if (isForThisHost(req)) return handle(req, res)
     res.writeHead(421, { 'content-type': 'text/plain' }).end('This page is only for localhost\n')

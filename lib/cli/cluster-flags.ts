@@ -35,7 +35,7 @@ export const GROUP_FLAGS = {
   },
   'tls-key': { value: 'FILE', about: 'Private key, if the members use certificates', sets: 'tls.key' },
   'tls-cert': { value: 'FILE', about: 'The certificate for it', sets: 'tls.cert' },
-  'tls-ca': { value: 'FILE', about: 'Authority that signed the certificates of all members', sets: 'tls.ca' },
+  'tls-ca': { value: 'FILE', about: 'CA that signed the certificates of all members', sets: 'tls.ca' },
 } as const
 
 /** Where a member listens. */

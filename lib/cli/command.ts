@@ -66,7 +66,7 @@ export interface Command {
   readonly summary: string
   /** Further paragraphs for the help of the command. */
   readonly about: readonly string[]
-  /** Operands, such as `USER`. A name in brackets can be left out. */
+  /** Operands, such as `USER`. A name in brackets can be left out, and a last one with `...` repeated. */
   readonly operands?: readonly string[]
   readonly flags: Flags
   /** What the exit codes mean here, if it is more than {@link ExitCode} says. */

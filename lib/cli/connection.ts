@@ -47,7 +47,7 @@ export async function connected(
   }
   const channel = await explained(flags, () => createCommandChannel(options))
   const hint = runtime.clock.setTimer(HINT_MS, () => {
-    if (channel.hosts.length === 0) terminal.warn(`Waiting for a server of the group ${options.group ?? 'tribeline'}`)
+    if (channel.hosts.length === 0) terminal.warn(`Waiting for a member of the group ${options.group ?? 'tribeline'}`)
   })
   try {
     await channel.start()
@@ -56,9 +56,9 @@ export async function connected(
     if (isFound === undefined) return ExitCode.interrupted
     if (!isFound) {
       const where = isSecured
-        ? '. --group and the secret must be those of the servers'
+        ? '. --group and the secret must be those of the members'
         : ' on this host. Without --secret-file, other hosts are not asked'
-      terminal.warn(`No server of the group ${options.group ?? 'tribeline'} was found${where}.`)
+      terminal.warn(`No member of the group ${options.group ?? 'tribeline'} was found${where}.`)
       terminal.warn(`To find out why: ${PROGRAM} doctor, with the same options`)
       return ExitCode.nobody
     }

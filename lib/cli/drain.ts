@@ -9,26 +9,26 @@ const FLAGS = {
   ...CONNECTION_FLAGS,
   grace: {
     value: 'SECONDS',
-    about: 'How long the server keeps serving, so that load balancers can notice. Default: 5',
+    about: 'How long the member keeps serving, so that load balancers can notice. Default: 5',
   },
-  force: { about: 'Drains even if sessions are lost, or the other servers cannot serve' },
+  force: { about: 'Drains even if sessions are lost, or the other members cannot serve' },
 } as const
 
 /** The command that shuts a member down gracefully. */
 export const drain: Command = {
   name: 'drain',
-  summary: 'Shuts a server down gracefully, without a failed request or a lost session',
+  summary: 'Shuts a member down gracefully, without a failed request or a lost session',
   about: [
-    'The server tells load balancers, finishes its requests, gives its sessions to the others, and leaves the group. Whether ' +
+    'The member tells load balancers, finishes its requests, gives its sessions to the others, and leaves the group. Whether ' +
       'its process ends then, and starts again, is up to the application and to what runs it.',
-    'The command refuses if sessions would be lost, or if the remaining servers could not serve, as without their quorum.',
+    'The command refuses if sessions would be lost, or if the remaining members could not serve, as without their quorum.',
   ],
   operands: ['NAME'],
   flags: FLAGS,
   exitCodes: {
-    [ExitCode.done]: 'the server has left',
-    [ExitCode.failed]: 'it is not safe, or the server could not be asked, or it died during the drain',
-    [ExitCode.nobody]: 'no server was found',
+    [ExitCode.done]: 'the member has left',
+    [ExitCode.failed]: 'it is not safe, or the member could not be asked, or it died during the drain',
+    [ExitCode.nobody]: 'no member was found',
   },
   example: 'web2 --group shop --secret-file /etc/tribeline/secret',
   run: drainMember,
@@ -43,11 +43,11 @@ async function drainMember(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> 
     const [member] = members
     if (members.length > 1) {
       const ids = members.map(one => `${one.id} (${addressText(one)})`).join(', ')
-      throw new UsageError(`Several servers have the name ${name}. Give one of their ids as NAME: ${ids}`)
+      throw new UsageError(`Several members have the name ${name}. Give one of their ids as NAME: ${ids}`)
     }
     if (member === undefined) {
       const names = channel.hosts.map(one => one.name).join(', ')
-      throw new UsageError(`NAME must be one server of the group (${names}); got ${JSON.stringify(name)}`)
+      throw new UsageError(`NAME must be one member of the group (${names}); got ${JSON.stringify(name)}`)
     }
     const gone = new Promise<string>(resolve =>
       channel.on('memberDisappeared', ({ id }, reason) => {

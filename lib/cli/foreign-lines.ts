@@ -1,12 +1,12 @@
+import { countOf } from '../admin/figures.js'
 import type { ClusterReport } from '../admin/index.js'
-import { countOf } from './figures.js'
 import { printable } from './terminal.js'
 
 /** What the commands say of the servers of another product. Empty if the group works with none. */
 export function foreignLines({ foreign }: ClusterReport): string[] {
   if (foreign === undefined) return []
   const { product, members, sessions, isLeaving } = foreign
-  const servers = members.map(({ address, isSilent }) => (isSilent ? `${address} (no answer)` : address))
+  const servers = members.map(({ address, isSilent }) => (isSilent ? `${address} (no response)` : address))
   const left =
     sessions === 0 ? 'no old session is left, so sessions.home can go' : `${countOf(sessions, 'old session')} left`
   return [

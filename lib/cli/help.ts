@@ -18,7 +18,7 @@ export function programHelp(commands: readonly Command[], terminal: Terminal): s
   return [
     `Usage: ${PROGRAM} COMMAND [options]`,
     '',
-    'Inspects and manages a group of Node servers that share their sessions.',
+    'Inspects and manages a group of Node processes that share their sessions and other state.',
     '',
     ...table(
       commands.map(({ name, summary }) => [name, summary]),

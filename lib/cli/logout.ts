@@ -1,7 +1,15 @@
-import { type Call, type Command, ExitCode, type Values } from './command.js'
+import { askOne } from '../admin/ask-one.js'
+import { countOf } from '../admin/figures.js'
+import { type Call, type Command, ExitCode, UsageError, type Values } from './command.js'
 import { CONNECTION_FLAGS, connected } from './connection.js'
-import { countOf } from './figures.js'
-import { printable } from './terminal.js'
+import { jsonOf, printable } from './terminal.js'
+
+const FLAGS = {
+  ...CONNECTION_FLAGS,
+  all: { about: 'Ends the sessions of all users and visitors. Needs --yes' },
+  yes: { about: 'Confirms --all' },
+  json: { about: 'Prints the result as JSON' },
+} as const
 
 const NO_PRINCIPALS = [
   'None was found because no session has a principal, which is the name of its user.',
@@ -11,30 +19,62 @@ const NO_PRINCIPALS = [
 const OTHER_NAME =
   'The application may know the user by an id, as Passport often does. `tribeline sessions` shows these'
 
-const UNCONFIRMED = 'Some servers have not confirmed it. They will learn of it when they can be reached'
-const NEEDS_OLD_STORE = 'During a migration, servers respond only when the old store has. Check that it is available'
+const UNCONFIRMED = 'Some members have not confirmed it. They will learn of it when they can be reached'
+const NEEDS_OLD_STORE = 'During a migration, members respond only when the old store has. Check that it is available'
 const IN_STEP_1 =
   'A migration is in step 1, so the old store may have further sessions of this user. Repeat this after the next full pass, or in step 2'
 
-/** Ends all sessions of a user. */
+/** Ends all sessions of a user, or of all users. */
 export const logout: Command = {
   name: 'logout',
-  summary: 'Logs a user out everywhere',
-  about: ['All sessions of the user end, on all servers and in all browsers. The user can log in again.'],
-  operands: ['USER'],
-  flags: CONNECTION_FLAGS,
+  summary: 'Logs a user out everywhere, or with --all everybody',
+  about: ['All sessions of the user end, on all members and in all browsers. The user can log in again.'],
+  operands: ['[USER]'],
+  flags: FLAGS,
   exitCodes: {
     [ExitCode.done]: 'the user has no session now',
-    [ExitCode.failed]: 'no server could do it, or none was found in step 1 of a migration',
-    [ExitCode.nobody]: 'no server was found',
+    [ExitCode.failed]:
+      'no member could do it, no session was found in step 1 of a migration, or --all is not confirmed by all members',
+    [ExitCode.nobody]: 'no member was found',
   },
   example: 'ann --group shop --secret-file /etc/tribeline/secret',
   run: logOut,
 }
 
-async function logOut(call: Call<Values<typeof CONNECTION_FLAGS>>): Promise<ExitCode> {
-  const [user = ''] = call.operands
-  return await connected(call, CONNECTION_FLAGS, 'logout', async ({ admin, channel }) => {
+async function logOut(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
+  const { all = false, yes = false } = call.values
+  const [user] = call.operands
+  if (all === (user !== undefined))
+    throw new UsageError(all ? '"logout" takes USER or --all, but not both' : '"logout" needs USER')
+  if (all && !yes) throw new UsageError('--all logs out all users. To confirm that, add --yes')
+  return await (user === undefined ? logOutAll(call) : logOutUser(call, user))
+}
+
+async function logOutAll(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
+  const { values, terminal } = call
+  return await connected(call, FLAGS, 'logout', async ({ admin }) => {
+    const statuses = await admin.ask('status', {})
+    const ready = statuses.filter(({ answer }) => answer?.state === 'ready')
+    // Only a member that shares the sessions of another product can end them.
+    const able = ready.some(({ answer }) => answer?.foreign) ? ready.filter(({ answer }) => answer?.foreign) : ready
+    const [actor, answer] = await askOne(
+      admin,
+      able.map(({ member }) => member),
+      'endAllSessions',
+      {},
+    )
+    const seen = statuses.find(({ member }) => member.id === actor.id)?.answer?.servers ?? []
+    const unconfirmed = statuses.filter(({ member, isSilent }) => isSilent === true || !seen.includes(member.name))
+    const problems = [...answer.problems, ...unconfirmed.map(({ member }) => `${member.name} has not confirmed it`)]
+    const result = { sessions: answer.sessions, confirmed: problems.length === 0, problems }
+    terminal.print(values.json === true ? jsonOf(result) : `Ended ${countOf(result.sessions, 'session')}`)
+    for (const problem of problems) terminal.warn(printable(problem))
+    return result.confirmed ? ExitCode.done : ExitCode.failed
+  })
+}
+
+async function logOutUser(call: Call<Values<typeof FLAGS>>, user: string): Promise<ExitCode> {
+  return await connected(call, FLAGS, 'logout', async ({ admin, channel }) => {
     const migrations = async () => (await admin.ask('status', {})).flatMap(({ answer }) => answer?.migrations ?? [])
     const { sessions, confirmed } = await admin.endUser(user).catch(async error => {
       if ((await migrations()).length > 0) call.terminal.warn(NEEDS_OLD_STORE)
@@ -45,7 +85,7 @@ async function logOut(call: Call<Values<typeof CONNECTION_FLAGS>>): Promise<Exit
       sessions === 0
         ? `had no session${isInStep1 ? ' in the cluster' : ''}`
         : `is logged out of ${countOf(sessions, 'session')}`
-    call.terminal.print(`${printable(user)} ${ended}`)
+    call.terminal.print(call.values.json === true ? jsonOf({ sessions, confirmed }) : `${printable(user)} ${ended}`)
     if (sessions === 0 && !isInStep1) {
       // One server responds for all. One of an older release does not know this field.
       const [first] = await admin.ask(

@@ -1,20 +1,40 @@
+import { NoSuchName } from '../admin/keys/key-admin.js'
 import { VERSION } from '../admin/version.js'
 import { TribelineError } from '../base/errors.js'
 import { admin } from './admin.js'
 import { readArguments } from './arguments.js'
 import { type Command, ExitCode, type Surroundings, UsageError } from './command.js'
+import { clear, deleteCommand } from './delete.js'
 import { doctor } from './doctor/doctor.js'
 import { drain } from './drain.js'
 import { commandHelp, PROGRAM, programHelp } from './help.js'
+import { get, keys } from './keys.js'
 import { logout } from './logout.js'
 import { schema } from './schema.js'
 import { server } from './server.js'
 import { sessions } from './sessions.js'
 import { sign } from './sign.js'
 import { status } from './status.js'
+import { subscribe } from './subscribe.js'
+import { printable } from './terminal.js'
 
 /** The commands, in the order in which the help lists them. */
-const COMMANDS: readonly Command[] = [server, doctor, status, sessions, logout, drain, admin, sign, schema]
+const COMMANDS: readonly Command[] = [
+  server,
+  doctor,
+  status,
+  sessions,
+  logout,
+  keys,
+  get,
+  deleteCommand,
+  clear,
+  subscribe,
+  drain,
+  admin,
+  sign,
+  schema,
+]
 
 /** Runs the program with these arguments, and resolves with its exit code. */
 export async function run(args: readonly string[], surroundings: Surroundings): Promise<ExitCode> {
@@ -34,7 +54,8 @@ export async function run(args: readonly string[], surroundings: Surroundings): 
     return isHelp ? ExitCode.done : ExitCode.usage
   }
   // `--help` also works after an invalid option, because that is when people need it.
-  if (rest.includes('--help') || rest.includes('-h')) {
+  const beforeOperands = rest.includes('--') ? rest.slice(0, rest.indexOf('--')) : rest
+  if (beforeOperands.includes('--help') || beforeOperands.includes('-h')) {
     terminal.print(commandHelp(command, terminal))
     return ExitCode.done
   }
@@ -44,6 +65,10 @@ export async function run(args: readonly string[], surroundings: Surroundings): 
     if (error instanceof UsageError) {
       terminal.warn(`${error.message}.\nSee ${PROGRAM} ${command.name} --help`)
       return ExitCode.usage
+    }
+    if (error instanceof NoSuchName) {
+      terminal.warn(`${printable(error.message)}. To list the names, use "keys"`)
+      return ExitCode.failed
     }
     if (error instanceof TribelineError) {
       const { message, cause } = error

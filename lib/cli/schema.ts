@@ -12,7 +12,7 @@ export const schema: Command = {
   name: 'schema',
   summary: 'Print the SQL that creates the tables for sessions in PostgreSQL',
   about: [
-    'A server creates the tables at its first start. If its role may not do that, give this SQL to your migration tool.',
+    'A member creates the tables at its first start. If its role may not do that, give this SQL to your migration tool.',
   ],
   flags: FLAGS,
   exitCodes: {},

@@ -14,8 +14,8 @@ const FLAG_OF: Readonly<Record<string, string>> = { privateKey: '--key', version
 /** Signs a file for `tribeline/deploy`. */
 export const sign: Command = {
   name: 'sign',
-  summary: 'Signs a file, so that the servers take it',
-  about: ['It writes FILE.sig, and joins no group. Put both files into the watchDir of one server.'],
+  summary: 'Signs a file, so that the members take it',
+  about: ['It writes FILE.sig, and joins no group. Put both files into the watchDir of one member.'],
   operands: ['FILE'],
   flags: FLAGS,
   exitCodes: { [ExitCode.failed]: 'a file cannot be read or written' },

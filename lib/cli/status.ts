@@ -1,11 +1,19 @@
-import type { ClusterReport, MemberReport, MemberStatus, RealtimeReport, SharedReport } from '../admin/index.js'
+import { countOf, durationOf, numberOf } from '../admin/figures.js'
+import type {
+  ClusterReport,
+  LimitReport,
+  MemberReport,
+  MemberStatus,
+  RealtimeReport,
+  SharedReport,
+} from '../admin/index.js'
 import { ADDRESS_REMEDY } from '../admin/report.js'
 import { sleep } from '../base/runtime/time-limit.js'
 import { addressText } from '../channel/membership/address-text.js'
 import type { Topic } from '../channel/topic.js'
+import { usageOf } from '../state/shared-status.js'
 import { type Call, type Command, ExitCode, type Values } from './command.js'
 import { CONNECTION_FLAGS, connected } from './connection.js'
-import { countOf, durationOf, numberOf } from './figures.js'
 import { foreignLines } from './foreign-lines.js'
 import { migrationLines } from './migration-lines.js'
 import { aborted } from './stopping.js'
@@ -24,13 +32,13 @@ const MIB = 1_048_576
 /** The command that shows the members of a group and their problems. */
 export const status: Command = {
   name: 'status',
-  summary: 'Shows the servers of the group, their sessions and load, and what is wrong',
+  summary: 'Shows the members of the group, their sessions, load and memory, and what is wrong',
   about: [],
   flags: FLAGS,
   exitCodes: {
     [ExitCode.done]: 'all is well',
     [ExitCode.failed]: 'there is a problem',
-    [ExitCode.nobody]: 'no server was found',
+    [ExitCode.nobody]: 'no member was found',
   },
   example: '--group shop --secret-file /etc/tribeline/secret --watch',
   run: showStatus,
@@ -69,21 +77,20 @@ function withFailures(report: ClusterReport, discovery: Topic, own: string): Clu
 }
 
 const COLUMNS: readonly Column<MemberReport>[] = [
-  { title: 'SERVER', cell: ({ name }) => name },
+  { title: 'MEMBER', cell: ({ name }) => name },
   { title: 'ADDRESS', cell: member => addressText(member) },
   {
     title: 'STATE',
-    cell: ({ status: one }) =>
-      one?.state === 'ready' && one.startupProblem ? 'not ready' : (one?.state ?? 'no answer'),
+    cell: ({ status: one }) => (one === undefined ? 'no response' : stateOf(one)),
   },
   ...(
     [
       ['SESSIONS', ({ sessions }) => numberOf(sessions)],
-      ['CHANGES/S', ({ writesPerSecond }) => writesPerSecond.toFixed(1)],
+      ['WRITES/S', ({ writesPerSecond }) => writesPerSecond.toFixed(1)],
       ['CPU', ({ load }) => `${Math.round(load.cpu * 100)} %`],
       ['MEMORY', ({ load }) => `${numberOf(Math.round(load.rssBytes / MIB))} MiB`],
-      ['DELAY', ({ load }) => `${Math.round(load.delayMs)} ms`],
-      ['UP', ({ uptimeSeconds }) => durationOf(uptimeSeconds)],
+      ['EVENT LOOP DELAY', ({ load }) => `${Math.round(load.delayMs)} ms`],
+      ['UPTIME', ({ uptimeSeconds }) => durationOf(uptimeSeconds)],
     ] satisfies [string, (status: MemberStatus) => string][]
   ).map(
     ([title, cell]): Column<MemberReport> => ({
@@ -95,25 +102,40 @@ const COLUMNS: readonly Column<MemberReport>[] = [
   { title: 'VERSION', cell: ({ status: one }) => one?.version ?? '-' },
 ]
 
-const SHARED_COLUMNS: readonly Column<SharedReport | RealtimeReport>[] = [
-  { title: 'SHARED', cell: ({ kind }) => kind },
+const LIMIT_COLUMNS: readonly Column<LimitReport>[] = [
+  { title: 'LIMIT', cell: ({ title }) => title },
+  { title: 'USED', cell: ({ summary }) => summary },
+  { title: 'FULL', isNumber: true, cell: limit => (limit.max ? `${Math.floor(usageOf(limit) * 100)} %` : '-') },
+  { title: 'FULLEST MEMBER', cell: ({ member }) => member },
+]
+
+/** The table of the names of shared state. */
+export const SHARED_COLUMNS: readonly Column<SharedReport | RealtimeReport>[] = [
   { title: 'NAME', cell: ({ name }) => name },
+  { title: 'KIND', cell: ({ kind }) => kind },
   { title: 'STATE', cell: ({ summary }) => summary },
+  { title: 'LIMIT', cell: ({ limit = '-' }) => limit },
   { title: 'ON', cell: ({ members }) => members.join(', ') },
 ]
 
+function stateOf({ state, fresh, startupProblem }: MemberStatus): string {
+  if (state === 'ready' && startupProblem !== undefined) return 'not ready'
+  return fresh || state === 'joining' ? state : 'catching up'
+}
+
 function textOf(report: ClusterReport, terminal: Terminal): string {
-  const { members, problems, sessions, writesPerSecond } = report
+  const { members, problems, sessions, writesPerSecond, limits } = report
   const shared = [...(report.shared ?? []), ...(report.realtime ?? [])]
   const verdict = problems.length === 0 ? terminal.style('green', 'All is well') : terminal.style('red', 'Problems')
-  const rate = `${writesPerSecond.toFixed(1)} changes per second`
+  const rate = `${writesPerSecond.toFixed(1)} writes per second`
   return [
-    `${verdict}: ${countOf(members.length, 'server')}, ${countOf(sessions, 'session')}, ${rate}`,
+    `${verdict}: ${countOf(members.length, 'member')}, ${countOf(sessions, 'session')}, ${rate}`,
     ...problems.map(problem => `  ${terminal.style('red', printable(problem))}`),
     ...foreignLines(report),
     ...migrationLines(report),
     '',
     ...tableOf(COLUMNS, members, terminal),
+    ...(limits === undefined ? [] : ['', ...tableOf(LIMIT_COLUMNS, limits, terminal)]),
     ...(shared.length === 0 ? [] : ['', ...tableOf(SHARED_COLUMNS, shared, terminal)]),
   ].join('\n')
 }

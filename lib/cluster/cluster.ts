@@ -1,4 +1,5 @@
 import { AdminService } from '../admin/admin-service.js'
+import type { ClusterParts } from '../admin/member-responder.js'
 import { cacheBytesOf } from '../backends/embedded/limit/limit-options.js'
 import { checkWeight } from '../backends/embedded/placement/placement-options.js'
 import { Emitter } from '../base/emitter.js'
@@ -154,7 +155,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     const unknownMembers = mustMeet ? new UnknownMembers(runtime.clock, channel, log) : undefined
     this.unknownMembers = unknownMembers
     log.watch(this.sessions, ({ id }) => backend.readiness?.ownsSessions(id) !== false)
-    AdminService.of(this, {
+    const adminParts: ClusterParts = {
       ...adminDepsOf(this.#layer),
       clock: runtime.clock,
       isSimulated: runtime.measureWaits === undefined,
@@ -165,7 +166,11 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
       waitsFor: () => this.#start.waitsFor,
       stillAwaits: () => (this.#state === 'ready' ? this.#start.stillAwaits : undefined),
       shared: () => this.#shared.status(),
-    })
+      limits: () => [...(this.#layer.limit?.status() ?? []), ...this.#shared.limits()],
+      index: backend.index,
+      keysOf: ({ kind, name }) => this.#shared.keysOf(kind, name),
+    }
+    AdminService.of(this, adminParts)
     backend.ready.then(
       () => {
         if (this.#state !== 'joining') return

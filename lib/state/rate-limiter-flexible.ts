@@ -50,7 +50,7 @@ export class RateLimiterTribeline extends Store {
     if (!Number.isInteger(this.points)) throw new InvalidOptionError('points', 'a whole number', this.points)
     if (!(this.blockDuration >= 0))
       throw new InvalidOptionError('blockDuration', 'a number of seconds that is not negative', this.blockDuration)
-    this.#counters = new StoreCounters(options, 'rlflx')
+    this.#counters = new StoreCounters(options, 'rlflx', this.keyPrefix)
     this.#isExact = options.exact !== false
   }
 

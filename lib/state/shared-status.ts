@@ -29,6 +29,8 @@ export interface PresenceStatus {
   readonly bytes: number
   /** Calls that the member has refused at its memory limit. */
   readonly refusals: number
+  /** The limit for the member's own entries. Missing in earlier releases. */
+  readonly maxBytes?: number
   /** False while it is being copied. */
   readonly isReady: boolean
 }
@@ -39,4 +41,34 @@ export interface LeaderStatus {
   readonly isLeader: boolean
   /** True in the first seconds, in which the member may not vote yet. */
   readonly isNew: boolean
+}
+
+/** How much a member uses of one of its limits. */
+export interface LimitStatus {
+  /**
+   * `sessions`: the option `sessions.maxMemoryBytes`. `session-heap`: the part of the heap that its value `auto` allows.
+   * `session-count`: `sessions.maxActiveSessions`, the only one that is not in bytes. `caches`: all counters and Keyv stores.
+   * `presence`: the member's own entries. `pubsub`: the buffers of all names.
+   */
+  readonly kind: 'sessions' | 'session-heap' | 'session-count' | 'caches' | 'presence' | 'pubsub'
+  /** Only for presence with its own option `maxBytes`. */
+  readonly name?: string
+  readonly used: number
+  /** Missing if nothing limits it. */
+  readonly max?: number
+  /** True if old data makes room at this limit. Otherwise the member refuses new data. */
+  readonly evicts: boolean
+}
+
+/** From this share of a limit on, somebody should look at it. */
+export const NEARLY_FULL = 0.8
+
+/** A {@link LimitStatus} for a limit that may be Infinity. */
+export function limitStatus(kind: LimitStatus['kind'], used: number, max: number, evicts: boolean): LimitStatus {
+  return { kind, used, ...(max !== Infinity && { max: Math.floor(max) }), evicts }
+}
+
+/** The share of a limit that is in use. 0 if nothing limits it. */
+export function usageOf({ used, max = Infinity }: LimitStatus): number {
+  return used / max
 }

@@ -5,6 +5,7 @@ import { InvalidOptionError } from '../base/errors.js'
 import { accepted, flag, resolve } from '../base/options.js'
 import type { Counters, CountersOptions } from './counters.js'
 import type { WindowState, WindowStep } from './counting/windows.js'
+import { entriesOf } from './entries/entries.js'
 import { COUNTERS_RULES, NAME_RULE, WINDOW_KIND } from './option-rules.js'
 
 /** A longer key is replaced by its hash, because clients often choose it. */
@@ -33,7 +34,8 @@ export class StoreCounters {
   readonly #isExact: boolean
   readonly #isAligned: boolean
 
-  constructor(options: LimiterStoreOptions, defaultPrefix: string) {
+  /** `keyPrefix`: what the limiter puts before its keys, followed by a colon. */
+  constructor(options: LimiterStoreOptions, defaultPrefix: string, keyPrefix = '') {
     const { cluster, prefix = defaultPrefix, exact = true, window = 'first-hit', flushMs, maxSize, persist } = options
     accepted(NAME_RULE, prefix, 'prefix')
     resolve(COUNTERS_RULES, { flushMs, maxSize, persist })
@@ -43,7 +45,10 @@ export class StoreCounters {
     this.#isAligned = window === 'aligned'
     const open = (host: Host): Counters => {
       if (typeof host?.counters !== 'function') throw new InvalidOptionError('cluster', 'a cluster', host)
-      return host.counters(prefix, { flushMs, maxSize, persist })
+      const counters = host.counters(prefix, { flushMs, maxSize, persist })
+      // An application can pass its own wrapper of the counters.
+      entriesOf(counters)?.names.countPrefix(keyPrefix, 1)
+      return counters
     }
     this.#start = new EagerStart(cluster, open, 'Calls of the store for rate limits fail')
   }

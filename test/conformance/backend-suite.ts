@@ -1,6 +1,7 @@
 import { isDeepStrictEqual, promisify } from 'node:util'
 import type { ExecutionContext } from 'ava'
 import type { SessionData } from 'express-session'
+import { AdminService } from '../../lib/admin/index.js'
 import { mapLimited } from '../../lib/base/collections/map-limited.js'
 import type { Cluster } from '../../lib/cluster/cluster.js'
 import type { ClusterOptions } from '../../lib/cluster/cluster-options.js'
@@ -49,6 +50,16 @@ export function backendSuite(test: Register, setUp: SetUp): void {
     t.false((await usersAt(group, c, IDS)).includes('ann'))
     group.heal()
     await eventually(t, group, () => usersAt(group, c, IDS), ['nobody'])
+  })
+
+  check('logout: an administrator ends all sessions, also those that other members have cached', async (t, group) => {
+    const [a, b, c] = group.web
+    await logIn(group, a, IDS)
+    t.deepEqual(await usersAt(group, c, IDS), ['ann'])
+    const [response] = await group.settled(AdminService.of(a).ask('endAllSessions', {}, [b.channel.local]))
+    t.deepEqual(response?.answer, { sessions: IDS.length, problems: [] })
+    await group.elapse(200)
+    for (const member of group.web) t.deepEqual(await usersAt(group, member, IDS), ['nobody'])
   })
 
   regenerateRaces(test, setUp)

@@ -39,6 +39,13 @@ const SERVER_XML = `<Server><Service><Engine name="Catalina" defaultHost="localh
 <Cluster className="org.apache.catalina.ha.tcp.SimpleTcpCluster" channelSendOptions="6"/><Host name="localhost"/>
 </Engine></Service></Server>`
 const REDIS = "redis-server --bind 127.0.0.1 --save ''"
+/** What the commands of `on-call.md` find. */
+const ON_CALL = `import Keyv from 'keyv'
+import { KeyvTribeline } from 'tribeline/keyv'
+import { RateLimiterTribeline } from 'tribeline/rate-limiter-flexible'
+await new Keyv({ store: new KeyvTribeline({ cluster, name: 'cache' }) }).set('product:7', { name: 'Tea', price: 250 })
+await new RateLimiterTribeline({ cluster, prefix: 'login', points: 5, duration: 60 }).block('ann_192.0.2.7', 86_400)
+setInterval(() => cluster.pubsub('events').publish('order.paid', { id: 4711, total: 250 }), 200)`
 const answers = (path: string, pattern: RegExp) => (): void => assert.match(curl(`localhost:8080${path}`), pattern)
 
 const TRIALS: Readonly<Record<string, Trial>> = {
@@ -58,6 +65,7 @@ const TRIALS: Readonly<Record<string, Trial>> = {
     program: () => `${SHOP}await cluster.users.login(cluster.sessions.create(), 'ann')`,
     check: code => assert.match(shell(code), /ann/),
   },
+  'on-call.md sh 1': { program: () => SHOP + ON_CALL, check: tryOnCall },
   'platforms.md js 1': { program: code => SHOP + code },
   'disk.md sh 1': { program: () => SHOP, isAlone: true, check: tryBackup },
   'disk.md sh 2': { program: () => SHOP, isAlone: true, check: tryOldMaps },
@@ -137,6 +145,24 @@ function shell(script: string): string {
 
 function curl(rest: string): string {
   return shell(`curl -s --retry 60 --retry-connrefused --retry-delay 1 -c jar -b jar ${rest}`).trim()
+}
+
+/** Runs each command of the page. Its output must begin like the one shown, apart from numbers and spaces. */
+function tryOnCall(shorthand: string): void {
+  const shape = (text: string): string => (text.trim().split('\n')[0] ?? '').replace(/[\d,]+ (\w+?)s?\b|\s+/g, '$1')
+  const sessions = blocksOf(`${ROOT}/lib/docs/operations`, 'on-call.md').filter(
+    ({ language }) => language === 'console',
+  )
+  for (const [, command = '', shown = ''] of sessions.flatMap(({ code }) => [
+    ...code.matchAll(/^\$ (.*)\n([^$]*)/gm),
+  ])) {
+    const isEndless = command.includes('subscribe')
+    const output = shell(
+      `${shorthand}{ ${command}; } ${isEndless ? '| head -n 1' : command.includes('status') ? '|| true' : ''}`,
+    )
+    if (command.includes('status')) assert.match(output, /^LIMIT +USED +FULL.*\nsessions /m)
+    else assert.equal(shape(output), shape(isEndless ? shown.replace(/.*\nweb2/, output.slice(0, 4)) : shown), command)
+  }
 }
 
 /** The first line makes the backup. The others restore it, which undoes a logout. */

@@ -67,6 +67,12 @@ const EXAMPLES: Readonly<Record<string, Servers | RegExp>> = {
       [1, '/', /^node2: visit 2$/],
       [1, '/', /^node2: visit 3$/],
       [1, '/spans', /^(GET\n {2}tribeline\.session\.load .*\n {2}tribeline\.session\.commit .*"met"\}\n?){2}$/],
+      [1, '/price', /^250$/],
+      [
+        1,
+        '/spans',
+        /^GET\n.*counters\.exact .*"hits".*\n.*keyv .*"miss".*\n.*rpc\.request .*"complete".*\n.*keyv .*"set".*$/,
+      ],
     ],
   },
   'replicated-map.mjs': /written: met\nright reads 120/,

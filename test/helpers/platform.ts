@@ -7,13 +7,14 @@ const onWindows = (reason: string): string | undefined => (process.platform === 
 const LACKING = {
   SIGSTOP: onWindows('Windows has no SIGSTOP'),
   SIGTERM: onWindows('Windows has no SIGTERM'),
+  sh: onWindows('Windows has no POSIX shell'),
   ulimit: onWindows('Windows has no ulimit'),
   'file modes': onWindows('Windows has no file modes'),
   'symbolic links': onWindows('Windows needs a privilege for symbolic links'),
   multicast: MULTICAST_PROBLEM && `multicast does not work here (${MULTICAST_PROBLEM})`,
 } satisfies Record<Feature, unknown>
 
-type Feature = 'SIGSTOP' | 'SIGTERM' | 'ulimit' | 'file modes' | 'symbolic links' | 'multicast'
+type Feature = 'SIGSTOP' | 'SIGTERM' | 'sh' | 'ulimit' | 'file modes' | 'symbolic links' | 'multicast'
 
 /** Declares a test of something that not every platform has. Where it is missing, AVA lists the test as skipped, with the reason. */
 export function testWith(feature: Feature): (title: string, body: Implementation<[]>) => void {

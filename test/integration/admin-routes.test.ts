@@ -30,7 +30,7 @@ const openapi = JSON.parse(readFileSync('lib/admin/openapi.json', 'utf8')) as {
 }
 const ajv = new Ajv2020({ strict: false }).addSchema(openapi, 'openapi')
 
-const ALL: readonly AdminPermission[] = ['read', 'attributes', 'act']
+const ALL: readonly AdminPermission[] = ['read', 'attributes', 'keys', 'act']
 
 async function serve(t: ExecutionContext, listener: RequestListener): Promise<string> {
   const server = createServer(listener).listen(0, '127.0.0.1')
@@ -75,6 +75,8 @@ test('the OpenAPI file is valid, and has all routes but those of the page', asyn
     '/page.js',
     '/charts.js',
     '/member-table.js',
+    '/keys.js',
+    '/actions.js',
     '/text.js',
     '/uplot.js',
     '/uplot.css',
@@ -113,6 +115,41 @@ test('every route answers as the OpenAPI file says', async t => {
   t.regex(String((await ask(t, url, '/api/weight', { member: 'b', weight: 2 }))['error']), /weight/)
   t.regex(String((await ask(t, url, '/api/rebalancing', { isOn: true }))['error']), /the option 'rebalance'/)
   t.regex(String((await ask(t, url, '/api/sessions?limit=x'))['error']), /limit/)
+})
+
+test('the routes for keys respond as the OpenAPI file says, and need their own permission', async t => {
+  const join = loopbackGroup(t)
+  const [a, b] = await Promise.all([join('a'), join('b')])
+  const [codes, hits] = [b.map('codes', { maxSize: 9 }), b.counters('hits')]
+  b.presence('online').track('room', 1)
+  await Promise.all([codes.ready, hits.ready, b.presence('online').ready])
+  const key = 'k'.repeat(10_000)
+  codes.set(key, { user: 'ann' }, { ttlMs: 600_000 })
+  hits.add('ann', 3, { windowMs: 600_000, window: 'first-hit' })
+  const url = await serveAdmin(t, a)
+  const status = async (permissions: AdminPermission[], path: string, headers = {}): Promise<number> =>
+    (await post(`${await serveAdmin(t, a, { authorize: () => permissions })}/api/${path}`, {}, headers)).status
+  for (const path of ['find-keys', 'read-key', 'delete-keys']) {
+    t.is(await status(['read', 'attributes', 'act'], path), 403)
+    t.is(await status([...ALL], path, { 'sec-fetch-site': 'cross-site' }), 403)
+    t.is(await status(['read', 'keys'], path), path === 'delete-keys' ? 403 : 400)
+  }
+  await ask(t, url, '/api/report')
+  await ask(t, url, '/api/sessions?largest=true')
+  t.like(await ask(t, url, '/api/find-keys', { name: 'hits', largest: true }), { keys: [{ key: 'ann', count: 3 }] })
+  t.like(await ask(t, url, '/api/find-keys', { name: 'codes', match: 'k*' }), { keys: [{ key }], more: false })
+  t.like(await ask(t, url, '/api/read-key', { name: 'online', key: 'room' }), { items: [{ member: 'b', value: 1 }] })
+  t.like(await ask(t, url, '/api/read-key', { name: 'codes', key }), { items: [{ value: { user: 'ann' } }] })
+  t.like(await ask(t, url, '/api/delete-keys', { name: 'codes', keys: [key] }), { deleted: 1, confirmed: true })
+  for (const [path, body, error] of [
+    ['read-key', { name: 'codes', key }, /no such key/],
+    ['delete-keys', { name: 'codes', keys: [key] }, /no such key/],
+    ['delete-keys', { name: 'codes', keys: 'k' }, /keys must be a list/],
+    ['find-keys', { name: 'typo' }, /No member has opened/],
+    ['find-keys', { name: 'codes', limit: 501 }, /limit/],
+    ['find-keys', { name: 'codes', kind: 'leader' }, /kind/],
+  ] as const)
+    t.regex(String((await ask(t, url, `/api/${path}`, body))['error']), error)
 })
 
 test('one request switches rebalancing off on all members', async t => {

@@ -5,6 +5,7 @@ import * as today from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { SimRandom } from '../../lib/testing/sim-random.js'
 import { SEED } from '../helpers/seed.js'
+import { checkCommands } from './commands.js'
 import { checkMessages } from './messages.js'
 import { buildOld, NoHistoryError } from './old-build.js'
 import { RELEASES } from './releases.js'
@@ -196,7 +197,9 @@ try {
       // 0.2.0 has no presence, and only aligned windows.
       await run(seed, old, release !== '0.2.0')
     }
-    if (release !== '0.2.0') await checkMessages(old, release !== '0.3.0')
+    if (release === '0.2.0') continue
+    await checkMessages(old, release !== '0.3.0')
+    await checkCommands(old, release !== '0.3.0')
   }
 } catch (error) {
   if (!(error instanceof NoHistoryError)) throw error

@@ -1,7 +1,9 @@
 // @ts-check
+import { act, ask, messageOf } from './actions.js'
 import { Chart } from './charts.js'
+import { showKeyNames } from './keys.js'
 import { MemberTable } from './member-table.js'
-import { ago, bytes, element, part, rounded, span, time, visible } from './text.js'
+import { ago, bytes, element, part, rounded, rowOf, span, time, visible } from './text.js'
 
 /**
  * @typedef {import('../report.js').ClusterReport & { permissions: readonly string[] }} Report
@@ -31,20 +33,6 @@ const clientTable = new MemberTable('clients', ({ status }) => {
   return [clients, `${weight} %`, movedHere, movedAway, returned].map(figure => figure.toLocaleString())
 })
 
-/**
- * Calls the REST API. A failure rejects with a message for the user, and with the HTTP status as its cause.
- *
- * @param {string} path
- * @param {object} [body] makes the request a POST
- */
-async function ask(path, body) {
-  const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
-  const response = await fetch(path, body === undefined ? {} : init)
-  const answer = await response.json().catch(() => ({ error: `The server responded with status ${response.status}` }))
-  if (!response.ok) throw new Error(answer.error, { cause: response.status })
-  return answer
-}
-
 async function refresh() {
   if (!document.hidden) {
     try {
@@ -52,7 +40,7 @@ async function refresh() {
       showReport(report)
       showEvents(events)
     } catch (error) {
-      showHealth('bad', 'The dashboard gets no response', [error instanceof Error ? error.message : String(error)])
+      showHealth('bad', 'The dashboard gets no response', [messageOf(error)])
     }
   }
   setTimeout(refresh, REFRESH_MS)
@@ -82,33 +70,33 @@ function showReport(report) {
   memberTable.show(members)
   showRebalancing(members.filter(({ status }) => status?.rebalancing !== undefined))
   showForeign(report)
+  showLimits(report)
   showShared(report)
+}
+
+/** @param {Report} report */
+function showLimits({ limits = [] }) {
+  part('limits').hidden = limits.length === 0
+  const rows = limits.map(({ title, summary, used, max, evicts, member }) => {
+    const meter = element('meter')
+    const share = used / (max ?? Infinity)
+    // A limit that evicts is meant to be full, so its bar does not change its color.
+    Object.assign(meter, { value: share, ariaLabel: title }, !evicts && { low: 0.8, high: 0.95, optimum: 0 })
+    const full = max === undefined ? '–' : element('span', meter, ` ${Math.floor(share * 100)} %`)
+    return rowOf(title, { Used: summary, Full: full, 'Fullest member': member })
+  })
+  part('limit-rows').replaceChildren(...rows)
 }
 
 /** @param {Report} report */
 function showShared(report) {
   const shared = [...(report.shared ?? []), ...(report.realtime ?? [])]
   part('shared').hidden = shared.length === 0
-  const rows = shared.map(({ kind, name, summary, members }) =>
-    rowOf(name, { Kind: kind, State: summary, On: placesOf(members) }),
+  const rows = shared.map(({ kind, name, summary, limit = '–', members }) =>
+    rowOf(name, { Kind: kind, State: summary, Limit: limit, On: placesOf(members) }),
   )
   part('shared-rows').replaceChildren(...rows)
-}
-
-/**
- * @param {string} title
- * @param {Record<string, string | Node>} cells by their labels
- */
-function rowOf(title, cells) {
-  const head = element('th', title)
-  head.setAttribute('scope', 'row')
-  const row = element('tr', head)
-  for (const [label, content] of Object.entries(cells)) {
-    const cell = element('td', content)
-    cell.dataset.label = label
-    row.append(cell)
-  }
-  return row
+  showKeyNames(shared, permissions)
 }
 
 /** @param {readonly string[]} members */
@@ -258,34 +246,6 @@ async function weigh({ id, name }) {
   weight.value = '1'
 }
 
-/**
- * Shows a confirmation dialog, and calls `run` if the user agrees.
- *
- * @param {string} question
- * @param {string} yes
- * @param {() => Promise<unknown>} run
- */
-async function act(question, yes, run) {
-  const dialog = /** @type {HTMLDialogElement} */ (part('confirm'))
-  const closed = () => new Promise(resolve => dialog.addEventListener('close', resolve, { once: true }))
-  // A refusal can arrive while another question is open. One click must not answer both.
-  while (dialog.open) await closed()
-  part('confirm-text').textContent = visible(question)
-  part('confirm-yes').textContent = yes
-  dialog.returnValue = 'no'
-  dialog.showModal()
-  await closed()
-  if (dialog.returnValue !== 'yes') return
-  part('notice').textContent = ''
-  try {
-    await run()
-  } catch (error) {
-    part('notice').textContent = error instanceof Error ? error.message : String(error)
-  }
-}
-
-part('confirm-no').addEventListener('click', () => /** @type {HTMLDialogElement} */ (part('confirm')).close())
-
 const form = /** @type {HTMLFormElement} */ (part('find'))
 
 async function find() {
@@ -304,7 +264,7 @@ async function find() {
   try {
     showSessions(await ask(`api/sessions?${query}`), user)
   } catch (error) {
-    part('found').textContent = error instanceof Error ? error.message : String(error)
+    part('found').textContent = messageOf(error)
   }
 }
 

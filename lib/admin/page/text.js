@@ -50,6 +50,7 @@ export function rounded(value) {
 
 /** @param {number} count */
 export function bytes(count) {
+  if (count < 2 ** 20) return count < 1_024 ? `${count} B` : `${(count / 1_024).toFixed(1)} KiB`
   const mega = count / 2 ** 20
   return mega < 1_024 ? `${Math.round(mega)} MiB` : `${(mega / 1_024).toFixed(1)} GiB`
 }
@@ -73,4 +74,22 @@ export function span(seconds) {
   ]
   const [length, unit] = units.find(([least]) => seconds >= least) ?? [1, 's']
   return `${Math.floor(seconds / length)} ${unit}`
+}
+
+/**
+ * A row of a table. On a narrow screen, each cell shows its label.
+ *
+ * @param {string} title
+ * @param {Record<string, string | Node>} cells by their labels
+ */
+export function rowOf(title, cells) {
+  const head = element('th', title)
+  head.setAttribute('scope', 'row')
+  const row = element('tr', head)
+  for (const [label, content] of Object.entries(cells)) {
+    const cell = element('td', content)
+    cell.dataset.label = label
+    row.append(cell)
+  }
+  return row
 }

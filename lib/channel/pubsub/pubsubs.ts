@@ -1,6 +1,7 @@
 import type { Warnings } from '../../base/warnings.js'
 import type { Member } from '../membership/member.js'
 import type { DroppedMessage, Topic, TopicListener } from '../topic.js'
+import type { BufferLimit } from './buffer-limit.js'
 import { PubSub, type PubSubStats } from './pubsub.js'
 import { Stream, type StreamDeps } from './stream.js'
 
@@ -17,13 +18,26 @@ interface Name {
   readonly pubsubs: Set<PubSub>
 }
 
+const ofChannels = new WeakMap<object, PubSubs>()
+
+/** The pub/sub names of a channel, for the administration. They are no part of what applications see. */
+export function pubsubsOf(channel: object): PubSubs | undefined {
+  return ofChannels.get(channel)
+}
+
 /** The pub/sub names of one channel. A stream stays until the channel stops, because members number their batches only once. */
 export class PubSubs {
   readonly #deps: PubSubsDeps
   readonly #names = new Map<string, Name>()
 
-  constructor(deps: PubSubsDeps) {
+  constructor(channel: object, deps: PubSubsDeps) {
     this.#deps = deps
+    ofChannels.set(channel, this)
+  }
+
+  /** The limit of the buffers. Undefined until a name is opened. */
+  get limit(): BufferLimit | undefined {
+    return this.isEmpty ? undefined : this.#deps.limit
   }
 
   get isEmpty(): boolean {
@@ -38,6 +52,11 @@ export class PubSubs {
     const { stream, pubsubs } = this.#nameOf(name)
     const [pubsub = this.adopt(name, new PubSub(name, stream))] = pubsubs
     return pubsub
+  }
+
+  /** Undefined unless the application has opened this name. */
+  streamOf(name: string): Stream | undefined {
+    return this.#names.get(name)?.stream
   }
 
   /** Connects a PubSub to the stream of this name, and returns it. */

@@ -1,8 +1,10 @@
+import { tracingChannel } from 'node:diagnostics_channel'
 import { InvalidOptionError } from '../../base/errors.js'
 import { onAbort } from '../../base/on-abort.js'
 import { oneOf, pick, warnOfUnknown } from '../../base/options.js'
 import type { Clock } from '../../base/runtime/runtime.js'
 import { TimeLimit } from '../../base/runtime/time-limit.js'
+import { type TraceMessage, traceUntil } from '../../base/trace.js'
 import { allOf, type EachOutcome, MEMBER_IDS, MILLISECONDS, missingOf } from '../application-topics.js'
 import type { Member, MemberId } from '../membership/member.js'
 import type { DeliveryOutcome, TopicListener } from '../topic.js'
@@ -36,6 +38,8 @@ const TIMEOUT_MS = 3_000
 /** Limit for the requests that wait for one member. */
 const OUTSTANDING_MAX = 4_096
 const NOBODY: Member = { id: '', name: '', host: '', port: 0 }
+
+const requests = tracingChannel<unknown, TraceMessage & { readonly name: string }>('tribeline.rpc.request')
 
 /** Not in the replies themselves, which programs compare and pass on. */
 const errorDetails = new WeakMap<RpcReply, ErrorDetails>()
@@ -95,7 +99,14 @@ export class RpcChannel<Request = unknown, Reply = unknown> {
    * @throws {MessageTooLargeError} when the encoded request is larger than `receiver.maxMessageBytes`
    * @throws {InvalidStateError} when the channel is not running
    */
-  async request(request: Request, options: RpcRequestOptions = {}): Promise<RpcResult<Reply>> {
+  request(request: Request, options: RpcRequestOptions = {}): Promise<RpcResult<Reply>> {
+    const result = this.#request(request, options)
+    if (!requests.hasSubscribers || this.#application === undefined) return result
+    // The trace handles a rejection, so the caller needs a promise that is still reported if nobody handles it.
+    return traceUntil(requests, { name: this.#self.name.slice('~rpc:'.length) }, result, outcomeOf).then()
+  }
+
+  async #request(request: Request, options: RpcRequestOptions): Promise<RpcResult<Reply>> {
     const { mode = 'all', timeoutMs = TIMEOUT_MS, signal, to } = options
     signal?.throwIfAborted()
     pick(RULES, options)
@@ -346,4 +357,10 @@ function noReply(member: Member, reason: RpcMissing['reason']): RpcMissing {
 function isComplete({ replies, total, mode }: Pending): boolean {
   const needed = mode === 'first' ? 1 : mode === 'majority' ? Math.floor(total / 2) + 1 : Math.max(1, total)
   return replies.filter(reply => reply.error === undefined).length >= needed
+}
+
+/** For traces: why a request is not complete. */
+function outcomeOf({ complete, replies, missing }: RpcResult<unknown>): string {
+  if (complete) return 'complete'
+  return replies.some(({ error }) => error !== undefined) ? 'failed' : (missing[0]?.reason ?? 'no-member')
 }

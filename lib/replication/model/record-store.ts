@@ -54,6 +54,8 @@ export interface RecordStore {
   keys(): IterableIterator<RecordKey>
   /** Milliseconds since the last access on any member, as far as this member knows. Precise to a tick. */
   idleMs(key: RecordKey): number | undefined
+  /** About the size of a record, without unpacking it. Unset: reading `attributes` is cheap enough. @internal */
+  bytesOf?(key: RecordKey): number | undefined
   create(writes: AttributeWrites, send?: WriteOptions): IssuedDelta
   /** Returns undefined if the record does not exist. A write counts as an access. */
   write(key: RecordKey, writes: AttributeWrites, send?: WriteOptions): IssuedDelta | undefined

@@ -176,6 +176,12 @@ export class RecordTable {
     return new PackedRecord(source, age, hashAt(memory, start), from, end)
   }
 
+  /** About how much memory the content of a record takes. A packed record stays packed, and a passivated one on its disk. */
+  bytesOf(key: RecordKey): number | undefined {
+    const entry = this.#entries.get(key)
+    return typeof entry === 'number' ? this.#arena.length(entry) - HEADER_BYTES : entry?.bytes
+  }
+
   hash(key: RecordKey): Hash64 | undefined {
     const entry = this.#entries.get(key)
     if (typeof entry !== 'number') return entry?.hash

@@ -68,6 +68,10 @@ export class CompositeStore implements ReplicatedStore {
     return this.#of(key).idleMs(key)
   }
 
+  bytesOf(key: RecordKey): number | undefined {
+    return this.#of(key).bytesOf?.(key)
+  }
+
   create(writes: AttributeWrites, send?: WriteOptions): IssuedDelta {
     const store = this.#partitioned !== undefined && this.#takes(writes) ? this.#partitioned : this.#replicated
     return store.create(writes, send)

@@ -12,6 +12,7 @@ import {
 } from '../table/count-format.js'
 import { Block } from '../table/row-format.js'
 import { NO_ROW } from '../table/rows.js'
+import type { Table } from '../table/table.js'
 import { endAfter, type Operation, type WindowState, type WindowStep } from './windows.js'
 
 /** What the rows of one kind of window add up to. */
@@ -42,8 +43,7 @@ export class Counts {
 
   /** The rows of a key in all windows. Some may have ended. */
   rowsOf(key: string): number[] {
-    const { rows, shown } = this.#entries.table
-    return rows.findAll(beginCount(this.#block, key).bytes, 0).filter(row => shown.has(row))
+    return shownRowsOf(this.#entries.table, this.#block, key)
   }
 
   isOwn(row: number): boolean {
@@ -113,4 +113,34 @@ export class Counts {
     else fillCount(this.#block, windowOf(rows, row), this.#writer, numberOf(rows, row), countOf(rows, row) + by)
     this.#entries.write(this.#block, endMs, delayMs)
   }
+}
+
+/** One running window of a key. `window` is the length of an aligned one. */
+export interface CountedWindow {
+  readonly window: number | 'first-hit' | 'block'
+  count: number
+  endMs: number
+}
+
+const searched = new Block()
+
+/** All running windows of a key, for lists. */
+export function windowsOf(table: Table, key: string): CountedWindow[] {
+  const { rows } = table
+  const windows: CountedWindow[] = []
+  for (const row of shownRowsOf(table, searched, key)) {
+    if (!table.isLive(row)) continue
+    const [kind, endMs] = [windowOf(rows, row), rows.end(row)]
+    const window = kind === BLOCKED ? 'block' : kind === FIRST_HIT || kind === OVERWRITTEN ? 'first-hit' : kind
+    const known = windows.find(one => one.window === window && (typeof window === 'string' || one.endMs === endMs))
+    const sum = known ?? { window, count: 0, endMs }
+    if (known === undefined) windows.push(sum)
+    sum.count += countOf(rows, row)
+    sum.endMs = Math.max(sum.endMs, endMs)
+  }
+  return windows
+}
+
+function shownRowsOf({ rows, shown }: Table, block: Block, key: string): number[] {
+  return rows.findAll(beginCount(block, key).bytes, 0).filter(row => shown.has(row))
 }

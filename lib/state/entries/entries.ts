@@ -20,6 +20,7 @@ import { SLICE } from '../sync/slices.js'
 import { Block, REMOVED, type RowShape } from '../table/row-format.js'
 import { NO_ROW } from '../table/rows.js'
 import type { Table, TableListener } from '../table/table.js'
+import { KeyNames } from './key-names.js'
 
 const owned = processWide('table-entries', () => new WeakMap<object, Entries>())
 
@@ -52,6 +53,10 @@ export interface EntriesStatus {
   readonly isReady: boolean
   /** True if this member keeps it in the folder of `persist`. */
   readonly isPersisted?: boolean
+  /** Its option `maxSize`. Missing if it has none. */
+  readonly maxSize?: number
+  /** The memory that it shares with all counters and Keyv stores. Missing if no such limit applies. */
+  readonly maxBytes?: number
 }
 
 interface EntriesSettings {
@@ -70,6 +75,7 @@ interface EntriesSettings {
 export class Entries {
   readonly shared: SharedTable
   readonly table: Table
+  readonly names: KeyNames = new KeyNames()
   /** Fulfilled once the copy is complete. Never rejected; stays pending if it is closed before. */
   readonly ready: Promise<void>
   isReady = false
@@ -181,7 +187,8 @@ export class Entries {
 
   status(): EntriesStatus {
     const { size: keys, bytes, isReady, isPersisted } = this
-    return { keys, bytes, evictions: this.shared.upkeep.evictions, isReady, ...(isPersisted && { isPersisted }) }
+    const { evictions, limits } = this.shared.upkeep
+    return { keys, bytes, evictions, isReady, ...(isPersisted && { isPersisted }), ...limits }
   }
 
   /** Whether another member has the whole copy. */

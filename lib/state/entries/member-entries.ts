@@ -161,7 +161,7 @@ export class MemberEntries {
   }
 
   #show(name: string, member: Member | undefined, bytes: Uint8Array | undefined): void {
-    const key = name.slice(name.indexOf(' ', name.indexOf(' ') + 1) + 1)
+    const key = presenceKeyIn(name)
     const entries = this.#shown.get(key) ?? new Map<string, ShownEntry>()
     const before = entries.get(name)
     const now = member && bytes && { member, bytes }
@@ -212,4 +212,9 @@ export class MemberEntries {
 
 function memberIn(name: string): MemberId {
   return name.slice(0, name.indexOf(' '))
+}
+
+/** The application's key in the name of an entry. */
+export function presenceKeyIn(name: string): string {
+  return name.slice(name.indexOf(' ', name.indexOf(' ') + 1) + 1)
 }

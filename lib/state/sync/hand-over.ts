@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/runtime/runtime.js'
 import { pollUntil, TimeLimit } from '../../base/runtime/time-limit.js'
-import type { MemberId } from '../../channel/membership/member.js'
+import type { Member, MemberId } from '../../channel/membership/member.js'
 import type { HandOverReport } from '../../replication/repair/hand-over.js'
 import type { Table } from '../table/table.js'
 import { VersionVector } from '../table/version-vector.js'
@@ -8,6 +8,8 @@ import type { Outbox } from './outbox.js'
 import type { Peer, Peers } from './peers.js'
 
 const ASK_AGAIN_MS = 100
+/** More than the removal of the largest table takes. */
+const CLEAR_MS = 1_200_000
 
 interface HandOverDeps {
   readonly clock: Clock
@@ -22,7 +24,7 @@ interface HandOverDeps {
   isStored(): boolean | undefined
 }
 
-/** Prepares a member to leave. The vectors of the other members prove that they have its rows. */
+/** Finds out whether the other members have this member's rows, mostly before it leaves. Their vectors prove it. */
 export class HandOver {
   readonly #deps: HandOverDeps
 
@@ -65,6 +67,26 @@ export class HandOver {
     await pollUntil(clock, () => isOver() || isDone(), limit.leftMs)
     limit.cancel()
     return { undelivered: isStored() === true ? 0 : this.#countUndelivered(target), behind: this.#behind() }
+  }
+
+  /** Waits until all other members have this member's writes so far, including those of a `clear`. Never rejects. */
+  async confirm(timeoutMs: number): Promise<{ readonly confirmedBy: MemberId[]; readonly behind: string[] }> {
+    const { clock, table, peers, outbox, isClosed } = this.#deps
+    await pollUntil(clock, () => isClosed() || !table.isClearing, CLEAR_MS)
+    outbox.flush()
+    const { own, seq } = table.origins
+    const isCleared = !table.isClearing
+    const hasAll = (peer: Peer | undefined): boolean =>
+      isCleared && (seq === 0 || peer?.state.seen.has(own, 1, seq) === true)
+    const behind = (): Member[] =>
+      [...peers.members.values()].filter(({ id }) => !peers.lacks(id) && !hasAll(peers.hosts.get(id)))
+    const isDone = (): boolean => {
+      peers.askSome(peer => !hasAll(peer), ASK_AGAIN_MS)
+      return isClosed() || behind().length === 0
+    }
+    await pollUntil(clock, isDone, timeoutMs)
+    const confirmedBy = [...peers.hosts].flatMap(([id, peer]) => (hasAll(peer) ? id : []))
+    return { confirmedBy, behind: behind().map(({ name }) => name) }
   }
 
   /** What the members that stay have together. Those that still copy the table do not count. */

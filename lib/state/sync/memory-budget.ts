@@ -12,18 +12,22 @@ export interface Evictable {
 /** The memory that all counters and caches of a member share. The largest gives way, so a flood of one does not empty the others. */
 export class MemoryBudget {
   readonly parts: Set<Evictable> = new Set()
-  readonly #maxBytes: number
+  readonly maxBytes: number
   readonly #warnings = new Warnings()
 
   constructor(maxBytes: number) {
-    this.#maxBytes = maxBytes
+    this.maxBytes = maxBytes
+  }
+
+  get usedBytes(): number {
+    let bytes = 0
+    for (const part of this.parts) bytes += part.bytes
+    return bytes
   }
 
   /** Above 0 if the parts use too much. */
   get excessBytes(): number {
-    let bytes = -this.#maxBytes
-    for (const part of this.parts) bytes += part.bytes
-    return bytes
+    return this.usedBytes - this.maxBytes
   }
 
   /** The part that must free memory, if one must. */
@@ -43,13 +47,13 @@ export class MemoryBudget {
 
   /** Call it now and then for a map that does not share this budget. */
   watch({ name, bytes }: Evictable): void {
-    if (bytes <= this.#maxBytes) return
+    if (bytes <= this.maxBytes) return
     const text = (): string =>
       `${name} uses more than ${this.#size} of memory, and nothing limits it. Set maxSize or ttlMs`
     this.#warnings.emit('TRIBELINE_LARGE_MAP', text, name)
   }
 
   get #size(): string {
-    return `${Math.round(this.#maxBytes / 2 ** 20)} MiB`
+    return `${Math.round(this.maxBytes / 2 ** 20)} MiB`
   }
 }

@@ -60,6 +60,13 @@ export class Upkeep implements Evictable {
     return table.shown.size > maxSize || budget.debtor === this
   }
 
+  /** Those that apply. */
+  get limits(): { readonly maxSize?: number; readonly maxBytes?: number } {
+    const { budget, maxSize } = this.#deps
+    const maxBytes = budget.parts.has(this) ? budget.maxBytes : Infinity
+    return { ...(maxSize !== Infinity && { maxSize }), ...(maxBytes !== Infinity && { maxBytes }) }
+  }
+
   /** From now on, rows are evicted if the budget is used up. */
   limitMemory(): void {
     this.#deps.budget.parts.add(this)

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
-import { AdminService, adminHandler } from '../../../lib/admin/index.js'
+import { type AdminPermission, AdminService, adminHandler } from '../../../lib/admin/index.js'
 import { tomcatHome } from '../../../lib/backends/tomcat/index.js'
 import type { Cluster } from '../../../lib/index.js'
 import { loopbackGroup, multicastPort, until } from '../../helpers/loopback-cluster.js'
@@ -48,10 +48,10 @@ async function open(
   t: ExecutionContext,
   browser: Browser,
   cluster: Cluster,
-  options: BrowserContextOptions & { readonly drain?: () => Promise<unknown> } = {},
+  options: BrowserContextOptions & { readonly drain?: () => Promise<unknown>; readonly may?: AdminPermission[] } = {},
 ): Promise<Opened> {
-  const { drain = async () => {}, ...context } = options
-  const handler = adminHandler(cluster, { authorize: () => ['read', 'attributes', 'act'], drain })
+  const { drain = async () => {}, may = ['read', 'attributes', 'act'], ...context } = options
+  const handler = adminHandler(cluster, { authorize: () => may, drain })
   const server = createServer(handler).listen(0, '127.0.0.1')
   await new Promise(resolve => server.once('listening', resolve))
   t.teardown(() => server.closeAllConnections())
@@ -215,3 +215,42 @@ for (const colorScheme of ['light', 'dark'] as const) {
     },
   )
 }
+
+inBrowser('with the permission, keys can be searched, read and deleted, and they stay text', async (t, browser) => {
+  const join = loopbackGroup(t)
+  const [a, b] = await Promise.all([join('a'), join('b')])
+  const markup = '<img src=x onerror=alert(1)>'
+  const [pages, copy, hits] = [a.map('pages'), b.map('pages'), b.counters('login')]
+  await Promise.all([pages.ready, copy.ready, hits.ready])
+  await Promise.all([pages.setAcked(markup, `${markup}!`), pages.setAcked('x'.repeat(300), { long: 'y'.repeat(300) })])
+  hits.add('ann', 6, { windowMs: 86_400_000, window: 'first-hit' })
+  const before = await open(t, browser, a)
+  await before.page
+    .getByRole('row', { name: /^sessions .* of .* \d+ %/ })
+    .first()
+    .waitFor()
+  t.false(await before.page.getByRole('heading', { name: 'Find keys' }).isVisible())
+  const reader = await open(t, browser, a, { may: ['read', 'keys'] })
+  await reader.page.getByLabel('Name').selectOption('login (counters)')
+  await reader.page.getByRole('button', { name: 'Search' }).click()
+  await reader.page.getByRole('row', { name: 'ann 6 23 h' }).waitFor()
+  t.is(await reader.page.getByRole('button', { name: /^Delete/ }).count(), 0)
+  const { page, faults } = await open(t, browser, a, { may: ['read', 'keys', 'act'], bypassCSP: true })
+  await page.getByRole('button', { name: 'Search' }).click()
+  await page.getByRole('button', { name: `Show the value of ${markup}` }).click()
+  await page.getByRole('button', { name: 'Show the value of xxx' }).click()
+  await page.getByText(`${markup}!`).waitFor()
+  await page.getByText('"long"').waitFor()
+  t.is(await page.locator('img').count(), 0)
+  await page.evaluate(AXE)
+  for (const width of [360, 1_280]) {
+    await page.setViewportSize({ width, height: 900 })
+    t.true(await page.evaluate('document.documentElement.scrollWidth <= innerWidth'), `${width}`)
+    t.deepEqual(await page.evaluate('axe.run().then(({ violations }) => violations.map(({ id }) => id))'), [])
+  }
+  await page.getByRole('button', { name: `Delete ${markup}` }).click()
+  await page.getByRole('button', { name: 'Delete key' }).click()
+  await page.getByText('The key is deleted on all members').waitFor()
+  t.deepEqual([copy.has(markup), copy.size], [false, 1])
+  t.deepEqual([...faults, ...reader.faults], [])
+})

@@ -76,7 +76,7 @@ test.serial('status shows each server, and says whether all is well', async t =>
   const table = group.run('status')
   // On a busy machine, the servers are rightly said to be overloaded.
   const isWell = (await table.ended) === 0
-  t.regex(table.output(), isWell ? /^All is well: 2 servers, 1 session, / : /^Problems: 2 servers, .*\n {2}\w/)
+  t.regex(table.output(), isWell ? /^All is well: 2 members, 1 session, / : /^Problems: 2 members, .*\n {2}\w/)
   t.regex(table.output(), /^web1 +127\.0\.0\.1:\d+ +ready +1 /m)
   t.regex(table.output(), /^web2 +127\.0\.0\.1:\d+ +ready +1 /m)
   const json = group.run('status', '--json')
@@ -245,7 +245,7 @@ test.serial('without a secret, a command finds the servers of this host; without
     '127.0.0.1:1',
   ])
   t.is(await nobody.ended, 3)
-  t.regex(nobody.errors(), /^No server of the group x was found on this host\. Without --secret-file, /m)
+  t.regex(nobody.errors(), /^No member of the group x was found on this host\. Without --secret-file, /m)
 })
 
 test.serial(

@@ -1,5 +1,6 @@
 import { SessionUnavailableError } from '../../../base/errors.js'
 import type { Timer } from '../../../base/runtime/runtime.js'
+import { Scheduler } from '../../../base/runtime/scheduler.js'
 import { Warnings } from '../../../base/warnings.js'
 import type { Channel } from '../../../channel/channel.js'
 import type { RecordKey } from '../../../replication/model/record-key.js'
@@ -12,12 +13,15 @@ import type { SessionEnvironment } from '../../../sessions/session/session-envir
 import { invalidationWrites } from '../../../sessions/session/session-invalidation.js'
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
 import { NO_ROOM, type SessionRoom } from '../../../sessions/session/session-room.js'
+import { type LimitStatus, limitStatus, NEARLY_FULL, usageOf } from '../../../state/shared-status.js'
 import { AnonymousSessions } from './anonymous-sessions.js'
 import type { Limits, SessionLimitOptions } from './limit-options.js'
 import { type Room, RoomNotices } from './room-notices.js'
 
 /** A member at its limit repeats its notice this often. */
 const REPEAT_MS = 1_000
+/** Sessions also grow when none is created, so the memory is checked this often. */
+const WATCH_MS = 2_000
 
 interface SessionLimitDeps extends Pick<SessionEnvironment, 'clock' | 'onChange'> {
   readonly channel: Pick<Channel, 'topic' | 'local'>
@@ -39,6 +43,7 @@ export class SessionLimit implements SessionRoom {
   readonly #anonymous: AnonymousSessions | undefined
   readonly #warnings: Warnings
   readonly #unsubscribe: () => void
+  readonly #watch: Timer
   #announced: Room = 'free'
   /** How many sessions of any size still fit. Until they have come, nothing is counted. */
   #spare = 0
@@ -59,6 +64,8 @@ export class SessionLimit implements SessionRoom {
       if (change.kind === 'created') this.#spare--
       if (change.kind !== 'changed' && this.#spare <= 0) this.#checkSoon()
     })
+    const run = (): void => this.#warnIfNearlyFull()
+    this.#watch = Scheduler.of(clock).add({ tickMs: WATCH_MS, sleepMs: WATCH_MS, isBusy: () => false, run })
   }
 
   /** Whether new sessions are refused because of this member. */
@@ -68,9 +75,19 @@ export class SessionLimit implements SessionRoom {
 
   /** The share of its limits that this member uses. */
   get fullness(): number {
+    return Math.max(...this.status().map(usageOf))
+  }
+
+  /** The memory of the sessions, and each other limit that applies. */
+  status(): LimitStatus[] {
     const { backend, limits } = this.#deps
     const { bytes, objectBytes } = backend.memory()
-    return Math.max(this.#owned() / limits.sessions, bytes / limits.bytes, objectBytes / limits.objectBytes)
+    const evicts = this.#anonymous !== undefined
+    return [
+      limitStatus('sessions', bytes, limits.bytes, evicts),
+      limitStatus('session-heap', objectBytes, limits.objectBytes, evicts),
+      limitStatus('session-count', this.#owned(), limits.sessions, evicts),
+    ].filter(({ kind, max }) => kind === 'sessions' || max !== undefined)
   }
 
   hasRoom(id: string): boolean {
@@ -97,6 +114,7 @@ export class SessionLimit implements SessionRoom {
   close(): void {
     this.#isClosed = true
     this.#unsubscribe()
+    this.#watch.cancel()
     this.#repeat?.cancel()
     this.#notices.close()
   }
@@ -203,18 +221,38 @@ export class SessionLimit implements SessionRoom {
   }
 
   #warningOf(member: string): string {
-    const { channel, limits } = this.#deps
-    const limit = {
+    const reached = member === this.#deps.channel.local.name ? this.#reached() : undefined
+    const limit =
+      reached === undefined ? 'its sessions.maxActiveSessions or sessions.maxMemoryBytes' : this.#nameOf(reached)
+    return `Member ${member} has reached ${limit}. New sessions ${this.#result}. Other sessions go on.`
+  }
+
+  /** At the limit itself, the other warning says more. */
+  #warnIfNearlyFull(): void {
+    const [fullest] = this.status().sort((a, b) => usageOf(b) - usageOf(a)) as [LimitStatus]
+    const usage = usageOf(fullest)
+    if (usage < NEARLY_FULL || this.#announced !== 'free') return
+    const text = (): string => {
+      const limit = this.#nameOf(
+        fullest.kind === 'sessions' ? 'bytes' : fullest.kind === 'session-heap' ? 'objectBytes' : 'sessions',
+      )
+      const state = `Member ${this.#deps.channel.local.name} uses ${Math.floor(usage * 100)} % of ${limit}`
+      return `${state}. At 100 %, new sessions ${this.#result}. Raise the limit, or see "tribeline sessions --largest"`
+    }
+    this.#warnings.emit('TRIBELINE_NEARLY_FULL', text)
+  }
+
+  #nameOf(limit: keyof Limits): string {
+    const { limits } = this.#deps
+    return {
       sessions: `sessions.maxActiveSessions (${limits.sessions})`,
       bytes: `sessions.maxMemoryBytes (${limits.bytes})`,
       objectBytes: `the part of its heap that sessions.maxMemoryBytes 'auto' allows (${limits.objectBytes} bytes)`,
-      unknown: 'its sessions.maxActiveSessions or sessions.maxMemoryBytes',
-    }[(member === channel.local.name && this.#reached()) || 'unknown']
-    const result =
-      this.#anonymous === undefined
-        ? 'New sessions get status 503'
-        : 'New sessions replace anonymous ones, or get status 503'
-    return `Member ${member} has reached ${limit}. ${result}. Other sessions go on.`
+    }[limit]
+  }
+
+  get #result(): string {
+    return this.#anonymous === undefined ? 'get status 503' : 'replace anonymous ones, or get status 503'
   }
 }
 

@@ -249,6 +249,10 @@ export class PartitionedStore implements RecordStore {
     return this.#reader(key)?.idleMs(key)
   }
 
+  bytesOf(key: RecordKey): number | undefined {
+    return this.#reader(key)?.bytesOf?.(key)
+  }
+
   /** Whether a record may be shown: it was loaded, or is in a complete copy. An incomplete one may lack its end. */
   shows(key: RecordKey): boolean {
     const copy = this.partitions.copies.get(partitionOfKey(key))

@@ -1,6 +1,7 @@
 import { SessionUnavailableError } from '../../../../base/errors.js'
 import { steadyMs } from '../../../../base/runtime/node-clock.js'
-import { type EndTrace, traceLoad } from '../../../../sessions/session/diagnostics.js'
+import type { EndTrace } from '../../../../base/trace.js'
+import { traceLoad } from '../../../../sessions/session/diagnostics.js'
 import type { Session } from '../../../../sessions/session/session.js'
 import { UNNAMED } from '../../../../sessions/session/write-token.js'
 import { cookiesIn } from '../../cookies/cookie-header.js'

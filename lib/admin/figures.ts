@@ -4,6 +4,7 @@ const UNITS = [
   [60, 'min'],
   [1, 's'],
 ] as const
+const BYTE_UNITS = ['B', 'KiB', 'MiB', 'GiB']
 
 /** A time as people say it: `3 min`, `2 h`. */
 export function durationOf(seconds: number): string {
@@ -19,4 +20,10 @@ export function numberOf(count: number): string {
 /** A number of things, such as `1 session` or `12,345 sessions`. */
 export function countOf(count: number, thing: string): string {
   return `${numberOf(count)} ${thing}${count === 1 ? '' : 's'}`
+}
+
+/** A size in its largest unit, such as `512 B` or `19.4 MiB`. */
+export function bytesText(bytes: number): string {
+  const power = Math.min(BYTE_UNITS.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10))
+  return `${(bytes / 1_024 ** power).toFixed(power === 0 ? 0 : 1)} ${BYTE_UNITS[power]}`
 }

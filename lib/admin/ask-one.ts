@@ -1,0 +1,32 @@
+import type { Member } from '../channel/membership/member.js'
+import { AdminActionError, type AdminService } from './admin-service.js'
+import { LACKS_FEATURE } from './report.js'
+import type { AdminQuestions, QuestionName } from './requests.js'
+
+/** How a member of an earlier release refuses a request that it does not know. */
+const UNKNOWN = 'runs an older version, which does not know'
+
+/**
+ * Sends a request to the first of these members that knows it. It is never repeated, because a member that has not responded may have acted.
+ *
+ * @throws {AdminActionError} if there is no response
+ */
+export async function askOne<Name extends QuestionName>(
+  service: AdminService,
+  members: readonly Member[],
+  name: Name,
+  request: AdminQuestions[Name]['ask'],
+): Promise<[Member, AdminQuestions[Name]['answer']]> {
+  for (const member of members) {
+    const [{ answer, problem = '' } = {}] = await service.ask(name, request, [member])
+    if (answer !== undefined) return [member, answer]
+    if (problem.startsWith(UNKNOWN)) continue
+    const isRefusal = problem.startsWith('failed')
+    throw new AdminActionError(
+      `${member.name} ${isRefusal ? problem : 'did not respond, so the result is unknown. Try again'}`,
+    )
+  }
+  throw new AdminActionError(
+    members.map(({ name }) => `${name} ${LACKS_FEATURE}`).join('; ') || 'No member has responded',
+  )
+}

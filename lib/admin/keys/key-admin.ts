@@ -1,0 +1,211 @@
+import { InvalidOptionError } from '../../base/errors.js'
+import type { Member } from '../../channel/membership/member.js'
+import type { KeyContent, KeyKind } from '../../state/named-keys.js'
+import type { SharedStatus } from '../../state/shared-status.js'
+import type { AdminService } from '../admin-service.js'
+import { askOne } from '../ask-one.js'
+import { checkedRequest } from '../request-rules.js'
+import type { MemberAnswer } from '../requests.js'
+import { bySize, type ChangeAnswer, KEYS_MAX, type KeyFilter, type ListedKey } from './key-requests.js'
+import { valueIn } from './sent-value.js'
+
+const KINDS: readonly KeyKind[] = ['map', 'counters', 'presence']
+const LIMIT = 50
+
+/** A name as an administrator gives it. The kind is needed only if several kinds have this name. */
+export interface GivenName {
+  readonly name: string
+  readonly kind?: KeyKind | undefined
+}
+
+/** What all results have. */
+interface Named {
+  readonly kind: KeyKind
+  readonly name: string
+}
+
+/** The keys that a search has found. */
+export interface KeyList extends Named {
+  readonly keys: readonly ListedKey[]
+  /** Whether there are more keys than the listed ones. */
+  readonly more: boolean
+}
+
+/** The content of a key. */
+export interface KeyItems extends Named {
+  readonly key: string
+  /** Empty if the key does not exist. */
+  readonly items: readonly (KeyContent & { readonly isShortened?: true })[]
+  /** Whether there are more entries than the listed ones. */
+  readonly more: boolean
+}
+
+/** What a delete or a clear has done. */
+export interface KeyChange extends Named {
+  readonly deleted: number
+  /** Whether all members that have the name have the change, and it is on disk if `persist` applies. */
+  readonly confirmed: boolean
+  /** Why it is not confirmed, as plain sentences. */
+  readonly problems: readonly string[]
+}
+
+/** One message of a pub/sub, or the notice that some may be missing. */
+export type WatchedMessage =
+  | { readonly subject: string; readonly from: string; readonly value: unknown; readonly isShortened?: true }
+  | 'begun'
+  | 'gap'
+
+/** No member that has responded has this name. */
+export class NoSuchName extends Error {}
+
+type Statuses = readonly MemberAnswer<'status'>[]
+/** What a member reports of its copy. */
+type Copy = { readonly name: string; readonly isReady?: boolean; readonly isPersisted?: boolean }
+
+/** Finds keys in one member's copy, page by page. */
+export async function findKeys(service: AdminService, given: GivenName, filter: KeyFilter): Promise<KeyList> {
+  const { limit = LIMIT, ...rest } = filter
+  // One more, to learn whether there are more.
+  const query = { ...rest, limit: Math.min(limit + 1, KEYS_MAX) }
+  const { named, holders } = await locate(service, given)
+  const [member, first] = await askOne(service, holders, 'findKeys', { ...named, ...query })
+  const seen = new Set<string>()
+  let keys: ListedKey[] = []
+  for (let page = first; ; ) {
+    keys.push(...page.keys.filter(({ key }) => !seen.has(key)))
+    for (const { key } of page.keys) seen.add(key)
+    if (filter.largest === true) keys = keys.sort(bySize).slice(0, limit + 1)
+    else if (keys.length > limit) break
+    if (page.next === undefined) break
+    // Each copy has its own order of rows.
+    page = (await askOne(service, [member], 'findKeys', { ...named, ...query, from: page.next }))[1]
+  }
+  return { ...named, keys: keys.slice(0, limit), more: keys.length > limit }
+}
+
+/** Reads a key in one member's copy. */
+export async function readKey(service: AdminService, given: GivenName, key: string): Promise<KeyItems> {
+  const { named, holders } = await locate(service, given)
+  const [, { items, more }] = await askOne(service, holders, 'readKey', { ...named, key })
+  return {
+    ...named,
+    key,
+    items: items.map(({ value, ...facts }) => ({ ...facts, ...(value && valueIn(value)) })),
+    more,
+  }
+}
+
+/** Deletes keys on all members. `absent`: those that do not exist. */
+export async function deleteKeys(
+  service: AdminService,
+  given: GivenName,
+  keys: readonly string[],
+): Promise<KeyChange & { readonly absent: readonly string[] }> {
+  const { named, holders, statuses } = await locate(service, given, true)
+  const [actor, answer] = await askOne(service, holders, 'deleteKeys', { ...named, keys })
+  return { ...changeOf(named, actor, answer, holders, statuses), absent: answer.absent }
+}
+
+/** Deletes all keys on all members. */
+export async function clearKeys(service: AdminService, given: GivenName): Promise<KeyChange> {
+  const { named, holders, statuses } = await locate(service, given, true)
+  const [actor, answer] = await askOne(service, holders, 'clearKeys', named)
+  return changeOf(named, actor, answer, holders, statuses)
+}
+
+/** The messages that one member receives. If that member goes, another one takes its place. */
+export async function* watchMessages(
+  service: AdminService,
+  name: string,
+  subject: string,
+): AsyncGenerator<WatchedMessage> {
+  for (let notice: WatchedMessage = 'begun'; ; notice = 'gap') {
+    const statuses = await service.ask('status', {})
+    const holders = holdersOf(statuses, ({ pubsubs }) => pubsubs?.find(one => one.name === name))
+    if (holders.length === 0) throw noSuchName(`a pub/sub ${JSON.stringify(name)}`, statuses)
+    const [member, first] = await askOne(service, holders, 'watchMessages', { name, subject })
+    yield notice
+    for (let answer: typeof first | undefined = first; answer !== undefined; ) {
+      if (answer.hasGap) yield 'gap'
+      for (const { value, ...message } of answer.messages) yield { ...message, ...valueIn(value) }
+      answer = (await service.ask('watchMessages', { name, subject, id: answer.id }, [member]))[0]?.answer
+    }
+  }
+}
+
+async function locate(
+  service: AdminService,
+  { name, kind }: GivenName,
+  isChange = false,
+): Promise<{ named: Named; holders: Member[]; statuses: Statuses }> {
+  checkedRequest('clearKeys', { name, kind: kind ?? 'map' })
+  const statuses = await service.ask('status', {})
+  const found = (kind === undefined ? KINDS : [kind])
+    .map(one => ({ named: { kind: one, name }, holders: holdersOf(statuses, shared => copyOf(shared, one, name)) }))
+    .filter(({ holders }) => holders.length > 0)
+  const [first] = found
+  if (first === undefined)
+    throw noSuchName(`${kind ?? 'a map, counters or presence'} ${JSON.stringify(name)}`, statuses)
+  if (found.length > 1) {
+    const kinds = found.map(({ named }) => named.kind).join(' or ')
+    throw new InvalidOptionError('kind', `${kinds}, because each of them has the name ${name}`, kind)
+  }
+  if (isChange && first.named.kind === 'presence')
+    throw new InvalidOptionError('name', 'that of a map or of counters, because presence is read-only', name)
+  return { ...first, statuses }
+}
+
+function copyOf({ maps, presence }: SharedStatus, kind: KeyKind, name: string): Copy | undefined {
+  return (kind === 'presence' ? presence : maps.filter(one => one.kind === kind))?.find(one => one.name === name)
+}
+
+/** The best one is the first. Their order does not depend on who asks, so that all commands name the keys in the same way. */
+function holdersOf(statuses: Statuses, copyIn: (shared: SharedStatus) => Copy | undefined): Member[] {
+  return statuses
+    .flatMap(({ member, answer }) => {
+      const copy = answer?.shared && copyIn(answer.shared)
+      if (answer === undefined || copy === undefined) return []
+      const merits = [
+        copy.isReady !== false,
+        answer.state === 'ready',
+        copy.isPersisted === true,
+        !answer.disk?.problem,
+      ]
+      return { member, rank: `${merits.map(has => Number(!has)).join('')} ${member.id}` }
+    })
+    .sort((a, b) => (a.rank < b.rank ? -1 : 1))
+    .map(({ member }) => member)
+}
+
+function noSuchName(what: string, statuses: Statuses): NoSuchName {
+  const unknown = statuses.flatMap(({ member, answer, problem }) =>
+    answer?.shared === undefined ? `. ${member.name} may have it, but ${problem ?? `runs ${answer?.version}`}` : [],
+  )
+  return new NoSuchName(`No member has opened ${what}${unknown.join('')}`)
+}
+
+function changeOf(
+  named: Named,
+  actor: Member,
+  { count, confirmedBy, behind, isStored }: ChangeAnswer,
+  holders: readonly Member[],
+  statuses: Statuses,
+): KeyChange {
+  // The actor may not see all members that this process sees.
+  const others = [...holders, ...statuses.flatMap(({ member, isSilent }) => (isSilent ? member : []))]
+  const unconfirmed = others.filter(({ id }) => id !== actor.id && !confirmedBy.includes(id)).map(({ name }) => name)
+  const missing = statuses
+    .flatMap(({ answer }) => answer?.missing ?? [])
+    .flatMap(({ name, replacedBy }) => (replacedBy === undefined ? name : []))
+  const whyNot = (name: string): string => {
+    const { version = '' } = statuses.find(({ member }) => member.name === name)?.answer ?? {}
+    // These releases get the change, but have no version vector that could show it.
+    return /^0\.[0-3]\./.test(version) ? `runs release ${version}, which cannot confirm it` : 'has not confirmed it'
+  }
+  const problems = [
+    ...Array.from(new Set([...behind, ...unconfirmed]), name => `${name} ${whyNot(name)}`),
+    ...Array.from(new Set(missing), name => `${name} is missing, so it has not confirmed it`),
+    ...(isStored ? [] : [`${actor.name} could not store it on its disk, so a restart of all members can undo it`]),
+  ]
+  return { ...named, deleted: count, confirmed: problems.length === 0, problems }
+}

@@ -1,0 +1,34 @@
+import type { GivenName } from '../admin/keys/key-admin.js'
+import { InvalidOptionError } from '../base/errors.js'
+import { type Call, UsageError, type Values } from './command.js'
+import { CONNECTION_FLAGS, connected } from './connection.js'
+import { keyText } from './key-text.js'
+import { printable } from './terminal.js'
+
+const OWN_FLAGS = {
+  kind: { value: 'KIND', about: 'map, counters or presence. Only needed if several have the same name' },
+  json: { about: 'Prints the result as JSON' },
+} as const
+
+/** The options of all commands that work on the keys of one name. */
+export const NAME_FLAGS: typeof CONNECTION_FLAGS & typeof OWN_FLAGS = { ...CONNECTION_FLAGS, ...OWN_FLAGS }
+
+/** As `connected`. If the administration refuses a value, the error names the operand or option that has it. */
+export const connectedFor: typeof connected = (call, flags, command, use) =>
+  connected(call, flags, command, connection =>
+    use(connection).catch((error: unknown) => {
+      if (!(error instanceof InvalidOptionError)) throw error
+      const { option, message } = error
+      throw new UsageError(message.replace(`Option ${option}`, option in flags ? `--${option}` : option.toUpperCase()))
+    }),
+  )
+
+/** The name is the first operand. The administration checks it, and the kind. */
+export function givenName({ operands: [name = ''], values }: Call<Values<typeof NAME_FLAGS>>): GivenName {
+  return { name, kind: values.kind as GivenName['kind'] }
+}
+
+/** The error for a key that does not exist. */
+export function noSuchKey(name: string, key: string): string {
+  return `${printable(name)} has no key ${keyText(key)}. To search for it, use "keys ${printable(name)} --match"`
+}

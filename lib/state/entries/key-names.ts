@@ -1,0 +1,64 @@
+/** What a Keyv store puts before each key: its namespace as a JSON string. */
+const KEYV_HEAD = /^"(?:[^"\\]|\\.){0,256}"/
+const NAMESPACE_LENGTH_MAX = 256
+
+/**
+ * Translates between stored keys and the names by which the application knows them. Keyv and rate-limiter-flexible add a prefix to
+ * each key. If all stores on a table have the same one, names omit it. Otherwise a name is `prefix:key`.
+ */
+export class KeyNames {
+  /** Whether the keys and values are those of Keyv. */
+  isKeyv = false
+  /** How many stores have each prefix. */
+  readonly #prefixes = new Map<string, number>()
+
+  /** Call it with 1 when a store begins to use a prefix, and with -1 when it stops. */
+  countPrefix(prefix: string, change: 1 | -1): void {
+    const stores = (this.#prefixes.get(prefix) ?? 0) + change
+    if (stores > 0) this.#prefixes.set(prefix, stores)
+    else this.#prefixes.delete(prefix)
+  }
+
+  nameOf(stored: string): string {
+    const whole = this.isKeyv ? withNamespace(stored) : stored
+    const omitted = this.#omitted
+    return whole.startsWith(omitted) ? whole.slice(omitted.length) : whole
+  }
+
+  /** A name without its prefix, so that a search for `ann*` finds `login:ann` too. Undefined if names show no prefixes. */
+  withoutPrefix(name: string): string | undefined {
+    if (this.#prefixes.size < 2) return undefined
+    const prefix = prefixesIn(name).findLast(one => this.#prefixes.has(one))
+    return prefix === undefined ? undefined : name.slice(prefix.length + 1)
+  }
+
+  /** All stored keys that would have this name. */
+  keysOf(name: string): string[] {
+    const wholes = [...new Set([this.#omitted + name, name])]
+    const keys = this.isKeyv ? wholes.flatMap(keyvKeysOf) : wholes
+    return keys.filter(key => this.nameOf(key) === name)
+  }
+
+  get #omitted(): string {
+    const [only] = this.#prefixes.size === 1 ? this.#prefixes.keys() : []
+    return only ? `${only}:` : ''
+  }
+}
+
+/** `namespace:key`. Keyv 5 repeats the namespace in the key, unless its option `useKeyPrefix` is false. */
+function withNamespace(stored: string): string {
+  const [head] = KEYV_HEAD.exec(stored) ?? []
+  if (head === undefined) return stored
+  const prefix = head === '""' ? '' : `${head.slice(1, -1)}:`
+  return stored.startsWith(prefix, head.length) ? stored.slice(head.length) : prefix + stored.slice(head.length)
+}
+
+/** The reverse of {@link withNamespace}. A namespace can contain colons too. */
+function keyvKeysOf(whole: string): string[] {
+  const inNamespaces = prefixesIn(whole).flatMap(one => [`"${one}"${whole}`, `"${one}"${whole.slice(one.length + 1)}`])
+  return [whole, `""${whole}`, ...inNamespaces]
+}
+
+function prefixesIn(name: string): string[] {
+  return Array.from(name.slice(0, NAMESPACE_LENGTH_MAX + 1).matchAll(/(?<!^):/g), ({ index }) => name.slice(0, index))
+}

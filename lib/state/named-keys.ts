@@ -1,0 +1,127 @@
+import { ProtocolError } from '../base/errors.js'
+import { decodeValue } from '../channel/wire/value-codec.js'
+import { Counters } from './counters.js'
+import { windowsOf } from './counting/counts.js'
+import { type Entries, entriesOf } from './entries/entries.js'
+import { presenceKeyIn } from './entries/member-entries.js'
+import { Presence } from './presence.js'
+import type { ReplicatedMap } from './replicated-map.js'
+import { shortened } from './store-counters.js'
+
+const REMOVAL = { ack: 'applied', copies: 'all', timeoutMs: 1_000 } as const
+
+/** The kinds of shared state that have keys. */
+export type KeyKind = 'map' | 'counters' | 'presence'
+
+/** What a list shows of a key. Counters have one for each window. */
+export interface KeyFacts {
+  /** Only in maps: the size of the stored key and value. */
+  readonly bytes?: number
+  /** The hits in this window, or the entries of presence. */
+  readonly count?: number
+  /** True for a block of NestJS, which has no count. */
+  readonly isBlock?: true
+  /** Milliseconds until it ends. Missing if it never does. */
+  readonly ttlMs?: number
+}
+
+/** A key with its content. Presence has one for each entry. */
+export interface KeyContent extends KeyFacts {
+  /** Missing in counters. */
+  readonly value?: unknown
+  /** Only in presence: the name of the member that tracks the entry. */
+  readonly member?: string
+}
+
+/** The keys of a map, of counters or of presence, for an administrator. All keys here are stored ones; see `KeyNames`. */
+export interface NamedKeys {
+  readonly entries: Entries
+  keyAt(row: number): string
+  /** The existing keys that have this name. */
+  find(name: string): string[]
+  describe(key: string): KeyFacts[]
+  read(key: string): KeyContent[]
+  /** Missing in presence, whose entries belong to their members. */
+  readonly changes?: { remove(key: string): Promise<unknown>; clear(): Promise<void> | void }
+}
+
+/** Gives an administrator access to one of them. */
+export function namedKeysOf(part: ReplicatedMap<unknown> | Counters | Presence<unknown>): NamedKeys {
+  return part instanceof Counters ? ofCounters(part) : part instanceof Presence ? ofPresence(part) : ofMap(part)
+}
+
+function ofMap(map: ReplicatedMap<unknown>): NamedKeys {
+  const entries = entriesOf(map)
+  const { table, names } = entries
+  const describe = (key: string): KeyFacts[] => {
+    const row = entries.rowOf(key)
+    return table.isLive(row) ? [{ bytes: table.rows.version(row).length, ...ttlOf(entries, table.rows.end(row)) }] : []
+  }
+  const valueAt = (key: string): unknown => {
+    const value = decoded(table.rows.value(entries.rowOf(key)))
+    return names.isKeyv ? unwrapped(value) : value
+  }
+  return {
+    entries,
+    keyAt: row => table.rows.key(row),
+    find: name => names.keysOf(name).filter(key => map.has(key)),
+    describe,
+    read: key => describe(key).map(facts => ({ ...facts, value: valueAt(key) })),
+    changes: { remove: key => entries.invalidate(key, REMOVAL), clear: () => map.clear() },
+  }
+}
+
+function ofCounters(counters: Counters): NamedKeys {
+  const entries = entriesOf(counters)
+  const { table, names } = entries
+  const describe = (key: string): KeyFacts[] =>
+    windowsOf(table, key).map(({ window, count, endMs }) => ({
+      ...(window === 'block' ? { isBlock: true } : { count }),
+      ...ttlOf(entries, endMs),
+    }))
+  // A store keeps a long key under its hash.
+  const candidates = (name: string): Set<string> => new Set(names.keysOf(name).flatMap(key => [key, shortened(key)]))
+  return {
+    entries,
+    keyAt: row => table.rows.key(row),
+    find: name => [...candidates(name)].filter(key => describe(key).length > 0),
+    describe,
+    read: describe,
+    changes: { remove: key => counters.reset(key), clear: () => counters.clear() },
+  }
+}
+
+function ofPresence(presence: Presence<unknown>): NamedKeys {
+  const entries = entriesOf(presence)
+  return {
+    entries,
+    keyAt: row => presenceKeyIn(entries.table.rows.key(row)),
+    find: name => (presence.count(name) > 0 ? [name] : []),
+    describe: key => (presence.count(key) > 0 ? [{ count: presence.count(key) }] : []),
+    read: key => presence.list(key).map(({ member, value }) => ({ member: member.name, value })),
+  }
+}
+
+function ttlOf({ table }: Entries, endMs: number): Pick<KeyFacts, 'ttlMs'> {
+  return endMs === Infinity ? {} : { ttlMs: Math.ceil(endMs - table.now()) }
+}
+
+/** Decodes a value for an administrator, who must be able to see a bad entry too. */
+export function decoded(bytes: Uint8Array): unknown {
+  try {
+    return decodeValue(bytes)
+  } catch (error) {
+    if (error instanceof ProtocolError) return '(cannot be decoded)'
+    throw error
+  }
+}
+
+/** Keyv stores `{ value, expires }`, by default as JSON. A value with another serializer stays as it is. */
+function unwrapped(stored: unknown): unknown {
+  try {
+    const wrapper = typeof stored === 'string' ? JSON.parse(stored) : stored
+    return 'value' in wrapper ? wrapper.value : stored
+  } catch {
+    return stored
+  }
+}

@@ -1,0 +1,500 @@
+import { tracingChannel } from 'node:diagnostics_channel'
+import { readFileSync } from 'node:fs'
+import test, { type ExecutionContext } from 'ava'
+import Keyv from 'keyv'
+import Keyv6 from 'keyv6'
+import { AdminService, metricsText } from '../../../lib/admin/index.js'
+import { type Cluster, type ClusterOptionsInput, createCluster } from '../../../lib/index.js'
+import { KeyvTribeline } from '../../../lib/state/keyv.js'
+import { ThrottlerStorageTribeline } from '../../../lib/state/nestjs-throttler.js'
+import { RateLimitStore } from '../../../lib/state/rate-limit.js'
+import { RateLimiterTribeline } from '../../../lib/state/rate-limiter-flexible.js'
+import { SimCluster } from '../../../lib/testing/sim-cluster.js'
+import { COMMAND_SECRET, runCommand, startCommand } from '../../helpers/simulated-commands.js'
+import { SimFolder } from '../../simulation/disk/sim-folder.js'
+
+const DAY = { windowMs: 86_400_000, window: 'first-hit' } as const
+
+/** The members `a`, `b` and `c`. `open` is what the application does at its start. */
+class Site<App> extends SimCluster<Cluster> {
+  readonly apps: Record<string, App> = {}
+  readonly folders: Record<string, SimFolder> = { a: new SimFolder('a'), b: new SimFolder('b'), c: new SimFolder('c') }
+
+  constructor(open: (cluster: Cluster) => App, { persist = false, sessions = {} }: Options = {}) {
+    super({
+      seed: 1,
+      launch: async launch => {
+        const { name, runtime } = launch
+        Object.assign(runtime, { memoryLimits: { heapBytes: 2 ** 30 + 2 ** 26, processBytes: Infinity } })
+        const storage = persist ? { storage: this.folders[name]!.storageOf(launch) } : {}
+        const cluster = await createCluster({
+          name,
+          runtime,
+          secret: COMMAND_SECRET,
+          sessions: { ...sessions, ...storage },
+        })
+        this.apps[name] = open(cluster)
+        return cluster
+      },
+    })
+  }
+
+  async begin(names = ['a', 'b', 'c']): Promise<[App, App, App]> {
+    for (const name of names) this.start(name)
+    await this.runUntil(() => names.every(name => this.member(name).node?.isCopying === false), { within: 60_000 })
+    return names.map(name => this.apps[name]) as [App, App, App]
+  }
+
+  async done<T>(promise: Promise<T>): Promise<T> {
+    let isSettled = false
+    void Promise.allSettled([promise]).then(() => (isSettled = true))
+    await this.runUntil(() => isSettled, { within: 60_000 })
+    return await promise
+  }
+
+  cli(name: string, ...args: string[]): ReturnType<typeof runCommand> {
+    return runCommand(this, name, ...args)
+  }
+
+  async json(name: string, ...args: string[]) {
+    return JSON.parse((await this.cli(name, '--json', ...args)).out)
+  }
+
+  async keys(...args: string[]): Promise<string[]> {
+    const { keys } = await this.json('keys', ...args)
+    return keys.map(({ key }: { key: string }) => key)
+  }
+}
+
+interface Options {
+  readonly persist?: boolean
+  readonly sessions?: ClusterOptionsInput['sessions']
+}
+
+const loginLimiter = (cluster: Cluster, more = {}): RateLimiterTribeline =>
+  new RateLimiterTribeline({ cluster, prefix: 'login', points: 1, duration: 60, blockDuration: 86_400, ...more })
+
+/** Each hit says whether it is allowed. The limit is one hit. */
+const LIMITERS: Readonly<
+  Record<string, [key: string, open: (cluster: Cluster) => (user: string) => Promise<boolean>]>
+> = {
+  'rate-limiter-flexible': [
+    'ann',
+    cluster => {
+      const limiter = loginLimiter(cluster)
+      return user => limiter.consume(user).then(Boolean, () => false)
+    },
+  ],
+  'rate-limiter-flexible with two prefixes': [
+    'by-user:ann',
+    cluster => {
+      loginLimiter(cluster, { keyPrefix: 'by-address' })
+      const limiter = loginLimiter(cluster, { keyPrefix: 'by-user' })
+      return user => limiter.consume(user).then(Boolean, () => false)
+    },
+  ],
+  'express-rate-limit': [
+    'ann',
+    cluster => {
+      const store = new RateLimitStore({ cluster, prefix: 'login', exact: true, window: 'first-hit' })
+      store.init(DAY)
+      return async user => (await store.increment(user)).totalHits <= 1
+    },
+  ],
+  NestJS: [
+    'ann:default',
+    cluster => {
+      const storage = new ThrottlerStorageTribeline({ cluster, prefix: 'login' })
+      return async user => !(await storage.increment(user, DAY.windowMs, 1, DAY.windowMs, 'default')).isBlocked
+    },
+  ],
+}
+
+for (const [limiter, [key, open]] of Object.entries(LIMITERS)) {
+  test(`${limiter}: two commands lift a block, and it stays lifted after a crash of all members`, async t => {
+    const site = new Site(open, { persist: true })
+    const hits = await site.begin()
+    for (const user of ['ann', 'joanna']) for (const hit of hits) await site.done(hit(user))
+    t.false(await site.done(hits[0]('ann')))
+    const found = await site.cli('keys', 'login', '--match', 'ann*')
+    t.regex(found.out, new RegExp(`^ *COUNT +TIME LEFT +KEY(\\n *(\\d|blocked) +23 h +${key})+$`))
+    t.regex((await site.cli('get', 'login', key)).out, /^ *COUNT +TIME LEFT\n *\d +23 h/)
+    t.like(await site.cli('delete', 'login', key), { code: 0, out: 'Deleted 1 key of login', err: '' })
+    for (const name of ['a', 'b', 'c']) site.crash(name)
+    const [, hit] = await site.begin()
+    t.deepEqual([await site.done(hit('ann')), await site.done(hit('joanna'))], [true, false])
+  })
+}
+
+test('a key that a store has hashed because of its length is found by its whole text', async t => {
+  const site = new Site(loginLimiter)
+  const [limiter] = await site.begin()
+  const key = 'x'.repeat(200)
+  await site.done(limiter.consume(key))
+  t.is((await site.cli('get', 'login', key)).code, 0)
+  t.is((await site.cli('delete', 'login', key)).code, 0)
+  t.deepEqual(await site.keys('login'), [])
+})
+
+const CACHES: Readonly<Record<string, [key: string, open: (cluster: Cluster) => Pick<Keyv, 'get' | 'set'>]>> = {
+  'Keyv 5': ['page:7', cluster => new Keyv({ store: new KeyvTribeline({ cluster }) })],
+  'a namespace': ['page:7', cluster => new Keyv({ store: new KeyvTribeline({ cluster }), namespace: 'shop' })],
+  'no key prefix': ['page:7', cluster => new Keyv({ store: new KeyvTribeline({ cluster }), useKeyPrefix: false })],
+  'two namespaces': [
+    'shop:page:7',
+    cluster => ['blog', 'shop'].map(namespace => new Keyv({ store: new KeyvTribeline({ cluster }), namespace }))[1]!,
+  ],
+  'Keyv 6': ['page:7', cluster => new Keyv6({ store: new KeyvTribeline({ cluster }) }) as never],
+}
+
+for (const [cache, [key, open]] of Object.entries(CACHES)) {
+  test(`a cache entry is found, read and deleted by the key of the application: ${cache}`, async t => {
+    const site = new Site(open)
+    const [a, , c] = await site.begin()
+    await site.done(Promise.all([a.set('page:7', { price: 0 }, 3_600_000), a.set('other', 1)]))
+    t.regex(
+      (await site.cli('keys', 'keyv', '--match', 'page:*')).out,
+      new RegExp(`^ *SIZE.*\\n *\\d+ B +59 min +${key}$`),
+    )
+    t.like(await site.cli('get', 'keyv', key), { code: 0, out: '{\n  "price": 0\n}' })
+    t.is((await site.cli('delete', 'keyv', key)).code, 0)
+    t.deepEqual(await site.done(Promise.all([c.get('page:7'), c.get('other')])), [undefined, 1])
+  })
+}
+
+test('each key that is printed works in get and delete, and none reaches the terminal as it is', async t => {
+  const site = new Site(cluster => cluster.map<string>('odd'))
+  const [a, b] = await site.begin()
+  const odd = ['', 'a b', "'a'", '--yes', '-h', '\u001b[2J', 'a\nb', '\\u{41}', '$(id)', 'x'.repeat(20_000)]
+  for (const key of odd) a.set(key, `\u001b[2J${key.length}`)
+  const { out } = await site.cli('keys', 'odd')
+  const printed = out
+    .split('\n')
+    .slice(1)
+    .map(line => line.replace(/^ *[\d.]+ \w+ +- {2}/, ''))
+  t.is(printed.length, odd.length)
+  for (const text of printed) t.regex((await site.cli('get', 'odd', text)).out, /^\?\[2J\d+$/, text.slice(0, 20))
+  t.like(await site.json('delete', 'odd', ...printed), { deleted: odd.length, confirmed: true, absent: [] })
+  t.is(b.size, 0)
+})
+
+test('get shows values that JSON cannot express, and the beginning of one that fills a whole message', async t => {
+  const site = new Site(cluster => cluster.map('values'))
+  const [a] = await site.begin()
+  a.set('rich', new Map([[1n, new Date(0)]]))
+  a.set('large', 'x'.repeat(800_000))
+  a.set('largest', '"'.repeat(1_048_000))
+  t.is((await site.cli('get', 'values', 'rich')).out, 'Map(1) { 1n => 1970-01-01T00:00:00.000Z }')
+  t.is((await site.cli('get', 'values', 'large')).out.length, 800_000)
+  t.like(await site.cli('get', 'values', 'largest'), { code: 0, err: 'The value is too large to be shown whole' })
+  t.deepEqual(await site.keys('values', '--largest', '--limit', '2'), ['largest', 'large'])
+})
+
+test('a list of many pages has each key once, although each member has a row for it', async t => {
+  const site = new Site(cluster => cluster.counters('hits'))
+  const all = await site.begin()
+  const keys = Array.from({ length: 2_500 }, (_, n) => `user${n}`)
+  for (const counters of all) for (const [n, key] of keys.entries()) counters.add(key, 1 + ((n * 7) % 2_500), DAY)
+  await site.run(100)
+  t.deepEqual((await site.keys('hits', '--limit', '5000')).sort(), keys.toSorted())
+  const { keys: largest } = await site.json('keys', 'hits', '--largest', '--limit', '3')
+  t.like(largest, [{ count: 7_500 }, { count: 7_497 }, { count: 7_494 }])
+  t.like(await site.cli('keys', 'hits'), { code: 0, err: 'There are more: raise --limit, or search with --match' })
+  t.like(await site.json('clear', 'hits', '--yes'), { deleted: 7_500, confirmed: true })
+  for (const counters of all) t.deepEqual([...counters.entries()], [])
+})
+
+test('an application lists its counts, with one entry for each key and window', async t => {
+  const site = new Site(cluster => cluster.counters('hits'))
+  const [a, b, c] = await site.begin()
+  for (const counters of [a, b]) counters.add('ann', 2, DAY)
+  a.add('ann', 1, { windowMs: 366 * DAY.windowMs })
+  a.add('bob', 1, { windowMs: 50, window: 'first-hit' })
+  await site.run(100)
+  const entries = [...c.entries()].sort(([, x], [, y]) => x.count - y.count)
+  t.deepEqual(entries, [
+    ['ann', { ...c.get('ann', { windowMs: 366 * DAY.windowMs }), window: 'aligned', windowMs: 366 * DAY.windowMs }],
+    ['ann', { count: 4, resetAt: c.get('ann', DAY).resetAt, window: 'first-hit' }],
+  ])
+})
+
+test('clear ends only when all members and the disk have it', async t => {
+  const site = new Site(cluster => cluster.map('codes', { persist: true }), { persist: true })
+  const maps = await site.begin()
+  for (let n = 0; n < 20_000; n++) maps[1].set(`code${n}`, n)
+  t.like(await site.cli('clear', 'codes'), { code: 2 })
+  t.like(await site.cli('clear', 'codes', '--yes'), { code: 0, out: 'Deleted 20,000 keys of codes' })
+  t.deepEqual(
+    maps.map(map => map.size),
+    [0, 0, 0],
+  )
+  for (const name of ['a', 'b', 'c']) site.crash(name)
+  t.deepEqual(
+    (await site.begin()).map(map => map.size),
+    [0, 0, 0],
+  )
+})
+
+test('a name or key that does not exist is an error, and presence is read-only', async t => {
+  const site = new Site(cluster => [cluster.map('both'), cluster.counters('both'), cluster.presence('online')] as const)
+  const [[map, , online]] = await site.begin()
+  map.set('one', 1)
+  online.track('room:7', { user: 'ann' })
+  const expect = async (args: string[], code: number, pattern: RegExp): Promise<void> => {
+    const result = await site.cli(...(args as [string]))
+    t.is(result.code, code, args.join(' '))
+    t.regex(`${result.out}\n${result.err}`, pattern)
+  }
+  for (const args of [['keys'], ['get', 'a'], ['delete', 'a'], ['clear', '--yes'], ['subscribe', '*']])
+    await expect([args[0]!, 'typo', ...args.slice(1)], 1, /No member has opened .* "typo"/)
+  await expect(['keys'], 0, /^both +map +1 key, .*\nboth +counters +0 counts, .*\nonline +presence +1 entry, /m)
+  await expect(['keys', 'no name'], 2, /^NAME must be /m)
+  await expect(['keys', 'both'], 2, /--kind must be map or counters/)
+  await expect(['keys', 'both', '--kind', 'map', '--match', 'x'.repeat(300)], 2, /--match must be a glob/)
+  await expect(['keys', 'both', '--kind', 'counters'], 1, /No key was found/)
+  await expect(['get', 'both', 'two', '--kind', 'map'], 1, /both has no key two/)
+  await expect(['delete', 'both', 'one', 'two', '--kind', 'map'], 1, /Deleted 1 key of both\nboth has no key two/)
+  await expect(['keys', 'online'], 0, /ENTRIES +KEY\n +1 +room:7/)
+  await expect(['get', 'online', 'room:7'], 0, /^a \{"user":"ann"\}/)
+  await expect(['delete', 'online', 'room:7'], 2, /presence is read-only/)
+  await expect(['clear', 'online', '--yes'], 2, /presence is read-only/)
+})
+
+const INCIDENTS: Readonly<Record<string, [cause: (site: Site<unknown>) => unknown, problem: RegExp]>> = {
+  'a member hangs': [site => site.pause('c'), /^c (is missing, so it )?has not confirmed it$/m],
+  'a member was killed': [site => site.crash('c'), /^c is missing, so it has not confirmed it$/],
+  'a member is cut off from the others': [site => site.partition(['c'], ['a', 'b']), /has not confirmed it/],
+  'a member receives nothing from the others': [
+    site => ['a', 'b'].map(name => site.cut([name], ['c'])),
+    /has not confirmed it/,
+  ],
+  'all disks fail': [
+    site => Object.values(site.folders).map(({ volume }) => (volume.fails = () => 'EIO')),
+    /could not store it on its disk/,
+  ],
+}
+
+for (const [incident, [cause, problem]] of Object.entries(INCIDENTS)) {
+  test(`the exit code says that a delete is not confirmed: ${incident}`, async t => {
+    const site = new Site(cluster => cluster.map('codes', { persist: true }), { persist: true })
+    const [a] = await site.begin()
+    await site.done(a.setAcked('4711', 'ann', { copies: 'all' }))
+    cause(site)
+    const { code, out, err } = await site.cli('delete', 'codes', '4711')
+    t.deepEqual([code, out], [1, 'Deleted 1 key of codes'])
+    t.regex(err, problem)
+  })
+}
+
+test('a single member confirms a change, and members without the name need not', async t => {
+  const site = new Site(cluster => (cluster.name === 'b' ? cluster.map('own') : undefined))
+  const [, own] = await site.begin()
+  own?.set('one', 1)
+  t.like(await site.cli('delete', 'own', 'one'), { code: 0, err: '' })
+})
+
+test('a command ends if the member hangs in the middle of a clear', async t => {
+  const site = new Site(cluster => cluster.map('cache'))
+  const [a] = await site.begin(['a'])
+  for (let n = 0; n < 20_000; n++) a.set(`page${n}`, n)
+  const command = startCommand(site, 'clear', 'cache', '--yes')
+  await site.runUntil(() => a.size === 0, { within: 10_000 })
+  site.pause('a')
+  await site.runUntil(() => command.code !== undefined, { within: 60_000 })
+  t.deepEqual([command.code, command.err()], [1, 'a did not respond, so the result is unknown. Try again'])
+})
+
+test('the event log has the name, action and count of a change, but no key or value', async t => {
+  const site = new Site(cluster => cluster.map('codes'))
+  const [a] = await site.begin()
+  for (const key of ['secret1', 'secret2', 'secret3']) a.set(key, 'secret')
+  await site.cli('delete', 'codes', 'secret1', 'secret2')
+  await site.cli('clear', 'codes', '--yes')
+  const texts = (await site.done(AdminService.of(site.node('c')).events())).map(({ text }) => text)
+  t.deepEqual(texts.slice(0, 2), ['Cleared the map codes: 1 key deleted', 'Deleted 2 keys of the map codes'])
+  t.notRegex(texts.join(), /secret/)
+})
+
+test('subscribe prints messages, goes on without its member, and costs the application nothing if it is killed', async t => {
+  const site = new Site(cluster => cluster.pubsub('events'))
+  const buses = await site.begin()
+  const command = startCommand(site, 'subscribe', 'events', 'order.*')
+  const says = (pattern: RegExp) => site.runUntil(() => pattern.test(command.err() + command.out()), { within: 20_000 })
+  await says(/Waiting for messages/)
+  for (const subject of ['user.new', 'order.paid']) buses[2].publish(subject, { note: '\u009b2J' })
+  await says(/paid/)
+  t.is(command.out(), 'c order.paid {"note":"\\u009b2J"}')
+  const [first, ...rest] = site.members
+    .map(({ node }) => node!)
+    .sort((x, y) => (x.channel.local.id < y.channel.local.id ? -1 : 1))
+  await site.done(first!.leave())
+  await says(/Some messages may be missing here/)
+  rest[0]!.pubsub('events').publish('order.sent', 7)
+  await says(/order\.sent 7/)
+  command.kill()
+  await site.run(20_000)
+  for (const member of rest) t.is(member.pubsub('events').stats().gaps, 0)
+})
+
+test('a subscriber that cannot keep up is told so, and the member keeps little for it', async t => {
+  const site = new Site(cluster => cluster.pubsub('events'))
+  const [a] = await site.begin(['a'])
+  const command = startCommand(site, 'subscribe', 'events', '*', '--json')
+  await site.runUntil(() => command.err() !== '', { within: 20_000 })
+  for (let n = 0; n < 100; n++) a.publish('large', 'x'.repeat(100_000))
+  await site.run(3_000)
+  command.interrupt()
+  await site.runUntil(() => command.code !== undefined, { within: 20_000 })
+  t.is(command.code, 0)
+  t.regex(command.err(), /Some messages may be missing/)
+  t.is(command.out().split('\n').length, 18)
+})
+
+test('logout --all needs --yes, ends all sessions, and says if a member is missing', async t => {
+  const site = new Site(({ sessions }) => sessions, { persist: true })
+  const all = await site.begin()
+  for (let n = 0; n < 2_500; n++) all[n % 3]!.create()
+  for (const args of [['--all'], ['ann', '--all', '--yes'], []]) t.is((await site.cli('logout', ...args)).code, 2)
+  t.like(await site.cli('logout', '--all', '--yes'), { code: 0, out: 'Ended 2,500 sessions' })
+  for (const name of ['a', 'b', 'c']) site.crash(name)
+  const [a, b, c] = await site.begin()
+  t.deepEqual([a.size, b.size, c.size], [0, 0, 0])
+  a.create()
+  site.crash('c')
+  t.like(await site.json('logout', '--all', '--yes'), { sessions: 1, confirmed: false, problems: ['c is missing'] })
+})
+
+for (const manager of ['delta', 'backup'] as const) {
+  test(`sessions --largest finds the sessions and attributes that use the memory: ${manager}`, async t => {
+    const site = new Site(({ sessions }) => sessions, { sessions: { manager } })
+    const [a] = await site.begin()
+    for (let n = 0; n < 200; n++)
+      a.create({
+        attributes: [
+          ['cart', n],
+          ['report', 'x'.repeat(((n * 7) % 200) * 1_024)],
+        ],
+      })
+    const { code, out } = await site.cli('sessions', '--largest', '--limit', '2')
+    t.is(code, 0)
+    t.regex(out, /^ *SIZE +SESSION .*\n199\.\d KiB .* report cart\n198\.\d KiB .* report cart$/)
+  })
+}
+
+function warningsOf(t: ExecutionContext, code: string): string[] {
+  const texts: string[] = []
+  const note = (warning: Error & { code?: string }): unknown => warning.code === code && texts.push(warning.message)
+  process.on('warning', note)
+  t.teardown(() => process.off('warning', note))
+  return texts
+}
+
+test.serial('from 80 % of the session limit on, a warning, the status and the metrics show it', async t => {
+  const warnings = warningsOf(t, 'TRIBELINE_NEARLY_FULL')
+  const site = new Site(({ sessions }) => sessions, { sessions: { maxMemoryBytes: 10 * 2 ** 20 } })
+  const [a] = await site.begin(['a'])
+  const sessions = Array.from({ length: 70 }, () => a.create({ attributes: [['report', 'x'.repeat(100_000)]] }))
+  await site.run(5_000)
+  t.like(await site.cli('status'), { code: 0 })
+  t.deepEqual(warnings, [])
+  // No session is created from here on.
+  for (const session of sessions) void a.commit(session.set('more', 'x'.repeat(25_000)))
+  await site.run(60_000)
+  const { code, out } = await site.cli('status')
+  t.is(code, 1)
+  t.regex(out, /^ {2}a uses 85 % of its limit for sessions$/m)
+  t.regex(out, /^sessions +8\.\d MiB of 10\.0 MiB +85 % +a$/m)
+  t.is(warnings.length, 1)
+  t.regex(warnings.join(), /^Member a uses 85 % of sessions\.maxMemoryBytes \(10485760\)/)
+  const { text } = await site.done(metricsText(AdminService.of(site.node('a'))))
+  t.regex(text, /^tribeline_limit_usage_ratio\{member="a",kind="sessions"\} 0\.85/m)
+  t.regex(text, /^tribeline_limit_max_bytes\{member="a",kind="sessions"\} 10485760$/m)
+})
+
+test('status shows each limit, and a full one is a problem only if it refuses data', async t => {
+  const open = (cluster: Cluster) => {
+    new KeyvTribeline({ cluster, maxSize: 500 })
+    cluster.map('plain')
+    cluster.pubsub('events')
+    cluster.presence('online')
+    return cluster.presence('rooms', { maxBytes: 10_240 })
+  }
+  const site = new Site(open, { sessions: { maxActiveSessions: 10, isAnonymous: () => true } })
+  const [, rooms] = await site.begin()
+  for (let n = 0; n < 9; n++) rooms.track('room', n)
+  for (let n = 0; n < 9; n++) site.node('a').sessions.create()
+  const { out } = await site.cli('status')
+  t.deepEqual(out.match(/^ {2}\S.*/gm), ['  b uses 88 % of its limit for presence rooms'])
+  for (const row of [
+    /^sessions +[\d.]+ KiB, no limit +- /m,
+    /^sessions in the heap +[\d.]+ \w+ of 512\.0 MiB +0 % /m,
+    /^number of sessions +9 of 10 +90 % /m,
+    /^counters and Keyv stores +0 B of 128\.0 MiB +0 % /m,
+    /^presence +0 B of 32\.0 MiB /m,
+    /^presence rooms +8\.9 KiB of 10\.0 KiB +88 % +b$/m,
+    /^pub\/sub buffers +0 B of 136\.0 MiB /m,
+    /^keyv +map +0 keys, 0 B +500 keys, 128\.0 MiB shared +a, b, c$/m,
+    /^plain +map +0 keys, 0 B +none /m,
+  ])
+    t.regex(out, row)
+})
+
+test.serial('Keyv calls, exact hits and RPC are traced, without keys or values', async t => {
+  const site = new Site(cluster => ({
+    cache: new Keyv({ store: new KeyvTribeline({ cluster }) }),
+    hits: cluster.counters('hits'),
+    rpc: cluster.channel.rpc('search', request => (request === 'bad secret' ? Promise.reject(new Error('secret')) : 1)),
+  }))
+  const [{ cache, hits, rpc }] = await site.begin()
+  const traces: unknown[] = []
+  for (const name of ['keyv', 'counters.exact', 'rpc.request']) {
+    const { asyncEnd } = tracingChannel(`tribeline.${name}`)
+    const note = (message: unknown): unknown =>
+      traces.push([name, ...Object.values(message as object).map(String)].join(' '))
+    asyncEnd.subscribe(note)
+    t.teardown(() => asyncEnd.unsubscribe(note))
+  }
+  const b = site.node('b').channel.local
+  const calls = async (): Promise<void> => {
+    await cache.set('secret', 'secret')
+    await cache.get('secret')
+    await cache.delete('secret')
+    await cache.get('secret')
+    await cache.clear()
+    hits.add('secret', 1, DAY)
+    await hits.add('secret', 1, { ...DAY, exact: true })
+    await rpc.call(b, 'secret')
+    await t.throwsAsync(rpc.call(b, 'bad secret'))
+    await t.throwsAsync(rpc.call(b, 'secret', { timeoutMs: -1 }))
+    await AdminService.of(site.node('a')).events()
+  }
+  await site.done(calls())
+  t.deepEqual(traces, [
+    ...['set met', 'get hit', 'delete', 'get miss', 'clear'].map(call => `keyv keyv ${call}`),
+    'counters.exact hits',
+    ...['complete', 'failed', 'Error: INVALID_OPTION'].map(result => `rpc.request search ${result}`),
+  ])
+})
+
+test('the blocks of the recipes for Fastify and better-auth can be found, and long keys are still hashed', async t => {
+  const page = readFileSync('lib/docs/guides/replacing-redis.md', 'utf8')
+  const recipe = async (title: string, result: string, cluster: Cluster) => {
+    const [, code = ''] = new RegExp(`^## ${title}$.*?\`\`\`mjs\\n(.*?)\`\`\``, 'ms').exec(page) ?? []
+    const body = code.replace(/^import .*|^await app.*/gm, '')
+    return new Function('cluster', 'hash', `${body}\nreturn ${result}`)(cluster, (await import('node:crypto')).hash)
+  }
+  const site = new Site(cluster => cluster)
+  const [a] = await site.begin(['a'])
+  const store = (await recipe('@fastify/rate-limit', 'new Store()', a)).child({
+    routeInfo: { method: 'POST', url: '/login' },
+  })
+  const consume = await recipe('better-auth', 'consume', a)
+  await site.run(1_000)
+  for (const key of ['192.0.2.7', 'x'.repeat(5_000)]) {
+    await site.done(new Promise(resolve => store.incr(key, resolve, 60_000)))
+    await site.done(consume(`${key}|/sign-in`, { window: 60, max: 1 }))
+  }
+  t.deepEqual(await site.keys('fastify', '--match', '192.0.2.7*'), ['192.0.2.7 POST /login 60000'])
+  t.deepEqual(await site.keys('auth', '--match', '192.0.2.7*'), ['192.0.2.7|/sign-in'])
+  t.is((await site.keys('auth')).length + (await site.keys('fastify')).length, 4)
+})

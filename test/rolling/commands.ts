@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict'
+import * as today from '../../lib/index.js'
+import { SimCluster } from '../../lib/testing/sim-cluster.js'
+import { COMMAND_SECRET, runCommand } from '../helpers/simulated-commands.js'
+
+/** Today's commands with members of an earlier release. `hasTables`: whether that release can confirm a change. */
+export async function checkCommands(old: Pick<typeof today, 'createCluster'>, hasTables: boolean): Promise<void> {
+  const sim = new SimCluster({
+    seed: 1,
+    async launch({ name, runtime }) {
+      const cluster = await (name === 'new' ? today : old).createCluster({ name, runtime, secret: COMMAND_SECRET })
+      cluster.pubsub?.('events')
+      await cluster.map('codes').ready
+      return cluster
+    },
+  })
+  const [member] = (await sim.started('old')) as [today.Cluster]
+  member.map('codes').set('4711', 'ann')
+  member.sessions.create()
+  const changes = [
+    ['delete', 'codes', '4711'],
+    ['clear', 'codes', '--yes'],
+    ['logout', '--all', '--yes'],
+  ] as const
+  for (const [name, ...args] of [
+    ['keys', 'codes'],
+    ['get', 'codes', '4711'],
+    ['sessions', '--largest'],
+    ...changes,
+  ] as const) {
+    const { code, err } = await runCommand(sim, name, ...args)
+    assert.equal(code, 1, name)
+    assert.match(err, /old runs release 0\.4\.0 or an earlier one, which cannot do this\. Upgrade it/, name)
+  }
+  await sim.started('new')
+  assert.equal((await runCommand(sim, 'get', 'codes', '4711')).out, 'ann')
+  const { code, err } = await runCommand(sim, 'delete', 'codes', '4711')
+  assert.deepEqual([code, err], hasTables ? [0, ''] : [1, 'old runs release 0.3.0, which cannot confirm it'])
+  assert.equal(member.map('codes').has('4711'), false)
+  assert.equal((await runCommand(sim, 'logout', '--all', '--yes')).code, 0)
+  assert.equal(member.sessions.size, 0)
+}
