@@ -7,7 +7,7 @@ import type { AdminQuestions, QuestionName } from './requests.js'
 const UNKNOWN = 'runs an older version, which does not know'
 
 /**
- * Sends a request to the first of these members that knows it. It is never repeated, because a member that has not responded may have acted.
+ * Sends a request to the first of these members that knows it. It is never repeated, because a silent member may have acted.
  *
  * @throws {AdminActionError} if there is no response
  */
