@@ -1,0 +1,140 @@
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { createServer, type IncomingMessage, type RequestListener, request } from 'node:http'
+import { createServer as createHttpsServer, get } from 'node:https'
+import fastifyCookie from '@fastify/cookie'
+import test, { type ExecutionContext } from 'ava'
+import express, { type RequestHandler } from 'express'
+import expressSession from 'express-session'
+import fastify from 'fastify'
+import Koa from 'koa'
+import { type Cluster, createCluster } from '../../lib/index.js'
+import * as onExpress from '../../lib/web/http/express.js'
+import dropIn from '../../lib/web/http/express-session.js'
+import * as onFastify from '../../lib/web/http/fastify.js'
+import { sessionOf } from '../../lib/web/http/index.js'
+import * as onKoa from '../../lib/web/http/koa.js'
+import { BROWSER, portWithoutTimeouts } from '../helpers/http-client.js'
+import { adapters } from './adapters.js'
+import { type Bag, fastifySession, koaSession } from './session-libraries.js'
+
+const read = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
+const CERTIFICATE = {
+  key: read('test/fixtures/certificates/member.key'),
+  cert: read('test/fixtures/certificates/member.crt'),
+}
+const CA = read('test/fixtures/certificates/authority.crt')
+
+const CHECKLIST = /^## Production checklist$.*?^## /ms.exec(read('lib/docs/operations/deployment.md'))?.[0] ?? ''
+/** The applications of this test set the option only because the checklist asks for it. */
+const OF_CHECKLIST = CHECKLIST.includes("`cookie: { secure: 'auto' }`") ? { cookie: { secure: 'auto' as const } } : {}
+
+async function listen(t: ExecutionContext, listener: RequestListener, isTls: boolean = false): Promise<number> {
+  const server = isTls ? createHttpsServer(CERTIFICATE, listener) : createServer(listener)
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => void server.close().closeAllConnections())
+  return portWithoutTimeouts(server)
+}
+
+/** The cookies that a browser gets through a proxy that terminates TLS. */
+async function cookiesThroughProxy(t: ExecutionContext, port: number): Promise<string[]> {
+  const forward: RequestListener = (req, res) => {
+    const headers = { ...req.headers, 'x-forwarded-proto': 'https' }
+    const upstream = request({ host: '127.0.0.1', port, path: req.url, headers, agent: false }, response =>
+      response.pipe(res.writeHead(response.statusCode ?? 502, response.headers)),
+    )
+    req.pipe(upstream)
+  }
+  const proxy = { host: '127.0.0.1', port: await listen(t, forward, true), agent: false }
+  const sent = get({ ...proxy, headers: BROWSER, ca: CA, checkServerIdentity: () => undefined })
+  const [response] = (await once(sent, 'response')) as [IncomingMessage]
+  return response.resume().headers['set-cookie'] ?? []
+}
+
+function expressWith(t: ExecutionContext, ...middleware: RequestHandler[]): Promise<number> {
+  const app = express().set('trust proxy', 1).use(middleware)
+  app.use(async (req, res) => {
+    Object.assign(req.session, { cart: 'tea' })
+    await sessionOf(req)?.login('ann')
+    res.end()
+  })
+  return listen(t, app)
+}
+
+const HELPERS = ['tribeline_route', 'tribeline_seen', 'tribeline_seen.id']
+
+type Setup = readonly [
+  name: string,
+  cookies: readonly string[],
+  serve: (t: ExecutionContext, cluster: Cluster) => Promise<number>,
+]
+
+const SETUPS: readonly Setup[] = [
+  [
+    'the drop-in',
+    ['connect.sid', 'tribeline.sso'],
+    (t, cluster) => expressWith(t, dropIn({ cluster, application: 'shop', signOn: true, ...OF_CHECKLIST })),
+  ],
+  [
+    'the store for express-session',
+    ['connect.sid'],
+    (t, cluster) => {
+      const options = { secret: cluster.cookieSecrets, resave: false, saveUninitialized: false, ...OF_CHECKLIST }
+      const store = new onExpress.TribelineStore({ cluster })
+      return expressWith(t, onExpress.routeCookie({ cluster }), expressSession({ ...options, store }))
+    },
+  ],
+  [
+    'the store for @fastify/session',
+    ['sessionId'],
+    async (t, cluster) => {
+      const app = fastify({ trustProxy: true, pluginTimeout: 0 })
+      const store = new onFastify.FastifySessionStore({ cluster })
+      await app.register(onFastify.routeCookie, { cluster })
+      await app.register(fastifyCookie)
+      await app.register(fastifySession, { secret: cluster.cookieSecrets, store, ...OF_CHECKLIST })
+      app.get('/', async visit => ((visit as unknown as { session: Bag }).session['cart'] = 'tea'))
+      await app.ready()
+      return listen(t, app.routing)
+    },
+  ],
+  [
+    'the store for koa-session',
+    ['koa.sess', 'koa.sess.sig'],
+    (t, cluster) => {
+      const app = new Koa({ proxy: true, keys: cluster.cookieSecrets })
+      app.use(onKoa.routeCookie({ cluster }))
+      app.use(koaSession({ store: new onKoa.KoaSessionStore({ cluster }) }, app))
+      app.use(ctx => (ctx.body = (ctx as unknown as { session: Bag }).session['cart'] = 'tea'))
+      return listen(t, app.callback())
+    },
+  ],
+  ...adapters.map(
+    ({ name, trustsProxies, serve }): Setup => [
+      `the middleware for ${name}`,
+      ['tribeline.sid', 'tribeline.sso'],
+      (t, cluster) => {
+        const options = { cluster, application: 'shop', signOn: true, ...(!trustsProxies && { trustProxy: true }) }
+        return serve(t, options, async ({ session }) => String(await session.login('ann')), trustsProxies)
+      },
+    ],
+  ),
+]
+
+for (const [name, own, serve] of SETUPS) {
+  test(`behind a proxy that terminates TLS, the production checklist makes all cookies Secure with ${name}`, async t => {
+    const cluster = await createCluster({
+      secret: 'a secret that only this test knows',
+      membership: { service: 'static', members: [] },
+      receiver: { address: '127.0.0.1', port: 0 },
+      replication: { joinTimeoutMs: 0 },
+    })
+    t.teardown(() => cluster.leave())
+    const cookies = await cookiesThroughProxy(t, await serve(t, cluster))
+    t.deepEqual([...new Set(cookies.map(one => one.split('=')[0]))].sort(), [...own, ...HELPERS].sort())
+    t.deepEqual(
+      cookies.filter(one => !/; secure(;|$)/i.test(one)),
+      [],
+    )
+  })
+}
