@@ -10,6 +10,8 @@ import { listed, problemOf } from './startup-problems.js'
 const REPORT_AFTER_MS = 5_000
 /** By this time after the start, the application has installed its signal handlers. */
 const CHECK_MS = 1_000
+const SLOW_START =
+  'This is normal while members start together on a busy host. If it lasts, run "tribeline doctor" to check addresses and firewalls'
 
 /** Reports what a slow start waits for, if the member starts without some peers, and why it is not ready afterwards. */
 export class StartWatch {
@@ -39,7 +41,7 @@ export class StartWatch {
     scope.onAwait = (phase, peers) => {
       const response = `a response from ${listed(peers)}`
       const effect = 'It may lack sessions, so requests with an unknown session id get 503 for now'
-      if (phase === 'waiting') log.warn('TRIBELINE_WAITING', `waits for ${response} before it starts`)
+      if (phase === 'waiting') log.warn('TRIBELINE_WAITING', `has not started: it waits for ${response}. ${SLOW_START}`)
       else log.warn('TRIBELINE_INCOMPLETE', `starts without ${response}. ${effect}`)
     }
     this.#readiness.begin(layer.backend.readiness, {
@@ -62,8 +64,8 @@ export class StartWatch {
   get stillAwaits(): string | undefined {
     const { backend, replicated } = this.#layer
     if (backend.readiness === undefined || this.#readiness.unreadyFor !== undefined) return undefined
-    const { awaitedPeers } = replicated.scope.replica
-    return awaitedPeers.length > 0 ? listed(awaitedPeers) : undefined
+    const { awaitedPeers, isAwaitingPeers } = replicated.scope.replica
+    return isAwaitingPeers && awaitedPeers.length > 0 ? listed(awaitedPeers) : undefined
   }
 
   get problem(): StartupProblem | undefined {
@@ -139,10 +141,14 @@ function awaitedAtStart(
     const { product, members } = topology.foreign.status()
     return `the sessions of the ${product} cluster${members.length === 0 ? '' : ` (${listed(members.map(({ address }) => address))})`}`
   }
+  if (!replica.ready && replica.awaitedPeers.length > 0) return `a response from ${listed(replica.awaitedPeers)}`
   const unreached = topology.unreached?.() ?? []
   if (unreached.length > 0) return `a working link between ${local.name} and ${listed(unreached)}`
   const owners = [local, ...hosts].filter(({ id }) => topology.weightOf?.(id) !== 0)
   if (owners.length === 0) return 'a session server, because it knows no member with a sessions.weight above 0'
   const donors = (replica.ready ? owners : hosts).filter(({ id }) => id !== local.id).map(({ name }) => name)
-  return donors.length === 0 ? 'other members to respond' : `${listed(donors)} to respond and to finish copying`
+  if (donors.length === 0) return 'other members to respond'
+  // Members that start together have nothing to copy.
+  if (!replica.ready && replica.transferProgress === 0) return `a response from ${listed(donors)}`
+  return `${listed(donors)} to respond and to finish copying`
 }

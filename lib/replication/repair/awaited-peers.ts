@@ -54,9 +54,9 @@ export class AwaitedPeers {
     return this.#phase === 'awaiting'
   }
 
-  /** The names and addresses for which `isAwaiting` is true. Unlike a poll, it dials nobody. */
+  /** The names and addresses for which `isAwaiting` or `delaysStart` is true. Unlike a poll, it dials nobody. */
   get pending(): readonly string[] {
-    return this.isAwaiting ? this.#awaited() : []
+    return this.isAwaiting || this.delaysStart ? this.#awaited() : []
   }
 
   /** Whether this member must not start yet. */
@@ -163,7 +163,7 @@ export class AwaitedPeers {
   #awaited(): string[] {
     if (this.#hasCompleteDonor) return []
     const waiting = this.#peers.present().filter(peer => peer.awaitsSeconds > 0)
-    return [...(this.#own ?? []), ...waiting.map(({ name }) => `the peers of ${name}`)]
+    return [...(this.#own ?? []), ...waiting.map(({ name }) => `${name} (which last reported that it is waiting too)`)]
   }
 
   #hasMerged(id: MemberId, digest: Digest | undefined): boolean {
