@@ -6,6 +6,7 @@ import type { Runtime } from '../base/runtime/runtime.js'
 import { Scheduler } from '../base/runtime/scheduler.js'
 import { held } from '../base/runtime/time-limit.js'
 import { Channel } from '../channel/channel.js'
+import type { MembershipOptions } from '../channel/channel-options.js'
 import type { Member } from '../channel/membership/member.js'
 import { Cluster } from './cluster.js'
 import { ClusterLog } from './cluster-log.js'
@@ -25,6 +26,8 @@ interface Parts {
   readonly runtime: Runtime
   readonly channel: Channel
   readonly resolved: ResolvedClusterOptions
+  /** As the application has set them, whatever the mode. */
+  readonly membership: MembershipOptions
 }
 
 /**
@@ -73,7 +76,7 @@ async function join(options: ClusterOptionsInput, role: Role): Promise<Cluster> 
   return cluster.on('stateChanged', state => state === 'left' && unwatch())
 }
 
-async function start({ runtime, channel, resolved: given }: Parts): Promise<Cluster> {
+async function start({ runtime, channel, resolved: given, membership }: Parts): Promise<Cluster> {
   const resolved = given.persist === undefined ? given : await withFolder(given.persist, given, runtime)
   channel.setJoining(true)
   await channel.start()
@@ -86,7 +89,7 @@ async function start({ runtime, channel, resolved: given }: Parts): Promise<Clus
   }
   // No message is read before the caller has continued.
   channel.setJoining(false)
-  warnOfMode(resolved, channel.hosts.length)
+  warnOfMode(resolved, membership, channel.hosts.length)
   const mayHavePending = resolved.mode === 'client' || (resolved.storage ?? resolved.home) !== undefined
   if (runtime.clock.hold !== undefined && mayHavePending) leaveBeforeExit(cluster)
   return cluster
@@ -159,7 +162,7 @@ function channelOf(input: ClusterOptionsInput, role: Role): Parts {
       { runtime, isSimulated: options.runtime !== undefined, stopped },
       { ...resolved.channel, ...role, hasNoWeight, hasDefaultTiming },
     )
-    return { runtime, channel, resolved }
+    return { runtime, channel, resolved, membership: ofServer.channel.membership }
   } catch (error) {
     stopped()
     throw error

@@ -8,6 +8,7 @@ import { isUnderTestRunner } from '../base/runtime/node-development.js'
 import { createNodeRuntime } from '../base/runtime/node-runtime.js'
 import type { Runtime } from '../base/runtime/runtime.js'
 import { warn } from '../base/warnings.js'
+import type { MembershipOptions } from '../channel/channel-options.js'
 import { parseAddress } from '../channel/membership/address-text.js'
 import type { ClusterOptions, ResolvedClusterOptions } from './cluster-options.js'
 
@@ -97,15 +98,31 @@ function asStandalone({ quorum: _quorum, ...options }: ResolvedClusterOptions): 
   }
 }
 
-/** Warns if the mode is likely to be a mistake. `servers`: how many a cluster has found at its start. */
-export function warnOfMode({ mode, home, storage, channel }: ResolvedClusterOptions, servers: number): void {
-  if (home !== undefined || storage !== undefined) return
+/**
+ * Warns if the mode is likely to be a mistake. `listed`: the discovery options before {@link optionsFor} has removed them.
+ * `servers`: how many a cluster has found at its start.
+ */
+export function warnOfMode(
+  { mode, home, storage, channel }: ResolvedClusterOptions,
+  { members, dns = [] }: MembershipOptions,
+  servers: number,
+): void {
+  if (home !== undefined) return
+  const remedy = `If this process is a server of a group, remove that mode from ${VARIABLE} or the option mode`
   if (mode === 'standalone' && process.env['NODE_ENV'] === 'production') {
-    const risk = 'In mode standalone, the sessions exist only in this process, and a restart logs everybody out'
-    warn('TRIBELINE_STANDALONE', `${risk}. Give persist a folder, set sessions.home, or unset ${VARIABLE} on servers`)
+    // A disk keeps the sessions of a single server, but does not share them with the listed ones.
+    if ([members, dns].flat().length > 0) {
+      const effect =
+        'In mode standalone, this process ignores membership.members and membership.dns, and shares no sessions'
+      warn('TRIBELINE_STANDALONE', `${effect}. ${remedy}`)
+    } else if (storage === undefined) {
+      const risk = 'In mode standalone, the sessions exist only in this process, and a restart logs everybody out'
+      warn('TRIBELINE_STANDALONE', `${risk}. ${remedy}. Otherwise give persist a folder, or set sessions.home`)
+    }
   }
-  if (mode === 'client' && servers === 0) {
-    const effect = `This client has found no server of the group ${channel.group}, so it sees no sessions, and its changes are lost`
-    warn('TRIBELINE_ALONE', `${effect}. Run "tribeline doctor", or set ${VARIABLE}=standalone if it needs none`)
+  if (mode === 'client' && storage === undefined && servers === 0) {
+    const found = `This process has the mode client, and has found no member of the group ${channel.group} that stores sessions`
+    const otherwise = `Otherwise run "tribeline doctor", or set ${VARIABLE}=standalone if it needs no group`
+    warn('TRIBELINE_ALONE', `${found}, so its writes are lost when it exits. ${remedy}. ${otherwise}`)
   }
 }
