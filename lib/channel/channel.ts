@@ -31,7 +31,7 @@ import { PubSubs } from './pubsub/pubsubs.js'
 import { FLUSH_MS } from './pubsub/stream.js'
 import { ApplicationRpcs } from './rpc/application-rpcs.js'
 import { type AbortableRpcHandler, RpcChannel } from './rpc/rpc-channel.js'
-import { Refusals, refusalText } from './security/refusals.js'
+import { OTHER_KEYS, Refusals } from './security/refusals.js'
 import { type GroupSecurity, SecureNetwork } from './security/secure-network.js'
 import type {
   ApplicationListener,
@@ -497,7 +497,7 @@ export class Channel extends Emitter<ChannelEvents> {
       dropped: (from, why) => {
         this.#refusals.count(`datagram: ${why}`)
         if (why === 'another secret' || why === 'clear text')
-          this.#coordinator.stranger(`${refusalText(why)} from ${from.host}`)
+          this.#coordinator.stranger(`${why === 'clear text' ? why : OTHER_KEYS} from ${from.host}`)
       },
     })
   }

@@ -5,7 +5,7 @@ import { PROTOCOL_VERSIONS } from './wire/codec.js'
 import type { ConnectionPurpose, Hello, Refusal, RefusalReason, Welcome } from './wire/messages.js'
 
 /** Limit for the members that a welcome lists. The receiver learns of the rest from other members. */
-const KNOWN_MAX = 256
+export const KNOWN_MAX = 256
 /** Of the members that do not respond, a welcome names only the last ones. */
 const LOST_MAX = 1
 

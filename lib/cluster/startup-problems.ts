@@ -6,13 +6,14 @@ const NAMED_MAX = 5
 
 const TEXTS: Record<Obstacle['reason'], readonly [cause: string, remedy: string]> = {
   rejected: [
-    'a configured peer is running but rejects it',
-    'Give all members the same secret, tls and group, and synchronize their clocks. To rotate a secret, list the old one too',
+    'a listed address accepts connections, but the handshake fails',
+    'Check that all members have the same secret, tls and group, that their clocks agree, and that no listed port belongs to ' +
+      'another kind of server. To rotate a secret, list the old one too',
   ],
   'dns failure': ['a DNS lookup fails', 'Repair the DNS, or correct membership.dns and membership.members'],
   'handshake timeout': [
-    'a peer is running but its handshake times out',
-    'Check whether the network drops large packets (MTU), or the peer is overloaded',
+    'an address accepts connections, but the handshake times out',
+    'Check whether the port belongs to another kind of server, the network drops large packets (MTU), or a member is overloaded',
   ],
   unreachable: ['a peer is running, but connections to an announced address fail', ADDRESS_REMEDY],
   'state transfer': [
@@ -25,11 +26,12 @@ const TEXTS: Record<Obstacle['reason'], readonly [cause: string, remedy: string]
     'See the readiness check and the log of the other members',
   ],
   'no session server': [
-    'it has sessions.weight 0 and has found no member that owns sessions',
-    'Start a session server with the same secret and group. If one is running, "tribeline doctor" says why it is not found',
+    'it stores no sessions (sessions.weight 0, or the mode client) and has found no member that does',
+    'Start a member that stores sessions, with the same secret and group and not in the mode client. ' +
+      'If one is running, "tribeline doctor" helps to find out why it is not found',
   ],
   discovering: [
-    'listed peers have not answered yet',
+    'listed addresses have not responded yet',
     'Wait for them or for replication.discoveryTimeoutMs. Raise that option if a proxy starts later',
   ],
 }

@@ -119,13 +119,13 @@ testWith('multicast')('with certificates only, datagrams say nothing but the gro
 test('a member with another secret is refused, and both say so', async t => {
   const { a, b } = await turnedAway(t, { secret }, { secret: other })
   t.deepEqual(a, ['has another secret'])
-  t.is(b, 'has another `secret`, `group` or certificate')
+  t.is(b, 'fails the TLS handshake')
 })
 
 test('a member without a secret is refused, and both say so', async t => {
   const { a, b } = await turnedAway(t, { secret }, {})
   t.deepEqual(a, ['does not encrypt its connections'])
-  t.regex(b, /^closes the connection, as a member with another `secret` or `group` does/)
+  t.is(b, 'closes the connection')
 })
 
 testWith('multicast')('a member with a secret is not met by one without, and both say so', async t => {
@@ -150,7 +150,7 @@ for (const [what, options, why] of [
   test(`a member with ${what} is refused`, async t => {
     const { a, b } = await turnedAway(t, certified, { tls: options })
     t.regex(a.join(), why)
-    t.regex(b, /^(has another .* certificate|closes the connection)/)
+    t.regex(b, /^(fails the TLS handshake|closes the connection)/)
   })
 }
 

@@ -108,7 +108,7 @@ test('a member with another secret starts within 1.1 s, and says after 5 s why i
   await group.run(3_900)
   t.deepEqual(answers, [])
   await group.run(2 * ROUND_TRIP_MS)
-  t.regex(answers.join(), /another `secret`/)
+  t.regex(answers.join(), /fails the TLS handshake/)
 })
 
 test('a drain serves for exactly its grace time, and then leaves within 300 ms', async t => {

@@ -14,6 +14,7 @@ import { InvalidOptionError } from '../errors.js'
 import { CertificateLoader } from './node-certificates.js'
 import { NodeStream, readSecuredInto, remoteOf, serve } from './node-stream.js'
 import { type Dial, RedialledStream } from './redialled-stream.js'
+import { ANOTHER_SECRET, NO_TLS, REJECTS_CERTIFICATE, UNEXPECTED_CERTIFICATE } from './refusal-reasons.js'
 import type { Endpoint, Listener, Network, Stream, StreamHandlers, StreamSecurity } from './runtime.js'
 import { ignoringTlsAlert } from './tls-alert.js'
 
@@ -140,7 +141,7 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
       const isRefusal = !isBroken(error.code)
       if (state === 'reached' && isRefusal) this.#offerNext(name, keyIndex)
       if (state === 'reached' && this.#security.acceptsPlain) this.#rememberPlain(name)
-      else if (isRefusal && keyIndex + 1 === this.#proofs) this.#security.refused(endpoint, this.#whyOf(error))
+      else if (isRefusal && keyIndex + 1 === this.#proofs) this.#security.refused(endpoint, this.#whyOfDial(error))
     }
     const stream = new NodeStream(
       onread => {
@@ -246,14 +247,21 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
     }
   }
 
+  /** A dialled end may be any kind of server. If a write was pending, the code is `EPROTO` and only the message has the reason. */
+  #whyOfDial({ code = '', message }: NodeJS.ErrnoException): string {
+    if (/wrong version number|packet length too long/.test(message)) return NO_TLS
+    const showsCertificate = !/^(EPROTO$|ERR_)/.test(code)
+    return showsCertificate && this.#certificates === undefined ? UNEXPECTED_CERTIFICATE : this.#whyOf({ code })
+  }
+
   #whyOf({ code = '' }: { readonly code?: string | undefined }): string {
     if (code === 'ERR_TLS_HANDSHAKE_TIMEOUT')
       return 'did not finish its TLS handshake in time. It is no member, or a host is overloaded'
     // OpenSSL 3.5 reads the first bytes of a frame as the length of a record.
     if (/WRONG_VERSION|PACKET_LENGTH_TOO_LONG|HTTP_REQUEST|UNSUPPORTED_PROTOCOL/.test(code))
       return 'does not encrypt its connections'
-    if (this.#certificates === undefined) return 'has another secret'
-    if (code === 'EPROTO' || code.includes('ALERT')) return "does not accept this member's certificate"
+    if (this.#certificates === undefined) return ANOTHER_SECRET
+    if (code === 'EPROTO' || code.includes('ALERT')) return REJECTS_CERTIFICATE
     return `has no certificate that is accepted here (${code})`
   }
 }

@@ -1,5 +1,24 @@
+import {
+  ANOTHER_SECRET,
+  NO_TLS,
+  REJECTS_CERTIFICATE,
+  UNEXPECTED_CERTIFICATE,
+} from '../../base/runtime/refusal-reasons.js'
 import type { Endpoint } from '../../base/runtime/runtime.js'
 import { Warnings } from '../../base/warnings.js'
+
+/** Keys are derived from the secret and the group, so a wrong key does not tell which one differs. */
+export const OTHER_KEYS = 'another secret or group'
+
+const TEXTS: ReadonlyMap<string, string> = new Map([
+  [ANOTHER_SECRET, `has ${OTHER_KEYS}, or is not a member: the TLS handshake fails`],
+  [REJECTS_CERTIFICATE, `${REJECTS_CERTIFICATE}, lacks the option tls, or is not a member: the TLS handshake fails`],
+  [NO_TLS, `${NO_TLS}, so it is another kind of server, or a member without encryption`],
+  [
+    UNEXPECTED_CERTIFICATE,
+    `${UNEXPECTED_CERTIFICATE}, so it is another kind of server, or a member with the option tls`,
+  ],
+])
 
 /** Counts connections and datagrams that were not accepted, and warns once for each host and reason. */
 export class Refusals {
@@ -30,7 +49,7 @@ export class Refusals {
   }
 }
 
-/** A reason as people read it. Keys are derived from the secret and the group, so a wrong key does not tell which one differs. */
+/** A reason as people read it, with all the causes that fit it. */
 export function refusalText(why: string): string {
-  return why.replace('another secret', 'another secret or group')
+  return TEXTS.get(why) ?? why
 }

@@ -39,7 +39,7 @@ export function askOnce(
           protocolMax: PROTOCOL_VERSIONS.max,
           group,
           purpose,
-          // Otherwise the member would expect to reach a server at this address.
+          // Otherwise the member would expect to reach a peer at this address.
           member: { ...local, isGuest: true as const },
           incarnation: 0,
           clusterTime: clock.wall(),
@@ -53,7 +53,8 @@ export function askOnce(
         // The reason for a failed encryption is reported together with the end of the connection.
         clock.soon(() => {
           connection.discard()
-          resolve({ endpoint, result, clockAheadMs, refusal: refusals.get(endpointKey(endpoint)) })
+          const refusal = refusals.get(endpointKey(endpoint))
+          resolve({ endpoint, result, clockAheadMs, refusal, isAccepted: connection.opened })
         })
       })
     })

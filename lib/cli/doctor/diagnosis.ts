@@ -1,6 +1,9 @@
 import { withoutForeign } from '../../admin/foreign-servers.js'
 import type { ClusterReport } from '../../admin/index.js'
+import { isNoSuchName } from '../../base/runtime/dns-errors.js'
+import { ANOTHER_SECRET, NO_TLS, UNEXPECTED_CERTIFICATE } from '../../base/runtime/refusal-reasons.js'
 import type { Endpoint, StreamEnd } from '../../base/runtime/runtime.js'
+import { KNOWN_MAX } from '../../channel/handshake.js'
 import { addressText, isAddress, isLoopback, isWildcard } from '../../channel/membership/address-text.js'
 import { clusterClockDefaults } from '../../channel/membership/cluster-clock.js'
 import { endpointKey } from '../../channel/membership/dial-book.js'
@@ -29,6 +32,7 @@ type Cause =
   | 'full'
   | 'apart'
   | 'nobody'
+  | 'mode'
   | 'tomcat'
 
 /** One problem, and what to do about it. */
@@ -47,15 +51,16 @@ export interface Diagnosis {
 }
 
 const WITHOUT_MULTICAST =
-  "Do without multicast: set membership: { service: 'static' } and give all servers a DNS name (dns) or addresses (members)"
+  "Do without multicast: set membership: { service: 'static' } and give all members a DNS name (dns) or addresses (members)"
 
-/** What a connection says of a server with another secret. */
-const ANOTHER_SECRET = 'has another secret'
 const NOT_CONNECTED: readonly string[] = ['refused', 'timeout', 'unreachable', 'local']
-const SAME_KEYS = 'Give all servers the same secret and the same group: the keys are made of both'
+const SAME_KEYS = 'the same secret and the same group: the keys are made of both'
+const OF_A_MEMBER = 'that the port belongs to a member and not to another kind of server'
+/** Where the mode of a process comes from. */
+export const MODE_SOURCES = 'TRIBELINE_MODE or the option mode'
 
-/** Says why members do not find each other. */
-export function diagnose(evidence: Evidence): Diagnosis {
+/** Says why members do not find each other. `mode`: the value of `TRIBELINE_MODE` in the environment of the doctor. */
+export function diagnose(evidence: Evidence, mode?: string): Diagnosis {
   const { port, responses, multicast } = evidence
   const self = welcomeOf(port.takenBy)
   const isHere = (endpoint: Endpoint): boolean => isOwn(evidence, endpoint)
@@ -66,6 +71,7 @@ export function diagnose(evidence: Evidence): Diagnosis {
   const misplaced = aboutAnnounced(evidence)
   const unexplained = responses.filter(({ endpoint }) => !isHere(endpoint) && !misplaced.has(endpointKey(endpoint)))
   const findings = [
+    ...aboutMode(mode, self, others),
     ...aboutAddress(evidence),
     ...aboutListening(evidence),
     ...misplaced.values(),
@@ -76,15 +82,20 @@ export function diagnose(evidence: Evidence): Diagnosis {
   ]
   if (findings.length === 0 && others.length === 0) {
     for (const { cause, text } of multicast?.strangers ?? []) {
-      findings.push({
-        cause,
-        problem: text,
-        change: cause === 'secret' ? SAME_KEYS : `Give all servers the same ${cause}`,
-      })
+      const same = cause === 'secret' ? SAME_KEYS : 'the same group'
+      findings.push({ cause, problem: text, change: `If it should be in this group, give all members ${same}` })
     }
   }
   if (findings.length === 0) findings.push(...aboutCompany(evidence, self, others, welcomes))
   return { findings, others }
+}
+
+/** The option `mode` overrides the variable, so the variable counts only if the other evidence fits it. */
+function aboutMode(mode: string | undefined, self: Welcome | undefined, others: readonly Member[]): Finding[] {
+  if (self !== undefined || !(mode === 'standalone' || (mode === 'client' && others.every(isClient)))) return []
+  const effect = mode === 'standalone' ? 'does not look for other members' : 'stores no sessions for the group'
+  const problem = `TRIBELINE_MODE is ${mode} in the environment of this command, and a process in that mode ${effect}`
+  return [{ cause: 'mode', problem, change: 'If the servers have this variable too, remove it there' }]
 }
 
 function aboutAddress({ port, ownAddresses, names, multicast, responses }: Evidence): Finding[] {
@@ -93,7 +104,7 @@ function aboutAddress({ port, ownAddresses, names, multicast, responses }: Evide
     const change = error.includes('EACCES')
       ? RESERVED_REMEDY
       : 'Set receiver.address to an address of this host, or leave it out'
-    return [{ cause: 'address', problem: `A server cannot listen on ${addressText(announced)}: ${error}`, change }]
+    return [{ cause: 'address', problem: `A member cannot listen on ${addressText(announced)}: ${error}`, change }]
   }
   const known = responses.flatMap(response => {
     const welcome = welcomeOf(response)
@@ -108,13 +119,13 @@ function aboutAddress({ port, ownAddresses, names, multicast, responses }: Evide
   return [
     {
       cause: 'loopback',
-      problem: `This server is announced at ${announced.host}, which only this host reaches, ${others}`,
+      problem: `This member is announced at ${announced.host}, which only this host reaches, ${others}`,
       change: 'Set receiver.address to the address of this host in their network, or leave it out',
     },
   ]
 }
 
-/** Whether the server of this host listens where the others look for it. */
+/** Whether the member of this host listens where the others look for it. */
 function aboutListening({ port, atFirstAddress, ownAddresses, names, responses }: Evidence): Finding[] {
   const { listening, announced, takenBy, error } = port
   const cause = 'address'
@@ -127,13 +138,13 @@ function aboutListening({ port, atFirstAddress, ownAddresses, names, responses }
   if (error !== undefined || !isAddress(host) || isWildcard(host) || isLoopback(host)) return []
   const isOfHost = (one: Endpoint): boolean =>
     one.port === listening.port && ownAddresses.includes(one.host) && !isLoopback(one.host)
-  const here = `This server listens on ${addressText(listening)}`
+  const here = `This member listens on ${addressText(listening)}`
   if (isOfHost(announced) && announced.host !== host) {
     const change = `Correct receiver.announce, or set receiver.address to ${announced.host}`
     return [{ cause, problem: `${here}, but announces ${announced.host}`, change }]
   }
   const listed = names.flatMap(({ endpoints }) => endpoints.filter(isOfHost))
-  // Another server may have the same port on another address of this host.
+  // Another member may have the same port on another address of this host.
   const served = responses.filter(welcomeOf).map(({ endpoint }) => endpointKey(endpoint))
   const unserved = listed.find(one => !served.includes(endpointKey(one)))?.host
   if (unserved === undefined || listed.some(one => one.host === host)) return []
@@ -141,7 +152,7 @@ function aboutListening({ port, atFirstAddress, ownAddresses, names, responses }
   return [{ cause, problem: `${here}, but discovery lists this host as ${unserved}`, change }]
 }
 
-/** Servers that are heard or have responded, but not at the address that they announce. The key is that address. */
+/** Members that are heard or have responded, but not at the address that they announce. The key is that address. */
 function aboutAnnounced(evidence: Evidence): Map<string, Finding> {
   const { port, multicast, responses } = evidence
   const self = welcomeOf(port.takenBy)?.member
@@ -149,11 +160,13 @@ function aboutAnnounced(evidence: Evidence): Map<string, Finding> {
   const findings = new Map<string, Finding>()
   for (const member of [...reached, ...(multicast?.members ?? [])]) {
     const key = endpointKey(member)
-    const result = responses.find(({ endpoint }) => endpointKey(endpoint) === key)?.result
+    const { result, isAccepted } = responses.find(({ endpoint }) => endpointKey(endpoint) === key) ?? {}
     if (member.id === self?.id || result === undefined || result.kind === 'refused') continue
     if (result.kind === 'welcome' && result.welcome.member.id === member.id) continue
     if (result.kind === 'failed' && !NOT_CONNECTED.includes(result.end)) continue
     const isReached = reached.some(({ id }) => id === member.id)
+    // Its address may be right, and the member too busy to respond.
+    if (result.kind === 'failed' && isAccepted === true && !isReached) continue
     const sign = isReached ? 'responds at another address' : 'is heard by multicast'
     const problem = `${member.name} ${sign}, but announces ${addressText(member)}`
     const change = 'On its host, set receiver.address to an address that the others reach, or correct receiver.announce'
@@ -174,9 +187,10 @@ function aboutAnnounced(evidence: Evidence): Map<string, Finding> {
 function aboutMulticast({ multicast, ownAddresses, options }: Evidence, others: readonly Member[]): Finding[] {
   if (multicast === undefined) return []
   const { where, error, isEchoed, members } = multicast
+  const change = `${WITHOUT_MULTICAST}. If the network has multicast, let the firewall pass UDP port ${options.membership.port}`
   if (error !== undefined || !isEchoed) {
     const why = error ?? 'what this host sends does not come back'
-    return [{ cause: 'multicast', problem: `There is no multicast on ${where}: ${why}`, change: WITHOUT_MULTICAST }]
+    return [{ cause: 'multicast', problem: `There is no multicast on ${where}: ${why}`, change }]
   }
   const unheard = others.filter(({ id }) => !members.some(member => member.id === id))
   if (members.length > 0 || unheard.length === 0) return []
@@ -186,54 +200,62 @@ function aboutMulticast({ multicast, ownAddresses, options }: Evidence, others: 
   const orElse = mayBeElsewhere
     ? `. Or set membership.bind to the address in their network (${networks.join(' or ')})`
     : ''
-  return [{ cause: 'multicast', problem, change: WITHOUT_MULTICAST + orElse }]
+  return [{ cause: 'multicast', problem, change: change + orElse }]
 }
 
 function aboutPort(evidence: Evidence, others: readonly Member[]): Finding[] {
   const { port, options, names } = evidence
   const { announced, takenBy } = port
   if (takenBy === undefined || takenBy.result.kind === 'welcome') return []
-  // The server takes the next port then, and multicast tells the others.
+  // The member takes the next port then, and multicast tells the others.
   if (names.length === 0 && others.length > 0) return []
-  const asServer = aboutResponse(takenBy, evidence)
-  // A server with a secret closes the connection of a doctor without one, as any other program might.
-  const lacksSecret = options.security === undefined && asServer.some(({ cause }) => cause === 'secret')
-  if (takenBy.result.kind === 'refused' || takenBy.refusal === ANOTHER_SECRET || lacksSecret) {
-    // Mostly this is the server that the doctor was asked about.
-    const otherwise = 'If that server belongs to another application, set receiver.port to a free port'
-    return asServer.map(finding => ({ ...finding, change: `${finding.change}. ${otherwise}` }))
+  const asMember = aboutResponse(takenBy, evidence)
+  const taken = `Port ${options.receiver.port} of this host is taken`
+  if (asMember.some(({ cause }) => cause === 'program')) {
+    const program = takenBy.refusal === undefined ? 'another program' : `a program that ${takenBy.refusal}`
+    const problem = `${taken} by ${program}, so others do not find the member at ${addressText(announced)}`
+    const change = 'End that program, or set receiver.port to a free port and tell it to the other members'
+    return [{ cause: 'port-taken', problem, change }]
   }
-  const program = takenBy.refusal === undefined ? 'another program' : `a program that ${takenBy.refusal}`
-  const effect = `others do not find the server at ${addressText(announced)}`
-  return [
-    {
-      cause: 'port-taken',
-      problem: `Port ${options.receiver.port} of this host is taken by ${program}, so ${effect}`,
-      change: 'End that program, or set receiver.port to a free port and tell it to the other servers',
-    },
-  ]
+  // Mostly this is the member that the doctor was asked about.
+  const otherwise = 'If another application has this port, set receiver.port to a free port'
+  const findings = asMember.map(finding => ({ ...finding, change: `${finding.change}. ${otherwise}` }))
+  // A member with a secret closes the connection of a doctor without one, as any other program might.
+  const lacksSecret = options.security === undefined && asMember.some(({ cause }) => cause === 'secret')
+  if (takenBy.result.kind === 'refused' || takenBy.refusal === ANOTHER_SECRET || lacksSecret) return findings
+  return findings.map(({ problem, change }) => ({ cause: 'port-taken', problem: `${taken}. ${problem}`, change }))
 }
 
 function aboutNames(evidence: Evidence, others: readonly Member[]): Finding[] {
   const { names, options } = evidence
-  // All servers share one list, so it has an entry for this one, which may even be the only seed. `dns` should list all.
+  // All members share one list, so it has an entry for this one, which may even be the only seed. `dns` should list all.
   const isOnlySeed = others.length > 0 && (options.membership.dns ?? []).length === 0
   const listsOnlySelf = names.every(
     ({ endpoints, error }) => error === undefined && endpoints.every(endpoint => isOwn(evidence, endpoint)),
   )
   return names.flatMap(({ name, endpoints, error }): Finding[] => {
     if (error !== undefined) {
-      const change = 'Correct the name, or create a record in the DNS that leads to all servers'
-      return [{ cause: 'dns', problem: `The name ${name} leads nowhere (${error})`, change }]
+      const record = 'create a record in the DNS that leads to all members'
+      if (error === 'no address' || isNoSuchName({ code: error }))
+        return [
+          {
+            cause: 'dns',
+            problem: `The name ${name} leads nowhere (${error})`,
+            change: `Correct the name, or ${record}`,
+          },
+        ]
+      const change =
+        'Check that this host reaches its DNS server, that the DNS server works, and that the name is right'
+      return [{ cause: 'dns', problem: `The lookup of ${name} fails (${error})`, change }]
     }
     if (!listsOnlySelf || isOnlySeed) return []
-    const problem = `${name} leads only to this server itself (${endpoints.map(addressText).join(', ')})`
-    return [{ cause: 'dns-self', problem, change: 'Let it lead to all servers, or add the addresses of the others' }]
+    const problem = `${name} leads only to this member itself (${endpoints.map(addressText).join(', ')})`
+    return [{ cause: 'dns-self', problem, change: 'Let it lead to all members, or add the addresses of the others' }]
   })
 }
 
 function aboutResponse(response: ProbeResponse, { options }: Evidence): Finding[] {
-  const { endpoint, result, refusal, clockAheadMs } = response
+  const { endpoint, result, clockAheadMs } = response
   const where = addressText(endpoint)
   if (result.kind === 'welcome') {
     if (Math.abs(clockAheadMs) <= clusterClockDefaults.skewMaxMs) return []
@@ -242,60 +264,76 @@ function aboutResponse(response: ProbeResponse, { options }: Evidence): Finding[
     return [
       {
         cause: 'clock',
-        problem: `The clock of ${result.welcome.member.name} (${where}) is ${difference}; more than 10 s keep servers apart`,
-        change: 'Set both clocks by NTP, and restart the server whose clock was wrong',
+        problem: `The clock of ${result.welcome.member.name} (${where}) is ${difference}; more than 10 s keep members apart`,
+        change: 'Set both clocks by NTP, and restart the member whose clock was wrong',
       },
     ]
   }
   if (result.kind === 'refused') {
     const { reason, detail } = result
     if (reason === 'group') {
-      const problem = `The server at ${where} belongs to another group than ${JSON.stringify(options.group)}`
-      return [{ cause: 'group', problem, change: 'Give all servers the same group' }]
+      const problem = `The member at ${where} belongs to another group than ${JSON.stringify(options.group)}`
+      return [{ cause: 'group', problem, change: 'Give all members the same group, or correct the address' }]
     }
     if (reason === 'protocol') {
       const ours = `${PROTOCOL_VERSIONS.min} to ${PROTOCOL_VERSIONS.max}`
-      const problem = `The server at ${where} has another version of the protocol (${detail}; here ${ours})`
-      return [{ cause: 'version', problem, change: 'Install the same release of tribeline on all servers' }]
+      const problem = `The member at ${where} has another version of the protocol (${detail}; here ${ours})`
+      return [{ cause: 'version', problem, change: 'Install the same release of tribeline on all members' }]
     }
     if (reason !== 'limit') return []
     return [{ cause: 'full', problem: `The group at ${where} is full (${detail})`, change: 'Make several groups' }]
   }
-  return [aboutFailure(result.end, where, refusal, options.security !== undefined)]
+  return [aboutFailure(result.end, response, options.security !== undefined)]
 }
 
+/** Most failures fit several causes. So the problem says only what was observed, and the change lists what to check. */
 function aboutFailure(
   end: StreamEnd | 'protocol',
-  where: string,
-  refusal: string | undefined,
-  hasSecret: boolean,
+  { endpoint, refusal, isAccepted }: ProbeResponse,
+  isEncrypted: boolean,
 ): Finding {
+  const where = addressText(endpoint)
   if (end === 'refused') {
     const change =
-      'Start the server there, correct the address, or let the firewall pass this TCP port. ' +
-      'If the server runs, it may listen on another address of its host: restart it, or set receiver.address'
+      'Check that a member runs there, that the address is right, and that the firewall passes this TCP port. ' +
+      `If the application runs there, it may have the mode standalone or client (${MODE_SOURCES}), ` +
+      'or it may listen on another address of its host: restart it, or set receiver.address'
     return { cause: 'refused', problem: `${where} refuses connections`, change }
   }
-  if (end === 'timeout' || end === 'unreachable' || end === 'local') {
-    const change = 'Let the firewall pass this TCP port in both directions, or correct the address'
+  if (NOT_CONNECTED.includes(end) && isAccepted) {
+    const change = `Check ${OF_A_MEMBER}, that the member is not paused or overloaded, and that the network passes large packets (MTU)`
+    return { cause: 'silent', problem: `${where} accepts connections, but does not respond`, change }
+  }
+  if (NOT_CONNECTED.includes(end)) {
+    const change =
+      'Check that the host is up, that the address is right, and that the firewall passes this TCP port in both directions'
     return {
       cause: 'silent',
-      problem: `${where} ${end === 'unreachable' ? 'cannot be reached' : 'does not answer'}`,
+      problem: `${where} ${end === 'unreachable' ? 'cannot be reached' : 'does not respond'}`,
       change,
     }
   }
   if (end === 'protocol') {
-    const change = 'Correct the address and port'
-    return { cause: 'program', problem: `At ${where} is another program, not a server of tribeline`, change }
+    const problem = `${where} responds in another protocol, so it is another kind of server`
+    return { cause: 'program', problem, change: 'Correct the address and port' }
   }
-  const guess = hasSecret ? 'does not accept the secret or the group' : 'wants a secret, and here is none'
-  const why = refusal ?? `closes the connection. It probably ${guess}`
-  const change = why.includes('certificate')
-    ? 'Give all servers valid certificates, and the same authority as tls.ca'
-    : SAME_KEYS
-  // Without a stated reason, all that is known is that the server has closed the connection.
-  const orElse = refusal === undefined ? '. If they are the same, the server may have too many open files' : ''
-  return { cause: 'secret', problem: `The server at ${where} ${refusalText(why)}`, change: change + orElse }
+  if (refusal === undefined) {
+    const keys = isEncrypted
+      ? 'has the same secret and tls as this command'
+      : 'needs no secret or tls, because this command has none'
+    const change = `Check ${OF_A_MEMBER}, that the member ${keys}, and that it does not have too many open files`
+    return { cause: 'secret', problem: `${where} closes the connection without a response`, change }
+  }
+  const problem = `${where} ${refusalText(refusal)}`
+  if (refusal === NO_TLS) return { cause: 'program', problem, change: `Check ${OF_A_MEMBER}` }
+  return { cause: 'secret', problem, change: `Check ${OF_A_MEMBER}, and that ${credentialsFor(refusal)}` }
+}
+
+function credentialsFor(refusal: string): string {
+  if (refusal === UNEXPECTED_CERTIFICATE)
+    return 'either all members and this command use certificates (tls), or none does'
+  if (refusal.includes('certificate')) return 'all members have valid certificates, and the same CA as tls.ca'
+  return `all members have ${SAME_KEYS}`
 }
 
 /** Each one responds to the doctor. So the question is whether they know each other. */
@@ -305,32 +343,45 @@ function aboutCompany(
   others: readonly Member[],
   welcomes: readonly Welcome[],
 ): Finding[] {
-  if (others.length === 0) {
+  if (others.every(isClient)) {
     const tried = names.length > 0 ? 'at the given addresses' : `by multicast (${multicast?.where})`
-    const problem = `${self === undefined ? 'No server' : `No server besides ${self.member.name}`} was found ${tried}`
-    const hint =
-      names.length > 0 ? '' : '. If one runs, the network does not pass multicast: try again with --member HOST:PORT'
-    return [{ cause: 'nobody', problem, change: `Start another server${hint}` }]
+    const nobody = `${self === undefined ? 'No member' : `No member besides ${self.member.name}`} was found ${tried}`
+    if (others.length > 0) {
+      const problem = `${nobody}, except for clients, which store no sessions (${namesOf(others)})`
+      const change = `If these are servers, remove the mode client from ${MODE_SOURCES}. Otherwise start another member`
+      return [{ cause: 'nobody', problem, change }]
+    }
+    const network =
+      names.length > 0
+        ? ''
+        : ', and that the network and the firewall pass multicast. To do without multicast, try again with --member HOST:PORT'
+    const change = `Start another member. If one should be running, check that it does not have the mode standalone (${MODE_SOURCES})`
+    return [{ cause: 'nobody', problem: nobody, change: change + network }]
   }
   if (self === undefined) return []
   const knows = (welcome: Welcome, id: string): boolean =>
     welcome.known.some(({ member, absent }) => member.id === id && !absent)
-  const isKnown = welcomes.some(one => knows(one, self.member.id) || knows(self, one.member.id))
-  if (isKnown) return []
-  const problem = `${self.member.name} (port ${port.announced.port}) and ${namesOf(others)} can be reached, but do not know each other`
-  return [
-    {
-      cause: 'apart',
-      problem,
-      change:
-        'Compare their options with those of this command: one of them was started with others, or with a wrong receiver.announce',
-    },
-  ]
+  // A member knows those to which it can connect. In a very large group, a welcome does not list them all.
+  if (welcomes.some(one => knows(one, self.member.id) || one.known.length >= KNOWN_MAX)) return []
+  const here = `${self.member.name} (port ${port.announced.port})`
+  const reached = others.filter(({ id }) => knows(self, id))
+  const problem =
+    reached.length > 0
+      ? `${here} reaches ${namesOf(reached)}, but is not known there`
+      : `${here} and ${namesOf(others)} can be reached, but do not know each other`
+  const change =
+    'Check that they were started with the options of this command, that receiver.announce is right, ' +
+    'and that the firewall passes their TCP ports in both directions'
+  return [{ cause: 'apart', problem, change }]
 }
 
 function isOwn({ port: { announced }, ownAddresses }: Evidence, endpoint: Endpoint): boolean {
   if (endpointKey(endpoint) === endpointKey(announced)) return true
   return endpoint.port === announced.port && (ownAddresses.includes(endpoint.host) || isLoopback(endpoint.host))
+}
+
+function isClient(member: Member): boolean {
+  return member.isClient === true
 }
 
 function welcomeOf(response: ProbeResponse | undefined): Welcome | undefined {
@@ -341,15 +392,15 @@ function namesOf(members: readonly Member[]): string {
   return members.map(({ name }) => name).join(', ')
 }
 
-/** What the servers say of their Tomcats. Only they have the settings to reach them. `report` is undefined if none was found. */
+/** What the members say of their Tomcats. Only they have the settings to reach them. `report` is undefined if none was found. */
 export function aboutTomcats(report: ClusterReport | undefined): Finding[] {
   const cause = 'tomcat'
   if (report?.foreign === undefined)
-    return [{ cause, problem: 'No server with tomcatHome answers', change: 'Start one, and read its warnings' }]
+    return [{ cause, problem: 'No member with tomcatHome responds', change: 'Start one, and read its warnings' }]
   const statuses = report.members.flatMap(({ status }) => status ?? [])
   const problems = statuses.flatMap(({ name, foreign }) =>
     foreign?.problem === undefined ? [] : `${name}: ${foreign.problem}`,
   )
-  const change = 'Check that the Tomcats run, and that all servers have the options of their server.xml'
+  const change = 'Check that the Tomcats run, and that all members have the options of their server.xml'
   return [...problems, ...withoutForeign(statuses)].map(problem => ({ cause, problem, change }))
 }

@@ -7,23 +7,23 @@ import { connected } from '../connection.js'
 import { foreignLines } from '../foreign-lines.js'
 import { aborted } from '../stopping.js'
 import { jsonOf, printable } from '../terminal.js'
-import { aboutTomcats, type Diagnosis, diagnose } from './diagnosis.js'
+import { aboutTomcats, type Diagnosis, diagnose, MODE_SOURCES } from './diagnosis.js'
 import type { Evidence, ProbeResponse } from './evidence.js'
 import { examine } from './examination.js'
 
 const FLAGS = {
   ...GROUP_FLAGS,
   ...RECEIVER_FLAGS,
-  tomcat: { about: 'Also connects to the servers, as status does, and asks them about their Tomcats' },
+  tomcat: { about: 'Also connects to the members, as status does, and asks them about their Tomcats' },
   json: { about: 'Prints the result as JSON' },
 } as const
 
-/** Finds out why servers do not find each other. */
+/** Finds out why members do not find each other. */
 export const doctor: Command = {
   name: 'doctor',
-  summary: 'Says why servers do not find each other, and what to change',
+  summary: 'Says why members do not find each other, and what to change',
   about: [
-    'Run it on a host of the group, with the options that the server there has. The server may run or not. The first line ' +
+    'Run it on a host of the group, with the options that the member there has. The member may run or not. The first line ' +
       'says what is wrong. The doctor changes nothing and does not join the group.',
   ],
   flags: FLAGS,
@@ -42,13 +42,13 @@ async function runDoctor(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
   const canAsk = values.tomcat === true && evidence.port.error === undefined
   const report = canAsk ? await reportOf(call) : undefined
   if (stop.aborted) return ExitCode.interrupted
-  const ofGroup = diagnose(evidence)
+  const ofGroup = diagnose(evidence, process.env['TRIBELINE_MODE']?.trim())
   const tomcats = report?.foreign?.members.map(({ address }) => `the Tomcat at ${address}`) ?? []
-  // One server beside a Tomcat is not alone.
-  const ofServers = ofGroup.findings.filter(({ cause }) => cause !== 'nobody' || tomcats.length === 0)
-  const diagnosis = { ...ofGroup, findings: [...ofServers, ...(canAsk ? aboutTomcats(report) : [])] }
+  // One member beside a Tomcat is not alone.
+  const ofMembers = ofGroup.findings.filter(({ cause }) => cause !== 'nobody' || tomcats.length === 0)
+  const diagnosis = { ...ofGroup, findings: [...ofMembers, ...(canAsk ? aboutTomcats(report) : [])] }
   const isWell = diagnosis.findings.length === 0
-  const [summary = '', ...rest] = linesOf(diagnosis, channel.group, tomcats).map(printable)
+  const [summary = '', ...rest] = linesOf(diagnosis, evidence, tomcats).map(printable)
   if (values.json === true) {
     const { findings, others } = diagnosis
     terminal.print(
@@ -71,10 +71,16 @@ async function reportOf(call: Call<Values<typeof FLAGS>>): Promise<ClusterReport
   return report
 }
 
-function linesOf({ findings, others }: Diagnosis, group: string, tomcats: readonly string[]): string[] {
+function linesOf({ findings, others }: Diagnosis, { options, port }: Evidence, tomcats: readonly string[]): string[] {
   if (findings.length > 0) return findings.map(({ problem, change }) => `${problem}. ${change}.`)
   const names = [...others.map(({ name }) => name), ...tomcats].join(', ')
-  return [`All is well: a server of the group ${JSON.stringify(group)} with these options finds ${names}.`]
+  const well = `All is well: a member of the group ${JSON.stringify(options.group)} with these options finds ${names}.`
+  if (port.takenBy !== undefined || port.listening.port === 0) return [well]
+  // The doctor may be run before the application, so a free port is no finding.
+  const check = `check its receiver.port, and that it does not have the mode standalone or client (${MODE_SOURCES})`
+  return [
+    `${well} No member listens on ${addressText(port.listening)}. If the application runs on this host, ${check}.`,
+  ]
 }
 
 function triedIn({ port, names, multicast, responses }: Evidence): string[] {

@@ -9,13 +9,15 @@ export interface ProbeResponse {
   readonly result: DialResult
   /** Why the connection could not be encrypted: a clause about the other end. */
   readonly refusal: string | undefined
+  /** Whether something there has accepted the TCP connection. */
+  readonly isAccepted: boolean
   /** How far the clock there is ahead of this host's. */
   readonly clockAheadMs: number
 }
 
-/** The port on which the server of this host should listen. */
+/** The port on which the member of this host should listen. */
 export interface PortCheck {
-  /** Where a server with these options listens. */
+  /** Where a member with these options listens. */
   readonly listening: Endpoint
   /** Where other members are told to find it. */
   readonly announced: Endpoint

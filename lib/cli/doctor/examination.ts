@@ -12,7 +12,7 @@ import { MEMBER_ID_RANDOM_BYTES, type Member, memberId } from '../../channel/mem
 import { MulticastService } from '../../channel/membership/multicast-service.js'
 import { ALLOW_MULTICAST } from '../../channel/membership/multicast-warning.js'
 import { announcedEndpoint, LOOPBACK, ownAddress } from '../../channel/membership/own-address.js'
-import { refusalText } from '../../channel/security/refusals.js'
+import { OTHER_KEYS } from '../../channel/security/refusals.js'
 import { SecureNetwork } from '../../channel/security/secure-network.js'
 import { type Ask, askOnce } from './asker.js'
 import type { Evidence, MulticastCheck, NameCheck, PortCheck, ProbeResponse, Stranger } from './evidence.js'
@@ -42,9 +42,15 @@ export async function examine(runtime: Runtime, options: ChannelOptions): Promis
   const { members, dns = [], service } = options.membership
   const askOwner = async (endpoint: Endpoint): Promise<ProbeResponse> =>
     (await isPortOfTomcat(runtime, options.membership, endpoint.port))
-      ? { endpoint, result: { kind: 'failed', end: 'protocol' }, refusal: 'is a Tomcat', clockAheadMs: 0 }
+      ? {
+          endpoint,
+          result: { kind: 'failed', end: 'protocol' },
+          refusal: 'is a Tomcat',
+          isAccepted: true,
+          clockAheadMs: 0,
+        }
       : await ask(endpoint)
-  // A server whose lookups failed at its start is there.
+  // A member whose lookups failed at its start is there.
   const firstAddress = host === chosen && chosen !== candidates[0] ? candidates[0] : undefined
   const [port, atFirstAddress, names, multicast] = await Promise.all([
     checkPort(network, listening, announced, askOwner),
@@ -145,7 +151,7 @@ async function checkMulticast(
         strangers.set(text, { cause: 'group', text })
       },
       encrypted: ({ host }) =>
-        strangers.set(host, { cause: 'secret', text: `A member at ${host} has a secret, and here is none` }),
+        strangers.set(host, { cause: 'secret', text: `A member at ${host} has a secret, and this command has none` }),
       address() {},
     })
   } catch (error) {
@@ -184,7 +190,10 @@ function secured(
     refused: (remote, why) => refusals.set(endpointKey(remote), why),
     dropped: ({ host }, why) => {
       if (why === 'another secret' || why === 'clear text') {
-        const text = `A member at ${host} has ${why === 'clear text' ? 'no secret' : refusalText(why)}`
+        const text =
+          why === 'clear text'
+            ? `Datagrams without encryption arrive from ${host}, which is a member without a secret or another program`
+            : `A member at ${host} has ${OTHER_KEYS}`
         strangers.set(text, { cause: 'secret', text })
       }
     },

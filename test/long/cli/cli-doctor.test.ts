@@ -62,7 +62,7 @@ test.serial('all is well: the doctor names the server that a new one would find'
   const args = ['doctor', '--group', group, '--address', '127.0.0.1', '--port', '0', '--member', at(web)]
   const doctor = command(t, args, { CLUSTER_SECRET: SECRET })
   t.is(await doctor.ended, 0)
-  t.regex(doctor.output(), /^All is well: a server of the group "test-\w+" with these options finds web1\.\n/)
+  t.regex(doctor.output(), /^All is well: a member of the group "test-\w+" with these options finds web1\.\n/)
   t.is(doctor.errors(), '')
 })
 
@@ -172,7 +172,7 @@ test.serial('the doctor reports a listed server of another group', async t => {
   t.deepEqual([verdict.code, verdict.causes], [1, ['group']])
   t.is(
     verdict.firstLine,
-    `The server at ${at(web)} belongs to another group than "shop". Give all servers the same group.`,
+    `The member at ${at(web)} belongs to another group than "shop". Give all members the same group, or correct the address.`,
   )
 })
 
@@ -182,7 +182,12 @@ test.serial('the doctor reports a server of another group that it hears by multi
   await member(t, 'web1', { group, membership: { service: 'multicast', bind: '127.0.0.1', port } })
   const verdict = await verdictOf(['--interface', '127.0.0.1', '--multicast', `228.0.0.4:${port}`])
   t.deepEqual(verdict.causes, ['group'])
-  t.regex(verdict.firstLine, new RegExp(`^web1 at 127.0.0.1:\\d+ belongs to the group "${group}"\\. Give all servers`))
+  t.regex(
+    verdict.firstLine,
+    new RegExp(
+      `^web1 at 127.0.0.1:\\d+ belongs to the group "${group}"\\. If it should be in this group, give all members`,
+    ),
+  )
 })
 
 test.serial('the doctor reports a wrong secret, a missing one, and one that the servers do not use', async t => {
@@ -201,15 +206,15 @@ test.serial('the doctor reports a wrong secret, a missing one, and one that the 
   const [wrong, missing, needless] = verdicts.map(({ firstLine }) => firstLine)
   t.regex(
     wrong ?? '',
-    /^The server at [\d.:]+ has another secret or group\. Give all servers the same secret and the same group/,
+    /^[\d.:]+ has another secret or group, or is not a member.* all members have the same secret and the same group/,
   )
   t.regex(
     missing ?? '',
-    /^The server at [\d.:]+ closes the connection\. It probably wants a secret, and here is none\. Give all/,
+    /^[\d.:]+ closes the connection without a response\. .* needs no secret or tls, because this command has none/,
   )
   t.regex(
     needless ?? '',
-    /^The server at [\d.:]+ (does not encrypt its connections|closes .* probably does not accept the secret or the group)\. Give all/,
+    /^[\d.:]+ closes the connection without a response\. .* has the same secret and tls as this command/,
   )
 })
 
@@ -222,18 +227,15 @@ test.serial('the doctor reports that the server on its own host has another grou
   t.is(secret.causes[0], 'secret')
   t.regex(
     secret.firstLine,
-    /^The server at [\d.:]+ has another secret or group\. .* another application, set receiver\.port/,
+    /^[\d.:]+ has another secret or group, .* another application has this port, set receiver\.port/,
   )
   const missing = await verdictOf(['--group', group, ...own])
-  t.regex(
-    missing.firstLine,
-    /^The server at [\d.:]+ closes the connection\. It probably wants a secret, and here is none/,
-  )
+  t.regex(missing.firstLine, /^[\d.:]+ closes the connection without a response\. .* because this command has none/)
   const plain = await member(t, 'web2', { group })
   const port = String(plain.channel.local.port)
   const verdict = await verdictOf(['--group', 'shop', '--port', port, '--member', at(plain)])
   t.is(verdict.causes[0], 'group')
-  t.regex(verdict.firstLine, /^The server at [\d.:]+ belongs to another group than "shop"\. .* set receiver\.port/)
+  t.regex(verdict.firstLine, /^The member at [\d.:]+ belongs to another group than "shop"\. .* set receiver\.port/)
 })
 
 test.serial('the doctor reports a port that another program has taken', async t => {
@@ -251,6 +253,26 @@ test.serial('the doctor reports a port that another program has taken', async t 
   )
 })
 
+test.serial('the doctor does not take a member on its own port for another program', async t => {
+  const group = groupName()
+  const web = await member(t, 'web1', { group })
+  const secret = ['--secret-file', secretFile(t, SECRET)]
+  const verdict = await verdictOf([
+    '--group',
+    group,
+    ...secret,
+    '--member',
+    at(web),
+    '--port',
+    String(web.channel.local.port),
+  ])
+  t.is(verdict.causes[0], 'port-taken')
+  t.regex(
+    verdict.firstLine,
+    /^Port \d+ of this host is taken\. [\d.:]+ closes the connection .* the same secret and tls/,
+  )
+})
+
 test.serial('the doctor reports a port that refuses connections, as behind a firewall', async t => {
   const server = createServer()
   const closed = await listen(t, server)
@@ -260,8 +282,10 @@ test.serial('the doctor reports a port that refuses connections, as behind a fir
   t.deepEqual(verdict.causes, ['refused'])
   t.is(
     verdict.firstLine,
-    `${closed} refuses connections. Start the server there, correct the address, or let the firewall pass this TCP port. ` +
-      'If the server runs, it may listen on another address of its host: restart it, or set receiver.address.',
+    `${closed} refuses connections. Check that a member runs there, that the address is right, ` +
+      'and that the firewall passes this TCP port. ' +
+      'If the application runs there, it may have the mode standalone or client (TRIBELINE_MODE or the option mode), ' +
+      'or it may listen on another address of its host: restart it, or set receiver.address.',
   )
 })
 
@@ -279,7 +303,7 @@ test.serial('the doctor reports a server that announces loopback while the other
   t.deepEqual([...hosts], ['127.0.0.1'], 'the doctor sees that no answer from there could help')
   t.regex(
     verdict.firstLine,
-    /^This server is announced at 127\.0\.0\.1, which only .*\(198\.51\.100\.7:\d+\)\. Set receiver\.address/,
+    /^This member is announced at 127\.0\.0\.1, which only .*\(198\.51\.100\.7:\d+\)\. Set receiver\.address/,
   )
 })
 
@@ -299,7 +323,7 @@ test.serial('the doctor reports a DNS name that lists only the server itself, wh
       lookup,
     })
     t.deepEqual(verdict.causes, ['dns-self'])
-    t.regex(verdict.firstLine, /^shop\.example:\d+ leads only to this server itself \(127\.0\.0\.1:\d+\)\. Let it lead/)
+    t.regex(verdict.firstLine, /^shop\.example:\d+ leads only to this member itself \(127\.0\.0\.1:\d+\)\. Let it lead/)
   }
 })
 
@@ -348,5 +372,5 @@ test.serial('the doctor reports that no other server is running', async t => {
   const port = multicastPort()
   const verdict = await verdictOf(['--interface', '127.0.0.1', '--multicast', `228.0.0.4:${port}`])
   t.deepEqual(verdict.causes, ['nobody'])
-  t.regex(verdict.firstLine, /^No server was found by multicast .*try again with --member HOST:PORT\.$/)
+  t.regex(verdict.firstLine, /^No member was found by multicast .*try again with --member HOST:PORT\.$/)
 })

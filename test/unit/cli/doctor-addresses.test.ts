@@ -40,7 +40,7 @@ const ROWS: Record<string, Row> = {
   'this host is the only seed, and no other server is known': {
     doctor: listing('here'),
     cause: 'dns-self',
-    says: /^here:4000 leads only to this server itself/,
+    says: /^here:4000 leads only to this member itself/,
   },
   'one seed is this host, and the other refuses': {
     doctor: { membership: { service: 'static', members: ['here:4000', 'web:4001'] } },

@@ -34,18 +34,38 @@ const ASKED_MAX = 1_024
 const HEARD_MAX = 32
 const TEXT_MAX = 300
 
-/** A member that encrypts does so to one that does not, and the other way round. */
-const CLOSES = 'closes the connection, as a member with another `secret` or `group` does'
+const STOPPED = 'a wrong address or a stopped member'
+const MODE = 'a server in the mode standalone or client'
+const FIREWALL = 'a firewall'
+const KEYS = 'another secret, group or tls'
+const OTHER_SERVER = 'another kind of server on that port'
+
+const REFUSES = 'refuses connections'
+const SILENT = 'does not respond'
+const UNREACHABLE = 'cannot be reached'
+const CLOSES = 'closes the connection'
+const UNTRUSTED = 'fails the TLS handshake'
+const OTHER_PROTOCOL = 'speaks another protocol'
 const ENDS: { readonly [end in StreamEnd | 'protocol']: string } = {
-  refused: 'refuses connections',
-  timeout: 'does not answer',
-  unreachable: 'cannot be reached',
+  refused: REFUSES,
+  timeout: SILENT,
+  unreachable: UNREACHABLE,
   reset: CLOSES,
   end: CLOSES,
-  local: 'does not answer',
-  protocol: 'speaks another protocol',
-  untrusted: 'has another `secret`, `group` or certificate',
+  local: SILENT,
+  protocol: OTHER_PROTOCOL,
+  untrusted: UNTRUSTED,
 }
+
+/** Each response fits several causes, which the member cannot tell apart. */
+const CAUSES: ReadonlyMap<string, readonly string[]> = new Map([
+  [REFUSES, [STOPPED, MODE, FIREWALL]],
+  [SILENT, [STOPPED, FIREWALL, OTHER_SERVER, 'a member that is overloaded or paused']],
+  [UNREACHABLE, [STOPPED, FIREWALL]],
+  [CLOSES, [KEYS, OTHER_SERVER]],
+  [UNTRUSTED, [KEYS, OTHER_SERVER]],
+  [OTHER_PROTOCOL, [OTHER_SERVER]],
+])
 
 /**
  * Notes what a member that is alone hears, and reports it once. A single server on purpose gets no report: it takes a
@@ -133,13 +153,15 @@ export function warnAlone(report: AloneReport): void {
 
 function textOf({ local, group, asked, heard }: AloneReport): string {
   const responses = asked.map(({ address, answer }) => `${address} ${answer}`)
+  const causes = new Set(asked.flatMap(({ answer }) => CAUSES.get(answer) ?? []))
   return [
-    `The member ${local.name} has found no other of its group, ${JSON.stringify(group)}, and goes on looking`,
+    `The member ${local.name} has found no other of its group, ${JSON.stringify(group)}, and keeps looking`,
     `It is announced at ${addressText(local)}${isLoopback(local.host) ? ', which only this host reaches' : ''}`,
     responses.length > 0
       ? `Of the addresses it asked, ${named(responses)}`
-      : 'It has no addresses to ask (membership.members)',
+      : 'It knows no other address to ask (membership.members, membership.dns)',
     heard.length > 0 ? `It hears ${named(heard)}` : 'It hears no other group or version',
+    ...(causes.size > 0 ? [`Check for ${[...causes].join('; ')}`] : []),
   ].join('. ')
 }
 
