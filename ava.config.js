@@ -78,6 +78,8 @@ const SUITES = {
     concurrency: 2,
     workers: {
       commands: [1, 'long/cli/'],
+      // It has a logger, which takes the warnings of its process.
+      mistakes: [1, 'long/cli/mistakes'],
       demo: [1, 'long/demo/'],
       processes: [
         4,

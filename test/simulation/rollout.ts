@@ -19,6 +19,8 @@ export const TOPOLOGIES = ['delta', 'backup', 'session servers'] as const
 export interface Faults {
   /** Their connections to these members are refused, as by a proxy that has not started. */
   readonly refusedBy?: readonly string[]
+  /** They refuse the connections of these members, as a firewall on their hosts does. */
+  readonly refuses?: readonly string[]
   /** All connections between them and the others are refused, also encrypted ones. Datagrams pass. */
   readonly hasFirewall?: boolean
   /** The error code of their DNS lookups. */
@@ -93,12 +95,17 @@ export class Rollout {
     return this.log.flatMap(line => new RegExp(`^${name} (?:${levels}) TRIBELINE_(\\w+)`).exec(line)?.[1] ?? [])
   }
 
+  /** The runtime of a member's host, with the faults of its network. */
+  runtimeOf(name: string, runtime: Runtime = this.sim.member(name).runtime): Runtime {
+    return { ...runtime, ...this.runtime, network: this.#network(name, runtime.network) }
+  }
+
   #launch(name: string, runtime: Runtime): Promise<Cluster> {
     const at = (level: string) => (fields: { code?: string }, message: string) =>
       void this.log.push(`${name} ${level} ${fields.code}: ${message}`)
     return createCluster({
       name,
-      runtime: { ...runtime, ...this.runtime, network: this.#network(name, runtime.network) },
+      runtime: this.runtimeOf(name, runtime),
       membership: { service: 'static', dns: 'shop:4000' },
       sessions: {
         ...(this.#topology !== 'delta' && { manager: 'backup', partitions: 8, weight: name.includes('web') ? 0 : 1 }),
@@ -133,7 +140,9 @@ export class Rollout {
       },
       listen: (endpoint, accept) => network.listen(endpoint, stream => accept(limited(stream))),
       connect: (endpoint, ...rest) => {
-        const isRefused = isNew(name) && this.faults.refusedBy?.includes(nameAt(endpoint.host))
+        const { refusedBy, refuses } = this.faults
+        const other = nameAt(endpoint.host)
+        const isRefused = isNew(name) ? refusedBy?.includes(other) : isNew(other) && refuses?.includes(name)
         return limited(network.connect(isRefused ? { ...endpoint, port: 1 } : behindFirewall(endpoint), ...rest))
       },
     }
