@@ -31,7 +31,8 @@ export const ADDRESS_REMEDY =
 /** The problem of a member whose visitors come from unknown servers. It follows the member's name. */
 export const UNKNOWN_MEMBERS: string =
   'gets visitors from servers that it has never met, and they lose their sessions. ' +
-  'Set membership.dns if the servers can reach each other, or else store the sessions in a database (sessions.home)'
+  'Check membership.dns, and that no server has the mode standalone or client. ' +
+  'If the servers cannot reach each other, store the sessions in a database (sessions.home)'
 const NO_OWNER = 'No session server is running: all members have sessions.weight 0, so new sessions get status 503'
 
 /** The state of the cluster. */

@@ -69,7 +69,10 @@ async function showStatus(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
 function withFailures(report: ClusterReport, discovery: Topic, own: string): ClusterReport {
   const rejecting = (discovery.pollFailures?.() ?? [])
     .filter(({ reason }) => reason === 'rejected')
-    .map(({ peer }) => `${peer} is listed, but rejects this command: it has another secret, tls or group`)
+    .map(
+      ({ peer }) =>
+        `${peer} is listed, but the handshake fails. Check its secret, tls, group and clock, and that the port belongs to a member`,
+    )
   const unreachable = (discovery.pollUnreachable?.() ?? [])
     .filter(peer => !peer.startsWith(`${own} `) && !report.problems.some(problem => problem.includes(peer)))
     .map(peer => `This command hears from ${peer}, but cannot connect to it. ${ADDRESS_REMEDY}`)

@@ -65,7 +65,8 @@ test.serial('status reports listed servers with a wrong secret or group', async 
   const wrong = [await group.start('new1', { secret: `not ${SECRET}` }), await group.start('new2', { group: 'typo' })]
   const status = group.run('status')
   t.is(await status.ended, 1)
-  for (const { channel } of wrong) t.regex(status.output(), new RegExp(`:${channel.local.port} is listed, but rejects`))
+  for (const { channel } of wrong)
+    t.regex(status.output(), new RegExp(`:${channel.local.port} is listed, but the handshake fails`))
 })
 
 test.serial('status shows each server, and says whether all is well', async t => {
