@@ -36,6 +36,8 @@ export class EventLog {
   readonly #nowMs: () => number
   readonly #events: Entry[] = []
   readonly #host: AdminCluster
+  /** When the last session of a mass logout has ended. */
+  #massLogoutMs = Number.NEGATIVE_INFINITY
   #repairs: RepairStatus | undefined
   #storage: readonly StorageProblem[] = []
 
@@ -96,12 +98,22 @@ export class EventLog {
       .map(({ atMs, level, text, count }) => ({ atMs, level, text: typeof text === 'string' ? text : text(count) }))
   }
 
-  /** Logs a forced logout, once for all sessions of the principal. */
+  /** Logs a forced logout, once for all sessions of the principal. A mass logout becomes one entry. */
   noteLogout(principal: string | undefined): void {
+    const nowMs = this.#nowMs()
+    if (nowMs - this.#massLogoutMs <= ONE_EVENT_MS) {
+      this.#massLogoutMs = nowMs
+      return
+    }
     const text = LOGOUT + (principal ?? 'a session without a user')
     this.#count(text, 'info', 1, () => text)
-    const isLogout = ({ kind }: Entry): boolean => kind?.startsWith(LOGOUT) === true
-    if (this.#events.filter(isLogout).length > LOGOUTS_MAX) this.#events.splice(this.#events.findIndex(isLogout), 1)
+    const logouts = this.#events.filter(({ kind }) => kind?.startsWith(LOGOUT))
+    if (logouts.length <= LOGOUTS_MAX) return
+    const isMass = logouts.every(({ atMs }) => nowMs - atMs <= ONE_EVENT_MS)
+    for (const entry of isMass ? logouts : logouts.slice(0, 1)) this.#events.splice(this.#events.indexOf(entry), 1)
+    if (!isMass) return
+    this.#massLogoutMs = nowMs
+    this.#add('info', `${LOGOUT}more than ${LOGOUTS_MAX} users`)
   }
 
   /** Logs what an administrator has done. */

@@ -230,6 +230,7 @@ export class MemberResponder implements Responder {
     return { sessions: ended, problems }
   }
 
+  readonly keyPrefixes: Responder['keyPrefixes'] = request => this.#deps.keysOf?.(request)?.names.prefixes ?? []
   readonly findKeys: Responder['findKeys'] = request => this.#keys.find(request)
   readonly readKey: Responder['readKey'] = request => this.#keys.read(request)
   readonly deleteKeys: Responder['deleteKeys'] = request => this.#keys.delete(request)

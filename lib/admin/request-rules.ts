@@ -13,7 +13,11 @@ const KEY = custom(
   `a string of up to ${KEY_LENGTH_MAX} characters`,
   key => typeof key === 'string' && key.length <= KEY_LENGTH_MAX,
 )
-const KEYS_NAME = { kind: oneOf('map', 'map', 'counters', 'presence'), name: NAME_RULE }
+const KEYS_NAME = {
+  kind: oneOf('map', 'map', 'counters', 'presence'),
+  name: NAME_RULE,
+  prefixes: custom([], `a list of 1 to ${KEYS_MAX} strings`, areKeys),
+}
 const WRITTEN_MAX = 4_096
 const LIMIT = 50
 /** The most sessions that can be listed. */
@@ -41,6 +45,7 @@ const RULES: { readonly [Name in QuestionName]: Readonly<Record<string, OptionRu
   setWeight: { weight: wholeNumber(1, 0, 1_000) },
   setRebalancing: { isOn: flag(true) },
   endAllSessions: {},
+  keyPrefixes: KEYS_NAME,
   findKeys: {
     ...KEYS_NAME,
     match: GLOB,
@@ -50,7 +55,7 @@ const RULES: { readonly [Name in QuestionName]: Readonly<Record<string, OptionRu
   },
   readKey: { ...KEYS_NAME, key: KEY },
   deleteKeys: { ...KEYS_NAME, keys: custom([], `a list of 1 to ${KEYS_MAX} keys, each ${KEY.expected}`, areKeys) },
-  clearKeys: KEYS_NAME,
+  clearKeys: { ...KEYS_NAME, match: GLOB },
   watchMessages: { name: NAME_RULE, subject: GLOB, id: wholeNumber(0, 0, Number.MAX_SAFE_INTEGER) },
 }
 
@@ -60,6 +65,7 @@ const REQUIRED: { readonly [Name in QuestionName]?: readonly string[] } = {
   endUser: ['principal'],
   setWeight: ['weight'],
   setRebalancing: ['isOn'],
+  keyPrefixes: ['kind', 'name'],
   findKeys: ['kind', 'name'],
   readKey: ['kind', 'name', 'key'],
   deleteKeys: ['kind', 'name', 'keys'],

@@ -1,12 +1,16 @@
 import { countOf } from '../admin/figures.js'
 import { clearKeys, deleteKeys, type KeyChange } from '../admin/keys/key-admin.js'
 import { KEYS_MAX, unitOf } from '../admin/keys/key-requests.js'
-import { type Call, type Command, ExitCode, UsageError, type Values } from './command.js'
+import { type Call, type Command, ExitCode, UsageError, type Values, withProgress } from './command.js'
 import { connectedFor, givenName, NAME_FLAGS, noSuchKey } from './key-flags.js'
 import { keyIn } from './key-text.js'
 import { jsonOf, printable } from './terminal.js'
 
-const CLEAR_FLAGS = { ...NAME_FLAGS, yes: { about: 'Confirms that all keys of this name are to be deleted' } } as const
+const CLEAR_FLAGS = {
+  ...NAME_FLAGS,
+  match: { value: 'GLOB', about: 'Only the keys that "keys NAME --match GLOB" lists' },
+  yes: { about: 'Confirms that these keys are to be deleted' },
+} as const
 const DONE = 'all members that have the name have confirmed it, and it is on disk if persist applies'
 
 /** Deletes keys on all members. */
@@ -29,7 +33,7 @@ export const deleteCommand: Command = {
 export const clear: Command = {
   name: 'clear',
   summary: 'Deletes all keys of a name on all members: flushes a cache, or resets a rate limit',
-  about: ['It includes all Keyv namespaces and limiter prefixes that share the name.'],
+  about: ['Without --match, it includes all Keyv namespaces and limiter prefixes that share the name.'],
   operands: ['NAME'],
   flags: CLEAR_FLAGS,
   exitCodes: {
@@ -62,10 +66,12 @@ async function deleteSome(call: Call<Values<typeof NAME_FLAGS>>): Promise<ExitCo
 }
 
 async function deleteAll(call: Call<Values<typeof CLEAR_FLAGS>>): Promise<ExitCode> {
-  if (call.values.yes !== true) throw new UsageError('"clear" deletes all keys of the name. To confirm that, add --yes')
+  const { match, yes } = call.values
+  const which = match === undefined ? 'of the name' : 'that match'
+  if (yes !== true) throw new UsageError(`"clear" deletes all keys ${which}. To confirm that, add --yes`)
   return await connectedFor(call, CLEAR_FLAGS, 'clear', async ({ admin }) => {
-    const change = await clearKeys(admin, givenName(call))
-    return report(call, change, unitOf(change.kind))
+    const change = await withProgress(call, clearKeys(admin, givenName(call), match === undefined ? {} : { match }))
+    return report(call, change, match === undefined ? unitOf(change.kind) : 'key')
   })
 }
 

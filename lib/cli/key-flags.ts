@@ -30,5 +30,5 @@ export function givenName({ operands: [name = ''], values }: Call<Values<typeof 
 
 /** The error for a key that does not exist. */
 export function noSuchKey(name: string, key: string): string {
-  return `${printable(name)} has no key ${keyText(key)}. To search for it, use "keys ${printable(name)} --match"`
+  return `${printable(name)} has no key ${keyText(key)}. To search for it, use "keys ${printable(name)} --match GLOB"`
 }

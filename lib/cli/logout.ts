@@ -1,6 +1,6 @@
 import { askOne } from '../admin/ask-one.js'
 import { countOf } from '../admin/figures.js'
-import { type Call, type Command, ExitCode, UsageError, type Values } from './command.js'
+import { type Call, type Command, ExitCode, UsageError, type Values, withProgress } from './command.js'
 import { CONNECTION_FLAGS, connected } from './connection.js'
 import { jsonOf, printable } from './terminal.js'
 
@@ -57,18 +57,15 @@ async function logOutAll(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
     const ready = statuses.filter(({ answer }) => answer?.state === 'ready')
     // Only a member that shares the sessions of another product can end them.
     const able = ready.some(({ answer }) => answer?.foreign) ? ready.filter(({ answer }) => answer?.foreign) : ready
-    const [actor, answer] = await askOne(
-      admin,
-      able.map(({ member }) => member),
-      'endAllSessions',
-      {},
-    )
+    const members = able.map(({ member }) => member)
+    const [actor, answer] = await withProgress(call, askOne(admin, members, 'endAllSessions', {}))
     const seen = statuses.find(({ member }) => member.id === actor.id)?.answer?.servers ?? []
     const unconfirmed = statuses.filter(({ member, isSilent }) => isSilent === true || !seen.includes(member.name))
     const problems = [...answer.problems, ...unconfirmed.map(({ member }) => `${member.name} has not confirmed it`)]
     const result = { sessions: answer.sessions, confirmed: problems.length === 0, problems }
     terminal.print(values.json === true ? jsonOf(result) : `Ended ${countOf(result.sessions, 'session')}`)
     for (const problem of problems) terminal.warn(printable(problem))
+    if (!result.confirmed) terminal.warn('Some sessions may be left. Repeat the command when that is solved')
     return result.confirmed ? ExitCode.done : ExitCode.failed
   })
 }

@@ -168,7 +168,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
       shared: () => this.#shared.status(),
       limits: () => [...(this.#layer.limit?.status() ?? []), ...this.#shared.limits()],
       index: backend.index,
-      keysOf: ({ kind, name }) => this.#shared.keysOf(kind, name),
+      keysOf: ({ kind, name, prefixes }) => this.#shared.keysOf(kind, name, prefixes),
     }
     AdminService.of(this, adminParts)
     backend.ready.then(

@@ -1,8 +1,10 @@
+import { Buffer } from 'node:buffer'
 import { ProtocolError } from '../base/errors.js'
 import { decodeValue } from '../channel/wire/value-codec.js'
 import { Counters } from './counters.js'
 import { windowsOf } from './counting/counts.js'
 import { type Entries, entriesOf } from './entries/entries.js'
+import type { KeyNames } from './entries/key-names.js'
 import { presenceKeyIn } from './entries/member-entries.js'
 import { Presence } from './presence.js'
 import type { ReplicatedMap } from './replicated-map.js'
@@ -36,6 +38,7 @@ export interface KeyContent extends KeyFacts {
 /** The keys of a map, of counters or of presence, for an administrator. All keys here are stored ones; see `KeyNames`. */
 export interface NamedKeys {
   readonly entries: Entries
+  readonly names: KeyNames
   keyAt(row: number): string
   /** The existing keys that have this name. */
   find(name: string): string[]
@@ -45,14 +48,19 @@ export interface NamedKeys {
   readonly changes?: { remove(key: string): Promise<unknown>; clear(): Promise<void> | void }
 }
 
-/** Gives an administrator access to one of them. */
-export function namedKeysOf(part: ReplicatedMap<unknown> | Counters | Presence<unknown>): NamedKeys {
-  return part instanceof Counters ? ofCounters(part) : part instanceof Presence ? ofPresence(part) : ofMap(part)
+/** Gives an administrator access to one of them. `prefixes`: those that the stores of other members use. */
+export function namedKeysOf(
+  part: ReplicatedMap<unknown> | Counters | Presence<unknown>,
+  prefixes: readonly string[],
+): NamedKeys {
+  if (part instanceof Presence) return ofPresence(part)
+  const names = entriesOf(part).names.with(prefixes)
+  return part instanceof Counters ? ofCounters(part, names) : ofMap(part, names)
 }
 
-function ofMap(map: ReplicatedMap<unknown>): NamedKeys {
+function ofMap(map: ReplicatedMap<unknown>, names: KeyNames): NamedKeys {
   const entries = entriesOf(map)
-  const { table, names } = entries
+  const { table } = entries
   const describe = (key: string): KeyFacts[] => {
     const row = entries.rowOf(key)
     return table.isLive(row) ? [{ bytes: table.rows.version(row).length, ...ttlOf(entries, table.rows.end(row)) }] : []
@@ -63,6 +71,7 @@ function ofMap(map: ReplicatedMap<unknown>): NamedKeys {
   }
   return {
     entries,
+    names,
     keyAt: row => table.rows.key(row),
     find: name => names.keysOf(name).filter(key => map.has(key)),
     describe,
@@ -71,9 +80,9 @@ function ofMap(map: ReplicatedMap<unknown>): NamedKeys {
   }
 }
 
-function ofCounters(counters: Counters): NamedKeys {
+function ofCounters(counters: Counters, names: KeyNames): NamedKeys {
   const entries = entriesOf(counters)
-  const { table, names } = entries
+  const { table } = entries
   const describe = (key: string): KeyFacts[] =>
     windowsOf(table, key).map(({ window, count, endMs }) => ({
       ...(window === 'block' ? { isBlock: true } : { count }),
@@ -83,6 +92,7 @@ function ofCounters(counters: Counters): NamedKeys {
   const candidates = (name: string): Set<string> => new Set(names.keysOf(name).flatMap(key => [key, shortened(key)]))
   return {
     entries,
+    names,
     keyAt: row => table.rows.key(row),
     find: name => [...candidates(name)].filter(key => describe(key).length > 0),
     describe,
@@ -95,6 +105,7 @@ function ofPresence(presence: Presence<unknown>): NamedKeys {
   const entries = entriesOf(presence)
   return {
     entries,
+    names: entries.names,
     keyAt: row => presenceKeyIn(entries.table.rows.key(row)),
     find: name => (presence.count(name) > 0 ? [name] : []),
     describe: key => (presence.count(key) > 0 ? [{ count: presence.count(key) }] : []),
@@ -119,9 +130,16 @@ export function decoded(bytes: Uint8Array): unknown {
 /** Keyv stores `{ value, expires }`, by default as JSON. A value with another serializer stays as it is. */
 function unwrapped(stored: unknown): unknown {
   try {
-    const wrapper = typeof stored === 'string' ? JSON.parse(stored) : stored
+    const wrapper = typeof stored === 'string' ? JSON.parse(stored, unescaped) : stored
     return 'value' in wrapper ? wrapper.value : stored
   } catch {
     return stored
   }
+}
+
+/** Keyv's JSON marks buffers and bigints with a leading colon, and doubles the leading colon of a string. */
+function unescaped(_name: string, value: unknown): unknown {
+  if (typeof value !== 'string' || !value.startsWith(':')) return value
+  if (value.startsWith(':base64:')) return Buffer.from(value.slice(':base64:'.length), 'base64')
+  return value.startsWith(':bigint:') ? BigInt(value.slice(':bigint:'.length)) : value.slice(1)
 }

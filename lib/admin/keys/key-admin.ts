@@ -6,7 +6,7 @@ import type { AdminService } from '../admin-service.js'
 import { askOne } from '../ask-one.js'
 import { checkedRequest } from '../request-rules.js'
 import type { MemberAnswer } from '../requests.js'
-import { bySize, type ChangeAnswer, KEYS_MAX, type KeyFilter, type ListedKey } from './key-requests.js'
+import { bySize, type ChangeAnswer, KEYS_MAX, type KeyFilter, type KeysName, type ListedKey } from './key-requests.js'
 import { valueIn } from './sent-value.js'
 
 const KINDS: readonly KeyKind[] = ['map', 'counters', 'presence']
@@ -65,10 +65,10 @@ type Copy = { readonly name: string; readonly isReady?: boolean; readonly isPers
 /** Finds keys in one member's copy, page by page. */
 export async function findKeys(service: AdminService, given: GivenName, filter: KeyFilter): Promise<KeyList> {
   const { limit = LIMIT, ...rest } = filter
+  const { named, target, holders } = await locate(service, given)
   // One more, to learn whether there are more.
-  const query = { ...rest, limit: Math.min(limit + 1, KEYS_MAX) }
-  const { named, holders } = await locate(service, given)
-  const [member, first] = await askOne(service, holders, 'findKeys', { ...named, ...query })
+  const query = { ...target, ...rest, limit: Math.min(limit + 1, KEYS_MAX) }
+  const [member, first] = await askOne(service, holders, 'findKeys', query)
   const seen = new Set<string>()
   let keys: ListedKey[] = []
   for (let page = first; ; ) {
@@ -78,15 +78,15 @@ export async function findKeys(service: AdminService, given: GivenName, filter: 
     else if (keys.length > limit) break
     if (page.next === undefined) break
     // Each copy has its own order of rows.
-    page = (await askOne(service, [member], 'findKeys', { ...named, ...query, from: page.next }))[1]
+    page = (await askOne(service, [member], 'findKeys', { ...query, from: page.next }))[1]
   }
   return { ...named, keys: keys.slice(0, limit), more: keys.length > limit }
 }
 
 /** Reads a key in one member's copy. */
 export async function readKey(service: AdminService, given: GivenName, key: string): Promise<KeyItems> {
-  const { named, holders } = await locate(service, given)
-  const [, { items, more }] = await askOne(service, holders, 'readKey', { ...named, key })
+  const { named, target, holders } = await locate(service, given)
+  const [, { items, more }] = await askOne(service, holders, 'readKey', { ...target, key })
   return {
     ...named,
     key,
@@ -101,15 +101,19 @@ export async function deleteKeys(
   given: GivenName,
   keys: readonly string[],
 ): Promise<KeyChange & { readonly absent: readonly string[] }> {
-  const { named, holders, statuses } = await locate(service, given, true)
-  const [actor, answer] = await askOne(service, holders, 'deleteKeys', { ...named, keys })
+  const { named, target, holders, statuses } = await locate(service, given, true)
+  const [actor, answer] = await askOne(service, holders, 'deleteKeys', { ...target, keys })
   return { ...changeOf(named, actor, answer, holders, statuses), absent: answer.absent }
 }
 
-/** Deletes all keys on all members. */
-export async function clearKeys(service: AdminService, given: GivenName): Promise<KeyChange> {
-  const { named, holders, statuses } = await locate(service, given, true)
-  const [actor, answer] = await askOne(service, holders, 'clearKeys', named)
+/** Deletes all keys, or those that match, on all members. */
+export async function clearKeys(
+  service: AdminService,
+  given: GivenName,
+  filter: Pick<KeyFilter, 'match'>,
+): Promise<KeyChange> {
+  const { named, target, holders, statuses } = await locate(service, given, true)
+  const [actor, answer] = await askOne(service, holders, 'clearKeys', { ...target, ...filter })
   return changeOf(named, actor, answer, holders, statuses)
 }
 
@@ -137,8 +141,8 @@ async function locate(
   service: AdminService,
   { name, kind }: GivenName,
   isChange = false,
-): Promise<{ named: Named; holders: Member[]; statuses: Statuses }> {
-  checkedRequest('clearKeys', { name, kind: kind ?? 'map' })
+): Promise<{ named: Named; target: KeysName; holders: Member[]; statuses: Statuses }> {
+  checkedRequest('keyPrefixes', { name, kind: kind ?? 'map' })
   const statuses = await service.ask('status', {})
   const found = (kind === undefined ? KINDS : [kind])
     .map(one => ({ named: { kind: one, name }, holders: holdersOf(statuses, shared => copyOf(shared, one, name)) }))
@@ -152,7 +156,9 @@ async function locate(
   }
   if (isChange && first.named.kind === 'presence')
     throw new InvalidOptionError('name', 'that of a map or of counters, because presence is read-only', name)
-  return { ...first, statuses }
+  const responses = await service.ask('keyPrefixes', first.named, first.holders)
+  const prefixes = [...new Set(responses.flatMap(({ answer }) => answer ?? []))].slice(0, KEYS_MAX)
+  return { ...first, target: { ...first.named, ...(prefixes.length > 0 && { prefixes }) }, statuses }
 }
 
 function copyOf({ maps, presence }: SharedStatus, kind: KeyKind, name: string): Copy | undefined {

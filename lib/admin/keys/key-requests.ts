@@ -9,6 +9,8 @@ export const KEY_LENGTH_MAX = 32_768
 export interface KeysName {
   readonly kind: KeyKind
   readonly name: string
+  /** The prefixes of the stores on all members. They decide by which names the keys are known. */
+  readonly prefixes?: readonly string[]
 }
 
 /** Which keys a list has. */
@@ -45,6 +47,8 @@ export interface ChangeAnswer {
 
 /** The requests about keys and messages; see `AdminQuestions`. */
 export interface KeyQuestions {
+  /** The prefixes that this member's stores put before their keys. */
+  keyPrefixes: { readonly ask: KeysName; readonly answer: readonly string[] }
   /** One page of keys, from the row `from` on. `next` is missing in the last page. */
   findKeys: {
     readonly ask: KeysName & KeyFilter & { readonly from?: number }
@@ -63,8 +67,8 @@ export interface KeyQuestions {
     readonly ask: KeysName & { readonly keys: readonly string[] }
     readonly answer: ChangeAnswer & { readonly absent: readonly string[] }
   }
-  /** Deletes all keys on all members. */
-  clearKeys: { readonly ask: KeysName; readonly answer: ChangeAnswer }
+  /** Deletes all keys, or those that match, on all members. */
+  clearKeys: { readonly ask: KeysName & Pick<KeyFilter, 'match'>; readonly answer: ChangeAnswer }
   /** The messages of a pub/sub since the last request with this `id`. The first request, without an id, begins to collect them. */
   watchMessages: {
     readonly ask: { readonly name: string; readonly subject: string; readonly id?: number }

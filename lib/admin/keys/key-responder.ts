@@ -23,6 +23,8 @@ const PAGE_MS = 500
 const STEP_ROWS = 64
 /** A page ends after the key with which it exceeds this. */
 const PAGE_BYTES = 500_000
+/** How many matching keys are deleted in one turn. */
+const BATCH_KEYS = 200
 /** About what a listed item takes besides its key or value. */
 const ITEM_BYTES = 100
 /** How long a change waits for the other members after its last write. */
@@ -47,7 +49,6 @@ export class KeyResponder {
     this.#deps = deps
   }
 
-  /** Rows keep their numbers, so a key that exists during the whole search is in at least one page. */
   async find({
     match = '*',
     largest = false,
@@ -55,26 +56,42 @@ export class KeyResponder {
     from = 0,
     ...name
   }: Ask<'findKeys'>): Answer<'findKeys'> {
-    const { clock } = this.#deps
-    const { entries, keyAt, describe } = await this.#open(name)
-    const { table, names } = entries
-    const matches = match === '*' ? () => true : globOf(match)
+    const named = await this.#open(name)
     const page = new KeyPage(limit, largest)
+    const next = await this.#scan(named, match, from, (key, stored) => {
+      page.add(key, () => named.describe(stored))
+      return !page.isFull
+    })
+    return { keys: page.keys(), ...(next !== undefined && { next }) }
+  }
+
+  /**
+   * Visits the keys that match, from the row `from` on, until `visit` returns false or the time for a page is over. Returns the next
+   * row, unless it has reached the end. Rows keep their numbers, so a key that exists during the whole search is in at least one page.
+   */
+  async #scan(
+    { entries: { table }, names, keyAt }: NamedKeys,
+    match: string,
+    from: number,
+    visit: (key: string, stored: string) => boolean,
+  ): Promise<number | undefined> {
+    const { clock } = this.#deps
+    const matches = match === '*' ? () => true : globOf(match)
     const startMs = clock.monotonic()
-    let [row, turnMs] = [from, startMs]
-    for (; row < table.rows.top && !page.isFull && turnMs - startMs < PAGE_MS; row++) {
+    let [row, turnMs, hasRoom] = [from, startMs, true]
+    for (; row < table.rows.top && hasRoom && turnMs - startMs < PAGE_MS; row++) {
       const stored = table.isLive(row) ? keyAt(row) : undefined
       if (stored !== undefined) {
         const key = names.nameOf(stored)
         const bare = names.withoutPrefix(key)
-        if (matches(key) || (bare !== undefined && matches(bare))) page.add(key, () => describe(stored))
+        if (matches(key) || (bare !== undefined && matches(bare))) hasRoom = visit(key, stored)
       }
       const isStepOver = row % STEP_ROWS === 0 || (stored?.length ?? 0) > 1_000
       if (!isStepOver || clock.monotonic() - turnMs < TURN_MS) continue
       await new Promise<void>(resolve => clock.soon(resolve))
       turnMs = clock.monotonic()
     }
-    return { keys: page.keys(), ...(row < table.rows.top && { next: row }) }
+    return row < table.rows.top ? row : undefined
   }
 
   async read({ key, ...name }: Ask<'readKey'>): Answer<'readKey'> {
@@ -103,12 +120,34 @@ export class KeyResponder {
     return { ...(await confirmed(named, count)), absent }
   }
 
-  async clear(name: Ask<'clearKeys'>): Answer<'clearKeys'> {
+  async clear({ match, ...name }: Ask<'clearKeys'>): Answer<'clearKeys'> {
+    if (match !== undefined) return await this.#deleteMatching(name, match)
     const named = await this.#open(name)
     const { clear } = changesOf(named)
     const count = named.entries.size
     this.#deps.log.noteAction(`Cleared the ${name.kind} ${name.name}: ${countOf(count, unitOf(name.kind))} deleted`)
     await clear()
+    return await confirmed(named, count)
+  }
+
+  /** Each batch waits for its acknowledgements, so that the other members keep up. */
+  async #deleteMatching(name: KeysName, match: string): Answer<'clearKeys'> {
+    const { clock, log } = this.#deps
+    const named = await this.#open(name)
+    const { remove } = changesOf(named)
+    let count = 0
+    for (let from: number | undefined = 0; from !== undefined; ) {
+      const batch = new Set<string>()
+      from = await this.#scan(named, match, from, (_, stored) => {
+        // A counter that has been reset keeps its rows for a while.
+        if (named.describe(stored).length > 0) batch.add(stored)
+        return batch.size < BATCH_KEYS
+      })
+      count += batch.size
+      await Promise.all(Array.from(batch, remove))
+      await new Promise<void>(resolve => clock.soon(resolve))
+    }
+    if (count > 0) log.noteAction(`Deleted ${countOf(count, 'key')} of the ${name.kind} ${name.name}`)
     return await confirmed(named, count)
   }
 

@@ -19,6 +19,17 @@ export class KeyNames {
     else this.#prefixes.delete(prefix)
   }
 
+  get prefixes(): string[] {
+    return [...this.#prefixes.keys()]
+  }
+
+  /** A copy that also knows the prefixes of other members. Without them, a name could mean another key on each member. */
+  with(prefixes: readonly string[]): KeyNames {
+    const names = Object.assign(new KeyNames(), { isKeyv: this.isKeyv })
+    for (const prefix of [...this.prefixes, ...prefixes]) names.countPrefix(prefix, 1)
+    return names
+  }
+
   nameOf(stored: string): string {
     const whole = this.isKeyv ? withNamespace(stored) : stored
     const omitted = this.#omitted
@@ -27,6 +38,8 @@ export class KeyNames {
 
   /** A name without its prefix, so that a search for `ann*` finds `login:ann` too. Undefined if names show no prefixes. */
   withoutPrefix(name: string): string | undefined {
+    // Keyv 6 does not tell its store the namespace.
+    if (this.isKeyv && name.includes('::')) return name.slice(name.indexOf('::') + 2)
     if (this.#prefixes.size < 2) return undefined
     const prefix = prefixesIn(name).findLast(one => this.#prefixes.has(one))
     return prefix === undefined ? undefined : name.slice(prefix.length + 1)

@@ -198,7 +198,7 @@ test('a web server says once that it waits for a session server, and so does the
   const group = new Group('backup')
   await group.started('a', 'web')
   await group.done(group.node('a').leave())
-  t.regex(String((await group.done(group.admin('web').sessions())).problems), /servers that are away/)
+  t.regex(String((await group.done(group.admin('web').sessions())).problems), /members that are unavailable/)
   t.deepEqual(await group.problems('web'), ['No session server is running'])
   group.start('web-late')
   await group.run(16_000)
@@ -275,11 +275,11 @@ const reports = test.macro(async (t, change: Partial<MemberStatus>, afterMs: num
 })
 
 test('a server without Redis beside one with it is a problem', reports, { isInGrid: true }, 0, [
-  'a does not use Redis, but other servers do',
+  'a does not use Redis, but other members do',
 ])
 test('a server that is still joining is not reported as stalled', reports, { state: 'joining', fresh: false }, 0, [])
 test('an equal name is no problem during a reload', reports, { name: 'a' }, 0, [])
-test('an equal name is a problem after a minute', reports, { name: 'a' }, 61_000, ['Several servers have the name a'])
+test('an equal name is a problem after a minute', reports, { name: 'a' }, 61_000, ['Several members have the name a'])
 
 test('a logout is not confirmed while a server is missing, because it may only be cut off', async t => {
   const group = new Group('backup')

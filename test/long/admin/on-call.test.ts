@@ -144,6 +144,10 @@ const CACHES: Readonly<Record<string, [key: string, open: (cluster: Cluster) => 
     'shop:page:7',
     cluster => ['blog', 'shop'].map(namespace => new Keyv({ store: new KeyvTribeline({ cluster }), namespace }))[1]!,
   ],
+  'Keyv 6 with a namespace': [
+    'shop::page:7',
+    cluster => new Keyv6({ store: new KeyvTribeline({ cluster }), namespace: 'shop' }) as never,
+  ],
   'Keyv 6': ['page:7', cluster => new Keyv6({ store: new KeyvTribeline({ cluster }) }) as never],
 }
 
@@ -161,6 +165,46 @@ for (const [cache, [key, open]] of Object.entries(CACHES)) {
     t.deepEqual(await site.done(Promise.all([c.get('page:7'), c.get('other')])), [undefined, 1])
   })
 }
+
+test('a key has one name, whichever member responds, if the members use different prefixes', async t => {
+  const site = new Site(cluster => loginLimiter(cluster, { keyPrefix: cluster.name === 'c' ? 'api' : 'web' }))
+  const [web, , api] = await site.begin()
+  await site.done(Promise.all([web.consume('ann'), api.consume('ann')]))
+  t.deepEqual((await site.keys('login', '--match', 'ann*')).sort(), ['api:ann', 'web:ann'])
+  t.like(await site.cli('delete', 'login', 'ann'), { code: 1, out: 'Deleted 0 keys of login' })
+  t.is((await site.cli('delete', 'login', 'api:ann')).code, 0)
+  t.deepEqual(await site.keys('login'), ['web:ann'])
+})
+
+for (const [version, Cache] of Object.entries({ 5: Keyv, 6: Keyv6 as unknown as typeof Keyv })) {
+  test(`get shows the values that Keyv ${version} has escaped as the application has set them`, async t => {
+    const site = new Site(cluster => new Cache({ store: new KeyvTribeline({ cluster }) }))
+    const [cache] = await site.begin(['a'])
+    const texts = { smile: ':)', other: ':base64:aGk=' }
+    await site.done(Promise.all([cache.set('texts', texts), cache.set('bytes', Buffer.from('hi'))]))
+    t.deepEqual((await site.json('get', 'keyv', 'texts')).items[0].value, texts)
+    t.is((await site.cli('get', 'keyv', 'bytes')).out, '<Buffer 68 69>')
+  })
+}
+
+test('clear --match deletes what keys --match lists, on all members and on disk', async t => {
+  const open = (cluster: Cluster) =>
+    [cluster.map('cache', { persist: true }), cluster.counters('hits', { persist: true })] as const
+  const site = new Site(open, { persist: true })
+  const all = await site.begin()
+  for (const key of ['page:1', ...Array.from({ length: 1_000 }, (_, n) => `user:${n}`)]) {
+    all[0][0].set(key, 1)
+    for (const [, hits] of all) hits.add(key, 1, DAY)
+  }
+  await site.run(1_000)
+  for (const name of ['cache', 'hits']) {
+    t.like(await site.cli('clear', name, '--match', 'user:*'), { code: 2 })
+    t.like(await site.json('clear', name, '--match', 'user:*', '--yes'), { deleted: 1_000, confirmed: true })
+  }
+  for (const name of ['a', 'b', 'c']) site.crash(name)
+  for (const [cache, hits] of await site.begin())
+    t.deepEqual([[...cache.keys()], Array.from(hits.entries(), ([key]) => key)], [['page:1'], ['page:1']])
+})
 
 test('each key that is printed works in get and delete, and none reaches the terminal as it is', async t => {
   const site = new Site(cluster => cluster.map<string>('odd'))
@@ -301,7 +345,8 @@ test('a command ends if the member hangs in the middle of a clear', async t => {
   await site.runUntil(() => a.size === 0, { within: 10_000 })
   site.pause('a')
   await site.runUntil(() => command.code !== undefined, { within: 60_000 })
-  t.deepEqual([command.code, command.err()], [1, 'a did not respond, so the result is unknown. Try again'])
+  t.is(command.code, 1)
+  t.regex(command.err(), /^(Still working after \d+ s\n)*a did not respond, so the result is unknown\. Try again$/)
 })
 
 test('the event log has the name, action and count of a change, but no key or value', async t => {
@@ -353,9 +398,14 @@ test('a subscriber that cannot keep up is told so, and the member keeps little f
 test('logout --all needs --yes, ends all sessions, and says if a member is missing', async t => {
   const site = new Site(({ sessions }) => sessions, { persist: true })
   const all = await site.begin()
-  for (let n = 0; n < 2_500; n++) all[n % 3]!.create()
+  for (let n = 0; n < 2_500; n++) all[n % 3]!.commit(Object.assign(all[n % 3]!.create(), { principal: `user${n}` }))
   for (const args of [['--all'], ['ann', '--all', '--yes'], []]) t.is((await site.cli('logout', ...args)).code, 2)
   t.like(await site.cli('logout', '--all', '--yes'), { code: 0, out: 'Ended 2,500 sessions' })
+  const events = await site.done(AdminService.of(site.node('a')).events())
+  t.deepEqual(
+    events.flatMap(({ text }) => (/log/i.test(text) ? text : [])),
+    ['Logged out all users: 2,500 sessions ended', 'Forced logout of more than 100 users'],
+  )
   for (const name of ['a', 'b', 'c']) site.crash(name)
   const [a, b, c] = await site.begin()
   t.deepEqual([a.size, b.size, c.size], [0, 0, 0])

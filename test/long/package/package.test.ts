@@ -290,6 +290,8 @@ const INTERNAL: readonly string[] = [
   'Store',
   'Callback',
   'RegenerateCallback',
+  // A part of the requests that members send each other.
+  'KeyQuestions',
   // For tests of the library only.
   'RuleAliases',
   // The base of classes with events: an EventEmitter.

@@ -154,8 +154,8 @@ test('the report and the metrics have maps, counters and leaders, and no leader 
   await group.run(10_000)
   t.deepEqual(await report(), {
     rows: [
-      'map m on a,b,c: 2 keys, 0.0 MiB, 1 evicted',
-      'counters hits on a: 1 key, 0.0 MiB',
+      'map m on a,b,c: 2 keys, 257 B, 1 evicted',
+      'counters hits on a: 1 count, 107 B',
       'leader nightly on a,b,c: a leads',
     ],
     problems: [],

@@ -111,10 +111,24 @@ test('visits of commands are no events', t => {
   t.deepEqual([log.last(9), log.silent.size], [[], 0])
 })
 
-test('a mass logout leaves room for other events', t => {
-  const { log, cluster } = host()
+test('many logouts leave room for other events', t => {
+  const { log, cluster, clock } = host()
   cluster.emit('memberAdded', { name: 'b' })
-  for (let n = 0; n < 300; n++) log.noteLogout(`user${n}`)
+  for (let n = 0; n < 300; n++, clock.ms += 1_000) log.noteLogout(`user${n}`)
   const texts = log.last(200).map(({ text }) => text)
   t.deepEqual([texts[0], texts.at(-1)], ['Forced logout of user299', 'b joined'])
+})
+
+test('a mass logout is one event, however long it takes', t => {
+  const { log, cluster, clock } = host()
+  cluster.emit('memberAdded', { name: 'b' })
+  log.noteLogout('ann')
+  clock.ms += 60_000
+  for (let n = 0; n < 30_000; n++, clock.ms += 2) log.noteLogout(`user${n}`)
+  clock.ms += 60_000
+  log.noteLogout('bob')
+  t.deepEqual(
+    log.last(200).map(({ text }) => text),
+    ['Forced logout of bob', 'Forced logout of more than 100 users', 'b joined'],
+  )
 })
