@@ -53,7 +53,7 @@ export class Connection {
     this.#clock = clock
     this.#handlers = handlers
     this.#decoder = new FrameDecoder(maxFrameBytes)
-    this.#flush = new BatchedRun(clock, () => this.flush())
+    this.#flush = new BatchedRun(clock, () => this.flush(), true)
   }
 
   /** What the stream is to be made with; {@link attach} must follow in the same call. */

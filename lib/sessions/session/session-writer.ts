@@ -87,6 +87,13 @@ export class SessionWriter {
     return this.#commit(session, key, options)
   }
 
+  /** Takes the place of the commit of a clean view. Returns false if that commit would write, because reading counts as a change. */
+  commitClean({ detect = this.#deps.options.detect }: CommitOptions): boolean {
+    if (detect === 'get' || detect === 'all') return false
+    this.#unchanged()
+    return true
+  }
+
   invalidate(session: Session, options: InvalidateOptions): Promise<SendReceipt> | undefined {
     warnOfUnknown(options, COMMIT_NAMES)
     const { key } = session

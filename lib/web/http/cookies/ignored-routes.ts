@@ -31,11 +31,15 @@ export class IgnoredRoutes {
     this.#host = host
   }
 
+  /** Whether the balancer is known to ignore this route of another running member. */
+  isIgnored(route: string): boolean {
+    return isRecent(this.#pausedAtMs, this.#host.sessions.wallMs(), PAUSE_MS) && this.#isOtherMember(route)
+  }
+
   /** Notes a response, and returns whether the client can keep its route. Never if that member is gone. */
   keeps(id: string, route: string): boolean {
-    const { name, members, sessions } = this.#host
-    if (route === name || !members?.some(member => member.name === route)) return false
-    const nowMs = sessions.wallMs()
+    if (!this.#isOtherMember(route)) return false
+    const nowMs = this.#host.sessions.wallMs()
     if (isRecent(this.#pausedAtMs, nowMs, PAUSE_MS)) return true
     const last = this.#moves.get(id)
     if (last !== undefined && isRecent(last.atMs, nowMs, PAGE_MS)) return false
@@ -43,6 +47,11 @@ export class IgnoredRoutes {
     this.#moves.set(copied(id), { count, atMs: nowMs })
     if (count > MOVES_MAX) this.#noteEvidence(nowMs)
     return false
+  }
+
+  #isOtherMember(route: string): boolean {
+    const { name, members } = this.#host
+    return route !== name && members?.some(member => member.name === route) === true
   }
 
   #noteEvidence(nowMs: number): void {

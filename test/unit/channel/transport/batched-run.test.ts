@@ -1,6 +1,6 @@
 import test from 'ava'
 import type { Clock } from '../../../../lib/base/runtime/runtime.js'
-import { BatchedRun } from '../../../../lib/channel/transport/batched-run.js'
+import { BatchedRun, sendEarly } from '../../../../lib/channel/transport/batched-run.js'
 
 class Turns implements Clock {
   readonly soons: (() => void)[] = []
@@ -128,4 +128,25 @@ test('while runs at the end of a turn are shared, none goes ahead of them', t =>
     return runs
   }
   t.deepEqual([3, 3, 2, 1, 2].map(runsInTurn), [2, 1, 1, 1, 2])
+})
+
+test('sendEarly runs only the jobs that allow it and would not wait for the end of the turn, and each of them once', t => {
+  const clock = new Turns()
+  const runs: string[] = []
+  const connection = new BatchedRun(clock, () => runs.push('connection'), true)
+  const other = new BatchedRun(clock, () => runs.push('other'))
+  connection.ask()
+  other.ask()
+  sendEarly()
+  t.deepEqual(runs.splice(0), ['connection'])
+  clock.done()
+  t.deepEqual(runs.splice(0), ['other'])
+  // The connection is busy now.
+  for (let n = 0; n < 3; n++) {
+    connection.ask()
+    sendEarly()
+  }
+  t.deepEqual(runs, [])
+  clock.endOfTurn()
+  t.deepEqual(runs, ['connection'])
 })
