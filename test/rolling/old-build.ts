@@ -44,6 +44,6 @@ export async function buildOld(commit: string): Promise<string> {
   await writeFile(join(source, 'tsconfig.old.json'), JSON.stringify(project))
   await run(process.execPath, [join(ROOT, 'node_modules/ts7/bin/tsc'), '-p', join(source, 'tsconfig.old.json')])
   await runIfPresent('lib/admin/page/embed.mjs')
-  await runIfPresent('lib/bundle.mjs')
+  for (const script of ['lib/bundle.mjs', 'lib/build/bundle.mjs']) await runIfPresent(script)
   return join(source, 'dist')
 }

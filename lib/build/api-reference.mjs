@@ -153,10 +153,11 @@ function splitBySubject({ project }) {
   }
 }
 
-/** The class of `cluster.sessions` is internal, so the reference shows the interface that it implements. */
+/** The interface `SessionManager` describes the methods of `cluster.sessions`, so the reference does not repeat them for its class. */
 function showSessionManager({ project }) {
   const main = project.getChildByName('tribeline')
   const manager = main.getChildByName('SessionManager')
+  for (const member of [...main.getChildByName('DeltaManager').children]) project.removeReflection(member)
   const { getSignature } = main.getChildByName('Cluster.sessions')
   getSignature.type = ReferenceType.createResolvedReference(manager.name, manager, project)
 }
