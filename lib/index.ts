@@ -1,65 +1,24 @@
-/** Everything that applications import from `tribeline`. */
+/**
+ * Everything that applications import from `tribeline`. Each process calls `createCluster` once, and finds the others by itself.
+ *
+ * ```js
+ * import { createCluster, readSecrets } from 'tribeline'
+ * import session from 'tribeline/express-session'
+ *
+ * const cluster = await createCluster({ group: 'shop', secret: readSecrets(process.env.CLUSTER_SECRET) })
+ * cluster.drainOnSignal()
+ *
+ * app.use(session({ cluster, saveUninitialized: false })) // sessions that survive this process
+ * cluster.map('prices').set('tea', 250) // a map in every process
+ * cluster.pubsub('cache').publish('users', { key: 'ann' }) // a message to all of them
+ * ```
+ */
 
-export type { SessionLimitOptions } from './backends/embedded/limit/limit-options.js'
-export type { SessionPlacementOptions } from './backends/embedded/placement/placement-options.js'
-export * from './base/errors.js'
+// Start and stop a member
+
 export type { Logger } from './base/log.js'
-export type * from './base/runtime/runtime.js'
-export { isApplicationTopic } from './channel/application-topics.js'
-export { Channel, type ChannelEvents, type ChannelSendOptions } from './channel/channel.js'
-export type { ChannelOptions, MembershipOptions, ReceiverOptions, SenderOptions } from './channel/channel-options.js'
-export type {
-  ChannelMessage,
-  IncomingMessage,
-  Interceptor,
-  InterceptorContext,
-  Suspicion,
-} from './channel/interceptor.js'
-export { type CompressOptions, compress } from './channel/interceptors/compress.js'
-export { type DispatchInterceptor, type DispatchOptions, dispatch } from './channel/interceptors/dispatch.js'
-export {
-  type TcpFailureDetector,
-  type TcpFailureDetectorOptions,
-  tcpFailureDetector,
-} from './channel/interceptors/tcp-failure-detector.js'
-export {
-  type Flow,
-  type ThroughputInterceptor,
-  type ThroughputSnapshot,
-  throughput,
-} from './channel/interceptors/throughput.js'
-export type { AloneReport } from './channel/membership/discovery/isolation-detector.js'
-export type { Member, MemberId } from './channel/membership/member.js'
-export type { DisappearedReason, SuspicionVerdict, SuspicionWhy } from './channel/membership/member-table-types.js'
-export type { PubSub, PubSubEvents, PubSubStats } from './channel/pubsub/pubsub.js'
-export type {
-  AbortableRpcHandler,
-  RpcChannel,
-  RpcContext,
-  RpcHandler,
-  RpcMissing,
-  RpcReply,
-  RpcRequestOptions,
-  RpcResult,
-} from './channel/rpc/rpc-channel.js'
-export { RpcError } from './channel/rpc/rpc-error.js'
-export type { BasicRpc } from './channel/rpc/rpc-types.js'
 export { readSecrets, type SecretSource } from './channel/security/secrets.js'
 export type { SecurityOptions } from './channel/security/security-options.js'
-export { SendError } from './channel/send-error.js'
-export type {
-  AckMode,
-  ApplicationListener,
-  DeliveryOutcome,
-  DiscoveryFailure,
-  DroppedMessage,
-  FaultyMember,
-  SendReceipt,
-  Topic,
-  TopicListener,
-  TopicSendOptions,
-} from './channel/topic.js'
-export type { MemberOutcome } from './channel/transport/types.js'
 export { Cluster, type ClusterEvents, type ClusterStats } from './cluster/cluster.js'
 export type { ClusterOptions, ClusterOptionsInput } from './cluster/cluster-options.js'
 export { createChannel, createCluster } from './cluster/create.js'
@@ -67,22 +26,11 @@ export type { DrainOptions, DrainReport } from './cluster/drain.js'
 export type { PersistOptions } from './cluster/persist-options.js'
 export type { BackupTimeOptions, SessionsOptions } from './cluster/sessions-options.js'
 export { type SharedCluster, sharedCluster } from './cluster/shared-cluster.js'
-export type { ReplicaOptions, ReplicaOptionsInput } from './replication/model/options.js'
-export type { Dot } from './replication/model/stamp.js'
-export type { ReplicaCounters, ReplicaStats } from './replication/model/stats.js'
-export type { ReplicationRules } from './replication/model/test-rules.js'
-export type { SessionStorage } from './replication/record-persistence.js'
-export type { HandOverReport } from './replication/repair/hand-over.js'
-export type { ScopeStats } from './replication/replica-scope.js'
-export type { SessionHome, SessionState } from './sessions/contract/session-backend.js'
-export type {
-  DatabaseStatus,
-  ExternalStatus,
-  ForeignCookie,
-  ForeignServer,
-  ForeignStatus,
-  PlacementStats,
-} from './sessions/contract/topology.js'
+export type { ClusterState, StartupProblem } from './web/http/service/readiness.js'
+export type { EndableServer } from './web/http/service/server-end.js'
+
+// Sessions, for code outside of a request. The middleware has entry points of its own, such as `tribeline/express-session`
+
 export { AttributeScope, type AttributeScopeOptions } from './sessions/session/attribute-scope.js'
 export { DeltaManager } from './sessions/session/delta-manager.js'
 export type { CommitOptions, DeltaManagerOptions, StoredAckOptions } from './sessions/session/delta-manager-options.js'
@@ -104,6 +52,9 @@ export type {
   ViewOptions,
   WriteWhereabouts,
 } from './sessions/session/session-manager.js'
+
+// Logins and the sessions of each user
+
 export type { LoginPolicy, UsersOptions, WhenFull } from './sessions/users/login-policy.js'
 export type { LoginWriteOptions } from './sessions/users/login-writer.js'
 export type {
@@ -119,6 +70,9 @@ export {
   Users,
   type UsersEvents,
 } from './sessions/users/users.js'
+
+// Shared state: maps, counters, presence and leaders
+
 export {
   type Count,
   type Counters,
@@ -144,9 +98,95 @@ export {
   type ReplicatedMapEvents,
   type ReplicatedMapStats,
 } from './state/replicated-map.js'
+
+// Members and messages: the channel, pub/sub and RPC
+
+export { isApplicationTopic } from './channel/application-topics.js'
+export { Channel, type ChannelEvents, type ChannelSendOptions } from './channel/channel.js'
+export type { ChannelOptions, MembershipOptions, ReceiverOptions, SenderOptions } from './channel/channel-options.js'
+export type { AloneReport } from './channel/membership/discovery/isolation-detector.js'
+export type { Member, MemberId } from './channel/membership/member.js'
+export type { DisappearedReason, SuspicionVerdict, SuspicionWhy } from './channel/membership/member-table-types.js'
+export type { PubSub, PubSubEvents, PubSubStats } from './channel/pubsub/pubsub.js'
+export type {
+  AbortableRpcHandler,
+  RpcChannel,
+  RpcContext,
+  RpcHandler,
+  RpcMissing,
+  RpcReply,
+  RpcRequestOptions,
+  RpcResult,
+} from './channel/rpc/rpc-channel.js'
+export { RpcError } from './channel/rpc/rpc-error.js'
+export type { BasicRpc } from './channel/rpc/rpc-types.js'
+export { SendError } from './channel/send-error.js'
+export type {
+  AckMode,
+  ApplicationListener,
+  DeliveryOutcome,
+  DiscoveryFailure,
+  DroppedMessage,
+  FaultyMember,
+  SendReceipt,
+  Topic,
+  TopicListener,
+  TopicSendOptions,
+} from './channel/topic.js'
+export type { MemberOutcome } from './channel/transport/types.js'
+
+// Interceptors, which sit between the channel and the network
+
+export type {
+  ChannelMessage,
+  IncomingMessage,
+  Interceptor,
+  InterceptorContext,
+  Suspicion,
+} from './channel/interceptor.js'
+export { type CompressOptions, compress } from './channel/interceptors/compress.js'
+export { type DispatchInterceptor, type DispatchOptions, dispatch } from './channel/interceptors/dispatch.js'
+export {
+  type TcpFailureDetector,
+  type TcpFailureDetectorOptions,
+  tcpFailureDetector,
+} from './channel/interceptors/tcp-failure-detector.js'
+export {
+  type Flow,
+  type ThroughputInterceptor,
+  type ThroughputSnapshot,
+  throughput,
+} from './channel/interceptors/throughput.js'
+
+// Errors
+
+export * from './base/errors.js'
+
+// Where sessions are stored: backends, partitions, limits and load balancing
+
+export type { SessionLimitOptions } from './backends/embedded/limit/limit-options.js'
+export type { SessionPlacementOptions } from './backends/embedded/placement/placement-options.js'
+export type { SessionHome, SessionState } from './sessions/contract/session-backend.js'
+export type {
+  DatabaseStatus,
+  ExternalStatus,
+  ForeignCookie,
+  ForeignServer,
+  ForeignStatus,
+  PlacementStats,
+} from './sessions/contract/topology.js'
 export type { RebalanceOptions } from './web/balance/options.js'
 export type { RebalanceEvents, Rebalancer, RebalanceStats } from './web/balance/rebalancer.js'
 export type { ClientMover } from './web/http/cookies/better-route.js'
+
+// Replication settings, and what tests and integrations plug in
+
+export type * from './base/runtime/runtime.js'
+export type { ReplicaOptions, ReplicaOptionsInput } from './replication/model/options.js'
+export type { Dot } from './replication/model/stamp.js'
+export type { ReplicaCounters, ReplicaStats } from './replication/model/stats.js'
+export type { ReplicationRules } from './replication/model/test-rules.js'
+export type { SessionStorage } from './replication/record-persistence.js'
+export type { HandOverReport } from './replication/repair/hand-over.js'
+export type { ScopeStats } from './replication/replica-scope.js'
 export type { HostUsers, SessionHost } from './web/http/requests/session-host.js'
-export type { ClusterState, StartupProblem } from './web/http/service/readiness.js'
-export type { EndableServer } from './web/http/service/server-end.js'

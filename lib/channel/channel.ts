@@ -1,6 +1,7 @@
 import { Emitter } from '../base/emitter.js'
 import { InvalidStateError, ProtocolError } from '../base/errors.js'
 import { watchExit } from '../base/exit-watch.js'
+import { notFromFactory } from '../base/factories.js'
 import { ListenerGuard } from '../base/listener-guard.js'
 import { accepted, warnOfUnknown } from '../base/options.js'
 import { withoutContext } from '../base/runtime/no-context.js'
@@ -89,7 +90,7 @@ export interface ChannelSendOptions extends TopicSendOptions {
 /**
  * A group of processes that send each other messages: Tribes' GroupChannel. Messages of one topic and key keep their
  * order from one sender to one receiver, except bulk. None is delivered twice. What is lost with a broken connection is
- * not sent again, but the receipt and the event `dropped` say so.
+ * not sent again, but the receipt and the event `dropped` say so. `createChannel` makes one, and a cluster has one as `cluster.channel`.
  */
 export class Channel extends Emitter<ChannelEvents> {
   readonly #guard: ListenerGuard<ChannelEvents> = new ListenerGuard(this)
@@ -118,21 +119,54 @@ export class Channel extends Emitter<ChannelEvents> {
     options: ChannelOptions,
   ) {
     super()
+    if (deps?.runtime === undefined || options?.receiver === undefined)
+      throw notFromFactory('Channel', 'createChannel(options), or use cluster.channel')
     const { runtime } = deps
-    const { clock, random } = runtime
-    const { membership, group, receiver } = options
+    const { clock } = runtime
+    const { receiver } = options
     this.#runtime = runtime
     this.#options = options
     this.#isSimulated = deps.isSimulated === true
     this.#stopped = deps.stopped
-    const { security } = options
     this.#refusals = new Refusals(() => this.local.name)
-    const network = security === undefined ? runtime.network : this.#secured(security)
-    const world = { clock, random, network }
     const payloadBytesMax = receiver.maxFrameBytes - FRAME_OVERHEAD_BYTES
     const messageBytesMax = receiver.maxMessageBytes ?? MESSAGE_BYTES_MAX
     this.#fragments = new Fragments(clock, messageBytesMax)
-    this.#hub = new TopicHub({
+    this.#hub = this.#makeHub(payloadBytesMax, messageBytesMax)
+    this.#coordinator = this.#makeCoordinator()
+    this.#chain = this.#makeChain(payloadBytesMax)
+    this.#application = this.#hub.open(APPLICATION, { receive: (payload, from) => this.#received(payload, from) })
+    const bufferLimit = this.#isSimulated ? new BufferLimit(runtime.memoryLimits) : bufferLimitOfProcess()
+    this.#pubsubs = new PubSubs(this, {
+      clock,
+      limit: bufferLimit,
+      messageBytesMax,
+      warnings: this.#warnings,
+      open: (topic, listener) => {
+        if (this.#left !== undefined || this.#hasEnded()) throw new InvalidStateError('a running channel', 'stopped')
+        return this.#hub.open(topic, listener)
+      },
+      unmet: () => this.#coordinator.unmet,
+      dropped: (message, warning) => this.#dropped(message, warning),
+    })
+    this.#rpcs = new ApplicationRpcs({
+      clock,
+      replyBytesMax: bufferLimit.maxBytes,
+      local: () => this.local,
+      members: () => this.members,
+      absent: () => this.absent,
+      protocolOf: id => this.#coordinator.protocolOf(id),
+      isSilent: id => this.#coordinator.silent.has(id),
+      hasLeftExcused: id => this.#coordinator.hasLeftExcused(id),
+      hasStopped: () => this.#hasEnded(),
+      openRpc: handler => new RpcChannel(clock, listener => this.#hub.open(HANDLERS_TOPIC, listener), handler),
+    })
+  }
+
+  #makeHub(payloadBytesMax: number, messageBytesMax: number): TopicHub {
+    const options = this.#options
+    const { clock } = this.#runtime
+    return new TopicHub({
       clock,
       local: () => this.local,
       members: () => this.members,
@@ -154,7 +188,15 @@ export class Channel extends Emitter<ChannelEvents> {
       isStandalone: options.isStandalone === true,
       whole: options.interceptors.some(takesWhole),
     })
-    this.#coordinator = new ChannelCoordinator(
+  }
+
+  #makeCoordinator(): ChannelCoordinator {
+    const [runtime, options] = [this.#runtime, this.#options]
+    const { clock, random } = runtime
+    const { membership, group, receiver, security } = options
+    const network = security === undefined ? runtime.network : this.#secured(security)
+    const world = { clock, random, network }
+    return new ChannelCoordinator(
       {
         clock,
         random,
@@ -191,8 +233,12 @@ export class Channel extends Emitter<ChannelEvents> {
         ...(options.hasNoWeight === true ? { hasNoWeight: true } : {}),
       },
     )
+  }
+
+  /** Connects the topics to the coordinator, through the interceptors. Large messages are split below them. */
+  #makeChain(payloadBytesMax: number): ChainEnds {
     const send: ChainEnds['send'] = message => this.#coordinator.send(message)
-    const chain = interceptorChain(options.interceptors, {
+    const chain = interceptorChain(this.#options.interceptors, {
       send: message =>
         payloadBytes(message) > payloadBytesMax && isApplicationTraffic(message.topic)
           ? this.#fragments.send(message, send)
@@ -211,39 +257,13 @@ export class Channel extends Emitter<ChannelEvents> {
       },
       memberSuspected: (_suspicion, verdict) => verdict('silent'),
     })
-    this.#chain = {
+    return {
       ...chain,
       receive: (message, from) =>
         message.topic === FRAGMENTS
           ? this.#fragments.receive(message.payload, from, chain.receive)
           : chain.receive(message, from),
     }
-    this.#application = this.#hub.open(APPLICATION, { receive: (payload, from) => this.#received(payload, from) })
-    const bufferLimit = this.#isSimulated ? new BufferLimit(runtime.memoryLimits) : bufferLimitOfProcess()
-    this.#pubsubs = new PubSubs(this, {
-      clock,
-      limit: bufferLimit,
-      messageBytesMax,
-      warnings: this.#warnings,
-      open: (topic, listener) => {
-        if (this.#left !== undefined || this.#hasEnded()) throw new InvalidStateError('a running channel', 'stopped')
-        return this.#hub.open(topic, listener)
-      },
-      unmet: () => this.#coordinator.unmet,
-      dropped: (message, warning) => this.#dropped(message, warning),
-    })
-    this.#rpcs = new ApplicationRpcs({
-      clock,
-      replyBytesMax: bufferLimit.maxBytes,
-      local: () => this.local,
-      members: () => this.members,
-      absent: () => this.absent,
-      protocolOf: id => this.#coordinator.protocolOf(id),
-      isSilent: id => this.#coordinator.silent.has(id),
-      hasLeftExcused: id => this.#coordinator.hasLeftExcused(id),
-      hasStopped: () => this.#hasEnded(),
-      openRpc: handler => new RpcChannel(clock, listener => this.#hub.open(HANDLERS_TOPIC, listener), handler),
-    })
   }
 
   /** This member. Host and port are final once started. */

@@ -18,6 +18,7 @@ import { ReplicatedRecords } from '../sessions/contract/replicated-records.js'
 import type { BackendContext, SessionBackend } from '../sessions/contract/session-backend.js'
 import { AckLatency } from '../sessions/session/ack-latency.js'
 import { DeltaManager } from '../sessions/session/delta-manager.js'
+import type { IdIndex } from '../sessions/session/id-index.js'
 import { IdHistory } from '../sessions/session/ids/id-history.js'
 import { PRINCIPAL } from '../sessions/session/principal.js'
 import { idIn } from '../sessions/session/session.js'
@@ -37,6 +38,17 @@ import { missingDiskMessage } from './missing-disks.js'
 
 /** How long the last collected changes are on their way before this member leaves. */
 const LAST_CHANGES_MS = 100
+
+/** What exists before the backend does. */
+interface BackendParts
+  extends Omit<BackendContext, 'localIndex' | 'endedBefore' | 'endedById' | 'codec' | 'sessions' | 'ackTimeoutMs'> {
+  readonly replication: ResolvedClusterOptions['replication']
+  readonly storage: MemberStorage | undefined
+  readonly records: UserRecords
+  readonly ids: IdIndex
+  readonly outbox: Outbox | undefined
+  readonly log: ClusterLog
+}
 
 /** Opens the backend that the options name, and puts the sessions and the users on top of it. */
 export class SessionLayer {
@@ -80,39 +92,8 @@ export class SessionLayer {
     const records = new UserRecords(store, random.uint32())
     const seed = random.uint32()
     const ids = idIndexOf(store, seed)
-    const localIndex = new LocalIndex({
-      clock,
-      store,
-      records,
-      ids: () => ids.ids(),
-      liveKey: id => this.sessions.find(id)?.key,
-      ownership: key => this.backend.topology.ownership(key),
-    })
     const keyOf = (id: string): RecordKey | undefined => ids.key(id)
-    const endedBefore: BackendContext['endedBefore'] = (key, attributes) => this.#history.endOf(key, attributes)
-    const endedById = (id: string): void => this.#history.endOfId(id)
-    const context = {
-      ...base,
-      runtime,
-      replicated,
-      localIndex,
-      keyOf,
-      endedBefore,
-      endedById,
-      codec,
-      sessions: options.sessions,
-      ackTimeoutMs: options.ackTimeoutMs,
-    }
-    const backend: SessionBackend =
-      options.home?.open(context) ??
-      new EmbeddedBackend({
-        ...context,
-        outbox,
-        observer: log,
-        place: { ...placement.place, name: channel.local.name },
-        options: placement.options,
-        cachedMax: placement.cachedSessions,
-      })
+    const backend = this.#openBackend({ ...base, runtime, replicated, keyOf, records, ids, outbox, log }, options)
     const { index, topology, freshness } = backend
     const environment = { clock, random, store, stored, checkLogout, onChange, clusterMs: () => channel.clusterTime() }
     this.#clock = clock
@@ -196,6 +177,42 @@ export class SessionLayer {
     this.sessions.start()
     // Without a timer, which a test may have faked.
     if (options.mode === 'standalone' && storage === undefined) replica.startEmpty()
+  }
+
+  #openBackend({ records, ids, outbox, log, ...base }: BackendParts, options: ResolvedClusterOptions): SessionBackend {
+    const { clock, channel } = base
+    const { store } = base.replicated
+    const { placement, codec = OWN_CODEC } = options
+    const localIndex = new LocalIndex({
+      clock,
+      store,
+      records,
+      ids: () => ids.ids(),
+      liveKey: id => this.sessions.find(id)?.key,
+      ownership: key => this.backend.topology.ownership(key),
+    })
+    const endedBefore: BackendContext['endedBefore'] = (key, attributes) => this.#history.endOf(key, attributes)
+    const endedById = (id: string): void => this.#history.endOfId(id)
+    const context = {
+      ...base,
+      localIndex,
+      endedBefore,
+      endedById,
+      codec,
+      sessions: options.sessions,
+      ackTimeoutMs: options.ackTimeoutMs,
+    }
+    return (
+      options.home?.open(context) ??
+      new EmbeddedBackend({
+        ...context,
+        outbox,
+        observer: log,
+        place: { ...placement.place, name: channel.local.name },
+        options: placement.options,
+        cachedMax: placement.cachedSessions,
+      })
+    )
   }
 
   get diskProblem(): string | undefined {
