@@ -34,12 +34,16 @@ export function manualBlocks(root: string): Block[] {
 
 /** The guides whose blocks together are one program without a server, and its last line. */
 export const SCRIPTS: Readonly<Record<string, string>> = {
+  'caches.md': 'await cluster.leave()',
   'channel.md': 'await Promise.all([one.stop(), two.stop()])',
   'interceptors.md': '',
+  'leaders.md': '',
   'merge-functions.md': '',
+  'presence.md': 'await cluster.leave()',
   'pubsub.md': 'await cluster.leave()',
+  'rate-limits.md': 'await cluster.leave()',
   'socket-io.md': 'await (await cluster()).leave()',
-  'shared-state.md': 'await two.leave()',
+  'shared-state.md': 'await Promise.all([one.leave(), two.leave()])',
 }
 
 /** The program of a guide in {@link SCRIPTS}, as TypeScript. */

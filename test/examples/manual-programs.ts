@@ -46,6 +46,16 @@ import { RateLimiterTribeline } from 'tribeline/rate-limiter-flexible'
 await new Keyv({ store: new KeyvTribeline({ cluster, name: 'cache' }) }).set('product:7', { name: 'Tea', price: 250 })
 await new RateLimiterTribeline({ cluster, prefix: 'login', points: 5, duration: 60 }).block('ann_192.0.2.7', 86_400)
 setInterval(() => cluster.pubsub('events').publish('order.paid', { id: 4711, total: 250 }), 200)`
+/** Completes a block that mounts the middleware. */
+const MOUNTED: Trial = {
+  program: code => codeOf('discovery.md js 1') + APP + SESSIONS.replace(/^app.*/m, code) + COUNTER,
+}
+/** Runs a block in a handler, whose user is logged in. */
+const IN_HANDLER: Trial = {
+  program: code =>
+    `${SHOP}app.get('/try', async (req, res) => {\nawait req.session.login('ann')\n${code}res.send('done') })`,
+  check: () => assert.equal(curl('localhost:8080/try'), 'done'),
+}
 const answers = (path: string, pattern: RegExp) => (): void => assert.match(curl(`localhost:8080${path}`), pattern)
 
 const TRIALS: Readonly<Record<string, Trial>> = {
@@ -101,10 +111,16 @@ const TRIALS: Readonly<Record<string, Trial>> = {
       assert.match(curl(`${headers.map(header => `-H '${header}'`).join(' ')} localhost:8081 || true`), /visits: 3/)
     },
   },
-  'logins.md js 1': {
-    program: code => `${SHOP}app.get('/try', async (req, res) => {\n${code}res.send('done') })`,
-    check: answers('/try', /^done$/),
-  },
+  'cookies.md js 1': MOUNTED,
+  'cookies.md js 2': MOUNTED,
+  'cookies.md js 3': MOUNTED,
+  'logins.md js 1': IN_HANDLER,
+  'logins.md js 2': MOUNTED,
+  'logins.md js 3': IN_HANDLER,
+  'logins.md js 4': IN_HANDLER,
+  'logins.md js 6': MOUNTED,
+  'logins.md js 7': IN_HANDLER,
+  'options.md js 1': { program: code => code.replace(/^app\.listen.*/m, COUNTER), check: answers('/ready', /ready/) },
   'from-another-store.md js 1': { beside: REDIS, program: code => APP + code + COUNTER },
   'lifecycle.md js 1': { program: code => SHOP + code, check: answers('/ready', /ready/) },
   'postgres.md js 2': {
@@ -209,6 +225,7 @@ function tryReadme(): void {
   const output = shell(`${script}wait $second`)
   assert.deepEqual(output.match(/^node\d: visit \d$/gm), script.match(/node\d: visit \d$/gm) ?? 'some visits')
   assert.match(output, /^node1 +\S.*\nnode2 +\S/m, '`status` shows both servers')
+  assert.match(output, /^node1: hello ann$.* ann .*\b1 session\b/ms, '`sessions` and `logout` find the login')
   assert.doesNotMatch(output, /There is no multicast/, '`doctor` hears its own heartbeat')
   console.log('PASS README.md')
 }

@@ -159,11 +159,12 @@ const interceptor = (of: string, call: (options: never) => unknown): Subject => 
   call,
   rules: 'channel/interceptors',
 })
-const shared = (of: string, rest: Omit<Subject, 'page' | 'headings'>): Subject => ({
-  ...at('shared-state.md', 'Shared state'),
-  of,
-  ...rest,
-})
+const inGuide =
+  (page: string, heading: string) =>
+  (of: string, rest: Omit<Subject, 'page' | 'headings'>): Subject => ({ ...at(page, heading), of, ...rest })
+const ofMaps = inGuide('shared-state.md', 'Maps')
+const ofCounters = inGuide('rate-limits.md', 'Options')
+const ofPresence = inGuide('presence.md', 'Options')
 
 const CLUSTER: Subject = {
   ...at('options.md', 'What most applications need', 'createCluster'),
@@ -237,20 +238,22 @@ const SUBJECTS: Readonly<Record<string, Subject>> = {
     of: 'request',
     more: namesOf<RpcRequestOptions>({ to: 0, mode: 0, timeoutMs: 0, signal: 0 }),
   },
-  'cluster.map': shared('map', { call: options => cluster.map('other', options) }),
-  'map.set': shared('set', { call: options => cluster.map('map').set('key', 1, options) }),
-  'map.setAcked': shared('setAcked', { call: options => cluster.map('map').setAcked('key', 1, options) }),
-  'map.deleteAcked': shared('deleteAcked', { call: options => cluster.map('map').deleteAcked('key', options) }),
-  'cluster.counters': shared('counters', { call: options => cluster.counters('other', options) }),
-  'counters.add': shared('add', {
+  'cluster.map': ofMaps('map', { call: options => cluster.map('other', options) }),
+  'map.set': ofMaps('set', { call: options => cluster.map('map').set('key', 1, options) }),
+  'map.setAcked': ofMaps('setAcked', { call: options => cluster.map('map').setAcked('key', 1, options) }),
+  'map.deleteAcked': ofMaps('deleteAcked', { call: options => cluster.map('map').deleteAcked('key', options) }),
+  'cluster.counters': ofCounters('counters', { call: options => cluster.counters('other', options) }),
+  'counters.add': ofCounters('add', {
     call: (options: object) => cluster.counters('hits').add('key', 1, { windowMs: 1_000, ...options }),
   }),
-  'cluster.presence': shared('presence', { call: options => cluster.presence('other', options) }),
-  'presence.track': shared('track', { call: options => cluster.presence('online').track('key', 1, options) }),
-  'cluster.leader': shared('leader', { call: options => cluster.leader('other', options) }),
-  KeyvTribeline: shared('KeyvTribeline', { call: options => new KeyvTribeline(options) }),
-  RateLimitStore: shared('RateLimitStore', { call: options => new RateLimitStore(options) }),
-  ThrottlerStorageTribeline: shared('RateLimitStore', { call: options => new ThrottlerStorageTribeline(options) }),
+  'cluster.presence': ofPresence('presence', { call: options => cluster.presence('other', options) }),
+  'presence.track': ofPresence('track', { call: options => cluster.presence('online').track('key', 1, options) }),
+  'cluster.leader': inGuide('leaders.md', 'Choosing a quorum')('leader', {
+    call: options => cluster.leader('other', options),
+  }),
+  KeyvTribeline: inGuide('caches.md', 'Options')('KeyvTribeline', { call: options => new KeyvTribeline(options) }),
+  RateLimitStore: ofCounters('RateLimitStore', { call: options => new RateLimitStore(options) }),
+  ThrottlerStorageTribeline: ofCounters('RateLimitStore', { call: options => new ThrottlerStorageTribeline(options) }),
 }
 /** Options of createCluster whose default the manual gives in words. */
 const IN_WORDS = new Set([
