@@ -240,8 +240,11 @@ test('leave waits for the exact hits that are under way', async t => {
 
 const RECIPES = readFileSync('lib/docs/guides/replacing-redis.md', 'utf8').split(/^## /m).slice(1)
 
-test('each recipe for replacing Redis names the versions that it was run with', t => {
-  for (const recipe of RECIPES) t.regex(recipe, /was run with .*\d+\.\d+/)
+test('the table of supported versions has the package of each recipe for replacing Redis', t => {
+  const table = readFileSync('lib/docs/reference/versions.md', 'utf8')
+  const packages = RECIPES.flatMap(recipe => recipe.match(/@(nestjs|fastify)\/[\w-]+|better-auth/g) ?? [])
+  t.true(packages.length > 0)
+  for (const name of packages) t.regex(table, new RegExp(`${name}.*\\d+\\.\\d+`))
 })
 
 test('the recipe for login codes accepts a code once, also on a member that was paused or is cut off', async t => {

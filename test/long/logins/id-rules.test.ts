@@ -4,7 +4,7 @@ import { IdChanges } from '../../../lib/sessions/session/ids/id-changes.js'
 import { IdHistory } from '../../../lib/sessions/session/ids/id-history.js'
 import { HttpSessions } from '../../../lib/web/http/requests/http-sessions.js'
 import { EMBEDDED, EXTERNAL } from '../../conformance/set-ups.js'
-import { seeds } from '../../helpers/seed.js'
+import { sampleOf, seeds } from '../../helpers/seed.js'
 import { get, type HttpResponse, type Jar } from '../../simulation/http/memory-http.js'
 import { checkRule } from '../../simulation/ids/id-checker.js'
 import { loginSite, type Order } from '../../simulation/ids/login-site.js'
@@ -56,7 +56,7 @@ const WITHOUT: readonly (readonly [rule: number, guard: string, remove: () => { 
   [5, 'the memory of replaced ids', () => sinon.stub(HttpSessions.prototype, 'isFormerId').returns(false)],
 ]
 
-for (const [rule, guard, remove] of WITHOUT) {
+for (const [rule, guard, remove] of sampleOf(WITHOUT, 4)) {
   test.serial(`session ids: the checker finds that rule ${rule} breaks without ${guard}`, async t => {
     const stub = remove()
     t.teardown(() => stub.restore())

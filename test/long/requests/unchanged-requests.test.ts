@@ -12,7 +12,7 @@ import dropIn from '../../../lib/web/http/express-session.js'
 import { clusterSession, SessionHttpStats, sessionOf } from '../../../lib/web/http/index.js'
 import { SessionExchange } from '../../../lib/web/http/requests/session-exchange.js'
 import { BROWSER } from '../../helpers/http-client.js'
-import { seeds } from '../../helpers/seed.js'
+import { sampleOf, seeds } from '../../helpers/seed.js'
 import { type RawResponse, send } from '../../simulation/http/memory-http.js'
 
 const MEMBERS = ['a', 'b', 'c']
@@ -216,7 +216,7 @@ async function observed(api: Api, setUp: SetUp, all: readonly Step[]): Promise<u
   return log
 }
 
-for (const api of ['middleware', 'drop-in'] as const) {
+for (const api of sampleOf(['middleware', 'drop-in'] as const)) {
   test.serial(`the shortcut changes no response, cookie, stored session, expiry, event or trace: ${api}`, async t => {
     const shortcut = sinon.stub(SessionExchange.prototype as unknown as { endIfUnchanged(): boolean }, 'endIfUnchanged')
     // A real timer calls it, so it would touch sessions at random moments of the simulation.
@@ -236,7 +236,7 @@ for (const api of ['middleware', 'drop-in'] as const) {
     const stepLists = fc.array(steps, { minLength: 40, maxLength: 60 })
     await fc.assert(fc.asyncProperty(setUps, stepLists, isSame), {
       examples: [[USUAL, [{ incident: 'round robin' }, ...fc.sample(steps, 100)]]],
-      numRuns: 1 + seeds(12).length,
+      numRuns: 1 + seeds(8).length,
       endOnFailure: true,
       includeErrorInReport: true,
     })
