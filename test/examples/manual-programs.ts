@@ -75,7 +75,10 @@ const TRIALS: Readonly<Record<string, Trial>> = {
     program: () => `${SHOP}await cluster.users.login(cluster.sessions.create(), 'ann')`,
     check: code => assert.match(shell(code), /ann/),
   },
-  'on-call.md sh 1': { program: () => SHOP + ON_CALL, check: tryOnCall },
+  'on-call.md sh 1': {
+    program: () => SHOP + ON_CALL,
+    check: code => tryOnCall(code.replace('--group shop', '$& --dns shop:4000')),
+  },
   'platforms.md js 1': { program: code => SHOP + code },
   'disk.md sh 1': { program: () => SHOP, isAlone: true, check: tryBackup },
   'disk.md sh 2': { program: () => SHOP, isAlone: true, check: tryOldMaps },
