@@ -163,7 +163,7 @@ test.serial('the command drain shuts a server down, and the process of a session
   await group.start('web2')
   const wrong = group.run('drain', 'web9')
   t.is(await wrong.ended, 2)
-  t.regex(wrong.errors(), /^NAME must be one server of the group \(web1, web2\); got "web9"/)
+  t.regex(wrong.errors(), /^NAME must be one member of the group \(web1, web2\); got "web9"/)
   const drain = group.run('drain', 'web2', '--grace', '0')
   t.is(await drain.ended, 0)
   t.regex(drain.output(), /^web2 has left$/m)
@@ -304,7 +304,7 @@ test.serial('with the right secret and a wrong group, commands name both causes'
   const [status, doctor] = [group.run('status'), group.run('doctor')]
   t.is(await status.ended, 3)
   t.regex(status.errors(), /which has another secret or group/)
-  t.regex(status.errors(), /--group and the secret must be those of the servers/)
+  t.regex(status.errors(), /--group and the secret must be those of the members/)
   await doctor.ended
   t.regex(doctor.output(), /has another secret or group/)
 })
