@@ -77,13 +77,15 @@ export class KeyResponder {
   ): Promise<number | undefined> {
     const { clock } = this.#deps
     const matches = match === '*' ? () => true : globOf(match)
+    // A pattern that begins with a prefix must not find the keys of other prefixes.
+    const skipsBareNames = match === '*' || names.prefixIn(match) !== undefined
     const startMs = clock.monotonic()
     let [row, turnMs, hasRoom] = [from, startMs, true]
     for (; row < table.rows.top && hasRoom && turnMs - startMs < PAGE_MS; row++) {
       const stored = table.isLive(row) ? keyAt(row) : undefined
       if (stored !== undefined) {
         const key = names.nameOf(stored)
-        const bare = names.withoutPrefix(key)
+        const bare = skipsBareNames ? undefined : names.bareNameOf(stored)
         if (matches(key) || (bare !== undefined && matches(bare))) hasRoom = visit(key, stored)
       }
       const isStepOver = row % STEP_ROWS === 0 || (stored?.length ?? 0) > 1_000

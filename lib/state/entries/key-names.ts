@@ -36,13 +36,22 @@ export class KeyNames {
     return whole.startsWith(omitted) ? whole.slice(omitted.length) : whole
   }
 
-  /** A name without its prefix, so that a search for `ann*` finds `login:ann` too. Undefined if names show no prefixes. */
-  withoutPrefix(name: string): string | undefined {
+  /** The name of a key without the prefix that it shows, so that a search for `ann*` finds `login:ann` too. Undefined if it shows none. */
+  bareNameOf(stored: string): string | undefined {
+    const whole = this.isKeyv ? withNamespace(stored) : stored
+    const omitted = this.#omitted
+    const prefix = this.prefixIn(whole)
+    if (prefix !== undefined) return whole.slice(prefix.length)
+    // The members that use its prefix are not running.
+    return omitted !== '' && !whole.startsWith(omitted) ? whole.slice(whole.indexOf(':') + 1) : undefined
+  }
+
+  /** The prefix with which a name or a pattern begins, including its colons. Undefined if it has none, or names omit it. */
+  prefixIn(name: string): string | undefined {
+    const known = this.#prefixes.size < 2 ? undefined : prefixesIn(name).findLast(one => this.#prefixes.has(one))
+    if (known !== undefined) return `${known}:`
     // Keyv 6 does not tell its store the namespace.
-    if (this.isKeyv && name.includes('::')) return name.slice(name.indexOf('::') + 2)
-    if (this.#prefixes.size < 2) return undefined
-    const prefix = prefixesIn(name).findLast(one => this.#prefixes.has(one))
-    return prefix === undefined ? undefined : name.slice(prefix.length + 1)
+    return this.isKeyv && name.includes('::') ? name.slice(0, name.indexOf('::') + 2) : undefined
   }
 
   /** All stored keys that would have this name. */

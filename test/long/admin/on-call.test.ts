@@ -174,6 +174,14 @@ test('a key has one name, whichever member responds, if the members use differen
   t.like(await site.cli('delete', 'login', 'ann'), { code: 1, out: 'Deleted 0 keys of login' })
   t.is((await site.cli('delete', 'login', 'api:ann')).code, 0)
   t.deepEqual(await site.keys('login'), ['web:ann'])
+  await site.done(Promise.all([api.consume('ann'), api.consume('web:ann')]))
+  t.deepEqual(await site.keys('login', '--match', 'web:*'), ['web:ann'], 'a prefix selects only its own keys')
+  await site.done(site.node('c').leave())
+  t.deepEqual(
+    (await site.keys('login', '--match', 'ann*')).sort(),
+    ['ann', 'api:ann'],
+    'no member knows the prefix api',
+  )
 })
 
 for (const [version, Cache] of Object.entries({ 5: Keyv, 6: Keyv6 as unknown as typeof Keyv })) {
