@@ -10,7 +10,7 @@ import { checkDrain } from './drain-check.js'
 import { type ClusterHistory, mergedHistory } from './history.js'
 import { MemberResponder } from './member-responder.js'
 import { type ClusterEvent, largestOf, type MergedSession, mergedEvents, mergedSessions } from './merged-responses.js'
-import { type ClusterReport, LACKS_FEATURE, NO_SERVER, reportOf } from './report.js'
+import { type ClusterReport, LACKS_FEATURE, NO_SERVER, reportOf, UNKNOWN_REQUEST } from './report.js'
 import { checkedRequest, isRequestName, LIMIT_MAX, limitOf } from './request-rules.js'
 import type { AdminQuestions, MemberAnswer, QuestionName, SessionQuery } from './requests.js'
 import { indexFinder, LARGEST_SEARCH_MS } from './session-finders.js'
@@ -312,8 +312,7 @@ export class AdminService {
 
   async #respond(request: unknown): Promise<Reply<QuestionName>> {
     const { ask, ...fields } = (request ?? {}) as { ask?: unknown }
-    if (!isRequestName(ask))
-      return { problem: `runs an older version, which does not know "${String(ask).slice(0, 32)}"` }
+    if (!isRequestName(ask)) return { problem: `${UNKNOWN_REQUEST} "${String(ask).slice(0, 32)}"` }
     return await this.#respondLocally(ask, fields)
   }
 

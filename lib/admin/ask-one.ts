@@ -1,10 +1,7 @@
 import type { Member } from '../channel/membership/member.js'
 import { AdminActionError, type AdminService } from './admin-service.js'
-import { LACKS_FEATURE } from './report.js'
+import { LACKS_FEATURE, UNKNOWN_REQUEST } from './report.js'
 import type { AdminQuestions, QuestionName } from './requests.js'
-
-/** How a member of an earlier release refuses a request that it does not know. */
-const UNKNOWN = 'runs an older version, which does not know'
 
 /**
  * Sends a request to the first of these members that knows it. It is never repeated, because a silent member may have acted.
@@ -20,7 +17,7 @@ export async function askOne<Name extends QuestionName>(
   for (const member of members) {
     const [{ answer, problem = '' } = {}] = await service.ask(name, request, [member])
     if (answer !== undefined) return [member, answer]
-    if (problem.startsWith(UNKNOWN)) continue
+    if (problem.startsWith(UNKNOWN_REQUEST)) continue
     const isRefusal = problem.startsWith('failed')
     throw new AdminActionError(
       `${member.name} ${isRefusal ? problem : 'did not respond, so the result is unknown. Try again'}`,

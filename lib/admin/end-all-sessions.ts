@@ -1,5 +1,6 @@
 import { mapLimited } from '../base/collections/map-limited.js'
 import type { Clock } from '../base/runtime/runtime.js'
+import { endOfTurn } from '../base/runtime/time-limit.js'
 import { NOTHING_WANTED } from '../channel/receipt-rules.js'
 import { SendError } from '../channel/send-error.js'
 import { PAGE_MAX, type SessionIndex } from '../sessions/contract/session-index.js'
@@ -23,7 +24,7 @@ export async function endAllSessions(
   const ends: Ends = { ended: 0, unconfirmed: 0 }
   const end = async (id: string): Promise<void> => {
     // A single member waits for no acknowledgement, and would block its event loop.
-    await new Promise<void>(resolve => clock.soon(resolve))
+    await endOfTurn(clock)
     try {
       const receipt = await users.end(id, { ack: 'applied', copies: 'all' })
       // It has expired or ended since the scan.

@@ -25,6 +25,8 @@ export const OVERLAP_MS = 60_000
 export const NO_SERVER = 'No member is running'
 /** The problem of a member that is too old for a request. It follows the member's name. */
 export const LACKS_FEATURE = 'runs release 0.4.0 or an earlier one, which cannot do this. Upgrade it'
+/** How a member refuses a request that it does not know. Earlier releases send the same words, so they must not change. */
+export const UNKNOWN_REQUEST = 'runs an older version, which does not know'
 /** What to do if a member cannot be reached at the address that it announces. */
 export const ADDRESS_REMEDY =
   'Set receiver.address, or behind NAT receiver.announce, to an address that the other members reach, and open its port in the firewall'

@@ -1,5 +1,6 @@
 import { SessionUnavailableError } from '../base/errors.js'
 import type { Clock } from '../base/runtime/runtime.js'
+import { endOfTurn } from '../base/runtime/time-limit.js'
 import { decodeText } from '../channel/wire/text.js'
 import type { SessionIndex } from '../sessions/contract/session-index.js'
 import { PUBLIC_ID } from '../sessions/session/session.js'
@@ -68,7 +69,7 @@ export function localFinder({ sessions, users }: Host, store: AdminStore, clock:
     for (const key of store.keys()) {
       if (++count % STEP_KEYS === 0 && clock.monotonic() - turnMs >= TURN_MS) {
         if (isLate()) return { ...matching(best, '', limit), more: true, isCutShort: true }
-        await new Promise<void>(resolve => clock.soon(resolve))
+        await endOfTurn(clock)
         turnMs = clock.monotonic()
       }
       if (idPrefix !== '' && idOf(store, key)?.startsWith(idPrefix) !== true) continue

@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { globOf } from '../../base/glob.js'
 import type { Clock } from '../../base/runtime/runtime.js'
+import { endOfTurn } from '../../base/runtime/time-limit.js'
 import type { NamedKeys } from '../../state/named-keys.js'
 import { countOf } from '../figures.js'
 import {
@@ -90,7 +91,7 @@ export class KeyResponder {
       }
       const isStepOver = row % STEP_ROWS === 0 || (stored?.length ?? 0) > 1_000
       if (!isStepOver || clock.monotonic() - turnMs < TURN_MS) continue
-      await new Promise<void>(resolve => clock.soon(resolve))
+      await endOfTurn(clock)
       turnMs = clock.monotonic()
     }
     return row < table.rows.top ? row : undefined
@@ -147,7 +148,7 @@ export class KeyResponder {
       })
       count += batch.size
       await Promise.all(Array.from(batch, remove))
-      await new Promise<void>(resolve => clock.soon(resolve))
+      await endOfTurn(clock)
     }
     if (count > 0) log.noteAction(`Deleted ${countOf(count, 'key')} of the ${name.kind} ${name.name}`)
     return await confirmed(named, count)

@@ -98,3 +98,8 @@ export async function pollUntil(clock: Clock, isDone: () => boolean, timeoutMs: 
   while (!isDone() && limit.leftMs > 0) await sleep(clock, POLL_MS)
   limit.cancel()
 }
+
+/** Resolves at the end of this turn of the event loop, so that long work lets requests run in between. */
+export function endOfTurn(clock: Pick<Clock, 'soon'>): Promise<void> {
+  return new Promise(resolve => clock.soon(resolve))
+}

@@ -1,6 +1,7 @@
 import { LRUCache } from 'lru-cache'
 import { upTo } from '../../base/collections/up-to.js'
 import type { Clock } from '../../base/runtime/runtime.js'
+import { endOfTurn } from '../../base/runtime/time-limit.js'
 import type { Member, MemberId } from '../membership/member.js'
 import type { BasicRpc, RpcHandler } from './rpc-types.js'
 
@@ -127,7 +128,7 @@ export class HandlerDirectory {
 
   async #announce(): Promise<void> {
     this.#isPlanned = true
-    await new Promise<void>(resolve => this.#deps.clock.soon(resolve))
+    await endOfTurn(this.#deps.clock)
     const [version] = this.#own
     this.#isPlanned = false
     await Promise.all(this.#deps.members().map(({ id }) => this.#announceTo(id)))

@@ -1,6 +1,7 @@
 import { LRUCache } from 'lru-cache'
 import { upTo } from '../../base/collections/up-to.js'
 import type { Clock } from '../../base/runtime/runtime.js'
+import { endOfTurn } from '../../base/runtime/time-limit.js'
 import { encodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import {
@@ -70,7 +71,7 @@ export class LocalIndex implements SessionIndex {
       if (done === true) return { items, isComplete: true }
       if (id.startsWith(idPrefix) && this.#isInSync(this.#deps.liveKey(id))) items.push(id)
       if (count % STEP_IDS !== 0 || clock.monotonic() - turnMs < TURN_MS) continue
-      await new Promise<void>(resolve => clock.soon(resolve))
+      await endOfTurn(clock)
       turnMs = clock.monotonic()
     }
     const next = String(++this.#cursors)
