@@ -46,6 +46,9 @@ export const SCRIPTS: Readonly<Record<string, string>> = {
   'shared-state.md': 'await Promise.all([one.leave(), two.leave()])',
 }
 
+/** The server that shows how to use the types. */
+export const TYPED_SERVER = 'typescript.md ts 1'
+
 /** The program of a guide in {@link SCRIPTS}, as TypeScript. */
 export function scriptOf(root: string, page: string): string {
   const blocks = blocksOf(join(root, 'lib/docs/guides'), page).filter(({ language }) => /^[jt]s$/.test(language))

@@ -7,10 +7,10 @@ import { once } from 'node:events'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import ts from 'typescript'
 import { PostgresProcess } from '../../bench/harness/postgres-process.js'
-import { type Block, blocksOf, manualBlocks, SCRIPTS, scriptOf } from './manual-blocks.js'
+import { type Block, blocksOf, manualBlocks, SCRIPTS, scriptOf, TYPED_SERVER } from './manual-blocks.js'
 
 const ROOT = 'node_modules/tribeline'
-const blocks = manualBlocks(ROOT).filter(({ language }) => language === 'js' || language === 'sh')
+const blocks = manualBlocks(ROOT).filter(({ name, language }) => /^(js|sh)$/.test(language) || name === TYPED_SERVER)
 const codeOf = (name: string): string =>
   blocks.find(block => block.name === name)?.code ?? assert.fail(`There is no ${name}`)
 
@@ -79,6 +79,11 @@ const TRIALS: Readonly<Record<string, Trial>> = {
     program: () => SHOP + ON_CALL,
     check: code => tryOnCall(code.replace('--group shop', '$& --dns shop:4000')),
   },
+  'development.md js 1': {
+    program: () => codeOf('express.md js 1'),
+    check: code => assert.equal(outputOf(code), 'met\n'),
+  },
+  'development.md js 2': { program: () => SHOP, isAlone: true, check: code => assert.equal(outputOf(code), '0\n') },
   'platforms.md js 1': { program: code => SHOP + code },
   'disk.md sh 1': { program: () => SHOP, isAlone: true, check: tryBackup },
   'disk.md sh 2': { program: () => SHOP, isAlone: true, check: tryOldMaps },
@@ -141,11 +146,12 @@ const TRIALS: Readonly<Record<string, Trial>> = {
   },
   'session.md js 1': { program: code => SHOP + code },
   'session-servers.md js 1': { beside: codeOf('session-servers.md sh 1') },
-  'testing.md js 1': { isAlone: true },
+  'testing.md js 1': { program: () => SHOP, isAlone: true, check: code => assert.match(outputOf(code), /pass 1$/m) },
   'testing.md js 2': {
     isAlone: true,
-    program: code => code + served(codeOf('testing.md js 1').replace(/^import \{ createCluster.*/m, '')),
+    program: code => code + served("const cluster = await createCluster({ secret, mode: 'standalone' })\n"),
   },
+  [TYPED_SERVER]: { program: transpiled, check: answers('/login', /hello ann/) },
   'tomcat.md js 1': { path: '/shop' },
   'tomcat.md js 2': {
     path: '/shop',
@@ -160,6 +166,16 @@ const TRIALS: Readonly<Record<string, Trial>> = {
 function shell(script: string): string {
   const trap = `trap 'code=$?; [[ $code = 1 && $BASH_COMMAND =~ tribeline\\ (status|doctor) ]] || exit $code' ERR`
   return execFileSync('bash', ['-c', `${trap}\n${script}`], { encoding: 'utf8', timeout: 180_000 })
+}
+
+/** Runs a program to its end. */
+function outputOf(program: string): string {
+  writeFileSync('script.mjs', program)
+  return shell('node script.mjs')
+}
+
+function transpiled(code: string): string {
+  return ts.transpile(code, { target: ts.ScriptTarget.ES2023, module: ts.ModuleKind.ESNext })
 }
 
 function curl(rest: string): string {
@@ -193,8 +209,7 @@ function tryBackup(code: string): void {
       ${work}
       console.log(cluster.sessions.size)
       await cluster.leave()`
-    writeFileSync('script.mjs', program)
-    return shell('node script.mjs').trim()
+    return outputOf(program).trim()
   }
   assert.equal(sessionsAfter("cluster.sessions.create({ id: 'of-ann', attributes: [['user', 'ann']] })"), '1')
   shell(backUp!)
@@ -270,9 +285,8 @@ async function tryBlock({ name, code }: Block): Promise<void> {
 /** A comment after `console.log` says what it prints. */
 function tryScript(page: string): void {
   const code = scriptOf(ROOT, page)
-  writeFileSync('script.mjs', ts.transpile(code, { target: ts.ScriptTarget.ES2023, module: ts.ModuleKind.ESNext }))
   const expected = [...code.matchAll(/console\.log.* \/\/ (.*\n)/g)].map(([, line]) => line)
-  assert.equal(shell('node script.mjs'), expected.join(''), page)
+  assert.equal(outputOf(transpiled(code)), expected.join(''), page)
   console.log(`PASS ${page}`)
 }
 
