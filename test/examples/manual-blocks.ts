@@ -42,8 +42,7 @@ export const SCRIPTS: Readonly<Record<string, string>> = {
   'presence.md': 'await cluster.leave()',
   'pubsub.md': 'await cluster.leave()',
   'rate-limits.md': 'await cluster.leave()',
-  'socket-io.md': 'await (await cluster()).leave()',
-  'shared-state.md': 'await Promise.all([one.leave(), two.leave()])',
+  'shared-state.md': '',
 }
 
 /** The server that shows how to use the types. */

@@ -16,8 +16,8 @@ const codeOf = (name: string): string =>
 
 const APP = "import express from 'express'\nconst app = express()\n"
 const SESSIONS = "import { clusterSession } from 'tribeline/http'\napp.use(clusterSession({ cluster }))\n"
-const COUNTER = `app.get('/', (req, res) => res.send('visit ' + (req.session.visits = (req.session.visits ?? 0) + 1)))
-const server = app.listen(process.env.PORT)\n`
+const VISITS = "app.get('/', (req, res) => res.send('visit ' + (req.session.visits = (req.session.visits ?? 0) + 1)))\n"
+const COUNTER = `${VISITS}const server = app.listen(process.env.PORT)\n`
 /** Completes a block that only makes a cluster. */
 const served = (code: string): string => code + APP + SESSIONS + COUNTER
 const SHOP = served(codeOf('discovery.md js 1').replace('secret,', 'secret, name: process.env.NAME, rebalance: {},'))
@@ -55,6 +55,10 @@ const IN_HANDLER: Trial = {
   program: code =>
     `${SHOP}app.get('/try', async (req, res) => {\nawait req.session.login('ann')\n${code}res.send('done') })`,
   check: () => assert.equal(curl('localhost:8080/try'), 'done'),
+}
+const CHAT: Trial = {
+  program: () =>
+    `${codeOf('socket-io.md js 1')}${VISITS}app.get('/login', (req, res) => sessionOf(req).login('ann').then(() => res.end()))`,
 }
 const answers = (path: string, pattern: RegExp) => (): void => assert.match(curl(`localhost:8080${path}`), pattern)
 
@@ -94,10 +98,7 @@ const TRIALS: Readonly<Record<string, Trial>> = {
   'express.md js 3': {
     program: code => codeOf('express.md js 1') + code,
     check: () => {
-      const url = 'localhost:8081/socket.io/?EIO=4&transport=polling'
-      const connection = `'${url}&sid=${JSON.parse(curl(`'${url}'`).slice(1)).sid}'`
-      curl(`-d 40 ${connection}`)
-      curl(connection)
+      const connection = connectSocket()
       curl(`-d '42["visit"]' ${connection}`)
       assert.equal(curl(connection), '42["visits",4]')
     },
@@ -128,6 +129,43 @@ const TRIALS: Readonly<Record<string, Trial>> = {
   'logins.md js 4': IN_HANDLER,
   'logins.md js 6': MOUNTED,
   'logins.md js 7': IN_HANDLER,
+  'logins.md js 8': {
+    program: code => code + COUNTER,
+    check: () => {
+      const login = (form: string): string => curl(`-D - -d '${form}' localhost:8080/login`)
+      const [, expires = ''] = /connect\.sid=.*Expires=([^;]+)/.exec(login('user=ann&remember=on')) ?? []
+      assert.equal(Math.round((Date.parse(expires) - Date.now()) / 86_400_000), 14)
+      assert.match(login('user=eve'), /connect\.sid=(?!.*Expires)/)
+    },
+  },
+  'feature-flags.md js 1': {
+    program: code => {
+      const [imports, mount] = SESSIONS.split('\n')
+      return `${imports}\n${code.replace("app.get('/',", `${mount}\n${VISITS.replace('/', '/visits')}$&`)}`
+    },
+    path: '/visits',
+    check: () => {
+      for (const { command, shown } of commandsOf('feature-flags.md')) assert.equal(shell(command).trim(), shown.trim())
+    },
+  },
+  'socket-io.md js 1': {
+    ...CHAT,
+    check: () => {
+      curl('localhost:8080/login')
+      const connection = connectSocket()
+      curl('localhost:8080/notify')
+      assert.equal(curl(connection), '42["news","hello"]')
+    },
+  },
+  'socket-io.md js 2': {
+    ...CHAT,
+    check: code => {
+      curl('localhost:8080/login')
+      const connection = connectSocket()
+      assert.equal(outputOf(code), '1 connected\n')
+      assert.equal(curl(connection), '42["news","Your report is ready"]')
+    },
+  },
   'options.md js 1': { program: code => code.replace(/^app\.listen.*/m, COUNTER), check: answers('/ready', /ready/) },
   'from-another-store.md js 1': { beside: REDIS, program: code => APP + code + COUNTER },
   'lifecycle.md js 1': { program: code => SHOP + code, check: answers('/ready', /ready/) },
@@ -182,15 +220,27 @@ function curl(rest: string): string {
   return shell(`curl -s --retry 60 --retry-connrefused --retry-delay 1 -c jar -b jar ${rest}`).trim()
 }
 
+/** Connects to the second server's Socket.IO by long polling, and returns the URL of the connection. */
+function connectSocket(): string {
+  const url = 'localhost:8081/socket.io/?EIO=4&transport=polling'
+  const connection = `'${url}&sid=${JSON.parse(curl(`'${url}'`).slice(1)).sid}'`
+  curl(`-d 40 ${connection}`)
+  curl(connection)
+  return connection
+}
+
+/** The commands in the `console` blocks of a page, each with the output that the page shows. */
+function commandsOf(page: string): { command: string; shown: string }[] {
+  return manualBlocks(ROOT)
+    .filter(({ name }) => name.startsWith(`${page} console`))
+    .flatMap(({ code }) => [...code.matchAll(/^\$ (.*)\n([^$]*)/gm)])
+    .map(([, command = '', shown = '']) => ({ command, shown }))
+}
+
 /** Runs each command of the page. Its output must begin like the one shown, apart from numbers and spaces. */
 function tryOnCall(shorthand: string): void {
   const shape = (text: string): string => (text.trim().split('\n')[0] ?? '').replace(/[\d,]+ (\w+?)s?\b|\s+/g, '$1')
-  const sessions = blocksOf(`${ROOT}/lib/docs/operations`, 'on-call.md').filter(
-    ({ language }) => language === 'console',
-  )
-  for (const [, command = '', shown = ''] of sessions.flatMap(({ code }) => [
-    ...code.matchAll(/^\$ (.*)\n([^$]*)/gm),
-  ])) {
+  for (const { command, shown } of commandsOf('on-call.md')) {
     const isEndless = command.includes('subscribe')
     const output = shell(
       `${shorthand}{ ${command}; } ${isEndless ? '| head -n 1' : command.includes('status') ? '|| true' : ''}`,
