@@ -46,20 +46,18 @@ import { RateLimiterTribeline } from 'tribeline/rate-limiter-flexible'
 await new Keyv({ store: new KeyvTribeline({ cluster, name: 'cache' }) }).set('product:7', { name: 'Tea', price: 250 })
 await new RateLimiterTribeline({ cluster, prefix: 'login', points: 5, duration: 60 }).block('ann_192.0.2.7', 86_400)
 setInterval(() => cluster.pubsub('events').publish('order.paid', { id: 4711, total: 250 }), 200)`
+const EXPRESS = `${codeOf('discovery.md js 1') + APP}import session, { sessionOf } from 'tribeline/express-session'\n`
 /** Completes a block that mounts the middleware. */
-const MOUNTED: Trial = {
-  program: code => codeOf('discovery.md js 1') + APP + SESSIONS.replace(/^app.*/m, code) + COUNTER,
-}
+const MOUNTED: Trial = { program: code => EXPRESS + code + COUNTER }
+const LOGINS = `${EXPRESS}app.use(session({ cluster }))\n${COUNTER}`
+const LOGIN = "app.get('/login', (req, res) => sessionOf(req).login('ann').then(() => res.end()))\n"
 /** Runs a block in a handler, whose user is logged in. */
 const IN_HANDLER: Trial = {
   program: code =>
-    `${SHOP}app.get('/try', async (req, res) => {\nawait req.session.login('ann')\n${code}res.send('done') })`,
+    `${LOGINS}app.get('/try', async (req, res) => {\nawait sessionOf(req).login('ann')\n${code}res.send('done') })`,
   check: () => assert.equal(curl('localhost:8080/try'), 'done'),
 }
-const CHAT: Trial = {
-  program: () =>
-    `${codeOf('socket-io.md js 1')}${VISITS}app.get('/login', (req, res) => sessionOf(req).login('ann').then(() => res.end()))`,
-}
+const CHAT: Trial = { program: () => codeOf('socket-io.md js 1') + VISITS + LOGIN }
 const answers = (path: string, pattern: RegExp) => (): void => assert.match(curl(`localhost:8080${path}`), pattern)
 
 const TRIALS: Readonly<Record<string, Trial>> = {
@@ -128,7 +126,16 @@ const TRIALS: Readonly<Record<string, Trial>> = {
   'logins.md js 3': IN_HANDLER,
   'logins.md js 4': IN_HANDLER,
   'logins.md js 6': MOUNTED,
-  'logins.md js 7': IN_HANDLER,
+  'logins.md js 7': {
+    program: code => LOGINS + LOGIN + code,
+    check: () => {
+      shell('curl -s -c other localhost:8081/login')
+      curl('localhost:8080/login')
+      assert.equal(curl('-X POST localhost:8080/password'), 'changed')
+      assert.equal(shell('curl -s -b other -X POST localhost:8081/password'), 'Unauthorized')
+      assert.equal(curl('-X POST localhost:8081/password'), 'changed')
+    },
+  },
   'logins.md js 8': {
     program: code => code + COUNTER,
     check: () => {

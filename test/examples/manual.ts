@@ -20,7 +20,7 @@ mount --bind hosts /etc/hosts`
 /** What the pages need besides the packages of the README. */
 const PACKAGES =
   'keyv express-rate-limit express-session socket.io fastify @fastify/cookie @fastify/session koa koa-session hono '
-    .concat('@hono/node-server ws redis connect-redis pg classic-level rate-limiter-flexible')
+    .concat('@hono/node-server ws redis connect-redis pg classic-level rate-limiter-flexible lru-cache')
     .split(' ')
 
 function checkLinks(root: string): void {
