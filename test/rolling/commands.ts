@@ -3,8 +3,10 @@ import * as today from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { COMMAND_SECRET, runCommand } from '../helpers/simulated-commands.js'
 
-/** Today's commands with members of an earlier release. `hasTables`: whether that release can confirm a change. */
-export async function checkCommands(old: Pick<typeof today, 'createCluster'>, hasTables: boolean): Promise<void> {
+/** Today's commands with members of an earlier release. */
+export async function checkCommands(old: Pick<typeof today, 'createCluster'>, release: string): Promise<void> {
+  const hasTables = release !== '0.3.0'
+  const knowsCommands = hasTables && release !== '0.4.0'
   const sim = new SimCluster({
     seed: 1,
     async launch({ name, runtime }) {
@@ -26,11 +28,12 @@ export async function checkCommands(old: Pick<typeof today, 'createCluster'>, ha
     ['keys', 'codes'],
     ['get', 'codes', '4711'],
     ['sessions', '--largest'],
-    ...changes,
+    ...(knowsCommands ? [] : changes),
   ] as const) {
     const { code, err } = await runCommand(sim, name, ...args)
-    assert.equal(code, 1, name)
-    assert.match(err, /old runs release 0\.4\.0 or an earlier one, which cannot do this\. Upgrade it/, name)
+    assert.equal(code, knowsCommands ? 0 : 1, name)
+    if (!knowsCommands)
+      assert.match(err, /old runs release 0\.4\.0 or an earlier one, which cannot do this\. Upgrade it/, name)
   }
   await sim.started('new')
   assert.equal((await runCommand(sim, 'get', 'codes', '4711')).out, 'ann')

@@ -3,4 +3,5 @@ export const RELEASES = {
   '0.2.0': 'f87fec747795ae0542224ce4eca2bc0ef1784dc5',
   '0.3.0': 'a649805f47567e3d8e5ebb756fa017c57f9b1017',
   '0.4.0': 'dfa8d0e00ad54664da565bb2236a84eb85e01b2a',
+  '0.5.0': '9d767549c30a4d79a7e8f40919a7cb3f31defc4c',
 } as const

@@ -199,7 +199,7 @@ try {
     }
     if (release === '0.2.0') continue
     await checkMessages(old, release !== '0.3.0')
-    await checkCommands(old, release !== '0.3.0')
+    await checkCommands(old, release)
   }
 } catch (error) {
   if (!(error instanceof NoHistoryError)) throw error
