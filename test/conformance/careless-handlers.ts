@@ -2,10 +2,10 @@
  * Generates handlers that go on after their response, in sub-applications with their own Express. Our servers have a second
  * member, because only then does a response wait. Clients and handlers must see what they see with express-session.
  */
+
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createRequire } from 'node:module'
-import type { AddressInfo } from 'node:net'
 import type { ExecutionContext } from 'ava'
 import express, { type ErrorRequestHandler, type RequestHandler, type Response } from 'express'
 import theirs from 'express-session'
@@ -13,6 +13,7 @@ import fc from 'fast-check'
 import { TribelineStore } from '../../lib/web/http/express.js'
 import dropIn from '../../lib/web/http/express-session.js'
 import { clusterSession } from '../../lib/web/http/index.js'
+import { portWithoutTimeouts } from '../helpers/http-client.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
 import { SEED } from '../helpers/seed.js'
 import { Browser, secret } from './adapter-suite.js'
@@ -88,7 +89,7 @@ async function shop(t: ExecutionContext, sessions: RequestHandler): Promise<Shop
   const server = app.listen(0, '127.0.0.1')
   await once(server, 'listening')
   t.teardown(() => void server.close().closeAllConnections())
-  return { port: (server.address() as AddressInfo).port, errors }
+  return { port: portWithoutTimeouts(server), errors }
 }
 
 /** Saves at once. With an asynchronous store, express-session loses the response if Express closes the connection. */

@@ -11,6 +11,7 @@ import { ignorable } from '../../lib/sessions/session/temporary.js'
 import { routeCookie, TribelineStore } from '../../lib/web/http/express.js'
 import { clusterSession, sessionOf } from '../../lib/web/http/index.js'
 import type { RequestSession } from '../../lib/web/http/requests/use/request-session.js'
+import { portWithoutTimeouts } from '../helpers/http-client.js'
 import { oneManager } from '../helpers/session-managers.js'
 import { Browser, secret, unreadable } from './adapter-suite.js'
 import { cartAt } from './front-ends.js'
@@ -31,7 +32,7 @@ async function browserAt(t: ExecutionContext, listener: RequestListener): Promis
   await once(server, 'listening')
   t.teardown(() => server.close().closeAllConnections())
   const browser = new Browser(0)
-  return path => cartAt(browser, (server.address() as AddressInfo).port, path)
+  return path => cartAt(browser, portWithoutTimeouts(server), path)
 }
 
 const plain: Record<string, [expected: string, handle: (session: RequestSession, res: ServerResponse) => unknown]> = {

@@ -1,11 +1,11 @@
 import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import type { ExecutionContext } from 'ava'
 import express, { type RequestHandler } from 'express'
 import session from 'express-session'
 import type { Cluster } from '../../lib/index.js'
 import { TribelineStore } from '../../lib/web/http/express.js'
 import dropIn from '../../lib/web/http/express-session.js'
+import { portWithoutTimeouts } from '../helpers/http-client.js'
 import { secret } from './adapter-suite.js'
 
 declare module 'express-session' {
@@ -43,5 +43,5 @@ export async function shop(t: ExecutionContext, sessions: RequestHandler): Promi
     server.close()
     server.closeAllConnections()
   })
-  return (server.address() as AddressInfo).port
+  return portWithoutTimeouts(server)
 }

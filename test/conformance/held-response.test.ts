@@ -1,12 +1,12 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import fastifyCookie from '@fastify/cookie'
 import test, { type ExecutionContext } from 'ava'
 import fastify, { type FastifyInstance } from 'fastify'
 import type { Cluster } from '../../lib/index.js'
 import { FastifySessionStore, fastifySession } from '../../lib/web/http/fastify.js'
 import { clusterSession, type SessionRequest } from '../../lib/web/http/index.js'
+import { portWithoutTimeouts } from '../helpers/http-client.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
 import { Browser, SID, secret } from './adapter-suite.js'
 import { compareCarelessHandlers } from './careless-handlers.js'
@@ -39,7 +39,7 @@ test('a response that waits has a fixed body, and further writes fail as in Node
   ).listen(0, '127.0.0.1')
   await once(server, 'listening')
   t.teardown(() => void server.close().closeAllConnections())
-  t.is((await new Browser((server.address() as AddressInfo).port).get('/')).text, 'first')
+  t.is((await new Browser(portWithoutTimeouts(server)).get('/')).text, 'first')
   t.deepEqual(errors, ['ERR_STREAM_WRITE_AFTER_END', 'ERR_STREAM_WRITE_AFTER_END'])
 })
 
@@ -60,7 +60,7 @@ test('a response that waits leaves before its connection is closed, also if earl
   await once(server, 'listening')
   t.teardown(() => void server.close().closeAllConnections())
   for (const path of ['/end', '/destroy']) {
-    t.is((await new Browser((server.address() as AddressInfo).port).get(path)).text, 'whole')
+    t.is((await new Browser(portWithoutTimeouts(server)).get(path)).text, 'whole')
     await closed
   }
 })
@@ -91,7 +91,7 @@ for (const [name, mount] of Object.entries(ON_FASTIFY)) {
     await app.listen({ port: 0, host: '127.0.0.1' })
     t.teardown(() => app.close())
     for (const path of ['/send', '/redirect', '/throw', '/end', '/no-return']) {
-      const browser = new Browser((app.server.address() as AddressInfo).port)
+      const browser = new Browser(portWithoutTimeouts(app.server))
       const { status, text, headers } = await browser.get(path)
       t.deepEqual(
         [status, text, headers.get('content-type'), headers.get('location'), [...browser.cookies.keys()].slice(0, 2)],
@@ -115,7 +115,7 @@ for (const [name, mount] of Object.entries(ON_FASTIFY)) {
     })
     await app.listen({ port: 0, host: '127.0.0.1' })
     t.teardown(() => app.close())
-    await t.throwsAsync(new Browser((app.server.address() as AddressInfo).port).get('/'))
+    await t.throwsAsync(new Browser(portWithoutTimeouts(app.server)).get('/'))
     await until(() => sent.length > 0)
     t.deepEqual(sent, ['first'])
   })

@@ -1,5 +1,4 @@
 import { createServer, type RequestListener } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { Authenticator } from '@fastify/passport'
 import type { ExecutionContext } from 'ava'
 import flash from 'connect-flash'
@@ -14,6 +13,7 @@ import { fastifySession, sessionOf as sessionOfFastify } from '../../lib/web/htt
 import { clusterSession, type SessionHandler, sessionOf } from '../../lib/web/http/index.js'
 import { koaSession, sessionOf as sessionOfKoa } from '../../lib/web/http/koa.js'
 import type { SessionHost } from '../../lib/web/http/requests/session-host.js'
+import { portWithoutTimeouts } from '../helpers/http-client.js'
 import { SID, secret } from './adapter-suite.js'
 
 /** An application with a login by Passport: `/login`, `/logout`, `/add`, and what a client is shown at `/`. */
@@ -41,7 +41,7 @@ export async function listen(t: ExecutionContext, listener: RequestListener): Pr
     server.close()
     server.closeAllConnections()
   })
-  return (server.address() as AddressInfo).port
+  return portWithoutTimeouts(server)
 }
 
 export const onExpress: (middleware: (cluster: SessionHost) => SessionHandler) => Serve =
@@ -109,7 +109,7 @@ const onFastify: Serve = async (t, cluster) => {
   })
   t.teardown(() => app.close())
   await app.listen({ port: 0, host: '127.0.0.1' })
-  return (app.server.address() as AddressInfo).port
+  return portWithoutTimeouts(app.server)
 }
 
 const onKoa: Serve = (t, cluster) => {

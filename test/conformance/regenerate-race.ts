@@ -1,5 +1,4 @@
 import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import fastifyCookie from '@fastify/cookie'
 import type { ExecutionContext } from 'ava'
 import fastify, { type FastifyInstance } from 'fastify'
@@ -41,7 +40,7 @@ function onFastify(register: (app: FastifyInstance, cluster: Cluster, rolling: b
     await register(app, cluster, rolling)
     app.get('/*', request => handle(request.url, request as never))
     await app.listen({ port: 0, host: '127.0.0.1' })
-    return (app.server.address() as AddressInfo).port
+    return portWithoutTimeouts(app.server)
   }
 }
 

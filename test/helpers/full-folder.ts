@@ -2,15 +2,16 @@
  * Prints what users of a server with `persist` get while its disk is full, and after a restart. With `volume`, the folder is on a
  * small volume, which this program fills. With `limit`, a limit on the size of files makes even the reserved room useless.
  */
+
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { appendFileSync } from 'node:fs'
-import type { AddressInfo } from 'node:net'
 import express from 'express'
 import expressSession from 'express-session'
 import { type Cluster, createCluster } from '../../lib/index.js'
 import dropIn from '../../lib/web/http/express-session.js'
 import { TribelineStore } from '../../lib/web/http/stores/express-session.js'
+import { portWithoutTimeouts } from './http-client.js'
 
 const [how, root] = process.argv.slice(2)
 const options = { secret: 'a secret that is long enough for the middleware', resave: false, saveUninitialized: false }
@@ -40,7 +41,7 @@ async function serve(cluster: Cluster) {
   const server = app.listen(0, '127.0.0.1').unref()
   await once(server, 'listening')
   return async (url: string, cookie = '') => {
-    const response = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}${url}`, {
+    const response = await fetch(`http://127.0.0.1:${portWithoutTimeouts(server)}${url}`, {
       headers: { cookie },
     })
     const next = response.headers.getSetCookie().findLast(one => one.startsWith('connect.sid='))

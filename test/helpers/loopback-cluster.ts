@@ -2,7 +2,7 @@ import { randomBytes, randomInt } from 'node:crypto'
 import { threadId } from 'node:worker_threads'
 import type { ExecutionContext } from 'ava'
 import { type Cluster, type ClusterOptions, createCluster } from '../../lib/index.js'
-import { patientRuntime } from './patient-runtime.js'
+import { patientRuntime, threadMs } from './patient-runtime.js'
 
 const PORTS_PER_FILE = 250
 let portCount = randomInt(PORTS_PER_FILE)
@@ -54,11 +54,16 @@ export function loopbackGroup(t: Teardown): (name: string, more?: ClusterOptions
   }
 }
 
-/** Resolves when `holds` returns true, and rejects after `withinMs`. */
+/** However slow the machine is, `until` takes at most this many times its timeout. */
+const STRETCH_MAX = 6
+
+/** Resolves when `holds` returns true, and rejects after `withinMs` on the clock of `patientRuntime`. */
 export async function until(holds: () => boolean | Promise<boolean>, withinMs = 30_000): Promise<void> {
-  const end = performance.now() + withinMs
+  const end = threadMs() + withinMs
+  const realEnd = performance.now() + STRETCH_MAX * withinMs
   while (!(await holds())) {
-    if (performance.now() > end) throw new Error(`Not within ${withinMs} ms: ${holds.toString()}`)
+    if (threadMs() > end || performance.now() > realEnd)
+      throw new Error(`Not within ${withinMs} ms: ${holds.toString()}`)
     await new Promise(resolve => setTimeout(resolve, 5))
   }
 }

@@ -19,7 +19,7 @@ let skippedMs = 0
 let limitMs = performance.now() + TURN_MAX_MS
 
 /** The time of this thread, without what its turns took above `TURN_MAX_MS`. */
-function threadMs(): number {
+export function threadMs(): number {
   return Math.min(limitMs, performance.now() - skippedMs)
 }
 

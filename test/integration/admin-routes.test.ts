@@ -1,6 +1,5 @@
 import { readFileSync } from 'node:fs'
 import { createServer, type RequestListener, request } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { Validator } from '@seriousme/openapi-schema-validator'
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import test, { type ExecutionContext } from 'ava'
@@ -17,6 +16,7 @@ import {
 } from '../../lib/admin/index.js'
 import { ROUTES } from '../../lib/admin/routes.js'
 import type { Cluster } from '../../lib/index.js'
+import { portWithoutTimeouts } from '../helpers/http-client.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
 
 interface Operation {
@@ -36,7 +36,7 @@ async function serve(t: ExecutionContext, listener: RequestListener): Promise<st
   const server = createServer(listener).listen(0, '127.0.0.1')
   await new Promise(resolve => server.once('listening', resolve))
   t.teardown(() => server.close())
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  return `http://127.0.0.1:${portWithoutTimeouts(server)}`
 }
 
 function serveAdmin(t: ExecutionContext, cluster: Cluster, more: Partial<AdminHandlerOptions> = {}): Promise<string> {

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http'
 import { createServer } from 'node:http'
-import { type AddressInfo, connect } from 'node:net'
+import { connect } from 'node:net'
 import test from 'ava'
 import { sign } from 'cookie-signature'
 import express from 'express'
@@ -10,6 +10,7 @@ import request from 'supertest'
 import { TribelineStore } from '../../lib/web/http/express.js'
 import type { ClusterSessionOptions, SessionRequest } from '../../lib/web/http/index.js'
 import { clusterSession, sessionOf } from '../../lib/web/http/index.js'
+import { portWithoutTimeouts } from '../helpers/http-client.js'
 import { oneManager, twoManagers } from '../helpers/session-managers.js'
 
 type Handler = (req: SessionRequest, res: ServerResponse) => void
@@ -79,7 +80,7 @@ test('express-session: no byte of a response leaves before its write is acknowle
   const server = app.listen(0, '127.0.0.1')
   t.teardown(() => server.close())
   await once(server, 'listening')
-  const { port } = server.address() as AddressInfo
+  const port = portWithoutTimeouts(server)
   const client = connect(port, '127.0.0.1')
   const pieces: string[] = []
   client.on('data', piece => pieces.push(String(piece)))

@@ -1,9 +1,9 @@
 import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import test from 'ava'
 import { clusterSession, type SessionRequest } from '../../lib/web/http/index.js'
 import { fasterRuntime } from '../helpers/faster-runtime.js'
+import { portWithoutTimeouts } from '../helpers/http-client.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
 
 /** By the members' clocks, which run twice as fast as this test's. */
@@ -28,7 +28,7 @@ test('a session does not expire while an upload to it takes longer than its life
   })
   await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
   t.teardown(() => server.close())
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const url = `http://127.0.0.1:${portWithoutTimeouts(server)}`
   const first = await fetch(url)
   const id = await first.text()
   const cookie = first.headers.getSetCookie().map(one => one.split(';')[0])

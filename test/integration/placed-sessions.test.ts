@@ -1,5 +1,4 @@
 import { once } from 'node:events'
-import type { AddressInfo } from 'node:net'
 import anyTest from 'ava'
 import express from 'express'
 import session from 'express-session'
@@ -9,6 +8,7 @@ import { TribelineStore } from '../../lib/web/http/express.js'
 import { Browser, counting, secret, type VisitHandler } from '../conformance/adapter-suite.js'
 import { adapters } from '../conformance/adapters.js'
 import { visitTwoServers } from '../conformance/two-servers.js'
+import { portWithoutTimeouts } from '../helpers/http-client.js'
 import { until } from '../helpers/loopback-cluster.js'
 import { patientRuntime } from '../helpers/patient-runtime.js'
 import { type PlacedServers, placedServers } from '../helpers/placed-servers.js'
@@ -99,7 +99,7 @@ test('with genid as in the documentation, new sessions of express-session lie on
   app.get('/', (req, res) => void res.send(holder.holders(req.sessionID)[0]))
   const server = app.listen(0, '127.0.0.1')
   await once(server, 'listening')
-  const { port } = server.address() as AddressInfo
+  const port = portWithoutTimeouts(server)
   const owners = await Promise.all(Array.from({ length: 8 }, async () => (await new Browser(port).get('/')).text))
   server.close()
   t.deepEqual([...new Set(owners)], ['holder'])

@@ -1,9 +1,9 @@
 import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
 import type { Cluster, ClusterOptions, Interceptor } from '../../lib/index.js'
 import { clusterSession, SessionHttpStats, type SessionRequest } from '../../lib/web/http/index.js'
 import { Browser } from '../conformance/adapter-suite.js'
+import { portWithoutTimeouts } from '../helpers/http-client.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
 
 const SEEN = 'tribeline_seen'
@@ -39,7 +39,7 @@ async function serve(
     server.close()
     server.closeAllConnections()
   })
-  return (server.address() as AddressInfo).port
+  return portWithoutTimeouts(server)
 }
 
 test('if a write is lost on the way to the next member, that member fetches it before it serves the client', async t => {

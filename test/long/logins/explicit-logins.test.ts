@@ -1,4 +1,3 @@
-import type { AddressInfo } from 'node:net'
 import fastifyCookie from '@fastify/cookie'
 import test from 'ava'
 import fastify from 'fastify'
@@ -7,6 +6,7 @@ import { FastifySessionStore } from '../../../lib/web/http/fastify.js'
 import { Browser } from '../../conformance/adapter-suite.js'
 import { fastifySession } from '../../conformance/session-libraries.js'
 import { EMBEDDED, EXTERNAL } from '../../conformance/set-ups.js'
+import { portWithoutTimeouts } from '../../helpers/http-client.js'
 
 interface Attributes {
   readonly sessionId: string
@@ -45,7 +45,7 @@ for (const setUp of [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTER
       ['/regenerate/end-all/login', 'ann,tea,ann'],
       ['/logout/regenerate', ',tea,'],
     ] as const) {
-      const browser = new Browser((app.server.address() as AddressInfo).port)
+      const browser = new Browser(portWithoutTimeouts(app.server))
       for (const one of ['/begin/login', path]) {
         await group.settled(browser.get(one))
         await group.elapse(500)

@@ -1,5 +1,4 @@
 import { createServer, type ServerResponse } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
 import express from 'express'
 import fastify from 'fastify'
@@ -7,6 +6,7 @@ import type { Cluster } from '../../../lib/index.js'
 import { fastifySession, sessionOf } from '../../../lib/web/http/fastify.js'
 import { clusterSession, type SessionRequest } from '../../../lib/web/http/index.js'
 import { Browser } from '../../conformance/adapter-suite.js'
+import { portWithoutTimeouts } from '../../helpers/http-client.js'
 import { loopbackGroup, until } from '../../helpers/loopback-cluster.js'
 
 const secret = 'shared by all applications'
@@ -33,7 +33,7 @@ async function shopAt(t: ExecutionContext, cluster: Cluster): Promise<number> {
     server.close()
     server.closeAllConnections()
   })
-  return (server.address() as AddressInfo).port
+  return portWithoutTimeouts(server)
 }
 
 /** The administration: Fastify. */
@@ -53,7 +53,7 @@ async function adminAt(t: ExecutionContext, cluster: Cluster): Promise<number> {
   })
   await app.listen({ port: 0, host: '127.0.0.1' })
   t.teardown(() => app.close())
-  return (app.server.address() as AddressInfo).port
+  return portWithoutTimeouts(app.server)
 }
 
 /** Two servers. With `backup`, one of them holds no sessions, and a third member holds them as well. */
@@ -109,7 +109,7 @@ for (const manager of ['delta', 'backup'] as const) {
       server.closeAllConnections()
     })
     const browser = new Browser(await shopAt(t, a))
-    const events = (server.address() as AddressInfo).port
+    const events = portWithoutTimeouts(server)
     for (const why of ['forced', 'logout', 'limit']) {
       const id = (await browser.get('/shop/login?ann')).text
       if (manager === 'delta') await until(() => b.sessions.find(id) !== undefined)
@@ -137,7 +137,7 @@ for (const manager of ['delta', 'backup'] as const) {
     const server = createServer((req, res) => handle(req, res, () => void listener(req as SessionRequest, res)))
     await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
     t.teardown(() => server.close().closeAllConnections())
-    const browser = new Browser((server.address() as AddressInfo).port)
+    const browser = new Browser(portWithoutTimeouts(server))
     t.is((await browser.get('/put')).text, '1 undefined')
     await browser.get('/login')
     t.is((await browser.get('/')).text, '1 undefined')

@@ -1,5 +1,4 @@
 import { createServer, request as httpRequest, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
 import type { SessionData } from 'express-session'
 import sinon from 'sinon'
@@ -12,6 +11,7 @@ import { KoaSessionStore } from '../../../../../lib/web/http/koa.js'
 import { SessionGate } from '../../../../../lib/web/http/requests/session-gate.js'
 import { SessionHttpStats } from '../../../../../lib/web/http/requests/session-http-stats.js'
 import { gateRequest } from '../../../../helpers/gate-request.js'
+import { portWithoutTimeouts } from '../../../../helpers/http-client.js'
 import { type StallingMember, stallingMember as stalling } from '../../../../helpers/stalling-member.js'
 
 type Handler = (req: SessionRequest, res: ServerResponse) => void
@@ -256,7 +256,7 @@ test('a request whose client hung up while it waited is dropped', async t => {
   const { server } = await serve(t, member, counting)
   const { cookie, id } = await begin(server)
   member.stallWhile(() => {})
-  const { port } = server.address() as AddressInfo
+  const port = portWithoutTimeouts(server)
   const req = httpRequest({ host: '127.0.0.1', port, headers: { cookie } })
   req.on('error', () => {})
   req.end()

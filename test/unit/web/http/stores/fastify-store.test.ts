@@ -1,6 +1,5 @@
 import { once } from 'node:events'
 import { type ClientRequest, type IncomingMessage, request } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import type { Readable } from 'node:stream'
 import fastifyCookie from '@fastify/cookie'
 import test, { type ExecutionContext } from 'ava'
@@ -11,6 +10,7 @@ import { IdHistory } from '../../../../../lib/sessions/session/ids/id-history.js
 import { FastifySessionStore } from '../../../../../lib/web/http/fastify.js'
 import { Browser } from '../../../../conformance/adapter-suite.js'
 import { fastifySession, fastifySession112 } from '../../../../conformance/session-libraries.js'
+import { portWithoutTimeouts } from '../../../../helpers/http-client.js'
 import { type ManagerFixture, oneManager } from '../../../../helpers/session-managers.js'
 import { userMembers } from '../../../../helpers/user-members.js'
 
@@ -38,7 +38,7 @@ async function serve(t: ExecutionContext, { sessions }: ManagerFixture, hasPlugi
   })
   await app.listen({ port: 0, host: '127.0.0.1' })
   t.teardown(() => app.close())
-  return (app.server.address() as AddressInfo).port
+  return portWithoutTimeouts(app.server)
 }
 
 /** An upload of which the handler has seen the first part; to be ended by `finish`. */
@@ -108,7 +108,7 @@ async function serve112(
   })
   await app.listen({ port: 0, host: '127.0.0.1' })
   t.teardown(() => app.close())
-  return (app.server.address() as AddressInfo).port
+  return portWithoutTimeouts(app.server)
 }
 
 for (const isOurs of [true, false]) {
