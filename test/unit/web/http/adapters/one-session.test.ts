@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { IncomingMessage, ServerResponse } from 'node:http'
-import { Socket } from 'node:net'
+import { type AddressInfo, Socket } from 'node:net'
 import { setImmediate as turn } from 'node:timers/promises'
 import { type HttpBindings, serve } from '@hono/node-server'
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
@@ -11,7 +11,6 @@ import { fetchSession, type RequestSession } from '../../../../../lib/web/http/f
 import { type HonoSession, honoSession } from '../../../../../lib/web/http/hono.js'
 import { sveltekitSession } from '../../../../../lib/web/http/sveltekit.js'
 import { Browser, SID, secret } from '../../../../conformance/adapter-suite.js'
-import { portWithoutTimeouts } from '../../../../helpers/http-client.js'
 import { until } from '../../../../helpers/loopback-cluster.js'
 import { userMembers } from '../../../../helpers/user-members.js'
 
@@ -88,7 +87,7 @@ for (const isOnNode of [true, false]) {
       const server = serve({ fetch: app.fetch, port: 0, hostname: '127.0.0.1', overrideGlobalObjects: false })
       t.teardown(() => void server.close())
       await once(server, 'listening')
-      get = path => fetch(`http://127.0.0.1:${portWithoutTimeouts(server)}${path}`)
+      get = path => fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`)
     }
     for (const name of [...Object.keys(calls), 'mounted']) {
       const response = await get(`/${name}`)
@@ -161,7 +160,7 @@ test('Hono: a handler can write the response of Node itself, and its changes are
   const server = serve({ fetch: app.fetch, port: 0, hostname: '127.0.0.1', overrideGlobalObjects: false })
   t.teardown(() => void server.close())
   await once(server, 'listening')
-  const browser = new Browser(portWithoutTimeouts(server))
+  const browser = new Browser((server.address() as AddressInfo).port)
   await browser.get('/')
   t.like(await browser.get('/raw'), { status: 200, text: 'first last' })
   t.deepEqual(errors, [])
