@@ -5,6 +5,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename } from 'node:path'
 import { build, transform } from 'esbuild'
 import { withChunkNames } from './chunk-names.mjs'
+import { withoutClosureNames } from './closure-names.mjs'
 
 const OUT = 'dist/cjs'
 const write = (name, ...lines) => writeFileSync(`${OUT}/${name}`, `${lines.join('\n')}\n`)
@@ -22,7 +23,7 @@ for (const folder of ['dist/esm', OUT]) {
 }
 const cli = { in: 'dist/lib/cli/main.js', out: 'cli' }
 for (const { name, text } of await bundle({ entryPoints: [...entries, cli], outdir: 'dist/esm' }))
-  writeFileSync(`dist/esm/${name}`, text, { mode: text.startsWith('#!') ? 0o755 : 0o644 })
+  writeFileSync(`dist/esm/${name}`, withoutClosureNames(text), { mode: text.startsWith('#!') ? 0o755 : 0o644 })
 
 // esbuild splits only ES modules, so there are two passes.
 const files = await bundle({
