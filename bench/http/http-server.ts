@@ -5,7 +5,7 @@ import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import express, { type Express, type Request } from 'express'
+import express, { type Express, type Request, type RequestHandler } from 'express'
 import session, { type Store } from 'express-session'
 import type { Pool, PoolConfig } from 'pg'
 import { createClient } from 'redis'
@@ -29,6 +29,7 @@ import { serve } from '../harness/worker.js'
 import { DELAYED } from './delay-line.js'
 import { Floor } from './floor.js'
 import { siteRoutes } from './site-app.js'
+import { logInAll, type Population } from './site-logins.js'
 
 /**
  * The kind of session. `store`: the framework's session with our store.
@@ -57,6 +58,9 @@ export interface HttpServerConfig {
   readonly bytes?: number
   /** Whether Express serves the shop of `bench site`. */
   readonly isSite?: boolean
+  readonly persist?: string
+  /** Whether the server runs alone, with its clock an hour behind. The next servers then find its sessions idle. */
+  readonly isEarlier?: boolean
 }
 
 /** Orders to a server. */
@@ -64,6 +68,10 @@ export interface HttpServerOrders {
   /** The port, or why there is none. */
   start(config: HttpServerConfig): Promise<{ port: number } | { missing: string }>
   members(): number
+  /** Returns the cookies of the users. */
+  populate(population: Population): Promise<string[]>
+  drain(): Promise<void>
+  residentBytes(): number
   /** For the floor: returns the port for its peers. */
   listen(): Promise<number>
   dial(port: number): Promise<void>
@@ -73,6 +81,7 @@ export interface HttpServerOrders {
   page(isOpen: boolean): void
 }
 
+const HOUR_MS = 3_600_000
 const REFRESH_MS = 2_000
 const SECRET = 'a secret of the benchmark, no more'
 let shape = { sessions: 1, bytes: 1_000, attributes: 10 }
@@ -81,12 +90,16 @@ let shape = { sessions: 1, bytes: 1_000, attributes: 10 }
 type Bag = Record<string, unknown>
 
 let cluster: Cluster | undefined
+let middleware: RequestHandler
 let floor: Floor
 let pageTimer: NodeJS.Timeout | undefined
 
 serve<HttpServerOrders>({
   async start(config) {
     shape = { ...shape, bytes: config.bytes ?? shape.bytes }
+    const { now } = Date
+    // Redis expires sessions by its own clock.
+    if (config.isEarlier && config.stack !== 'redis') Date.now = () => now() - HOUR_MS
     try {
       const server =
         config.framework === 'express' ? createServer(await expressApp(config)) : await fastifyServer(config)
@@ -103,6 +116,9 @@ serve<HttpServerOrders>({
     }
   },
   members: () => cluster?.members.length ?? 0,
+  populate: population => logInAll(middleware, SECRET, population),
+  drain: async () => void (await cluster?.drain({ graceMs: 0 })),
+  residentBytes: () => process.memoryUsage.rss(),
   listen: () => floor.listen(),
   dial: port => floor.dial(port),
   async refresh(times) {
@@ -142,19 +158,21 @@ async function expressApp(config: HttpServerConfig): Promise<Express> {
       next()
     })
   }
-  const cookie = config.isSite ? { maxAge: 3_600_000 } : {}
+  const cookie = config.isSite ? { maxAge: 24 * HOUR_MS } : {}
   const options = { secret: SECRET, resave: false, saveUninitialized: false, cookie }
   if (config.stack === 'middleware') {
     app.use(clusterSession(await middlewareOptions(config)))
   } else if (config.stack === 'drop-in') {
-    app.use(dropIn({ cluster: await join(config), ...options }))
+    middleware = dropIn({ cluster: await join(config), ...options })
+    app.use(middleware)
   } else if (config.stack !== 'none') {
     const store = await storeOf(config)
     // So that a client sees its own writes on every server.
     if (cluster !== undefined && config.home === 'postgres') app.use(routeCookie({ cluster }))
-    app.use(session({ ...options, ...(store ? { store } : {}) }))
+    middleware = session({ ...options, ...(store ? { store } : {}) })
+    app.use(middleware)
   }
-  if (config.isSite) return app.use(siteRoutes())
+  if (config.isSite) return app.use(siteRoutes(shape.bytes))
   for (const path of ['/begin', '/read', '/write']) {
     app.get(path, (req: Request, res) => {
       res.json(answer(path, config.stack === 'none' ? undefined : (req.session as unknown as Bag)))
@@ -248,6 +266,8 @@ async function join(config: HttpServerConfig): Promise<Cluster> {
     ...loopbackOptions(name, group, isDelayed ? DELAYED : undefined),
     ...(lacks.includes('peers') && { group: `${group.group}-${name}` }),
     ...(!lacks.includes('encryption') && { secret: SECRET }),
+    ...(config.isEarlier && { mode: 'standalone' }),
+    ...(config.persist && { persist: config.persist }),
     sessions: sessionsIn(config),
   })
   return cluster

@@ -9,6 +9,8 @@ import type { LoadOrders, LoadRun } from './http-load.js'
 import type { HttpServerConfig, HttpServerOrders } from './http-server.js'
 import { type Stack, serverOf } from './http-stacks.js'
 import { type Action, SiteBrowsers, type SiteRun } from './site-browsers.js'
+import type { Population } from './site-logins.js'
+import { POPULATION_MS, restoreRedis, type StoredPopulation, storePopulation } from './site-population.js'
 
 /** What a side is made of. */
 export interface SideConfig {
@@ -24,6 +26,8 @@ export interface SideConfig {
 
 /** Orders to the process that starts the servers, clients and Redis of one stack. They share its network namespace. */
 export interface SideOrders {
+  /** Makes the sessions with which `start` begins. */
+  populate(config: Population & { readonly stack: Stack }): Promise<void>
   /** Returns what is not installed, if anything. */
   start(config: SideConfig): Promise<string | undefined>
   measure(run: LoadRun): Promise<Omit<Row, 'labels'>>
@@ -31,6 +35,7 @@ export interface SideOrders {
   stop(): Promise<void>
 }
 
+const MIB = 2 ** 20
 const CONNECTIONS = 32
 const SESSIONS = 1_024
 const REPLICA_WITHIN_MS = 20_000
@@ -40,8 +45,17 @@ const load = new Worker<LoadOrders>('http/http-load.js')
 const servers: Worker<HttpServerOrders>[] = []
 const redises: RedisProcess[] = []
 let browsers: SiteBrowsers
+let population: (StoredPopulation & { readonly group: string }) | undefined
+/** With a population: the seconds of a start from disk, and of a join. */
+let seconds: { start?: number; join?: number | null } = {}
 
 serve<SideOrders>({
+  async populate({ stack, ...size }) {
+    const group = loopbackGroup(1)
+    const config = { ...serverOf(stack, 'express')!, framework: 'express', name: 'first', group, isSite: true } as const
+    const stored = await storePopulation(config, size)
+    population = stored && { ...stored, group: group.group }
+  },
   async start({ stack, nodes, ...config }) {
     const kind = serverOf(stack, config.framework)
     if (kind === undefined) return `not with ${config.framework}`
@@ -49,18 +63,34 @@ serve<SideOrders>({
     const redisPort = hasRedis ? await startRedis(kind.isRedisEncrypted === true, config.isDelayed) : 0
     if (redisPort === undefined) return 'not installed: redis-server (Debian: apt-get install redis-server)'
     servers.push(...Array.from({ length: nodes }, () => new Worker<HttpServerOrders>('http/http-server.js')))
-    const group = loopbackGroup(nodes, config.isDelayed ? 'static' : 'multicast')
+    const group = {
+      ...loopbackGroup(nodes, config.isDelayed ? 'static' : 'multicast'),
+      ...(population && { group: population.group }),
+    }
+    const shared = { ...config, ...kind, group, redisPort }
+    await Promise.all(servers.map(server => server.loaded))
+    // It leaves when the others have joined, so that neither stack writes to a disk while it is measured.
+    const first = population === undefined || hasRedis ? undefined : new Worker<HttpServerOrders>('http/http-server.js')
+    if (first && population)
+      seconds.start = (await timedStart(first, { ...shared, name: 'first', persist: population.folder })).seconds
     const ports: number[] = []
+    const joins: number[] = []
     for (const [index, server] of servers.entries()) {
-      const started = await server.ask('start', { ...config, ...kind, name: `node${index}`, group, redisPort })
+      const started = await timedStart(server, { ...shared, name: `node${index}` })
       if ('missing' in started) return `not installed: ${started.missing}; ${INSTALL}`
       ports.push(started.port)
+      joins.push(started.seconds)
+    }
+    if (first !== undefined) {
+      seconds.join = median(joins)
+      await first.ask('drain', undefined)
+      await first.stop()
     }
     for (const server of stack === 'floor' ? servers : []) {
       const port = await server.ask('listen', undefined)
       for (const other of servers) if (other !== server) await other.ask('dial', port)
     }
-    if (config.isSite) browsers = new SiteBrowsers(ports)
+    if (config.isSite) browsers = new SiteBrowsers(ports, population?.cookies)
     else await load.ask('prepare', { ports, connections: CONNECTIONS, sessions: SESSIONS })
     if (['none', 'floor', 'memory', 'redis'].includes(kind.stack) || stack === 'alone') return undefined
     const members = await Promise.all(servers.map(server => server.ask('members', undefined)))
@@ -93,7 +123,15 @@ serve<SideOrders>({
     const msOf = (action: Action): number | null =>
       median(samples.filter(one => one.action === action).map(({ ms }) => ms))
     const wrong = samples.filter(({ isRight }) => !isRight).length
-    const values = { cpu, read: msOf('read'), write: msOf('write'), login: msOf('login'), cookies }
+    const values = {
+      cpu,
+      read: msOf('read'),
+      write: msOf('write'),
+      login: msOf('login'),
+      cookies,
+      ...seconds,
+      ...(await residentMiB()),
+    }
     return { values, ...(wrong > 0 && { note: `${wrong} wrong answers` }) }
   },
   async stop() {
@@ -102,8 +140,26 @@ serve<SideOrders>({
   },
 })
 
+async function timedStart(server: Worker<HttpServerOrders>, config: HttpServerConfig) {
+  await server.loaded
+  const startMs = performance.now()
+  return { ...(await server.ask('start', config, POPULATION_MS)), seconds: (performance.now() - startMs) / 1_000 }
+}
+
+async function residentMiB(): Promise<Row['values']> {
+  const ofServers = await Promise.all(servers.map(server => server.ask('residentBytes', undefined)))
+  const [, ofRedis] = /used_memory_rss:(\d+)/.exec((await redises[0]?.info('memory')) ?? '') ?? []
+  return { serverMiB: median(ofServers.map(bytes => bytes / MIB)), redisMiB: ofRedis ? Number(ofRedis) / MIB : null }
+}
+
 /** Starts one plain Redis, or a primary and a replica with TLS. Returns the port for the servers. */
 async function startRedis(isEncrypted: boolean, isDelayed: boolean): Promise<number | undefined> {
+  if (population !== undefined) {
+    const { redis, ...times } = await restoreRedis(population.folder)
+    redises.push(redis)
+    seconds = times
+    return redis.port
+  }
   const tlsPort = await freePort()
   const tls = [
     ...['--tls-cert-file', certificate('member.crt'), '--tls-key-file', certificate('member.key')],

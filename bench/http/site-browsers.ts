@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto'
 import { Agent, get, type IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { setTimeout as delay } from 'node:timers/promises'
-import { CART_SIZE } from './site-app.js'
+import { CART_SIZE, userAt } from './site-app.js'
 
 export type Action = 'read' | 'write' | 'login' | 'logout'
 
@@ -22,7 +22,10 @@ export interface SiteRun {
   readonly client?: 'browser' | 'api'
 }
 
+/** How many users are on the site at a time. */
 const USERS = 200
+/** After so many pages, a user makes room for an idle one, if there is any. */
+const VISIT_PAGES = 2
 /** Each page goes on with these requests in parallel. */
 const FETCHES: readonly Action[] = ['read', 'read', 'read']
 /** How 50 pages begin. Of all requests, 9 % write, and 1 % log out or in. */
@@ -31,12 +34,14 @@ const PAGES = Array.from({ length: 50 }, (_, page): Action[] =>
 )
 
 class Browser {
+  pages = 0
   readonly #user: string
   readonly #cookies = new Map<string, { readonly pair: string; readonly expiresMs: number }>()
   #clicks = 0
 
-  constructor(user: string) {
+  constructor(user: string, cookie?: string) {
     this.#user = user
+    if (cookie !== undefined) this.#keep(cookie)
   }
 
   get isNew(): boolean {
@@ -70,11 +75,16 @@ class Browser {
 export class SiteBrowsers {
   readonly #ports: readonly number[]
   readonly #agent = new Agent({ keepAlive: true })
-  readonly #resting = Array.from({ length: USERS }, (_, n) => new Browser(`shopper${n}`))
+  readonly #resting: Browser[]
+  /** The users who have a session, and are not on the site. */
+  readonly #idle: Browser[]
   #pages = 0
   #requests = 0
 
-  constructor(ports: readonly number[]) {
+  /** `cookies`: those of the users who have logged in before. */
+  constructor(ports: readonly number[], cookies: readonly string[] = []) {
+    this.#idle = Array.from({ length: Math.max(USERS, cookies.length) }, (_, n) => new Browser(userAt(n), cookies[n]))
+    this.#resting = this.#idle.splice(0, USERS)
     this.#ports = ports
   }
 
@@ -100,7 +110,8 @@ export class SiteBrowsers {
     const samples: Sample[] = []
     for (const action of first) samples.push(await send(action))
     samples.push(...(await Promise.all(FETCHES.map(send))))
-    this.#resting.push(browser)
+    const leaves = ++browser.pages % VISIT_PAGES === 0 && this.#idle.length > 0
+    this.#resting.push(...(leaves ? this.#idle.splice(randomInt(this.#idle.length), 1, browser) : [browser]))
     return samples
   }
 }

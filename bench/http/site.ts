@@ -3,10 +3,15 @@ import { Worker } from '../harness/worker.js'
 import { delayLine, NETWORKS } from './delay-line.js'
 import type { SideOrders } from './http-side.js'
 import { SITE_STACKS } from './http-stacks.js'
+import type { Population } from './site-logins.js'
+import { POPULATION_MS } from './site-population.js'
 
 const RATE = 200
 const PASS_SECONDS = 10
 const WARM_ROUNDS = 10
+const PARTS = ['population', 'regulars'] as const
+const SESSIONS = 100_000
+const SIZES = [300, 1_000, 4_000]
 
 const MEASURES: readonly Measure[] = [
   { key: 'cpu', title: 'CPU', unit: 'x', better: 'less' },
@@ -14,6 +19,13 @@ const MEASURES: readonly Measure[] = [
   { key: 'write', title: 'write', unit: 'x', better: 'less' },
   { key: 'login', title: 'login', unit: 'x', better: 'less' },
   { key: 'cookies', title: 'cookie bytes', unit: 'x', better: 'less' },
+]
+
+const ABSOLUTE: readonly Measure[] = [
+  { key: 'serverMiB', title: 'each server', unit: 'MiB', better: 'less' },
+  { key: 'redisMiB', title: 'Redis', unit: 'MiB', better: 'less' },
+  { key: 'join', title: 'join', unit: 's', better: 'less' },
+  { key: 'start', title: 'start from disk', unit: 's', better: 'less' },
 ]
 
 /** What sessions cost servers that are far below their limit. */
@@ -25,24 +37,38 @@ export const site: Bench = {
     'hold objects, 9 % of the requests write, and 1 % log out or in. drop-in: tribeline/express-session; backup: that with ' +
     "manager: 'backup'; cached: that with redisHome. All stacks run at once. CPU is that of the servers and Redis, latencies " +
     'are medians, and brackets hold the quartiles of the passes. Every response is checked. With --client api, the clients ' +
-    'send no header of a browser.',
-  measures: [{ key: 'cpuUs', title: 'CPU per request', unit: 'µs CPU', better: 'less' }, ...MEASURES],
+    'send no header of a browser. With --part population, 100,000 users (--sessions, --bytes) have logged in an hour ago, and ' +
+    'each visitor leaves after eight requests. With --part regulars, 200 users never leave. Memory is resident memory.',
+  measures: [{ key: 'cpuUs', title: 'CPU per request', unit: 'µs CPU', better: 'less' }, ...MEASURES, ...ABSOLUTE],
   async run(options) {
     const passes: Row[] = []
-    for (const network of options.pick('network', NETWORKS) ?? NETWORKS)
+    const parts = options.pick('part', PARTS) ?? PARTS
+    const sessions = options.pickNumbers('sessions')?.[0] ?? (options.quick ? 500 : SESSIONS)
+    const sizes = options.pickNumbers('bytes') ?? (options.quick ? [1_000] : SIZES)
+    for (const bytes of parts.includes('population') ? sizes : [])
+      passes.push(...(await measure(NETWORKS[0], options, { sessions, bytes })))
+    for (const network of parts.includes('regulars') ? (options.pick('network', NETWORKS) ?? NETWORKS) : [])
       passes.push(...(await measure(network, options)))
     return { rows: medianRows(passes).map(row => asRatios(row, passes)) }
   },
 }
 
-async function measure(network: string, { quick, passes, pick, pickNumbers, progress }: BenchOptions): Promise<Row[]> {
+async function measure(
+  network: string,
+  { quick, passes, pick, pickNumbers, progress }: BenchOptions,
+  population?: Population,
+): Promise<Row[]> {
+  const labels = { users: population ? `${population.sessions} x ${population.bytes} B` : 'regulars', network }
   const isDelayed = network === '1ms'
   const line = isDelayed ? delayLine(1) : { launcher: [] }
-  if ('missing' in line) return [{ labels: { network }, values: {}, note: line.missing }]
+  if ('missing' in line) return [{ labels, values: {}, note: line.missing }]
   const rate = pickNumbers('rate')?.[0] ?? RATE
   const nodes = pickNumbers('nodes')?.[0] ?? 3
   const client = pick('client', ['browser', 'api'] as const)?.[0] ?? 'browser'
-  const stacks = new Set(['redis' as const, ...(pick('stack', SITE_STACKS) ?? SITE_STACKS)])
+  const stacks = new Set([
+    'redis' as const,
+    ...(population ? ['drop-in' as const] : (pick('stack', SITE_STACKS) ?? SITE_STACKS)),
+  ])
   const sides = [...stacks].map(stack => ({
     stack,
     side: new Worker<SideOrders>('http/http-side.js', [], line.launcher),
@@ -50,15 +76,27 @@ async function measure(network: string, { quick, passes, pick, pickNumbers, prog
   const browse: (...run: Parameters<SideOrders['browse']>) => Promise<Row[]> = run =>
     Promise.all(
       sides.map(async ({ stack, side }) => ({
-        labels: { network, stack },
+        labels: { ...labels, stack },
         ...(await side.ask('browse', { client, ...run })),
       })),
     )
   try {
+    if (population !== undefined) {
+      progress(`site: logging in ${labels.users}`)
+      await Promise.all(sides.map(({ stack, side }) => side.ask('populate', { stack, ...population }, POPULATION_MS)))
+    }
     for (const { stack, side } of sides) {
       progress(`site ${network}: starting ${stack}`)
-      const missing = await side.ask('start', { framework: 'express', stack, nodes, isDelayed, isSite: true })
-      if (missing !== undefined) return [{ labels: { network, stack }, values: {}, note: missing }]
+      const config = {
+        framework: 'express',
+        stack,
+        nodes,
+        isDelayed,
+        isSite: true,
+        ...(population && { bytes: population.bytes }),
+      } as const
+      const missing = await side.ask('start', config, POPULATION_MS)
+      if (missing !== undefined) return [{ labels: { ...labels, stack }, values: {}, note: missing }]
     }
     for (let round = 0; !quick && round < WARM_ROUNDS; round++) await browse({ requests: 3_000 })
     const rows: Row[] = []
@@ -73,7 +111,7 @@ async function measure(network: string, { quick, passes, pick, pickNumbers, prog
 }
 
 function asRatios(row: Row, passes: readonly Row[]): Row {
-  const values: Record<string, number | null> = { cpuUs: row.values.cpu ?? null }
+  const values: Record<string, number | null> = { ...row.values, cpuUs: row.values.cpu ?? null }
   const spreads = { ...row.spreads }
   for (const { key } of MEASURES) {
     const { measured, spread } = pairedRatio(passes, row.labels, { stack: 'redis' }, key)
